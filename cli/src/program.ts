@@ -4,6 +4,7 @@ import { addBackup } from './commands/backup.ts';
 import { addBuckets } from './commands/buckets.ts';
 import { addCluster } from './commands/cluster.ts';
 import { addDelete } from './commands/delete.ts';
+import { addExplain } from './commands/explain.ts';
 import { addExport } from './commands/export.ts';
 import { addGet } from './commands/get.ts';
 import { addHints } from './commands/hints.ts';
@@ -13,6 +14,7 @@ import { addLs } from './commands/ls.ts';
 import { addPut } from './commands/put.ts';
 import { addReconcile } from './commands/reconcile.ts';
 import { addStatus } from './commands/status.ts';
+import { addToken } from './commands/token.ts';
 import { EXIT_CODES_HELP } from './exit-codes.ts';
 import { addGlobalOptions } from './settings.ts';
 import { sayError } from './terminal.ts';
@@ -43,6 +45,7 @@ export function createProgram(): Command {
     addLs,
     addStatus,
     addLocate,
+    addExplain,
     addBuckets,
     addImport,
     addExport,
@@ -50,6 +53,7 @@ export function createProgram(): Command {
     addHints,
     addBackup,
     addReconcile,
+    addToken,
   ])
     add(program);
   return program;

@@ -1,13 +1,17 @@
+import { readFileSync } from 'node:fs';
 import { type Command, InvalidArgumentError, Option } from 'commander';
 import { CircletClient, type Quorum } from './client/client.ts';
+import { nodeTransport, type Transport } from './client/transport.ts';
 import { parseDuration } from './duration.ts';
-import { usageFailure } from './failure.ts';
+import { fileFailure, usageFailure } from './failure.ts';
 
 /** The options that commands share, from text to types, checked before anything is sent. */
 export type Format = 'table' | 'json';
 
 export interface GlobalOptions {
   readonly url?: readonly string[];
+  /** Who we are. Never an argument: those are seen by everybody on the machine. */
+  readonly tokenFile?: string;
   readonly timeout?: number;
   readonly o: Format;
 }
@@ -39,6 +43,11 @@ export function addGlobalOptions(program: Command): void {
       )
         .env('CIRCLET_URL')
         .argParser(parseUrls),
+    )
+    .addOption(
+      new Option('--token-file <file>', 'file with the token to show, else the token in CIRCLET_TOKEN').env(
+        'CIRCLET_TOKEN_FILE',
+      ),
     )
     .addOption(
       new Option(
@@ -106,7 +115,23 @@ export function clientFrom(options: GlobalOptions & QuorumOptions): CircletClien
     urls: options.url ?? [URL_DEFAULT],
     timeoutMs: options.timeout,
     quorum: quorumFrom(options),
+    transport: transportFrom(options),
   });
+}
+
+export function transportFrom({ tokenFile }: GlobalOptions): Transport {
+  return nodeTransport(tokenFile === undefined ? process.env['CIRCLET_TOKEN'] : tokenIn(tokenFile));
+}
+
+function tokenIn(path: string): string {
+  let text: string;
+  try {
+    text = readFileSync(path, 'utf8').trim();
+  } catch (error) {
+    throw fileFailure(`read the token in ${path}`, error);
+  }
+  if (!/^[\x21-\x7e]+$/.test(text)) throw usageFailure(`${path} holds no token: one line, without spaces.`);
+  return text;
 }
 
 function quorumFrom({ r, w, pr, pw, sloppy }: QuorumOptions): Quorum {

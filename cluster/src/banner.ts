@@ -2,6 +2,7 @@
 export function banner(
   { url, adminUrl }: { readonly url: string; readonly adminUrl: string },
   dataDir: string,
+  hasTraces = false,
 ): string {
   const key = `${url}/v1/kv/demo/hello`;
   return `
@@ -10,7 +11,13 @@ export function banner(
     curl -i -X PUT ${key} -H 'Content-Type: text/plain' -d 'hello, world'
     curl -i ${key}
     curl -s ${url}/v1/cluster/nodes
-
+${
+  hasTraces
+    ? `
+  What became of each request, hop by hop: ${url}/traces
+`
+    : ''
+}
   Membership changes ("circlet cluster --help") are asked for at ${adminUrl}.
   This is a development cluster: no credentials, one process, loopback only.
   Ctrl-C stops it; the data stays.

@@ -6,7 +6,7 @@ import { foundingConfig } from '@circlet/shared/cluster-options.ts';
 import type { Notice } from '@circlet/shared/machine.ts';
 import { loadModules } from '@circlet/coordinator/buckets/modules.ts';
 import { CoordinatorPod } from '@circlet/coordinator/pod.ts';
-import { serveAdmin, serveApi } from '@circlet/coordinator/serve.ts';
+import { type ApiOptions, serveAdmin, serveApi } from '@circlet/coordinator/serve.ts';
 import { StoragePod } from '@circlet/storage/pod.ts';
 import { isHealthy } from '@circlet/otel/health-server.ts';
 
@@ -23,6 +23,10 @@ export interface EmbeddedOptions {
   readonly version: string;
   /** Directory of the modules that merge concurrent values. */
   readonly reconcilers?: string;
+  /** Pages in HTML beside the API, by path. */
+  readonly pages?: ApiOptions['pages'];
+  /** That others listen and talk on too. */
+  readonly bus?: MemoryBus;
   readonly notice: (pod: string, notice: Notice) => void;
   readonly fatal: (error: unknown) => void;
 }
@@ -45,6 +49,8 @@ export async function startEmbedded({
   adminPort,
   version,
   reconcilers = '',
+  pages,
+  bus = new MemoryBus(),
   notice,
   fatal,
 }: EmbeddedOptions): Promise<EmbeddedCluster> {
@@ -52,7 +58,6 @@ export async function startEmbedded({
   const secretsFile = join(dataDir, 'secrets');
   createOnce(secretsFile, newSecrets());
   const secrets = readSecrets(secretsFile);
-  const bus = new MemoryBus();
   const founding = foundingConfig(CLUSTER_ID, STORAGE, 256, STORAGE.length);
   const storage = STORAGE.map((name) => {
     const transport = bus.connect(CLUSTER_ID, 'storage', name);
@@ -98,6 +103,7 @@ export async function startEmbedded({
     port,
     connectionsMax: 4_096,
     reconcilers: modules,
+    pages,
     notice: (noticed) => notice(coordinator, noticed),
   });
   const admin = await serveAdmin({

@@ -1,5 +1,6 @@
 import { readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
+import type { Role } from '@circlet/shared/machine.ts';
 import { freePorts, isFree } from './free-ports.ts';
 import type { NatsPorts } from './nats-server.ts';
 
@@ -15,6 +16,12 @@ export interface ClusterShape {
   readonly vnodes: number;
   /** Where coordinators find the modules that merge concurrent values. */
   readonly reconcilers?: string | undefined;
+  /** Of the NATS servers' configuration: who may connect. */
+  readonly natsAuthorization?: string;
+  /** For every pod, beside its own settings. */
+  readonly env?: Readonly<Record<string, string>>;
+  /** For those of a role. */
+  readonly envOfRole?: Readonly<Record<Role, Readonly<Record<string, string>>>>;
   /** Each pod knows one NATS server only, in turn, so that the cluster can be parted by parting these. */
   readonly hasSides?: boolean;
 }

@@ -1,5 +1,7 @@
 import { accessSync, constants } from 'node:fs';
 import { delimiter, join } from 'node:path';
+import type { Role } from '@circlet/shared/machine.ts';
+import { permissionsOf } from '@circlet/shared/protocol/permissions.ts';
 
 /** The nats-server binary: `CIRCLET_NATS_SERVER`, or the first one on the path. Debian puts it where users have no path. */
 export function findNatsServer(env: NodeJS.ProcessEnv = process.env): string | undefined {
@@ -32,7 +34,13 @@ export interface NatsPorts {
  * Core NATS only: no JetStream, nothing on disk. Short pings on both sides, because a frozen peer shows in nothing else.
  * Valid for 2.9, Debian's, which is for tests; run 2.14 or later in production.
  */
-export function natsConfig(name: string, own: NatsPorts, all: readonly NatsPorts[], isAlone = false): string {
+export function natsConfig(
+  name: string,
+  own: NatsPorts,
+  all: readonly NatsPorts[],
+  isAlone = false,
+  authorization = '',
+): string {
   const others = isAlone ? [] : all.filter((other) => other !== own);
   const routes = others.map((other) => `    nats://127.0.0.1:${other.route}`);
   const cluster =
@@ -45,5 +53,14 @@ max_payload: 1MB
 ping_interval: "5s"
 ping_max: 2
 write_deadline: "5s"
-${cluster}`;
+${cluster}${authorization}`;
+}
+
+/** Lets in who has one of these nkeys, each to the subjects of its role. */
+export function natsAuthorization(cluster: string, nkeys: Readonly<Record<Role, string>>): string {
+  const users = Object.entries(nkeys).map(([role, nkey]) => {
+    const { publish, subscribe } = permissionsOf(cluster, role as Role);
+    return `    { nkey: ${nkey}, permissions: { publish: ${JSON.stringify(publish)}, subscribe: ${JSON.stringify(subscribe)} } }\n`;
+  });
+  return `authorization {\n  users: [\n${users.join('')}  ]\n}\n`;
 }

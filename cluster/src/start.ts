@@ -1,6 +1,7 @@
 import { resolve } from 'node:path';
 import { Command } from 'commander';
 import { stopOnSignal } from '@circlet/shared/adapters/signals.ts';
+import { sendLastSpans } from '@circlet/otel/last-spans.ts';
 import { createLogger, logNotice } from '@circlet/otel/log.ts';
 import { banner } from './banner.ts';
 import { startEmbedded } from './embedded.ts';
@@ -11,12 +12,14 @@ import { VERSION } from './version.ts';
 
 /** `npm start`: a cluster in one process, for trying things out. */
 const STOP_WITHIN_MS = 15_000;
+const LAST_SPANS_MS = 1_000;
 
 const program = new Command('start')
   .description('Run a Circlet cluster in this process: three storage pods and a coordinator')
   .option('--data <dir>', 'directory for the data', '.circlet')
   .option('--port <n>', 'port of the HTTP API on 127.0.0.1', wholeNumber(0, 65_535), 8080)
   .option('--reconcilers <dir>', 'modules that merge concurrent values (docs/reconciliation.md)')
+  .option('--traces', 'trace every request, and show the last ones at /traces')
   .option('--log-level <level>', 'least severe level that is logged', 'warn');
 
 interface StartOptions {
@@ -24,23 +27,31 @@ interface StartOptions {
   readonly port: number;
   readonly logLevel: string;
   readonly reconcilers?: string;
+  readonly traces?: true;
 }
 
 async function main(): Promise<void> {
-  const { data, port, logLevel, reconcilers } = program.parse().opts<StartOptions>();
+  const { data, port, logLevel, reconcilers, traces } = program.parse().opts<StartOptions>();
   const dataDir = resolve(data);
   if (port !== 0 && !(await isFree(port))) {
     throw new Error(
       `port ${port} on 127.0.0.1 is in use: stop what uses it, or choose another with "npm start -- --port N"`,
     );
   }
-  const logger = createLogger({ role: 'local', level: logLevel });
+  const logger = createLogger({
+    role: 'local',
+    level: logLevel,
+    isForPeople: process.stdout.isTTY,
+  });
+  // Before there are pods: they ask only once whether anybody traces.
+  const traced = traces && (await (await import('./local-traces.ts')).startLocalTraces());
   const starting = startEmbedded({
     dataDir,
     port,
     adminPort: await adminPortFor(port),
     version: VERSION,
     ...(reconcilers === undefined ? {} : { reconcilers: resolve(reconcilers) }),
+    pages: traced?.page === undefined ? {} : { '/traces': traced.page },
     notice: (pod, notice) => logNotice(logger.child({ node: pod }), notice),
     fatal: (error) => {
       logger.fatal({ error: String(error) }, 'store_failed');
@@ -48,8 +59,11 @@ async function main(): Promise<void> {
     },
   });
   // From the first moment on: a signal while it starts stops it as cleanly as any other.
-  stopOnSignal(async () => (await starting).stop(), STOP_WITHIN_MS);
-  process.stdout.write(banner(await starting, dataDir));
+  stopOnSignal(async () => {
+    await (await starting).stop();
+    await sendLastSpans(LAST_SPANS_MS);
+  }, STOP_WITHIN_MS);
+  process.stdout.write(banner(await starting, dataDir, traced?.page !== undefined));
 }
 
 /** Any free one where the usual is taken: whoever asked for a port did not ask for two. */

@@ -5,6 +5,7 @@ import { fileURLToPath } from 'node:url';
 import { promisify } from 'node:util';
 import { newSecrets } from '@circlet/shared/adapters/secrets.ts';
 import { NODE_NAME } from '@circlet/shared/causality/dot.ts';
+import type { Role } from '@circlet/shared/machine.ts';
 import { Child, type ChildSpec } from './child.ts';
 import { freePorts } from './free-ports.ts';
 import {
@@ -161,7 +162,7 @@ export class Supervisor {
     const { nats } = this.layout;
     const ports = nats.map((each) => each.ports);
     for (const { name, configFile, ports: own } of nats) {
-      writeFileSync(configFile, natsConfig(name, own, ports, isParted));
+      writeFileSync(configFile, natsConfig(name, own, ports, isParted, this.layout.shape.natsAuthorization));
       this.children.get(name)?.signal('SIGHUP');
     }
   }
@@ -270,7 +271,7 @@ function specsOf(layout: Layout, natsServer: string): readonly ChildSpec[] {
     ...layout.storage.map((plan) => storageSpec(layout, plan, initialMembers(layout))),
     ...layout.added.map((plan) => addedSpec(layout, plan)),
     ...layout.coordinators.map(({ name, port, adminPort, metricsPort }) =>
-      podSpec(layout, 'coordinator/bin/coordinator.mjs', name, {
+      podSpec(layout, 'coordinator', name, {
         CIRCLET_PORT: String(port),
         CIRCLET_ADMIN_LISTEN: `127.0.0.1:${adminPort}`,
         CIRCLET_METRICS_PORT: String(metricsPort),
@@ -290,7 +291,7 @@ function storageSpec(
   { name, zone, dataDir, metricsPort }: StoragePlan,
   members: string,
 ): ChildSpec {
-  return podSpec(layout, 'storage/bin/storage.mjs', name, {
+  return podSpec(layout, 'storage', name, {
     CIRCLET_DATA_DIR: dataDir,
     CIRCLET_ZONE: zone,
     CIRCLET_METRICS_PORT: String(metricsPort),
@@ -303,12 +304,8 @@ function storageSpec(
   });
 }
 
-function podSpec(
-  layout: Layout,
-  entry: string,
-  name: string,
-  env: Readonly<Record<string, string>>,
-): ChildSpec {
+function podSpec(layout: Layout, role: Role, name: string, env: Readonly<Record<string, string>>): ChildSpec {
+  const entry = `${role}/bin/${role}.mjs`;
   const common = {
     CIRCLET_CLUSTER: CLUSTER_ID,
     CIRCLET_SECRETS_FILE: layout.secretsFile,
@@ -318,8 +315,8 @@ function podSpec(
   return {
     name,
     command: process.execPath,
-    args: [...flagsOf(join(ROOT, entry)), join(ROOT, entry)],
-    env: { ...common, CIRCLET_NAME: name, ...env },
+    args: [...flagsOf(join(ROOT, entry)), '--import', join(ROOT, 'otel/register.mjs'), join(ROOT, entry)],
+    env: { ...common, ...layout.shape.env, ...layout.shape.envOfRole?.[role], CIRCLET_NAME: name, ...env },
     logFile: logFileOf(layout, name),
   };
 }

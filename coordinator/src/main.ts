@@ -1,19 +1,29 @@
+import { readFileSync } from 'node:fs';
 import { connectNats } from '@circlet/shared/adapters/nats-transport.ts';
 import { readSecrets, SecretsError } from '@circlet/shared/adapters/secrets.ts';
-import { stopOnSignal } from '@circlet/shared/adapters/signals.ts';
-import { helpText, OptionError, readOptions } from '@circlet/shared/options.ts';
-import { serveHealth } from '@circlet/otel/health-server.ts';
+import { exitOnSignal, stopOnSignal } from '@circlet/shared/adapters/signals.ts';
+import type { Notice } from '@circlet/shared/machine.ts';
+import { natsCredentials } from '@circlet/shared/cluster-options.ts';
+import { helpText, OptionError, type OptionValues, readOptions } from '@circlet/shared/options.ts';
+import { isHealthy, serveHealth } from '@circlet/otel/health-server.ts';
+import { sendLastSpans } from '@circlet/otel/last-spans.ts';
 import { createLogger, logNotice } from '@circlet/otel/log.ts';
 import { Telemetry } from '@circlet/otel/telemetry.ts';
+import { AccessError, watchAccess } from './access/access-file.ts';
+import { Gate } from './access/gate.ts';
+import { Oidc } from './access/issuer.ts';
 import { loadModules } from './buckets/modules.ts';
 import { WallClock } from './buckets/wall-clock.ts';
 import { adminAddress, checkLoopback, coordinatorOptions } from './options.ts';
 import { CoordinatorPod } from './pod.ts';
+import type { Tls } from './http/server.ts';
 import { serveAdmin, serveApi } from './serve.ts';
 import { VERSION } from './version.ts';
 
 /** The coordinator process: options, bus, pod, HTTP, signals. */
 const STOP_WITHIN_MS = 20_000;
+/** What a collector that does not answer may cost a stop. */
+const LAST_SPANS_MS = 1_000;
 /** Requests under way when we are told to stop have their default timeout to finish. */
 const DRAIN_MS = 5_000;
 
@@ -22,23 +32,35 @@ async function main(): Promise<void> {
     process.stdout.write(`circlet coordinator pod ${VERSION}\n\n${helpText(coordinatorOptions)}\n`);
     return;
   }
+  exitOnSignal();
   const options = readOptions(coordinatorOptions, process.argv.slice(2), process.env);
-  if (!options.insecureDev) throw new OptionError(NO_CREDENTIALS);
-  checkLoopback('host', options.host);
+  const credentials = natsCredentials(options);
+  const isGuarded = options.accessFile !== '';
+  if (!isGuarded && !options.insecureDev) throw new OptionError(NO_ACCESS_FILE);
   const adminAt = adminAddress(options.adminListen);
-  if (adminAt !== undefined) checkLoopback('admin-listen', adminAt.host);
+  if (!isGuarded) {
+    checkLoopback('host', options.host);
+    if (adminAt !== undefined) checkLoopback('admin-listen', adminAt.host);
+  }
+  const tls = tlsOf(options);
   const secrets = readSecrets(options.secretsFile);
   const logger = createLogger({ role: 'coordinator', name: options.name, level: options.logLevel });
   const telemetry = new Telemetry();
   const notice = (noticed: Parameters<typeof logNotice>[1]) => {
-    telemetry.count(noticed.event);
+    telemetry.count(noticed);
     logNotice(logger, noticed);
   };
   const modules = await loadModules(options.reconcilers, notice).catch((error: unknown) => {
     throw new OptionError(`--reconcilers: ${error instanceof Error ? error.message : String(error)}`);
   });
   const { name, cluster } = options;
-  const transport = await connectNats({ servers: options.natsServers, cluster, role: 'coordinator', name });
+  const transport = await connectNats({
+    servers: options.natsServers,
+    cluster,
+    role: 'coordinator',
+    name,
+    credentials,
+  });
   const pod = new CoordinatorPod({
     name,
     cluster,
@@ -57,9 +79,13 @@ async function main(): Promise<void> {
   });
   telemetry.observe(() => {
     const { offsetMs } = clock;
-    return offsetMs === undefined ? [] : [{ gauge: 'circlet.clock.offset', value: offsetMs / 1000 }];
+    return offsetMs === undefined ? [] : [{ name: 'circlet.clock.offset', value: offsetMs / 1000 }];
   });
+  telemetry.observe(() => pod.readings);
+  const guard = isGuarded ? guardedBy(options, notice) : undefined;
   const api = await serveApi({
+    gate: guard?.gate,
+    tls,
     pod,
     secrets,
     host: options.host,
@@ -68,23 +94,48 @@ async function main(): Promise<void> {
     reconcilers: modules,
     notice,
   });
-  const admin = adminAt === undefined ? undefined : await serveAdmin({ pod, ...adminAt, notice });
-  const health = await serveHealth(api.health, telemetry, '127.0.0.1', options.metricsPort);
+  const admin =
+    adminAt === undefined ? undefined : await serveAdmin({ pod, ...adminAt, notice, gate: guard?.gate, tls });
+  telemetry.observe(() => [{ name: 'circlet.ready', value: isHealthy(api.health.ready()) ? 1 : 0 }]);
+  const health = await serveHealth(api.health, telemetry, options.metricsHost, options.metricsPort);
   logger.info({ port: api.port, adminPort: admin?.port, metricsPort: health.port }, 'started');
   stopOnSignal(async () => {
     await Promise.all([api.close(DRAIN_MS), admin?.close(DRAIN_MS)]);
     pod.stop();
     await Promise.all([transport.close(), modules.close()]);
+    await sendLastSpans(LAST_SPANS_MS);
     health.close();
+    guard?.close();
     logger.info('stopped');
   }, STOP_WITHIN_MS);
 }
 
-const NO_CREDENTIALS =
-  'there are no credentials to run with yet: give --insecure-dev to run without, on loopback only';
+const NO_ACCESS_FILE =
+  '--access-file is needed: it says who may do what. To run without credentials, on loopback only, give --insecure-dev';
+
+type Options = OptionValues<typeof coordinatorOptions>;
+
+function guardedBy(options: Options, log: (notice: Notice) => void): { readonly gate: Gate; close(): void } {
+  const { oidcIssuer, oidcAudience, oidcRolesClaim } = options;
+  const issuer =
+    oidcIssuer === ''
+      ? undefined
+      : new Oidc({ issuer: oidcIssuer, audience: oidcAudience, rolesClaim: oidcRolesClaim, log });
+  const gate = new Gate({ monotonicMs: () => performance.now(), wallClockMs: Date.now, issuer });
+  const watch = watchAccess(options.accessFile, log, (access) => gate.adopt(access));
+  return { gate, close: () => watch.close() };
+}
+
+function tlsOf({ tlsCertFile, tlsKeyFile }: Options): Tls | undefined {
+  if (tlsCertFile === '' && tlsKeyFile === '') return undefined;
+  if (tlsCertFile === '' || tlsKeyFile === '')
+    throw new OptionError('--tls-cert-file and --tls-key-file go together: give both, or none');
+  return { cert: readFileSync(tlsCertFile, 'utf8'), key: readFileSync(tlsKeyFile, 'utf8') };
+}
 
 main().catch((error: unknown) => {
-  const isExpected = error instanceof OptionError || error instanceof SecretsError;
+  const isExpected =
+    error instanceof OptionError || error instanceof SecretsError || error instanceof AccessError;
   const message = error instanceof Error ? error.message : String(error);
   process.stderr.write(`circlet-coordinator: ${message}\n`);
   process.exit(isExpected ? 78 : 1);

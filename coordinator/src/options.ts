@@ -1,4 +1,4 @@
-import { clusterOptions, podName } from '@circlet/shared/cluster-options.ts';
+import { clusterOptions, metricsHost, podName } from '@circlet/shared/cluster-options.ts';
 import { integer, OptionError, text } from '@circlet/shared/options.ts';
 import { SIBLINGS_DEFAULT_MAX, SIBLINGS_MAX } from '@circlet/shared/protocol/limits.ts';
 
@@ -23,6 +23,24 @@ export const coordinatorOptions = {
     fallback: 'none',
     help: 'Where membership changes are asked for, host:port, apart from the HTTP API; none turns them off. Without credentials only loopback is allowed.',
   }),
+  accessFile: text({
+    fallback: '',
+    help: 'File that says who may do what (docs/operations/security.md). Read again when it changes.',
+  }),
+  oidcIssuer: text({
+    pattern: /^(?:|https:\/\/.+|http:\/\/(?:127\.|localhost[:/]).+)$/,
+    expected: 'a URL that begins with https://',
+    fallback: '',
+    help: 'OpenID Connect provider whose JWTs are taken as well. Their roles have their rights in the access file.',
+  }),
+  oidcAudience: text({ fallback: 'circlet', help: 'Audience that these JWTs have to name.' }),
+  oidcRolesClaim: text({ fallback: 'groups', help: 'Claim of these JWTs that lists roles.' }),
+  tlsCertFile: text({
+    fallback: '',
+    help: 'File with the certificate of the HTTP API and the admin listener, and those that vouch for it. Empty: they are not encrypted.',
+  }),
+  tlsKeyFile: text({ fallback: '', help: 'File with the key of that certificate.' }),
+  metricsHost,
   metricsPort: integer({
     min: 0,
     max: 65535,
@@ -74,7 +92,7 @@ export function adminAddress(adminListen: string): ListenAddress | undefined {
   return { host, port };
 }
 
-/** Throws {@link OptionError} unless it is on this machine alone: nobody has to show who they are yet. */
+/** Throws {@link OptionError} unless it is on this machine alone: nobody has to show who they are. */
 export function checkLoopback(option: string, host: string): void {
   if (!LOOPBACK.test(host))
     throw new OptionError(`--${option}: without credentials only loopback is allowed, not "${host}"`);

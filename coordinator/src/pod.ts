@@ -1,10 +1,14 @@
 import { identityOf, newBoot } from '@circlet/shared/adapters/identity.ts';
 import type { Secrets } from '@circlet/shared/adapters/secrets.ts';
 import { systemClock, systemScheduler } from '@circlet/shared/adapters/system-clock.ts';
+import type { Reading } from '@circlet/otel/instruments.ts';
+import { tracerOf } from '@circlet/otel/tracing.ts';
+import { trafficReadings } from '@circlet/otel/traffic-readings.ts';
 import { Host } from '@circlet/shared/host/host.ts';
 import type { Transport } from '@circlet/shared/host/ports.ts';
 import type { Notice } from '@circlet/shared/machine.ts';
 import type { TopologyDigest } from '@circlet/shared/ring/topology.ts';
+import { context, ROOT_CONTEXT, trace } from '@opentelemetry/api';
 import { clusterView } from './http/cluster-view.ts';
 import type { Change, ChangeAnswer, Untold } from './core/changes.ts';
 import type { Answer, ClientAnswer, ClientRequest, OperatorAnswer } from './core/client.ts';
@@ -16,11 +20,14 @@ import {
   type ListEvent,
   type LossEvent,
 } from './core/coordinator.ts';
+import type { Step } from './core/account.ts';
 import { InFlight } from './core/in-flight.ts';
 import type { ListAnswer, ListRequest } from './core/listing.ts';
 import type { LossAnswer, LossRequest } from './core/losses.ts';
 import type { CoordinatorTimer } from './core/turn.ts';
 import type { AdminPort, ClusterView, CoordinatorPort, Submission } from './http/port.ts';
+import { RequestFigures } from './http/request-figures.ts';
+import { RequestTraces } from './request-traces.ts';
 
 /** A coordinator pod without its HTTP server: the machine, the bus, and requests as promises. */
 export interface CoordinatorPodOptions extends Omit<CoordinatorOptions, 'clusterKey'> {
@@ -33,12 +40,13 @@ export interface CoordinatorPodOptions extends Omit<CoordinatorOptions, 'cluster
 
 interface Waiting {
   readonly id: number;
+  readonly isOwn: boolean;
   readonly resolve: (answer: ClientAnswer) => void;
 }
 
 type RareAnswer = OperatorAnswer | ListAnswer;
 
-function isRare(answer: Answer): answer is RareAnswer {
+function isRare(answer: Exclude<Answer, Step>): answer is RareAnswer {
   return (
     answer.kind === 'listed' || answer.kind === 'told' || answer.kind === 'loss' || answer.kind === 'untold'
   );
@@ -46,14 +54,19 @@ function isRare(answer: Answer): answer is RareAnswer {
 
 export class CoordinatorPod implements CoordinatorPort, AdminPort {
   readonly cluster: ClusterView;
+  readonly figures = new RequestFigures();
   private readonly host: Host<AskedEvent, CoordinatorTimer, Answer>;
   private machine: Coordinator;
   private readonly waiting = new InFlight<Waiting>();
   /** Of operators and listings, by id: there are few. */
   private readonly operating = new Map<number, (answer: RareAnswer) => void>();
+  /** Undefined when this process traces nothing. */
+  private readonly traces: RequestTraces | undefined;
   private lastId = 0;
 
   constructor(options: CoordinatorPodOptions) {
+    const tracer = tracerOf(options.version);
+    this.traces = tracer && new RequestTraces(tracer);
     const { clusterKey } = options.secrets;
     const identity = identityOf(options.cluster, clusterKey, 'coordinator', options.name);
     const build = () => new Coordinator({ ...options, clusterKey });
@@ -78,18 +91,42 @@ export class CoordinatorPod implements CoordinatorPort, AdminPort {
         if (event.kind === 'list' || event.kind === 'change' || event.kind === 'loss')
           this.settle(event.request.id, FAILED);
       },
+      onlooker: this.traces,
       discarded: () => {
+        this.traces?.discarded();
         for (const { id } of this.waiting.values()) this.settle(id, INTERNAL);
         for (const id of this.operating.keys()) this.settle(id, FAILED);
       },
     });
   }
 
-  submit(request: Submission): Promise<ClientAnswer> {
+  /** For the metrics port. */
+  get readings(): readonly Reading[] {
+    const { membership, active } = this.machine;
+    const members = membership.ring?.topology.members ?? [];
+    return [
+      ...this.figures.readings(),
+      { name: 'circlet.request.active', value: active },
+      ...members.flatMap(({ name }) => {
+        const { reads, writes } = membership.node(name);
+        return Object.entries({ read: reads, write: writes }).map(([call, { histogram }]) => ({
+          name: 'circlet.replica.call.duration' as const,
+          value: histogram,
+          attributes: { 'circlet.node': name, 'circlet.call': call },
+        }));
+      }),
+      ...trafficReadings(this.host.traffic.sent),
+    ];
+  }
+
+  submit({ isOwn, ...request }: Submission): Promise<ClientAnswer> {
     const id = ++this.lastId;
     return new Promise((resolve) => {
-      this.waiting.set({ id, resolve });
-      this.host.deliver({ kind: 'request', request: { ...request, id } as ClientRequest });
+      this.waiting.set({ id, isOwn: isOwn === true, resolve });
+      const isTraced =
+        isOwn !== true && this.traces !== undefined && trace.getActiveSpan()?.isRecording() === true;
+      if (isTraced) this.traces?.follow(id, context.active());
+      this.deliver({ kind: 'request', request: { ...request, id, isTraced } as ClientRequest });
     });
   }
 
@@ -109,22 +146,33 @@ export class CoordinatorPod implements CoordinatorPort, AdminPort {
   }
 
   backUp(node: string): void {
-    this.host.deliver({ kind: 'backup', node });
+    this.deliver({ kind: 'backup', node });
   }
 
   stop(): void {
     this.host.stop();
+    this.traces?.discarded();
+  }
+
+  /** Apart from the request that brings it: turns and timers come of it that others share, and their log lines are not about this one. */
+  private deliver(event: Parameters<typeof this.host.deliver>[0]): void {
+    if (this.traces === undefined) this.host.deliver(event);
+    else context.with(ROOT_CONTEXT, () => this.host.deliver(event));
   }
 
   /** Each event has answers of its own kind. */
   private operate<A extends RareAnswer>(event: ListEvent | ChangeEvent | LossEvent): Promise<A> {
     return new Promise((resolve) => {
       this.operating.set(event.request.id, resolve as (answer: RareAnswer) => void);
-      this.host.deliver(event);
+      this.deliver(event);
     });
   }
 
   private settle(id: number, answer: Answer): void {
+    if (answer.kind === 'step') {
+      this.traces?.told(id, answer);
+      return;
+    }
     if (isRare(answer)) {
       this.operating.get(id)?.(answer);
       this.operating.delete(id);
@@ -132,6 +180,8 @@ export class CoordinatorPod implements CoordinatorPort, AdminPort {
     }
     const waiting = this.waiting.get(id);
     this.waiting.delete(id);
+    this.traces?.answered(id);
+    if (waiting?.isOwn !== true) this.figures.answered(answer);
     waiting?.resolve(answer);
   }
 }

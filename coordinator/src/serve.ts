@@ -1,11 +1,13 @@
 import { randomBytes } from 'node:crypto';
 import type { Secrets } from '@circlet/shared/adapters/secrets.ts';
+import { tracerOf } from '@circlet/otel/tracing.ts';
 import type { Notice } from '@circlet/shared/machine.ts';
+import type { Gate } from './access/gate.ts';
 import type { Reconcilers } from './buckets/reconcile.ts';
 import { createAdminApp } from './http/admin-app.ts';
 import { createApp } from './http/app.ts';
 import { Health } from './http/health.ts';
-import { serveHttp } from './http/server.ts';
+import { serveHttp, type Tls } from './http/server.ts';
 import type { CoordinatorPod } from './pod.ts';
 
 /** A coordinator pod's HTTP API on a port: the same for a process of its own and for a cluster in one process. */
@@ -18,6 +20,11 @@ export interface ApiOptions {
   readonly connectionsMax: number;
   readonly reconcilers: Reconcilers;
   readonly notice: (notice: Notice) => void;
+  /** Undefined: anybody may do anything. */
+  readonly gate?: Gate | undefined;
+  readonly tls?: Tls | undefined;
+  /** Pages in HTML beside the API, by path: of a cluster on somebody's own machine. */
+  readonly pages?: Readonly<Record<string, () => string>> | undefined;
 }
 
 export interface Api {
@@ -35,6 +42,9 @@ export async function serveApi({
   connectionsMax,
   reconcilers,
   notice,
+  gate,
+  tls,
+  pages = {},
 }: ApiOptions): Promise<Api> {
   let isDraining = false;
   const draining = () => isDraining;
@@ -49,8 +59,13 @@ export async function serveApi({
     draining,
     log: notice,
     reconcilers,
+    tracer: tracerOf(pod.cluster.version),
+    figures: pod.figures,
+    gate,
   });
-  const server = await serveHttp(app, { host, port, log: notice, randomBytes, bounds: { connectionsMax } });
+  for (const [path, page] of Object.entries(pages)) app.get(path, (c) => c.html(page(), 200, PAGE_GUARDS));
+  const bounds = { connectionsMax };
+  const server = await serveHttp(app, { host, port, log: notice, randomBytes, bounds, tls });
   return {
     port: server.port,
     health: new Health(pod.cluster, draining),
@@ -60,6 +75,12 @@ export async function serveApi({
     },
   };
 }
+
+/** Nothing on them is anybody else's, and nothing runs. */
+const PAGE_GUARDS = {
+  'Cache-Control': 'no-store',
+  'Content-Security-Policy': "default-src 'none'; style-src 'unsafe-inline'",
+};
 
 /** Few operators, each with one connection or two; whoever opens more has lost track of them. */
 const ADMIN_CONNECTIONS_MAX = 32;
@@ -75,11 +96,13 @@ export async function serveAdmin({
   host,
   port,
   notice,
-}: Pick<ApiOptions, 'pod' | 'host' | 'port' | 'notice'>): Promise<Admin> {
+  gate,
+  tls,
+}: Pick<ApiOptions, 'pod' | 'host' | 'port' | 'notice' | 'gate' | 'tls'>): Promise<Admin> {
   let isDraining = false;
-  const app = createAdminApp({ port: pod, randomBytes, draining: () => isDraining, log: notice });
+  const app = createAdminApp({ port: pod, randomBytes, draining: () => isDraining, log: notice, gate });
   const bounds = { connectionsMax: ADMIN_CONNECTIONS_MAX };
-  const server = await serveHttp(app, { host, port, log: notice, randomBytes, bounds });
+  const server = await serveHttp(app, { host, port, log: notice, randomBytes, bounds, tls });
   return {
     port: server.port,
     close: (graceMs) => {

@@ -1,4 +1,6 @@
+import { trace } from '@opentelemetry/api';
 import { type Logger, pino } from 'pino';
+import pretty from 'pino-pretty';
 
 /**
  * Structured logs: one JSON line for each notable thing. Never keys, values or tokens: the fields are those of a
@@ -11,18 +13,33 @@ export interface LogOptions {
   /** Left out where one process runs several pods: each has a child that names it. */
   readonly name?: string;
   readonly level: string;
+  /** Lines for a person instead of JSON: where one sits before it. */
+  readonly isForPeople?: boolean;
 }
 
-export function createLogger({ role, name, level }: LogOptions): Logger {
-  return pino({
+export function createLogger({ role, name, level, isForPeople = false }: LogOptions): Logger {
+  const options = {
     level,
     base: name === undefined ? { role } : { role, node: name },
     timestamp: pino.stdTimeFunctions.isoTime,
-    formatters: { level: (label) => ({ level: label }) },
-  });
+    formatters: { level: (label: string) => ({ level: label }) },
+    mixin: traceOf,
+  };
+  if (!isForPeople) return pino(options);
+  return pino(
+    options,
+    pretty({ ignore: 'role,node', messageFormat: '{node} {msg}', singleLine: true, sync: true }),
+  );
 }
 
-const LEVELS = { debug: 'debug', info: 'info', warn: 'warn', alarm: 'error' } as const;
+/** Of the request that a line is about, where it is traced. */
+function traceOf(): Record<string, string> {
+  const span = trace.getActiveSpan()?.spanContext();
+  return span === undefined ? {} : { traceId: span.traceId, spanId: span.spanId };
+}
+
+/** What our levels are called in the log. */
+export const LEVELS = { debug: 'debug', info: 'info', warn: 'warn', alarm: 'error' } as const;
 
 export interface Noticed {
   readonly level: keyof typeof LEVELS;

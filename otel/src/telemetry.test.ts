@@ -17,16 +17,16 @@ it('the metrics port shows events by name, and gauges as they are at that moment
   const telemetry = new Telemetry();
   let hints = 3;
   telemetry.observe(() => [
-    { gauge: 'circlet.hint.count', value: hints },
-    { gauge: 'circlet.reap.blocked', value: 1, attributes: { 'circlet.reap.obstacle': 'hints' } },
+    { name: 'circlet.hint.count', value: hints },
+    { name: 'circlet.reap.blocked', value: 1, attributes: { 'circlet.reap.obstacle': 'hints' } },
   ]);
-  telemetry.count('bad_frame');
-  telemetry.count('bad_frame');
+  telemetry.count({ event: 'bad_frame', level: 'info' });
+  telemetry.count({ event: 'bad_frame', level: 'info' });
   server = await serveHealth(HEALTH, telemetry, '127.0.0.1', 0);
   const { status, text } = await scrape();
   expect(status).toBe(200);
   const lines = text.split('\n');
-  expect(lines).toContain('circlet_events_total{event="bad_frame"} 2');
+  expect(lines).toContain('circlet_events_total{event="bad_frame",level="info"} 2');
   expect(lines).toContain('circlet_hint_count 3');
   expect(lines).toContain('circlet_reap_blocked{circlet_reap_obstacle="hints"} 1');
   expect(text).toMatch(/^process_resident_memory_bytes \d{7,}$/m);
@@ -40,12 +40,12 @@ it('gauges that cannot be read take nothing else with them, and are counted', as
   telemetry.observe(() => {
     throw new Error('the store is closed');
   });
-  telemetry.count('started');
+  telemetry.count({ event: 'started', level: 'info' });
   server = await serveHealth(HEALTH, telemetry, '127.0.0.1', 0);
   const first = await scrape();
   expect([first.status, first.text.includes('circlet_hint_count')]).toEqual([200, false]);
   expect(first.text).toContain('event="started"');
-  expect((await scrape()).text).toContain('circlet_events_total{event="gauges_unreadable"} 1');
+  expect((await scrape()).text).toContain('circlet_events_total{event="gauges_unreadable",level="warn"} 1');
 });
 
 it('an error while metrics are collected is a 500, and the pod goes on', async () => {

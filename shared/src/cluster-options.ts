@@ -1,6 +1,6 @@
 import { CLUSTER_ID, WEIGHT_MAX, ZONE } from './ring/topology.ts';
 import { NODE_NAME } from './causality/dot.ts';
-import { flag, integer, OptionError, text, words } from './options.ts';
+import { flag, integer, OptionError, type OptionValues, text, words } from './options.ts';
 import { REPLICAS_MAX } from './protocol/limits.ts';
 import type { FoundingConfig, FoundingMember } from './ring/founding.ts';
 import { VNODES_MAX } from './ring/position.ts';
@@ -16,12 +16,22 @@ export const clusterOptions = {
   }),
   secretsFile: text({
     scope: 'cluster',
-    help: 'File with the cluster key and the context keys; the same content in every pod (docs/operations/secrets.md).',
+    help: 'File with the cluster key and the context keys; the same content in every pod (docs/operations/security.md).',
   }),
   natsServers: words({
     fallback: ['nats://127.0.0.1:4222'],
     help: 'NATS servers, comma-separated. Any of them is enough to start.',
   }),
+  natsNkeyFile: text({
+    fallback: '',
+    help: "File with the seed of an nkey that NATS knows for this pod's role (docs/operations/security.md).",
+  }),
+  natsCaFile: text({
+    fallback: '',
+    help: 'File with the certificates that vouch for the NATS servers. Empty: the connection is not encrypted.',
+  }),
+  natsCertFile: text({ fallback: '', help: 'File with the certificate that is shown to the NATS servers.' }),
+  natsKeyFile: text({ fallback: '', help: 'File with the key of that certificate.' }),
   insecureDev: flag({
     help: 'Run without credentials: no HTTP authentication, no NATS credentials. HTTP then binds to loopback only.',
   }),
@@ -33,10 +43,23 @@ export const clusterOptions = {
   }),
 } as const;
 
+/** Files that prove to the bus who a pod is; see `adapters/nats-transport.ts`. */
+export interface NatsCredentials {
+  readonly nkeyFile: string;
+  readonly caFile: string | undefined;
+  readonly certFile: string | undefined;
+  readonly keyFile: string | undefined;
+}
+
 export const podName = text({
   pattern: NODE_NAME,
   expected: 'a DNS label: lower-case letters, digits and dashes, 63 at most',
   help: 'Name of this pod, stable over restarts: a node is known by it, never by its address.',
+});
+
+export const metricsHost = text({
+  fallback: '127.0.0.1',
+  help: 'Address for health and metrics. They need no credentials: let nobody but probes and Prometheus reach another one than loopback.',
 });
 
 /** What decides the ring. Only storage pods found a cluster; all others learn the result. */
@@ -61,6 +84,30 @@ export const foundingOptions = {
     help: 'Copies of every key (N).',
   }),
 } as const;
+
+const file = (path: string) => (path === '' ? undefined : path);
+
+/** Undefined with `--insecure-dev` alone. Throws {@link OptionError}. */
+export function natsCredentials(
+  of: Pick<
+    OptionValues<typeof clusterOptions>,
+    'insecureDev' | 'natsNkeyFile' | 'natsCaFile' | 'natsCertFile' | 'natsKeyFile'
+  >,
+): NatsCredentials | undefined {
+  const nkeyFile = file(of.natsNkeyFile);
+  if (nkeyFile === undefined) {
+    if (of.insecureDev) return undefined;
+    throw new OptionError(
+      '--nats-nkey-file is needed: the bus has to know this pod. To run without credentials, on loopback only, give --insecure-dev',
+    );
+  }
+  return {
+    nkeyFile,
+    caFile: file(of.natsCaFile),
+    certFile: file(of.natsCertFile),
+    keyFile: file(of.natsKeyFile),
+  };
+}
 
 /** Undefined when no initial members are configured. Throws OptionError. */
 export function foundingConfig(

@@ -85,7 +85,8 @@ export function readOptions<T extends OptionTable>(
   const values: Record<string, unknown> = {};
   for (const [name, of] of Object.entries(table)) {
     const fromFlag = given.get(name);
-    const raw = fromFlag ?? env[envName(name)];
+    // An empty variable is one that is not set, as everywhere.
+    const raw = fromFlag ?? (env[envName(name)] || undefined);
     const source = fromFlag === undefined ? envName(name) : `--${flagName(name)}`;
     if (raw === undefined) {
       if (of.fallback === undefined)

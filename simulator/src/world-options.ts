@@ -22,6 +22,12 @@ export interface WorldOptions {
   readonly disks?: NewDisk;
   /** Members are dealt out to so many zones. Default 1. */
   readonly zones?: number;
+  /** What a storage pod is told of itself, when the members are not. */
+  readonly joins?: (name: string) => {
+    readonly zone: string;
+    readonly weight: number;
+    readonly isEager?: boolean;
+  };
   /** Requests that a coordinator has under way at the most. */
   readonly requestsMax?: number;
   /** Bytes of values that a coordinator holds for writes under way. */

@@ -1,9 +1,12 @@
+import { readdirSync, rmSync } from 'node:fs';
+import { join } from 'node:path';
 import { connectNats } from '@circlet/shared/adapters/nats-transport.ts';
 import { readSecrets, SecretsError } from '@circlet/shared/adapters/secrets.ts';
-import { stopOnSignal } from '@circlet/shared/adapters/signals.ts';
-import { foundingConfig } from '@circlet/shared/cluster-options.ts';
+import { exitOnSignal, stopOnSignal } from '@circlet/shared/adapters/signals.ts';
+import { foundingConfig, natsCredentials } from '@circlet/shared/cluster-options.ts';
 import { helpText, OptionError, readOptions } from '@circlet/shared/options.ts';
 import { type HealthReport, OK, serveHealth } from '@circlet/otel/health-server.ts';
+import { sendLastSpans } from '@circlet/otel/last-spans.ts';
 import { createLogger, logNotice } from '@circlet/otel/log.ts';
 import { Telemetry } from '@circlet/otel/telemetry.ts';
 import { BackupUnusable } from './backup/manifest.ts';
@@ -11,10 +14,13 @@ import { restore, RESTORE_HELP } from './backup/restore-command.ts';
 import { storageOptions } from './options.ts';
 import { StoragePod } from './pod.ts';
 import { StoreUnusable } from './sqlite/errors.ts';
+import { STORE_FILE } from './sqlite/sqlite-store.ts';
 import { VERSION } from './version.ts';
 
 /** The storage process: options, bus, pod, signals. */
 const STOP_WITHIN_MS = 20_000;
+/** What a collector that does not answer may cost a stop. */
+const LAST_SPANS_MS = 1_000;
 
 async function main(): Promise<void> {
   if (process.argv.includes('--help')) {
@@ -27,17 +33,28 @@ async function main(): Promise<void> {
     await restore(process.argv.slice(3));
     return;
   }
+  exitOnSignal();
+  let isToGo = false;
+  let drain = () => {
+    isToGo = true;
+  };
+  process.on('SIGUSR2', () => drain());
   const options = readOptions(storageOptions, process.argv.slice(2), process.env);
-  if (!options.insecureDev) throw new OptionError(NO_CREDENTIALS);
+  const credentials = natsCredentials(options);
   const secrets = readSecrets(options.secretsFile);
-  const founding = foundingConfig(options.cluster, options.initialMembers, options.vnodes, options.replicas);
+  const founders = foundingConfig(options.cluster, options.initialMembers, options.vnodes, options.replicas);
+  const isFounder = founders?.members.some(({ name }) => name === options.name) === true;
+  // The pods of a StatefulSet all have the same list, and those that came later are not on it.
+  const founding = isFounder || !options.joinsByItself ? founders : undefined;
   const logger = createLogger({ role: 'storage', name: options.name, level: options.logLevel });
+  let hasLeft = false;
   const telemetry = new Telemetry();
   const transport = await connectNats({
     servers: options.natsServers,
     cluster: options.cluster,
     role: 'storage',
     name: options.name,
+    credentials,
   });
   const pod = new StoragePod({
     name: options.name,
@@ -48,7 +65,7 @@ async function main(): Promise<void> {
     cacheKiB: options.cacheKib,
     hintKeysMax: options.hintKeysMax,
     hintBytesMax: options.hintMibMax * 1024 * 1024,
-    joins: { zone: options.zone, weight: options.weight },
+    joins: { zone: options.zone, weight: options.weight, isEager: options.joinsByItself },
     repair:
       options.antiEntropySeconds === 0
         ? undefined
@@ -69,7 +86,7 @@ async function main(): Promise<void> {
     version: VERSION,
     transport,
     notice: (notice) => {
-      telemetry.count(notice.event);
+      telemetry.count(notice);
       logNotice(logger, notice);
     },
     fatal: (error) => {
@@ -77,7 +94,10 @@ async function main(): Promise<void> {
       logger.fatal({ error: String(error) }, 'store_failed');
       process.exit(70);
     },
-    drained: () => stop(),
+    drained: () => {
+      hasLeft = true;
+      stop();
+    },
   });
   telemetry.observe(() => pod.readings);
   const ready = () => ({
@@ -89,27 +109,33 @@ async function main(): Promise<void> {
   const health = await serveHealth(
     { startup: isRunning, live: isRunning, ready },
     telemetry,
-    '127.0.0.1',
+    options.metricsHost,
     options.metricsPort,
   );
   logger.info({ metricsPort: health.port }, 'started');
   const stop = stopOnSignal(async () => {
     await transport.quiesce();
     pod.stop();
+    // Others have what it had, and it can only come back with an empty disk.
+    if (hasLeft) removeStore(options.dataDir);
     await transport.close();
+    await sendLastSpans(LAST_SPANS_MS);
     health.close();
     logger.info('stopped');
   }, STOP_WITHIN_MS);
-  process.on('SIGUSR2', () => pod.drain());
+  drain = () => pod.drain();
+  if (isToGo) drain();
+}
+
+/** With its log and whatever was set aside; nothing else that is in the directory. */
+function removeStore(dataDir: string): void {
+  for (const name of readdirSync(dataDir)) if (name.startsWith(STORE_FILE)) rmSync(join(dataDir, name));
 }
 
 /** That it answers is the check. */
 function isRunning(): HealthReport {
   return { checks: { process: OK } };
 }
-
-const NO_CREDENTIALS =
-  'there are no credentials to run with yet: give --insecure-dev to run without, on loopback only';
 
 main().catch((error: unknown) => {
   const isExpected =

@@ -1,5 +1,5 @@
-import { clusterOptions, foundingOptions, podName } from '@circlet/shared/cluster-options.ts';
-import { integer, text } from '@circlet/shared/options.ts';
+import { clusterOptions, foundingOptions, metricsHost, podName } from '@circlet/shared/cluster-options.ts';
+import { flag, integer, text } from '@circlet/shared/options.ts';
 import { WEIGHT_MAX, ZONE } from '@circlet/shared/ring/topology.ts';
 
 export const storageOptions = {
@@ -10,13 +10,16 @@ export const storageOptions = {
     pattern: ZONE,
     expected: 'letters, digits, dots and dashes, 63 at most',
     fallback: 'default',
-    help: 'Where this pod stands, when it is to join a cluster that exists: copies of a key lie in different zones.',
+    help: 'Where this pod stands, when it joins a cluster that exists, or arranges itself (--joins-by-itself): copies of a key lie in different zones.',
   }),
   weight: integer({
     min: 1,
     max: WEIGHT_MAX,
     fallback: 1,
     help: 'How much this pod is to have when it joins, as a multiple of what one of weight 1 has.',
+  }),
+  joinsByItself: flag({
+    help: 'Whether members take this pod in when it comes with an empty disk, and believe it when it stands in another zone, without "circlet cluster": where something else decides how many there are, and where.',
   }),
   dataDir: text({ help: 'Directory of this pod alone; it is created, and must survive restarts.' }),
   cacheKib: integer({
@@ -77,6 +80,7 @@ export const storageOptions = {
     fallback: 7,
     help: 'How many backups of this pod are kept: older ones are deleted when a new one is whole.',
   }),
+  metricsHost,
   metricsPort: integer({
     min: 0,
     max: 65535,

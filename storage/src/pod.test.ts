@@ -9,6 +9,7 @@ import { newSecrets, parseSecrets } from '@circlet/shared/adapters/secrets.ts';
 import { must } from '@circlet/shared/assert.ts';
 import { decodeState } from '@circlet/shared/causality/state-codec.ts';
 import { Outbox } from '@circlet/shared/host/outbox.ts';
+import { Traffic } from '@circlet/shared/host/traffic.ts';
 import type { Notice } from '@circlet/shared/machine.ts';
 import { decodeFrame, type FrameHeader } from '@circlet/shared/protocol/frame.ts';
 import type { Message } from '@circlet/shared/protocol/message.ts';
@@ -84,7 +85,11 @@ class Asker {
       undelivered: () => undefined,
       connected: () => undefined,
     });
-    this.outbox = new Outbox(identityOf('test', SECRETS.clusterKey, 'coordinator', 'p'), transport);
+    this.outbox = new Outbox(
+      identityOf('test', SECRETS.clusterKey, 'coordinator', 'p'),
+      transport,
+      new Traffic(),
+    );
   }
 
   /** Learns the pod's present life and epoch; needed again after each of its restarts. */

@@ -1,10 +1,13 @@
 import { randomInt } from 'node:crypto';
 import { statfsSync } from 'node:fs';
 import { join } from 'node:path';
-import type { Reading } from '@circlet/otel/gauges.ts';
+import type { Reading } from '@circlet/otel/instruments.ts';
+import { tracerOf } from '@circlet/otel/tracing.ts';
+import { trafficReadings } from '@circlet/otel/traffic-readings.ts';
 import { identityOf, newBoot } from '@circlet/shared/adapters/identity.ts';
 import { systemClock, systemScheduler } from '@circlet/shared/adapters/system-clock.ts';
 import type { Secrets } from '@circlet/shared/adapters/secrets.ts';
+import { AMOUNTS, DURATIONS, Histogram } from '@circlet/shared/histogram.ts';
 import { Host } from '@circlet/shared/host/host.ts';
 import type { Transport } from '@circlet/shared/host/ports.ts';
 import type { Notice } from '@circlet/shared/machine.ts';
@@ -14,7 +17,8 @@ import { PodBackups, type PodBackupsOptions } from './backup/pod-backups.ts';
 import type { RepairOptions } from './core/anti-entropy/anti-entropy.ts';
 import type { StorageEvent, StorageTimer } from './core/effects.ts';
 import { StorageNode } from './core/node.ts';
-import { readingsOf } from './gauges.ts';
+import { readingsOf } from './readings.ts';
+import { ReplicaTraces } from './replica-traces.ts';
 import { openOrSetAside, remember } from './sqlite/set-aside.ts';
 import { isDiskFull, isFatalStoreError } from './sqlite/errors.ts';
 import { SqliteStore, STORE_FILE } from './sqlite/sqlite-store.ts';
@@ -30,7 +34,7 @@ export interface StoragePodOptions {
   readonly hintKeysMax: number;
   readonly hintBytesMax: number;
   /** Where it stands and how much it is to have, when it is to join. */
-  readonly joins: { readonly zone: string; readonly weight: number };
+  readonly joins: { readonly zone: string; readonly weight: number; readonly isEager?: boolean };
   readonly repair: RepairOptions | undefined;
   /** Where backups go; undefined when none are made. */
   readonly backups?: Pick<PodBackupsOptions, 'directory' | 'keep' | 'everyMs'> | undefined;
@@ -51,12 +55,15 @@ const SHRINK_MS = 1_000;
 const COUNT_SHARE = 0.05;
 
 export class StoragePod {
+  /** Undefined when this process traces nothing. */
+  private readonly traces: ReplicaTraces | undefined;
   private readonly host: Host<StorageEvent, StorageTimer, never>;
   private readonly dataDir: string;
   private readonly store: SqliteStore;
   private readonly backups: PodBackups | undefined;
   private node: StorageNode;
   private isDraining = false;
+  private readonly commits = { durations: new Histogram(DURATIONS), events: new Histogram(AMOUNTS) };
   private readonly upkeep: readonly NodeJS.Timeout[];
   private counting: NodeJS.Timeout | undefined;
 
@@ -107,6 +114,8 @@ export class StoragePod {
       remember(path, error);
       throw error;
     }
+    const tracer = tracerOf(options.version);
+    this.traces = tracer && new ReplicaTraces(tracer, name);
     this.host = new Host<StorageEvent, StorageTimer, never>({
       identity,
       build: (life) => {
@@ -118,7 +127,7 @@ export class StoragePod {
       scheduler: systemScheduler(),
       transaction: {
         begin: () => store.begin(),
-        commit: () => store.commit(),
+        commit: (events) => this.commit(events),
         rollback: () => store.rollback(),
       },
       respond: () => undefined,
@@ -127,7 +136,9 @@ export class StoragePod {
         if (notice.event === 'drained') options.drained?.();
       },
       newBoot,
+      onlooker: this.traces,
       discarded: () => {
+        this.traces?.discarded();
         if (this.isDraining) this.drain();
       },
       isFatal: (error) => {
@@ -171,8 +182,13 @@ export class StoragePod {
   /** For the metrics port. */
   get readings(): readonly Reading[] {
     const { bavail, bsize } = statfsSync(this.dataDir);
-    const { pulse, topology } = this.node;
-    return readingsOf({ pulse, topology, diskAvailable: bavail * bsize });
+    const { pulse, topology, figures } = this.node;
+    return [
+      ...readingsOf({ pulse, topology, figures, diskAvailable: bavail * bsize }),
+      { name: 'circlet.commit.duration', value: this.commits.durations },
+      { name: 'circlet.commit.events', value: this.commits.events },
+      ...trafficReadings(this.host.traffic.sent),
+    ];
   }
 
   /** Has the pod leave the cluster; it serves until `drained`. */
@@ -187,7 +203,19 @@ export class StoragePod {
     clearTimeout(this.counting);
     this.backups?.stop();
     this.host.stop();
+    this.traces?.stop();
     this.store.close();
+  }
+
+  /** Turns that only read are none: they wait for no disk. */
+  private commit(events: number): void {
+    const { store, commits } = this;
+    const isWriting = store.isWriting;
+    const beganMs = performance.now();
+    store.commit();
+    if (!isWriting) return;
+    commits.durations.add((performance.now() - beganMs) / 1000);
+    commits.events.add(events);
   }
 
   private probeSpace({ notice }: StoragePodOptions): void {

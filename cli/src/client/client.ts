@@ -9,6 +9,7 @@ import {
 } from './errors.ts';
 import { type Bucket, readBucket, readBuckets } from './buckets.ts';
 import { type KeyPage, readKeyPage } from './keys.ts';
+import { type Explanation, readExplanation } from './explanation.ts';
 import { encodePath } from './names.ts';
 import { problemFrom, problemOf, retryAfterMs } from './problem.ts';
 import {
@@ -81,6 +82,14 @@ export interface BatchPut {
   readonly idempotencyKey?: string;
 }
 
+/** What came of a request, and how. */
+export interface Explained {
+  readonly status: number;
+  /** Of a problem. */
+  readonly code: string | undefined;
+  readonly explanation: Explanation;
+}
+
 interface Call {
   readonly method: HttpRequest['method'];
   readonly path: string;
@@ -91,6 +100,8 @@ interface Call {
   readonly repeatable: boolean;
   /** Carries the quorum and the deadline. */
   readonly parameters: boolean;
+  /** Beside these. */
+  readonly query?: string;
 }
 
 const TIMEOUT_MS_DEFAULT = 5_000;
@@ -188,6 +199,32 @@ export class CircletClient {
       parameters: true,
     });
     return this.#written(answer);
+  }
+
+  /** Gets the key, or puts the value, for the sake of how that comes about. An answer that says nothing of it is a ProblemError. */
+  async explain(
+    bucket: string,
+    key: string,
+    value: Uint8Array | undefined,
+    { context }: { readonly context?: string | undefined },
+  ): Promise<Explained> {
+    const isWrite = value !== undefined;
+    const answer = await this.#call({
+      method: isWrite ? 'PUT' : 'GET',
+      path: `/v1/kv/${encodePath(bucket, key)}`,
+      query: 'explain=1',
+      headers: { accept: 'application/json', ...given('circlet-context', context) },
+      ...(isWrite ? { body: value } : {}),
+      isWrite,
+      repeatable: !isWrite,
+      parameters: true,
+    });
+    const told = answer.headers['circlet-explain'];
+    if (told === undefined) throw this.#failure(answer, isWrite);
+    const { status } = answer;
+    const code = status < 400 ? undefined : problemOf(answer, isWrite, this.#now()).code;
+    const explanation = this.#read({ ...answer, body: Buffer.from(told) }, undefined, readExplanation);
+    return { status, code, explanation };
   }
 
   /** Each put's result or its own error, in order. Throws when the batch as a whole failed. */
@@ -289,7 +326,8 @@ export class CircletClient {
 
   /** Asks one coordinator after the other until one answers, as long as repeating is safe. */
   async #call(call: Call): Promise<HttpAnswer> {
-    const path = call.parameters ? call.path + this.#query : call.path;
+    const query = [call.parameters ? this.#query : '', call.query ?? ''].filter((part) => part !== '');
+    const path = query.length === 0 ? call.path : `${call.path}?${query.join('&')}`;
     const attempts: string[] = [];
     let maybeSent = false;
     for (const base of this.#coordinators.order(this.#now())) {
@@ -383,5 +421,5 @@ function queryOf(quorum: Quorum, timeoutMs: number | undefined): string {
   }
   if (quorum.sloppy !== undefined) query.set('sloppy', String(quorum.sloppy));
   if (timeoutMs !== undefined) query.set('timeout', String(timeoutMs));
-  return query.size === 0 ? '' : `?${query.toString()}`;
+  return query.toString();
 }

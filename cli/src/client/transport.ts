@@ -48,13 +48,20 @@ const CONNECT_MS_MAX = 3_000;
 /** Far above 1,000 siblings of a usual size; keeps a runaway answer from taking the machine's memory. */
 const ANSWER_BYTES_MAX = 256 * 1024 * 1024;
 
-export function nodeTransport(): Transport {
+/** `token`: shown to each coordinator that is asked. */
+export function nodeTransport(token?: string): Transport {
   const agents = {
     'http:': new http.Agent({ keepAlive: true }),
     'https:': new https.Agent({ keepAlive: true }),
   };
   return {
-    send: async (request) => await send(request, agents),
+    send: async (request) =>
+      await send(
+        token === undefined
+          ? request
+          : { ...request, headers: { ...request.headers, authorization: `Bearer ${token}` } },
+        agents,
+      ),
     close: () => {
       agents['http:'].destroy();
       agents['https:'].destroy();

@@ -1,5 +1,5 @@
 import { AdminClient } from '../client/admin.ts';
-import type { GlobalOptions } from '../settings.ts';
+import { type GlobalOptions, transportFrom } from '../settings.ts';
 
 /** Of commands that ask the admin listener. */
 export interface AdminOptions extends GlobalOptions {
@@ -7,10 +7,10 @@ export interface AdminOptions extends GlobalOptions {
 }
 
 export async function withAdmin(
-  { admin }: AdminOptions,
+  options: AdminOptions,
   work: (client: AdminClient) => Promise<void>,
 ): Promise<void> {
-  const client = new AdminClient({ url: admin });
+  const client = new AdminClient({ url: options.admin, transport: transportFrom(options) });
   try {
     await work(client);
   } finally {

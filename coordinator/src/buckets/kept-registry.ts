@@ -42,7 +42,7 @@ export class KeptRegistry {
       bytesMax: SIBLINGS_ANSWER_BYTES_MAX,
       reconcile: undefined,
     });
-    if (result.kind === 'failed') throw new Refused(result.problem);
+    if (result.kind === 'failed') throw withoutAccounts(result.problem);
     if (result.kind !== 'shown') return { registry: EMPTY, sent: undefined };
     const { parts, token, etag } = result.representation;
     const sent = requests.accept(KEY, token);
@@ -58,6 +58,7 @@ export class KeptRegistry {
     const value = encodeRegistry(registry);
     if (value.length > VALUE_BYTES_MAX) throw new Refused(TOO_MANY);
     const result = await this.options.requests.write({
+      principal: 'circlet',
       key: KEY,
       quorum: this.quorum(timeoutMs, true),
       method: 'PUT',
@@ -71,7 +72,7 @@ export class KeptRegistry {
       reconcile: undefined,
       replaces: 'named',
     });
-    if (result.kind === 'failed') throw new Refused(result.problem);
+    if (result.kind === 'failed') throw withoutAccounts(result.problem);
   }
 
   /** Firm: a hint that a fallback still has can be older than what all owners have. */
@@ -80,6 +81,11 @@ export class KeptRegistry {
     const owners = isFirm ? majority : 0;
     return { r: majority, rIsFirm: isFirm, w: majority, pr: owners, pw: owners, sloppy: true, timeoutMs };
   }
+}
+
+/** Whoever needs to know the properties of a bucket need not have the right to see how they were found. */
+function withoutAccounts(problem: Problem): Refused {
+  return new Refused({ ...problem, accounts: undefined });
 }
 
 const TOO_MANY: Problem = {

@@ -1,6 +1,7 @@
 import type { Context } from '@circlet/shared/causality/context.ts';
 import type { KeyState, WriteId } from '@circlet/shared/causality/key-state.ts';
 import type { FullKey } from '@circlet/shared/ring/key.ts';
+import type { Account, Step } from './account.ts';
 import type { ChangeAnswer } from './changes.ts';
 import type { ListAnswer } from './listing.ts';
 import type { LossAnswer } from './losses.ts';
@@ -47,6 +48,10 @@ interface Asked {
   readonly id: number;
   readonly key: FullKey;
   readonly quorum: Quorum;
+  /** The answer says how it came about. One that failed for want of replicas does so anyway. */
+  readonly isExplained?: boolean;
+  /** Told step by step while it is under way, also after its answer. */
+  readonly isTraced?: boolean;
 }
 
 export interface GetRequest extends Asked {
@@ -78,11 +83,16 @@ export interface Reading {
 }
 
 /** What the machine answers: to a client, or to an operator. */
-export type Answer = ClientAnswer | ListAnswer | OperatorAnswer;
+export type Answer = ClientAnswer | ListAnswer | OperatorAnswer | Step;
 export type OperatorAnswer = ChangeAnswer | LossAnswer;
 
-export type ClientAnswer =
-  | { readonly kind: 'read'; readonly reading: Reading }
+export type ClientAnswer = Outcomes & {
+  /** Of the reads and writes that it took, in order; or of the one that failed. */
+  readonly accounts?: readonly Account[];
+};
+
+type Outcomes =
+  | { readonly kind: 'read'; readonly reading: Reading; readonly gaveWay?: boolean }
   | { readonly kind: 'written'; readonly context: Context; readonly writeId: WriteId }
   /** A delete that found nothing to delete. */
   | { readonly kind: 'nothing'; readonly context: Context }

@@ -80,6 +80,11 @@ export class Coordinator implements Machine<CoordinatorEvent, CoordinatorEffect>
     this.listings = new Listings(this.turn, this.membership, this.operations);
   }
 
+  /** Requests of clients that wait for their answer. */
+  get active(): number {
+    return this.requests.active;
+  }
+
   handle(event: CoordinatorEvent, now: Now): readonly CoordinatorEffect[] {
     this.turn.begin(now);
     this.mutations++;

@@ -45,6 +45,8 @@ export type Setback = RefusalReason | 'unreachable';
 /** One read or one write of one key, or the listing of many. */
 export interface Operation {
   readonly id: number;
+  /** The request of this process that it is traced for. */
+  readonly tracedFor?: number | undefined;
   begin(desk: Desk): void;
   replied(desk: Desk, node: string, requestId: number, reply: Reply): void;
   setBack(desk: Desk, node: string, requestId: number, why: Setback): void;
@@ -53,6 +55,8 @@ export interface Operation {
   check(desk: Desk): void;
   /** The node is gone from the bus: what it has not answered yet it has perhaps done, and will hardly answer. */
   gone(desk: Desk, node: string): void;
+  /** Of a read: owners that are to be sent what they lack, as far as is known. */
+  repairs?(desk: Desk): readonly string[];
   /** The topology changed: an operation runs in one epoch, so it starts again (protocol.md, rule 10). */
   restart(desk: Desk): void;
 }

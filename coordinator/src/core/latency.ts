@@ -1,5 +1,9 @@
+import { DURATIONS, Histogram } from '@circlet/shared/histogram.ts';
+
 /** The last latencies of one node, and the quantiles by which it is judged slow. Milliseconds throughout. */
 export class Latencies {
+  /** Of all there ever were, in seconds, for operators. */
+  readonly histogram = new Histogram(DURATIONS);
   private readonly samples: number[] = [];
   private next = 0;
   private fresh = 0;
@@ -9,6 +13,7 @@ export class Latencies {
     this.samples[this.next] = ms;
     this.next = (this.next + 1) % SAMPLES;
     this.fresh++;
+    this.histogram.add(ms / 1000);
   }
 
   /** The q-quantile of the last samples, or `unknown` before there are enough to tell. */

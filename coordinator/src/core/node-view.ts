@@ -60,6 +60,14 @@ export class NodeView {
     );
   }
 
+  /** Why it is sent no work, in the order in which one finds out; undefined when it is. */
+  whyNot(nowMs: number, isWrite: boolean): WhyNot | undefined {
+    if (this.missing) return 'missing';
+    if (!this.isReachable(nowMs)) return 'silent';
+    if (this.pulse?.ready !== true) return 'not_ready';
+    return isWrite && !this.pulse.writable ? 'read_only' : undefined;
+  }
+
   get isMissing(): boolean {
     return this.missing;
   }
@@ -117,6 +125,9 @@ export class NodeView {
     return nowMs - this.echoSentMs >= every - 1;
   }
 }
+
+/** `missing`: the bus knows nobody of that name. `silent`: not heard lately, or never. */
+export type WhyNot = 'missing' | 'silent' | 'not_ready' | 'read_only';
 
 /** The pulse of the cluster: cheap enough to be idle, quick enough that a hung pod is noticed within three. */
 const ECHO_MS = 1_000;

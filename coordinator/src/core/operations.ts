@@ -4,7 +4,8 @@ import type { FrameHeader } from '@circlet/shared/protocol/frame.ts';
 import type { MessageOf } from '@circlet/shared/protocol/message.ts';
 import type { PreferenceList } from '@circlet/shared/ring/preference-list.ts';
 import type { Ring } from '@circlet/shared/ring/topology.ts';
-import type { Desk, Operation, Question, Reply } from './desk.ts';
+import { type Account, accountOf, type Asked, type Step, type Subject } from './account.ts';
+import type { Desk, Operation, Question, Reply, Setback } from './desk.ts';
 import { Hedges } from './hedges.ts';
 import { InFlight } from './in-flight.ts';
 import type { Membership } from './membership.ts';
@@ -12,13 +13,8 @@ import type { NodeView } from './node-view.ts';
 import type { Turn } from './turn.ts';
 
 /** A question that was asked and not answered. */
-interface Outstanding {
-  readonly id: number;
+interface Outstanding extends Asked {
   readonly operation: Operation;
-  readonly node: string;
-  readonly question: Question;
-  readonly deadlineMs: number;
-  readonly sentMs: number;
   /** It was refused for a clock or boot that we had wrong, and asked again with the right one. */
   readonly again: boolean;
   /** Whose first part of an answer has come. */
@@ -29,6 +25,9 @@ interface UnderWay {
   readonly id: number;
   readonly operation: Operation;
   readonly bytes: number;
+  readonly beganMs: number;
+  /** All that it has asked so far. */
+  readonly asked: Asked[];
   /** When it wants to be looked at. */
   wakeMs: number;
 }
@@ -56,7 +55,14 @@ export class Operations implements Desk {
 
   begin(operation: Operation, bytes: number): void {
     this.bytesHeld += bytes;
-    this.underWay.set({ id: operation.id, operation, bytes, wakeMs: Number.POSITIVE_INFINITY });
+    this.underWay.set({
+      id: operation.id,
+      operation,
+      bytes,
+      beganMs: this.nowMs,
+      asked: [],
+      wakeMs: Number.POSITIVE_INFINITY,
+    });
     operation.begin(this);
   }
 
@@ -64,7 +70,22 @@ export class Operations implements Desk {
   restart(): void {
     this.outstanding.clear();
     // One that begins because another ended has the new topology already.
-    for (const { operation } of this.underWay.values()) operation.restart(this);
+    for (const { operation } of this.underWay.values()) {
+      if (operation.tracedFor !== undefined)
+        this.tell(operation, { step: 'restarted', operation: operation.id, epoch: this.ring.topology.epoch });
+      operation.restart(this);
+    }
+  }
+
+  /** How it came about so far. */
+  account(operation: Operation, subject: Subject): Account {
+    const { beganMs = this.nowMs, asked = [] } = this.underWay.get(operation.id) ?? {};
+    return accountOf(this, subject, beganMs, asked, operation.repairs?.(this) ?? []);
+  }
+
+  /** A step of an operation that is traced. */
+  tell({ tracedFor }: Operation, step: Told): void {
+    if (tracedFor !== undefined) this.turn.respond(tracedFor, { kind: 'step', ...step });
   }
 
   // ---- the desk ----
@@ -105,6 +126,7 @@ export class Operations implements Desk {
     if (entry === undefined) return;
     this.bytesHeld -= entry.bytes;
     this.underWay.delete(operation.id);
+    if (operation.tracedFor !== undefined) this.tell(operation, { step: 'over', operation: operation.id });
   }
 
   mayHedge(): boolean {
@@ -128,7 +150,22 @@ export class Operations implements Desk {
   ): number {
     const view = this.node(node);
     const sentMs = this.nowMs;
-    this.outstanding.set({ id, operation, node, question, deadlineMs, sentMs, again, life: undefined });
+    const asked = {
+      id,
+      operation,
+      node,
+      question,
+      deadlineMs,
+      sentMs,
+      again,
+      life: undefined,
+      heardMs: undefined,
+      outcome: undefined,
+    };
+    this.outstanding.set(asked);
+    this.underWay.get(operation.id)?.asked.push(asked);
+    if (operation.tracedFor !== undefined)
+      this.tell(operation, { step: 'asked', operation: operation.id, asked });
     this.turn.send(view.address, { ...question, id, deadlineMs: view.inItsClock(deadlineMs) });
     return id;
   }
@@ -144,7 +181,7 @@ export class Operations implements Desk {
       else if (asked.life !== from.boot) return;
     }
     const isLast = !hasParts || message.part === message.parts - 1;
-    if (isLast) this.outstanding.delete(message.id);
+    if (isLast) this.over(asked, message);
     const view = this.node(from.name);
     const { kind } = asked.question;
     if (kind !== 'list') (kind === 'read' ? view.reads : view.writes).add(this.nowMs - asked.sentMs);
@@ -154,7 +191,7 @@ export class Operations implements Desk {
   refused(from: FrameHeader, { id, reason, monoMs }: MessageOf<'refused'>): void {
     const asked = this.outstanding.get(id);
     if (asked === undefined || asked.node !== from.name) return;
-    this.outstanding.delete(id);
+    this.over(asked, reason);
     this.turn.notify('debug', 'request_refused', { reason, from: from.name });
     // Whatever comes of asking again: the life that was meant may have done it before it ended.
     if (reason === 'wrong_boot') asked.operation.mayBeDone(id);
@@ -183,10 +220,19 @@ export class Operations implements Desk {
     for (const id of ids) {
       const asked = this.outstanding.get(id);
       if (asked === undefined) continue;
-      this.outstanding.delete(id);
+      this.over(asked, 'unreachable');
       asked.operation.setBack(this, node, id, 'unreachable');
     }
     if (isNews) this.gone(node);
+  }
+
+  private over(asked: Outstanding, outcome: Reply | Setback): void {
+    this.outstanding.delete(asked.id);
+    asked.heardMs = this.nowMs;
+    asked.outcome = outcome;
+    const { operation } = asked;
+    if (operation.tracedFor !== undefined)
+      this.tell(operation, { step: 'heard', operation: operation.id, asked });
   }
 
   /** What was sent while it lived must not wait for its silence to become long: that is a second and more. */
@@ -235,3 +281,6 @@ export class Operations implements Desk {
 }
 
 const FORGET_AFTER_MS = 1_000;
+
+type WithoutKind<S> = S extends Step ? Omit<S, 'kind'> : never;
+type Told = WithoutKind<Step>;

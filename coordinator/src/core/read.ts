@@ -6,7 +6,7 @@ import { positionOf, vnodeOf } from '@circlet/shared/ring/position.ts';
 import type { Failure, Quorum, Reading } from './client.ts';
 import type { Desk, Operation, Reply, Setback } from './desk.ts';
 import { readVerdict, type Shortfall } from './quorum.ts';
-import { readRepair } from './read-repair.ts';
+import { readRepair, repairOf } from './read-repair.ts';
 import { type Contact, Replies, settle } from './replies.ts';
 import { quickest } from './snitch.ts';
 
@@ -22,7 +22,12 @@ import { quickest } from './snitch.ts';
  * deadline as long as somebody who was silent could still make it a yes, and at once when nobody could.
  */
 export type ReadResult =
-  | { readonly kind: 'read'; readonly reading: Reading }
+  | {
+      readonly kind: 'read';
+      readonly reading: Reading;
+      /** Fewer than R answered, and it was a default that gave way. */
+      readonly gaveWay: boolean;
+    }
   | { readonly kind: 'failed'; readonly failure: Failure };
 
 export interface ReadOptions {
@@ -33,6 +38,7 @@ export interface ReadOptions {
   readonly atMs: number;
   readonly atLeast: Context | undefined;
   readonly deadlineMs: number;
+  readonly tracedFor?: number | undefined;
   readonly done: (desk: Desk, result: ReadResult) => void;
 }
 
@@ -48,6 +54,7 @@ const NOBODY: readonly string[] = [];
 
 export class ReadOperation implements Operation {
   readonly id: number;
+  readonly tracedFor: number | undefined;
   private readonly options: ReadOptions;
   private readonly replies = new Replies();
   private fallbacks: readonly string[] = [];
@@ -64,6 +71,7 @@ export class ReadOperation implements Operation {
 
   constructor(options: ReadOptions) {
     this.id = options.id;
+    this.tracedFor = options.tracedFor;
     this.options = options;
   }
 
@@ -117,6 +125,10 @@ export class ReadOperation implements Operation {
 
   /** A read that was done changes nothing. */
   mayBeDone(): void {}
+
+  repairs(desk: Desk): readonly string[] {
+    return repairOf(desk, this.options, this.replies)?.to.map(({ node }) => node) ?? [];
+  }
 
   check(desk: Desk): void {
     if (this.over) return;
@@ -296,7 +308,7 @@ export class ReadOperation implements Operation {
     this.orElse(desk, () => {
       const state = this.replies.merged();
       if (!this.isWorthShowing(state)) this.refuse(desk, failure);
-      else if (!this.mayOthersFollow(desk)) this.answer(desk, state);
+      else if (!this.mayOthersFollow(desk)) this.answer(desk, state, true);
     });
   }
 
@@ -350,7 +362,8 @@ export class ReadOperation implements Operation {
     const state = this.replies.merged();
     const isMet = readVerdict(this.options.quorum, this.replies.tally()).kind === 'met';
     const isFound = isMet && this.isNew(state) && this.hasValue(state);
-    if (isFound || this.isAbsent(state) || this.isWorthShowing(state)) this.answer(desk, state);
+    if (isFound || this.isAbsent(state)) this.answer(desk, state);
+    else if (this.isWorthShowing(state)) this.answer(desk, state, true);
     else this.fail(desk, this.tooLate(state));
   }
 
@@ -382,13 +395,17 @@ export class ReadOperation implements Operation {
 
   // ---- the end ----
 
-  private answer(desk: Desk, state: KeyState): void {
+  private answer(desk: Desk, state: KeyState, gaveWay = false): void {
     this.answeredMs = desk.nowMs;
     this.replies.learnSole();
     const epoch = this.replies.shownIn() ?? desk.ring.topology.epoch;
     const { incarnation } = desk.ring.topology;
     const context = { ...contextOf(state, this.replies.sole), epoch, incarnation };
-    this.options.done(desk, { kind: 'read', reading: { state, context, atMs: this.options.atMs } });
+    this.options.done(desk, {
+      kind: 'read',
+      reading: { state, context, atMs: this.options.atMs },
+      gaveWay,
+    });
     this.repairSoon(desk);
   }
 

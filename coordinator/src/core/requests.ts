@@ -1,12 +1,14 @@
 import { type Context, emptyContext, remembered } from '@circlet/shared/causality/context.ts';
 import { knows, type WriteId } from '@circlet/shared/causality/key-state.ts';
-import type { Answer, ClientRequest, Failure, GetRequest, Reading, WriteRequest } from './client.ts';
+import type { Account, Settled, Subject } from './account.ts';
+import type { ClientAnswer, ClientRequest, Failure, GetRequest, Reading, WriteRequest } from './client.ts';
+import type { Operation } from './desk.ts';
 import type { Membership } from './membership.ts';
 import type { Operations } from './operations.ts';
 import { brokenCondition } from './precondition.ts';
 import { ReadOperation, type ReadResult } from './read.ts';
 import type { Turn } from './turn.ts';
-import { WriteOperation } from './write.ts';
+import { WriteOperation, type WriteResult } from './write.ts';
 
 export interface RequestLimits {
   /** Requests under way before further ones are refused with 429. */
@@ -31,12 +33,19 @@ export class Requests {
   private readonly operations: Operations;
   private readonly limits: RequestLimits;
   private readonly answering = new Set<number>();
+  /** What has been told so far of those that are explained, by request. */
+  private readonly accounts = new Map<number, readonly Account[]>();
 
   constructor(turn: Turn, membership: Membership, operations: Operations, limits: RequestLimits) {
     this.turn = turn;
     this.membership = membership;
     this.operations = operations;
     this.limits = limits;
+  }
+
+  /** Requests that wait for their answer. */
+  get active(): number {
+    return this.answering.size;
   }
 
   begin(request: ClientRequest): void {
@@ -133,13 +142,15 @@ export class Requests {
       context,
       found,
       deadlineMs,
+      tracedFor: tracedFor(request),
       done: (_, result) => {
+        this.settled(request, operation, { does: 'write', key, quorum }, settledAs(result));
         if (result.kind === 'failed') this.fail(request, result.failure);
         else if (returnValue) this.readBack(request, result.context, deadlineMs);
         else this.respond(request, { kind: 'written', context: result.context, writeId: write.writeId });
       },
     });
-    this.operations.begin(operation, write.body.length + key.length);
+    this.start(operation, { does: 'write', key, quorum }, write.body.length + key.length);
   }
 
   private readBack(request: WriteRequest, atLeast: Context, deadlineMs: number): void {
@@ -165,19 +176,52 @@ export class Requests {
       atMs: request.kind === 'get' ? request.atMs : request.write.writtenAtMs,
       atLeast,
       deadlineMs,
-      done: (_, result) => done(result),
+      tracedFor: tracedFor(request),
+      done: (_, result) => {
+        this.settled(request, operation, { does: 'read', key, quorum }, settledAs(result));
+        done(result);
+      },
     });
-    this.operations.begin(operation, 0);
+    this.start(operation, { does: 'read', key, quorum }, 0);
+  }
+
+  private start(operation: Operation, subject: Subject, bytes: number): void {
+    if (operation.tracedFor !== undefined) {
+      const account = this.operations.account(operation, subject);
+      this.operations.tell(operation, { step: 'begun', operation: operation.id, account });
+    }
+    this.operations.begin(operation, bytes);
+  }
+
+  /** Before the client hears of it: how it came about, if anybody is to know. */
+  private settled(request: ClientRequest, operation: Operation, subject: Subject, as: Settled): void {
+    if (operation.tracedFor !== undefined)
+      this.operations.tell(operation, { step: 'settled', operation: operation.id, as });
+    const isFailed = as !== 'met' && as !== 'gaveWay';
+    if (!isFailed && request.isExplained !== true) return;
+    const before = this.accounts.get(request.id) ?? [];
+    this.accounts.set(request.id, [...before, this.operations.account(operation, subject)]);
   }
 
   private fail(request: ClientRequest, failure: Failure): void {
     this.respond(request, { kind: 'failed', failure });
   }
 
-  private respond({ id }: ClientRequest, answer: Answer): void {
+  private respond({ id }: ClientRequest, answer: ClientAnswer): void {
     this.answering.delete(id);
-    this.turn.respond(id, answer);
+    const accounts = this.accounts.get(id);
+    this.accounts.delete(id);
+    this.turn.respond(id, accounts === undefined ? answer : { ...answer, accounts });
   }
+}
+
+function settledAs(result: ReadResult | WriteResult): Settled {
+  if (result.kind === 'failed') return result.failure.code;
+  return result.kind === 'read' && result.gaveWay ? 'gaveWay' : 'met';
+}
+
+function tracedFor({ id, isTraced }: ClientRequest): number | undefined {
+  return isTraced === true ? id : undefined;
 }
 
 /** One that names nothing of what it deletes. */

@@ -46,6 +46,7 @@ export interface WriteOptions {
    */
   readonly found?: Reading | undefined;
   readonly deadlineMs: number;
+  readonly tracedFor?: number | undefined;
   readonly done: (desk: Desk, result: WriteResult) => void;
 }
 
@@ -59,6 +60,7 @@ const BEHIND_WAIT_MS_MAX = 1_000;
 
 export class WriteOperation implements Operation {
   readonly id: number;
+  readonly tracedFor: number | undefined;
   private readonly options: WriteOptions;
   private readonly placement = new Placement();
   private attempts: Attempt[] = [];
@@ -77,6 +79,7 @@ export class WriteOperation implements Operation {
 
   constructor(options: WriteOptions) {
     this.id = options.id;
+    this.tracedFor = options.tracedFor;
     this.options = options;
     this.minted = new Minted(options.write, options.context, options.found);
   }

@@ -1,3 +1,4 @@
+import type { Gate } from '../access/gate.ts';
 import type { Notice } from '@circlet/shared/machine.ts';
 import { BackupRequests } from './backups.ts';
 import { CHANGE_BYTES_MAX, ChangeRequests } from './changes.ts';
@@ -14,6 +15,8 @@ export interface AdminAppOptions {
   readonly randomBytes: (n: number) => Uint8Array;
   readonly draining: () => boolean;
   readonly log: (notice: Notice) => void;
+  /** Undefined: anybody may do anything. */
+  readonly gate?: Pick<Gate, 'admit'> | undefined;
 }
 
 export function createAdminApp(options: AdminAppOptions): App {
@@ -36,7 +39,21 @@ export function createAdminApp(options: AdminAppOptions): App {
     intake: new BodyIntake(BODIES_UNDER_WAY * CHANGE_BYTES_MAX),
     reporter: new ProblemReporter(options),
     draining: options.draining,
+    randomBytes: options.randomBytes,
+    // Operators are few, and what they ask of the cluster is in its log.
+    tracer: undefined,
+    gate: options.gate && operatorsOnly(options.gate),
   });
 }
 
 const BODIES_UNDER_WAY = 16;
+
+function operatorsOnly(gate: Pick<Gate, 'admit'>): Pick<Gate, 'admit'> {
+  return {
+    admit: async (authorization) => {
+      const principal = await gate.admit(authorization);
+      principal.demandOperator();
+      return principal;
+    },
+  };
+}

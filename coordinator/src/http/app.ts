@@ -1,10 +1,13 @@
 import { assert } from '@circlet/shared/assert.ts';
+import type { Tracer } from '@opentelemetry/api';
 import type { Notice } from '@circlet/shared/machine.ts';
 import type { SipKey } from '@circlet/shared/hash/siphash.ts';
 import { VALUE_BYTES_MAX } from '@circlet/shared/protocol/limits.ts';
+import type { Gate } from '../access/gate.ts';
 import { Buckets } from '../buckets/buckets.ts';
 import { NO_RECONCILERS, type Reconcilers } from '../buckets/reconcile.ts';
 import { WallClock } from '../buckets/wall-clock.ts';
+import type { OperationName, RequestFigures } from './request-figures.ts';
 import { Batch } from './batch.ts';
 import { BucketProperties } from './bucket-properties.ts';
 import { Cluster } from './cluster.ts';
@@ -12,8 +15,8 @@ import { ContextTokens } from './context-token.ts';
 import { Health, healthReply } from './health.ts';
 import { isOfBucket, Keys } from './keys.ts';
 import { DEFAULT_HTTP_LIMITS, type HttpLimits } from './limits.ts';
-import { type App, type Handler, mount } from './mount.ts';
-import { ObjectRequests } from './object-requests.ts';
+import { type App, type Handler, mount, type Watch } from './mount.ts';
+import { ObjectRequests, type ObjectRequestsOptions } from './object-requests.ts';
 import { Objects } from './objects.ts';
 import { OpenApi } from './openapi.ts';
 import type { CoordinatorPort } from './port.ts';
@@ -41,8 +44,11 @@ export interface AppOptions {
   readonly limits?: Partial<HttpLimits>;
   /** Modules that merge concurrent values, beside `siblings` and `lww`. Default none. */
   readonly reconcilers?: Reconcilers;
-  /** Whose idempotency keys these are. There is only one principal until there is authentication. */
-  readonly principal?: string;
+  /** Undefined: anybody may do anything. */
+  readonly gate?: Pick<Gate, 'admit'> | undefined;
+  /** Undefined when this process traces nothing. */
+  readonly tracer?: Tracer | undefined;
+  readonly figures?: RequestFigures | undefined;
 }
 
 export function createApp(options: AppOptions): App {
@@ -55,6 +61,10 @@ export function createApp(options: AppOptions): App {
     intake: new BodyIntake(limits.bodyBytesUnderWay),
     reporter,
     draining: options.draining,
+    randomBytes: options.randomBytes,
+    tracer: options.tracer,
+    gate: options.gate,
+    watch: options.figures && servedInto(options.figures, options.monotonicMs),
   });
 }
 
@@ -66,17 +76,19 @@ function handlersOf(
   const { port, clusterKey, randomBytes } = options;
   const replicas = () => port.cluster.replicas;
   const clock = new WallClock({ ...options, view: port.cluster });
-  const requests = new ObjectRequests({
+  const requestOptions: ObjectRequestsOptions = {
     port,
     etagKey: clusterKey,
     tokens: new ContextTokens({ ...options, clusterId: port.cluster.clusterId }),
-    writeIds: new WriteIds(randomBytes, options.principal ?? 'anonymous'),
+    writeIds: new WriteIds(randomBytes),
     nowMs: () => clock.nowMs,
     monotonicMs: options.monotonicMs,
     alarm: (event, error) => reporter.alarm(event, error),
-  });
+  };
+  const requests = new ObjectRequests(requestOptions);
   const reconcilers = options.reconcilers ?? NO_RECONCILERS;
-  const buckets = new Buckets({ ...options, requests, replicas, reconcilers });
+  const ownRequests = new ObjectRequests({ ...requestOptions, isOwn: true });
+  const buckets = new Buckets({ ...options, requests: ownRequests, replicas, reconcilers });
   const properties = new BucketProperties({ buckets, reconcilers, limits, replicas });
   const objects = new Objects({ requests, buckets, clock, limits, replicas, randomBytes });
   const batch = new Batch({
@@ -100,12 +112,12 @@ function handlersOf(
     putObject: (call) => objects.put(call),
     deleteObject: (call) => objects.delete(call),
     batch: (call) => batch.post(call),
-    buckets: () => properties.all(),
+    buckets: (call) => properties.all(call),
     getBucket: (call) => properties.get(call),
     putBucket: (call) => properties.put(call),
     cluster: () => cluster.summary(),
-    nodes: () => cluster.nodes(),
-    ring: () => cluster.ring(),
+    nodes: (call) => cluster.nodes(call),
+    ring: (call) => cluster.ring(call),
     locate: (call) => cluster.locate(call),
     ...healthHandlers(new Health(port.cluster, options.draining)),
     openapi: () => openapi.document(),
@@ -117,5 +129,22 @@ function healthHandlers(health: Health): Pick<Record<RouteId, Handler>, 'startup
     startup: () => healthReply(health.startup()),
     live: () => healthReply(health.live()),
     ready: () => healthReply(health.ready()),
+  };
+}
+
+const OPERATIONS: Partial<Record<RouteId, OperationName>> = {
+  getObject: 'get',
+  putObject: 'put',
+  deleteObject: 'delete',
+  batch: 'batch',
+};
+
+function servedInto(figures: RequestFigures, monotonicMs: () => number): Watch {
+  return {
+    nowMs: monotonicMs,
+    served: ({ path }, route, status, ms) => {
+      const operation = OPERATIONS[route as RouteId] ?? 'other';
+      figures.served(operation === 'get' && isOfBucket(path) ? 'list' : operation, status, ms / 1000);
+    },
   };
 }

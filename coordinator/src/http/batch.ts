@@ -2,6 +2,7 @@ import { latin1 } from '@circlet/shared/codec/bytes.ts';
 import { TIMEOUT_MS_MIN } from '@circlet/shared/protocol/limits.ts';
 import type { FullKey } from '@circlet/shared/ring/key.ts';
 import type * as z from 'zod';
+import type { Principal } from '../access/principal.ts';
 import type { BucketRules, Buckets } from '../buckets/buckets.ts';
 import type { WallClock } from '../buckets/wall-clock.ts';
 import type { Quorum } from '../core/client.ts';
@@ -9,7 +10,7 @@ import { envelopeSchema, type Operation, operationSchema, type resultSchema } fr
 import type { Call } from './call.ts';
 import { dateOf } from './http-date.ts';
 import { jsonBody } from './json-body.ts';
-import { keyOfText } from './key-path.ts';
+import { bucketOf, keyOfText } from './key-path.ts';
 import {
   BATCH_ANSWER_BYTES_MAX,
   BATCH_LANES,
@@ -71,9 +72,15 @@ export class Batch {
     if (operations.length > limits.batchOperations) {
       throw invalidParameter('operations', `A batch may have ${limits.batchOperations} operations.`);
     }
-    const run = new BatchRun(this.options, quorumIn, monotonicMs() + quorumIn(NO_PRESET).timeoutMs);
+    const run = new BatchRun(
+      this.options,
+      call.principal,
+      quorumIn,
+      monotonicMs() + quorumIn(NO_PRESET).timeoutMs,
+    );
     const results = await run.all(operations);
-    const problems = results.flatMap(({ problem }) => problem ?? []);
+    // How each came about would be said once for each of them.
+    const problems = results.flatMap(({ problem }) => (problem ? { ...problem, accounts: undefined } : []));
     const bodies = problemBodies(call, problems).values();
     const answers = results.map(({ problem, ...rest }) => {
       const body = problem === undefined ? undefined : bodies.next().value;
@@ -91,12 +98,19 @@ interface Task {
 
 class BatchRun {
   private readonly options: BatchOptions;
+  private readonly principal: Principal;
   private readonly quorumIn: (preset: Preset) => Quorum;
   private readonly deadlineMs: number;
   private answerBytes = 0;
 
-  constructor(options: BatchOptions, quorumIn: (preset: Preset) => Quorum, deadlineMs: number) {
+  constructor(
+    options: BatchOptions,
+    principal: Principal,
+    quorumIn: (preset: Preset) => Quorum,
+    deadlineMs: number,
+  ) {
     this.options = options;
+    this.principal = principal;
     this.quorumIn = quorumIn;
     this.deadlineMs = deadlineMs;
   }
@@ -107,6 +121,7 @@ class BatchRun {
     operations.forEach((each, index) => {
       try {
         const task = { index, ...checked(each) };
+        this.principal.demand(task.operation.op === 'get' ? 'read' : 'write', bucketOf(task.key));
         const name = latin1(task.key);
         const queue = byKey.get(name);
         if (queue === undefined) byKey.set(name, [task]);
@@ -152,6 +167,7 @@ class BatchRun {
     const idempotencyKey = checkedIdempotencyKey(operation.idempotencyKey);
     const write = {
       ...head,
+      principal: this.principal.name,
       ttlSeconds: undefined,
       idempotencyKey,
       condition: undefined,

@@ -1,4 +1,5 @@
 import type * as z from 'zod';
+import { RIGHTS } from '../access/principal.ts';
 import type { Buckets } from '../buckets/buckets.ts';
 import {
   type BucketProperties as Properties,
@@ -38,19 +39,22 @@ export class BucketProperties {
     this.options = options;
   }
 
-  async all(): Promise<Reply> {
-    const entries = await this.options.buckets.all();
+  async all({ principal }: Call): Promise<Reply> {
+    const isSeen = ({ bucket }: Entry) => RIGHTS.some((right) => principal.may(right, bucket));
+    const entries = (await this.options.buckets.all()).filter(isSeen);
     return freshReply(200, { buckets: entries.map(documentOf) } satisfies z.infer<typeof bucketsSchema>);
   }
 
   async get(call: Call): Promise<Reply> {
     const bucket = bucketInPath(call.path, BUCKETS_PREFIX);
+    if (!RIGHTS.some((right) => call.principal.may(right, bucket))) call.principal.demand('read', bucket);
     const entry = await this.options.buckets.one(bucket);
     return freshReply(200, documentOf(entry ?? { bucket, version: 0, changedAtMs: 0, properties: {} }));
   }
 
   async put(call: Call): Promise<Reply> {
     const bucket = bucketInPath(call.path, BUCKETS_PREFIX);
+    call.principal.demand('admin', bucket);
     if (call.header('if-match') !== undefined || call.header('if-none-match') !== undefined)
       throw invalidParameter(
         'condition',

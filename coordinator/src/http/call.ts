@@ -1,6 +1,7 @@
 import type { IncomingMessage } from 'node:http';
 import type { HttpBindings } from '@hono/node-server';
 import type { Context } from 'hono';
+import { ANYBODY, type Principal } from '../access/principal.ts';
 import type { BodyIntake } from './request-body.ts';
 
 /** What Hono is handed by the server; a request made by `app.request()` comes without. */
@@ -11,6 +12,10 @@ export type Bindings = Partial<HttpBindings>;
  * client wrote, and neither a URL nor a Headers object is built for it.
  */
 export interface Call {
+  /** Names the request in its answer, in the log and in traces. Whoever serves it sets it first. */
+  traceId: string;
+  /** Who makes it. As with the trace, whoever serves it sets it first. */
+  principal: Principal;
   readonly method: string;
   /** The path with its escapes and dot segments untouched. */
   readonly path: string;
@@ -36,6 +41,8 @@ export function routedPath(request: Request, bindings: Bindings | undefined): st
 }
 
 class SocketCall implements Call {
+  traceId = '';
+  principal = ANYBODY;
   readonly path: string;
   private readonly incoming: IncomingMessage;
   private readonly intake: BodyIntake;
@@ -76,6 +83,8 @@ class SocketCall implements Call {
 }
 
 class FetchCall implements Call {
+  traceId = '';
+  principal = ANYBODY;
   readonly path: string;
   readonly query: string;
   private readonly request: Request;

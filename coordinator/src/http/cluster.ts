@@ -5,7 +5,7 @@ import type * as z from 'zod';
 import type { Call } from './call.ts';
 import type { clusterSchema, locationSchema, nodesSchema, ringSchema } from './cluster-schema.ts';
 import { timeOf } from './http-date.ts';
-import { keyInPath } from './key-path.ts';
+import { bucketOf, keyInPath } from './key-path.ts';
 import { livenessOf, nodeFigures } from './node-figures.ts';
 import type { ClusterView } from './port.ts';
 import { NOT_READY, Refused } from './problems.ts';
@@ -48,14 +48,16 @@ export class Cluster {
     } satisfies z.infer<typeof clusterSchema>);
   }
 
-  nodes(): Reply {
+  nodes({ principal }: Call): Reply {
+    principal.demandOperator();
     return freshReply(200, { nodes: nodeFigures(this.view, ringOf(this.view)) } satisfies z.infer<
       typeof nodesSchema
     >);
   }
 
   /** Thousands of vnodes that change with the topology only: encoded once for each. */
-  ring(): Reply {
+  ring({ principal }: Call): Reply {
+    principal.demandOperator();
     const ring = ringOf(this.view);
     if (this.ringText?.of !== ring) this.ringText = { of: ring, json: JSON.stringify(ringJson(ring)) };
     return {
@@ -67,7 +69,9 @@ export class Cluster {
 
   locate(call: Call): Reply {
     const { view } = this;
-    const position = positionOf(keyInPath(call.path, LOCATE_PREFIX));
+    const key = keyInPath(call.path, LOCATE_PREFIX);
+    call.principal.demand('read', bucketOf(key));
+    const position = positionOf(key);
     const ring = ringOf(view);
     const vnode = vnodeOf(position, ring.vnodes);
     const { owners, fallbacks } = view.preferences(vnode);

@@ -1,6 +1,6 @@
 import { isUtf8 } from 'node:buffer';
 import { BUCKET_BYTES_MAX, FULL_KEY_BYTES_MAX, KEY_BYTES_MAX } from '@circlet/shared/protocol/limits.ts';
-import { type FullKey, fullKey } from '@circlet/shared/ring/key.ts';
+import { type FullKey, fullKey, splitKey } from '@circlet/shared/ring/key.ts';
 import { escapedByte } from './percent.ts';
 import { Refused } from './problems.ts';
 
@@ -22,6 +22,11 @@ export function keyInPath(path: string, prefix: string): FullKey {
 export function bucketInPath(path: string, prefix: string): string {
   const bytes = decodeSegment(path, prefix.length, path.length, 0, BUCKET_BYTES_MAX, 'bucket');
   return Buffer.from(scratch.subarray(0, bytes)).toString();
+}
+
+/** As text, which all names of buckets are. */
+export function bucketOf(key: FullKey): string {
+  return Buffer.from(splitKey(key).bucket).toString();
 }
 
 /** The same key from text that was not in a URL. */

@@ -51,8 +51,11 @@ export class Keys {
   }
 
   async get(call: Call): Promise<Reply> {
-    const bucket = Buffer.from(bucketInPath(call.path, PREFIX));
+    const name = bucketInPath(call.path, PREFIX);
+    call.principal.demand('list', name);
+    const bucket = Buffer.from(name);
     const params = listParams(call.query, this.options.replicas());
+    if (params.values) call.principal.demand('read', name);
     const page = new Page(this.options, bucket, params);
     await page.fill();
     return freshReply(200, page.answer);

@@ -1,10 +1,15 @@
+import { context, type Tracer } from '@opentelemetry/api';
 import { type Context, Hono } from 'hono';
 import { type Bindings, type Call, callOf, routedPath } from './call.ts';
+import type { Gate } from '../access/gate.ts';
 import type { ProblemReporter } from './problem-reporter.ts';
 import { type Handled, type Problem, problemOf, Refused } from './problems.ts';
 import { toResponse } from './reply.ts';
 import type { BodyIntake } from './request-body.ts';
-import { type AnyRoute, patternOf } from './routes.ts';
+import { isOfBucket } from './keys.ts';
+import { type AnyRoute, patternOf, ROUTES } from './routes.ts';
+import { endServing, type Serving, ServerSpans } from './server-spans.ts';
+import { TRACE_HEADER, TraceIds, traceIdOf } from './trace-id.ts';
 import { unrouted } from './unrouted.ts';
 
 /**
@@ -20,7 +25,22 @@ export interface MountOptions<Id extends string> {
   readonly intake: BodyIntake;
   readonly reporter: ProblemReporter;
   readonly draining: () => boolean;
+  readonly randomBytes: (n: number) => Uint8Array;
+  /** Undefined when this process traces nothing. */
+  readonly tracer: Tracer | undefined;
+  readonly watch?: Watch | undefined;
+  /** Undefined: anybody may do anything. */
+  readonly gate?: Pick<Gate, 'admit'> | undefined;
 }
+
+/** Is told of each answer how long it took. */
+export interface Watch {
+  nowMs(): number;
+  served(call: Call, route: string, status: number, ms: number): void;
+}
+
+/** Its pattern is that of a GET of an object, which comes first. */
+const LISTING: AnyRoute | undefined = ROUTES.find(({ id }) => id === 'listKeys');
 
 export function mount<Id extends string>({
   routes,
@@ -28,41 +48,73 @@ export function mount<Id extends string>({
   intake,
   reporter,
   draining,
+  randomBytes,
+  tracer,
+  watch,
+  gate,
 }: MountOptions<Id>): App {
+  const traceIds = new TraceIds(randomBytes);
+  const spans = tracer && new ServerSpans(tracer);
   const app: App = new Hono({
     getPath: (request, options) => routedPath(request, options?.env),
   });
 
   const serve = async (
     c: Context<{ Bindings: Bindings }>,
-    route: string,
+    matched: AnyRoute | undefined,
     handler: Handler,
   ): Promise<Response> => {
+    const beganMs = watch?.nowMs() ?? 0;
     const call = callOf(c, intake);
-    let handled: Handled;
-    try {
-      handled = await handler(call);
-    } catch (error) {
-      handled = { problem: problemFrom(error, call, reporter), headers: {} };
-    }
+    const route = matched?.id === 'getObject' && isOfBucket(call.path) ? LISTING : matched;
+    const serving = spans?.begin(call, route);
+    call.traceId =
+      serving?.span.spanContext().traceId ?? traceIdOf(call.header('traceparent')) ?? traceIds.next();
+    const isGuarded = gate !== undefined && route !== undefined && route.isOpen !== true;
+    const handled = await handledBy(isGuarded ? guarded(handler, gate) : handler, call, serving);
+    const problem = 'problem' in handled ? handled.problem : undefined;
     const reply =
-      'problem' in handled ? reporter.reply(call, route, handled.problem, handled.headers) : handled;
-    return toResponse(reply, call.method === 'HEAD', draining());
+      'problem' in handled
+        ? reporter.reply(call, route?.id ?? 'none', handled.problem, handled.headers)
+        : handled;
+    if (serving !== undefined) endServing(serving, reply.status, problem?.code);
+    watch?.served(call, route?.id ?? 'none', reply.status, watch.nowMs() - beganMs);
+    const headers = { ...reply.headers, [TRACE_HEADER]: call.traceId };
+    return toResponse({ ...reply, headers }, call.method === 'HEAD', draining());
+  };
+
+  const handledBy = async (handler: Handler, call: Call, serving: Serving | undefined): Promise<Handled> => {
+    try {
+      // What is not sampled has no context to carry: whatever asks for one would pay for it.
+      return serving?.span.isRecording() === true
+        ? await context.with(serving.context, () => handler(call))
+        : await handler(call);
+    } catch (error) {
+      return { problem: problemFrom(error, call, reporter), headers: {} };
+    }
   };
 
   for (const route of routes) {
     const { id, method } = route;
     const handler = handlers[id];
     if (method === 'HEAD') continue;
-    app.on(method, patternOf(route), (c) => serve(c, id, handler));
+    app.on(method, patternOf(route), (c) => serve(c, route, handler));
   }
-  app.notFound((c) => serve(c, 'none', (call) => unrouted(call.path, routes)));
+  app.notFound((c) => serve(c, undefined, (call) => unrouted(call.path, routes)));
   return app;
 }
 
-function problemFrom(error: unknown, { method }: Call, reporter: ProblemReporter): Problem {
+function problemFrom(error: unknown, { method, traceId }: Call, reporter: ProblemReporter): Problem {
   if (error instanceof Refused) return error.problem;
-  reporter.alarm('http_handler_failed', error);
+  reporter.alarm('http_handler_failed', error, traceId);
   const isRead = method === 'GET' || method === 'HEAD';
   return problemOf({ code: 'internal', outcome: undefined }, isRead ? 'get' : 'write');
+}
+
+/** Before anything of the request is looked at. */
+function guarded(handler: Handler, gate: Pick<Gate, 'admit'>): Handler {
+  return async (call) => {
+    call.principal = await gate.admit(call.header('authorization'));
+    return await handler(call);
+  };
 }

@@ -6,6 +6,7 @@ import { knows, liveSiblings, only } from '@circlet/shared/causality/key-state.t
 import { TIMEOUT_MS_MIN } from '@circlet/shared/protocol/limits.ts';
 import type { FullKey } from '@circlet/shared/ring/key.ts';
 import type { Reconcile } from '../buckets/reconcile.ts';
+import type { Account } from '../core/account.ts';
 import { type Body, encodeBody } from '../core/body.ts';
 import type { ClientAnswer, Condition, NewWrite, Quorum, Reading } from '../core/client.ts';
 import { etagOf } from '../core/etag.ts';
@@ -15,8 +16,13 @@ import { invalidParameter } from './query.ts';
 import { DamagedValue, type Presenter, type Representation, represent } from './representation.ts';
 import type { WriteIds } from './write-id.ts';
 
+interface Explained {
+  /** Takes how the answer came about, if anybody is to know. */
+  readonly accounts?: Account[] | undefined;
+}
+
 /** Gets and writes of one key, as both surfaces make them: a call of its own, or one operation of a batch. */
-export interface Get {
+export interface Get extends Explained {
   readonly key: FullKey;
   readonly quorum: Quorum;
   readonly sent: SentContext | undefined;
@@ -26,7 +32,9 @@ export interface Get {
   readonly reconcile: Reconcile | undefined;
 }
 
-export interface Write {
+export interface Write extends Explained {
+  /** Who writes, by name. */
+  readonly principal: string;
   readonly key: FullKey;
   readonly quorum: Quorum;
   readonly method: 'PUT' | 'DELETE';
@@ -72,6 +80,8 @@ export interface ObjectRequestsOptions extends Presenter {
   readonly monotonicMs: () => number;
   /** Something that must not happen did. */
   readonly alarm: (event: string, error: unknown) => void;
+  /** Of the coordinator itself. */
+  readonly isOwn?: true;
 }
 
 export class ObjectRequests {
@@ -89,7 +99,8 @@ export class ObjectRequests {
   async get(get: Get): Promise<Result> {
     const { key, quorum, sent } = get;
     const beganMs = this.options.monotonicMs();
-    const answer = await this.submit({ kind: 'get', key, quorum, atMs: this.nowMs, atLeast: sent?.context });
+    const request = { kind: 'get' as const, key, quorum, atMs: this.nowMs, atLeast: sent?.context };
+    const answer = await this.submit(request, get);
     if (answer.kind !== 'read') return this.settled(key, answer, 'get');
     const { reading } = answer;
     const result = await this.shown(get, reading, 'get');
@@ -147,7 +158,8 @@ export class ObjectRequests {
     checkRepeatable(write);
     const { key } = write;
     const request = this.writeRequest(write);
-    const answer = await this.submit(write.replaces === 'named' ? request : await this.over(write, request));
+    const whole = write.replaces === 'named' ? request : await this.over(write, request);
+    const answer = await this.submit(whole, write);
     // Beside what has won so far, the tag of this write alone is that of nothing.
     const isAlone = write.method === 'PUT' && write.replaces !== 'outdated';
     if (answer.kind !== 'read') return this.settled(key, answer, 'write', isAlone);
@@ -158,18 +170,20 @@ export class ObjectRequests {
   }
 
   /** With a context of what it replaces. When that cannot be read now, the write is taken all the same, and is one more sibling. */
-  private async over({ key, replaces }: Write, request: WriteSubmission): Promise<WriteSubmission> {
+  private async over(of: Write, request: WriteSubmission): Promise<WriteSubmission> {
+    const { key, replaces } = of;
     const { quorum, write } = request;
     const beganMs = this.options.monotonicMs();
     const timeoutMs = Math.max(TIMEOUT_MS_MIN, Math.min(OVER_MS_MAX, Math.floor(quorum.timeoutMs / 4)));
-    const answer = await this.submit({
-      kind: 'get',
+    const read = {
+      kind: 'get' as const,
       key,
       // Whatever can be had: what is missed is replaced by the next.
       quorum: { ...quorum, timeoutMs, rIsFirm: false, pr: 0 },
       atMs: write.writtenAtMs,
       atLeast: undefined,
-    });
+    };
+    const answer = await this.submit(read, of);
     const inTime = { ...request, quorum: this.left(quorum, beganMs) };
     if (answer.kind !== 'read') return inTime;
     const { reading } = answer;
@@ -185,6 +199,7 @@ export class ObjectRequests {
       idempotencyKey === undefined
         ? writeIds.random()
         : writeIds.keyed({
+            principal: write.principal,
             key,
             method,
             idempotencyKey,
@@ -217,9 +232,17 @@ export class ObjectRequests {
   }
 
   /** A rejection is a bug in the pod, and by then the request may have been sent. */
-  private async submit(request: Submission): Promise<ClientAnswer> {
+  private async submit(request: Submission, { accounts }: Explained): Promise<ClientAnswer> {
     try {
-      return await this.options.port.submit(request);
+      const { port, isOwn } = this.options;
+      const isExplained = accounts !== undefined;
+      const answer = await port.submit(
+        isExplained || isOwn
+          ? { ...request, ...(isExplained && { isExplained }), ...(isOwn && { isOwn }) }
+          : request,
+      );
+      accounts?.push(...(answer.accounts ?? []));
+      return answer;
     } catch (error) {
       this.options.alarm('submit_failed', error);
       const outcome = request.kind === 'write' ? 'unknown' : undefined;
@@ -262,11 +285,20 @@ export class ObjectRequests {
         };
       }
       case 'failed':
-        return { kind: 'failed', problem: problemOf(answer.failure, request) };
+        return {
+          kind: 'failed',
+          problem: { ...problemOf(answer.failure, request), ...whyOf(answer) },
+        };
       default:
         return unreachable(answer);
     }
   }
+}
+
+/** For want of replicas alone: nothing else is about them. */
+function whyOf({ failure, accounts }: Extract<ClientAnswer, { kind: 'failed' }>): Pick<Problem, 'accounts'> {
+  const isForReplicas = ['quorum_unavailable', 'timeout', 'stale_replicas'].includes(failure.code);
+  return isForReplicas && accounts !== undefined ? { accounts } : {};
 }
 
 /** Whatever is there is replaced by the rules of a bucket that may have others by now: they are in force within five seconds. */

@@ -353,6 +353,7 @@ describe('HEAD', () => {
     expect(await head.text()).toBe('');
     const { 'content-length': stated, 'content-type': type, ...others } = Object.fromEntries(head.headers);
     const { 'content-type': wantedType, ...wanted } = Object.fromEntries(read.headers);
+    for (const of of [others, wanted]) of['circlet-trace-id'] = 'of each its own';
     // The boundary of a multipart answer is drawn anew each time.
     expect(type?.split(';')[0]).toBe(wantedType?.split(';')[0]);
     expect(others).toEqual(wanted);

@@ -1,10 +1,13 @@
 import type { FullKey } from '@circlet/shared/ring/key.ts';
+import type { Right } from '../access/principal.ts';
 import type { BucketRules, Buckets } from '../buckets/buckets.ts';
 import type { WallClock } from '../buckets/wall-clock.ts';
 import { prefersJson } from './accept.ts';
 import type { Call } from './call.ts';
+import type { Account } from '../core/account.ts';
+import { EXPLAIN_HEADER, explanationOf } from './explanation.ts';
 import { httpDate } from './http-date.ts';
-import { keyInPath } from './key-path.ts';
+import { bucketOf, keyInPath } from './key-path.ts';
 import { type HttpLimits, SIBLINGS_ANSWER_BYTES_MAX } from './limits.ts';
 import { multipart } from './multipart.ts';
 import { checkedContentType, META_HEADER, metaOf, TTL_HEADER, ttlOf } from './object-headers.ts';
@@ -48,17 +51,21 @@ export class Objects {
 
   async get(call: Call): Promise<Handled> {
     const key = keyInPath(call.path, OBJECTS_PREFIX);
+    demand(call, 'read', key);
     const { preset, reconcile } = await this.options.buckets.of(key);
-    const { quorum } = this.params(call, preset);
+    const { quorum, isExplained } = this.params(call, preset);
+    if (isExplained) demand(call, 'admin', key);
+    const accounts = isExplained ? [] : undefined;
     const conditions = readConditions(call);
     const sent = this.options.requests.accept(key, call.header('circlet-context'));
     const bytesMax = SIBLINGS_ANSWER_BYTES_MAX;
-    const result = await this.options.requests.get({ key, quorum, sent, bytesMax, reconcile });
-    return this.shortcut(conditions, result) ?? this.answer(call, result);
+    const result = await this.options.requests.get({ key, quorum, sent, bytesMax, reconcile, accounts });
+    return explained(call, accounts, this.shortcut(conditions, result) ?? this.answer(call, result));
   }
 
   async put(call: Call): Promise<Handled> {
     const key = keyInPath(call.path, OBJECTS_PREFIX);
+    demand(call, 'write', key);
     const rules = await this.options.buckets.of(key);
     const head = this.writeHead(call, key, rules);
     checkCoding(call);
@@ -72,12 +79,13 @@ export class Objects {
     if (isTimed) this.options.clock.check();
     const replaces = replacedByPut(isOverwritten, head);
     const result = await this.options.requests.write({ ...head, method: 'PUT', body, ...lives, replaces });
-    return this.answer(call, result);
+    return explained(call, head.accounts, this.answer(call, result));
   }
 
   async delete(call: Call): Promise<Handled> {
     // A value that was deleted is not there to be returned, and a 404 would say that nothing was done.
     const key = keyInPath(call.path, OBJECTS_PREFIX);
+    demand(call, 'write', key);
     const head = { ...this.writeHead(call, key, await this.options.buckets.of(key)), returnValue: false };
     const result = await this.options.requests.write({
       ...head,
@@ -86,18 +94,34 @@ export class Objects {
       ttlSeconds: undefined,
       replaces: 'named',
     });
-    return this.answer(call, result);
+    return explained(call, head.accounts, this.answer(call, result));
   }
 
   /** What the head of a write says, checked before a byte of its body is taken. */
   private writeHead(call: Call, key: FullKey, { preset, reconcile, isTimed }: BucketRules): WriteHead {
-    const { quorum, returnValue } = this.params(call, preset);
+    const { quorum, returnValue, isExplained } = this.params(call, preset);
     const condition = writeCondition(call);
+    // Whether a condition holds says what is there.
+    if (returnValue || condition !== undefined) demand(call, 'read', key);
+    if (isExplained) demand(call, 'admin', key);
+    const accounts = isExplained ? [] : undefined;
     const sent = this.options.requests.accept(key, call.header('circlet-context'));
     const idempotencyKey = checkedIdempotencyKey(call.header('idempotency-key'));
     if (isTimed) this.options.clock.check();
     const bytesMax = SIBLINGS_ANSWER_BYTES_MAX;
-    return { key, quorum, sent, condition, idempotencyKey, returnValue, bytesMax, reconcile };
+    const principal = call.principal.name;
+    return {
+      key,
+      quorum,
+      sent,
+      condition,
+      idempotencyKey,
+      returnValue,
+      bytesMax,
+      reconcile,
+      accounts,
+      principal,
+    };
   }
 
   private params(call: Call, preset: Preset): ObjectParams {
@@ -115,7 +139,7 @@ export class Objects {
   }
 
   private answer(call: Call, result: Result): Handled {
-    if (result.kind === 'failed') return { problem: result.problem, headers: {} };
+    if (result.kind === 'failed') return { problem: seenBy(call, result.problem), headers: {} };
     if (result.kind === 'shown') return this.show(call, result.representation);
     return { status: 204, headers: withToken(tagged(result.etag), result.token), body: null };
   }
@@ -136,6 +160,23 @@ export class Objects {
     const { contentType, body } = multipart(representation.parts, this.options.randomBytes);
     return { status: 300, headers: siblingsHeaders(contentType, representation), body };
   }
+}
+
+function explained(call: Call, accounts: readonly Account[] | undefined, handled: Handled): Handled {
+  if (accounts === undefined) return handled;
+  const text = JSON.stringify(explanationOf(call.traceId, accounts));
+  return { ...handled, headers: { ...handled.headers, [EXPLAIN_HEADER]: text } };
+}
+
+function demand({ principal }: Call, right: Right, key: FullKey): void {
+  principal.demand(right, bucketOf(key));
+}
+
+/** How it came about is for those who may ask for that. */
+function seenBy({ path, principal }: Call, problem: Problem): Problem {
+  if (problem.accounts === undefined) return problem;
+  const isSeen = principal.may('admin', bucketOf(keyInPath(path, OBJECTS_PREFIX)));
+  return isSeen ? problem : { ...problem, accounts: undefined };
 }
 
 const NOT_MATCHED: Problem = {

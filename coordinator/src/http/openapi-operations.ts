@@ -9,6 +9,7 @@ import {
 } from './batch-schema.ts';
 import { bucketSchema, bucketsSchema, propertiesSchema } from '../buckets/properties.ts';
 import { clusterSchema, locationSchema, nodesSchema, ringSchema } from './cluster-schema.ts';
+import { explanationSchema } from './explanation.ts';
 import { healthSchema } from './health.ts';
 import { type ProblemCode, problemSchema } from './problems.ts';
 import type { RouteId } from './routes.ts';
@@ -38,6 +39,8 @@ export type Content = 'bytes' | 'siblings' | z.ZodType;
 export const HEADERS = {
   'Circlet-Context':
     'The causal context: opaque, and good for this key only. Send back what you were given with what you write.',
+  'Circlet-Explain': 'With `explain=1`: how the answer came about, an `Explanation` in JSON.',
+  'Circlet-Trace-Id': 'Names the request in logs and traces. On every answer.',
   'Circlet-Meta-*': 'Metadata kept with the value: any names with this prefix, 4 KiB in all.',
   'Circlet-Siblings-Omitted':
     'How many concurrent values did not fit. The context does not cover them, so they survive a write that names it.',
@@ -67,6 +70,7 @@ const siblingsSchema = z
 /** The schemas that have names in the document. */
 export const NAMED_SCHEMAS = [
   problemSchema,
+  explanationSchema,
   siblingSchema,
   siblingsSchema,
   operationSchema,

@@ -120,7 +120,7 @@ function responsesOf({ answers, problems }: OperationDoc): Json {
 function response({ description, headers = [], content }: AnswerDoc): Json {
   return {
     description,
-    ...(headers.length === 0 ? {} : { headers: headerObjects(headers) }),
+    headers: headerObjects([...headers, 'Circlet-Trace-Id']),
     ...(content === undefined ? {} : { content: contentOf(content) }),
   };
 }
@@ -138,7 +138,10 @@ function byStatus(codes: readonly ProblemCode[]): Record<string, ProblemCode[]> 
 function problemResponse(codes: readonly ProblemCode[]): Json {
   return {
     description: codes.map((code) => `\`${code}\`: ${PROBLEMS[code].title}.`).join(' '),
-    ...(codes.includes('overloaded') ? { headers: headerObjects(['Retry-After']) } : {}),
+    headers: headerObjects([
+      ...(codes.includes('overloaded') ? (['Retry-After'] as const) : []),
+      'Circlet-Trace-Id',
+    ]),
     content: { 'application/problem+json': { schema: jsonSchema(problemSchema) } },
   };
 }

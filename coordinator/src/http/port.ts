@@ -31,7 +31,10 @@ export interface AdminPort {
 
 type WithoutId<R> = R extends ClientRequest ? Omit<R, 'id'> : never;
 /** A request whose number among those of the process is the pod's business. */
-export type Submission = WithoutId<ClientRequest>;
+export type Submission = WithoutId<ClientRequest> & {
+  /** No client asked for it: it is in nobody's trace and in no figure. */
+  readonly isOwn?: true;
+};
 export type WriteSubmission = Extract<Submission, { readonly kind: 'write' }>;
 
 /** The cluster as this coordinator sees it at this moment. */

@@ -2,7 +2,6 @@ import type { Notice } from '@circlet/shared/machine.ts';
 import type { Call } from './call.ts';
 import { type Problem, type ProblemBody, problemBody, problemReply, statusOf } from './problems.ts';
 import type { HeaderFields, Reply } from './reply.ts';
-import { traceIdOf } from './trace-id.ts';
 
 /**
  * Where a problem leaves the pod: as an answer to the client and as one line for the operator, under one trace id. The
@@ -10,7 +9,6 @@ import { traceIdOf } from './trace-id.ts';
  */
 export interface ProblemReporterOptions {
   readonly log: (notice: Notice) => void;
-  readonly randomBytes: (n: number) => Uint8Array;
 }
 
 export class ProblemReporter {
@@ -21,7 +19,7 @@ export class ProblemReporter {
   }
 
   reply(call: Call, route: string, problem: Problem, headers?: HeaderFields): Reply {
-    const traceId = this.traceId(call);
+    const { traceId } = call;
     const { code, reason } = problem;
     const fields = { code, status: statusOf(problem), route, method: call.method, traceId };
     this.options.log({
@@ -35,7 +33,7 @@ export class ProblemReporter {
   /** One line for all that went wrong in a batch: how often each code. */
   batch(call: Call, problems: readonly Problem[]): readonly ProblemBody[] {
     if (problems.length === 0) return [];
-    const traceId = this.traceId(call);
+    const { traceId } = call;
     const counts: Record<string, number> = {};
     for (const { code } of problems) counts[code] = (counts[code] ?? 0) + 1;
     const level =
@@ -45,18 +43,10 @@ export class ProblemReporter {
   }
 
   /** Something that must not happen did. The stack goes here, and nowhere else. */
-  alarm(event: string, error: unknown): void {
+  alarm(event: string, error: unknown, traceId?: string): void {
     const stack = error instanceof Error ? (error.stack ?? error.name) : 'not an Error';
-    this.options.log({ level: 'alarm', event, fields: { stack } });
+    this.options.log({ level: 'alarm', event, fields: { stack, ...(traceId && { traceId }) } });
   }
-
-  private traceId(call: Call): string {
-    return traceIdOf(call.header('traceparent')) ?? freshTraceId(this.options.randomBytes);
-  }
-}
-
-export function freshTraceId(randomBytes: (n: number) => Uint8Array): string {
-  return Buffer.from(randomBytes(16)).toString('hex');
 }
 
 const SEVERITY: readonly Notice['level'][] = ['debug', 'info', 'warn', 'alarm'];

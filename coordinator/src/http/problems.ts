@@ -1,6 +1,8 @@
 import { unreachable } from '@circlet/shared/assert.ts';
 import * as z from 'zod';
+import type { Account } from '../core/account.ts';
 import type { Failure, Outcome } from '../core/client.ts';
+import { explanationOf, explanationSchema } from './explanation.ts';
 import type { HeaderFields, Reply } from './reply.ts';
 
 /**
@@ -12,6 +14,8 @@ export const PROBLEMS = {
   invalid_parameter: { status: 400, title: 'A parameter, header or field is not valid' },
   invalid_key: { status: 400, title: 'The bucket or key is not valid' },
   invalid_context: { status: 400, title: 'The causal context is not valid' },
+  unauthorized: { status: 401, title: 'Credentials are missing or not valid' },
+  forbidden: { status: 403, title: 'The credentials do not allow this' },
   not_found: { status: 404, title: 'Nothing is here' },
   method_not_allowed: { status: 405, title: 'The method is not allowed here' },
   request_timeout: { status: 408, title: 'The request took too long to arrive' },
@@ -49,6 +53,8 @@ export interface Problem {
   readonly outcome?: Outcome;
   readonly etag?: string;
   readonly retryAfterMs?: number;
+  /** How it came to this, where that was for want of replicas. */
+  readonly accounts?: readonly Account[] | undefined;
 }
 
 export interface ProblemWithHeaders {
@@ -102,6 +108,7 @@ export const problemSchema = z
         'Of a write. `none`: it can never appear. `unknown`: some replica may hold it, and it may appear later.',
       ),
     etag: z.string().optional().describe('The tag of what is there, when a precondition failed.'),
+    explain: explanationSchema.optional().describe('Of a request that failed for want of replicas.'),
   })
   .meta({ id: 'Problem', description: 'RFC 9457 problem details.' });
 
@@ -112,7 +119,7 @@ export function statusOf({ code, status }: Problem): number {
 }
 
 export function problemBody(problem: Problem, traceId: string): ProblemBody {
-  const { code, detail, status: _status, retryAfterMs: _retryAfterMs, ...rest } = problem;
+  const { code, detail, status: _status, retryAfterMs: _retryAfterMs, accounts, ...rest } = problem;
   return {
     type: `urn:circlet:problem:${code}`,
     title: PROBLEMS[code].title,
@@ -121,6 +128,7 @@ export function problemBody(problem: Problem, traceId: string): ProblemBody {
     detail,
     traceId,
     ...rest,
+    ...(accounts === undefined ? {} : { explain: explanationOf(traceId, accounts) }),
   };
 }
 
@@ -130,6 +138,7 @@ export function problemReply(problem: Problem, traceId: string, headers: HeaderF
     'Cache-Control': 'no-store',
     ...headers,
   };
+  if (problem.code === 'unauthorized') all['WWW-Authenticate'] = 'Bearer';
   if (problem.retryAfterMs !== undefined)
     all['Retry-After'] = `${Math.max(1, Math.ceil(problem.retryAfterMs / 1000))}`;
   return { status: statusOf(problem), headers: all, body: JSON.stringify(problemBody(problem, traceId)) };

@@ -16,6 +16,8 @@ export interface ObjectParams {
   readonly quorum: Quorum;
   /** A put answers like a get that is at least as new as it. */
   readonly returnValue: boolean;
+  /** The answer says how it came about. */
+  readonly isExplained: boolean;
 }
 
 export function objectParams(query: string, replicas: number, preset = NO_PRESET): ObjectParams {
@@ -24,7 +26,8 @@ export function objectParams(query: string, replicas: number, preset = NO_PRESET
   const parsed = rules.object.safeParse(parseQuery(query));
   if (!parsed.success) throw refusalOf(parsed.error.issues[0], rules.object);
   const quorum = quorumOf({ ...preset, ...parsed.data }, replicas);
-  return { quorum, returnValue: parsed.data.returnvalue === '1' };
+  const { returnvalue, explain } = parsed.data;
+  return { quorum, returnValue: returnvalue === '1', isExplained: explain === '1' };
 }
 
 /** Of a batch: what holds for each operation in it, beside what its bucket says. */
@@ -88,7 +91,7 @@ function schemasFor(replicas: number) {
       .describe('Whether a node may stand in for an owner that cannot be reached. Default true.'),
   });
   const object = batch.extend({
-    explain: z.enum(['1']).optional().describe('Reserved: accepted, and without effect yet.'),
+    explain: z.enum(['1']).optional().describe('The answer says in `Circlet-Explain` how it came about.'),
     returnvalue: z.enum(['1']).optional().describe('A put answers like a get.'),
   });
   const list = z.strictObject({
@@ -146,7 +149,10 @@ const rules: Rules[] = [];
 /** N changes with the topology only, and there are few: each has its schemas and defaults made once. */
 export function rulesOf(replicas: number): Rules {
   const n = Math.min(replicas, REPLICAS_MAX);
-  return (rules[n] ??= { ...schemasFor(n), defaults: { quorum: quorumOf({}, n), returnValue: false } });
+  return (rules[n] ??= {
+    ...schemasFor(n),
+    defaults: { quorum: quorumOf({}, n), returnValue: false, isExplained: false },
+  });
 }
 
 /** Names the parameter, which is one of ours, but never repeats the value or a name that is not. */

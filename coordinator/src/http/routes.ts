@@ -16,10 +16,10 @@ export const ROUTES = [
   { id: 'nodes', method: 'GET', path: '/v1/cluster/nodes' },
   { id: 'ring', method: 'GET', path: '/v1/cluster/ring' },
   { id: 'locate', method: 'GET', path: '/v1/cluster/locate/{bucket}/{key}' },
-  { id: 'startup', method: 'GET', path: '/healthz/startup' },
-  { id: 'live', method: 'GET', path: '/healthz/live' },
-  { id: 'ready', method: 'GET', path: '/healthz/ready' },
-  { id: 'openapi', method: 'GET', path: '/openapi.json' },
+  { id: 'startup', method: 'GET', path: '/healthz/startup', isOpen: true },
+  { id: 'live', method: 'GET', path: '/healthz/live', isOpen: true },
+  { id: 'ready', method: 'GET', path: '/healthz/ready', isOpen: true },
+  { id: 'openapi', method: 'GET', path: '/openapi.json', isOpen: true },
 ] as const;
 
 /** Of the admin listener alone. */
@@ -39,6 +39,8 @@ export interface AnyRoute<Id extends string = string> {
   readonly id: Id;
   readonly method: 'GET' | 'HEAD' | 'PUT' | 'DELETE' | 'POST';
   readonly path: string;
+  /** To those as well who have no credentials. */
+  readonly isOpen?: true;
 }
 
 export type Route = (typeof ROUTES)[number];

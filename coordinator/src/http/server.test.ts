@@ -319,7 +319,11 @@ describe('what is no HTTP', () => {
       {
         level: 'info',
         event: 'http_malformed',
-        fields: { code: 'bad_request', cause: 'HPE_INVALID_METHOD' },
+        fields: {
+          code: 'bad_request',
+          cause: 'HPE_INVALID_METHOD',
+          traceId: expect.stringMatching(/^[0-9a-f]{32}$/),
+        },
       },
     ]);
   });

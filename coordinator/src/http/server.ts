@@ -6,6 +6,7 @@ import {
   type ServerResponse,
   STATUS_CODES,
 } from 'node:http';
+import { createServer as createSecureServer } from 'node:https';
 import type { Socket } from 'node:net';
 import { promisify } from 'node:util';
 import { getRequestListener, RequestError } from '@hono/node-server';
@@ -13,10 +14,10 @@ import { assert } from '@circlet/shared/assert.ts';
 import type { Notice } from '@circlet/shared/machine.ts';
 import { TIMEOUT_MS_MAX } from '@circlet/shared/protocol/limits.ts';
 import type { App } from './mount.ts';
-import { freshTraceId } from './problem-reporter.ts';
 import { problemOf, problemReply, type ProblemWithHeaders } from './problems.ts';
 import { type HeaderFields, type Reply, toResponse } from './reply.ts';
 import { invitations } from './request-body.ts';
+import { TRACE_HEADER, traceIdOf, TraceIds } from './trace-id.ts';
 import { HEAD_TOO_LARGE, type ParserError, unparsed } from './unparsed.ts';
 
 /**
@@ -30,6 +31,14 @@ export interface ServeOptions {
   readonly log: (notice: Notice) => void;
   readonly randomBytes: (n: number) => Uint8Array;
   readonly bounds?: Partial<ServerBounds>;
+  /** Undefined: what is said is not encrypted. */
+  readonly tls?: Tls | undefined;
+}
+
+/** In PEM. */
+export interface Tls {
+  readonly cert: string;
+  readonly key: string;
 }
 
 export interface ServerBounds {
@@ -70,7 +79,11 @@ export interface HttpServer {
 
 export function serveHttp(app: App, options: ServeOptions): Promise<HttpServer> {
   const bounds = { ...DEFAULT_SERVER_BOUNDS, ...options.bounds };
-  const server = createServer(nodeOptions(bounds));
+  const { tls } = options;
+  const server =
+    tls === undefined
+      ? createServer(nodeOptions(bounds))
+      : createSecureServer({ ...nodeOptions(bounds), ...tls, minVersion: 'TLSv1.2' });
   server.timeout = bounds.silenceTimeoutMs;
   server.maxConnections = bounds.connectionsMax;
   // Counted below instead: some versions of Node drop what exceeds their maximum in silence, an If-Match maybe.
@@ -110,10 +123,12 @@ function nodeOptions(bounds: ServerBounds): ServerOptions {
 
 function listenTo(server: Server, app: App, options: ServeOptions, bounds: ServerBounds): void {
   const { log } = options;
+  const traceIds = new TraceIds(options.randomBytes);
   /** What never became a request of the application: told, logged, and the last on its connection. */
-  const refuse = ({ problem, headers }: ProblemWithHeaders, cause: string): Reply => {
-    log({ level: 'info', event: 'http_malformed', fields: { code: problem.code, cause } });
-    return problemReply(problem, freshTraceId(options.randomBytes), { ...headers, Connection: 'close' });
+  const refuse = ({ problem, headers }: ProblemWithHeaders, cause: string, traceparent?: string): Reply => {
+    const traceId = traceIdOf(traceparent) ?? traceIds.next();
+    log({ level: 'info', event: 'http_malformed', fields: { code: problem.code, cause, traceId } });
+    return problemReply(problem, traceId, { ...headers, [TRACE_HEADER]: traceId, Connection: 'close' });
   };
   const listener = getRequestListener(app.fetch, {
     // What HTTP/1.0 does not say.
@@ -131,7 +146,7 @@ function listenTo(server: Server, app: App, options: ServeOptions, bounds: Serve
     if (refused === undefined) {
       void listener(incoming, outgoing);
     } else {
-      const reply = refuse(refused.answer, refused.cause);
+      const reply = refuse(refused.answer, refused.cause, incoming.headers['traceparent']?.toString());
       outgoing.writeHead(reply.status, measured(reply)).end(reply.body);
     }
   });

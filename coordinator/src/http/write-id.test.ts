@@ -5,6 +5,7 @@ import { checkedIdempotencyKey, type KeyedWrite, WriteIds } from './write-id.ts'
 const keyOf = (bucket: string, key: string) => fullKey(Buffer.from(bucket), Buffer.from(key));
 
 const WRITE: KeyedWrite = {
+  principal: 'anonymous',
   key: keyOf('b', 'k'),
   method: 'PUT',
   idempotencyKey: 'order-17',
@@ -14,14 +15,13 @@ const WRITE: KeyedWrite = {
   etags: undefined,
 };
 
-const ids = (principal = 'anonymous') => new WriteIds((n) => new Uint8Array(n), principal);
-const keyed = (change: Partial<KeyedWrite> = {}, principal?: string) =>
-  ids(principal).keyed({ ...WRITE, ...change });
+const ids = () => new WriteIds((n) => new Uint8Array(n));
+const keyed = (change: Partial<KeyedWrite> = {}) => ids().keyed({ ...WRITE, ...change });
 
 describe('a random write-id', () => {
   it('has 16 bytes and uses each random byte once', () => {
     let drawn = 0;
-    const source = new WriteIds((n) => Uint8Array.from({ length: n }, () => drawn++ % 251), 'anonymous');
+    const source = new WriteIds((n) => Uint8Array.from({ length: n }, () => drawn++ % 251));
     const seen = Array.from({ length: 1_000 }, () => source.random());
     expect(seen.every((id) => id.length === 16)).toBe(true);
     expect(seen.join('')).toBe(
@@ -52,7 +52,7 @@ describe('a write-id under an Idempotency-Key', () => {
     ['bucket', keyed({ key: keyOf('bk', '') })],
     ['method', keyed({ method: 'DELETE' })],
     ['Idempotency-Key', keyed({ idempotencyKey: 'order-18' })],
-    ['principal', keyed({}, 'somebody')],
+    ['principal', keyed({ principal: 'somebody' })],
   ])('with another %s is another write', (_, other) => {
     expect(other.slice(0, 8)).not.toBe(keyed().slice(0, 8));
   });

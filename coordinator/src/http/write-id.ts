@@ -15,13 +15,11 @@ import { invalidParameter } from './query.ts';
  */
 export class WriteIds {
   private readonly randomBytes: (n: number) => Uint8Array;
-  private readonly principal: string;
   private pool = Buffer.alloc(0);
   private at = 0;
 
-  constructor(randomBytes: (n: number) => Uint8Array, principal: string) {
+  constructor(randomBytes: (n: number) => Uint8Array) {
     this.randomBytes = randomBytes;
-    this.principal = principal;
   }
 
   random(): WriteId {
@@ -35,14 +33,16 @@ export class WriteIds {
   }
 
   keyed(write: KeyedWrite): WriteId {
-    const { key, method, idempotencyKey, body, ttlSeconds, context, etags } = write;
-    const retry = digest8(Buffer.from(this.principal), key, Buffer.from(method), Buffer.from(idempotencyKey));
+    const { principal, key, method, idempotencyKey, body, ttlSeconds, context, etags } = write;
+    const retry = digest8(Buffer.from(principal), key, Buffer.from(method), Buffer.from(idempotencyKey));
     const texts = [context ?? '', ...(etags ?? []), ...(ttlSeconds === undefined ? [] : [`${ttlSeconds} s`])];
     return retry + digest8(body, ...texts.map((text) => Buffer.from(text)));
   }
 }
 
 export interface KeyedWrite {
+  /** By name: nobody's retries are another's. */
+  readonly principal: string;
   readonly key: FullKey;
   readonly method: 'PUT' | 'DELETE';
   readonly idempotencyKey: string;

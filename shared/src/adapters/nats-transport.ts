@@ -1,24 +1,42 @@
 import { once } from 'node:events';
+import { readFileSync } from 'node:fs';
 import { createConnection } from 'node:net';
 import { setTimeout as delay } from 'node:timers/promises';
-import { must } from '../assert.ts';
 import {
   connect,
+  type ConnectionOptions,
   errors,
   type NatsConnection,
+  nkeyAuthenticator,
   type Status,
   type Subscription,
 } from '@nats-io/transport-node';
+import { must } from '../assert.ts';
+import type { NatsCredentials } from '../cluster-options.ts';
 import type { Transport, TransportListener } from '../host/ports.ts';
 import type { Role } from '../machine.ts';
 import { PAYLOAD_BYTES_MAX } from '../protocol/limits.ts';
-import { listenSubjects, undeliveredPrefix } from '../protocol/subjects.ts';
+import { conversationOf, listenSubjects, undeliveredPrefix } from '../protocol/subjects.ts';
 
 export interface NatsOptions {
   readonly servers: readonly string[];
   readonly cluster: string;
   readonly role: Role;
   readonly name: string;
+  readonly credentials?: NatsCredentials | undefined;
+}
+
+/** Files are read at each connection, as Secrets are mounted: what is rotated is in force with the next. */
+function secured({ nkeyFile, caFile, certFile, keyFile }: NatsCredentials): ConnectionOptions {
+  const seed = () => new TextEncoder().encode(readFileSync(nkeyFile, 'utf8').trim());
+  // A file that is not there or holds no seed is said at the start, not at the first connection.
+  seed();
+  const files = { caFile, certFile, keyFile };
+  const given = Object.entries(files).filter(([, file]) => file !== undefined);
+  return {
+    authenticator: nkeyAuthenticator(seed),
+    ...(given.length === 0 ? {} : { tls: Object.fromEntries(given) }),
+  };
 }
 
 /** Carries frames over core NATS, at most once. */
@@ -34,6 +52,8 @@ export interface NatsTransport extends Transport {
  * server costs about 100 ms, a frozen one some 4 s, because a hung connection shows only in missed pings.
  */
 export async function connectNats(options: NatsOptions): Promise<NatsTransport> {
+  // A file that is not there or holds no seed is said now.
+  if (options.credentials !== undefined) secured(options.credentials);
   for (const server of options.servers) placeOf(server);
   const connection = must(await dialled(options.servers, options), 'it is never over');
   const payloadBytesMax = connection.info?.max_payload ?? 0;
@@ -52,7 +72,7 @@ export async function connectNats(options: NatsOptions): Promise<NatsTransport> 
  */
 async function dialled(
   servers: readonly string[],
-  { role, name }: NatsOptions,
+  { role, name, credentials }: NatsOptions,
   isOver?: () => boolean,
 ): Promise<NatsConnection | undefined> {
   for (let i = Math.floor(Math.random() * servers.length); ; i++) {
@@ -70,6 +90,7 @@ async function dialled(
         maxPingOut: 2,
         timeout: DIAL_MS,
         noAsyncTraces: true,
+        ...(credentials === undefined ? {} : secured(credentials)),
       });
       if (!connection.isClosed()) return connection;
     } catch (error) {
@@ -185,14 +206,15 @@ class Connected implements NatsTransport {
 
   private subscribe(connection: NatsConnection, listener: TransportListener): void {
     const { cluster, role, name } = this.options;
-    this.subscriptions = listenSubjects(cluster, role, name).map((subject) =>
-      connection.subscribe(subject, {
+    this.subscriptions = listenSubjects(cluster, role, name).map((subject) => {
+      const conversation = conversationOf(subject);
+      return connection.subscribe(subject, {
         callback: (error, message) => {
           // Frames say who sent them; a reply subject that a peer chose is never used.
-          if (error === null) listener.frame(message.data);
+          if (error === null) listener.frame(message.data, conversation);
         },
-      }),
-    );
+      });
+    });
     connection.subscribe(`${this.undelivered}*`, {
       callback: (error, message) => {
         // Only the server's own 503 status, an empty message, says "no responders".

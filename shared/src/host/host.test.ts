@@ -580,6 +580,24 @@ describe('a frame to an earlier life', () => {
   });
 });
 
+it.each([
+  ['coordinator', 'request', true],
+  ['coordinator', 'peer', false],
+  ['coordinator', 'reply', false],
+  ['storage', 'peer', true],
+  ['storage', 'reply', true],
+  ['storage', 'request', false],
+  ['storage', 'discover', false],
+] as const)('a frame of a %s that is heard as a %s is handled: %s', (role, conversation, isHandled) => {
+  const rig = new Rig().started();
+  rig.bus.frame(frameOf({ ...PEER, role, toBoot: undefined }, read(1)), conversation);
+  rig.settle();
+  expect([rig.log.includes('handle read'), rig.events()]).toEqual([
+    isHandled,
+    isHandled ? [] : ['bad_frame'],
+  ]);
+});
+
 describe('a frame that comes twice (rule 14)', () => {
   const handled = (rig: Rig) => rig.log.filter((line) => line.startsWith('handle'));
   const frame = frameOf(PEER, read(1), merge(2));
@@ -747,5 +765,53 @@ describe('a frame that comes twice (rule 14)', () => {
     expect(rig.lives).toHaveLength(7);
     expect(rig.frames.length).toBe(2 * (300 - 6));
     expect(numbers.size).toBe(rig.frames.length);
+  });
+});
+
+describe('an onlooker', () => {
+  const traced: Message = { kind: 'traced', traceId: 't'.repeat(16), spanId: 's'.repeat(8) };
+
+  it('is told what requests belong to and how turns went, and its word travels before theirs', () => {
+    const told: string[] = [];
+    const rig = new Rig({
+      onlooker: {
+        isInterested: true,
+        traced: (message) => told.push(`traced ${message.kind}`),
+        before: (message) => (message.kind === 'merge' ? traced : undefined),
+        turned: ({ events, effects }) => told.push(`turned ${events.length} ${effects.length}`),
+      },
+    }).started();
+    told.length = 0;
+    rig.script = (event) => (event.kind === 'message' ? [sendTo('p', merge(8)), sendTo('p', echo(9))] : []);
+    rig.arrive(traced, read(1));
+    rig.settle();
+    expect(told).toEqual(['traced read', 'turned 1 2']);
+    expect(rig.frames[0]?.messages.map(({ kind }) => kind)).toEqual(['traced', 'merge', 'echo']);
+  });
+
+  it('has its word in the same frame as what it is about, also when that has no room in the last one', () => {
+    const rig = new Rig({
+      onlooker: {
+        isInterested: false,
+        traced: () => undefined,
+        before: () => traced,
+        turned: () => undefined,
+      },
+    }).started();
+    // 1 MB is a frame: two of these are none.
+    const large = (id: number): Message => ({ ...merge(id), state: new Uint8Array(600_000) });
+    rig.script = (event) => (event.kind === 'message' ? [sendTo('p', large(8)), sendTo('p', large(9))] : []);
+    rig.arrive(read(1));
+    rig.settle();
+    expect(rig.frames).toHaveLength(2);
+    for (const { messages } of rig.frames)
+      expect(messages.slice(0, 2).map(({ kind }) => kind)).toEqual(['traced', 'merge']);
+  });
+
+  it('is not needed: what is said for it reaches no machine', () => {
+    const rig = new Rig().started();
+    rig.arrive(traced, read(1));
+    rig.settle();
+    expect(rig.log.filter((line) => line.startsWith('handle'))).toEqual(['handle read']);
   });
 });

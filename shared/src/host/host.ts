@@ -2,10 +2,13 @@ import { DecodeError, Reader } from '../codec/bytes.ts';
 import type { Address, Machine, Notice, Notify, Now, Schedule, Send } from '../machine.ts';
 import { addressOf, type FrameHeader, readHeader, readMessages } from '../protocol/frame.ts';
 import { isReplicaRequest, type Message, type ReplicaRequest } from '../protocol/message.ts';
+import { type Conversation, mayTakePart } from '../protocol/subjects.ts';
+import type { Onlooker } from './onlooker.ts';
 import { type Identity, Outbox } from './outbox.ts';
 import type { Clock, Scheduler, Transaction, Transport } from './ports.ts';
 import { Received } from './received.ts';
 import { TimerQueue } from './timer-queue.ts';
+import { Traffic } from './traffic.ts';
 
 /**
  * The thin host around a machine (law 1): it queues events, handles a batch of them in one transaction, and performs
@@ -55,6 +58,7 @@ export interface HostOptions<Event, Timer, Answer> {
   readonly dropped?: (event: Event | HostEvent<Timer>) => void;
   /** The machine was discarded: nothing that was under way will be answered. */
   readonly discarded?: () => void;
+  readonly onlooker?: Onlooker<Event | HostEvent<Timer>, HostEffect<Timer, Answer>> | undefined;
 }
 
 /** Events handled in one transaction: long enough to share an fsync, short enough to keep answering. */
@@ -66,6 +70,7 @@ const INBOX_BYTES_MAX = 64 * 1024 * 1024;
 const FAILURES_MAX = 10;
 
 export class Host<Event, Timer, Answer> {
+  readonly traffic = new Traffic();
   private readonly options: HostOptions<Event, Timer, Answer>;
   private machine: Machine<Event | HostEvent<Timer>, HostEffect<Timer, Answer>>;
   private outbox: Outbox;
@@ -85,9 +90,9 @@ export class Host<Event, Timer, Answer> {
     this.options = options;
     this.identity = options.identity;
     this.machine = options.build(this.identity.boot);
-    this.outbox = new Outbox(this.identity, options.transport);
+    this.outbox = new Outbox(this.identity, options.transport, this.traffic);
     options.transport.listen({
-      frame: (bytes) => this.receive(bytes),
+      frame: (bytes, conversation) => this.receive(bytes, conversation),
       undelivered: (token) => this.undelivered(token),
       connected: (up) => {
         this.busUp = up;
@@ -115,7 +120,7 @@ export class Host<Event, Timer, Answer> {
     this.stopped = true;
   }
 
-  private receive(bytes: Uint8Array): void {
+  private receive(bytes: Uint8Array, conversation: Conversation | undefined): void {
     if (this.stopped) return;
     let header: FrameHeader;
     let messages: readonly Message[];
@@ -123,21 +128,34 @@ export class Host<Event, Timer, Answer> {
       const reader = new Reader(bytes);
       header = readHeader(reader);
       if (header.cluster !== this.identity.clusterMark) return this.refuse('wrong_cluster', header);
+      // Who has the credential of one role may not speak for the other.
+      if (conversation !== undefined && !mayTakePart(header.role, conversation))
+        return this.refuse('wrong_role', header);
       // Addressed to an earlier life of this pod. Storage pods answer that; replies to a dead coordinator are moot.
       if (header.toBoot !== undefined && header.toBoot !== this.boot && this.identity.role === 'coordinator')
         return;
-      if (!this.received.isFirst(header.boot, header.number, this.options.clock.now().monoMs)) return;
+      const { monoMs } = this.options.clock.now();
+      if (this.received.isFull(header.boot, monoMs)) return this.refuse('too_many_senders', header);
+      if (!this.received.isFirst(header.boot, header.number, monoMs)) return;
       messages = readMessages(reader);
+      if (conversation === 'discover' && messages.some(({ kind }) => kind !== 'topologyAsk'))
+        return this.refuse('wrong_conversation', header);
     } catch (error) {
       if (!(error instanceof DecodeError)) throw error;
       return this.refuse(error.message);
     }
     const full = this.inbox.length >= INBOX_EVENTS_MAX || this.inboxBytes >= INBOX_BYTES_MAX;
-    for (const message of messages) {
-      if (full && isReplicaRequest(message)) this.shed(header, message);
-      else if (this.inbox.length < 2 * INBOX_EVENTS_MAX)
+    for (const [i, message] of messages.entries()) {
+      if (message.kind === 'traced') continue;
+      if (full && isReplicaRequest(message)) {
+        this.shed(header, message);
+      } else if (this.inbox.length < 2 * INBOX_EVENTS_MAX) {
         this.inbox.push({ kind: 'message', from: header, message });
-      else this.refuse('inbox full', header);
+        const by = messages[i - 1];
+        if (by?.kind === 'traced') this.options.onlooker?.traced(message, by);
+      } else {
+        this.refuse('inbox full', header);
+      }
     }
     this.inboxBytes += bytes.length;
     this.outbox.flush();
@@ -182,15 +200,25 @@ export class Host<Event, Timer, Answer> {
     // What is left is taken to be as large as what is gone: under load there is always something left.
     this.inboxBytes = queued === 0 ? 0 : (this.inboxBytes * this.inbox.length) / queued;
     const effects: HostEffect<Timer, Answer>[] = [];
+    const onlooker = this.options.onlooker?.isInterested === true ? this.options.onlooker : undefined;
+    let handledMs = now.monoMs;
     try {
       this.options.transaction?.begin();
       for (const event of batch) this.handle(event, now, effects);
-      this.options.transaction?.commit();
+      if (onlooker !== undefined) handledMs = this.options.clock.now().monoMs;
+      this.options.transaction?.commit(batch.length);
     } catch (error) {
       this.discard(error);
       return;
     }
     this.failures = 0;
+    onlooker?.turned({
+      events: batch,
+      effects,
+      beganMs: now.monoMs,
+      handledMs,
+      committedMs: this.options.clock.now().monoMs,
+    });
     this.perform(effects, now);
   }
 
@@ -226,7 +254,7 @@ export class Host<Event, Timer, Answer> {
     this.inboxBytes = 0;
     this.identity = { ...this.identity, boot: newBoot() };
     this.machine = build(this.identity.boot);
-    this.outbox = new Outbox(this.identity, this.options.transport, this.outbox.next);
+    this.outbox = new Outbox(this.identity, this.options.transport, this.traffic, this.outbox.next);
     this.options.discarded?.();
     this.deliver({ kind: 'start' });
     // The transport says it when it changes, not again for a machine that was not there.
@@ -260,7 +288,7 @@ export class Host<Event, Timer, Answer> {
   /** What was committed cannot be taken back: a message that no frame can carry costs only itself. */
   private send({ to, message }: Send<Message>, now: Now): void {
     try {
-      this.outbox.add(to, message);
+      this.outbox.add(to, message, this.options.onlooker?.before(message));
     } catch (error) {
       const fields = { kind: message.kind, to: to.name, error: describe(error) };
       this.options.notice({ level: 'alarm', event: 'message_unsendable', fields });

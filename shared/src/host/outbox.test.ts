@@ -4,6 +4,7 @@ import { decodeFrame } from '../protocol/frame.ts';
 import { FRAME_BYTES_MAX, FRAME_MESSAGES_MAX } from '../protocol/limits.ts';
 import { NO_TOPOLOGY } from '../ring/topology.ts';
 import { Outbox } from './outbox.ts';
+import { Traffic } from './traffic.ts';
 import { echo, MARK, merge, type SentFrame, toP } from './rig.case.ts';
 
 function outbox(role: 'storage' | 'coordinator' = 'storage'): {
@@ -19,6 +20,7 @@ function outbox(role: 'storage' | 'coordinator' = 'storage'): {
       send: (subject, bytes, token) =>
         frames.push({ subject, ...decodeFrame(bytes), bytes: bytes.length, token }),
     },
+    new Traffic(),
   );
   return { box, frames };
 }

@@ -4,6 +4,7 @@ import type { Message } from '../protocol/message.ts';
 import { subjectOf } from '../protocol/subjects.ts';
 import { NO_TOPOLOGY } from '../ring/topology.ts';
 import type { Transport } from './ports.ts';
+import type { Traffic } from './traffic.ts';
 
 /** Of everything a frame says about its sender, what changes while it runs. */
 export interface Identity {
@@ -21,6 +22,7 @@ export interface Identity {
 export class Outbox {
   private readonly identity: Identity;
   private readonly transport: Transport;
+  private readonly traffic: Traffic;
   private readonly open = new Map<string, Pending>();
   private readonly spare: FrameBuilder[] = [];
   /** What was in the last frames, for when the bus says that one of them found nobody. */
@@ -34,9 +36,10 @@ export class Outbox {
    */
   next: number;
 
-  constructor(identity: Identity, transport: Transport, first = 0) {
+  constructor(identity: Identity, transport: Transport, traffic: Traffic, first = 0) {
     this.identity = identity;
     this.transport = transport;
+    this.traffic = traffic;
     this.next = first;
   }
 
@@ -48,19 +51,23 @@ export class Outbox {
     this.topology = topology;
   }
 
-  add(to: Address, message: Message): void {
+  /** `ahead` goes right before it, in the same frame. */
+  add(to: Address, message: Message, ahead?: Message): void {
     const slot = `${to.role}/${to.name}/${to.boot ?? ''}`;
     let pending = this.open.get(slot);
     if (pending === undefined) {
       pending = this.begin(to, this.spare.pop() ?? new FrameBuilder());
       this.open.set(slot, pending);
     }
-    if (!pending.builder.add(message)) {
+    let before = pending.builder.size;
+    if (!addBoth(pending.builder, message, ahead)) {
       this.dispatch(pending);
       pending = this.begin(to, pending.builder);
       this.open.set(slot, pending);
-      pending.builder.add(message);
+      before = pending.builder.size;
+      addBoth(pending.builder, message, ahead);
     }
+    this.traffic.add(message, pending.builder.size - before);
     if ('id' in message) pending.ids.push(message.id);
   }
 
@@ -104,6 +111,11 @@ export class Outbox {
     this.recent[number % RECENT_FRAMES] = { number, to, ids };
     this.transport.send(subjectOf(this.identity.cluster, this.identity.role, to), builder.finish(), number);
   }
+}
+
+/** If only the first has room, it is left at the end of its frame, where it is before nothing. */
+function addBoth(builder: FrameBuilder, message: Message, ahead: Message | undefined): boolean {
+  return (ahead === undefined || builder.add(ahead)) && builder.add(message);
 }
 
 interface Pending {

@@ -1,4 +1,5 @@
 import type { Now } from '../machine.ts';
+import type { Conversation } from '../protocol/subjects.ts';
 
 /** What a host needs from the outside. Real ones are in `adapters/`; the simulator brings its own. */
 export interface Clock {
@@ -22,7 +23,8 @@ export interface Transport {
 }
 
 export interface TransportListener {
-  frame(bytes: Uint8Array): void;
+  /** `conversation`: where it was heard, on a bus that lets each role publish in its own alone. */
+  frame(bytes: Uint8Array, conversation?: Conversation): void;
   /** The bus found no subscriber for the frame sent with this token: skip that pod now; it is not proof of death. */
   undelivered(token: number): void;
   /** Whether the connection to the bus stands. What is sent while it does not is lost without a word. */
@@ -32,7 +34,7 @@ export interface TransportListener {
 /** The store's transaction around one turn. */
 export interface Transaction {
   begin(): void;
-  /** Durable when it returns. Throws if it is not. */
-  commit(): void;
+  /** Durable when it returns, and with it what so many events have written. Throws if it is not. */
+  commit(events: number): void;
   rollback(): void;
 }

@@ -1,7 +1,7 @@
 import * as fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { TIMEOUT_MS_MAX } from '../protocol/limits.ts';
-import { Received } from './received.ts';
+import { Received, SENDERS_MAX } from './received.ts';
 
 const WINDOW = 65_536;
 const [A, B] = ['AAAAAAAAAAA', 'BBBBBBBBBBB'];
@@ -163,5 +163,17 @@ describe('a sender', () => {
     for (let i = 0; i < 1000; i++) received.isFirst(`boot-${i}`, 1, 0);
     expect(process.memoryUsage().arrayBuffers - before).toBeLessThan(20 * 1024 * 1024);
     expect(received.isFirst('boot-0', 1, 0)).toBe(false);
+  });
+
+  it('are remembered of so many senders; of others it cannot be told, so they are not to be handled', () => {
+    const received = new Received();
+    const boot = (i: number) => `${i}`.padStart(11, 'x');
+    for (let i = 0; i < SENDERS_MAX; i++) {
+      expect(received.isFull(boot(i), 0)).toBe(false);
+      received.isFirst(boot(i), 0, 0);
+    }
+    expect([received.isFull(boot(0), 0), received.isFull(A, 0)]).toEqual([false, true]);
+    // Two minutes later none of them was heard again.
+    expect(received.isFull(A, 121_000)).toBe(false);
   });
 });

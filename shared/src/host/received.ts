@@ -11,6 +11,12 @@ export class Received {
   private readonly senders = new Map<string, Window>();
   private sweptMs = 0;
 
+  /** Whether no more senders can be remembered: a frame of another one could be a copy, so it must not be handled. */
+  isFull(boot: string, nowMs: number): boolean {
+    this.forgetIdle(nowMs);
+    return this.senders.size >= SENDERS_MAX && !this.senders.has(boot);
+  }
+
   /** Remembers the frame; false when it was there before. */
   isFirst(boot: string, number: number, nowMs: number): boolean {
     this.forgetIdle(nowMs);
@@ -56,5 +62,7 @@ interface Window {
 }
 
 const NUMBERS = 65_536;
+/** Lives of all pods within two minutes, 32 MB of them. Only somebody who makes them up has more. */
+export const SENDERS_MAX = 4_096;
 /** Twice the longest deadline. */
 const IDLE_MS = 120_000;

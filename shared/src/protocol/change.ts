@@ -11,7 +11,13 @@ import { DOCUMENT_BYTES_MAX } from './epoch.ts';
  *     member -> coordinator  changeTold  the document that would begin it
  *     member -> member       moved       what I still have to fetch before the next step
  */
-export const candidate = struct({ disk: diskId, zone: zoneName, weight: u8 });
+export const candidate = struct({
+  disk: diskId,
+  zone: zoneName,
+  weight: u8,
+  /** It is to be a member without an operator's doing: members take it in when nothing else changes. */
+  isEager: bool,
+});
 
 /** More at once are planned in several changes. */
 export const CHANGED_MAX = 32;

@@ -54,6 +54,11 @@ export class FrameBuilder {
     return this.count === 0;
   }
 
+  /** Bytes so far. */
+  get size(): number {
+    return this.writer.size;
+  }
+
   begin(of: FrameHeader): void {
     this.writer.reset();
     this.writer.u8(PROTOCOL_VERSION);

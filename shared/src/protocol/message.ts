@@ -19,6 +19,7 @@ import { swim } from './membership.ts';
 import { reapCall, reapReady, reapTold } from './reaping.ts';
 import { refillAsk, refillTold, replace } from './refill.ts';
 import { found, lead, led, merge, merged, read, refused } from './replica.ts';
+import { traced } from './traced.ts';
 
 /**
  * Every message there is, by its tag on the wire. Append only: a retired tag stays reserved. A receiver skips tags it
@@ -70,6 +71,7 @@ const schemas = {
   reapTold: [43, reapTold],
   list: [44, list],
   listed: [45, listed],
+  traced: [46, traced],
 } as const satisfies Record<string, readonly [number, Schema<unknown>]>;
 
 type Schemas = typeof schemas;

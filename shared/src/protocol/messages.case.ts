@@ -280,6 +280,7 @@ export function kindsOf(of: Ingredients): Kinds {
       disk: fc.stringMatching(/^[0-9a-f]{32}$/),
       zone: fc.constantFrom('z', 'zone-1'),
       weight: fc.nat({ max: 255 }),
+      isEager: fc.boolean(),
     }),
     backupAsk: fc.record({ kind: fc.constant('backupAsk') }),
     changeAsk: fc.record({
@@ -323,6 +324,11 @@ export function kindsOf(of: Ingredients): Kinds {
         { maxLength: 4 },
       ),
       reached: of.key,
+    }),
+    traced: fc.record({
+      kind: fc.constant('traced'),
+      traceId: of.digest,
+      spanId: bytesOf(8),
     }),
     reapTold: fc.record({
       kind: fc.constant('reapTold'),

@@ -22,6 +22,17 @@ export function listenSubjects(cluster: string, role: Role, name: string): reado
   return [requestSubject(cluster, name), peerSubject(cluster, name), discoverSubject(cluster)];
 }
 
+/** Which of the conversations above a subject is of: the first three are of one role each, by the permissions of the bus. */
+export type Conversation = 'request' | 'reply' | 'peer' | 'discover';
+
+export function conversationOf(subject: string): Conversation {
+  return subject.split('.')[2] as Conversation;
+}
+
+export function mayTakePart(role: Role, conversation: Conversation): boolean {
+  return conversation === 'discover' || (conversation === 'request') === (role === 'coordinator');
+}
+
 /** The prefix to which a token is added; the server answers there when a message found no subscriber. */
 export function undeliveredPrefix(cluster: string, role: Role, name: string): string {
   return `circlet.${cluster}.undelivered.${role}.${name}.`;
@@ -30,4 +41,10 @@ export function undeliveredPrefix(cluster: string, role: Role, name: string): st
 const requestSubject = (cluster: string, node: string) => `circlet.${cluster}.request.${node}`;
 const replySubject = (cluster: string, coordinator: string) => `circlet.${cluster}.reply.${coordinator}`;
 const peerSubject = (cluster: string, node: string) => `circlet.${cluster}.peer.${node}`;
-const discoverSubject = (cluster: string) => `circlet.${cluster}.discover`;
+export const discoverSubject = (cluster: string) => `circlet.${cluster}.discover`;
+
+// For permissions, with whatever stands in place of a name.
+export const everyRequest = (cluster: string) => requestSubject(cluster, '*');
+export const everyReply = (cluster: string) => replySubject(cluster, '*');
+export const everyPeer = (cluster: string) => peerSubject(cluster, '*');
+export const everyUndelivered = (cluster: string, role: Role) => `circlet.${cluster}.undelivered.${role}.>`;

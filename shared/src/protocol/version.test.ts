@@ -170,7 +170,7 @@ describe('the wire protocol', () => {
 
   it('has the bytes that belong to its version', () => {
     expect(sha256(String(PROTOCOL_VERSION), ...samples()), WHAT_TO_DO).toBe(
-      'd8e4132fc0dbc73c2516949d1b26796e71f7fb7e756c0e2f1f15aa50df92caf9',
+      '89d9c8dd142b707f1de8f33797432788b6582f33ddc8b0a98ef886f212a51f70',
     );
   });
 
@@ -257,6 +257,7 @@ describe('message tags', () => {
       '43 reapTold',
       '44 list',
       '45 listed',
+      '46 traced',
     ]);
   });
 });

@@ -15,5 +15,6 @@
  *    refuse every frame of it
  * 6  the topology says when all copies of a vnode were lost, and a lead how long a write lives that it has (led.ttlSeconds); answers say of all
  *    siblings whether they are sole. Pods of version 5 refuse every frame of it, and their stores are not read
+ * 7  requests that are traced come behind a message that says so (traced). Pods of version 6 refuse every frame of it
  */
-export const PROTOCOL_VERSION = 6;
+export const PROTOCOL_VERSION = 7;

@@ -397,6 +397,25 @@ it('a member that owns nothing yet, and loses its disk while others join, does n
   expect(after.members.find(({ name }) => name === idle)?.state).toBe('active');
 });
 
+it('members that stand in other zones than was known: copies move only where they share one', () => {
+  const before = clusterOf(6);
+  expect(new Set(before.members.map(({ zone }) => zone)).size).toBe(1);
+  const of = before.members.map(({ name }, i) => ({ name, zone: ['x', 'y', 'z'][i % 3] ?? '' }));
+  const { after, waves } = course(before, { kind: 'zones', of });
+  expect(after.members.map(({ name, zone }) => ({ name, zone }))).toEqual(of);
+  const zonesOf = (row: readonly number[]) => new Set(row.map((i) => after.members[i]?.zone)).size;
+  expect(after.owners.map(zonesOf)).toEqual(after.owners.map(() => 3));
+  const shared = before.owners.map((row) => 3 - zonesOf(row)).reduce((sum, n) => sum + n, 0);
+  const moved = waves.flatMap(({ filling }) => transfersOf(filling).filter(({ from }) => from !== undefined));
+  expect(shared).toBeGreaterThan(0);
+  expect(moved).toHaveLength(shared);
+  // They are all where they should be, or it would be asked for again.
+  expect(begun(after, { kind: 'zones', of }).move).toBeUndefined();
+  expect(reasonOf(() => begun(after, { kind: 'zones', of: [{ name: 'nobody', zone: 'x' }] }))).toMatch(
+    /not a member/,
+  );
+});
+
 describe('n takes the place of a', () => {
   const filling = (replicas: number) =>
     begun(clusterOf(3, { replicas }), { kind: 'replace', name: 'a', by: pod('n'), isDead: false });

@@ -19,7 +19,8 @@ export type Change =
   | { readonly kind: 'join'; readonly members: readonly Candidate[] }
   | { readonly kind: 'leave'; readonly names: readonly string[] }
   | { readonly kind: 'replace'; readonly name: string; readonly by: Candidate; readonly isDead: boolean }
-  | { readonly kind: 'weight'; readonly name: string; readonly weight: number };
+  | { readonly kind: 'weight'; readonly name: string; readonly weight: number }
+  | { readonly kind: 'zones'; readonly of: readonly Pick<Member, 'name' | 'zone'>[] };
 
 /** A pod that is no member, on a disk that no member has. */
 export type Candidate = Omit<Member, 'state'>;
@@ -48,6 +49,8 @@ export function begun(topology: Topology, change: Change): Topology {
       return replaced(topology, change);
     case 'weight':
       return weighed(topology, change);
+    case 'zones':
+      return zoned(topology, change);
     default:
       return unreachable(change);
   }
@@ -82,6 +85,19 @@ export function finished(topology: Topology): Topology {
   // Whoever came with a wave before is a member, and stays one.
   const weights = members.map(({ weight }, i) => move.weights[i] || weight);
   return filling(topology, move.later, weights);
+}
+
+/** Whether this member has handed over all that it had, and left with the step from one to the other. */
+export function hasLeft(name: string, before: Topology, after: Topology): boolean {
+  const isLeaving = before.members.some((of) => of.name === name && of.state === 'leaving');
+  const isLast = before.move?.phase === 'switching' && before.move.later.length === 0;
+  return (
+    isLeaving &&
+    isLast &&
+    after.epoch === before.epoch + 1 &&
+    after.move === undefined &&
+    !after.members.some((of) => of.name === name)
+  );
 }
 
 /**
@@ -302,6 +318,16 @@ function weighed(topology: Topology, { name, weight }: Change & { readonly kind:
     .find((owner) => !after.has(owner));
   if (idle !== undefined) refuse(`${idle} would own nothing any more: give it more weight, or have it leave`);
   return moved(topology, members, next);
+}
+
+/** Members stand elsewhere than was known. */
+function zoned(topology: Topology, { of: named }: Change & { readonly kind: 'zones' }): Topology {
+  for (const { name } of named) memberOf(topology, name);
+  const members = topology.members.map((member) => ({
+    ...member,
+    zone: named.find(({ name }) => name === member.name)?.zone ?? member.zone,
+  }));
+  return moved(topology, members, placed(topology, members));
 }
 
 // ---- documents ----

@@ -63,10 +63,10 @@ export const MUTANTS: readonly Mutant[] = [
     name: 'ack-before-commit',
     breaks: 'rule 20: effects leave before the turn is durable',
     file: HOST,
-    from: `      this.options.transaction?.commit();
+    from: `      this.options.transaction?.commit(batch.length);
     } catch (error) {`,
     to: `      this.perform(effects.splice(0), now);
-      this.options.transaction?.commit();
+      this.options.transaction?.commit(batch.length);
     } catch (error) {`,
   },
   {

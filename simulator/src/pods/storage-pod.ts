@@ -92,7 +92,7 @@ export class StoragePod extends Pod {
         founding: founding.members.some((of) => of.name === name) ? founding : undefined,
         hintKeysMax: options.hintKeysMax ?? 1_000_000,
         hintBytesMax: options.hintBytesMax ?? 2 ** 40,
-        joins: { zone: 'default', weight: 1 },
+        joins: options.joins?.(name) ?? { zone: 'default', weight: 1 },
         repair: options.repair,
         version: '0.0.0',
       });

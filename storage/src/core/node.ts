@@ -6,6 +6,7 @@ import { NO_BACKUPS } from '@circlet/shared/protocol/backup.ts';
 import type { Echoed } from '@circlet/shared/protocol/echo.ts';
 import type { EpochMessage } from '@circlet/shared/protocol/epoch.ts';
 import { isReplicaRequest, type Message, type MessageOf } from '@circlet/shared/protocol/message.ts';
+import { hasLeft } from '@circlet/shared/ring/change.ts';
 import { decodeTopology, NO_TOPOLOGY, Ring, type Topology } from '@circlet/shared/ring/topology.ts';
 import { AntiEntropy, type AntiEntropyOptions, isAntiEntropyMessage } from './anti-entropy/anti-entropy.ts';
 import {
@@ -48,7 +49,7 @@ export interface NodeOptions extends ReplicasOptions, AntiEntropyOptions, Bootst
   readonly seed: number;
   readonly version: string;
   /** Where this pod stands and how much it is to have, when it is to join. */
-  readonly joins: { readonly zone: string; readonly weight: number };
+  readonly joins: { readonly zone: string; readonly weight: number; readonly isEager?: boolean };
   /** Undefined where there is no place for them. */
   readonly backups?: Backups | undefined;
 }
@@ -58,6 +59,14 @@ export type Pulse = Omit<Echoed, 'id' | 'sentMs'>;
 
 const FOUNDING_RETRY_MS = 200;
 const HINT_OFFER_MS = 1_000;
+
+export interface Figures {
+  /** Rows that were compared with those of other owners, and those that had something new; since the process began. */
+  readonly compared: number;
+  readonly repaired: number;
+  /** Members with hints for this node. */
+  readonly hintHolders: number;
+}
 
 export class StorageNode implements Machine<StorageEvent, StorageEffect>, Turn {
   /** Of the event being handled; see `Turn`. */
@@ -135,6 +144,7 @@ export class StorageNode implements Machine<StorageEvent, StorageEffect>, Turn {
         break;
       case 'drain':
         this.changes++;
+        this.succession.isGoing = true;
         this.drain.begin();
         break;
       case 'stop':
@@ -178,10 +188,15 @@ export class StorageNode implements Machine<StorageEvent, StorageEffect>, Turn {
 
   /** Takes a topology for good: in the store with this turn's commit, in frames from then on. */
   private adopt(topology: Topology): void {
-    const ring = new Ring(topology, this.options.clusterKey);
+    const { options } = this;
+    const before = this.ring?.topology;
+    const ring = new Ring(topology, options.clusterKey);
     this.reaper.check(ring);
     this.store.writeMeta('topology', ring.bytes);
     this.actOn(ring, 'new');
+    // It was told to go, and has died since and forgotten it: with what it still has on its disk it could not come back either.
+    if (options.joins.isEager === true && before !== undefined && hasLeft(options.name, before, topology))
+      this.drain.begin();
   }
 
   /** Writes nothing: a pod whose disk has no room at all is rebuilt from it and goes on being read (rule 20). */
@@ -438,6 +453,11 @@ export class StorageNode implements Machine<StorageEvent, StorageEffect>, Turn {
       backup: this.options.backups?.state ?? NO_BACKUPS,
       reaping: this.reaper.readiness(this.condition),
     };
+  }
+
+  /** What only whoever watches this pod wants to know. */
+  get figures(): Figures {
+    return { ...this.antiEntropy.figures, hintHolders: this.exchange.owedBy(this).length };
   }
 
   get topology(): Topology | undefined {

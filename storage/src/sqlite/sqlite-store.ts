@@ -269,6 +269,11 @@ export class SqliteStore implements Store {
     if (KEPT_RECORDS.includes(name)) this.kept?.put(name, value);
   }
 
+  /** Whether this turn has written anything. */
+  get isWriting(): boolean {
+    return this.inTransaction;
+  }
+
   begin(): void {
     this.countsAtBegin.rows = this.counts.rows;
     this.countsAtBegin.hints = this.counts.hints;

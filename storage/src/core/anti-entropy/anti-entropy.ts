@@ -56,6 +56,8 @@ interface Parts {
  * that went bad are looked for and repaired. All of it is done in small steps, within a {@link Budget}.
  */
 export class AntiEntropy {
+  /** Rows since the process began: compared one by one, and those that had something new. */
+  readonly figures = { compared: 0, repaired: 0 };
   private readonly options: AntiEntropyOptions;
   private readonly replicas: Replicas;
   private readonly folds: Folds;
@@ -187,6 +189,7 @@ export class AntiEntropy {
       this.take(turn, peer, parts, message);
     } else {
       const { walk } = parts;
+      if (message.kind === 'treeRows') this.figures.compared += message.rows.length;
       if (message.kind === 'rowsAsk')
         walk.add({ kind: 'give', peer, id: message.id, prefixes: message.prefixes, more: message.id === 0 });
       else walk.add({ kind: 'compare', peer, message });
@@ -237,6 +240,7 @@ export class AntiEntropy {
     for (const { entry, prefix, isNew } of taken)
       if (!isNew && entry.parts === 1) walk.covers(prefix, entry.digest);
     const repaired = taken.filter(({ isNew }) => isNew).length;
+    this.figures.repaired += repaired;
     if (repaired > 0) turn.effects.push(notice('debug', 'rows_repaired', { rows: repaired, from }));
     const isBeyond = ({ entry, digest }: (typeof taken)[number]) =>
       entry.part === entry.parts - 1 && digest !== entry.digest;

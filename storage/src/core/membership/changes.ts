@@ -12,7 +12,10 @@ import { NO_TOPOLOGY, Ring, type Topology, type TopologyDigest } from '@circlet/
  */
 export class Changes {
   private readonly clusterKey: SipKey;
-  private readonly candidates = new Map<string, Called & { readonly atMs: number }>();
+  private readonly candidates = new Map<
+    string,
+    Called & { readonly atMs: number; readonly sinceMs: number }
+  >();
   /** The last topologies that this life has adopted. */
   private readonly adopted: Adopted[] = [];
   private ring: Ring | undefined;
@@ -31,10 +34,28 @@ export class Changes {
     for (const { name } of ring.topology.members) this.candidates.delete(name);
   }
 
-  /** A pod that is in no topology wants to be in ours. */
+  /** A pod wants to be in our topology, or to be elsewhere in it. */
   called(name: string, candidate: Called, nowMs: number): void {
     if (!this.candidates.has(name) && this.candidates.size >= NODES_MAX) return;
-    this.candidates.set(name, { ...candidate, atMs: nowMs });
+    const before = this.candidates.get(name);
+    const sinceMs = before?.disk === candidate.disk ? before.sinceMs : nowMs;
+    this.candidates.set(name, { ...candidate, atMs: nowMs, sinceMs });
+  }
+
+  /**
+   * The document of what pods want without an operator's doing: first that members stand where they say, then that whoever else calls is
+   * taken in. Undefined when there is none, or not yet: those who call together move what they are to have once. Throws {@link ChangeRefused}.
+   */
+  unasked(nowMs: number): Topology | undefined {
+    const calling = [...this.candidates].filter(([, { atMs }]) => nowMs - atMs <= CALLED_MS);
+    const eager = calling.filter(([, { isEager }]) => isEager);
+    if (this.ring === undefined || eager.length === 0) return undefined;
+    if (eager.some(([, { sinceMs }]) => nowMs - sinceMs < TOGETHER_MS)) return undefined;
+    const { topology } = this.ring;
+    const members = eager.map(([name, { disk, zone, weight }]) => ({ name, disk, zone, weight }));
+    const within = members.filter((of) => topology.members.some(({ disk }) => disk === of.disk));
+    if (within.length > 0) return begun(topology, { kind: 'zones', of: within });
+    return begun(topology, { kind: 'join', members });
   }
 
   /** What to answer, and the document to propose, if any. `isRunning`: something has been proposed here already. */
@@ -152,5 +173,7 @@ function refusal(reason: string): { answer: Omit<ChangeTold, 'id'>; proposes: un
 
 const ADOPTED_MAX = 16;
 const REASON_MAX = 200;
+/** Pods that are started together come up within seconds of each other. */
+const TOGETHER_MS = 10_000;
 /** Pods call every second or every few. */
 const CALLED_MS = 30_000;

@@ -7,7 +7,7 @@ import { addressOf, type FrameHeader } from '@circlet/shared/protocol/frame.ts';
 import type { EpochMessage } from '@circlet/shared/protocol/epoch.ts';
 import type { Message, MessageOf } from '@circlet/shared/protocol/message.ts';
 import type { RefillAsk } from '@circlet/shared/protocol/refill.ts';
-import { begun, refilled, withDisk } from '@circlet/shared/ring/change.ts';
+import { begun, ChangeRefused, refilled, withDisk } from '@circlet/shared/ring/change.ts';
 import type { Member, Ring, Topology } from '@circlet/shared/ring/topology.ts';
 import type { Trees } from '../anti-entropy/trees.ts';
 import { notice, send, toPeer, type Turn } from '../effects.ts';
@@ -50,7 +50,7 @@ export interface SuccessionOptions {
   readonly seed: number;
   readonly clusterKey: SipKey;
   /** Where this pod stands and how much it is to have, when it is to join. */
-  readonly joins: { readonly zone: string; readonly weight: number };
+  readonly joins: { readonly zone: string; readonly weight: number; readonly isEager?: boolean };
   readonly repair: { readonly bytesPerSecond: number } | undefined;
 }
 
@@ -85,6 +85,8 @@ export class Succession {
   private ownHints: OwnHints | undefined;
   private restored: RestoredRows | undefined;
   private readonly changes: Changes;
+  /** It is to go for good, and must not be taken in again meanwhile. */
+  isGoing = false;
   private called = 0;
   private askedLast = 0;
 
@@ -146,8 +148,8 @@ export class Succession {
     if (ring === undefined) return undefined;
     if (!this.isMember) {
       this.askForTopology(turn, ring);
-      if (this.self === undefined) this.callToJoin(turn, ring);
-      else this.callForReplacement(turn, ring);
+      if (this.self !== undefined) this.callForReplacement(turn, ring);
+      else if (this.isEmpty) this.call(turn, ring);
       return undefined;
     }
     this.restored?.tick(turn, isThere);
@@ -170,6 +172,9 @@ export class Succession {
       (this.self?.state !== 'leaving' || hints.held === 0);
     const next = this.moves?.tick(turn, isFilled && isFreeOfHints && !hints.lacksRows, status);
     if (next !== undefined && isFree) return this.put(turn, next);
+    if (this.isElsewhere) this.call(turn, ring);
+    const wanted = isFree ? this.unasked(turn, ring, status) : undefined;
+    if (wanted !== undefined) return this.put(turn, wanted);
     return this.came(turn, choice.tick(turn.now.monoMs));
   }
 
@@ -245,6 +250,23 @@ export class Succession {
     return proposes === undefined ? undefined : this.put(turn, proposes);
   }
 
+  /** One member does it, so that they do not outbid each other: the first by name that is there. */
+  private unasked(
+    turn: Turn,
+    { topology }: Ring,
+    status: (name: string) => Liveness | undefined,
+  ): Topology | undefined {
+    const first = topology.members.find(({ name }) => name === this.options.name || status(name) === 'alive');
+    if (first?.name !== this.options.name) return undefined;
+    try {
+      return this.changes.unasked(turn.now.monoMs);
+    } catch (error) {
+      // Something else is under way: they call on.
+      if (!(error instanceof ChangeRefused)) throw error;
+      return undefined;
+    }
+  }
+
   /** Has this node leave. Throws {@link ChangeRefused}. */
   leave(turn: Turn): Topology | undefined {
     const { ring, choice } = this;
@@ -307,15 +329,22 @@ export class Succession {
     if (other !== undefined) turn.effects.push(toPeer(other.name, { kind: 'replace', disk: store.disk }));
   }
 
-  /** Whoever may be asked to have us join learns of us, some each second. */
-  private callToJoin(turn: Turn, ring: Ring): void {
-    const { store, joins } = this.options;
-    if (!this.isEmpty) return;
-    const { members } = ring.topology;
+  /** Founders are not told where they will stand, and a volume can come up again in another zone. */
+  private get isElsewhere(): boolean {
+    const { zone, isEager } = this.options.joins;
+    return isEager === true && zone !== ZONE_UNKNOWN && zone !== this.self?.zone;
+  }
+
+  /** Whoever may take us in, or be asked to, learns of us, some each second. */
+  private call(turn: Turn, { topology: { members } }: Ring): void {
+    const { name, store, joins } = this.options;
+    const isEager = joins.isEager === true && !this.isGoing;
+    const candidate = { disk: store.disk, zone: joins.zone, weight: joins.weight, isEager };
+    if (this.isMember) this.changes.called(name, candidate, turn.now.monoMs);
     for (let i = 0; i < Math.min(members.length, CALLS_PER_TICK); i++) {
       const member = members[this.called++ % members.length];
-      if (member !== undefined)
-        turn.effects.push(toPeer(member.name, { kind: 'candidate', disk: store.disk, ...joins }));
+      if (member !== undefined && member.name !== name)
+        turn.effects.push(toPeer(member.name, { kind: 'candidate', ...candidate }));
     }
   }
 
@@ -358,4 +387,6 @@ export class Succession {
 }
 
 const CALLS_PER_TICK = 8;
+/** What a pod says that was not told its zone. */
+const ZONE_UNKNOWN = 'default';
 const REFILL_BYTES_PER_SECOND = 8 * 1024 * 1024;

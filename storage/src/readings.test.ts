@@ -2,7 +2,7 @@ import { NO_BACKUPS } from '@circlet/shared/protocol/backup.ts';
 import { describe, expect, it } from 'vitest';
 import type { Pulse } from './core/node.ts';
 import { topologyOf } from './core/ring.case.ts';
-import { readingsOf, type Watched } from './gauges.ts';
+import { readingsOf, type Watched } from './readings.ts';
 
 const NOW_MS = 1_800_000_000_000;
 const RESTING: Pulse = {
@@ -21,12 +21,18 @@ const RESTING: Pulse = {
 };
 
 /** What is not zero, by gauge and attribute. */
-function shown(watched: Partial<Watched>): Readonly<Record<string, number>> {
-  const readings = readingsOf({ pulse: RESTING, topology: undefined, diskAvailable: 0, ...watched });
+function shown(watched: Partial<Watched>): Readonly<Record<string, unknown>> {
+  const readings = readingsOf({
+    pulse: RESTING,
+    topology: undefined,
+    diskAvailable: 0,
+    figures: { compared: 0, repaired: 0, hintHolders: 0 },
+    ...watched,
+  });
   return Object.fromEntries(
     readings
       .filter(({ value }) => value !== 0)
-      .map(({ gauge, value, attributes = {} }) => [[gauge, ...Object.values(attributes)].join(' '), value]),
+      .map(({ name, value, attributes = {} }) => [[name, ...Object.values(attributes)].join(' '), value]),
   );
 }
 

@@ -1,33 +1,39 @@
-import type { Reading } from '@circlet/otel/gauges.ts';
+import type { Reading } from '@circlet/otel/instruments.ts';
 import type { Echoed } from '@circlet/shared/protocol/echo.ts';
 import type { Obstacle } from '@circlet/shared/protocol/reaping.ts';
 import type { Member, Topology } from '@circlet/shared/ring/topology.ts';
-import type { Pulse } from './core/node.ts';
+import type { Figures, Pulse } from './core/node.ts';
 
 /** What operators watch of a pod, from what it says of itself anyway. */
 export interface Watched {
   readonly pulse: Pulse;
   readonly topology: Topology | undefined;
+  readonly figures: Figures;
   readonly diskAvailable: number;
 }
 
-export function readingsOf({ pulse, topology, diskAvailable }: Watched): readonly Reading[] {
+export function readingsOf({ pulse, topology, figures, diskAvailable }: Watched): readonly Reading[] {
   const { hintsHeld, filling, reaping } = pulse;
   return [
-    { gauge: 'circlet.hint.count', value: sum(hintsHeld.map(({ keys }) => keys)) },
-    { gauge: 'circlet.hint.size', value: sum(hintsHeld.map(({ bytes }) => bytes)) },
+    { name: 'circlet.hint.count', value: sum(hintsHeld.map(({ keys }) => keys)) },
+    { name: 'circlet.hint.size', value: sum(hintsHeld.map(({ bytes }) => bytes)) },
     {
-      gauge: 'circlet.hint.age',
+      name: 'circlet.hint.age',
       value: Math.max(0, ...hintsHeld.map(({ oldestAgeMs }) => oldestAgeMs)) / 1000,
     },
-    { gauge: 'circlet.transfer.count', value: filling.left },
-    { gauge: 'circlet.reap.row.count', value: reaping.dead },
+    { name: 'circlet.hint.holder.count', value: figures.hintHolders },
+    { name: 'circlet.repair.compared', value: figures.compared },
+    { name: 'circlet.repair.repaired', value: figures.repaired },
+    { name: 'circlet.store.size', value: pulse.bytes },
+    { name: 'circlet.store.keys', value: pulse.keys },
+    { name: 'circlet.transfer.count', value: filling.left },
+    { name: 'circlet.reap.row.count', value: reaping.dead },
     ...OBSTACLES.map((obstacle) => ({
-      gauge: 'circlet.reap.blocked' as const,
+      name: 'circlet.reap.blocked' as const,
       value: Number(obstacle === 'change' ? topology?.move !== undefined : obstacle === reaping.waitsFor),
       attributes: { 'circlet.reap.obstacle': obstacle },
     })),
-    { gauge: 'circlet.disk.available', value: diskAvailable },
+    { name: 'circlet.disk.available', value: diskAvailable },
     ...(topology === undefined ? [] : readingsOfCluster(topology, pulse)),
   ];
 }
@@ -41,13 +47,13 @@ function readingsOfCluster({ members, reaped }: Topology, pulse: Pulse): readonl
   });
   return [
     ...MEMBER_STATES.map((state) => ({
-      gauge: 'circlet.member.count' as const,
+      name: 'circlet.member.count' as const,
       value: states.filter((of) => of === state).length,
       attributes: { 'circlet.member.state': state },
     })),
     ...(reaped === undefined
       ? []
-      : [{ gauge: 'circlet.reap.age' as const, value: Math.max(0, pulse.wallMs - reaped.atMs) / 1000 }]),
+      : [{ name: 'circlet.reap.age' as const, value: Math.max(0, pulse.wallMs - reaped.atMs) / 1000 }]),
   ];
 }
 

@@ -1,0 +1,82 @@
+import type { Machines } from './machines.ts';
+import { COORDINATORS, NATS, type Pods, STORAGE } from './pods.ts';
+
+/** What happens, and how it is made good. */
+interface Fault {
+  readonly what: string;
+  readonly undo: () => void;
+}
+
+/** One fault at a time befalls the machines: two of them can be more than two copies survive, and nothing would be learnt from it. */
+export class Faults {
+  readonly counts = new Map<string, number>();
+  private readonly machines: Machines;
+  private readonly pods: Pods;
+  private readonly random: () => number;
+
+  constructor(machines: Machines, pods: Pods, random: () => number) {
+    this.machines = machines;
+    this.pods = pods;
+    this.random = random;
+  }
+
+  /** Returns what undoes it. */
+  begin(): Fault {
+    const kinds = ['kill', 'freeze', 'part', 'split', 'deafen', 'fill'] as const;
+    const fault = this[this.pick(kinds)]();
+    const [kind = ''] = fault.what.split(':');
+    this.counts.set(kind, (this.counts.get(kind) ?? 0) + 1);
+    return fault;
+  }
+
+  private kill(): Fault {
+    const pod = this.pick([...STORAGE, ...COORDINATORS, ...NATS]);
+    this.pods.signal(pod, 'SIGKILL');
+    return { what: `killed: ${pod}`, undo: () => this.pods.start(pod) };
+  }
+
+  private freeze(): Fault {
+    const pod = this.pick([...STORAGE, ...COORDINATORS, ...NATS]);
+    this.pods.signal(pod, 'SIGSTOP');
+    return { what: `frozen: ${pod}`, undo: () => this.pods.signal(pod, 'SIGCONT') };
+  }
+
+  /** Some machines on either side, of every kind. */
+  private part(): Fault {
+    const left = this.machines.names.filter(() => this.random() < 0.5);
+    const right = this.machines.names.filter((name) => !left.includes(name));
+    for (const a of left) for (const b of right) this.cutBoth(a, b);
+    return { what: `parted: ${left.join(' ')} | ${right.join(' ')}`, undo: () => this.machines.heal() };
+  }
+
+  /** Two machines do not hear each other, and everybody else hears both. */
+  private split(): Fault {
+    const [a, b] = [this.pick(NATS), this.pick([...STORAGE, ...COORDINATORS])];
+    this.cutBoth(a, b);
+    return { what: `split: ${a} ${b}`, undo: () => this.machines.heal() };
+  }
+
+  /** One is heard and hears nothing, or the other way round. */
+  private deafen(): Fault {
+    const one = this.pick(this.machines.names);
+    const isDeaf = this.random() < 0.5;
+    for (const other of this.machines.names)
+      if (other !== one) this.machines.cut(isDeaf ? other : one, isDeaf ? one : other);
+    return { what: `${isDeaf ? 'deaf' : 'mute'}: ${one}`, undo: () => this.machines.heal() };
+  }
+
+  private fill(): Fault {
+    const pod = this.pick(STORAGE);
+    this.pods.fill(pod);
+    return { what: `full: ${pod}`, undo: () => this.pods.empty(pod) };
+  }
+
+  private cutBoth(a: string, b: string): void {
+    this.machines.cut(a, b);
+    this.machines.cut(b, a);
+  }
+
+  private pick<T>(of: readonly T[]): T {
+    return of[Math.floor(this.random() * of.length)] as T;
+  }
+}

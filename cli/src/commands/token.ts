@@ -1,0 +1,47 @@
+import { hash, randomBytes } from 'node:crypto';
+import { type Command, InvalidArgumentError } from 'commander';
+import type { GlobalOptions } from '../settings.ts';
+import { say, writeData, writeJson } from '../terminal.ts';
+
+interface Options extends GlobalOptions {
+  readonly bucket: readonly string[];
+  readonly may: readonly string[];
+}
+
+const RIGHTS = ['read', 'write', 'list', 'admin'];
+
+/** `circlet token`: asks no cluster. Who runs one adds the entry to its access file; the token itself is kept nowhere. */
+export function addToken(program: Command): void {
+  const command = program
+    .command('token')
+    .summary('make a token for a client')
+    .description(
+      'Make a token, and the entry for the access file of the coordinators that lets its bearer in. The token is shown once.',
+    )
+    .argument('<name>', 'who gets it: for you and for the log')
+    .option('--bucket <name>', 'bucket it is good for, or its beginning and a *; repeatable', collect, [])
+    .option('--may <rights>', `any of ${RIGHTS.join(',')}`, parseRights, ['read', 'write']);
+  command.action(async (name: string) => {
+    const { bucket, may, o } = command.optsWithGlobals<Options>();
+    const token = `circlet_${randomBytes(32).toString('base64url')}`;
+    const buckets = bucket.length === 0 ? ['*'] : bucket;
+    const entry = { name, sha256: hash('sha256', token, 'hex'), grants: [{ buckets, may }] };
+    if (o === 'json') {
+      await writeJson({ token, entry });
+      return;
+    }
+    await writeData(`${token}\n`);
+    say(`Give that to ${name}, and add this to "tokens" in the access file:\n${JSON.stringify(entry)}`);
+  });
+}
+
+function collect(bucket: string, previous: readonly string[]): readonly string[] {
+  return [...previous, bucket];
+}
+
+function parseRights(text: string): readonly string[] {
+  const rights = text.split(',');
+  if (!rights.every((right) => RIGHTS.includes(right)))
+    throw new InvalidArgumentError(`Give one or more of ${RIGHTS.join(',')}.`);
+  return rights;
+}

@@ -1,0 +1,214 @@
+import { readdirSync, readFileSync } from 'node:fs';
+import { createServer, type Server } from 'node:http';
+import type { AddressInfo } from 'node:net';
+import { join } from 'node:path';
+import { must } from '@circlet/shared/assert.ts';
+import { exportTo, type Receiver, startReceiver } from '@circlet/otel/receiver/receiver.ts';
+import { type StoredSpan, TraceStore } from '@circlet/otel/receiver/trace-store.ts';
+import { afterAll, beforeAll, describe, expect, it } from 'vitest';
+import { call, preferenceList, until } from './http.case.ts';
+import { type LocalCluster, startLocalCluster } from './local-cluster.ts';
+
+/** One trace from a client to SQLite, over real processes and a real bus. */
+const store = new TraceStore();
+let receiver: Receiver;
+let cluster: LocalCluster;
+let url: string;
+
+beforeAll(async () => {
+  receiver = await startReceiver(store);
+  cluster = await startLocalCluster({ storage: 4, env: exportTo(receiver) });
+  [url = ''] = cluster.urls;
+  // The coordinator has heard of every pod that it is ready; and what is said of the bucket is read once, and kept.
+  await until('nobody is passed over', async () => {
+    const answer = await fetch(`${url}/v1/kv/b/first?explain=1`);
+    return answer.headers.get('circlet-explain')?.includes('skipped') === false;
+  });
+});
+
+afterAll(async () => {
+  await cluster.down();
+  receiver.close();
+});
+
+let made = 0;
+const CLIENT = '00000000000000aa';
+/** A client that traces: all that comes of its request has this id. */
+function traced(): { readonly id: string; readonly headers: Record<string, string> } {
+  const id = (++made).toString(16).padStart(32, '0');
+  return { id, headers: { traceparent: `00-${id}-${CLIENT}-01` } };
+}
+
+/** One line for each span below its parent: where, what, and what is special about it. */
+function treeOf(id: string, parent = CLIENT, depth = 0): readonly string[] {
+  return store
+    .trace(id)
+    .filter(({ parentSpanId }) => parentSpanId === parent)
+    .flatMap((span) => [`${'  '.repeat(depth)}${lineOf(span)}`, ...treeOf(id, span.spanId, depth + 1)]);
+}
+
+function lineOf({ service, name, attributes }: StoredSpan): string {
+  const marks = ['circlet.hint', 'circlet.outcome'].flatMap((mark) => attributes[mark] ?? []);
+  return [service.replace('circlet-', ''), name, ...marks.map(String)].join(' ');
+}
+
+/** The tree when it has as many lines as are wanted; the one there is when it never does. */
+async function settled(id: string, lines: number): Promise<readonly string[]> {
+  await until('the spans are there', () => Promise.resolve(treeOf(id).length >= lines), 10_000).catch(
+    () => undefined,
+  );
+  return treeOf(id);
+}
+
+describe('one trace', () => {
+  it('shows a put: the coordinator, each replica, and the commits there', async () => {
+    const [lead, ...others] = (await preferenceList(url, 'b', 'k')).slice(0, 3);
+    const { id, headers } = traced();
+    const answer = await fetch(`${url}/v1/kv/b/k`, { method: 'PUT', body: 'v', headers });
+    expect([answer.status, answer.headers.get('circlet-trace-id')]).toEqual([204, id]);
+    const [server, write, ...calls] = await settled(id, 11);
+    expect([server, write]).toEqual(['coordinator PUT /v1/kv/{bucket}/{key}', '  coordinator write']);
+    expect(calls.slice(0, 3)).toEqual([
+      `    coordinator lead ${lead} minted`,
+      '      storage lead',
+      '        storage commit',
+    ]);
+    const merges = others.flatMap((name) => [
+      `    coordinator merge ${name} merged`,
+      '      storage merge',
+      '        storage commit',
+    ]);
+    expect(calls.slice(3).toSorted()).toEqual(merges.toSorted());
+    const spans = store.trace(id);
+    expect(spans.find(({ name }) => name === 'write')?.events.map(({ name }) => name)).toEqual([
+      'quorum met',
+    ]);
+    expect(new Set(spans.map(({ instance }) => instance))).toEqual(
+      new Set(['coordinator-0', must(lead, 'an owner'), ...others]),
+    );
+    // Two copies are enough: the third answers when the client has gone, and is in the trace all the same.
+    expect(spans.filter(({ attributes }) => attributes['circlet.late'] === true)).toHaveLength(1);
+  });
+
+  it('shows a get: one is asked for the value, the others for a digest', async () => {
+    const { id, headers } = traced();
+    await call('GET', `${url}/v1/kv/b/k`, undefined, headers);
+    const lines = await settled(id, 8);
+    expect(lines.slice(0, 2)).toEqual(['coordinator GET /v1/kv/{bucket}/{key}', '  coordinator read']);
+    expect(lines.filter((line) => line.endsWith(' state'))).toHaveLength(1);
+    expect(lines.filter((line) => line.endsWith(' digest'))).toHaveLength(2);
+    expect(lines.filter((line) => line === '      storage read')).toHaveLength(3);
+  });
+
+  it('shows who stands in for a dead owner, and leads to the delivery of the hint', async () => {
+    const [, owner = '', , fallback = ''] = await preferenceList(url, 'b', 'sloppy');
+    await cluster.supervisor.kill(owner);
+    const { id, headers } = traced();
+    expect((await call('PUT', `${url}/v1/kv/b/sloppy?w=3`, 'v', headers)).status).toBe(204);
+    expect(await settled(id, 11)).toContain(`    coordinator merge ${fallback} true merged`);
+    await cluster.supervisor.start(owner);
+    const isDelivery = (spans: readonly StoredSpan[]) =>
+      spans.some(({ name, links }) => name === `hint handoff ${owner}` && links.includes(id));
+    await until('the hint is delivered', () => Promise.resolve(store.all().some(isDelivery)));
+    const delivery = must(store.all().find(isDelivery), 'it is there');
+    await until('its owner has it', () => {
+      const names = store.trace(must(delivery[0], 'a span').traceId).map(({ name }) => name);
+      return Promise.resolve(names.includes('hintPage') && names.includes('commit'));
+    });
+  });
+
+  it('shows what failed, and why', async () => {
+    const [owner = ''] = await preferenceList(url, 'b', 'strict');
+    await cluster.supervisor.kill(owner);
+    const { id, headers } = traced();
+    const answer = await call('PUT', `${url}/v1/kv/b/strict?w=3&sloppy=false&timeout=500`, 'v', headers);
+    expect([answer.status, answer.problem['traceId']]).toEqual([503, id]);
+    expect(answer.problem['explain']).toMatchObject({
+      traceId: id,
+      operations: [{ does: 'write', need: 3 }],
+    });
+    await settled(id, 2);
+    const [server] = store.trace(id);
+    expect(server?.attributes).toMatchObject({
+      'http.response.status_code': 503,
+      'error.type': 'quorum_unavailable',
+    });
+    expect(server?.error).toBeDefined();
+    await cluster.supervisor.start(owner);
+  });
+
+  it('shows who did not answer in time', async () => {
+    const [owner = ''] = await preferenceList(url, 'b', 'frozen');
+    const { id, headers } = traced();
+    process.kill(cluster.pid(owner), 'SIGSTOP');
+    try {
+      const answer = await call('PUT', `${url}/v1/kv/b/frozen?w=3&sloppy=false&timeout=300`, 'v', headers);
+      expect([answer.status, answer.code]).toEqual([504, 'timeout']);
+    } finally {
+      process.kill(cluster.pid(owner), 'SIGCONT');
+    }
+    await settled(id, 4);
+    const calls = store.trace(id).filter(({ attributes }) => attributes['circlet.node'] === owner);
+    expect(calls.map(({ attributes }) => attributes['circlet.outcome'])).toContain('none');
+  });
+
+  it('of a read that finds an owner behind leads to its repair', async () => {
+    const [, owner = '', , fallback = ''] = await preferenceList(url, 'b', 'behind');
+    // Nobody can keep a hint: the owner will not know of the write.
+    await Promise.all([owner, fallback].map((name) => cluster.supervisor.kill(name)));
+    expect((await call('PUT', `${url}/v1/kv/b/behind`, 'v')).status).toBe(204);
+    await cluster.supervisor.start(owner);
+    const { id, headers } = traced();
+    await call('GET', `${url}/v1/kv/b/behind?r=3`, undefined, headers);
+    const isRepair = (spans: readonly StoredSpan[]) =>
+      spans.some(({ name, links }) => name === 'read repair' && links.includes(id));
+    await until('it is told', () => Promise.resolve(store.all().some(isRepair)), 10_000);
+    await cluster.supervisor.start(fallback);
+  });
+});
+
+it('nothing that a client stores or names is in a span, a metric or a log line', async () => {
+  const secret = 'planted-secret';
+  const path = `${url}/v1/kv/${secret}-bucket/${secret}-key`;
+  const { id, headers } = traced();
+  const put = await call('PUT', path, `${secret}-value`, { ...headers, 'circlet-meta-a': `${secret}-meta` });
+  await call('GET', `${path}?explain=1`, undefined, { ...headers, 'circlet-context': put.context ?? '' });
+  await call('PUT', `${path}?w=9`, 'x', { ...headers, 'idempotency-key': `${secret}-id` });
+  await call('GET', `${url}/v1/kv/${secret}-bucket?prefix=${secret}`, undefined, headers);
+  await settled(id, 20);
+  expect(store.trace(id).length).toBeGreaterThan(15);
+  const told = [JSON.stringify(store.all())];
+  const { storage, coordinators, shape } = cluster.layout;
+  for (const { metricsPort } of [...storage, ...coordinators])
+    told.push((await call('GET', `http://127.0.0.1:${metricsPort}/metrics`)).body.toString());
+  const logs = join(shape.dataDir, 'logs');
+  for (const file of readdirSync(logs)) told.push(readFileSync(join(logs, file), 'utf8'));
+  for (const text of told) {
+    expect(text.length).toBeGreaterThan(0);
+    expect(text).not.toContain(secret);
+    expect(text).not.toContain(put.context);
+  }
+});
+
+describe('a collector', () => {
+  let deaf: Server;
+
+  afterAll(() => {
+    deaf.close();
+    deaf.closeAllConnections();
+  });
+
+  it('that never answers holds up neither requests nor a stop', async () => {
+    deaf = createServer(() => undefined);
+    await new Promise<void>((resolve) => {
+      deaf.listen(0, '127.0.0.1', resolve);
+    });
+    const endpoint = `http://127.0.0.1:${(deaf.address() as AddressInfo).port}`;
+    const other = await startLocalCluster({ env: exportTo({ endpoint }) });
+    const [at = ''] = other.urls;
+    for (let i = 0; i < 50; i++) expect((await call('PUT', `${at}/v1/kv/b/${i}`, 'v')).status).toBe(204);
+    const beganMs = performance.now();
+    await other.down();
+    expect(performance.now() - beganMs).toBeLessThan(8_000);
+  });
+});

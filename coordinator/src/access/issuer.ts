@@ -1,0 +1,93 @@
+import type { Notice } from '@circlet/shared/machine.ts';
+import { createRemoteJWKSet, customFetch, errors, jwtVerify } from 'jose';
+import type { Issuer, Vouched } from './gate.ts';
+
+/** An OpenID Connect provider: its keys are found by its configuration document, and fetched again when it uses a new one. */
+export interface OidcOptions {
+  readonly issuer: string;
+  readonly audience: string;
+  /** The claim that lists roles, such as `groups`. */
+  readonly rolesClaim: string;
+  readonly log: (notice: Notice) => void;
+}
+
+const FETCH_MS_MAX = 5_000;
+/** A provider that did not answer is not asked again for so long, however many tokens come that it would have to be asked about. */
+const AGAIN_MS = 30_000;
+/** For so long its keys are good while it is away. */
+const KEYS_MS = 24 * 3_600_000;
+const CLOCK_SECONDS_OFF = 30;
+
+class Unreachable extends Error {
+  override name = 'Unreachable';
+}
+
+export class Oidc implements Issuer {
+  private readonly options: OidcOptions;
+  private keys: Promise<ReturnType<typeof createRemoteJWKSet>> | undefined;
+  private againMs = 0;
+
+  constructor(options: OidcOptions) {
+    this.options = options;
+  }
+
+  async verify(token: string): Promise<Vouched | undefined> {
+    const { issuer, audience, rolesClaim } = this.options;
+    try {
+      this.keys ??= this.discover();
+      const { payload } = await jwtVerify(token, await this.keys, {
+        issuer,
+        audience,
+        clockTolerance: CLOCK_SECONDS_OFF,
+        requiredClaims: ['sub', 'exp'],
+      });
+      const { sub = '', exp = 0, [rolesClaim]: roles } = payload;
+      return { subject: sub, roles: namesIn(roles, rolesClaim), untilMs: exp * 1000 };
+    } catch (error) {
+      // Whose token is not valid hears no more than that. That the provider cannot be asked has been told to operators.
+      if (error instanceof errors.JOSEError || error instanceof Unreachable) return undefined;
+      throw error;
+    }
+  }
+
+  private async discover(): Promise<ReturnType<typeof createRemoteJWKSet>> {
+    try {
+      const base = this.options.issuer.replace(/\/$/, '');
+      const answer = await this.ask(`${base}/.well-known/openid-configuration`);
+      const { jwks_uri: keysAt } = (await answer.json()) as { readonly jwks_uri?: unknown };
+      if (typeof keysAt !== 'string' || (base.startsWith('https:') && !keysAt.startsWith('https:')))
+        throw this.unreachable('it names no jwks_uri in https');
+      return createRemoteJWKSet(new URL(keysAt), {
+        cacheMaxAge: KEYS_MS,
+        timeoutDuration: FETCH_MS_MAX,
+        [customFetch]: (url) => this.ask(url),
+      });
+    } catch (error) {
+      this.keys = undefined;
+      throw error;
+    }
+  }
+
+  private async ask(url: string): Promise<Response> {
+    if (performance.now() < this.againMs) throw new Unreachable('asked a moment ago');
+    try {
+      const answer = await fetch(url, { signal: AbortSignal.timeout(FETCH_MS_MAX), redirect: 'manual' });
+      if (answer.ok) return answer;
+      throw new Error(`it answers ${answer.status}`);
+    } catch (error) {
+      throw this.unreachable(error instanceof Error ? error.message : String(error));
+    }
+  }
+
+  private unreachable(reason: string): Unreachable {
+    this.againMs = performance.now() + AGAIN_MS;
+    this.options.log({ level: 'warn', event: 'issuer_unreachable', fields: { reason } });
+    return new Unreachable(reason);
+  }
+}
+
+/** A list of names, or one; `scope` is a string of several. */
+function namesIn(claim: unknown, of: string): readonly string[] {
+  if (typeof claim === 'string') return of === 'scope' ? claim.split(' ') : [claim];
+  return Array.isArray(claim) ? claim.filter((name): name is string => typeof name === 'string') : [];
+}

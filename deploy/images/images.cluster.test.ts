@@ -1,0 +1,239 @@
+import { type ChildProcess, execFileSync, spawn, spawnSync } from 'node:child_process';
+import { hash } from 'node:crypto';
+import { once } from 'node:events';
+import {
+  chmodSync,
+  chownSync,
+  copyFileSync,
+  mkdirSync,
+  mkdtempSync,
+  readFileSync,
+  rmSync,
+  writeFileSync,
+} from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { freePorts } from '@circlet/cluster/free-ports.ts';
+import { call, until } from '@circlet/cluster/http.case.ts';
+import { findNatsServer } from '@circlet/cluster/nats-server.ts';
+import { exportTo, startReceiver } from '@circlet/otel/receiver/receiver.ts';
+import { TraceStore } from '@circlet/otel/receiver/trace-store.ts';
+import { must } from '@circlet/shared/assert.ts';
+import { afterAll, beforeAll, describe, expect, it } from 'vitest';
+import { manifestsIn, workloadsOf } from '../kustomize/manifests.case.ts';
+import { writeSecrets } from '../kustomize/new-secrets.ts';
+import { renderedFile } from '../kustomize/render.ts';
+import { baseOfThisMachine } from './base.case.ts';
+
+/** What the images may add to their base, in MB. */
+const OWN_MB_MAX = 70;
+const ROLES = ['storage', 'coordinator'] as const;
+const MEMBERS = ['storage-0', 'storage-1', 'storage-2'];
+
+const TOOLS = ['buildah', 'podman', 'runc'];
+const missing = TOOLS.filter((tool) => spawnSync(tool, ['--version']).status !== 0);
+const why =
+  missing.length > 0
+    ? `for want of ${missing.join(', ')}`
+    : process.getuid?.() === 0
+      ? ''
+      : 'as we are not root';
+if (why !== '') process.stderr.write(`SKIPPED: the images are neither built nor run here, ${why}\n`);
+
+/** Both images are built on a base made of this machine's own files, so no registry of images is needed; npm's is. */
+describe.skipIf(why !== '')('the images', () => {
+  const scratch = mkdtempSync(join(tmpdir(), 'circlet-images-'));
+  const store = ['--root', join(scratch, 'images'), '--runroot', join(scratch, 'run')];
+  const run = (tool: string, ...args: readonly string[]) =>
+    execFileSync(tool, [...store, ...args], { encoding: 'utf8', stdio: ['ignore', 'pipe', 'pipe'] }).trim();
+  const sizes = new Map<string, number>();
+  const running = new Map<string, ChildProcess>();
+  const others: ChildProcess[] = [];
+
+  beforeAll(() => {
+    const base = baseOfThisMachine(join(scratch, 'base'), (...args) => run('buildah', ...args));
+    for (const role of ROLES) {
+      const options = ['--isolation', 'chroot', '--network', 'host', '--build-arg', `BASE=${base}`];
+      const file = join(import.meta.dirname, 'Containerfile');
+      run(
+        'buildah',
+        'build',
+        ...options,
+        '--target',
+        role,
+        '--tag',
+        role,
+        '--file',
+        file,
+        join(import.meta.dirname, '../..'),
+      );
+    }
+    for (const image of [base, ...ROLES])
+      sizes.set(image, Number(run('podman', 'image', 'inspect', '--format', '{{.Size}}', image)) / 1e6);
+    process.stdout.write(
+      `images: ${[...sizes].map(([name, mb]) => `${name} ${mb.toFixed(0)} MB`).join(', ')}\n`,
+    );
+  }, 400_000);
+
+  afterAll(async () => {
+    for (const child of [...running.values(), ...others]) {
+      child.kill('SIGTERM');
+      if (child.exitCode === null) await once(child, 'exit');
+    }
+    // What is mounted there is to be let go of first.
+    run('podman', 'rm', '--all', '--force');
+    rmSync(scratch, { recursive: true, force: true });
+  }, 60_000);
+
+  it.each(ROLES)('%s: small, labelled, without a shell or root to start', (role) => {
+    const [base = 0] = sizes.values();
+    expect((sizes.get(role) ?? 0) - base).toBeLessThan(OWN_MB_MAX);
+    const [{ Config: config }] = JSON.parse(run('podman', 'image', 'inspect', role)) as [
+      { Config: { User: string; Entrypoint: readonly string[]; Labels: Readonly<Record<string, string>> } },
+    ];
+    expect(config.User).toBe('10001:10001');
+    expect(config.Entrypoint).toEqual([
+      'node',
+      '--import',
+      '/app/otel/register.mjs',
+      `/app/${role}/bin/${role}.mjs`,
+    ]);
+    expect(config.Labels).toMatchObject({ 'org.opencontainers.image.title': `Circlet ${role}` });
+  });
+
+  it('run a cluster, with the settings that Kubernetes would give them', async () => {
+    const manifests = manifestsIn(readFileSync(renderedFile('dev'), 'utf8'));
+    const [nats = 0, monitor = 0, route = 0, http = 0, admin = 0, ...metrics] = await freePorts(9);
+    const data = (key: string) =>
+      must(manifests.find((of) => of.kind === 'ConfigMap' && of.data?.[key])?.data, key);
+    const secrets = join(scratch, 'secrets');
+    writeSecrets(secrets);
+    const grants = [{ buckets: ['*'], may: ['read', 'write', 'admin'] }];
+    writeFileSync(
+      join(secrets, 'access.json'),
+      JSON.stringify({ tokens: [{ name: 'test', sha256: hash('sha256', 'token', 'hex'), grants }] }),
+    );
+    // Kubernetes mounts them for the pod's user.
+    for (const name of ['cluster', 'access.json', 'storage.seed', 'coordinator.seed'])
+      chmodSync(join(secrets, name), 0o444);
+
+    // One server of the three, where the one file includes the other as in its container.
+    const etc = join(scratch, 'etc/nats');
+    for (const each of [etc, join(scratch, 'secrets/nats')]) mkdirSync(each, { recursive: true });
+    copyFileSync(join(secrets, 'nats-keys.conf'), join(scratch, 'secrets/nats/keys.conf'));
+    const config = must(data('nats.conf')['nats.conf'], 'nats.conf')
+      .replace('0.0.0.0:4222', `127.0.0.1:${nats}`)
+      .replace('0.0.0.0:8222', `127.0.0.1:${monitor}`)
+      .replace('0.0.0.0:6222', `127.0.0.1:${route}`)
+      .replace(/^pid_file.*$/m, '');
+    writeFileSync(join(etc, 'nats.conf'), config);
+    writeFileSync(join(etc, 'tls.conf'), '');
+    others.push(
+      spawn(must(findNatsServer(), 'nats-server'), ['-c', join(etc, 'nats.conf')], {
+        env: { POD_NAME: 'nats-0' },
+        stdio: 'ignore',
+      }),
+    );
+
+    const traces = new TraceStore();
+    const receiver = await startReceiver(traces);
+    const start = (
+      role: (typeof ROLES)[number],
+      name: string,
+      more: Readonly<Record<string, number | string>>,
+    ) => {
+      const { pod } = must(
+        workloadsOf(manifests).find(({ manifest }) => manifest.metadata.name === role),
+        role,
+      );
+      const [container] = pod.containers;
+      const own = (container?.env ?? []).map(
+        ({ name: variable, value, valueFrom }) =>
+          `${variable}=${value ?? (valueFrom?.fieldRef?.fieldPath === 'metadata.name' ? name : '')}`,
+      );
+      const changed = {
+        CIRCLET_NATS_SERVERS: `nats://127.0.0.1:${nats}`,
+        ...exportTo(receiver),
+        ...more,
+      };
+      const env = [
+        ...Object.entries(data('CIRCLET_CLUSTER')).map((pair) => pair.join('=')),
+        ...own,
+        ...Object.entries(changed).map((pair) => pair.join('=')),
+      ];
+      const volume = join(scratch, name);
+      mkdirSync(volume, { recursive: true });
+      chownSync(volume, 10_001, 10_001);
+      const mounts = [
+        `${volume}:/data`,
+        `${join(secrets, 'cluster')}:/secrets/cluster/secrets:ro`,
+        `${join(secrets, 'access.json')}:/secrets/access/access.json:ro`,
+        `${join(secrets, `${role}.seed`)}:/secrets/nats/seed:ro`,
+      ];
+      // What a machine may be without: Kubernetes sets neither limit.
+      const limits = ['--ulimit', 'nofile=4096:4096', '--ulimit', 'nproc=4096:4096'];
+      const restricted = [
+        '--read-only',
+        '--cap-drop',
+        'all',
+        '--security-opt',
+        'no-new-privileges',
+        '--tmpfs',
+        '/tmp',
+      ];
+      const child = spawn(
+        'podman',
+        [
+          ...store,
+          '--cgroup-manager',
+          'cgroupfs',
+          '--runtime',
+          'runc',
+          'run',
+          '--rm',
+          '--name',
+          name,
+          '--network',
+          'host',
+          ...limits,
+          ...restricted,
+          ...env.flatMap((of) => ['--env', of]),
+          ...mounts.flatMap((of) => ['--volume', of]),
+          role,
+        ],
+        { stdio: ['ignore', 'ignore', 'inherit'] },
+      );
+      running.set(name, child);
+    };
+    for (const [i, name] of MEMBERS.entries())
+      start('storage', name, { CIRCLET_METRICS_PORT: metrics[i] ?? 0 });
+    start('coordinator', 'coordinator-0', {
+      CIRCLET_PORT: http,
+      CIRCLET_ADMIN_LISTEN: `127.0.0.1:${admin}`,
+      CIRCLET_METRICS_PORT: metrics[3] ?? 0,
+    });
+
+    const url = `http://127.0.0.1:${http}/v1/kv/b/k`;
+    const authorization = { authorization: 'Bearer token' };
+    await until('a write is taken', async () => (await call('PUT', url, 'v', authorization)).status === 204);
+    expect((await call('GET', url)).code).toBe('unauthorized');
+
+    // From the client's request to a commit, through both images.
+    await until('its trace has come', () =>
+      Promise.resolve(traces.all().some((spans) => spans.some(({ name }) => name === 'commit'))),
+    );
+    receiver.close();
+
+    // What Kubernetes does to a pod that it moves.
+    const first = must(running.get('storage-0'), 'storage-0');
+    execFileSync('podman', [...store, 'kill', '--signal', 'TERM', 'storage-0']);
+    if (first.exitCode === null) await once(first, 'exit');
+    expect(first.exitCode).toBe(0);
+    start('storage', 'storage-0', { CIRCLET_METRICS_PORT: metrics[0] ?? 0 });
+    const all = { ...authorization, 'circlet-r': '3' };
+    await until(
+      'all three have it',
+      async () => (await call('GET', `${url}?r=3`, undefined, all)).status === 200,
+    );
+  }, 180_000);
+});

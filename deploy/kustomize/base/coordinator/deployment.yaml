@@ -1,0 +1,137 @@
+apiVersion: apps/v1
+kind: Deployment
+metadata:
+  name: coordinator
+  labels: &labels
+    app.kubernetes.io/name: circlet
+    app.kubernetes.io/component: coordinator
+spec:
+  replicas: 2
+  selector:
+    matchLabels: *labels
+  strategy:
+    rollingUpdate:
+      maxUnavailable: 0
+      maxSurge: 1
+  template:
+    metadata:
+      labels: *labels
+    spec:
+      serviceAccountName: coordinator
+      automountServiceAccountToken: false
+      enableServiceLinks: false
+      securityContext: &pod
+        runAsNonRoot: true
+        runAsUser: 10001
+        runAsGroup: 10001
+        seccompProfile:
+          type: RuntimeDefault
+      topologySpreadConstraints:
+        - topologyKey: topology.kubernetes.io/zone
+          maxSkew: 1
+          whenUnsatisfiable: ScheduleAnyway
+          labelSelector:
+            matchLabels: *labels
+          matchLabelKeys: [pod-template-hash]
+        - topologyKey: kubernetes.io/hostname
+          maxSkew: 1
+          whenUnsatisfiable: ScheduleAnyway
+          labelSelector:
+            matchLabels: *labels
+          matchLabelKeys: [pod-template-hash]
+      # Requests under way have their timeout to finish.
+      terminationGracePeriodSeconds: 30
+      containers:
+        - name: coordinator
+          image: circlet-coordinator
+          ports:
+            - name: http
+              containerPort: 8080
+            - name: admin
+              containerPort: 8180
+            - name: metrics
+              containerPort: 9464
+          envFrom:
+            - configMapRef:
+                name: circlet
+          env:
+            - name: CIRCLET_NAME
+              valueFrom:
+                fieldRef:
+                  fieldPath: metadata.name
+            - name: CIRCLET_HOST
+              value: 0.0.0.0
+            - name: CIRCLET_ADMIN_LISTEN
+              value: 0.0.0.0:8180
+            - name: CIRCLET_METRICS_HOST
+              value: 0.0.0.0
+            - name: CIRCLET_METRICS_PORT
+              value: "9464"
+            - name: CIRCLET_SECRETS_FILE
+              value: /secrets/cluster/secrets
+            - name: CIRCLET_ACCESS_FILE
+              value: /secrets/access/access.json
+            - name: CIRCLET_NATS_NKEY_FILE
+              value: /secrets/nats/seed
+          startupProbe: &probe
+            httpGet:
+              path: /healthz/startup
+              port: metrics
+            periodSeconds: 2
+            failureThreshold: 300
+          readinessProbe:
+            httpGet:
+              path: /healthz/ready
+              port: metrics
+            periodSeconds: 2
+            failureThreshold: 2
+          livenessProbe:
+            httpGet:
+              path: /healthz/live
+              port: metrics
+            periodSeconds: 10
+            failureThreshold: 6
+          lifecycle:
+            preStop:
+              # Until load balancers have heard that it is going.
+              sleep:
+                seconds: 5
+          resources:
+            requests:
+              cpu: 500m
+              memory: 256Mi
+            limits:
+              memory: 512Mi
+          securityContext: &container
+            allowPrivilegeEscalation: false
+            readOnlyRootFilesystem: true
+            capabilities:
+              drop: [ALL]
+          volumeMounts:
+            - name: cluster
+              mountPath: /secrets/cluster
+              readOnly: true
+            - name: access
+              mountPath: /secrets/access
+              readOnly: true
+            - name: nats
+              mountPath: /secrets/nats
+              readOnly: true
+            - name: tmp
+              mountPath: /tmp
+      volumes:
+        - name: cluster
+          secret:
+            secretName: circlet-cluster
+            defaultMode: 0444
+        - name: access
+          secret:
+            secretName: circlet-access
+            defaultMode: 0444
+        - name: nats
+          secret:
+            secretName: circlet-nats-coordinator
+            defaultMode: 0444
+        - name: tmp
+          emptyDir:
+            sizeLimit: 64Mi

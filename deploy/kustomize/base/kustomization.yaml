@@ -1,0 +1,30 @@
+apiVersion: kustomize.config.k8s.io/v1beta1
+kind: Kustomization
+# Secrets are not here: each overlay makes them of files that are in no repository (docs/operations/kubernetes.md).
+resources:
+  - coordinator/deployment.yaml
+  - coordinator/service.yaml
+  - coordinator/disruption-budget.yaml
+  - coordinator/service-account.yaml
+  - storage/stateful-set.yaml
+  - storage/service.yaml
+  - storage/disruption-budget.yaml
+  - storage/service-account.yaml
+  - storage/scale-reader.yaml
+  - nats/stateful-set.yaml
+  - nats/service.yaml
+  - nats/disruption-budget.yaml
+  - nats/service-account.yaml
+configMapGenerator:
+  # What every pod is told alike. The first three are fixed for the life of a cluster.
+  - name: circlet
+    literals:
+      - CIRCLET_CLUSTER=circlet
+      - CIRCLET_VNODES=256
+      - CIRCLET_REPLICAS=3
+      - CIRCLET_INITIAL_MEMBERS=storage-0,storage-1,storage-2
+      - CIRCLET_NATS_SERVERS=nats://nats-0.nats:4222,nats://nats-1.nats:4222,nats://nats-2.nats:4222
+  - name: nats
+    files:
+      - nats/nats.conf
+      - nats/tls.conf

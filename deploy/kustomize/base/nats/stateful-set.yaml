@@ -1,0 +1,113 @@
+apiVersion: apps/v1
+kind: StatefulSet
+metadata:
+  name: nats
+  labels: &labels
+    app.kubernetes.io/name: circlet
+    app.kubernetes.io/component: nats
+spec:
+  serviceName: nats
+  replicas: 3
+  podManagementPolicy: Parallel
+  selector:
+    matchLabels: *labels
+  template:
+    metadata:
+      labels: *labels
+    spec:
+      serviceAccountName: nats
+      automountServiceAccountToken: false
+      enableServiceLinks: false
+      securityContext:
+        runAsNonRoot: true
+        runAsUser: 10002
+        runAsGroup: 10002
+        seccompProfile:
+          type: RuntimeDefault
+      topologySpreadConstraints:
+        - topologyKey: topology.kubernetes.io/zone
+          maxSkew: 1
+          whenUnsatisfiable: ScheduleAnyway
+          labelSelector:
+            matchLabels: *labels
+        - topologyKey: kubernetes.io/hostname
+          maxSkew: 1
+          whenUnsatisfiable: ScheduleAnyway
+          labelSelector:
+            matchLabels: *labels
+      # `lame_duck_duration`, and some.
+      terminationGracePeriodSeconds: 60
+      containers:
+        - name: nats
+          image: nats:2.14.5-alpine
+          args: [--config, /etc/nats/nats.conf]
+          ports:
+            - name: client
+              containerPort: 4222
+            - name: route
+              containerPort: 6222
+            - name: monitor
+              containerPort: 8222
+          env:
+            - name: POD_NAME
+              valueFrom:
+                fieldRef:
+                  fieldPath: metadata.name
+            # Go's runtime sees the processors of the node, and its idle threads look for work on each.
+            - name: GOMAXPROCS
+              value: "1"
+            - name: GOMEMLIMIT
+              value: 200MiB
+          startupProbe:
+            httpGet:
+              path: /healthz
+              port: monitor
+            periodSeconds: 2
+            failureThreshold: 60
+          readinessProbe:
+            httpGet:
+              path: /healthz
+              port: monitor
+            periodSeconds: 5
+          livenessProbe:
+            httpGet:
+              path: /healthz
+              port: monitor
+            periodSeconds: 10
+            failureThreshold: 6
+          lifecycle:
+            preStop:
+              # Clients are asked to go elsewhere first.
+              exec:
+                command: [nats-server, --signal, ldm=/run/nats/nats.pid]
+          resources:
+            requests:
+              cpu: 250m
+              memory: 256Mi
+            limits:
+              memory: 256Mi
+          securityContext:
+            allowPrivilegeEscalation: false
+            readOnlyRootFilesystem: true
+            capabilities:
+              drop: [ALL]
+          volumeMounts:
+            - name: config
+              mountPath: /etc/nats
+              readOnly: true
+            - name: keys
+              mountPath: /secrets/nats
+              readOnly: true
+            - name: run
+              mountPath: /run/nats
+      volumes:
+        - name: config
+          configMap:
+            name: nats
+        - name: keys
+          secret:
+            secretName: circlet-nats-keys
+            defaultMode: 0444
+        - name: run
+          emptyDir:
+            sizeLimit: 1Mi

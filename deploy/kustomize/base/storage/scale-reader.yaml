@@ -1,0 +1,28 @@
+# A pod that is told to stop asks how many there are to be: whether it comes back, or is to hand over what it has first.
+apiVersion: rbac.authorization.k8s.io/v1
+kind: Role
+metadata:
+  name: circlet-scale-reader
+  labels:
+    app.kubernetes.io/name: circlet
+    app.kubernetes.io/component: storage
+rules:
+  - apiGroups: [apps]
+    resources: [statefulsets]
+    resourceNames: [storage]
+    verbs: [get]
+---
+apiVersion: rbac.authorization.k8s.io/v1
+kind: RoleBinding
+metadata:
+  name: circlet-scale-reader
+  labels:
+    app.kubernetes.io/name: circlet
+    app.kubernetes.io/component: storage
+roleRef:
+  apiGroup: rbac.authorization.k8s.io
+  kind: Role
+  name: circlet-scale-reader
+subjects:
+  - kind: ServiceAccount
+    name: storage

@@ -1,0 +1,146 @@
+apiVersion: apps/v1
+kind: StatefulSet
+metadata:
+  name: storage
+  labels: &labels
+    app.kubernetes.io/name: circlet
+    app.kubernetes.io/component: storage
+spec:
+  serviceName: storage
+  replicas: 3
+  # All at once: they need each other to found a cluster, and to find it again.
+  podManagementPolicy: Parallel
+  selector:
+    matchLabels: *labels
+  persistentVolumeClaimRetentionPolicy:
+    # A pod that has left leaves an empty disk, and takes it again when there are to be more.
+    whenScaled: Retain
+    whenDeleted: Retain
+  template:
+    metadata:
+      labels: *labels
+    spec:
+      serviceAccountName: storage
+      # For `circlet-scale-reader` alone.
+      automountServiceAccountToken: true
+      enableServiceLinks: false
+      securityContext:
+        runAsNonRoot: true
+        runAsUser: 10001
+        runAsGroup: 10001
+        fsGroup: 10001
+        fsGroupChangePolicy: OnRootMismatch
+        seccompProfile:
+          type: RuntimeDefault
+      topologySpreadConstraints:
+        - topologyKey: topology.kubernetes.io/zone
+          maxSkew: 1
+          whenUnsatisfiable: ScheduleAnyway
+          labelSelector:
+            matchLabels: *labels
+        - topologyKey: kubernetes.io/hostname
+          maxSkew: 1
+          whenUnsatisfiable: ScheduleAnyway
+          labelSelector:
+            matchLabels: *labels
+      # One that is scaled away hands over all that it has first. One that only restarts is gone within seconds.
+      terminationGracePeriodSeconds: 86400
+      containers:
+        - name: storage
+          image: circlet-storage
+          ports:
+            - name: metrics
+              containerPort: 9464
+          envFrom:
+            - configMapRef:
+                name: circlet
+          env:
+            - name: CIRCLET_NAME
+              valueFrom:
+                fieldRef:
+                  fieldPath: metadata.name
+            - name: CIRCLET_ZONE
+              valueFrom:
+                fieldRef:
+                  # Kubernetes 1.35 and later copy it from the node. Without it there is one zone.
+                  fieldPath: metadata.labels['topology.kubernetes.io/zone']
+            - name: CIRCLET_DATA_DIR
+              value: /data/store
+            - name: CIRCLET_JOINS_BY_ITSELF
+              value: "true"
+            - name: CIRCLET_METRICS_HOST
+              value: 0.0.0.0
+            - name: CIRCLET_METRICS_PORT
+              value: "9464"
+            - name: CIRCLET_SECRETS_FILE
+              value: /secrets/cluster/secrets
+            - name: CIRCLET_NATS_NKEY_FILE
+              value: /secrets/nats/seed
+          startupProbe:
+            httpGet:
+              path: /healthz/startup
+              port: metrics
+            periodSeconds: 2
+            failureThreshold: 300
+            # Whoever hangs hands nothing over: it is not waited for.
+            terminationGracePeriodSeconds: 30
+          readinessProbe:
+            httpGet:
+              path: /healthz/ready
+              port: metrics
+            periodSeconds: 2
+            failureThreshold: 2
+          livenessProbe:
+            httpGet:
+              path: /healthz/live
+              port: metrics
+            periodSeconds: 10
+            failureThreshold: 6
+            terminationGracePeriodSeconds: 30
+          lifecycle:
+            preStop:
+              exec:
+                command: [node, /app/storage/bin/before-stop.mjs]
+          resources:
+            requests:
+              cpu: 500m
+              memory: 512Mi
+            limits:
+              memory: 512Mi
+          securityContext:
+            allowPrivilegeEscalation: false
+            readOnlyRootFilesystem: true
+            capabilities:
+              drop: [ALL]
+          volumeMounts:
+            - name: data
+              mountPath: /data
+            - name: cluster
+              mountPath: /secrets/cluster
+              readOnly: true
+            - name: nats
+              mountPath: /secrets/nats
+              readOnly: true
+            - name: tmp
+              mountPath: /tmp
+      volumes:
+        - name: cluster
+          secret:
+            secretName: circlet-cluster
+            defaultMode: 0444
+        - name: nats
+          secret:
+            secretName: circlet-nats-storage
+            defaultMode: 0444
+        - name: tmp
+          emptyDir:
+            sizeLimit: 64Mi
+  # Nothing in it can be changed later: no labels that come from overlays.
+  volumeClaimTemplates:
+    - metadata:
+        name: data
+      spec:
+        accessModes: [ReadWriteOnce]
+        resources:
+          requests:
+            storage: 20Gi

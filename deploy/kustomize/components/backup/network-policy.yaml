@@ -1,0 +1,26 @@
+apiVersion: networking.k8s.io/v1
+kind: NetworkPolicy
+metadata:
+  name: circlet-backup
+  labels:
+    app.kubernetes.io/name: circlet
+spec:
+  podSelector:
+    matchLabels:
+      app.kubernetes.io/name: circlet
+      app.kubernetes.io/component: backup
+  policyTypes: [Egress]
+  egress:
+    # Names: clusters have their servers in different places, OpenShift at a port of its own.
+    - ports:
+        - { protocol: UDP, port: 53 }
+        - { protocol: TCP, port: 53 }
+        - { protocol: UDP, port: 5353 }
+        - { protocol: TCP, port: 5353 }
+    - to:
+        - podSelector:
+            matchLabels:
+              app.kubernetes.io/name: circlet
+              app.kubernetes.io/component: coordinator
+      ports:
+        - port: admin

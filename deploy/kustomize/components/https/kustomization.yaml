@@ -1,0 +1,69 @@
+apiVersion: kustomize.config.k8s.io/v1alpha1
+kind: Component
+# The HTTP API and the admin listener are encrypted inside the cluster too. The Secret "circlet-https" has ca.crt, tls.crt and tls.key for "circlet" and
+# "circlet-admin". Name this component behind those that it changes: ingress and backup.
+patches:
+  - target:
+      kind: Deployment
+      name: coordinator
+    patch: |-
+      - op: add
+        path: /spec/template/spec/volumes/-
+        value:
+          name: https
+          secret:
+            secretName: circlet-https
+            defaultMode: 0444
+      - op: add
+        path: /spec/template/spec/containers/0/volumeMounts/-
+        value:
+          name: https
+          mountPath: /secrets/https
+          readOnly: true
+      - op: add
+        path: /spec/template/spec/containers/0/env/-
+        value:
+          name: CIRCLET_TLS_CERT_FILE
+          value: /secrets/https/tls.crt
+      - op: add
+        path: /spec/template/spec/containers/0/env/-
+        value:
+          name: CIRCLET_TLS_KEY_FILE
+          value: /secrets/https/tls.key
+  - target:
+      kind: Ingress
+      name: circlet
+    patch: |-
+      - op: add
+        path: /metadata/annotations
+        value:
+          # Of the controller ingress-nginx; others have their own.
+          nginx.ingress.kubernetes.io/backend-protocol: HTTPS
+  - target:
+      kind: CronJob
+      name: circlet-backups
+    patch: |-
+      - op: replace
+        path: /spec/jobTemplate/spec/template/spec/containers/0/env/0/value
+        value: https://circlet-admin:8180
+      - op: add
+        path: /spec/jobTemplate/spec/template/spec/containers/0/env/-
+        value:
+          name: NODE_EXTRA_CA_CERTS
+          value: /secrets/https/ca.crt
+      - op: add
+        path: /spec/jobTemplate/spec/template/spec/volumes/-
+        value:
+          name: https
+          secret:
+            secretName: circlet-https
+            defaultMode: 0444
+            items:
+              - key: ca.crt
+                path: ca.crt
+      - op: add
+        path: /spec/jobTemplate/spec/template/spec/containers/0/volumeMounts/-
+        value:
+          name: https
+          mountPath: /secrets/https
+          readOnly: true

@@ -1,0 +1,59 @@
+apiVersion: kustomize.config.k8s.io/v1alpha1
+kind: Component
+# Everything that goes over NATS is encrypted, and both sides show certificates: clients and servers, and servers among themselves. Two Secrets with ca.crt,
+# tls.crt and tls.key: "circlet-nats-tls" of the servers, and "circlet-nats-client-tls" of the pods. docs/operations/kubernetes.md has what must be in them.
+configMapGenerator:
+  - name: nats
+    behavior: merge
+    files:
+      - tls.conf
+patches:
+  - target:
+      kind: StatefulSet
+      name: nats
+    patch: |-
+      - op: add
+        path: /spec/template/spec/volumes/-
+        value:
+          name: tls
+          secret:
+            secretName: circlet-nats-tls
+            defaultMode: 0444
+      - op: add
+        path: /spec/template/spec/containers/0/volumeMounts/-
+        value:
+          name: tls
+          mountPath: /secrets/tls
+          readOnly: true
+  - target:
+      kind: (Deployment|StatefulSet)
+      name: (coordinator|storage)
+    patch: |-
+      - op: add
+        path: /spec/template/spec/volumes/-
+        value:
+          name: tls
+          secret:
+            secretName: circlet-nats-client-tls
+            defaultMode: 0444
+      - op: add
+        path: /spec/template/spec/containers/0/volumeMounts/-
+        value:
+          name: tls
+          mountPath: /secrets/tls
+          readOnly: true
+      - op: add
+        path: /spec/template/spec/containers/0/env/-
+        value:
+          name: CIRCLET_NATS_CA_FILE
+          value: /secrets/tls/ca.crt
+      - op: add
+        path: /spec/template/spec/containers/0/env/-
+        value:
+          name: CIRCLET_NATS_CERT_FILE
+          value: /secrets/tls/tls.crt
+      - op: add
+        path: /spec/template/spec/containers/0/env/-
+        value:
+          name: CIRCLET_NATS_KEY_FILE
+          value: /secrets/tls/tls.key

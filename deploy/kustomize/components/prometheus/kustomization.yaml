@@ -1,0 +1,15 @@
+apiVersion: kustomize.config.k8s.io/v1alpha1
+kind: Component
+# Annotations by which Prometheus finds the pods, its rules, and dashboards for Grafana.
+components:
+  - ../../../observability
+patches:
+  - target:
+      kind: (Deployment|StatefulSet)
+      name: (coordinator|storage)
+    patch: |-
+      - op: add
+        path: /spec/template/metadata/annotations
+        value:
+          prometheus.io/scrape: "true"
+          prometheus.io/port: "9464"

@@ -1,0 +1,80 @@
+import { parseAllDocuments } from 'yaml';
+
+/** What is in the manifests, as far as it is looked at here. That they are well-formed is for the schemas. */
+export interface Labels {
+  readonly [name: string]: string;
+}
+export interface Selector {
+  readonly matchLabels?: Labels;
+  readonly matchExpressions?: readonly { readonly key: string; readonly values: readonly string[] }[];
+}
+export interface Container {
+  readonly name: string;
+  readonly image: string;
+  readonly args?: readonly string[];
+  readonly env?: readonly Setting[];
+  readonly envFrom?: readonly { readonly configMapRef?: Reference }[];
+  readonly ports?: readonly { readonly name: string; readonly containerPort: number }[];
+  readonly resources: { readonly requests: Labels; readonly limits: Labels };
+  readonly securityContext: object;
+  readonly volumeMounts?: readonly { readonly name: string; readonly mountPath: string }[];
+  readonly startupProbe?: Probe;
+  readonly readinessProbe?: Probe;
+  readonly livenessProbe?: Probe;
+}
+export interface Setting {
+  readonly name: string;
+  readonly value?: string;
+  readonly valueFrom?: {
+    readonly secretKeyRef?: Reference;
+    readonly fieldRef?: { readonly fieldPath: string };
+  };
+}
+export interface Probe {
+  readonly httpGet: { readonly port: string };
+}
+export interface Reference {
+  readonly name: string;
+}
+export interface PodSpec {
+  readonly containers: readonly Container[];
+  readonly volumes?: readonly {
+    readonly name: string;
+    readonly secret?: { readonly secretName: string };
+    readonly configMap?: Reference;
+    readonly persistentVolumeClaim?: { readonly claimName: string };
+  }[];
+  readonly securityContext: object;
+  readonly topologySpreadConstraints?: readonly {
+    readonly topologyKey: string;
+    readonly labelSelector: Selector;
+  }[];
+  readonly automountServiceAccountToken?: boolean;
+  readonly serviceAccountName?: string;
+}
+export interface Manifest {
+  readonly apiVersion: string;
+  readonly kind: string;
+  readonly metadata: { readonly name: string; readonly labels?: Labels };
+  // oxlint-disable-next-line typescript/no-explicit-any -- the schemas know each kind's.
+  readonly spec: any;
+  readonly data?: Labels;
+}
+export interface Workload {
+  readonly manifest: Manifest;
+  readonly labels: Labels;
+  readonly pod: PodSpec;
+}
+
+export function manifestsIn(text: string): readonly Manifest[] {
+  return parseAllDocuments(text).map((document) => document.toJS() as Manifest);
+}
+
+/** Everything that makes pods. */
+export function workloadsOf(manifests: readonly Manifest[]): readonly Workload[] {
+  const makers = manifests.filter(({ kind }) => ['Deployment', 'StatefulSet', 'CronJob'].includes(kind));
+  return makers.map((manifest) => {
+    const { template } = manifest.spec.jobTemplate?.spec ?? manifest.spec;
+    return { manifest, labels: template.metadata.labels, pod: template.spec };
+  });
+}

@@ -1,0 +1,61 @@
+import { randomBytes } from 'node:crypto';
+import { mkdirSync, writeFileSync } from 'node:fs';
+import { join, resolve } from 'node:path';
+import { newSecrets } from '@circlet/shared/adapters/secrets.ts';
+import { nkeys } from '@nats-io/transport-node';
+
+/** As their StatefulSet and its Service name them. */
+export const NATS_SERVERS = ['nats-0.nats', 'nats-1.nats', 'nats-2.nats'];
+
+/** The files that an overlay makes its Secrets of. */
+export const SECRETS = [
+  'cluster',
+  'access.json',
+  'storage.seed',
+  'coordinator.seed',
+  'nats-keys.conf',
+] as const;
+
+/**
+ * `npm run k8s:secrets -- DIR`: new and random ones. They are in no repository; keep them where you keep such things, or have an
+ * operator of yours make the Secrets. An existing file is never written over: a cluster's secret cannot be had back.
+ */
+export function writeSecrets(directory: string): void {
+  const [storage, coordinator] = [nkeys.createUser(), nkeys.createUser()];
+  const password = randomBytes(24).toString('hex');
+  const seedOf = (user: typeof storage) => new TextDecoder().decode(user.getSeed());
+  const texts: Record<(typeof SECRETS)[number], string> = {
+    cluster: newSecrets(),
+    'access.json': `${JSON.stringify({ tokens: [], roles: [] }, null, 2)}\n`,
+    'storage.seed': seedOf(storage),
+    'coordinator.seed': seedOf(coordinator),
+    'nats-keys.conf': `STORAGE_NKEY: "${storage.getPublicKey()}"
+COORDINATOR_NKEY: "${coordinator.getPublicKey()}"
+ROUTE_PASSWORD: "${password}"
+ROUTES: ${JSON.stringify(NATS_SERVERS.map((host) => `nats://circlet:${password}@${host}:6222`))}
+`,
+  };
+  mkdirSync(directory, { recursive: true });
+  for (const name of SECRETS) writeFileSync(join(directory, name), texts[name], { flag: 'wx', mode: 0o600 });
+}
+
+if (import.meta.main) {
+  const [directory] = process.argv.slice(2);
+  if (directory === undefined) {
+    process.stderr.write(
+      'k8s:secrets: name the directory, such as deploy/kustomize/overlays/production/secrets\n',
+    );
+    process.exit(2);
+  }
+  // npm starts scripts at the root, wherever the user is.
+  const path = resolve(process.env['INIT_CWD'] ?? process.cwd(), directory);
+  try {
+    writeSecrets(path);
+    process.stdout.write(
+      `${path}: ${SECRETS.join(', ')}\nAdd who may do what to access.json: "circlet token".\n`,
+    );
+  } catch (error) {
+    process.stderr.write(`k8s:secrets: ${error instanceof Error ? error.message : String(error)}\n`);
+    process.exit(1);
+  }
+}

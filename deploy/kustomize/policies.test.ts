@@ -1,0 +1,267 @@
+import { spawnSync } from 'node:child_process';
+import { copyFileSync, mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { must } from '@circlet/shared/assert.ts';
+import { findNatsServer } from '@circlet/cluster/nats-server.ts';
+import { coordinatorOptions } from '@circlet/coordinator/options.ts';
+import { helpText } from '@circlet/shared/options.ts';
+import { permissionsOf } from '@circlet/shared/protocol/permissions.ts';
+import { storageOptions } from '@circlet/storage/options.ts';
+import { afterAll, describe, expect, it } from 'vitest';
+import { type Labels, type Manifest, manifestsIn, type Selector, workloadsOf } from './manifests.case.ts';
+import { NATS_SERVERS, writeSecrets } from './new-secrets.ts';
+import { OVERLAYS, render, renderedFile } from './render.ts';
+
+/** Secrets that are not made of files: who makes them is said in docs/operations/kubernetes.md. */
+const ELSEWHERE = [
+  'circlet-https',
+  'circlet-nats-client-tls',
+  'circlet-nats-tls',
+  'circlet-operator',
+  'circlet-tls',
+];
+
+const scratch = mkdtempSync(join(tmpdir(), 'circlet-policies-'));
+afterAll(() => rmSync(scratch, { recursive: true }));
+
+const hasKubectl = spawnSync('kubectl', ['version', '--client']).status === 0;
+if (!hasKubectl)
+  process.stderr.write('SKIPPED: whether the rendered overlays are up to date, for want of kubectl\n');
+
+describe.each(OVERLAYS)('%s', (overlay) => {
+  const text = readFileSync(renderedFile(overlay), 'utf8');
+  const manifests = manifestsIn(text);
+  const ofKind = (...kinds: readonly string[]) => manifests.filter(({ kind }) => kinds.includes(kind));
+  const workloads = workloadsOf(manifests);
+  const containers = workloads.flatMap(({ pod }) => pod.containers);
+  const selected = (selector: Selector) => workloads.filter(({ labels }) => isSelected(selector, labels));
+
+  it.runIf(hasKubectl)('is what is rendered: npm run k8s:render', () => {
+    expect(render(overlay)).toBe(text);
+  });
+
+  it('fits the schemas of Kubernetes', async () => {
+    for (const manifest of manifests) {
+      const { apiVersion, kind } = manifest;
+      const module = (await import(/* @vite-ignore */ `kubernetes-models/${apiVersion}`)) as Record<
+        string,
+        new (
+          of: Manifest,
+        ) => { validate(): void }
+      >;
+      const Model = must(module[kind], kind);
+      expect(() => new Model(manifest).validate(), `${kind} ${manifest.metadata.name}`).not.toThrow();
+    }
+  });
+
+  it('has no field that Kubernetes does not know', () => {
+    expect(compiled(manifests)).toBe('');
+    const [first, ...rest] = manifests;
+    expect(compiled([{ ...must(first, 'a manifest'), misspelt: true } as Manifest, ...rest])).toContain(
+      'misspelt',
+    );
+  });
+
+  it('selects pods that there are, and each workload its own', () => {
+    for (const { manifest, labels } of workloads.filter(
+      ({ manifest: { spec } }) => spec.selector !== undefined,
+    )) {
+      expect(isSelected(manifest.spec.selector, labels), manifest.metadata.name).toBe(true);
+      expect(selected(manifest.spec.selector)).toHaveLength(1);
+    }
+    const selectors: readonly Selector[] = [
+      ...ofKind('Service').map(({ spec }) => ({ matchLabels: spec.selector })),
+      ...ofKind('PodDisruptionBudget').map(({ spec }) => spec.selector),
+      ...ofKind('NetworkPolicy').map(({ spec }) => spec.podSelector),
+      ...workloads.flatMap(({ pod }) => pod.topologySpreadConstraints ?? []).map((of) => of.labelSelector),
+    ];
+    for (const selector of selectors) expect(selected(selector), JSON.stringify(selector)).not.toEqual([]);
+  });
+
+  it('names ports, volumes, accounts, settings and secrets that there are', () => {
+    const namesOf = (...kinds: readonly string[]) => ofKind(...kinds).map(({ metadata }) => metadata.name);
+    for (const { spec, metadata } of ofKind('Service')) {
+      const [target] = selected({ matchLabels: spec.selector });
+      const ports = must(target, metadata.name).pod.containers.flatMap((of) => of.ports ?? []);
+      for (const { targetPort } of spec.ports) expect(ports.map(({ name }) => name)).toContain(targetPort);
+    }
+    for (const { pod } of workloads) {
+      const volumes = (pod.volumes ?? []).map(({ name }) => name);
+      for (const container of pod.containers) {
+        const ports = container.ports?.map(({ name }) => name) ?? [];
+        const probes = [container.startupProbe, container.readinessProbe, container.livenessProbe];
+        for (const probe of probes) if (probe !== undefined) expect(ports).toContain(probe.httpGet.port);
+        const claims = ['data'];
+        for (const { name } of container.volumeMounts ?? []) expect([...volumes, ...claims]).toContain(name);
+        for (const { configMapRef } of container.envFrom ?? [])
+          expect(namesOf('ConfigMap')).toContain(configMapRef?.name);
+        for (const { valueFrom } of container.env ?? [])
+          if (valueFrom?.secretKeyRef) expect(namesOf('Secret')).toContain(valueFrom.secretKeyRef.name);
+      }
+      for (const { secret, configMap, persistentVolumeClaim } of pod.volumes ?? []) {
+        if (secret) expect([...namesOf('Secret'), ...ELSEWHERE]).toContain(secret.secretName);
+        if (configMap) expect(namesOf('ConfigMap')).toContain(configMap.name);
+        if (persistentVolumeClaim)
+          expect(namesOf('PersistentVolumeClaim')).toContain(persistentVolumeClaim.claimName);
+      }
+      if (pod.serviceAccountName !== undefined)
+        expect(namesOf('ServiceAccount')).toContain(pod.serviceAccountName);
+    }
+    for (const { spec } of ofKind('HorizontalPodAutoscaler'))
+      expect(namesOf(spec.scaleTargetRef.kind)).toContain(spec.scaleTargetRef.name);
+  });
+
+  it('sets nothing that the pods do not read', () => {
+    const [settings] = ofKind('ConfigMap').filter(({ data }) => data?.['CIRCLET_CLUSTER'] !== undefined);
+    const shared = Object.keys(settings?.data ?? {});
+    const known = { storage: helpText(storageOptions), coordinator: helpText(coordinatorOptions) };
+    const isRead = (help: string, name: string) =>
+      !name.startsWith('CIRCLET_') || help.includes(`, ${name}\n`);
+    for (const [name, help] of Object.entries(known)) {
+      const own = must(containers.find((of) => of.name === name)?.env, name).map((of) => of.name);
+      expect(own.filter((of) => !isRead(help, of))).toEqual([]);
+    }
+    expect(shared.filter((of) => !Object.values(known).some((help) => isRead(help, of)))).toEqual([]);
+  });
+
+  it('keeps to the restricted Pod Security profile, and mounts no token but that of storage pods', () => {
+    for (const { pod, manifest } of workloads) {
+      expect(pod.securityContext).toMatchObject({
+        runAsNonRoot: true,
+        runAsUser: expect.toSatisfy((id: number) => id > 0),
+        seccompProfile: { type: 'RuntimeDefault' },
+      });
+      expect(pod.automountServiceAccountToken).toBe(manifest.metadata.name === 'storage');
+      for (const volume of pod.volumes ?? []) {
+        const [type] = Object.keys(volume).filter((key) => key !== 'name');
+        expect(['configMap', 'emptyDir', 'secret', 'persistentVolumeClaim']).toContain(type);
+      }
+      for (const container of pod.containers)
+        expect(container.securityContext).toEqual({
+          allowPrivilegeEscalation: false,
+          readOnlyRootFilesystem: true,
+          capabilities: { drop: ['ALL'] },
+        });
+    }
+    const [namespace] = ofKind('Namespace');
+    expect(namespace?.metadata.labels).toMatchObject({ 'pod-security.kubernetes.io/enforce': 'restricted' });
+  });
+
+  it('asks for what each container needs, and pins its image', () => {
+    for (const { image, resources } of containers) {
+      expect(resources).toEqual({
+        requests: { cpu: expect.any(String), memory: expect.any(String) },
+        limits: { memory: expect.any(String) },
+      });
+      expect(image).toMatch(/:v?\d+\.\d+\.\d+[\w-]*$|@sha256:[0-9a-f]{64}$/);
+    }
+  });
+
+  it('spreads what there is more than one of over nodes and zones, and lets one go at a time', () => {
+    const several = workloads.filter(
+      ({ manifest: { spec, kind } }) => kind === 'StatefulSet' || spec.replicas !== 1,
+    );
+    for (const { manifest, pod, labels } of several.filter((of) => of.manifest.kind !== 'CronJob')) {
+      const spread = pod.topologySpreadConstraints?.map(({ topologyKey }) => topologyKey);
+      expect(spread, manifest.metadata.name).toEqual([
+        'topology.kubernetes.io/zone',
+        'kubernetes.io/hostname',
+      ]);
+      const budgets = ofKind('PodDisruptionBudget').filter(({ spec }) => isSelected(spec.selector, labels));
+      expect(budgets.map(({ spec }) => spec.maxUnavailable)).toEqual([1]);
+    }
+  });
+
+  it('has a claim for the data that can never change, as Kubernetes would refuse it', () => {
+    const [storage] = ofKind('StatefulSet').filter(({ metadata }) => metadata.name === 'storage');
+    expect(storage?.spec.volumeClaimTemplates).toEqual([
+      {
+        metadata: { name: 'data' },
+        spec: { accessModes: ['ReadWriteOnce'], resources: { requests: { storage: '20Gi' } } },
+      },
+    ]);
+  });
+
+  it('names each NATS server to the others and to the pods', () => {
+    const [nats] = ofKind('StatefulSet').filter(({ metadata }) => metadata.name === 'nats');
+    const hosts = Array.from({ length: nats?.spec.replicas as number }, (_, i) => `nats://nats-${i}.nats`);
+    const [settings] = ofKind('ConfigMap').filter(({ data }) => data?.['CIRCLET_NATS_SERVERS'] !== undefined);
+    expect(settings?.data?.['CIRCLET_NATS_SERVERS']?.split(',')).toEqual(hosts.map((host) => `${host}:4222`));
+    expect(NATS_SERVERS.map((host) => `nats://${host}`)).toEqual(hosts);
+  });
+
+  it('allows each role exactly its subjects', () => {
+    const said = [...(natsConfig(manifests)['nats.conf'] ?? '').matchAll(/(?:publish|subscribe): (\[.*\])/g)];
+    const allowed = said.map(([, list = '']) => JSON.parse(list) as unknown);
+    const needed = (['storage', 'coordinator'] as const).flatMap((role) => {
+      const { publish, subscribe } = permissionsOf('circlet', role);
+      return [publish, subscribe];
+    });
+    expect(allowed).toEqual(needed);
+  });
+
+  it('has a configuration that nats-server takes', () => {
+    // As in the container, where the one includes the other.
+    const root = join(scratch, overlay);
+    const [directory, tls] = [join(root, 'etc/nats'), join(root, 'secrets/tls')];
+    for (const each of [directory, tls, join(root, 'secrets/nats')]) mkdirSync(each, { recursive: true });
+    writeSecrets(join(root, 'new'));
+    copyFileSync(join(root, 'new/nats-keys.conf'), join(root, 'secrets/nats/keys.conf'));
+    const files = natsConfig(manifests);
+    const certificate = ['req', '-x509', '-newkey', 'rsa:2048', '-nodes', '-subj', '/CN=nats'];
+    if (files['tls.conf']?.includes('cert_file') === true)
+      spawnSync('openssl', [...certificate, '-keyout', join(tls, 'tls.key'), '-out', join(tls, 'tls.crt')]);
+    for (const [name, config] of Object.entries(files))
+      writeFileSync(
+        join(directory, name),
+        config.replaceAll('/secrets/tls/ca.crt', join(tls, 'tls.crt')).replaceAll('"/secrets/tls', `"${tls}`),
+      );
+    const [nats] = containers.filter(({ name }) => name === 'nats');
+    const file = must(nats?.args?.[1], 'a configuration').replace('/etc/nats', directory);
+    const { status, stderr } = spawnSync(must(findNatsServer(), 'nats-server'), ['-t', '-c', file], {
+      env: { POD_NAME: 'nats-0' },
+      encoding: 'utf8',
+    });
+    expect([status, status === 0 ? '' : stderr]).toEqual([0, '']);
+  });
+});
+
+it.runIf(hasKubectl)('the base has no secret', () => {
+  const base = join(import.meta.dirname, 'base');
+  const { stdout } = spawnSync('kubectl', ['kustomize', base], { encoding: 'utf8' });
+  expect(stdout).toContain('kind: StatefulSet');
+  expect(stdout).not.toMatch(/^kind: Secret$|\bSU[A-Z0-9]{56}\b|PRIVATE KEY/m);
+});
+
+function natsConfig(manifests: readonly Manifest[]): Labels {
+  return must(
+    manifests.find(({ kind, data }) => kind === 'ConfigMap' && data?.['nats.conf'] !== undefined)?.data,
+    'nats.conf',
+  );
+}
+
+function isSelected({ matchLabels = {}, matchExpressions = [] }: Selector, labels: Labels): boolean {
+  return (
+    Object.entries(matchLabels).every(([name, value]) => labels[name] === value) &&
+    matchExpressions.every(({ key, values }) => values.includes(labels[key] ?? ''))
+  );
+}
+
+/** What TypeScript says of them as literals: unlike the schemas, it minds fields that there are not. */
+function compiled(manifests: readonly Manifest[]): string {
+  const lines = manifests.map(({ apiVersion, kind }, i) => {
+    const type = `import('kubernetes-models/${apiVersion}/${kind}').I${kind}`;
+    return `export const m${i}: ${type} = ${JSON.stringify(manifests[i])};`;
+  });
+  // Where the types are found.
+  const directory = mkdtempSync(join(import.meta.dirname, '.scratch-'));
+  const file = join(directory, 'manifests.ts');
+  try {
+    writeFileSync(file, lines.join('\n'));
+    const options = ['--ignoreConfig', '--noEmit', '--skipLibCheck', '--module', 'nodenext'];
+    return spawnSync('tsc', [...options, file], { encoding: 'utf8' }).stdout;
+  } finally {
+    rmSync(directory, { recursive: true });
+  }
+}

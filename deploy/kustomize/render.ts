@@ -1,0 +1,52 @@
+import { execFileSync } from 'node:child_process';
+import { cpSync, mkdirSync, mkdtempSync, readdirSync, rmSync, writeFileSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { SECRETS } from './new-secrets.ts';
+
+/**
+ * `npm run k8s:render -- production`: what `kubectl apply -k` would apply, with a placeholder for each secret.
+ * `npm run k8s:render`: writes that of all overlays to `rendered/`, so that a change of the manifests shows what it does to each.
+ */
+const HERE = import.meta.dirname;
+export const OVERLAYS = readdirSync(join(HERE, 'overlays'));
+
+export function render(overlay: string): string {
+  // A copy, as what lies in secrets/ is not to be shown.
+  const copy = mkdtempSync(join(tmpdir(), 'circlet-render-'));
+  try {
+    cpSync(join(HERE, '..'), copy, {
+      recursive: true,
+      filter: (path) => !/\/(secrets|rendered)$/.test(path),
+    });
+    const directory = join(copy, 'kustomize/overlays', overlay);
+    mkdirSync(join(directory, 'secrets'));
+    for (const file of SECRETS) writeFileSync(join(directory, 'secrets', file), '');
+    return execFileSync('kubectl', ['kustomize', directory], {
+      encoding: 'utf8',
+      maxBuffer: 64 * 1024 * 1024,
+    });
+  } finally {
+    rmSync(copy, { recursive: true });
+  }
+}
+
+export const renderedFile = (overlay: string) => join(HERE, 'rendered', `${overlay}.yaml`);
+
+if (import.meta.main) {
+  const [overlay] = process.argv.slice(2);
+  try {
+    if (overlay === undefined) for (const each of OVERLAYS) writeFileSync(renderedFile(each), render(each));
+    else if (OVERLAYS.includes(overlay)) process.stdout.write(render(overlay));
+    else throw new Error(`there is no overlay "${overlay}": name one of ${OVERLAYS.join(', ')}`);
+  } catch (error) {
+    const isMissing = error instanceof Error && 'code' in error && error.code === 'ENOENT';
+    const why = isMissing
+      ? 'it needs kubectl on the PATH'
+      : error instanceof Error
+        ? error.message
+        : String(error);
+    process.stderr.write(`k8s:render: ${why}\n`);
+    process.exitCode = 1;
+  }
+}

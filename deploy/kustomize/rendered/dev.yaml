@@ -1,0 +1,829 @@
+apiVersion: v1
+kind: Namespace
+metadata:
+  labels:
+    pod-security.kubernetes.io/enforce: restricted
+    pod-security.kubernetes.io/warn: restricted
+  name: circlet-dev
+---
+apiVersion: v1
+automountServiceAccountToken: false
+kind: ServiceAccount
+metadata:
+  labels:
+    app.kubernetes.io/component: coordinator
+    app.kubernetes.io/name: circlet
+  name: coordinator
+  namespace: circlet-dev
+---
+apiVersion: v1
+automountServiceAccountToken: false
+kind: ServiceAccount
+metadata:
+  labels:
+    app.kubernetes.io/component: nats
+    app.kubernetes.io/name: circlet
+  name: nats
+  namespace: circlet-dev
+---
+apiVersion: v1
+automountServiceAccountToken: false
+kind: ServiceAccount
+metadata:
+  labels:
+    app.kubernetes.io/component: storage
+    app.kubernetes.io/name: circlet
+  name: storage
+  namespace: circlet-dev
+---
+apiVersion: rbac.authorization.k8s.io/v1
+kind: Role
+metadata:
+  labels:
+    app.kubernetes.io/component: storage
+    app.kubernetes.io/name: circlet
+  name: circlet-scale-reader
+  namespace: circlet-dev
+rules:
+  - apiGroups:
+      - apps
+    resourceNames:
+      - storage
+    resources:
+      - statefulsets
+    verbs:
+      - get
+---
+apiVersion: rbac.authorization.k8s.io/v1
+kind: RoleBinding
+metadata:
+  labels:
+    app.kubernetes.io/component: storage
+    app.kubernetes.io/name: circlet
+  name: circlet-scale-reader
+  namespace: circlet-dev
+roleRef:
+  apiGroup: rbac.authorization.k8s.io
+  kind: Role
+  name: circlet-scale-reader
+subjects:
+  - kind: ServiceAccount
+    name: storage
+    namespace: circlet-dev
+---
+apiVersion: v1
+data:
+  CIRCLET_CLUSTER: circlet
+  CIRCLET_INITIAL_MEMBERS: storage-0,storage-1,storage-2
+  CIRCLET_NATS_SERVERS: nats://nats-0.nats:4222,nats://nats-1.nats:4222,nats://nats-2.nats:4222
+  CIRCLET_REPLICAS: "3"
+  CIRCLET_VNODES: "256"
+  OTEL_EXPORTER_OTLP_ENDPOINT: http://jaeger:4318
+  OTEL_TRACES_SAMPLER: parentbased_traceidratio
+  OTEL_TRACES_SAMPLER_ARG: "1"
+kind: ConfigMap
+metadata:
+  name: circlet-8896788cb5
+  namespace: circlet-dev
+---
+apiVersion: v1
+data:
+  nats.conf: |
+    # Core NATS alone: nothing is stored, and nothing is believed because it arrived. Valid for nats-server 2.9 and later; run 2.14.
+    # Keys of pods and servers, from the Secret "circlet-nats-keys": STORAGE_NKEY, COORDINATOR_NKEY, ROUTE_PASSWORD, ROUTES.
+    include "../../secrets/nats/keys.conf"
+
+    server_name: $POD_NAME
+    listen: "0.0.0.0:4222"
+    http: "0.0.0.0:8222"
+    pid_file: "/run/nats/nats.pid"
+    max_payload: 1MB
+    # A frozen peer shows in nothing but missed pings.
+    ping_interval: "5s"
+    ping_max: 2
+    write_deadline: "5s"
+    lame_duck_grace_period: "2s"
+    lame_duck_duration: "30s"
+
+    # For clients, and below for the routes between servers: nothing, unless components/nats-tls puts something there.
+    include "tls.conf"
+
+    cluster {
+      name: circlet
+      include "tls.conf"
+      listen: "0.0.0.0:6222"
+      no_advertise: true
+      # Or whoever gets to this port could say anything to anybody.
+      authorization { user: circlet, password: $ROUTE_PASSWORD }
+      routes: $ROUTES
+    }
+
+    # Each role to its own subjects and no others: "permissionsOf" in shared/src/protocol/permissions.ts, which a test compares.
+    authorization {
+      users: [
+        {
+          nkey: $STORAGE_NKEY
+          permissions: {
+            publish: ["circlet.circlet.peer.*", "circlet.circlet.reply.*", "circlet.circlet.discover"]
+            subscribe: ["circlet.circlet.request.*", "circlet.circlet.peer.*", "circlet.circlet.discover", "circlet.circlet.undelivered.storage.>"]
+          }
+        }
+        {
+          nkey: $COORDINATOR_NKEY
+          permissions: {
+            publish: ["circlet.circlet.request.*", "circlet.circlet.discover"]
+            subscribe: ["circlet.circlet.reply.*", "circlet.circlet.undelivered.coordinator.>"]
+          }
+        }
+      ]
+    }
+  tls.conf: |
+    # Unencrypted.
+kind: ConfigMap
+metadata:
+  name: nats-8hkk48d7t7
+  namespace: circlet-dev
+---
+apiVersion: v1
+data:
+  access.json: ""
+kind: Secret
+metadata:
+  name: circlet-access
+  namespace: circlet-dev
+type: Opaque
+---
+apiVersion: v1
+data:
+  secrets: ""
+kind: Secret
+metadata:
+  name: circlet-cluster-hf8m7tf4ft
+  namespace: circlet-dev
+type: Opaque
+---
+apiVersion: v1
+data:
+  seed: ""
+kind: Secret
+metadata:
+  name: circlet-nats-coordinator-h574f7tb98
+  namespace: circlet-dev
+type: Opaque
+---
+apiVersion: v1
+data:
+  keys.conf: ""
+kind: Secret
+metadata:
+  name: circlet-nats-keys-c9b472d4kt
+  namespace: circlet-dev
+type: Opaque
+---
+apiVersion: v1
+data:
+  seed: ""
+kind: Secret
+metadata:
+  name: circlet-nats-storage-h574f7tb98
+  namespace: circlet-dev
+type: Opaque
+---
+apiVersion: v1
+kind: Service
+metadata:
+  labels:
+    app.kubernetes.io/component: coordinator
+    app.kubernetes.io/name: circlet
+  name: circlet
+  namespace: circlet-dev
+spec:
+  ports:
+    - name: http
+      port: 80
+      targetPort: http
+  selector:
+    app.kubernetes.io/component: coordinator
+    app.kubernetes.io/name: circlet
+---
+apiVersion: v1
+kind: Service
+metadata:
+  labels:
+    app.kubernetes.io/component: coordinator
+    app.kubernetes.io/name: circlet
+  name: circlet-admin
+  namespace: circlet-dev
+spec:
+  ports:
+    - name: admin
+      port: 8180
+      targetPort: admin
+  selector:
+    app.kubernetes.io/component: coordinator
+    app.kubernetes.io/name: circlet
+---
+apiVersion: v1
+kind: Service
+metadata:
+  labels:
+    app.kubernetes.io/component: tracing
+    app.kubernetes.io/name: jaeger
+  name: jaeger
+  namespace: circlet-dev
+spec:
+  ports:
+    - name: otlp
+      port: 4318
+      targetPort: otlp
+    - name: ui
+      port: 16686
+      targetPort: ui
+  selector:
+    app.kubernetes.io/component: tracing
+    app.kubernetes.io/name: jaeger
+---
+apiVersion: v1
+kind: Service
+metadata:
+  labels:
+    app.kubernetes.io/component: nats
+    app.kubernetes.io/name: circlet
+  name: nats
+  namespace: circlet-dev
+spec:
+  clusterIP: None
+  ports:
+    - name: client
+      port: 4222
+      targetPort: client
+    - name: route
+      port: 6222
+      targetPort: route
+    - name: monitor
+      port: 8222
+      targetPort: monitor
+  publishNotReadyAddresses: true
+  selector:
+    app.kubernetes.io/component: nats
+    app.kubernetes.io/name: circlet
+---
+apiVersion: v1
+kind: Service
+metadata:
+  labels:
+    app.kubernetes.io/component: storage
+    app.kubernetes.io/name: circlet
+  name: storage
+  namespace: circlet-dev
+spec:
+  clusterIP: None
+  ports:
+    - name: metrics
+      port: 9464
+      targetPort: metrics
+  publishNotReadyAddresses: true
+  selector:
+    app.kubernetes.io/component: storage
+    app.kubernetes.io/name: circlet
+---
+apiVersion: apps/v1
+kind: Deployment
+metadata:
+  labels:
+    app.kubernetes.io/component: coordinator
+    app.kubernetes.io/name: circlet
+  name: coordinator
+  namespace: circlet-dev
+spec:
+  replicas: 1
+  selector:
+    matchLabels:
+      app.kubernetes.io/component: coordinator
+      app.kubernetes.io/name: circlet
+  strategy:
+    rollingUpdate:
+      maxSurge: 1
+      maxUnavailable: 0
+  template:
+    metadata:
+      labels:
+        app.kubernetes.io/component: coordinator
+        app.kubernetes.io/name: circlet
+    spec:
+      automountServiceAccountToken: false
+      containers:
+        - env:
+            - name: CIRCLET_NAME
+              valueFrom:
+                fieldRef:
+                  fieldPath: metadata.name
+            - name: CIRCLET_HOST
+              value: 0.0.0.0
+            - name: CIRCLET_ADMIN_LISTEN
+              value: 0.0.0.0:8180
+            - name: CIRCLET_METRICS_HOST
+              value: 0.0.0.0
+            - name: CIRCLET_METRICS_PORT
+              value: "9464"
+            - name: CIRCLET_SECRETS_FILE
+              value: /secrets/cluster/secrets
+            - name: CIRCLET_ACCESS_FILE
+              value: /secrets/access/access.json
+            - name: CIRCLET_NATS_NKEY_FILE
+              value: /secrets/nats/seed
+          envFrom:
+            - configMapRef:
+                name: circlet-8896788cb5
+          image: circlet-coordinator:0.1.0
+          lifecycle:
+            preStop:
+              sleep:
+                seconds: 5
+          livenessProbe:
+            failureThreshold: 6
+            httpGet:
+              path: /healthz/live
+              port: metrics
+            periodSeconds: 10
+          name: coordinator
+          ports:
+            - containerPort: 8080
+              name: http
+            - containerPort: 8180
+              name: admin
+            - containerPort: 9464
+              name: metrics
+          readinessProbe:
+            failureThreshold: 2
+            httpGet:
+              path: /healthz/ready
+              port: metrics
+            periodSeconds: 2
+          resources:
+            limits:
+              memory: 512Mi
+            requests:
+              cpu: 50m
+              memory: 128Mi
+          securityContext:
+            allowPrivilegeEscalation: false
+            capabilities:
+              drop:
+                - ALL
+            readOnlyRootFilesystem: true
+          startupProbe:
+            failureThreshold: 300
+            httpGet:
+              path: /healthz/startup
+              port: metrics
+            periodSeconds: 2
+          volumeMounts:
+            - mountPath: /secrets/cluster
+              name: cluster
+              readOnly: true
+            - mountPath: /secrets/access
+              name: access
+              readOnly: true
+            - mountPath: /secrets/nats
+              name: nats
+              readOnly: true
+            - mountPath: /tmp
+              name: tmp
+      enableServiceLinks: false
+      securityContext:
+        runAsGroup: 10001
+        runAsNonRoot: true
+        runAsUser: 10001
+        seccompProfile:
+          type: RuntimeDefault
+      serviceAccountName: coordinator
+      terminationGracePeriodSeconds: 30
+      topologySpreadConstraints:
+        - labelSelector:
+            matchLabels:
+              app.kubernetes.io/component: coordinator
+              app.kubernetes.io/name: circlet
+          matchLabelKeys:
+            - pod-template-hash
+          maxSkew: 1
+          topologyKey: topology.kubernetes.io/zone
+          whenUnsatisfiable: ScheduleAnyway
+        - labelSelector:
+            matchLabels:
+              app.kubernetes.io/component: coordinator
+              app.kubernetes.io/name: circlet
+          matchLabelKeys:
+            - pod-template-hash
+          maxSkew: 1
+          topologyKey: kubernetes.io/hostname
+          whenUnsatisfiable: ScheduleAnyway
+      volumes:
+        - name: cluster
+          secret:
+            defaultMode: 292
+            secretName: circlet-cluster-hf8m7tf4ft
+        - name: access
+          secret:
+            defaultMode: 292
+            secretName: circlet-access
+        - name: nats
+          secret:
+            defaultMode: 292
+            secretName: circlet-nats-coordinator-h574f7tb98
+        - emptyDir:
+            sizeLimit: 64Mi
+          name: tmp
+---
+apiVersion: apps/v1
+kind: Deployment
+metadata:
+  labels:
+    app.kubernetes.io/component: tracing
+    app.kubernetes.io/name: jaeger
+  name: jaeger
+  namespace: circlet-dev
+spec:
+  replicas: 1
+  selector:
+    matchLabels:
+      app.kubernetes.io/component: tracing
+      app.kubernetes.io/name: jaeger
+  strategy:
+    type: Recreate
+  template:
+    metadata:
+      labels:
+        app.kubernetes.io/component: tracing
+        app.kubernetes.io/name: jaeger
+    spec:
+      automountServiceAccountToken: false
+      containers:
+        - env:
+            - name: JAEGER_LISTEN_HOST
+              value: 0.0.0.0
+          image: jaegertracing/jaeger:2.20.0
+          name: jaeger
+          ports:
+            - containerPort: 4318
+              name: otlp
+            - containerPort: 16686
+              name: ui
+            - containerPort: 13133
+              name: health
+          readinessProbe:
+            httpGet:
+              path: /status
+              port: health
+          resources:
+            limits:
+              memory: 1Gi
+            requests:
+              cpu: 100m
+              memory: 512Mi
+          securityContext:
+            allowPrivilegeEscalation: false
+            capabilities:
+              drop:
+                - ALL
+            readOnlyRootFilesystem: true
+          volumeMounts:
+            - mountPath: /tmp
+              name: tmp
+      enableServiceLinks: false
+      securityContext:
+        runAsGroup: 10001
+        runAsNonRoot: true
+        runAsUser: 10001
+        seccompProfile:
+          type: RuntimeDefault
+      volumes:
+        - emptyDir: {}
+          name: tmp
+---
+apiVersion: apps/v1
+kind: StatefulSet
+metadata:
+  labels:
+    app.kubernetes.io/component: nats
+    app.kubernetes.io/name: circlet
+  name: nats
+  namespace: circlet-dev
+spec:
+  podManagementPolicy: Parallel
+  replicas: 3
+  selector:
+    matchLabels:
+      app.kubernetes.io/component: nats
+      app.kubernetes.io/name: circlet
+  serviceName: nats
+  template:
+    metadata:
+      labels:
+        app.kubernetes.io/component: nats
+        app.kubernetes.io/name: circlet
+    spec:
+      automountServiceAccountToken: false
+      containers:
+        - args:
+            - --config
+            - /etc/nats/nats.conf
+          env:
+            - name: POD_NAME
+              valueFrom:
+                fieldRef:
+                  fieldPath: metadata.name
+            - name: GOMAXPROCS
+              value: "1"
+            - name: GOMEMLIMIT
+              value: 200MiB
+          image: nats:2.14.5-alpine
+          lifecycle:
+            preStop:
+              exec:
+                command:
+                  - nats-server
+                  - --signal
+                  - ldm=/run/nats/nats.pid
+          livenessProbe:
+            failureThreshold: 6
+            httpGet:
+              path: /healthz
+              port: monitor
+            periodSeconds: 10
+          name: nats
+          ports:
+            - containerPort: 4222
+              name: client
+            - containerPort: 6222
+              name: route
+            - containerPort: 8222
+              name: monitor
+          readinessProbe:
+            httpGet:
+              path: /healthz
+              port: monitor
+            periodSeconds: 5
+          resources:
+            limits:
+              memory: 256Mi
+            requests:
+              cpu: 50m
+              memory: 128Mi
+          securityContext:
+            allowPrivilegeEscalation: false
+            capabilities:
+              drop:
+                - ALL
+            readOnlyRootFilesystem: true
+          startupProbe:
+            failureThreshold: 60
+            httpGet:
+              path: /healthz
+              port: monitor
+            periodSeconds: 2
+          volumeMounts:
+            - mountPath: /etc/nats
+              name: config
+              readOnly: true
+            - mountPath: /secrets/nats
+              name: keys
+              readOnly: true
+            - mountPath: /run/nats
+              name: run
+      enableServiceLinks: false
+      securityContext:
+        runAsGroup: 10002
+        runAsNonRoot: true
+        runAsUser: 10002
+        seccompProfile:
+          type: RuntimeDefault
+      serviceAccountName: nats
+      terminationGracePeriodSeconds: 60
+      topologySpreadConstraints:
+        - labelSelector:
+            matchLabels:
+              app.kubernetes.io/component: nats
+              app.kubernetes.io/name: circlet
+          maxSkew: 1
+          topologyKey: topology.kubernetes.io/zone
+          whenUnsatisfiable: ScheduleAnyway
+        - labelSelector:
+            matchLabels:
+              app.kubernetes.io/component: nats
+              app.kubernetes.io/name: circlet
+          maxSkew: 1
+          topologyKey: kubernetes.io/hostname
+          whenUnsatisfiable: ScheduleAnyway
+      volumes:
+        - configMap:
+            name: nats-8hkk48d7t7
+          name: config
+        - name: keys
+          secret:
+            defaultMode: 292
+            secretName: circlet-nats-keys-c9b472d4kt
+        - emptyDir:
+            sizeLimit: 1Mi
+          name: run
+---
+apiVersion: apps/v1
+kind: StatefulSet
+metadata:
+  labels:
+    app.kubernetes.io/component: storage
+    app.kubernetes.io/name: circlet
+  name: storage
+  namespace: circlet-dev
+spec:
+  persistentVolumeClaimRetentionPolicy:
+    whenDeleted: Retain
+    whenScaled: Retain
+  podManagementPolicy: Parallel
+  replicas: 3
+  selector:
+    matchLabels:
+      app.kubernetes.io/component: storage
+      app.kubernetes.io/name: circlet
+  serviceName: storage
+  template:
+    metadata:
+      labels:
+        app.kubernetes.io/component: storage
+        app.kubernetes.io/name: circlet
+    spec:
+      automountServiceAccountToken: true
+      containers:
+        - env:
+            - name: CIRCLET_NAME
+              valueFrom:
+                fieldRef:
+                  fieldPath: metadata.name
+            - name: CIRCLET_ZONE
+              valueFrom:
+                fieldRef:
+                  fieldPath: metadata.labels['topology.kubernetes.io/zone']
+            - name: CIRCLET_DATA_DIR
+              value: /data/store
+            - name: CIRCLET_JOINS_BY_ITSELF
+              value: "true"
+            - name: CIRCLET_METRICS_HOST
+              value: 0.0.0.0
+            - name: CIRCLET_METRICS_PORT
+              value: "9464"
+            - name: CIRCLET_SECRETS_FILE
+              value: /secrets/cluster/secrets
+            - name: CIRCLET_NATS_NKEY_FILE
+              value: /secrets/nats/seed
+          envFrom:
+            - configMapRef:
+                name: circlet-8896788cb5
+          image: circlet-storage:0.1.0
+          lifecycle:
+            preStop:
+              exec:
+                command:
+                  - node
+                  - /app/storage/bin/before-stop.mjs
+          livenessProbe:
+            failureThreshold: 6
+            httpGet:
+              path: /healthz/live
+              port: metrics
+            periodSeconds: 10
+            terminationGracePeriodSeconds: 30
+          name: storage
+          ports:
+            - containerPort: 9464
+              name: metrics
+          readinessProbe:
+            failureThreshold: 2
+            httpGet:
+              path: /healthz/ready
+              port: metrics
+            periodSeconds: 2
+          resources:
+            limits:
+              memory: 512Mi
+            requests:
+              cpu: 50m
+              memory: 128Mi
+          securityContext:
+            allowPrivilegeEscalation: false
+            capabilities:
+              drop:
+                - ALL
+            readOnlyRootFilesystem: true
+          startupProbe:
+            failureThreshold: 300
+            httpGet:
+              path: /healthz/startup
+              port: metrics
+            periodSeconds: 2
+            terminationGracePeriodSeconds: 30
+          volumeMounts:
+            - mountPath: /data
+              name: data
+            - mountPath: /secrets/cluster
+              name: cluster
+              readOnly: true
+            - mountPath: /secrets/nats
+              name: nats
+              readOnly: true
+            - mountPath: /tmp
+              name: tmp
+      enableServiceLinks: false
+      securityContext:
+        fsGroup: 10001
+        fsGroupChangePolicy: OnRootMismatch
+        runAsGroup: 10001
+        runAsNonRoot: true
+        runAsUser: 10001
+        seccompProfile:
+          type: RuntimeDefault
+      serviceAccountName: storage
+      terminationGracePeriodSeconds: 86400
+      topologySpreadConstraints:
+        - labelSelector:
+            matchLabels:
+              app.kubernetes.io/component: storage
+              app.kubernetes.io/name: circlet
+          maxSkew: 1
+          topologyKey: topology.kubernetes.io/zone
+          whenUnsatisfiable: ScheduleAnyway
+        - labelSelector:
+            matchLabels:
+              app.kubernetes.io/component: storage
+              app.kubernetes.io/name: circlet
+          maxSkew: 1
+          topologyKey: kubernetes.io/hostname
+          whenUnsatisfiable: ScheduleAnyway
+      volumes:
+        - name: cluster
+          secret:
+            defaultMode: 292
+            secretName: circlet-cluster-hf8m7tf4ft
+        - name: nats
+          secret:
+            defaultMode: 292
+            secretName: circlet-nats-storage-h574f7tb98
+        - emptyDir:
+            sizeLimit: 64Mi
+          name: tmp
+  volumeClaimTemplates:
+    - metadata:
+        name: data
+      spec:
+        accessModes:
+          - ReadWriteOnce
+        resources:
+          requests:
+            storage: 20Gi
+---
+apiVersion: policy/v1
+kind: PodDisruptionBudget
+metadata:
+  labels:
+    app.kubernetes.io/component: coordinator
+    app.kubernetes.io/name: circlet
+  name: coordinator
+  namespace: circlet-dev
+spec:
+  maxUnavailable: 1
+  selector:
+    matchLabels:
+      app.kubernetes.io/component: coordinator
+      app.kubernetes.io/name: circlet
+  unhealthyPodEvictionPolicy: AlwaysAllow
+---
+apiVersion: policy/v1
+kind: PodDisruptionBudget
+metadata:
+  labels:
+    app.kubernetes.io/component: nats
+    app.kubernetes.io/name: circlet
+  name: nats
+  namespace: circlet-dev
+spec:
+  maxUnavailable: 1
+  selector:
+    matchLabels:
+      app.kubernetes.io/component: nats
+      app.kubernetes.io/name: circlet
+  unhealthyPodEvictionPolicy: AlwaysAllow
+---
+apiVersion: policy/v1
+kind: PodDisruptionBudget
+metadata:
+  labels:
+    app.kubernetes.io/component: storage
+    app.kubernetes.io/name: circlet
+  name: storage
+  namespace: circlet-dev
+spec:
+  maxUnavailable: 1
+  selector:
+    matchLabels:
+      app.kubernetes.io/component: storage
+      app.kubernetes.io/name: circlet
+  unhealthyPodEvictionPolicy: AlwaysAllow

@@ -1,0 +1,2336 @@
+apiVersion: v1
+kind: Namespace
+metadata:
+  labels:
+    pod-security.kubernetes.io/enforce: restricted
+    pod-security.kubernetes.io/warn: restricted
+  name: circlet-production
+---
+apiVersion: v1
+automountServiceAccountToken: false
+kind: ServiceAccount
+metadata:
+  labels:
+    app.kubernetes.io/component: coordinator
+    app.kubernetes.io/name: circlet
+  name: coordinator
+  namespace: circlet-production
+---
+apiVersion: v1
+automountServiceAccountToken: false
+kind: ServiceAccount
+metadata:
+  labels:
+    app.kubernetes.io/component: nats
+    app.kubernetes.io/name: circlet
+  name: nats
+  namespace: circlet-production
+---
+apiVersion: v1
+automountServiceAccountToken: false
+kind: ServiceAccount
+metadata:
+  labels:
+    app.kubernetes.io/component: storage
+    app.kubernetes.io/name: circlet
+  name: storage
+  namespace: circlet-production
+---
+apiVersion: rbac.authorization.k8s.io/v1
+kind: Role
+metadata:
+  labels:
+    app.kubernetes.io/component: storage
+    app.kubernetes.io/name: circlet
+  name: circlet-scale-reader
+  namespace: circlet-production
+rules:
+  - apiGroups:
+      - apps
+    resourceNames:
+      - storage
+    resources:
+      - statefulsets
+    verbs:
+      - get
+---
+apiVersion: rbac.authorization.k8s.io/v1
+kind: RoleBinding
+metadata:
+  labels:
+    app.kubernetes.io/component: storage
+    app.kubernetes.io/name: circlet
+  name: circlet-scale-reader
+  namespace: circlet-production
+roleRef:
+  apiGroup: rbac.authorization.k8s.io
+  kind: Role
+  name: circlet-scale-reader
+subjects:
+  - kind: ServiceAccount
+    name: storage
+    namespace: circlet-production
+---
+apiVersion: v1
+data:
+  CIRCLET_CLUSTER: circlet
+  CIRCLET_INITIAL_MEMBERS: storage-0,storage-1,storage-2
+  CIRCLET_NATS_SERVERS: nats://nats-0.nats:4222,nats://nats-1.nats:4222,nats://nats-2.nats:4222
+  CIRCLET_REPLICAS: "3"
+  CIRCLET_VNODES: "256"
+  OTEL_EXPORTER_OTLP_ENDPOINT: http://otel-collector.observability:4318
+  OTEL_TRACES_SAMPLER: parentbased_traceidratio
+  OTEL_TRACES_SAMPLER_ARG: "0.01"
+kind: ConfigMap
+metadata:
+  name: circlet-8bd56b2862
+  namespace: circlet-production
+---
+apiVersion: v1
+data:
+  alerts.yaml: |
+    # Made by "npm run observability" of panels.ts.
+    groups:
+      - name: circlet
+        rules:
+          - alert: CircletNobodyServes
+            expr: "absent(circlet_ready == 1)"
+            for: 2m
+            labels:
+              severity: page
+            annotations:
+              summary: "There is no coordinator that can serve."
+              runbook: docs/operations/alerts.md#circletnobodyserves
+          - alert: CircletRequestsFail
+            expr: "sum(rate(circlet_quorum_count_total{circlet_quorum_outcome=~\"quorum_unavailable|timeout|internal\"}[5m])) / sum(rate(circlet_quorum_count_total[5m])) > 0.001 or sum(rate(circlet_request_duration_count{circlet_outcome=\"failed\"}[5m])) / sum(rate(circlet_request_duration_count[5m])) > 0.001"
+            for: 5m
+            labels:
+              severity: page
+            annotations:
+              summary: "More than one request in a thousand fails."
+              runbook: docs/operations/alerts.md#circletrequestsfail
+          - alert: CircletRequestsSlow
+            expr: "histogram_quantile(0.99, sum by (le) (rate(circlet_request_duration_bucket{circlet_operation=~\"get|put|delete\"}[5m]))) > 0.5"
+            for: 10m
+            labels:
+              severity: page
+            annotations:
+              summary: "One request in a hundred takes more than half a second."
+              runbook: docs/operations/alerts.md#circletrequestsslow
+          - alert: CircletMemberDown
+            expr: "max(circlet_member_count{circlet_member_state=\"down\"}) > 0"
+            for: 10m
+            labels:
+              severity: ticket
+            annotations:
+              summary: "A storage pod cannot be reached by the others."
+              runbook: docs/operations/alerts.md#circletmemberdown
+          - alert: CircletHintsOld
+            expr: "max(circlet_hint_age) > 3600 and on () max(circlet_member_count{circlet_member_state=\"down\"}) == 0"
+            for: 10m
+            labels:
+              severity: ticket
+            annotations:
+              summary: "Writes wait for a pod that is there."
+              runbook: docs/operations/alerts.md#circlethintsold
+          - alert: CircletDiskFull
+            expr: "circlet_disk_available < 1e9"
+            for: 1m
+            labels:
+              severity: page
+            annotations:
+              summary: "A storage pod has less than a gigabyte left, and will serve reads only."
+              runbook: docs/operations/alerts.md#circletdiskfull
+          - alert: CircletDiskFilling
+            expr: "predict_linear(circlet_disk_available[1d], 7 * 86400) < 0"
+            for: 6h
+            labels:
+              severity: ticket
+            annotations:
+              summary: "A storage pod will be full within a week."
+              runbook: docs/operations/alerts.md#circletdiskfilling
+          - alert: CircletTransfersStuck
+            expr: "sum(circlet_transfer_count) > 0 and sum(delta(circlet_transfer_count[30m])) >= 0"
+            for: 30m
+            labels:
+              severity: ticket
+            annotations:
+              summary: "Pods that are to be filled get no further."
+              runbook: docs/operations/alerts.md#circlettransfersstuck
+          - alert: CircletReapingStuck
+            expr: "max by (circlet_reap_obstacle) (circlet_reap_blocked) == 1"
+            for: 3d
+            labels:
+              severity: ticket
+            annotations:
+              summary: "What was deleted has not been forgotten for days, and takes space."
+              runbook: docs/operations/alerts.md#circletreapingstuck
+          - alert: CircletAlarm
+            expr: "time() - circlet_alarm_time < 3600"
+            for: 0m
+            labels:
+              severity: ticket
+            annotations:
+              summary: "A pod has met something that should not be: its log says more."
+              runbook: docs/operations/alerts.md#circletalarm
+          - alert: CircletClockOff
+            expr: "abs(circlet_clock_offset) > 0.1"
+            for: 10m
+            labels:
+              severity: ticket
+            annotations:
+              summary: "The clock of a coordinator is off."
+              runbook: docs/operations/alerts.md#circletclockoff
+          - alert: CircletEventLoopLate
+            expr: "nodejs_eventloop_lag_seconds{quantile=\"0.99\"} > 0.1 and on (job, instance) circlet_alarm_time"
+            for: 15m
+            labels:
+              severity: ticket
+            annotations:
+              summary: "A pod comes to its work late."
+              runbook: docs/operations/alerts.md#circleteventlooplate
+          - alert: CircletPodRestarts
+            expr: "changes(process_start_time_seconds[1h]) > 3 and on (job, instance) circlet_alarm_time"
+            for: 0m
+            labels:
+              severity: ticket
+            annotations:
+              summary: "A pod dies again and again."
+              runbook: docs/operations/alerts.md#circletpodrestarts
+kind: ConfigMap
+metadata:
+  name: circlet-alerts-4mkgdhc2h6
+  namespace: circlet-production
+---
+apiVersion: v1
+data:
+  converging.json: |
+    {
+      "uid": "circlet-converging",
+      "title": "Circlet: is it converging?",
+      "tags": [
+        "circlet"
+      ],
+      "schemaVersion": 39,
+      "editable": true,
+      "refresh": "30s",
+      "time": {
+        "from": "now-3h",
+        "to": "now"
+      },
+      "templating": {
+        "list": [
+          {
+            "name": "source",
+            "label": "Prometheus",
+            "type": "datasource",
+            "query": "prometheus"
+          }
+        ]
+      },
+      "panels": [
+        {
+          "id": 1,
+          "type": "timeseries",
+          "title": "Hints",
+          "description": "Writes that pods hold for others. They go within a minute once those are back.",
+          "datasource": {
+            "type": "prometheus",
+            "uid": "$source"
+          },
+          "gridPos": {
+            "x": 0,
+            "y": 0,
+            "w": 12,
+            "h": 8
+          },
+          "fieldConfig": {
+            "defaults": {
+              "unit": "short",
+              "min": 0
+            },
+            "overrides": []
+          },
+          "options": {
+            "legend": {
+              "displayMode": "list",
+              "placement": "bottom"
+            },
+            "tooltip": {
+              "mode": "multi",
+              "sort": "desc"
+            }
+          },
+          "targets": [
+            {
+              "refId": "A",
+              "datasource": {
+                "type": "prometheus",
+                "uid": "$source"
+              },
+              "expr": "circlet_hint_count",
+              "legendFormat": "{{instance}}"
+            }
+          ]
+        },
+        {
+          "id": 2,
+          "type": "timeseries",
+          "title": "Oldest hint",
+          "description": "How long somebody has lacked a write.",
+          "datasource": {
+            "type": "prometheus",
+            "uid": "$source"
+          },
+          "gridPos": {
+            "x": 12,
+            "y": 0,
+            "w": 12,
+            "h": 8
+          },
+          "fieldConfig": {
+            "defaults": {
+              "unit": "s",
+              "min": 0
+            },
+            "overrides": []
+          },
+          "options": {
+            "legend": {
+              "displayMode": "list",
+              "placement": "bottom"
+            },
+            "tooltip": {
+              "mode": "multi",
+              "sort": "desc"
+            }
+          },
+          "targets": [
+            {
+              "refId": "A",
+              "datasource": {
+                "type": "prometheus",
+                "uid": "$source"
+              },
+              "expr": "circlet_hint_age",
+              "legendFormat": "{{instance}}"
+            }
+          ]
+        },
+        {
+          "id": 3,
+          "type": "timeseries",
+          "title": "Rows repaired",
+          "description": "That another owner had newer. Few, unless a pod was away.",
+          "datasource": {
+            "type": "prometheus",
+            "uid": "$source"
+          },
+          "gridPos": {
+            "x": 0,
+            "y": 8,
+            "w": 12,
+            "h": 8
+          },
+          "fieldConfig": {
+            "defaults": {
+              "unit": "short",
+              "min": 0
+            },
+            "overrides": []
+          },
+          "options": {
+            "legend": {
+              "displayMode": "list",
+              "placement": "bottom"
+            },
+            "tooltip": {
+              "mode": "multi",
+              "sort": "desc"
+            }
+          },
+          "targets": [
+            {
+              "refId": "A",
+              "datasource": {
+                "type": "prometheus",
+                "uid": "$source"
+              },
+              "expr": "rate(circlet_repair_repaired_total[$__rate_interval])",
+              "legendFormat": "repaired {{instance}}"
+            },
+            {
+              "refId": "B",
+              "datasource": {
+                "type": "prometheus",
+                "uid": "$source"
+              },
+              "expr": "rate(circlet_repair_compared_total[$__rate_interval])",
+              "legendFormat": "compared {{instance}}"
+            }
+          ]
+        },
+        {
+          "id": 4,
+          "type": "timeseries",
+          "title": "Vnodes to fetch",
+          "description": "While members change, or a lost disk is filled. It falls to 0.",
+          "datasource": {
+            "type": "prometheus",
+            "uid": "$source"
+          },
+          "gridPos": {
+            "x": 12,
+            "y": 8,
+            "w": 12,
+            "h": 8
+          },
+          "fieldConfig": {
+            "defaults": {
+              "unit": "short",
+              "min": 0
+            },
+            "overrides": []
+          },
+          "options": {
+            "legend": {
+              "displayMode": "list",
+              "placement": "bottom"
+            },
+            "tooltip": {
+              "mode": "multi",
+              "sort": "desc"
+            }
+          },
+          "targets": [
+            {
+              "refId": "A",
+              "datasource": {
+                "type": "prometheus",
+                "uid": "$source"
+              },
+              "expr": "circlet_transfer_count",
+              "legendFormat": "{{instance}}"
+            }
+          ]
+        },
+        {
+          "id": 5,
+          "type": "timeseries",
+          "title": "Background traffic",
+          "description": "What all of this sends, beside what clients ask for.",
+          "datasource": {
+            "type": "prometheus",
+            "uid": "$source"
+          },
+          "gridPos": {
+            "x": 0,
+            "y": 16,
+            "w": 12,
+            "h": 8
+          },
+          "fieldConfig": {
+            "defaults": {
+              "unit": "Bps",
+              "min": 0
+            },
+            "overrides": []
+          },
+          "options": {
+            "legend": {
+              "displayMode": "list",
+              "placement": "bottom"
+            },
+            "tooltip": {
+              "mode": "multi",
+              "sort": "desc"
+            }
+          },
+          "targets": [
+            {
+              "refId": "A",
+              "datasource": {
+                "type": "prometheus",
+                "uid": "$source"
+              },
+              "expr": "sum by (circlet_traffic) (rate(circlet_traffic_size_total[$__rate_interval]))",
+              "legendFormat": "{{circlet_traffic}}"
+            }
+          ]
+        },
+        {
+          "id": 6,
+          "type": "timeseries",
+          "title": "Waiting for a reap round",
+          "description": "Rows with something deleted or replaced. Each round takes most of them.",
+          "datasource": {
+            "type": "prometheus",
+            "uid": "$source"
+          },
+          "gridPos": {
+            "x": 12,
+            "y": 16,
+            "w": 12,
+            "h": 8
+          },
+          "fieldConfig": {
+            "defaults": {
+              "unit": "short",
+              "min": 0
+            },
+            "overrides": []
+          },
+          "options": {
+            "legend": {
+              "displayMode": "list",
+              "placement": "bottom"
+            },
+            "tooltip": {
+              "mode": "multi",
+              "sort": "desc"
+            }
+          },
+          "targets": [
+            {
+              "refId": "A",
+              "datasource": {
+                "type": "prometheus",
+                "uid": "$source"
+              },
+              "expr": "circlet_reap_row_count",
+              "legendFormat": "{{instance}}"
+            }
+          ]
+        }
+      ]
+    }
+  filling.json: |
+    {
+      "uid": "circlet-filling",
+      "title": "Circlet: is it about to fill up?",
+      "tags": [
+        "circlet"
+      ],
+      "schemaVersion": 39,
+      "editable": true,
+      "refresh": "30s",
+      "time": {
+        "from": "now-3h",
+        "to": "now"
+      },
+      "templating": {
+        "list": [
+          {
+            "name": "source",
+            "label": "Prometheus",
+            "type": "datasource",
+            "query": "prometheus"
+          }
+        ]
+      },
+      "panels": [
+        {
+          "id": 1,
+          "type": "timeseries",
+          "title": "Free space",
+          "description": "A pod without any serves reads only.",
+          "datasource": {
+            "type": "prometheus",
+            "uid": "$source"
+          },
+          "gridPos": {
+            "x": 0,
+            "y": 0,
+            "w": 12,
+            "h": 8
+          },
+          "fieldConfig": {
+            "defaults": {
+              "unit": "bytes",
+              "min": 0
+            },
+            "overrides": []
+          },
+          "options": {
+            "legend": {
+              "displayMode": "list",
+              "placement": "bottom"
+            },
+            "tooltip": {
+              "mode": "multi",
+              "sort": "desc"
+            }
+          },
+          "targets": [
+            {
+              "refId": "A",
+              "datasource": {
+                "type": "prometheus",
+                "uid": "$source"
+              },
+              "expr": "circlet_disk_available",
+              "legendFormat": "{{instance}}"
+            }
+          ]
+        },
+        {
+          "id": 2,
+          "type": "timeseries",
+          "title": "Free space in a week",
+          "description": "If it goes on as in the last day. Below 0 it will have been full.",
+          "datasource": {
+            "type": "prometheus",
+            "uid": "$source"
+          },
+          "gridPos": {
+            "x": 12,
+            "y": 0,
+            "w": 12,
+            "h": 8
+          },
+          "fieldConfig": {
+            "defaults": {
+              "unit": "bytes"
+            },
+            "overrides": []
+          },
+          "options": {
+            "legend": {
+              "displayMode": "list",
+              "placement": "bottom"
+            },
+            "tooltip": {
+              "mode": "multi",
+              "sort": "desc"
+            }
+          },
+          "targets": [
+            {
+              "refId": "A",
+              "datasource": {
+                "type": "prometheus",
+                "uid": "$source"
+              },
+              "expr": "predict_linear(circlet_disk_available[1d], 7 * 86400)",
+              "legendFormat": "{{instance}}"
+            }
+          ]
+        },
+        {
+          "id": 3,
+          "type": "timeseries",
+          "title": "Stores",
+          "description": "The file of each pod.",
+          "datasource": {
+            "type": "prometheus",
+            "uid": "$source"
+          },
+          "gridPos": {
+            "x": 0,
+            "y": 8,
+            "w": 12,
+            "h": 8
+          },
+          "fieldConfig": {
+            "defaults": {
+              "unit": "bytes",
+              "min": 0
+            },
+            "overrides": []
+          },
+          "options": {
+            "legend": {
+              "displayMode": "list",
+              "placement": "bottom"
+            },
+            "tooltip": {
+              "mode": "multi",
+              "sort": "desc"
+            }
+          },
+          "targets": [
+            {
+              "refId": "A",
+              "datasource": {
+                "type": "prometheus",
+                "uid": "$source"
+              },
+              "expr": "circlet_store_size",
+              "legendFormat": "{{instance}}"
+            }
+          ]
+        },
+        {
+          "id": 4,
+          "type": "timeseries",
+          "title": "Keys",
+          "description": "Pods of equal weight have about as many.",
+          "datasource": {
+            "type": "prometheus",
+            "uid": "$source"
+          },
+          "gridPos": {
+            "x": 12,
+            "y": 8,
+            "w": 12,
+            "h": 8
+          },
+          "fieldConfig": {
+            "defaults": {
+              "unit": "short",
+              "min": 0
+            },
+            "overrides": []
+          },
+          "options": {
+            "legend": {
+              "displayMode": "list",
+              "placement": "bottom"
+            },
+            "tooltip": {
+              "mode": "multi",
+              "sort": "desc"
+            }
+          },
+          "targets": [
+            {
+              "refId": "A",
+              "datasource": {
+                "type": "prometheus",
+                "uid": "$source"
+              },
+              "expr": "circlet_store_keys",
+              "legendFormat": "{{instance}}"
+            }
+          ]
+        },
+        {
+          "id": 5,
+          "type": "timeseries",
+          "title": "Hints",
+          "description": "They fill the disks of those who are up while others are down.",
+          "datasource": {
+            "type": "prometheus",
+            "uid": "$source"
+          },
+          "gridPos": {
+            "x": 0,
+            "y": 16,
+            "w": 12,
+            "h": 8
+          },
+          "fieldConfig": {
+            "defaults": {
+              "unit": "bytes",
+              "min": 0
+            },
+            "overrides": []
+          },
+          "options": {
+            "legend": {
+              "displayMode": "list",
+              "placement": "bottom"
+            },
+            "tooltip": {
+              "mode": "multi",
+              "sort": "desc"
+            }
+          },
+          "targets": [
+            {
+              "refId": "A",
+              "datasource": {
+                "type": "prometheus",
+                "uid": "$source"
+              },
+              "expr": "circlet_hint_size",
+              "legendFormat": "{{instance}}"
+            }
+          ]
+        },
+        {
+          "id": 6,
+          "type": "timeseries",
+          "title": "Memory",
+          "description": "Of each process.",
+          "datasource": {
+            "type": "prometheus",
+            "uid": "$source"
+          },
+          "gridPos": {
+            "x": 12,
+            "y": 16,
+            "w": 12,
+            "h": 8
+          },
+          "fieldConfig": {
+            "defaults": {
+              "unit": "bytes",
+              "min": 0
+            },
+            "overrides": []
+          },
+          "options": {
+            "legend": {
+              "displayMode": "list",
+              "placement": "bottom"
+            },
+            "tooltip": {
+              "mode": "multi",
+              "sort": "desc"
+            }
+          },
+          "targets": [
+            {
+              "refId": "A",
+              "datasource": {
+                "type": "prometheus",
+                "uid": "$source"
+              },
+              "expr": "process_resident_memory_bytes and on (job, instance) circlet_alarm_time",
+              "legendFormat": "{{instance}}"
+            }
+          ]
+        }
+      ]
+    }
+  serving.json: |
+    {
+      "uid": "circlet-serving",
+      "title": "Circlet: is it serving?",
+      "tags": [
+        "circlet"
+      ],
+      "schemaVersion": 39,
+      "editable": true,
+      "refresh": "30s",
+      "time": {
+        "from": "now-3h",
+        "to": "now"
+      },
+      "templating": {
+        "list": [
+          {
+            "name": "source",
+            "label": "Prometheus",
+            "type": "datasource",
+            "query": "prometheus"
+          }
+        ]
+      },
+      "panels": [
+        {
+          "id": 1,
+          "type": "timeseries",
+          "title": "Requests",
+          "description": "By operation, as clients make them.",
+          "datasource": {
+            "type": "prometheus",
+            "uid": "$source"
+          },
+          "gridPos": {
+            "x": 0,
+            "y": 0,
+            "w": 12,
+            "h": 8
+          },
+          "fieldConfig": {
+            "defaults": {
+              "unit": "reqps",
+              "min": 0
+            },
+            "overrides": []
+          },
+          "options": {
+            "legend": {
+              "displayMode": "list",
+              "placement": "bottom"
+            },
+            "tooltip": {
+              "mode": "multi",
+              "sort": "desc"
+            }
+          },
+          "targets": [
+            {
+              "refId": "A",
+              "datasource": {
+                "type": "prometheus",
+                "uid": "$source"
+              },
+              "expr": "sum by (circlet_operation) (rate(circlet_request_duration_count[$__rate_interval]))",
+              "legendFormat": "{{circlet_operation}}"
+            }
+          ]
+        },
+        {
+          "id": 2,
+          "type": "timeseries",
+          "title": "Failed requests",
+          "description": "Answers of 500 and above, of all. Those of 4xx are the clients’ own.",
+          "datasource": {
+            "type": "prometheus",
+            "uid": "$source"
+          },
+          "gridPos": {
+            "x": 12,
+            "y": 0,
+            "w": 12,
+            "h": 8
+          },
+          "fieldConfig": {
+            "defaults": {
+              "unit": "percentunit",
+              "min": 0
+            },
+            "overrides": []
+          },
+          "options": {
+            "legend": {
+              "displayMode": "list",
+              "placement": "bottom"
+            },
+            "tooltip": {
+              "mode": "multi",
+              "sort": "desc"
+            }
+          },
+          "targets": [
+            {
+              "refId": "A",
+              "datasource": {
+                "type": "prometheus",
+                "uid": "$source"
+              },
+              "expr": "sum(rate(circlet_request_duration_count{circlet_outcome=\"failed\"}[$__rate_interval])) / sum(rate(circlet_request_duration_count[$__rate_interval]))",
+              "legendFormat": "failed"
+            }
+          ]
+        },
+        {
+          "id": 3,
+          "type": "timeseries",
+          "title": "How long requests take",
+          "description": "Nearly all are below the upper line.",
+          "datasource": {
+            "type": "prometheus",
+            "uid": "$source"
+          },
+          "gridPos": {
+            "x": 0,
+            "y": 8,
+            "w": 12,
+            "h": 8
+          },
+          "fieldConfig": {
+            "defaults": {
+              "unit": "s",
+              "min": 0
+            },
+            "overrides": []
+          },
+          "options": {
+            "legend": {
+              "displayMode": "list",
+              "placement": "bottom"
+            },
+            "tooltip": {
+              "mode": "multi",
+              "sort": "desc"
+            }
+          },
+          "targets": [
+            {
+              "refId": "A",
+              "datasource": {
+                "type": "prometheus",
+                "uid": "$source"
+              },
+              "expr": "histogram_quantile(0.99, sum by (le, circlet_operation) (rate(circlet_request_duration_bucket[$__rate_interval])))",
+              "legendFormat": "p99 {{circlet_operation}}"
+            },
+            {
+              "refId": "B",
+              "datasource": {
+                "type": "prometheus",
+                "uid": "$source"
+              },
+              "expr": "histogram_quantile(0.5, sum by (le, circlet_operation) (rate(circlet_request_duration_bucket[$__rate_interval])))",
+              "legendFormat": "p50 {{circlet_operation}}"
+            }
+          ]
+        },
+        {
+          "id": 4,
+          "type": "timeseries",
+          "title": "What came of reads and writes",
+          "description": "Anything but \"met\" says what is missing: replicas, time, or newer copies.",
+          "datasource": {
+            "type": "prometheus",
+            "uid": "$source"
+          },
+          "gridPos": {
+            "x": 12,
+            "y": 8,
+            "w": 12,
+            "h": 8
+          },
+          "fieldConfig": {
+            "defaults": {
+              "unit": "reqps",
+              "min": 0
+            },
+            "overrides": []
+          },
+          "options": {
+            "legend": {
+              "displayMode": "list",
+              "placement": "bottom"
+            },
+            "tooltip": {
+              "mode": "multi",
+              "sort": "desc"
+            }
+          },
+          "targets": [
+            {
+              "refId": "A",
+              "datasource": {
+                "type": "prometheus",
+                "uid": "$source"
+              },
+              "expr": "sum by (circlet_quorum_outcome) (rate(circlet_quorum_count_total[$__rate_interval]))",
+              "legendFormat": "{{circlet_quorum_outcome}}"
+            }
+          ]
+        },
+        {
+          "id": 5,
+          "type": "timeseries",
+          "title": "Members",
+          "description": "By what they are. Any that is down or suspect cannot be reached by the others.",
+          "datasource": {
+            "type": "prometheus",
+            "uid": "$source"
+          },
+          "gridPos": {
+            "x": 0,
+            "y": 16,
+            "w": 12,
+            "h": 8
+          },
+          "fieldConfig": {
+            "defaults": {
+              "unit": "short",
+              "min": 0
+            },
+            "overrides": []
+          },
+          "options": {
+            "legend": {
+              "displayMode": "list",
+              "placement": "bottom"
+            },
+            "tooltip": {
+              "mode": "multi",
+              "sort": "desc"
+            }
+          },
+          "targets": [
+            {
+              "refId": "A",
+              "datasource": {
+                "type": "prometheus",
+                "uid": "$source"
+              },
+              "expr": "max by (circlet_member_state) (circlet_member_count)",
+              "legendFormat": "{{circlet_member_state}}"
+            }
+          ]
+        },
+        {
+          "id": 6,
+          "type": "timeseries",
+          "title": "Requests that wait",
+          "description": "For replicas, at this moment.",
+          "datasource": {
+            "type": "prometheus",
+            "uid": "$source"
+          },
+          "gridPos": {
+            "x": 12,
+            "y": 16,
+            "w": 12,
+            "h": 8
+          },
+          "fieldConfig": {
+            "defaults": {
+              "unit": "short",
+              "min": 0
+            },
+            "overrides": []
+          },
+          "options": {
+            "legend": {
+              "displayMode": "list",
+              "placement": "bottom"
+            },
+            "tooltip": {
+              "mode": "multi",
+              "sort": "desc"
+            }
+          },
+          "targets": [
+            {
+              "refId": "A",
+              "datasource": {
+                "type": "prometheus",
+                "uid": "$source"
+              },
+              "expr": "circlet_request_active",
+              "legendFormat": "{{instance}}"
+            }
+          ]
+        }
+      ]
+    }
+  slow.json: |
+    {
+      "uid": "circlet-slow",
+      "title": "Circlet: what is slow?",
+      "tags": [
+        "circlet"
+      ],
+      "schemaVersion": 39,
+      "editable": true,
+      "refresh": "30s",
+      "time": {
+        "from": "now-3h",
+        "to": "now"
+      },
+      "templating": {
+        "list": [
+          {
+            "name": "source",
+            "label": "Prometheus",
+            "type": "datasource",
+            "query": "prometheus"
+          }
+        ]
+      },
+      "panels": [
+        {
+          "id": 1,
+          "type": "timeseries",
+          "title": "Storage pods, as coordinators see them",
+          "description": "One above the others is slow itself, or hard to reach.",
+          "datasource": {
+            "type": "prometheus",
+            "uid": "$source"
+          },
+          "gridPos": {
+            "x": 0,
+            "y": 0,
+            "w": 12,
+            "h": 8
+          },
+          "fieldConfig": {
+            "defaults": {
+              "unit": "s",
+              "min": 0
+            },
+            "overrides": []
+          },
+          "options": {
+            "legend": {
+              "displayMode": "list",
+              "placement": "bottom"
+            },
+            "tooltip": {
+              "mode": "multi",
+              "sort": "desc"
+            }
+          },
+          "targets": [
+            {
+              "refId": "A",
+              "datasource": {
+                "type": "prometheus",
+                "uid": "$source"
+              },
+              "expr": "histogram_quantile(0.99, sum by (le, circlet_node) (rate(circlet_replica_call_duration_bucket[$__rate_interval])))",
+              "legendFormat": "p99 {{circlet_node}}"
+            }
+          ]
+        },
+        {
+          "id": 2,
+          "type": "timeseries",
+          "title": "Commits",
+          "description": "Every write waits for one on each of its replicas.",
+          "datasource": {
+            "type": "prometheus",
+            "uid": "$source"
+          },
+          "gridPos": {
+            "x": 12,
+            "y": 0,
+            "w": 12,
+            "h": 8
+          },
+          "fieldConfig": {
+            "defaults": {
+              "unit": "s",
+              "min": 0
+            },
+            "overrides": []
+          },
+          "options": {
+            "legend": {
+              "displayMode": "list",
+              "placement": "bottom"
+            },
+            "tooltip": {
+              "mode": "multi",
+              "sort": "desc"
+            }
+          },
+          "targets": [
+            {
+              "refId": "A",
+              "datasource": {
+                "type": "prometheus",
+                "uid": "$source"
+              },
+              "expr": "histogram_quantile(0.99, sum by (le, instance) (rate(circlet_commit_duration_bucket[$__rate_interval])))",
+              "legendFormat": "p99 {{instance}}"
+            }
+          ]
+        },
+        {
+          "id": 3,
+          "type": "timeseries",
+          "title": "Events in a commit",
+          "description": "More of them when more is asked for than can be done one by one.",
+          "datasource": {
+            "type": "prometheus",
+            "uid": "$source"
+          },
+          "gridPos": {
+            "x": 0,
+            "y": 8,
+            "w": 12,
+            "h": 8
+          },
+          "fieldConfig": {
+            "defaults": {
+              "unit": "short",
+              "min": 0
+            },
+            "overrides": []
+          },
+          "options": {
+            "legend": {
+              "displayMode": "list",
+              "placement": "bottom"
+            },
+            "tooltip": {
+              "mode": "multi",
+              "sort": "desc"
+            }
+          },
+          "targets": [
+            {
+              "refId": "A",
+              "datasource": {
+                "type": "prometheus",
+                "uid": "$source"
+              },
+              "expr": "histogram_quantile(0.5, sum by (le, instance) (rate(circlet_commit_events_bucket[$__rate_interval])))",
+              "legendFormat": "p50 {{instance}}"
+            }
+          ]
+        },
+        {
+          "id": 4,
+          "type": "timeseries",
+          "title": "Event loop",
+          "description": "How late timers are: something took the processor, or one turn was long.",
+          "datasource": {
+            "type": "prometheus",
+            "uid": "$source"
+          },
+          "gridPos": {
+            "x": 12,
+            "y": 8,
+            "w": 12,
+            "h": 8
+          },
+          "fieldConfig": {
+            "defaults": {
+              "unit": "s",
+              "min": 0
+            },
+            "overrides": []
+          },
+          "options": {
+            "legend": {
+              "displayMode": "list",
+              "placement": "bottom"
+            },
+            "tooltip": {
+              "mode": "multi",
+              "sort": "desc"
+            }
+          },
+          "targets": [
+            {
+              "refId": "A",
+              "datasource": {
+                "type": "prometheus",
+                "uid": "$source"
+              },
+              "expr": "nodejs_eventloop_lag_seconds{quantile=\"0.99\"} and on (job, instance) circlet_alarm_time",
+              "legendFormat": "p99 {{instance}}"
+            }
+          ]
+        },
+        {
+          "id": 5,
+          "type": "timeseries",
+          "title": "Processors",
+          "description": "Of one each: a pod does its work in one thread.",
+          "datasource": {
+            "type": "prometheus",
+            "uid": "$source"
+          },
+          "gridPos": {
+            "x": 0,
+            "y": 16,
+            "w": 12,
+            "h": 8
+          },
+          "fieldConfig": {
+            "defaults": {
+              "unit": "percentunit",
+              "min": 0
+            },
+            "overrides": []
+          },
+          "options": {
+            "legend": {
+              "displayMode": "list",
+              "placement": "bottom"
+            },
+            "tooltip": {
+              "mode": "multi",
+              "sort": "desc"
+            }
+          },
+          "targets": [
+            {
+              "refId": "A",
+              "datasource": {
+                "type": "prometheus",
+                "uid": "$source"
+              },
+              "expr": "rate(process_cpu_seconds_total[$__rate_interval]) and on (job, instance) circlet_alarm_time",
+              "legendFormat": "{{instance}}"
+            }
+          ]
+        },
+        {
+          "id": 6,
+          "type": "timeseries",
+          "title": "Concurrent values",
+          "description": "That reads find. Many are slow to carry, and clients have to merge them.",
+          "datasource": {
+            "type": "prometheus",
+            "uid": "$source"
+          },
+          "gridPos": {
+            "x": 12,
+            "y": 16,
+            "w": 12,
+            "h": 8
+          },
+          "fieldConfig": {
+            "defaults": {
+              "unit": "short",
+              "min": 0
+            },
+            "overrides": []
+          },
+          "options": {
+            "legend": {
+              "displayMode": "list",
+              "placement": "bottom"
+            },
+            "tooltip": {
+              "mode": "multi",
+              "sort": "desc"
+            }
+          },
+          "targets": [
+            {
+              "refId": "A",
+              "datasource": {
+                "type": "prometheus",
+                "uid": "$source"
+              },
+              "expr": "histogram_quantile(0.99, sum by (le) (rate(circlet_sibling_count_bucket[$__rate_interval])))",
+              "legendFormat": "p99"
+            }
+          ]
+        }
+      ]
+    }
+kind: ConfigMap
+metadata:
+  labels:
+    grafana_dashboard: "1"
+  name: circlet-dashboards-ff8cf6htdt
+  namespace: circlet-production
+---
+apiVersion: v1
+data:
+  nats.conf: |
+    # Core NATS alone: nothing is stored, and nothing is believed because it arrived. Valid for nats-server 2.9 and later; run 2.14.
+    # Keys of pods and servers, from the Secret "circlet-nats-keys": STORAGE_NKEY, COORDINATOR_NKEY, ROUTE_PASSWORD, ROUTES.
+    include "../../secrets/nats/keys.conf"
+
+    server_name: $POD_NAME
+    listen: "0.0.0.0:4222"
+    http: "0.0.0.0:8222"
+    pid_file: "/run/nats/nats.pid"
+    max_payload: 1MB
+    # A frozen peer shows in nothing but missed pings.
+    ping_interval: "5s"
+    ping_max: 2
+    write_deadline: "5s"
+    lame_duck_grace_period: "2s"
+    lame_duck_duration: "30s"
+
+    # For clients, and below for the routes between servers: nothing, unless components/nats-tls puts something there.
+    include "tls.conf"
+
+    cluster {
+      name: circlet
+      include "tls.conf"
+      listen: "0.0.0.0:6222"
+      no_advertise: true
+      # Or whoever gets to this port could say anything to anybody.
+      authorization { user: circlet, password: $ROUTE_PASSWORD }
+      routes: $ROUTES
+    }
+
+    # Each role to its own subjects and no others: "permissionsOf" in shared/src/protocol/permissions.ts, which a test compares.
+    authorization {
+      users: [
+        {
+          nkey: $STORAGE_NKEY
+          permissions: {
+            publish: ["circlet.circlet.peer.*", "circlet.circlet.reply.*", "circlet.circlet.discover"]
+            subscribe: ["circlet.circlet.request.*", "circlet.circlet.peer.*", "circlet.circlet.discover", "circlet.circlet.undelivered.storage.>"]
+          }
+        }
+        {
+          nkey: $COORDINATOR_NKEY
+          permissions: {
+            publish: ["circlet.circlet.request.*", "circlet.circlet.discover"]
+            subscribe: ["circlet.circlet.reply.*", "circlet.circlet.undelivered.coordinator.>"]
+          }
+        }
+      ]
+    }
+  tls.conf: |
+    tls {
+      cert_file: "/secrets/tls/tls.crt"
+      key_file: "/secrets/tls/tls.key"
+      ca_file: "/secrets/tls/ca.crt"
+      verify: true
+    }
+kind: ConfigMap
+metadata:
+  name: nats-tfdm45ckf9
+  namespace: circlet-production
+---
+apiVersion: v1
+data:
+  access.json: ""
+kind: Secret
+metadata:
+  name: circlet-access
+  namespace: circlet-production
+type: Opaque
+---
+apiVersion: v1
+data:
+  secrets: ""
+kind: Secret
+metadata:
+  name: circlet-cluster-hf8m7tf4ft
+  namespace: circlet-production
+type: Opaque
+---
+apiVersion: v1
+data:
+  seed: ""
+kind: Secret
+metadata:
+  name: circlet-nats-coordinator-h574f7tb98
+  namespace: circlet-production
+type: Opaque
+---
+apiVersion: v1
+data:
+  keys.conf: ""
+kind: Secret
+metadata:
+  name: circlet-nats-keys-c9b472d4kt
+  namespace: circlet-production
+type: Opaque
+---
+apiVersion: v1
+data:
+  seed: ""
+kind: Secret
+metadata:
+  name: circlet-nats-storage-h574f7tb98
+  namespace: circlet-production
+type: Opaque
+---
+apiVersion: v1
+kind: Service
+metadata:
+  labels:
+    app.kubernetes.io/component: coordinator
+    app.kubernetes.io/name: circlet
+  name: circlet
+  namespace: circlet-production
+spec:
+  ports:
+    - name: http
+      port: 80
+      targetPort: http
+  selector:
+    app.kubernetes.io/component: coordinator
+    app.kubernetes.io/name: circlet
+---
+apiVersion: v1
+kind: Service
+metadata:
+  labels:
+    app.kubernetes.io/component: coordinator
+    app.kubernetes.io/name: circlet
+  name: circlet-admin
+  namespace: circlet-production
+spec:
+  ports:
+    - name: admin
+      port: 8180
+      targetPort: admin
+  selector:
+    app.kubernetes.io/component: coordinator
+    app.kubernetes.io/name: circlet
+---
+apiVersion: v1
+kind: Service
+metadata:
+  labels:
+    app.kubernetes.io/component: nats
+    app.kubernetes.io/name: circlet
+  name: nats
+  namespace: circlet-production
+spec:
+  clusterIP: None
+  ports:
+    - name: client
+      port: 4222
+      targetPort: client
+    - name: route
+      port: 6222
+      targetPort: route
+    - name: monitor
+      port: 8222
+      targetPort: monitor
+  publishNotReadyAddresses: true
+  selector:
+    app.kubernetes.io/component: nats
+    app.kubernetes.io/name: circlet
+---
+apiVersion: v1
+kind: Service
+metadata:
+  labels:
+    app.kubernetes.io/component: storage
+    app.kubernetes.io/name: circlet
+  name: storage
+  namespace: circlet-production
+spec:
+  clusterIP: None
+  ports:
+    - name: metrics
+      port: 9464
+      targetPort: metrics
+  publishNotReadyAddresses: true
+  selector:
+    app.kubernetes.io/component: storage
+    app.kubernetes.io/name: circlet
+---
+apiVersion: apps/v1
+kind: Deployment
+metadata:
+  labels:
+    app.kubernetes.io/component: coordinator
+    app.kubernetes.io/name: circlet
+  name: coordinator
+  namespace: circlet-production
+spec:
+  selector:
+    matchLabels:
+      app.kubernetes.io/component: coordinator
+      app.kubernetes.io/name: circlet
+  strategy:
+    rollingUpdate:
+      maxSurge: 1
+      maxUnavailable: 0
+  template:
+    metadata:
+      annotations:
+        prometheus.io/port: "9464"
+        prometheus.io/scrape: "true"
+      labels:
+        app.kubernetes.io/component: coordinator
+        app.kubernetes.io/name: circlet
+    spec:
+      automountServiceAccountToken: false
+      containers:
+        - env:
+            - name: CIRCLET_NAME
+              valueFrom:
+                fieldRef:
+                  fieldPath: metadata.name
+            - name: CIRCLET_HOST
+              value: 0.0.0.0
+            - name: CIRCLET_ADMIN_LISTEN
+              value: 0.0.0.0:8180
+            - name: CIRCLET_METRICS_HOST
+              value: 0.0.0.0
+            - name: CIRCLET_METRICS_PORT
+              value: "9464"
+            - name: CIRCLET_SECRETS_FILE
+              value: /secrets/cluster/secrets
+            - name: CIRCLET_ACCESS_FILE
+              value: /secrets/access/access.json
+            - name: CIRCLET_NATS_NKEY_FILE
+              value: /secrets/nats/seed
+            - name: CIRCLET_NATS_CA_FILE
+              value: /secrets/tls/ca.crt
+            - name: CIRCLET_NATS_CERT_FILE
+              value: /secrets/tls/tls.crt
+            - name: CIRCLET_NATS_KEY_FILE
+              value: /secrets/tls/tls.key
+            - name: CIRCLET_TLS_CERT_FILE
+              value: /secrets/https/tls.crt
+            - name: CIRCLET_TLS_KEY_FILE
+              value: /secrets/https/tls.key
+          envFrom:
+            - configMapRef:
+                name: circlet-8bd56b2862
+          image: registry.example.org/circlet-coordinator:0.1.0
+          lifecycle:
+            preStop:
+              sleep:
+                seconds: 5
+          livenessProbe:
+            failureThreshold: 6
+            httpGet:
+              path: /healthz/live
+              port: metrics
+            periodSeconds: 10
+          name: coordinator
+          ports:
+            - containerPort: 8080
+              name: http
+            - containerPort: 8180
+              name: admin
+            - containerPort: 9464
+              name: metrics
+          readinessProbe:
+            failureThreshold: 2
+            httpGet:
+              path: /healthz/ready
+              port: metrics
+            periodSeconds: 2
+          resources:
+            limits:
+              memory: 512Mi
+            requests:
+              cpu: 500m
+              memory: 256Mi
+          securityContext:
+            allowPrivilegeEscalation: false
+            capabilities:
+              drop:
+                - ALL
+            readOnlyRootFilesystem: true
+          startupProbe:
+            failureThreshold: 300
+            httpGet:
+              path: /healthz/startup
+              port: metrics
+            periodSeconds: 2
+          volumeMounts:
+            - mountPath: /secrets/cluster
+              name: cluster
+              readOnly: true
+            - mountPath: /secrets/access
+              name: access
+              readOnly: true
+            - mountPath: /secrets/nats
+              name: nats
+              readOnly: true
+            - mountPath: /tmp
+              name: tmp
+            - mountPath: /secrets/tls
+              name: tls
+              readOnly: true
+            - mountPath: /secrets/https
+              name: https
+              readOnly: true
+      enableServiceLinks: false
+      securityContext:
+        runAsGroup: 10001
+        runAsNonRoot: true
+        runAsUser: 10001
+        seccompProfile:
+          type: RuntimeDefault
+      serviceAccountName: coordinator
+      terminationGracePeriodSeconds: 30
+      topologySpreadConstraints:
+        - labelSelector:
+            matchLabels:
+              app.kubernetes.io/component: coordinator
+              app.kubernetes.io/name: circlet
+          matchLabelKeys:
+            - pod-template-hash
+          maxSkew: 1
+          topologyKey: topology.kubernetes.io/zone
+          whenUnsatisfiable: ScheduleAnyway
+        - labelSelector:
+            matchLabels:
+              app.kubernetes.io/component: coordinator
+              app.kubernetes.io/name: circlet
+          matchLabelKeys:
+            - pod-template-hash
+          maxSkew: 1
+          topologyKey: kubernetes.io/hostname
+          whenUnsatisfiable: ScheduleAnyway
+      volumes:
+        - name: cluster
+          secret:
+            defaultMode: 292
+            secretName: circlet-cluster-hf8m7tf4ft
+        - name: access
+          secret:
+            defaultMode: 292
+            secretName: circlet-access
+        - name: nats
+          secret:
+            defaultMode: 292
+            secretName: circlet-nats-coordinator-h574f7tb98
+        - emptyDir:
+            sizeLimit: 64Mi
+          name: tmp
+        - name: tls
+          secret:
+            defaultMode: 292
+            secretName: circlet-nats-client-tls
+        - name: https
+          secret:
+            defaultMode: 292
+            secretName: circlet-https
+---
+apiVersion: apps/v1
+kind: StatefulSet
+metadata:
+  labels:
+    app.kubernetes.io/component: nats
+    app.kubernetes.io/name: circlet
+  name: nats
+  namespace: circlet-production
+spec:
+  podManagementPolicy: Parallel
+  replicas: 3
+  selector:
+    matchLabels:
+      app.kubernetes.io/component: nats
+      app.kubernetes.io/name: circlet
+  serviceName: nats
+  template:
+    metadata:
+      labels:
+        app.kubernetes.io/component: nats
+        app.kubernetes.io/name: circlet
+    spec:
+      affinity:
+        podAntiAffinity:
+          requiredDuringSchedulingIgnoredDuringExecution:
+            - labelSelector:
+                matchLabels:
+                  app.kubernetes.io/component: nats
+                  app.kubernetes.io/name: circlet
+              topologyKey: kubernetes.io/hostname
+      automountServiceAccountToken: false
+      containers:
+        - args:
+            - --config
+            - /etc/nats/nats.conf
+          env:
+            - name: POD_NAME
+              valueFrom:
+                fieldRef:
+                  fieldPath: metadata.name
+            - name: GOMAXPROCS
+              value: "1"
+            - name: GOMEMLIMIT
+              value: 200MiB
+          image: nats:2.14.5-alpine
+          lifecycle:
+            preStop:
+              exec:
+                command:
+                  - nats-server
+                  - --signal
+                  - ldm=/run/nats/nats.pid
+          livenessProbe:
+            failureThreshold: 6
+            httpGet:
+              path: /healthz
+              port: monitor
+            periodSeconds: 10
+          name: nats
+          ports:
+            - containerPort: 4222
+              name: client
+            - containerPort: 6222
+              name: route
+            - containerPort: 8222
+              name: monitor
+          readinessProbe:
+            httpGet:
+              path: /healthz
+              port: monitor
+            periodSeconds: 5
+          resources:
+            limits:
+              memory: 256Mi
+            requests:
+              cpu: 250m
+              memory: 256Mi
+          securityContext:
+            allowPrivilegeEscalation: false
+            capabilities:
+              drop:
+                - ALL
+            readOnlyRootFilesystem: true
+          startupProbe:
+            failureThreshold: 60
+            httpGet:
+              path: /healthz
+              port: monitor
+            periodSeconds: 2
+          volumeMounts:
+            - mountPath: /etc/nats
+              name: config
+              readOnly: true
+            - mountPath: /secrets/nats
+              name: keys
+              readOnly: true
+            - mountPath: /run/nats
+              name: run
+            - mountPath: /secrets/tls
+              name: tls
+              readOnly: true
+      enableServiceLinks: false
+      securityContext:
+        runAsGroup: 10002
+        runAsNonRoot: true
+        runAsUser: 10002
+        seccompProfile:
+          type: RuntimeDefault
+      serviceAccountName: nats
+      terminationGracePeriodSeconds: 60
+      topologySpreadConstraints:
+        - labelSelector:
+            matchLabels:
+              app.kubernetes.io/component: nats
+              app.kubernetes.io/name: circlet
+          maxSkew: 1
+          topologyKey: topology.kubernetes.io/zone
+          whenUnsatisfiable: ScheduleAnyway
+        - labelSelector:
+            matchLabels:
+              app.kubernetes.io/component: nats
+              app.kubernetes.io/name: circlet
+          maxSkew: 1
+          topologyKey: kubernetes.io/hostname
+          whenUnsatisfiable: ScheduleAnyway
+      volumes:
+        - configMap:
+            name: nats-tfdm45ckf9
+          name: config
+        - name: keys
+          secret:
+            defaultMode: 292
+            secretName: circlet-nats-keys-c9b472d4kt
+        - emptyDir:
+            sizeLimit: 1Mi
+          name: run
+        - name: tls
+          secret:
+            defaultMode: 292
+            secretName: circlet-nats-tls
+---
+apiVersion: apps/v1
+kind: StatefulSet
+metadata:
+  labels:
+    app.kubernetes.io/component: storage
+    app.kubernetes.io/name: circlet
+  name: storage
+  namespace: circlet-production
+spec:
+  persistentVolumeClaimRetentionPolicy:
+    whenDeleted: Retain
+    whenScaled: Retain
+  podManagementPolicy: Parallel
+  replicas: 5
+  selector:
+    matchLabels:
+      app.kubernetes.io/component: storage
+      app.kubernetes.io/name: circlet
+  serviceName: storage
+  template:
+    metadata:
+      annotations:
+        prometheus.io/port: "9464"
+        prometheus.io/scrape: "true"
+      labels:
+        app.kubernetes.io/component: storage
+        app.kubernetes.io/name: circlet
+    spec:
+      affinity:
+        podAntiAffinity:
+          requiredDuringSchedulingIgnoredDuringExecution:
+            - labelSelector:
+                matchLabels:
+                  app.kubernetes.io/component: storage
+                  app.kubernetes.io/name: circlet
+              topologyKey: kubernetes.io/hostname
+      automountServiceAccountToken: true
+      containers:
+        - env:
+            - name: CIRCLET_NAME
+              valueFrom:
+                fieldRef:
+                  fieldPath: metadata.name
+            - name: CIRCLET_ZONE
+              valueFrom:
+                fieldRef:
+                  fieldPath: metadata.labels['topology.kubernetes.io/zone']
+            - name: CIRCLET_DATA_DIR
+              value: /data/store
+            - name: CIRCLET_JOINS_BY_ITSELF
+              value: "true"
+            - name: CIRCLET_METRICS_HOST
+              value: 0.0.0.0
+            - name: CIRCLET_METRICS_PORT
+              value: "9464"
+            - name: CIRCLET_SECRETS_FILE
+              value: /secrets/cluster/secrets
+            - name: CIRCLET_NATS_NKEY_FILE
+              value: /secrets/nats/seed
+            - name: CIRCLET_NATS_CA_FILE
+              value: /secrets/tls/ca.crt
+            - name: CIRCLET_NATS_CERT_FILE
+              value: /secrets/tls/tls.crt
+            - name: CIRCLET_NATS_KEY_FILE
+              value: /secrets/tls/tls.key
+            - name: CIRCLET_CACHE_KIB
+              value: "2097152"
+          envFrom:
+            - configMapRef:
+                name: circlet-8bd56b2862
+          image: registry.example.org/circlet-storage:0.1.0
+          lifecycle:
+            preStop:
+              exec:
+                command:
+                  - node
+                  - /app/storage/bin/before-stop.mjs
+          livenessProbe:
+            failureThreshold: 6
+            httpGet:
+              path: /healthz/live
+              port: metrics
+            periodSeconds: 10
+            terminationGracePeriodSeconds: 30
+          name: storage
+          ports:
+            - containerPort: 9464
+              name: metrics
+          readinessProbe:
+            failureThreshold: 2
+            httpGet:
+              path: /healthz/ready
+              port: metrics
+            periodSeconds: 2
+          resources:
+            limits:
+              memory: 4Gi
+            requests:
+              cpu: "2"
+              memory: 4Gi
+          securityContext:
+            allowPrivilegeEscalation: false
+            capabilities:
+              drop:
+                - ALL
+            readOnlyRootFilesystem: true
+          startupProbe:
+            failureThreshold: 300
+            httpGet:
+              path: /healthz/startup
+              port: metrics
+            periodSeconds: 2
+            terminationGracePeriodSeconds: 30
+          volumeMounts:
+            - mountPath: /data
+              name: data
+            - mountPath: /secrets/cluster
+              name: cluster
+              readOnly: true
+            - mountPath: /secrets/nats
+              name: nats
+              readOnly: true
+            - mountPath: /tmp
+              name: tmp
+            - mountPath: /secrets/tls
+              name: tls
+              readOnly: true
+      enableServiceLinks: false
+      securityContext:
+        fsGroup: 10001
+        fsGroupChangePolicy: OnRootMismatch
+        runAsGroup: 10001
+        runAsNonRoot: true
+        runAsUser: 10001
+        seccompProfile:
+          type: RuntimeDefault
+      serviceAccountName: storage
+      terminationGracePeriodSeconds: 86400
+      topologySpreadConstraints:
+        - labelSelector:
+            matchLabels:
+              app.kubernetes.io/component: storage
+              app.kubernetes.io/name: circlet
+          maxSkew: 1
+          topologyKey: topology.kubernetes.io/zone
+          whenUnsatisfiable: ScheduleAnyway
+        - labelSelector:
+            matchLabels:
+              app.kubernetes.io/component: storage
+              app.kubernetes.io/name: circlet
+          maxSkew: 1
+          topologyKey: kubernetes.io/hostname
+          whenUnsatisfiable: ScheduleAnyway
+      volumes:
+        - name: cluster
+          secret:
+            defaultMode: 292
+            secretName: circlet-cluster-hf8m7tf4ft
+        - name: nats
+          secret:
+            defaultMode: 292
+            secretName: circlet-nats-storage-h574f7tb98
+        - emptyDir:
+            sizeLimit: 64Mi
+          name: tmp
+        - name: tls
+          secret:
+            defaultMode: 292
+            secretName: circlet-nats-client-tls
+  volumeClaimTemplates:
+    - metadata:
+        name: data
+      spec:
+        accessModes:
+          - ReadWriteOnce
+        resources:
+          requests:
+            storage: 20Gi
+---
+apiVersion: policy/v1
+kind: PodDisruptionBudget
+metadata:
+  labels:
+    app.kubernetes.io/component: coordinator
+    app.kubernetes.io/name: circlet
+  name: coordinator
+  namespace: circlet-production
+spec:
+  maxUnavailable: 1
+  selector:
+    matchLabels:
+      app.kubernetes.io/component: coordinator
+      app.kubernetes.io/name: circlet
+  unhealthyPodEvictionPolicy: AlwaysAllow
+---
+apiVersion: policy/v1
+kind: PodDisruptionBudget
+metadata:
+  labels:
+    app.kubernetes.io/component: nats
+    app.kubernetes.io/name: circlet
+  name: nats
+  namespace: circlet-production
+spec:
+  maxUnavailable: 1
+  selector:
+    matchLabels:
+      app.kubernetes.io/component: nats
+      app.kubernetes.io/name: circlet
+  unhealthyPodEvictionPolicy: AlwaysAllow
+---
+apiVersion: policy/v1
+kind: PodDisruptionBudget
+metadata:
+  labels:
+    app.kubernetes.io/component: storage
+    app.kubernetes.io/name: circlet
+  name: storage
+  namespace: circlet-production
+spec:
+  maxUnavailable: 1
+  selector:
+    matchLabels:
+      app.kubernetes.io/component: storage
+      app.kubernetes.io/name: circlet
+  unhealthyPodEvictionPolicy: AlwaysAllow
+---
+apiVersion: autoscaling/v2
+kind: HorizontalPodAutoscaler
+metadata:
+  labels:
+    app.kubernetes.io/component: coordinator
+    app.kubernetes.io/name: circlet
+  name: coordinator
+  namespace: circlet-production
+spec:
+  behavior:
+    scaleDown:
+      stabilizationWindowSeconds: 300
+  maxReplicas: 16
+  metrics:
+    - resource:
+        name: cpu
+        target:
+          averageUtilization: 70
+          type: Utilization
+      type: Resource
+  minReplicas: 2
+  scaleTargetRef:
+    apiVersion: apps/v1
+    kind: Deployment
+    name: coordinator
+---
+apiVersion: networking.k8s.io/v1
+kind: Ingress
+metadata:
+  annotations:
+    nginx.ingress.kubernetes.io/backend-protocol: HTTPS
+  labels:
+    app.kubernetes.io/component: coordinator
+    app.kubernetes.io/name: circlet
+  name: circlet
+  namespace: circlet-production
+spec:
+  rules:
+    - host: circlet.example.org
+      http:
+        paths:
+          - backend:
+              service:
+                name: circlet
+                port:
+                  name: http
+            path: /v1
+            pathType: Prefix
+  tls:
+    - hosts:
+        - circlet.example.org
+      secretName: circlet-tls
+---
+apiVersion: networking.k8s.io/v1
+kind: NetworkPolicy
+metadata:
+  labels:
+    app.kubernetes.io/name: circlet
+  name: circlet-coordinator
+  namespace: circlet-production
+spec:
+  egress:
+    - ports:
+        - port: 4222
+      to:
+        - podSelector:
+            matchLabels:
+              app.kubernetes.io/component: nats
+              app.kubernetes.io/name: circlet
+    - ports:
+        - port: 4318
+  ingress:
+    - from:
+        - namespaceSelector: {}
+          podSelector:
+            matchLabels:
+              circlet-client: "true"
+        - namespaceSelector:
+            matchLabels:
+              circlet-clients: "true"
+      ports:
+        - port: http
+    - from:
+        - podSelector:
+            matchLabels:
+              app.kubernetes.io/component: backup
+      ports:
+        - port: admin
+    - from:
+        - namespaceSelector:
+            matchLabels:
+              circlet-metrics: "true"
+      ports:
+        - port: metrics
+  podSelector:
+    matchLabels:
+      app.kubernetes.io/component: coordinator
+      app.kubernetes.io/name: circlet
+  policyTypes:
+    - Ingress
+    - Egress
+---
+apiVersion: networking.k8s.io/v1
+kind: NetworkPolicy
+metadata:
+  labels:
+    app.kubernetes.io/name: circlet
+  name: circlet-nats
+  namespace: circlet-production
+spec:
+  egress:
+    - ports:
+        - port: 6222
+      to:
+        - podSelector:
+            matchLabels:
+              app.kubernetes.io/component: nats
+              app.kubernetes.io/name: circlet
+  ingress:
+    - from:
+        - podSelector:
+            matchExpressions:
+              - key: app.kubernetes.io/component
+                operator: In
+                values:
+                  - coordinator
+                  - storage
+            matchLabels:
+              app.kubernetes.io/name: circlet
+      ports:
+        - port: client
+    - from:
+        - podSelector:
+            matchLabels:
+              app.kubernetes.io/component: nats
+              app.kubernetes.io/name: circlet
+      ports:
+        - port: route
+    - from:
+        - namespaceSelector:
+            matchLabels:
+              circlet-metrics: "true"
+      ports:
+        - port: monitor
+  podSelector:
+    matchLabels:
+      app.kubernetes.io/component: nats
+      app.kubernetes.io/name: circlet
+  policyTypes:
+    - Ingress
+    - Egress
+---
+apiVersion: networking.k8s.io/v1
+kind: NetworkPolicy
+metadata:
+  labels:
+    app.kubernetes.io/name: circlet
+  name: circlet-nothing-else
+  namespace: circlet-production
+spec:
+  egress:
+    - ports:
+        - port: 53
+          protocol: UDP
+        - port: 53
+          protocol: TCP
+        - port: 5353
+          protocol: UDP
+        - port: 5353
+          protocol: TCP
+  podSelector:
+    matchLabels:
+      app.kubernetes.io/name: circlet
+  policyTypes:
+    - Ingress
+    - Egress
+---
+apiVersion: networking.k8s.io/v1
+kind: NetworkPolicy
+metadata:
+  labels:
+    app.kubernetes.io/name: circlet
+  name: circlet-storage
+  namespace: circlet-production
+spec:
+  egress:
+    - ports:
+        - port: 4222
+      to:
+        - podSelector:
+            matchLabels:
+              app.kubernetes.io/component: nats
+              app.kubernetes.io/name: circlet
+    - ports:
+        - port: 4318
+    - ports:
+        - port: 443
+        - port: 6443
+        - port: 8443
+        - port: 16443
+  ingress:
+    - from:
+        - namespaceSelector:
+            matchLabels:
+              circlet-metrics: "true"
+      ports:
+        - port: metrics
+  podSelector:
+    matchLabels:
+      app.kubernetes.io/component: storage
+      app.kubernetes.io/name: circlet
+  policyTypes:
+    - Ingress
+    - Egress

@@ -1,0 +1,108 @@
+# Made by "npm run observability" of panels.ts.
+groups:
+  - name: circlet
+    rules:
+      - alert: CircletNobodyServes
+        expr: "absent(circlet_ready == 1)"
+        for: 2m
+        labels:
+          severity: page
+        annotations:
+          summary: "There is no coordinator that can serve."
+          runbook: docs/operations/alerts.md#circletnobodyserves
+      - alert: CircletRequestsFail
+        expr: "sum(rate(circlet_quorum_count_total{circlet_quorum_outcome=~\"quorum_unavailable|timeout|internal\"}[5m])) / sum(rate(circlet_quorum_count_total[5m])) > 0.001 or sum(rate(circlet_request_duration_count{circlet_outcome=\"failed\"}[5m])) / sum(rate(circlet_request_duration_count[5m])) > 0.001"
+        for: 5m
+        labels:
+          severity: page
+        annotations:
+          summary: "More than one request in a thousand fails."
+          runbook: docs/operations/alerts.md#circletrequestsfail
+      - alert: CircletRequestsSlow
+        expr: "histogram_quantile(0.99, sum by (le) (rate(circlet_request_duration_bucket{circlet_operation=~\"get|put|delete\"}[5m]))) > 0.5"
+        for: 10m
+        labels:
+          severity: page
+        annotations:
+          summary: "One request in a hundred takes more than half a second."
+          runbook: docs/operations/alerts.md#circletrequestsslow
+      - alert: CircletMemberDown
+        expr: "max(circlet_member_count{circlet_member_state=\"down\"}) > 0"
+        for: 10m
+        labels:
+          severity: ticket
+        annotations:
+          summary: "A storage pod cannot be reached by the others."
+          runbook: docs/operations/alerts.md#circletmemberdown
+      - alert: CircletHintsOld
+        expr: "max(circlet_hint_age) > 3600 and on () max(circlet_member_count{circlet_member_state=\"down\"}) == 0"
+        for: 10m
+        labels:
+          severity: ticket
+        annotations:
+          summary: "Writes wait for a pod that is there."
+          runbook: docs/operations/alerts.md#circlethintsold
+      - alert: CircletDiskFull
+        expr: "circlet_disk_available < 1e9"
+        for: 1m
+        labels:
+          severity: page
+        annotations:
+          summary: "A storage pod has less than a gigabyte left, and will serve reads only."
+          runbook: docs/operations/alerts.md#circletdiskfull
+      - alert: CircletDiskFilling
+        expr: "predict_linear(circlet_disk_available[1d], 7 * 86400) < 0"
+        for: 6h
+        labels:
+          severity: ticket
+        annotations:
+          summary: "A storage pod will be full within a week."
+          runbook: docs/operations/alerts.md#circletdiskfilling
+      - alert: CircletTransfersStuck
+        expr: "sum(circlet_transfer_count) > 0 and sum(delta(circlet_transfer_count[30m])) >= 0"
+        for: 30m
+        labels:
+          severity: ticket
+        annotations:
+          summary: "Pods that are to be filled get no further."
+          runbook: docs/operations/alerts.md#circlettransfersstuck
+      - alert: CircletReapingStuck
+        expr: "max by (circlet_reap_obstacle) (circlet_reap_blocked) == 1"
+        for: 3d
+        labels:
+          severity: ticket
+        annotations:
+          summary: "What was deleted has not been forgotten for days, and takes space."
+          runbook: docs/operations/alerts.md#circletreapingstuck
+      - alert: CircletAlarm
+        expr: "time() - circlet_alarm_time < 3600"
+        for: 0m
+        labels:
+          severity: ticket
+        annotations:
+          summary: "A pod has met something that should not be: its log says more."
+          runbook: docs/operations/alerts.md#circletalarm
+      - alert: CircletClockOff
+        expr: "abs(circlet_clock_offset) > 0.1"
+        for: 10m
+        labels:
+          severity: ticket
+        annotations:
+          summary: "The clock of a coordinator is off."
+          runbook: docs/operations/alerts.md#circletclockoff
+      - alert: CircletEventLoopLate
+        expr: "nodejs_eventloop_lag_seconds{quantile=\"0.99\"} > 0.1 and on (job, instance) circlet_alarm_time"
+        for: 15m
+        labels:
+          severity: ticket
+        annotations:
+          summary: "A pod comes to its work late."
+          runbook: docs/operations/alerts.md#circleteventlooplate
+      - alert: CircletPodRestarts
+        expr: "changes(process_start_time_seconds[1h]) > 3 and on (job, instance) circlet_alarm_time"
+        for: 0m
+        labels:
+          severity: ticket
+        annotations:
+          summary: "A pod dies again and again."
+          runbook: docs/operations/alerts.md#circletpodrestarts

@@ -1,0 +1,47 @@
+import { readFileSync } from 'node:fs';
+import { INSTRUMENTS } from '@circlet/otel/instruments.ts';
+import { describe, expect, it } from 'vitest';
+import { ALERTS, DASHBOARDS } from './panels.ts';
+import { files } from './write.ts';
+
+const read = (path: string) => readFileSync(new URL(path, import.meta.url), 'utf8');
+
+it.each([...files()])('%s is what panels.ts says: npm run observability', (path, text) => {
+  expect(read(path)).toBe(text);
+});
+
+/** Names as Prometheus shows them, with their attributes. */
+const SERIES = new Map(
+  Object.entries(INSTRUMENTS).flatMap(([name, instrument]) => {
+    const shown = name.replaceAll('.', '_');
+    const attributes = 'attributes' in instrument ? Object.keys(instrument.attributes) : [];
+    const labels = attributes.map((attribute) => attribute.replaceAll('.', '_'));
+    const endings = { gauge: [''], counter: ['_total'], histogram: ['_bucket', '_count', '_sum'] };
+    return endings[instrument.kind].map((ending) => [shown + ending, labels] as const);
+  }),
+);
+
+const panels = Object.values(DASHBOARDS).flatMap((dashboard) => dashboard.panels);
+const queries = [
+  ...panels.flatMap(({ title, lines }) => Object.values(lines).map((expr) => [title, expr] as const)),
+  ...Object.entries(ALERTS).map(([name, { expr }]) => [name, expr] as const),
+];
+
+describe('every query asks for what there is', () => {
+  it.each(queries)('%s', (_, expr) => {
+    const metrics = [...expr.matchAll(/\b(?:circlet|process|nodejs)_\w+(?=[[{) ]|$)/g)].map(([name]) => name);
+    const labels = Object.values(INSTRUMENTS).flatMap((of) =>
+      'attributes' in of ? Object.keys(of.attributes).map((name) => name.replaceAll('.', '_')) : [],
+    );
+    const asked = metrics.filter((name) => !labels.includes(name));
+    expect(asked.length).toBeGreaterThan(0);
+    expect(asked.filter((name) => !SERIES.has(name))).toEqual([]);
+    for (const [, label = ''] of expr.matchAll(/[{,]\s*(\w+)=~?"/g))
+      expect(asked.some((name) => SERIES.get(name)?.includes(label))).toBe(true);
+  });
+});
+
+it('every alert has its runbook, and no other', () => {
+  const page = read('../../docs/operations/alerts.md');
+  expect([...page.matchAll(/^## (\w+)$/gm)].map(([, name]) => name)).toEqual(Object.keys(ALERTS));
+});

@@ -1,0 +1,73 @@
+import { connect } from 'node:net';
+import type { Prng } from '@circlet/shared/prng.ts';
+import { mutated } from './mutate.ts';
+
+interface Sample {
+  readonly head: string;
+  readonly body: string;
+}
+
+const put = { op: 'put', bucket: 'b', key: 'k', valueBase64: 'dg==', meta: { a: 'b' } };
+const batch = JSON.stringify({ operations: [put, { op: 'get', bucket: 'b', key: 'k' }], r: 2 });
+
+/** Requests that are in order, of each kind that there is. */
+export function samples(context: string): readonly Sample[] {
+  const json = 'Content-Type: application/json';
+  return [
+    {
+      head: `PUT /v1/kv/b/k?w=2&returnvalue=1 HTTP/1.1\r\nCirclet-Context: ${context}\r\nIdempotency-Key: a\r\nCirclet-Meta-X: y\r\nCirclet-TTL: 60`,
+      body: 'hello',
+    },
+    { head: 'PUT /v1/kv/b/k HTTP/1.1\r\nContent-Type: text/plain\r\nIf-None-Match: *', body: 'sibling' },
+    {
+      head: 'GET /v1/kv/b/k?r=quorum&timeout=500 HTTP/1.1\r\nAccept: multipart/mixed;q=0.9, */*;q=0.1',
+      body: '',
+    },
+    {
+      head: `GET /v1/kv/b/k?explain=1 HTTP/1.1\r\nCirclet-Context: ${context}\r\nIf-None-Match: W/"a"`,
+      body: '',
+    },
+    { head: `DELETE /v1/kv/b/k HTTP/1.1\r\nCirclet-Context: ${context}\r\nIf-Match: "x"`, body: '' },
+    { head: 'GET /v1/kv/b?limit=10&values=1&prefix=a HTTP/1.1', body: '' },
+    { head: `POST /v1/batch HTTP/1.1\r\n${json}`, body: batch },
+    {
+      head: `PUT /v1/buckets/b HTTP/1.1\r\n${json}`,
+      body: '{"r": 2, "w": 2, "reconcile": "lww", "ttlSeconds": 60}',
+    },
+    {
+      head: 'GET /v1/cluster/locate/b/k HTTP/1.1\r\ntraceparent: 00-0af7651916cd43dd8448eb211c80319c-b7ad6b7169203331-01',
+      body: '',
+    },
+  ];
+}
+
+const bytes = (text: string) => new TextEncoder().encode(text);
+
+/** One of them with mistakes in it, and its length as it is, but for one in four. */
+export function badRequest(of: readonly Sample[], prng: Prng): Uint8Array {
+  const pick = () => of[prng.u32() % of.length] as Sample;
+  const { head, body } = pick();
+  const other = pick();
+  const isWhole = prng.u32() % 4 === 0;
+  const change = (text: string, by: string) =>
+    isWhole ? bytes(text) : mutated(bytes(text), bytes(by), prng);
+  const sentBody = prng.u32() % 2 === 0 ? change(body, other.body) : bytes(body);
+  const sentHead = prng.u32() % 2 === 0 ? change(head, other.head) : bytes(head);
+  const rest = bytes(`\r\nHost: x\r\nConnection: close\r\nContent-Length: ${sentBody.length}\r\n\r\n`);
+  const all = Buffer.concat([sentHead, rest, sentBody]);
+  return isWhole ? mutated(all, bytes(other.head), prng) : all;
+}
+
+/** What comes back, as far as it does before the connection ends. */
+export function send(port: number, request: Uint8Array): Promise<string> {
+  return new Promise((resolve) => {
+    const chunks: Buffer[] = [];
+    const socket = connect({ port, host: '127.0.0.1' });
+    socket.setTimeout(5_000, () => socket.destroy());
+    socket.on('data', (chunk: Buffer) => chunks.push(chunk));
+    // A connection that is closed in our face is an answer too.
+    socket.on('error', () => undefined);
+    socket.on('close', () => resolve(Buffer.concat(chunks).toString('latin1')));
+    socket.end(request);
+  });
+}

@@ -1,0 +1,17 @@
+/**
+ * Traces for one process: `node --import @circlet/otel/register.mjs ...`, or `--import ./otel/register.mjs` in a checkout. The standard
+ * OTEL_* variables say where they go and how many; without any that says so this file does nothing, and costs nothing.
+ *
+ * It is on when one of these is set, and OTEL_SDK_DISABLED is not "true".
+ */
+const SWITCHES = [
+  'OTEL_EXPORTER_OTLP_ENDPOINT',
+  'OTEL_EXPORTER_OTLP_TRACES_ENDPOINT',
+  'OTEL_TRACES_EXPORTER',
+];
+
+const { env } = process;
+if (env.OTEL_SDK_DISABLED !== 'true' && SWITCHES.some((name) => (env[name] ?? '') !== '')) {
+  const { startTraces } = await import('./src/sdk.ts');
+  startTraces();
+}

@@ -1,0 +1,25 @@
+import { readFileSync } from 'node:fs';
+import { expect, it } from 'vitest';
+import { INSTRUMENTS, type Instrument } from './instruments.ts';
+import { PAGE, withTable } from './metrics-page.ts';
+
+const ALL: readonly (readonly [string, Instrument])[] = Object.entries(INSTRUMENTS);
+
+it('docs/operations/metrics.md has the table of instruments as it is: npm run docs:metrics', () => {
+  const page = readFileSync(PAGE, 'utf8');
+  expect(withTable(page)).toBe(page);
+});
+
+it('no instrument has more than a hundred series, whatever the size of the store', () => {
+  for (const [name, { attributes = {} }] of ALL) {
+    // As many storage pods as a cluster has in practice; the largest ones have 255.
+    const values = Object.entries(attributes).map(([attribute, each]) => {
+      // Hardly any event has more than one.
+      if (attribute === 'level') return 1;
+      return typeof each === 'string' ? 48 : each.length;
+    });
+    expect([name, values.reduce((all, n) => all * n, 1)]).toSatisfy(
+      ([, series]: [string, number]) => series <= 100,
+    );
+  }
+});

@@ -1,0 +1,108 @@
+import { afterEach, beforeEach, describe, expect, it } from 'vitest';
+import { type Receiver, startReceiver } from './receiver.ts';
+import { TraceStore } from './trace-store.ts';
+import { tracesPage } from './traces-page.ts';
+
+let store: TraceStore;
+let receiver: Receiver;
+
+beforeEach(async () => {
+  store = new TraceStore(2);
+  receiver = await startReceiver(store);
+});
+
+afterEach(() => receiver.close());
+
+const trace = (id: string) => id.padStart(32, '0');
+const at = (id: string) => id.padStart(16, '0');
+
+const span = (traceId: string, spanId: string, more: object = {}) => ({
+  traceId: trace(traceId),
+  spanId: at(spanId),
+  name: `span ${spanId}`,
+  kind: 2,
+  startTimeUnixNano: '1000000000',
+  endTimeUnixNano: '1002500000',
+  ...more,
+});
+
+const exportOf = (...spans: readonly object[]) => ({
+  resourceSpans: [
+    {
+      resource: { attributes: [{ key: 'service.name', value: { stringValue: 'circlet-storage' } }] },
+      scopeSpans: [{ spans }],
+    },
+  ],
+});
+
+async function post(body: string, path = '/v1/traces'): Promise<number> {
+  const headers = { 'content-type': 'application/json' };
+  const { status } = await fetch(receiver.endpoint + path, { method: 'POST', headers, body });
+  return status;
+}
+
+describe('the receiver of traces', () => {
+  it('keeps what exporters send, by trace, and the last ones only', async () => {
+    const more = {
+      parentSpanId: at('a'),
+      attributes: [
+        { key: 'n', value: { intValue: '3' } },
+        { key: 'list', value: { arrayValue: { values: [{ stringValue: 'x' }, { boolValue: true }] } } },
+      ],
+      status: { code: 2, message: 'busy' },
+    };
+    expect(await post(JSON.stringify(exportOf(span('1', 'a'), span('1', 'b', more))))).toBe(200);
+    expect(store.trace(trace('1'))).toMatchObject([
+      { spanId: at('a'), service: 'circlet-storage', startMs: 1000, endMs: 1002.5, kind: 'server' },
+      { parentSpanId: at('a'), attributes: { n: 3, list: ['x', true] }, error: 'busy' },
+    ]);
+    await post(JSON.stringify(exportOf(span('2', 'c'), span('3', 'd'))));
+    expect(store.all().map(([first]) => first?.traceId)).toEqual([trace('3'), trace('2')]);
+  });
+
+  it.each([
+    '',
+    'not JSON',
+    '{"resourceSpans": 7}',
+    '[]',
+    JSON.stringify(exportOf(span('"><meta http-equiv=refresh>', 'a'))),
+    JSON.stringify(exportOf(span('1', 'a', { startTimeUnixNano: 'x' }))),
+  ])('refuses what is none: %j', async (body) => {
+    expect(await post(body)).toBe(400);
+    expect(store.all()).toEqual([]);
+  });
+
+  it('takes nothing that a web page can send without asking', async () => {
+    const body = JSON.stringify(exportOf(span('1', 'a')));
+    expect((await fetch(`${receiver.endpoint}/v1/traces`, { method: 'POST', body })).status).toBe(404);
+    expect(store.all()).toEqual([]);
+  });
+
+  it('has nothing else', async () => {
+    expect(await post('{}', '/v1/logs')).toBe(404);
+  });
+});
+
+describe('the page of traces', () => {
+  it('says so when there are none', () => {
+    expect(tracesPage(store)).toContain('Nothing yet');
+  });
+
+  it('shows each with its spans below each other, and lets nothing be anything but text', () => {
+    store.take(
+      exportOf(
+        span('1', 'a', { name: '<script>' }),
+        span('1', 'b', { parentSpanId: at('a'), name: 'inner' }),
+      ),
+    );
+    const page = tracesPage(store);
+    expect(page).not.toContain('<script>');
+    expect(page).toMatch(/padding-left:0em">&#60;script&#62;[^]*padding-left:1em">inner/);
+  });
+
+  it('is there also when a span is its own ancestor', () => {
+    const [one, two] = [span('1', 'a', { parentSpanId: at('b') }), span('1', 'b', { parentSpanId: at('a') })];
+    store.take(exportOf(span('1', 'c'), one, two, span('1', 'c', { parentSpanId: at('c') })));
+    expect(tracesPage(store)).toContain('4 spans');
+  });
+});

@@ -1,0 +1,149 @@
+import * as z from 'zod';
+
+/**
+ * The last traces that were received, in memory. It takes what exporters send as OTLP in JSON (`POST /v1/traces`), as much of it as a
+ * person looks at.
+ */
+export interface StoredSpan {
+  readonly traceId: string;
+  readonly spanId: string;
+  readonly parentSpanId: string | undefined;
+  readonly name: string;
+  readonly kind: SpanKindName;
+  readonly service: string;
+  readonly instance: string;
+  /** Milliseconds since 1970, with fractions. */
+  readonly startMs: number;
+  readonly endMs: number;
+  readonly attributes: Readonly<Record<string, unknown>>;
+  readonly events: readonly { readonly name: string; readonly atMs: number }[];
+  readonly links: readonly string[];
+  /** Of a span that failed. */
+  readonly error: string | undefined;
+}
+
+const KINDS = ['unspecified', 'internal', 'server', 'client', 'producer', 'consumer'] as const;
+export type SpanKindName = (typeof KINDS)[number];
+
+interface Value {
+  readonly stringValue?: string | undefined;
+  readonly boolValue?: boolean | undefined;
+  readonly intValue?: string | number | undefined;
+  readonly doubleValue?: number | undefined;
+  readonly arrayValue?: { readonly values?: readonly Value[] | undefined } | undefined;
+}
+
+const value: z.ZodType<Value> = z.lazy(() =>
+  z.object({
+    stringValue: z.string().optional(),
+    boolValue: z.boolean().optional(),
+    intValue: z.union([z.string(), z.number()]).optional(),
+    doubleValue: z.number().optional(),
+    arrayValue: z.object({ values: z.array(value).optional() }).optional(),
+  }),
+);
+const attributes = z.array(z.object({ key: z.string(), value })).default([]);
+const nanos = z.coerce
+  .number()
+  .min(0)
+  .max(8e18)
+  .transform((ns) => ns / 1e6);
+const traceId = z.string().regex(/^[0-9a-f]{32}$/i);
+const span = z.object({
+  traceId,
+  spanId: z.string().regex(/^[0-9a-f]{16}$/i),
+  parentSpanId: z.string().optional(),
+  name: z.string(),
+  kind: z.int().min(0).max(5).default(0),
+  startTimeUnixNano: nanos,
+  endTimeUnixNano: nanos,
+  attributes,
+  events: z.array(z.object({ name: z.string(), timeUnixNano: nanos })).default([]),
+  links: z.array(z.object({ traceId })).default([]),
+  status: z.object({ code: z.int().optional(), message: z.string().optional() }).optional(),
+});
+
+/** ExportTraceServiceRequest (opentelemetry-proto, `trace_service.proto`). */
+const exportRequest = z.object({
+  resourceSpans: z
+    .array(
+      z.object({
+        resource: z.object({ attributes }).optional(),
+        scopeSpans: z.array(z.object({ spans: z.array(span).default([]) })).default([]),
+      }),
+    )
+    .default([]),
+});
+
+const ERROR = 2;
+const SPANS_MAX = 1_000;
+
+export class TraceStore {
+  private readonly traces = new Map<string, StoredSpan[]>();
+  private readonly tracesMax: number;
+
+  constructor(tracesMax = 200) {
+    this.tracesMax = tracesMax;
+  }
+
+  /** Throws ZodError on what is no export of traces. */
+  take(body: unknown): void {
+    for (const { resource, scopeSpans } of exportRequest.parse(body).resourceSpans) {
+      const of = recordOf(resource?.attributes ?? []);
+      const origin = { service: textOf(of['service.name']), instance: textOf(of['service.instance.id']) };
+      for (const { spans } of scopeSpans)
+        for (const each of spans) this.add({ ...storedOf(each), ...origin });
+    }
+  }
+
+  /** Newest first. */
+  all(): readonly (readonly StoredSpan[])[] {
+    return [...this.traces.values()].toReversed();
+  }
+
+  /** By the time they began; empty when it is not here. */
+  trace(id: string): readonly StoredSpan[] {
+    return (this.traces.get(id) ?? []).toSorted((a, b) => a.startMs - b.startMs);
+  }
+
+  private add(of: StoredSpan): void {
+    let spans = this.traces.get(of.traceId);
+    if (spans === undefined) {
+      spans = [];
+      this.traces.set(of.traceId, spans);
+      const [oldest] = this.traces.keys();
+      if (this.traces.size > this.tracesMax && oldest !== undefined) this.traces.delete(oldest);
+    }
+    if (spans.length < SPANS_MAX) spans.push(of);
+  }
+}
+
+function storedOf(of: z.infer<typeof span>): Omit<StoredSpan, 'service' | 'instance'> {
+  const { spanId, parentSpanId, name, kind, events, links, status } = of;
+  return {
+    traceId: of.traceId,
+    spanId,
+    parentSpanId: parentSpanId === '' ? undefined : parentSpanId,
+    name,
+    kind: KINDS[kind] ?? 'unspecified',
+    startMs: of.startTimeUnixNano,
+    endMs: of.endTimeUnixNano,
+    attributes: recordOf(of.attributes),
+    events: events.map((event) => ({ name: event.name, atMs: event.timeUnixNano })),
+    links: links.map((link) => link.traceId),
+    error: status?.code === ERROR ? (status.message ?? 'error') : undefined,
+  };
+}
+
+function recordOf(pairs: z.infer<typeof attributes>): Record<string, unknown> {
+  return Object.fromEntries(pairs.map((pair) => [pair.key, plain(pair.value)]));
+}
+
+function plain({ stringValue, boolValue, intValue, doubleValue, arrayValue }: Value): unknown {
+  if (arrayValue !== undefined) return (arrayValue.values ?? []).map(plain);
+  return stringValue ?? boolValue ?? (intValue === undefined ? doubleValue : Number(intValue));
+}
+
+function textOf(attribute: unknown): string {
+  return typeof attribute === 'string' ? attribute : '';
+}

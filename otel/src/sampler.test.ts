@@ -1,0 +1,47 @@
+import { type Link, ROOT_CONTEXT, SpanKind, trace, TraceFlags } from '@opentelemetry/api';
+import { SamplingDecision } from '@opentelemetry/sdk-trace';
+import { describe, expect, it } from 'vitest';
+import { LinkSampler, samplerOf } from './sampler.ts';
+
+const spanContext = (traceFlags: TraceFlags) => ({
+  traceId: 'f'.repeat(32),
+  spanId: 'f'.repeat(16),
+  traceFlags,
+});
+
+function isSampled(env: NodeJS.ProcessEnv, links: Link[] = [], parent?: TraceFlags): boolean {
+  const context =
+    parent === undefined ? ROOT_CONTEXT : trace.setSpanContext(ROOT_CONTEXT, spanContext(parent));
+  const { decision } = new LinkSampler(samplerOf(env)).shouldSample(
+    context,
+    'f'.repeat(32),
+    'x',
+    SpanKind.INTERNAL,
+    {},
+    links,
+  );
+  return decision === SamplingDecision.RECORD_AND_SAMPLED;
+}
+
+const OFF = { OTEL_TRACES_SAMPLER: 'parentbased_always_off' };
+
+describe('what is sampled', () => {
+  it.each([
+    [{}, true],
+    [OFF, false],
+    [{ OTEL_TRACES_SAMPLER: 'always_off' }, false],
+    [{ OTEL_TRACES_SAMPLER: 'parentbased_traceidratio', OTEL_TRACES_SAMPLER_ARG: '0' }, false],
+    [{ OTEL_TRACES_SAMPLER: 'parentbased_traceidratio', OTEL_TRACES_SAMPLER_ARG: '1' }, true],
+    [{ OTEL_TRACES_SAMPLER: 'traceidratio', OTEL_TRACES_SAMPLER_ARG: 'nonsense' }, true],
+  ])('is what the environment says: %j', (env, wanted) => {
+    expect(isSampled(env)).toBe(wanted);
+  });
+
+  it('is what a client wants, and what a sampled request has caused', () => {
+    expect(isSampled(OFF, [], TraceFlags.SAMPLED)).toBe(true);
+    expect(isSampled(OFF, [{ context: spanContext(TraceFlags.SAMPLED) }])).toBe(true);
+    expect(isSampled(OFF, [{ context: spanContext(TraceFlags.NONE) }])).toBe(false);
+    // A child is of its own trace, whatever it is linked to.
+    expect(isSampled(OFF, [{ context: spanContext(TraceFlags.SAMPLED) }], TraceFlags.NONE)).toBe(false);
+  });
+});

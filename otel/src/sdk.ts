@@ -1,0 +1,33 @@
+import { NodeSDK } from '@opentelemetry/sdk-node';
+import { whenStopping } from './last-spans.ts';
+import { LinkSampler, samplerOf } from './sampler.ts';
+
+/**
+ * Starts the OpenTelemetry SDK as the OTEL_* variables say, for traces alone: metrics are read from the metrics port, and logs are
+ * lines on stdout. Once in a process.
+ */
+export function startTraces(env: NodeJS.ProcessEnv = process.env): void {
+  // The other signals and detectors would send more than was asked for, the command line of the process among it.
+  env['OTEL_METRICS_EXPORTER'] = env['OTEL_LOGS_EXPORTER'] = 'none';
+  env['OTEL_NODE_RESOURCE_DETECTORS'] ??= 'env,host';
+  env['OTEL_SERVICE_NAME'] ??= serviceOf(process.argv[1] ?? '');
+  env['OTEL_RESOURCE_ATTRIBUTES'] = resourceOf(env);
+  const sdk = new NodeSDK({ sampler: new LinkSampler(samplerOf(env)) });
+  sdk.start();
+  whenStopping(() => sdk.shutdown());
+}
+
+/** `circlet-storage` for what runs `storage.mjs`: each role is a service of its own, as tracing tools see it. */
+function serviceOf(entry: string): string {
+  const [, role] = /(coordinator|storage)\.mjs$/.exec(entry) ?? [];
+  return role === undefined ? 'circlet' : `circlet-${role}`;
+}
+
+/** With the pod's name, unless something else is given. */
+function resourceOf({
+  OTEL_RESOURCE_ATTRIBUTES: given = '',
+  CIRCLET_NAME: name = '',
+}: NodeJS.ProcessEnv): string {
+  if (name === '' || given.includes('service.instance.id=')) return given;
+  return given === '' ? `service.instance.id=${name}` : `${given},service.instance.id=${name}`;
+}

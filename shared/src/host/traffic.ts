@@ -1,0 +1,70 @@
+import type { Message, MessageKind } from '../protocol/message.ts';
+
+/** What a pod has sent since it began, by what for: numbers that are added to, for whoever reads the metrics. */
+export type TrafficName = 'requests' | 'membership' | 'hints' | 'anti_entropy' | 'refill' | 'operators';
+
+export class Traffic {
+  readonly sent: Readonly<Record<TrafficName, { messages: number; bytes: number }>> = {
+    requests: { messages: 0, bytes: 0 },
+    membership: { messages: 0, bytes: 0 },
+    hints: { messages: 0, bytes: 0 },
+    anti_entropy: { messages: 0, bytes: 0 },
+    refill: { messages: 0, bytes: 0 },
+    operators: { messages: 0, bytes: 0 },
+  };
+
+  add({ kind }: Message, bytes: number): void {
+    const of = this.sent[NAMES[kind]];
+    of.messages++;
+    of.bytes += bytes;
+  }
+}
+
+const NAMES: Readonly<Record<MessageKind, TrafficName>> = {
+  lead: 'requests',
+  led: 'requests',
+  merge: 'requests',
+  merged: 'requests',
+  read: 'requests',
+  found: 'requests',
+  refused: 'requests',
+  list: 'requests',
+  listed: 'requests',
+  traced: 'requests',
+  echo: 'membership',
+  echoed: 'membership',
+  swim: 'membership',
+  topologyAsk: 'membership',
+  topologyTold: 'membership',
+  foundingCall: 'membership',
+  foundingAnswer: 'membership',
+  epochPrepare: 'membership',
+  epochPromise: 'membership',
+  epochAccept: 'membership',
+  epochAccepted: 'membership',
+  epochRefused: 'membership',
+  epochChosen: 'membership',
+  replace: 'membership',
+  candidate: 'membership',
+  moved: 'membership',
+  reapCall: 'membership',
+  reapReady: 'membership',
+  reapTold: 'membership',
+  hintOffer: 'hints',
+  hintPull: 'hints',
+  hintPage: 'hints',
+  hintAck: 'hints',
+  hintRefused: 'hints',
+  treeRoots: 'anti_entropy',
+  treeNodes: 'anti_entropy',
+  treeRows: 'anti_entropy',
+  rowsAsk: 'anti_entropy',
+  rowsTold: 'anti_entropy',
+  refillAsk: 'refill',
+  refillTold: 'refill',
+  changeAsk: 'operators',
+  changeTold: 'operators',
+  lossAsk: 'operators',
+  lossTold: 'operators',
+  backupAsk: 'operators',
+};

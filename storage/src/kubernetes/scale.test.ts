@@ -1,0 +1,62 @@
+import { execFileSync } from 'node:child_process';
+import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { createServer, type Server } from 'node:https';
+import type { AddressInfo } from 'node:net';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { afterAll, beforeAll, expect, it } from 'vitest';
+import { isScaledAway } from './scale.ts';
+
+/** An API server of our own, with a certificate that only the account's file vouches for. */
+const account = mkdtempSync(join(tmpdir(), 'circlet-account-'));
+let server: Server;
+let answer: { status: number; body: unknown };
+const asked: string[] = [];
+
+beforeAll(async () => {
+  const files = ['-keyout', join(account, 'key'), '-out', join(account, 'ca.crt')];
+  const subject = ['-subj', '/CN=kubernetes', '-addext', 'subjectAltName=IP:127.0.0.1'];
+  execFileSync('openssl', ['req', '-x509', '-newkey', 'rsa:2048', '-nodes', ...files, ...subject], {
+    stdio: 'ignore',
+  });
+  writeFileSync(join(account, 'token'), 'the-token\n');
+  writeFileSync(join(account, 'namespace'), 'shop');
+  const read = (name: string) => readFileSync(join(account, name));
+  server = createServer({ key: read('key'), cert: read('ca.crt') }, (request, response) => {
+    asked.push(`${request.headers.authorization} ${request.url}`);
+    response.writeHead(answer.status).end(JSON.stringify(answer.body));
+  });
+  await new Promise<void>((resolve) => {
+    server.listen(0, '127.0.0.1', resolve);
+  });
+});
+
+afterAll(() => {
+  server.close();
+  rmSync(account, { recursive: true });
+});
+
+const ask = (pod: string, status: number, body: unknown) => {
+  answer = { status, body };
+  const port = `${(server.address() as AddressInfo).port}`;
+  return isScaledAway(pod, { host: '127.0.0.1', port, account });
+};
+
+it.each([
+  ['storage-2', { spec: { replicas: 3 } }, false],
+  ['storage-3', { spec: { replicas: 3 } }, true],
+  ['storage-0', { spec: { replicas: 0 } }, false],
+  ['storage-2', { spec: { replicas: 1 } }, true],
+  ['storage-4', { spec: { replicas: 3, ordinals: { start: 2 } } }, false],
+  ['storage-5', { spec: { replicas: 3, ordinals: { start: 2 } } }, true],
+  ['storage-3', { metadata: { deletionTimestamp: '2026-12-23T00:00:00Z' }, spec: { replicas: 3 } }, false],
+])('%s is scaled away by %j: %s', async (pod, body, isGone) => {
+  expect(await ask(pod, 200, body)).toBe(isGone);
+  expect(asked.at(-1)).toBe('Bearer the-token /apis/apps/v1/namespaces/shop/statefulsets/storage');
+});
+
+it('what the API does not say is not guessed', async () => {
+  await expect(ask('storage-1', 403, {})).rejects.toThrow('answered 403');
+  await expect(ask('storage-1', 200, {})).rejects.toThrow('how many');
+  await expect(ask('lonely', 200, {})).rejects.toThrow('no name of a pod');
+});

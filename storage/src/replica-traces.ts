@@ -1,0 +1,219 @@
+import { carried, type CarriedSpan, remoteParent } from '@circlet/otel/tracing.ts';
+import { latin1 } from '@circlet/shared/codec/bytes.ts';
+import type { Onlooker, TurnSeen } from '@circlet/shared/host/onlooker.ts';
+import type { FrameHeader } from '@circlet/shared/protocol/frame.ts';
+import type { Message, MessageOf } from '@circlet/shared/protocol/message.ts';
+import {
+  type Attributes,
+  type Context,
+  ROOT_CONTEXT,
+  type Span,
+  type SpanContext,
+  SpanKind,
+  SpanStatusCode,
+  trace,
+  type Tracer,
+} from '@opentelemetry/api';
+import type { StorageEffect, StorageEvent } from './core/effects.ts';
+
+/**
+ * Makes spans of what a storage pod does for requests that are traced, when the turn is durable that did it:
+ *
+ *     merge                      from the arrival of the message to the commit after which it is answered
+ *       commit                   of SQLite, with all else that was in the turn
+ *     hint handoff storage-2     a trace of its own, linked to the write that the hint is of; its target goes on with it
+ *
+ * What was written under a trace is remembered for a while by its key, in memory alone, so that what sends it on later can be linked.
+ */
+export class ReplicaTraces implements Onlooker<StorageEvent, StorageEffect> {
+  private readonly tracer: Tracer;
+  private readonly node: string;
+  /** Traced messages that wait for their turn. */
+  private readonly arrived = new Map<Message, Arrival>();
+  /** By key, what has last written it under a trace. */
+  private readonly writers = new Map<string, SpanContext>();
+  /** The same of hints, until their target has them: that can take as long as an outage. */
+  private readonly owed = new Map<string, SpanContext>();
+  /** Pages of keys that were sent on, by target, until it says that it has them. */
+  private readonly underWay = new Map<string, Span>();
+  private readonly leaving = new Map<Message, Span>();
+
+  constructor(tracer: Tracer, node: string) {
+    this.tracer = tracer;
+    this.node = node;
+  }
+
+  get isInterested(): boolean {
+    return this.arrived.size > 0 || this.writers.size > 0 || this.owed.size > 0;
+  }
+
+  traced(message: Message, span: MessageOf<'traced'>): void {
+    keep(this.arrived, message, { span, atMs: performance.now(), wallMs: Date.now() }, ARRIVED_MAX);
+  }
+
+  /** What had arrived is gone with the machine. */
+  discarded(): void {
+    this.arrived.clear();
+    this.leaving.clear();
+  }
+
+  /** What is under way is told as far as it got. */
+  stop(): void {
+    for (const span of this.underWay.values()) span.end();
+    this.underWay.clear();
+  }
+
+  before(message: Message): MessageOf<'traced'> | undefined {
+    const span = this.leaving.size === 0 ? undefined : this.leaving.get(message);
+    if (span === undefined) return undefined;
+    this.leaving.delete(message);
+    return { kind: 'traced', ...carried(span.spanContext()) };
+  }
+
+  turned(turn: TurnSeen<StorageEvent, StorageEffect>): void {
+    for (const event of turn.events) {
+      if (event.kind !== 'message') continue;
+      const { from, message } = event;
+      if (message.kind === 'hintAck') this.delivered(from.name, message);
+      const arrival = this.arrived.get(message);
+      if (arrival === undefined) continue;
+      this.arrived.delete(message);
+      this.served(turn, from, message, arrival);
+    }
+    this.leaving.clear();
+    if (this.writers.size + this.owed.size === 0) return;
+    for (const effect of turn.effects)
+      if (effect.kind === 'send') this.sentOn(effect.to.name, effect.message);
+  }
+
+  private served(
+    turn: TurnSeen<StorageEvent, StorageEffect>,
+    from: FrameHeader,
+    message: Message,
+    { span: parent, atMs, wallMs }: Arrival,
+  ): void {
+    const owed = 'owedSlots' in message && message.owedSlots !== 0;
+    const span = this.tracer.startSpan(
+      message.kind,
+      {
+        kind: SpanKind.SERVER,
+        startTime: wallMs,
+        attributes: {
+          'rpc.system.name': 'circlet',
+          'rpc.method': message.kind,
+          'circlet.node': this.node,
+          'circlet.queue.duration': Math.max(0, turn.beganMs - atMs) / 1000,
+          ...(owed ? { 'circlet.hint': true } : {}),
+        },
+      },
+      remoteParent(parent),
+    );
+    const refusal = 'id' in message ? refusalOf(turn.effects, from, message.id) : undefined;
+    if (refusal !== undefined) {
+      span.setAttribute('circlet.outcome', refusal);
+      span.setStatus({ code: SpanStatusCode.ERROR, message: refusal });
+    } else if (message.kind !== 'read' && message.kind !== 'list') {
+      this.committed(turn, trace.setSpan(ROOT_CONTEXT, span), wallMs - atMs);
+      if ('key' in message) {
+        const [map, max] = owed ? [this.owed, OWED_MAX] : [this.writers, WRITERS_MAX];
+        keep(map, latin1(message.key), span.spanContext(), max);
+      }
+    }
+    span.end(turn.committedMs + wallMs - atMs);
+  }
+
+  /** `offsetMs`: from the clock of the process to that of the wall. */
+  private committed(
+    { events, handledMs, committedMs }: TurnSeen<unknown, unknown>,
+    parent: Context,
+    offsetMs: number,
+  ): void {
+    const attributes: Attributes = {
+      'db.system.name': 'sqlite',
+      'db.operation.name': 'COMMIT',
+      'circlet.commit.events': events.length,
+    };
+    this.tracer
+      .startSpan('commit', { kind: SpanKind.CLIENT, startTime: handledMs + offsetMs, attributes }, parent)
+      .end(committedMs + offsetMs);
+  }
+
+  /** A page with something that was written under a trace. */
+  private sentOn(to: string, message: Message): void {
+    const name = SENT_ON[message.kind];
+    if (name === undefined || !('entries' in message)) return;
+    const links: { context: SpanContext }[] = [];
+    for (const entry of message.entries) {
+      const writer = 'key' in entry && 'state' in entry ? this.writerOf(latin1(entry.key)) : undefined;
+      if (writer !== undefined && links.length < LINKS_MAX) links.push({ context: writer });
+    }
+    if (links.length === 0) return;
+    const attributes: Attributes = { 'circlet.node': to, 'circlet.keys': message.entries.length };
+    const span = this.tracer.startSpan(
+      `${name} ${to}`,
+      { kind: SpanKind.PRODUCER, root: true, links, attributes },
+      ROOT_CONTEXT,
+    );
+    this.leaving.set(message, span);
+    if (message.kind !== 'hintPage') {
+      // Nobody acknowledges these.
+      span.end();
+      return;
+    }
+    this.underWay.get(to)?.end();
+    this.underWay.set(to, span);
+  }
+
+  private writerOf(key: string): SpanContext | undefined {
+    return this.owed.get(key) ?? this.writers.get(key);
+  }
+
+  private delivered(target: string, { entries }: MessageOf<'hintAck'>): void {
+    for (const { key } of entries) this.owed.delete(latin1(key));
+    const span = this.underWay.get(target);
+    if (span === undefined) return;
+    span.addEvent('acknowledged');
+    span.end();
+    this.underWay.delete(target);
+  }
+}
+
+interface Arrival {
+  readonly span: CarriedSpan;
+  /** In the monotonic clock of the process, and in that of the wall: spans are told in the latter. */
+  readonly atMs: number;
+  readonly wallMs: number;
+}
+
+/** What carries states from one storage pod to another, and what for. */
+const SENT_ON: Partial<Record<Message['kind'], string>> = {
+  hintPage: 'hint handoff',
+  rowsTold: 'anti-entropy',
+  refillTold: 'refill',
+};
+
+const ARRIVED_MAX = 4_096;
+const WRITERS_MAX = 1_024;
+/** Some 10 MB, when everything is traced. */
+const OWED_MAX = 32_768;
+/** Of one span: as many as exporters take. */
+const LINKS_MAX = 128;
+
+/** The oldest make room. */
+function keep<K, T>(map: Map<K, T>, name: K, value: T, max: number): void {
+  map.delete(name);
+  map.set(name, value);
+  if (map.size <= max) return;
+  for (const oldest of map.keys()) {
+    map.delete(oldest);
+    return;
+  }
+}
+
+function refusalOf(effects: readonly StorageEffect[], to: FrameHeader, id: number): string | undefined {
+  for (const effect of effects) {
+    if (effect.kind !== 'send' || effect.message.kind !== 'refused') continue;
+    if (effect.message.id === id && effect.to.name === to.name) return effect.message.reason;
+  }
+  return undefined;
+}
