@@ -46,6 +46,7 @@ const NAMES: Readonly<Record<MessageKind, TrafficName>> = {
   epochChosen: 'membership',
   replace: 'membership',
   candidate: 'membership',
+  volunteer: 'membership',
   moved: 'membership',
   reapCall: 'membership',
   reapReady: 'membership',

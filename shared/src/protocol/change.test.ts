@@ -31,7 +31,7 @@ function read<T>(schema: Schema<T>, bytes: Uint8Array): T {
 /** As it comes to the other side. */
 const through = <T>(schema: Schema<T>, value: T): T => read(schema, written(schema, value as never));
 
-const CANDIDATE = { isEager: false, disk: 'd'.repeat(32), zone: 'zone-1', weight: 1 };
+const CANDIDATE = { disk: 'd'.repeat(32), zone: 'zone-1', weight: 1 };
 const ASK: ChangeAsk = { id: 1, verb: 'join', names: ['n'], weight: 0, commits: '\xff'.repeat(16) };
 const TOLD: ChangeTold = {
   id: 1,

@@ -7,17 +7,12 @@ import { DOCUMENT_BYTES_MAX } from './epoch.ts';
  * How members come and go (rule 10):
  *
  *     pod -> member          candidate   I have an empty disk and am in no topology
+ *     pod -> member          volunteer   the same, and wait for no operator; of a member: I stand in another zone
  *     coordinator -> member  changeAsk   what would come of this change?  or: have it chosen, if it is still that
  *     member -> coordinator  changeTold  the document that would begin it
  *     member -> member       moved       what I still have to fetch before the next step
  */
-export const candidate = struct({
-  disk: diskId,
-  zone: zoneName,
-  weight: u8,
-  /** It is to be a member without an operator's doing: members take it in when nothing else changes. */
-  isEager: bool,
-});
+export const candidate = struct({ disk: diskId, zone: zoneName, weight: u8 });
 
 /** More at once are planned in several changes. */
 export const CHANGED_MAX = 32;

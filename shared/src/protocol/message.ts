@@ -72,6 +72,7 @@ const schemas = {
   list: [44, list],
   listed: [45, listed],
   traced: [46, traced],
+  volunteer: [47, candidate],
 } as const satisfies Record<string, readonly [number, Schema<unknown>]>;
 
 type Schemas = typeof schemas;

@@ -9,6 +9,12 @@ import type { FrameHeader } from './frame.ts';
 import type { Message, MessageKind, MessageOf } from './message.ts';
 import type { Lead } from './replica.ts';
 
+const CANDIDATE = {
+  disk: fc.stringMatching(/^[0-9a-f]{32}$/),
+  zone: fc.constantFrom('z', 'zone-1'),
+  weight: fc.nat({ max: 255 }),
+};
+
 /** Messages of every kind. What they are made of is given: anything that their schemas admit, or what a test needs. */
 export interface Ingredients {
   readonly id: fc.Arbitrary<number>;
@@ -275,13 +281,8 @@ export function kindsOf(of: Ingredients): Kinds {
       reached: of.number,
       entries,
     }),
-    candidate: fc.record({
-      kind: fc.constant('candidate'),
-      disk: fc.stringMatching(/^[0-9a-f]{32}$/),
-      zone: fc.constantFrom('z', 'zone-1'),
-      weight: fc.nat({ max: 255 }),
-      isEager: fc.boolean(),
-    }),
+    candidate: fc.record({ kind: fc.constant('candidate'), ...CANDIDATE }),
+    volunteer: fc.record({ kind: fc.constant('volunteer'), ...CANDIDATE }),
     backupAsk: fc.record({ kind: fc.constant('backupAsk') }),
     changeAsk: fc.record({
       kind: fc.constant('changeAsk'),

@@ -21,9 +21,9 @@ const VERSION_FILE = join(import.meta.dirname, 'version.ts');
 const WHAT_TO_DO = `
 What travels between pods has changed, and pods of two versions meet while a cluster is upgraded. So:
 
-  1. Raise PROTOCOL_VERSION in shared/src/protocol/version.ts by one.
-  2. Add a line for it to the history there: what changed, and what pods of the version before will do with it.
-     (They refuse every frame that begins with another number, so also say how a cluster gets over it.)
+  1. Leave the messages that there are as they are, and add one with a new tag: older pods skip it.
+  2. Say so in the history in shared/src/protocol/version.ts. Only where that cannot be done, raise PROTOCOL_VERSION:
+     pods refuse every frame that begins with another number, so also say how a cluster gets over it.
   3. Put the hash that this test received into version.test.ts.
 
 Never renumber a message or reuse a retired tag. If nothing should have changed, find out what did.
@@ -164,13 +164,13 @@ describe('the wire protocol', () => {
       topologyLayout,
     ];
     expect(sha256(...layouts), WHAT_TO_DO).toBe(
-      '847a7b7225b2a89b44d8c5a4627296ed61f57a551b6869f7d5aef3a94c109f1d',
+      'e2c8c51116c6705211b07469fdae345b31d78891c157260465656a217a5fc1c7',
     );
   });
 
   it('has the bytes that belong to its version', () => {
     expect(sha256(String(PROTOCOL_VERSION), ...samples()), WHAT_TO_DO).toBe(
-      '89d9c8dd142b707f1de8f33797432788b6582f33ddc8b0a98ef886f212a51f70',
+      'd8e4132fc0dbc73c2516949d1b26796e71f7fb7e756c0e2f1f15aa50df92caf9',
     );
   });
 
@@ -258,6 +258,7 @@ describe('message tags', () => {
       '44 list',
       '45 listed',
       '46 traced',
+      '47 volunteer',
     ]);
   });
 });

@@ -1,6 +1,7 @@
 /**
  * The wire protocol's version, first byte of every frame. `version.test.ts` pins a hash of all schemas: touching one
- * turns it red, and the way out is a new number and a line here that says what pods of the version before will do.
+ * turns it red. Pods refuse frames of another version, so a new number means that clusters are stopped to be upgraded. What is new
+ * comes as a message with a new tag instead, which older pods skip: `previous-release.test.ts` holds us to that.
  *
  * 1  first protocol: replica (lead, merge, read, echo), hint, membership, founding, topology
  * 2  anti-entropy (tree*, rows*), the choice of an epoch (epoch*), refilling members (replace, refill*). Pods of version 1
@@ -15,6 +16,6 @@
  *    refuse every frame of it
  * 6  the topology says when all copies of a vnode were lost, and a lead how long a write lives that it has (led.ttlSeconds); answers say of all
  *    siblings whether they are sole. Pods of version 5 refuse every frame of it, and their stores are not read
- * 7  requests that are traced come behind a message that says so (traced). Pods of version 6 refuse every frame of it
+ *    Added since, and skipped by who does not know them: traced, volunteer
  */
-export const PROTOCOL_VERSION = 7;
+export const PROTOCOL_VERSION = 6;

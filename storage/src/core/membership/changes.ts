@@ -1,10 +1,13 @@
 import { unreachable } from '@circlet/shared/assert.ts';
 import type { SipKey } from '@circlet/shared/hash/siphash.ts';
 import type { Liveness } from '@circlet/shared/membership/member.ts';
-import type { Candidate as Called, ChangeAsk, ChangeTold } from '@circlet/shared/protocol/change.ts';
+import type { ChangeAsk, ChangeTold } from '@circlet/shared/protocol/change.ts';
+import type { MessageOf } from '@circlet/shared/protocol/message.ts';
 import { NODES_MAX } from '@circlet/shared/protocol/limits.ts';
 import { begun, type Candidate, cancelled, type Change, ChangeRefused } from '@circlet/shared/ring/change.ts';
 import { NO_TOPOLOGY, Ring, type Topology, type TopologyDigest } from '@circlet/shared/ring/topology.ts';
+
+export type Called = MessageOf<'candidate'> | MessageOf<'volunteer'>;
 
 /**
  * What operators ask of this member: what would come of a change, and that it be chosen. Pods that want to join say so
@@ -48,7 +51,7 @@ export class Changes {
    */
   unasked(nowMs: number): Topology | undefined {
     const calling = [...this.candidates].filter(([, { atMs }]) => nowMs - atMs <= CALLED_MS);
-    const eager = calling.filter(([, { isEager }]) => isEager);
+    const eager = calling.filter(([, { kind }]) => kind === 'volunteer');
     if (this.ring === undefined || eager.length === 0) return undefined;
     if (eager.some(([, { sinceMs }]) => nowMs - sinceMs < TOGETHER_MS)) return undefined;
     const { topology } = this.ring;

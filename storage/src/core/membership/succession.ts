@@ -17,7 +17,7 @@ import type { Gossip } from '../gossip.ts';
 import type { Folds } from '../reaping/folds.ts';
 import type { Replicas } from '../replicas.ts';
 import type { Store } from '../store.ts';
-import { Changes } from './changes.ts';
+import { type Called, Changes } from './changes.ts';
 import { Leftovers } from './leftovers.ts';
 import { Moves } from './moves.ts';
 import { OwnHints } from './own-hints.ts';
@@ -31,14 +31,21 @@ export type SuccessionMessage =
   | MessageOf<'replace'>
   | MessageOf<'refillAsk'>
   | MessageOf<'refillTold'>
-  | MessageOf<'candidate'>
+  | Called
   | MessageOf<'moved'>;
 
 export function isEpochMessage(message: Message): message is EpochMessage {
   return message.kind.startsWith('epoch');
 }
 
-const KINDS: readonly Message['kind'][] = ['replace', 'refillAsk', 'refillTold', 'candidate', 'moved'];
+const KINDS: readonly Message['kind'][] = [
+  'replace',
+  'refillAsk',
+  'refillTold',
+  'candidate',
+  'volunteer',
+  'moved',
+];
 
 export function isSuccessionMessage(message: Message): message is SuccessionMessage {
   return KINDS.includes(message.kind);
@@ -219,6 +226,7 @@ export class Succession {
         (this.refill?.isDone === false ? this.refill : this.recall).told(turn, from, message);
         return undefined;
       case 'candidate':
+      case 'volunteer':
         this.changes.called(from, message, turn.now.monoMs);
         return undefined;
       case 'moved':
@@ -338,13 +346,12 @@ export class Succession {
   /** Whoever may take us in, or be asked to, learns of us, some each second. */
   private call(turn: Turn, { topology: { members } }: Ring): void {
     const { name, store, joins } = this.options;
-    const isEager = joins.isEager === true && !this.isGoing;
-    const candidate = { disk: store.disk, zone: joins.zone, weight: joins.weight, isEager };
+    const kind = joins.isEager === true && !this.isGoing ? 'volunteer' : 'candidate';
+    const candidate: Called = { kind, disk: store.disk, zone: joins.zone, weight: joins.weight };
     if (this.isMember) this.changes.called(name, candidate, turn.now.monoMs);
     for (let i = 0; i < Math.min(members.length, CALLS_PER_TICK); i++) {
       const member = members[this.called++ % members.length];
-      if (member !== undefined && member.name !== name)
-        turn.effects.push(toPeer(member.name, { kind: 'candidate', ...candidate }));
+      if (member !== undefined && member.name !== name) turn.effects.push(toPeer(member.name, candidate));
     }
   }
 
