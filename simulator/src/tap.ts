@@ -8,6 +8,7 @@ export class Frame {
   readonly to: string;
   readonly bytes: Uint8Array;
   private opened: { readonly header: FrameHeader; readonly bodyAt: number } | undefined;
+  private kinds: readonly MessageKind[] | undefined;
   private decoded: readonly Message[] | undefined;
 
   constructor(from: string, to: string, bytes: Uint8Array) {
@@ -26,13 +27,19 @@ export class Frame {
 
   /** Whether a message of these kinds is in it. Most frames are echoes, and are not decoded to learn that. */
   carries(kinds: readonly MessageKind[]): boolean {
-    for (let at = this.open().bodyAt; at < this.bytes.length; ) {
-      const reader = new Reader(this.bytes, at);
+    this.kinds ??= this.readKinds();
+    return this.kinds.some((kind) => kinds.includes(kind));
+  }
+
+  private readKinds(): readonly MessageKind[] {
+    const kinds: MessageKind[] = [];
+    const reader = new Reader(this.bytes, this.open().bodyAt);
+    while (reader.left > 0) {
       const kind = schemaByTag(reader.u8())?.kind;
-      if (kind !== undefined && kinds.includes(kind)) return true;
-      at += reader.u32() + 5;
+      if (kind !== undefined) kinds.push(kind);
+      reader.slice(reader.u32());
     }
-    return false;
+    return kinds;
   }
 
   private open() {

@@ -4,6 +4,7 @@ import type { Role } from '@circlet/shared/machine.ts';
 import type { Prng } from '@circlet/shared/prng.ts';
 import { PAYLOAD_BYTES_MAX } from '@circlet/shared/protocol/limits.ts';
 import { listenSubjects } from '@circlet/shared/protocol/subjects.ts';
+import { Pairs } from './pairs.ts';
 import type { Process } from './process.ts';
 import { Frame, type Match, Tap, type TapAction } from './tap.ts';
 import type { VirtualTime } from './virtual-time.ts';
@@ -27,6 +28,7 @@ export interface Weather {
   readonly delayMs: number;
 }
 
+const SERVER = '';
 const FAIR: Weather = { loss: 0, duplicate: 0, delay: 0, delayMs: 0 };
 /** Of every so many frames one is kept for a replay, and so many of them at the most. */
 const ARCHIVE_EVERY = 16;
@@ -56,7 +58,7 @@ export class VirtualBus {
   private readonly clogs = new Map<string, Frame[]>();
   private taps: Tap[] = [];
   /** When the last frame on each hop arrives: the next one cannot overtake it. */
-  private readonly lastArrival = new Map<string, number>();
+  private readonly lastArrival = new Pairs<string, string, number>();
   private frozen: (() => void)[] | undefined;
   /** Grows when the server dies: what was under way in it is gone. */
   private life = 0;
@@ -89,7 +91,7 @@ export class VirtualBus {
       send: (subject, bytes, token) => {
         if (!endpoint.subscribed || process.isDead) return;
         const { life } = this;
-        this.hop(id, () => this.atServer(life, () => this.route(endpoint, subject, bytes, token)));
+        this.hop(id, SERVER, () => this.atServer(life, () => this.route(endpoint, subject, bytes, token)));
       },
     };
   }
@@ -105,10 +107,12 @@ export class VirtualBus {
   plug(id: string): void {
     const endpoint = must(this.endpoints.get(id), `${id} is on the bus`);
     if (this.isServerDead) return;
-    this.hop(id, () => {
+    this.hop(id, SERVER, () => {
       endpoint.subscribed = !endpoint.process.isDead && !this.isServerDead;
       if (!endpoint.subscribed) return;
-      this.hop(`>${id}`, () => endpoint.process.run(() => endpoint.listener?.connected(endpoint.subscribed)));
+      this.hop(SERVER, id, () =>
+        endpoint.process.run(() => endpoint.listener?.connected(endpoint.subscribed)),
+      );
     });
   }
 
@@ -191,12 +195,6 @@ export class VirtualBus {
     return tap;
   }
 
-  /** When the last frame from one pod arrived at the other, or will. */
-  lastArrivalMs(from: string, to: string): number {
-    const link = `${from}>${to}`;
-    return Math.max(this.lastArrival.get(link) ?? 0, this.lastArrival.get(`late ${link}`) ?? 0);
-  }
-
   private atServer(life: number, work: () => void): void {
     if (life !== this.life) return;
     if (this.frozen === undefined) work();
@@ -213,7 +211,7 @@ export class VirtualBus {
       if (this.taps.length === 0 || this.taps.every((tap) => tap.lets(frame))) this.carry(frame);
     }
     if (heard) return;
-    this.hop(`>${from.id}`, () => from.process.run(() => from.listener?.undelivered(token)));
+    this.hop(SERVER, from.id, () => from.process.run(() => from.listener?.undelivered(token)));
   }
 
   /** A frame meets the weather. */
@@ -247,16 +245,16 @@ export class VirtualBus {
   /** The second hop, to whoever has the receiver's place when it begins. A frame that is delayed is overtaken. */
   forward(frame: Frame, delayMs: number): void {
     if (delayMs > 0) {
-      this.time.after(delayMs, () => this.deliver(frame, `late ${frame.from}>${frame.to}`));
+      this.time.after(delayMs, () => this.deliver(frame, `late ${frame.from}`));
     } else {
-      this.deliver(frame, `${frame.from}>${frame.to}`);
+      this.deliver(frame, frame.from);
     }
   }
 
-  private deliver(frame: Frame, link: string): void {
+  private deliver(frame: Frame, lane: string): void {
     const endpoint = this.endpoints.get(frame.to);
     if (endpoint === undefined) return;
-    this.hop(link, () =>
+    this.hop(lane, frame.to, () =>
       endpoint.process.run(() => {
         if (!endpoint.subscribed) return;
         this.onDelivery(frame);
@@ -265,9 +263,9 @@ export class VirtualBus {
     );
   }
 
-  private hop(link: string, arrive: () => void): void {
-    const atMs = Math.max(this.time.nowMs + this.hopMs(), this.lastArrival.get(link) ?? 0);
-    this.lastArrival.set(link, atMs);
+  private hop(from: string, to: string, arrive: () => void): void {
+    const atMs = Math.max(this.time.nowMs + this.hopMs(), this.lastArrival.get(from, to) ?? 0);
+    this.lastArrival.set(from, to, atMs);
     this.time.at(atMs, arrive);
   }
 }

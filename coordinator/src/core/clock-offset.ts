@@ -11,6 +11,8 @@ export interface Offset {
 }
 
 export class ClockOffset {
+  /** Asked for with every request. */
+  best: Offset | undefined;
   private samples: Offset[] = [];
 
   /** True when the clock jumped: it disagrees with all we knew by more than a second beyond the errors. */
@@ -25,17 +27,13 @@ export class ClockOffset {
     if (jumped) this.samples = [];
     this.samples.push(sample);
     if (this.samples.length > SAMPLES) this.samples.shift();
+    this.best = this.samples.reduce((a, b) => (b.errorMs < a.errorMs ? b : a));
     return jumped;
-  }
-
-  get best(): Offset | undefined {
-    let best: Offset | undefined;
-    for (const sample of this.samples) if (best === undefined || sample.errorMs < best.errorMs) best = sample;
-    return best;
   }
 
   forget(): void {
     this.samples = [];
+    this.best = undefined;
   }
 }
 

@@ -7,7 +7,7 @@ export class Latencies {
   private readonly samples: number[] = [];
   private next = 0;
   private fresh = 0;
-  private sorted: readonly number[] = [];
+  private sorted = new Float64Array(0);
 
   add(ms: number): void {
     this.samples[this.next] = ms;
@@ -21,7 +21,7 @@ export class Latencies {
     if (this.samples.length < SAMPLES_MIN) return unknown;
     // Sorting for each question would cost more than a request; the answer moves slowly.
     if (this.sorted.length === 0 || this.fresh >= RESORT_AFTER) {
-      this.sorted = this.samples.toSorted((a, b) => a - b);
+      this.sorted = new Float64Array(this.samples).toSorted();
       this.fresh = 0;
     }
     return this.sorted[Math.min(this.sorted.length - 1, Math.floor(q * this.sorted.length))] ?? unknown;

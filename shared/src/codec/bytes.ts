@@ -45,7 +45,7 @@ export class Writer {
     this.reserve(8);
     let rest = value;
     while (rest >= 0x80) {
-      this.buffer[this.length++] = (rest % 0x80) | 0x80;
+      this.buffer[this.length++] = (rest & 0x7f) | 0x80;
       rest = Math.floor(rest / 0x80);
     }
     this.buffer[this.length++] = rest;
@@ -65,12 +65,15 @@ export class Writer {
   /** A string of char codes 0-255, one byte each, without a length. */
   latin1(value: string): void {
     this.reserve(value.length);
-    for (let i = 0; i < value.length; i++) this.buffer[this.length + i] = value.charCodeAt(i);
-    this.length += value.length;
+    const { buffer, length: at } = this;
+    const { length } = value;
+    for (let i = 0; i < length; i++) buffer[at + i] = value.charCodeAt(i);
+    this.length = at + length;
   }
 
   /** What has been written, as a copy of exactly that size. */
   finish(): Uint8Array {
+    if (this.length > SHARED_BYTES_MAX) return this.buffer.slice(0, this.length);
     const copy = allocate(this.length);
     copy.set(this.buffer.subarray(0, this.length));
     return copy;
@@ -113,18 +116,17 @@ export class Writer {
  */
 const SLAB_BYTES = 64 * 1024;
 const SHARED_BYTES_MAX = 4 * 1024;
-let slab = new Uint8Array(SLAB_BYTES);
+let slab = new ArrayBuffer(SLAB_BYTES);
 let slabUsed = 0;
 
 function allocate(bytes: number): Uint8Array {
-  if (bytes > SHARED_BYTES_MAX) return new Uint8Array(bytes);
   if (slabUsed + bytes > SLAB_BYTES) {
-    slab = new Uint8Array(SLAB_BYTES);
+    slab = new ArrayBuffer(SLAB_BYTES);
     slabUsed = 0;
   }
   const start = slabUsed;
   slabUsed += bytes;
-  return slab.subarray(start, slabUsed);
+  return new Uint8Array(slab, start, bytes);
 }
 
 export class Reader {
@@ -166,15 +168,21 @@ export class Reader {
   }
 
   varint(): number {
-    let value = 0;
-    let scale = 1;
-    for (let i = 0; i < 8; i++) {
+    const first = this.u8();
+    return first < 0x80 ? first : this.longVarint(first);
+  }
+
+  private longVarint(first: number): number {
+    let value = first & 0x7f;
+    let scale = 0x80;
+    for (let i = 1; i < 8; i++) {
       const byte = this.u8();
       value += (byte & 0x7f) * scale;
       if (byte < 0x80) {
-        if (byte === 0 && i > 0) throw new DecodeError('padded varint');
+        if (byte === 0) throw new DecodeError('padded varint');
         if (value > Number.MAX_SAFE_INTEGER) break;
-        return value;
+        // As an integer where it is one: V8 would box the sum, and every field that it is ever put into.
+        return value < 2 ** 31 ? value | 0 : value;
       }
       scale *= 0x80;
     }
@@ -211,6 +219,23 @@ export class Reader {
     return latin1(this.buffer, start, this.at);
   }
 
+  /** A hash of the next `length` bytes, which stay unread. Anybody can make it collide. */
+  hashAhead(length: number): number {
+    let hash = 0;
+    for (let i = 0; i < length; i++) hash = (Math.imul(hash, 31) + (this.buffer[this.at + i] as number)) | 0;
+    return hash;
+  }
+
+  /** Reads over `text` if that is what comes next. */
+  skips(text: string): boolean {
+    const { buffer, at } = this;
+    const { length } = text;
+    if (length > this.left) return false;
+    for (let i = 0; i < length; i++) if (buffer[at + i] !== text.charCodeAt(i)) return false;
+    this.at = at + length;
+    return true;
+  }
+
   /** Every byte must have been read. */
   finish(): void {
     if (this.at !== this.end) throw new DecodeError('trailing bytes');
@@ -219,19 +244,18 @@ export class Reader {
 
 /** Bytes as a string of char codes 0-255: a cheap, exact map key for binary ids. */
 export function latin1(bytes: Uint8Array, start = 0, end = bytes.length): string {
-  // Eight at once: appending makes a string for each step, and that was a third of what a storage pod allocated. What is
-  // left over is put together first: up to 12 characters are copied, more become a tree that the next use must flatten.
-  const { fromCharCode } = String;
-  const at = (i: number) => bytes[i] as number;
-  let text = '';
-  let i = start;
-  for (; i + 8 <= end; i += 8) {
-    text += fromCharCode(at(i), at(i + 1), at(i + 2), at(i + 3), at(i + 4), at(i + 5), at(i + 6), at(i + 7));
+  // In one call: what is appended to becomes a tree of strings, which the next use must flatten.
+  const codes = CODES[end - start];
+  if (codes === undefined) {
+    const middle = (start + end) >>> 1;
+    return latin1(bytes, start, middle) + latin1(bytes, middle, end);
   }
-  let rest = '';
-  for (; i < end; i++) rest += fromCharCode(at(i));
-  return text + rest;
+  for (let i = 0; i < codes.length; i++) codes[i] = bytes[start + i] as number;
+  return String.fromCharCode(...codes);
 }
+
+/** Room for the arguments of that call, by their number. */
+const CODES = Array.from({ length: 65 }, (_, length) => [...new Uint8Array(length)]);
 
 /** The inverse of {@link latin1}. */
 export function fromLatin1(text: string): Uint8Array {

@@ -90,8 +90,12 @@ export function id(length: number): Schema<string> {
   };
 }
 
+const KNOWN_TEXTS = 512;
+
 /** Text that matches `pattern` (which must allow ASCII only), behind its length. */
 export function ascii(max: number, pattern: RegExp): Schema<string> {
+  // The same few names are in every frame. One that was read before is not made, matched and hashed for a map again.
+  const known = Array.from<string | undefined>({ length: KNOWN_TEXTS });
   return {
     write: (writer, value) => {
       if (value.length > max) throw new RangeError(`${value.length} characters where at most ${max} fit`);
@@ -99,8 +103,13 @@ export function ascii(max: number, pattern: RegExp): Schema<string> {
       writer.latin1(value);
     },
     read: (reader) => {
-      const text = reader.latin1(reader.count(1, max));
+      const length = reader.count(1, max);
+      const place = reader.hashAhead(length) & (KNOWN_TEXTS - 1);
+      const before = known[place];
+      if (before?.length === length && reader.skips(before)) return before;
+      const text = reader.latin1(length);
       if (!pattern.test(text)) throw new DecodeError('text outside its alphabet');
+      known[place] = text;
       return text;
     },
     layout: `ascii<=${max}${pattern.source}`,

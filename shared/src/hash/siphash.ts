@@ -35,9 +35,9 @@ function rounds(times: number): void {
   let dh = v[7] as number;
   for (let i = 0; i < times; i++) {
     // a += b; b = rotl(b, 13) ^ a; a = rotl(a, 32)
-    let sum = (a >>> 0) + (b >>> 0);
-    ah = (ah + bh + (sum > 0xffffffff ? 1 : 0)) | 0;
-    a = sum | 0;
+    let sum = (a + b) | 0;
+    ah = (ah + bh + carry(a, b, sum)) | 0;
+    a = sum;
     let t = ((b << 13) | (bh >>> 19)) ^ a;
     bh = ((bh << 13) | (b >>> 19)) ^ ah;
     b = t;
@@ -45,23 +45,23 @@ function rounds(times: number): void {
     a = ah;
     ah = t;
     // c += d; d = rotl(d, 16) ^ c
-    sum = (c >>> 0) + (d >>> 0);
-    ch = (ch + dh + (sum > 0xffffffff ? 1 : 0)) | 0;
-    c = sum | 0;
+    sum = (c + d) | 0;
+    ch = (ch + dh + carry(c, d, sum)) | 0;
+    c = sum;
     t = ((d << 16) | (dh >>> 16)) ^ c;
     dh = ((dh << 16) | (d >>> 16)) ^ ch;
     d = t;
     // a += d; d = rotl(d, 21) ^ a
-    sum = (a >>> 0) + (d >>> 0);
-    ah = (ah + dh + (sum > 0xffffffff ? 1 : 0)) | 0;
-    a = sum | 0;
+    sum = (a + d) | 0;
+    ah = (ah + dh + carry(a, d, sum)) | 0;
+    a = sum;
     t = ((d << 21) | (dh >>> 11)) ^ a;
     dh = ((dh << 21) | (d >>> 11)) ^ ah;
     d = t;
     // c += b; b = rotl(b, 17) ^ c; c = rotl(c, 32)
-    sum = (c >>> 0) + (b >>> 0);
-    ch = (ch + bh + (sum > 0xffffffff ? 1 : 0)) | 0;
-    c = sum | 0;
+    sum = (c + b) | 0;
+    ch = (ch + bh + carry(c, b, sum)) | 0;
+    c = sum;
     t = ((b << 17) | (bh >>> 15)) ^ c;
     bh = ((bh << 17) | (b >>> 15)) ^ ch;
     b = t;
@@ -77,6 +77,11 @@ function rounds(times: number): void {
   v[5] = ch;
   v[6] = d;
   v[7] = dh;
+}
+
+/** Out of the top bit of `a + b`, without a branch that nothing could predict (Hacker's Delight, 2-16). */
+function carry(a: number, b: number, sum: number): number {
+  return ((a & b) | ((a | b) & ~sum)) >>> 31;
 }
 
 /** The 16-byte digest of `data` under `key`. */

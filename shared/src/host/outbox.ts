@@ -23,10 +23,11 @@ export class Outbox {
   private readonly identity: Identity;
   private readonly transport: Transport;
   private readonly traffic: Traffic;
-  private readonly open = new Map<string, Pending>();
+  /** A turn speaks to a few pods: looking through them is cheaper than making a key. */
+  private open: Pending[] = [];
   private readonly spare: FrameBuilder[] = [];
   /** What was in the last frames, for when the bus says that one of them found nobody. */
-  private readonly recent = Array.from<Sent | undefined>({ length: RECENT_FRAMES });
+  private readonly recent: (Sent | undefined)[] = [];
   private epoch = 0;
   private topology = NO_TOPOLOGY;
 
@@ -53,17 +54,17 @@ export class Outbox {
 
   /** `ahead` goes right before it, in the same frame. */
   add(to: Address, message: Message, ahead?: Message): void {
-    const slot = `${to.role}/${to.name}/${to.boot ?? ''}`;
-    let pending = this.open.get(slot);
+    let pending = this.open.find((other) => isSame(other.to, to));
     if (pending === undefined) {
       pending = this.begin(to, this.spare.pop() ?? new FrameBuilder());
-      this.open.set(slot, pending);
+      this.open.push(pending);
     }
     let before = pending.builder.size;
     if (!addBoth(pending.builder, message, ahead)) {
       this.dispatch(pending);
+      const at = this.open.indexOf(pending);
       pending = this.begin(to, pending.builder);
-      this.open.set(slot, pending);
+      this.open[at] = pending;
       before = pending.builder.size;
       addBoth(pending.builder, message, ahead);
     }
@@ -72,17 +73,17 @@ export class Outbox {
   }
 
   flush(): void {
-    for (const pending of this.open.values()) {
+    for (const pending of this.open) {
       this.dispatch(pending);
       this.spare.push(pending.builder);
     }
-    this.open.clear();
+    this.open = [];
   }
 
   /** Drops what has not been dispatched: the turn that made it failed. */
   discard(): void {
-    for (const { builder } of this.open.values()) this.spare.push(builder);
-    this.open.clear();
+    for (const { builder } of this.open) this.spare.push(builder);
+    this.open = [];
   }
 
   /** What the undelivered frame was about, if it is recent enough to be remembered. */
@@ -111,6 +112,10 @@ export class Outbox {
     this.recent[number % RECENT_FRAMES] = { number, to, ids };
     this.transport.send(subjectOf(this.identity.cluster, this.identity.role, to), builder.finish(), number);
   }
+}
+
+function isSame(a: Address, b: Address): boolean {
+  return a.name === b.name && a.role === b.role && a.boot === b.boot;
 }
 
 /** If only the first has room, it is left at the end of its frame, where it is before nothing. */

@@ -1,6 +1,6 @@
 /** A binary heap of things that are due at a time; equal times come out in the order they went in. */
 export class TimerQueue<T> {
-  private readonly heap: { readonly dueMs: number; readonly order: number; readonly item: T }[] = [];
+  private readonly heap: Entry<T>[] = [];
   private pushed = 0;
 
   get nextMs(): number | undefined {
@@ -9,14 +9,15 @@ export class TimerQueue<T> {
 
   push(dueMs: number, item: T): void {
     const { heap } = this;
+    const entry = { dueMs, order: this.pushed++, item };
     let at = heap.length;
-    heap.push({ dueMs, order: this.pushed++, item });
     while (at > 0) {
-      const parent = (at - 1) >> 1;
-      if (!this.before(at, parent)) break;
-      this.swap(at, parent);
-      at = parent;
+      const parent = heap[(at - 1) >> 1] as Entry<T>;
+      if (!isBefore(entry, parent)) break;
+      heap[at] = parent;
+      at = (at - 1) >> 1;
     }
+    heap[at] = entry;
   }
 
   /** The earliest item if it is due by `nowMs`. */
@@ -24,39 +25,31 @@ export class TimerQueue<T> {
     const { heap } = this;
     const top = heap[0];
     if (top === undefined || top.dueMs > nowMs) return undefined;
-    const last = heap.pop();
-    if (heap.length > 0 && last !== undefined) {
-      heap[0] = last;
-      let at = 0;
-      for (;;) {
-        let least = at;
-        for (const child of [2 * at + 1, 2 * at + 2]) {
-          if (child < heap.length && this.before(child, least)) least = child;
-        }
-        if (least === at) break;
-        this.swap(at, least);
-        at = least;
-      }
+    const last = heap.pop() as Entry<T>;
+    if (last === top) return top.item;
+    let at = 0;
+    for (let child = 1; child < heap.length; child = 2 * at + 1) {
+      if (child + 1 < heap.length && isBefore(heap[child + 1] as Entry<T>, heap[child] as Entry<T>)) child++;
+      const least = heap[child] as Entry<T>;
+      if (!isBefore(least, last)) break;
+      heap[at] = least;
+      at = child;
     }
+    heap[at] = last;
     return top.item;
   }
 
   clear(): void {
     this.heap.length = 0;
   }
+}
 
-  private before(a: number, b: number): boolean {
-    const left = this.heap[a];
-    const right = this.heap[b];
-    if (left === undefined || right === undefined) return false;
-    return left.dueMs < right.dueMs || (left.dueMs === right.dueMs && left.order < right.order);
-  }
+interface Entry<T> {
+  readonly dueMs: number;
+  readonly order: number;
+  readonly item: T;
+}
 
-  private swap(a: number, b: number): void {
-    const left = this.heap[a];
-    const right = this.heap[b];
-    if (left === undefined || right === undefined) return;
-    this.heap[a] = right;
-    this.heap[b] = left;
-  }
+function isBefore<T>(a: Entry<T>, b: Entry<T>): boolean {
+  return a.dueMs < b.dueMs || (a.dueMs === b.dueMs && a.order < b.order);
 }

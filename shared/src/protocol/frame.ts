@@ -32,7 +32,7 @@ export interface Frame {
   readonly messages: readonly Message[];
 }
 
-const header = struct({
+const fields = {
   cluster: id(8),
   role: word('storage', 'coordinator'),
   name: nodeName,
@@ -41,8 +41,8 @@ const header = struct({
   number: varint,
   epoch: varint,
   topology: topologyDigest,
-});
-export const frameLayout = `frame v${u8.layout} ${header.layout} (u8 u32 message)*`;
+};
+export const frameLayout = `frame v${u8.layout} ${struct(fields).layout} (u8 u32 message)*`;
 
 /** Collects messages for one receiver until the frame is full. */
 export class FrameBuilder {
@@ -61,8 +61,7 @@ export class FrameBuilder {
 
   begin(of: FrameHeader): void {
     this.writer.reset();
-    this.writer.u8(PROTOCOL_VERSION);
-    header.write(this.writer, of);
+    writeHeader(this.writer, of);
     this.headerBytes = this.writer.size;
     this.count = 0;
   }
@@ -96,11 +95,33 @@ export class FrameBuilder {
   }
 }
 
+/** Field by field, as it is read: most frames are little but their header, and the loop of a struct costs more than its fields. */
+function writeHeader(writer: Writer, of: FrameHeader): void {
+  writer.u8(PROTOCOL_VERSION);
+  fields.cluster.write(writer, of.cluster);
+  fields.role.write(writer, of.role);
+  fields.name.write(writer, of.name);
+  fields.boot.write(writer, of.boot);
+  fields.toBoot.write(writer, of.toBoot);
+  fields.number.write(writer, of.number);
+  fields.epoch.write(writer, of.epoch);
+  fields.topology.write(writer, of.topology);
+}
+
 /** The header alone, checked before anything behind it is looked at. Throws {@link DecodeError}. */
 export function readHeader(reader: Reader): FrameHeader {
   if (reader.left > FRAME_BYTES_MAX) throw new DecodeError('frame too large');
   if (reader.u8() !== PROTOCOL_VERSION) throw new DecodeError('unknown protocol version');
-  return header.read(reader);
+  return {
+    cluster: fields.cluster.read(reader),
+    role: fields.role.read(reader),
+    name: fields.name.read(reader),
+    boot: fields.boot.read(reader),
+    toBoot: fields.toBoot.read(reader),
+    number: fields.number.read(reader),
+    epoch: fields.epoch.read(reader),
+    topology: fields.topology.read(reader),
+  };
 }
 
 /** The messages behind a header. Throws {@link DecodeError} if any of them is malformed: then none is used. */

@@ -3,9 +3,9 @@
  * that compares two of them costs a few words, however long the key has been written.
  */
 export class Bits {
-  private words: Uint32Array;
+  private readonly words: number[];
 
-  constructor(words: Uint32Array = new Uint32Array(2)) {
+  constructor(words: number[] = []) {
     this.words = words;
   }
 
@@ -80,9 +80,6 @@ export class Bits {
   }
 
   private reach(words: number): void {
-    if (words <= this.words.length) return;
-    const more = new Uint32Array(Math.max(words, 2 * this.words.length));
-    more.set(this.words);
-    this.words = more;
+    while (this.words.length < words) this.words.push(0);
   }
 }

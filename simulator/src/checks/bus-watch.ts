@@ -1,5 +1,6 @@
 import type { Message } from '@circlet/shared/protocol/message.ts';
 import { isReplicaRequest } from '@circlet/shared/protocol/message.ts';
+import { Pairs } from '../pairs.ts';
 import type { Frame } from '../tap.ts';
 import type { Invariant } from './violation.ts';
 
@@ -7,12 +8,13 @@ import type { Invariant } from './violation.ts';
 export class BusWatch {
   private readonly blame: (invariant: Invariant, what: string) => void;
   /** By life of the coordinator and request id: of whom something was asked and under which topology, until it is answered. */
-  private readonly asked = new Map<
-    string,
+  private readonly asked = new Pairs<
+    string | undefined,
+    number,
     { readonly boot: string | undefined; readonly topology: string }
   >();
   /** By pod and write. */
-  private readonly deadlines = new Map<string, number>();
+  private readonly deadlines = new Pairs<string, string, number>();
 
   constructor(blame: (invariant: Invariant, what: string) => void) {
     this.blame = blame;
@@ -20,23 +22,22 @@ export class BusWatch {
 
   /** Until when, by its own clock, the pod was asked to lead the write; undefined when it never was. */
   leadsUntilMs(pod: string, writeId: string): number | undefined {
-    return this.deadlines.get(`${pod}/${writeId}`);
+    return this.deadlines.get(pod, writeId);
   }
 
   fromCoordinator(message: Message, { to, header }: Frame): void {
     if (!isReplicaRequest(message)) return;
-    this.asked.set(`${header.boot}/${message.id}`, { boot: header.toBoot, topology: header.topology });
+    this.asked.set(header.boot, message.id, { boot: header.toBoot, topology: header.topology });
     if (message.kind !== 'lead') return;
-    const place = `${to}/${message.writeId}`;
-    this.deadlines.set(place, Math.max(message.deadlineMs, this.deadlines.get(place) ?? 0));
+    const { writeId, deadlineMs } = message;
+    this.deadlines.set(to, writeId, Math.max(deadlineMs, this.deadlines.get(to, writeId) ?? 0));
   }
 
   /** What is asked under one topology is not done under another (I10), nor by another life of the pod (rule 15). */
   toCoordinator(message: Message, { from, header }: Frame): void {
     if (message.kind !== 'found' && message.kind !== 'led' && message.kind !== 'merged') return;
-    const place = `${header.toBoot}/${message.id}`;
-    const asked = this.asked.get(place);
-    this.asked.delete(place);
+    const asked = this.asked.get(header.toBoot, message.id);
+    this.asked.delete(header.toBoot, message.id);
     if (asked === undefined) return;
     if (asked.boot !== header.boot) this.blame('I11', `${from} does what an earlier life of it was asked`);
     if (asked.topology !== header.topology)

@@ -1,6 +1,7 @@
 import { latin1 } from '@circlet/shared/codec/bytes.ts';
 import type { Message, MessageKind } from '@circlet/shared/protocol/message.ts';
 import type { FullKey } from '@circlet/shared/ring/key.ts';
+import { Pairs } from '../pairs.ts';
 import type { Frame } from '../tap.ts';
 
 /** What tells something, and the questions to it. Most frames have none of these, and need not be decoded. */
@@ -26,7 +27,8 @@ interface Stretch {
 export class Tellings {
   private readonly keyAt: ReadonlyMap<number, FullKey>;
   /** What was asked about, by who asked and the number of the question: keys as they are named, or a stretch. */
-  private readonly asked = new Map<string, string | Stretch>();
+  private readonly reads = new Pairs<string, number, string>();
+  private readonly asked = new Map<string, Stretch>();
   /** When one last told another of a key, and when it vouched for what it told, as an owner. */
   private readonly toldMs = new Map<string, number>();
   private readonly vouchedMs = new Map<string, number>();
@@ -59,7 +61,7 @@ export class Tellings {
   private take(from: string, to: string, message: Message, nowMs: number): void {
     switch (message.kind) {
       case 'read':
-        this.asked.set(`${from} reads ${message.id}`, latin1(message.key));
+        this.reads.set(from, message.id, latin1(message.key));
         return;
       case 'rowsAsk': {
         const [first] = message.prefixes;
@@ -71,8 +73,8 @@ export class Tellings {
         this.asked.set(`${from} refills ${message.id}`, message);
         return;
       case 'found': {
-        const name = this.asked.get(`${to} reads ${message.id}`);
-        if (typeof name !== 'string') return;
+        const name = this.reads.get(to, message.id);
+        if (name === undefined) return;
         this.toldMs.set(telling(from, to, name), nowMs);
         if (message.what !== 'suspect' && message.as === 'owner')
           this.vouchedMs.set(telling(from, to, name), nowMs);
@@ -88,15 +90,15 @@ export class Tellings {
         return;
       case 'refillTold': {
         const stretch = this.asked.get(`${to} refills ${message.id}`);
-        if (typeof stretch === 'object') this.told(from, to, { ...stretch, end: message.reached }, nowMs);
+        if (stretch !== undefined) this.told(from, to, { ...stretch, end: message.reached }, nowMs);
         return;
       }
       default:
     }
   }
 
-  private told(from: string, to: string, stretch: string | Stretch | undefined, nowMs: number): void {
-    if (typeof stretch !== 'object') return;
+  private told(from: string, to: string, stretch: Stretch | undefined, nowMs: number): void {
+    if (stretch === undefined) return;
     for (const [prefix, key] of this.keyAt)
       if (prefix >= stretch.first && prefix < stretch.end)
         this.toldMs.set(telling(from, to, latin1(key)), nowMs);

@@ -68,7 +68,9 @@ export function slotsOf(ring: Ring, key: Uint8Array): readonly SlotNodes[] {
   const vnode = vnodeOf(positionOf(key), ring.vnodes);
   const owners = ring.owners(vnode);
   const seconds = ring.seconds(vnode);
-  return Array.from({ length: ring.slots }, (_, slot) => ({ owner: owners[slot], second: seconds[slot] }));
+  const slots: SlotNodes[] = [];
+  for (let slot = 0; slot < ring.slots; slot++) slots.push({ owner: owners[slot], second: seconds[slot] });
+  return slots;
 }
 
 export function keeps(ring: Ring, key: Uint8Array, pod: string): boolean {

@@ -4,17 +4,16 @@ import type { Asking } from '../story.ts';
 /** What a story says of how something is asked: all but its key, its context, its value and how long its client waits. */
 export function howAsked(asking: Asking): string {
   const { r, w, pr, pw, sloppy, condition, idempotencyKey, returnValue } = asking;
-  const sizes = Object.entries({ r, w, pr, pw }).flatMap(([name, size]) =>
-    size === undefined ? [] : ` ${name}=${size}`,
-  );
   return [
-    ...sizes,
+    size('r', r) + size('w', w) + size('pr', pr) + size('pw', pw),
     sloppy === false ? ' strict' : '',
     condition === undefined ? '' : condition.kind === 'absent' ? ' if nothing is there' : ' if something is',
     idempotencyKey === undefined ? '' : ` under Idempotency-Key ${idempotencyKey}`,
     returnValue === true ? ' and reads it back' : '',
   ].join('');
 }
+
+const size = (name: string, n: Asking['r']) => (n === undefined ? '' : ` ${name}=${n}`);
 
 /** What it says of an answer, and under which name it is counted. */
 export function nameOf(answer: Answer | undefined): string {

@@ -19,16 +19,16 @@ const HEADER = 10;
 
 export function encodeChain(prefix: number, entries: readonly ChainEntry[]): Uint8Array {
   const size = entries.reduce((sum, { key, value }) => sum + HEADER + key.length + value.length, 0);
-  const bytes = new Uint8Array(size);
-  const view = new DataView(bytes.buffer);
+  // Every byte is written below.
+  const bytes = Buffer.allocUnsafe(size);
   let at = 0;
   for (const { key, value } of entries) {
-    view.setUint16(at + 4, key.length);
-    view.setUint32(at + 6, value.length);
+    bytes.writeUInt16BE(key.length, at + 4);
+    bytes.writeUInt32BE(value.length, at + 6);
     bytes.set(key, at + HEADER);
     bytes.set(value, at + HEADER + key.length);
     const end = at + HEADER + key.length + value.length;
-    view.setUint32(at, checksum(prefix, bytes.subarray(at + 4, end)));
+    bytes.writeUInt32BE(checksum(prefix, bytes.subarray(at + 4, end)), at);
     at = end;
   }
   return bytes;

@@ -154,7 +154,7 @@ export class LogEnd {
   /** Whether a frame of this log lies there; `head` is its header then. */
   private isNext(log: number, at: number): boolean {
     if (readSync(log, this.head, 0, FRAME_HEADER, at) < FRAME_HEADER) return false;
-    return this.head.subarray(FRAME_SALTS_AT, FRAME_SALTS_AT + 8).equals(this.note.subarray(0, 8));
+    return this.head.compare(this.note, 0, 8, FRAME_SALTS_AT, FRAME_SALTS_AT + 8) === 0;
   }
 
   private tell(state: State): void {
@@ -199,7 +199,7 @@ function recovered(path: string): CommittedLog & { readonly salts: Buffer } {
   const log = openSync(path, 'r');
   try {
     fdatasyncSync(log);
-    const piece = Buffer.alloc(PIECE_BYTES);
+    const piece = Buffer.allocUnsafe(PIECE_BYTES);
     let [from, length] = [0, 0];
     const read = (at: number, bytes: number) => {
       if (at < from || at + bytes > from + length) {

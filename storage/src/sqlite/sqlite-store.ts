@@ -202,7 +202,7 @@ export class SqliteStore implements Store {
     let size = 0;
     const isFull = () => entries.length >= limit || size >= bytes;
     let last = (after?.prefix ?? 0) - 1;
-    for (const [prefix, blob] of this.scanned(table, last + 1, end, limit + 1)) {
+    for (const [prefix, blob] of this.scanned(table, last + 1, end)) {
       // A page whose keys are damaged, or that hangs elsewhere in the tree: SQLite goes by it and says nothing.
       if (!(prefix > last && prefix < end)) throw new StoreDamaged(`${table} out of order`);
       last = prefix;
@@ -224,9 +224,9 @@ export class SqliteStore implements Store {
     return { entries, isAll: true };
   }
 
-  /** Row by row: whoever has enough stops, and the rest is not read. */
-  private scanned(table: Table, first: number, end: number, limit: number): Iterable<Scanned> {
-    return this.statements[table].scan.iterate(first, end, limit) as unknown as Iterable<Scanned>;
+  /** Row by row: whoever has enough stops, and the rest is not read. With `LIMIT ?` SQLite would plan it anew each time. */
+  private scanned(table: Table, first: number, end: number): Iterable<Scanned> {
+    return this.statements[table].scan.iterate(first, end) as unknown as Iterable<Scanned>;
   }
 
   names(from: Uint8Array, end: Uint8Array, limit: number): readonly Locator[] {
@@ -432,7 +432,7 @@ export class SqliteStore implements Store {
 
   private prepare(table: Table): Statements {
     const get = this.database.prepare(`SELECT d FROM ${table} WHERE h = ?`);
-    const scan = this.database.prepare(`SELECT h, d FROM ${table} WHERE h >= ? AND h < ? ORDER BY h LIMIT ?`);
+    const scan = this.database.prepare(`SELECT h, d FROM ${table} WHERE h >= ? AND h < ? ORDER BY h`);
     get.setReturnArrays(true);
     scan.setReturnArrays(true);
     return {

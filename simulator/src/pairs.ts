@@ -1,0 +1,18 @@
+/** A map by two keys. One by a string made of both would copy and hash that for each frame. */
+export class Pairs<A, B, V> {
+  private readonly rows = new Map<A, Map<B, V>>();
+
+  get(a: A, b: B): V | undefined {
+    return this.rows.get(a)?.get(b);
+  }
+
+  set(a: A, b: B, value: V): void {
+    const row = this.rows.get(a);
+    if (row === undefined) this.rows.set(a, new Map([[b, value]]));
+    else row.set(b, value);
+  }
+
+  delete(a: A, b: B): void {
+    this.rows.get(a)?.delete(b);
+  }
+}
