@@ -48,7 +48,7 @@ const here = (file: string) => fileURLToPath(new URL(file, import.meta.url));
 const say = (line: string) => process.stdout.write(`${line}\n`);
 
 async function trialOf(args: readonly string[], env: NodeJS.ProcessEnv = process.env): Promise<Trial> {
-  const all = ['--max-semi-space-size=32', ...args];
+  const all = [...process.execArgv, ...args];
   const { stdout } = await promisify(execFile)(process.execPath, all, { env, maxBuffer: 2 ** 26 });
   return JSON.parse(stdout) as Trial;
 }

@@ -410,8 +410,8 @@ export const MUTANTS: readonly Mutant[] = [
     name: 'no-read-repair',
     breaks: 'I3: an owner that is behind stays behind',
     file: READ_REPAIR,
-    from: '  if (digests.size <= 1 && !hasSuspect && !hasHolder) return;',
-    to: '  if (digests.size >= 0) return;',
+    from: '  if (digests.size <= 1 && !hasSuspect && !hasHolder) return undefined;',
+    to: '  if (digests.size >= 0) return undefined;',
   },
   {
     name: 'heals-at-once',

@@ -80,3 +80,51 @@ it('one that is told to go before it was taken in is not taken in', () => {
   world.run(60_000);
   expect(must(world.newest, 'a topology').epoch).toBe(epoch);
 });
+
+const nowhere = () => ({ zone: 'default', weight: 1, isEager: true });
+const membersOf = ({ world }: Story) => world.newest?.members.map(({ name }) => name);
+
+function add({ world }: Story, name: string): void {
+  world.addStorage(name, name);
+  world.start(name);
+}
+
+it('one that dies again and again soon after its start is not taken in: strict writes would wait for it', () => {
+  const story = new Story({ seed: 1, storage: 3, joins: nowhere });
+  story.world.addStorage('n4', 'n4');
+  for (let life = 0; life < 3; life++) {
+    story.world.start('n4');
+    story.world.run(3_000);
+    story.world.crash('n4');
+    story.world.run(20_000);
+  }
+  expect(membersOf(story)).toEqual(['n1', 'n2', 'n3']);
+});
+
+it('nobody is taken in while a member is down, so that a new pod can still take its place', () => {
+  const story = new Story({ seed: 1, storage: 4, joins: nowhere });
+  const { world } = story;
+  world.crash('n3');
+  add(story, 'n5');
+  world.run(60_000);
+  world.operator.change('n1', { verb: 'replace', names: ['n3', 'n5'] });
+  world.run(10_000);
+  expect(membersOf(story)).toEqual(['n1', 'n2', 'n4', 'n5']);
+});
+
+it('the first to know their zone are not given a copy of everything for being elsewhere than all others', () => {
+  const story = new Story({ seed: 1, storage: 6, joins: (name) => (name >= 'n6' ? joins(name) : nowhere()) });
+  add(story, 'n7');
+  story.world.run(60_000);
+  expect(membersOf(story)).toContain('n7');
+  expect(zonesOfEachVnode(story)).toEqual(new Set([1]));
+});
+
+it('one that an operator had leave does not ask to be taken in on its way out', () => {
+  const story = new Story({ seed: 1, storage: 4, joins: nowhere });
+  const calls = story.world.tap({ kind: 'volunteer' }, 'watch');
+  story.world.run(5_000);
+  story.world.operator.change('n1', { verb: 'leave', names: ['n4'] });
+  story.world.run(90_000);
+  expect([calls.seen, membersOf(story)]).toEqual([0, ['n1', 'n2', 'n3']]);
+});

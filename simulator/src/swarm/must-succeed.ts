@@ -1,3 +1,4 @@
+import { isCut } from '@circlet/shared/causality/context.ts';
 import type { Call } from '../call.ts';
 import type { ReplicaWatch } from '../checks/replica-watch.ts';
 import type { Story } from '../story.ts';
@@ -48,7 +49,8 @@ export function mustSucceed(of: {
     request.condition !== undefined || (request.write.deleted && request.context === undefined);
   const canWrite = sloppy ? nodes >= w && owners >= pw : owners >= Math.max(w, pw);
   // What it is to replace may be with an owner that is down, or gone with a disk.
-  if (call.answer?.kind === 'failed' && call.answer.failure.code === 'stale_replicas')
+  const mayBeCut = readsFirst || (request.context !== undefined && isCut(request.context));
+  if (mayBeCut && call.answer?.kind === 'failed' && call.answer.failure.code === 'stale_replicas')
     return canWrite && owners === key.owners && isQuiet(of);
   return canWrite && (!readsFirst || canRead);
 }

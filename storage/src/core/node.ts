@@ -144,8 +144,7 @@ export class StorageNode implements Machine<StorageEvent, StorageEffect>, Turn {
         break;
       case 'drain':
         this.changes++;
-        this.succession.isGoing = true;
-        this.drain.begin();
+        this.go();
         break;
       case 'stop':
         this.changes++;
@@ -196,7 +195,12 @@ export class StorageNode implements Machine<StorageEvent, StorageEffect>, Turn {
     this.actOn(ring, 'new');
     // It was told to go, and has died since and forgotten it: with what it still has on its disk it could not come back either.
     if (options.joins.isEager === true && before !== undefined && hasLeft(options.name, before, topology))
-      this.drain.begin();
+      this.go();
+  }
+
+  private go(): void {
+    this.succession.isGoing = true;
+    this.drain.begin();
   }
 
   /** Writes nothing: a pod whose disk has no room at all is rebuilt from it and goes on being read (rule 20). */

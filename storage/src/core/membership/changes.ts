@@ -41,7 +41,8 @@ export class Changes {
   called(name: string, candidate: Called, nowMs: number): void {
     if (!this.candidates.has(name) && this.candidates.size >= NODES_MAX) return;
     const before = this.candidates.get(name);
-    const sinceMs = before?.disk === candidate.disk ? before.sinceMs : nowMs;
+    const goesOn = before?.disk === candidate.disk && this.isCalling(before.atMs, nowMs);
+    const sinceMs = goesOn ? before.sinceMs : nowMs;
     this.candidates.set(name, { ...candidate, atMs: nowMs, sinceMs });
   }
 
@@ -50,15 +51,28 @@ export class Changes {
    * taken in. Undefined when there is none, or not yet: those who call together move what they are to have once. Throws {@link ChangeRefused}.
    */
   unasked(nowMs: number): Topology | undefined {
-    const calling = [...this.candidates].filter(([, { atMs }]) => nowMs - atMs <= CALLED_MS);
+    const calling = [...this.candidates].filter(([, { atMs }]) => this.isCalling(atMs, nowMs));
     const eager = calling.filter(([, { kind }]) => kind === 'volunteer');
     if (this.ring === undefined || eager.length === 0) return undefined;
-    if (eager.some(([, { sinceMs }]) => nowMs - sinceMs < TOGETHER_MS)) return undefined;
+    if (eager.some(([, { atMs, sinceMs }]) => atMs - sinceMs < TOGETHER_MS)) return undefined;
     const { topology } = this.ring;
     const members = eager.map(([name, { disk, zone, weight }]) => ({ name, disk, zone, weight }));
     const within = members.filter((of) => topology.members.some(({ disk }) => disk === of.disk));
-    if (within.length > 0) return begun(topology, { kind: 'zones', of: within });
-    return begun(topology, { kind: 'join', members });
+    // The first to know its zone would be the only one outside that of all others, and be given a copy of everything.
+    const areZonesKnown = topology.members.every(
+      ({ name, zone }) => zone !== ZONE_UNKNOWN || within.some((of) => of.name === name),
+    );
+    if (within.length > 0 && areZonesKnown) return begun(topology, { kind: 'zones', of: within });
+    const newcomers = members
+      .filter((of) => !within.includes(of))
+      .map((of) => (areZonesKnown ? of : { ...of, zone: ZONE_UNKNOWN }));
+    return newcomers.length === 0 ? undefined : begun(topology, { kind: 'join', members: newcomers });
+  }
+
+  /** Whether no more than two calls in a row have failed to come. A move to one that has died would wait for it. */
+  private isCalling(lastMs: number, nowMs: number): boolean {
+    const everyMs = 1_000 * Math.ceil((this.ring?.topology.members.length ?? 1) / CALLS_PER_TICK);
+    return nowMs - lastMs <= 3.5 * everyMs;
   }
 
   /** What to answer, and the document to propose, if any. `isRunning`: something has been proposed here already. */
@@ -174,6 +188,9 @@ function refusal(reason: string): { answer: Omit<ChangeTold, 'id'>; proposes: un
   return { answer: { ...told('refused'), reason: reason.slice(0, REASON_MAX) }, proposes: undefined };
 }
 
+export const CALLS_PER_TICK = 8;
+/** What a pod says that was not told its zone. */
+export const ZONE_UNKNOWN = 'default';
 const ADOPTED_MAX = 16;
 const REASON_MAX = 200;
 /** Pods that are started together come up within seconds of each other. */

@@ -17,7 +17,7 @@ import type { Gossip } from '../gossip.ts';
 import type { Folds } from '../reaping/folds.ts';
 import type { Replicas } from '../replicas.ts';
 import type { Store } from '../store.ts';
-import { type Called, Changes } from './changes.ts';
+import { type Called, CALLS_PER_TICK, Changes, ZONE_UNKNOWN } from './changes.ts';
 import { Leftovers } from './leftovers.ts';
 import { Moves } from './moves.ts';
 import { OwnHints } from './own-hints.ts';
@@ -258,14 +258,14 @@ export class Succession {
     return proposes === undefined ? undefined : this.put(turn, proposes);
   }
 
-  /** One member does it, so that they do not outbid each other: the first by name that is there. */
+  /** One member does it, so that they do not outbid each other: the first by name. Only when all are there, or the move could not end. */
   private unasked(
     turn: Turn,
     { topology }: Ring,
     status: (name: string) => Liveness | undefined,
   ): Topology | undefined {
-    const first = topology.members.find(({ name }) => name === this.options.name || status(name) === 'alive');
-    if (first?.name !== this.options.name) return undefined;
+    if (topology.members[0]?.name !== this.options.name) return undefined;
+    if (topology.members.slice(1).some(({ name }) => status(name) !== 'alive')) return undefined;
     try {
       return this.changes.unasked(turn.now.monoMs);
     } catch (error) {
@@ -393,7 +393,4 @@ export class Succession {
   }
 }
 
-const CALLS_PER_TICK = 8;
-/** What a pod says that was not told its zone. */
-const ZONE_UNKNOWN = 'default';
 const REFILL_BYTES_PER_SECOND = 8 * 1024 * 1024;
