@@ -18,6 +18,8 @@ export interface ClusterShape {
   readonly reconcilers?: string | undefined;
   /** Of the NATS servers' configuration: who may connect. */
   readonly natsAuthorization?: string;
+  /** The checkout that pods are started from, when it is not this one. */
+  readonly root?: string;
   /** For every pod, beside its own settings. */
   readonly env?: Readonly<Record<string, string>>;
   /** For those of a role. */

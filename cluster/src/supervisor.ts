@@ -305,7 +305,7 @@ function storageSpec(
 }
 
 function podSpec(layout: Layout, role: Role, name: string, env: Readonly<Record<string, string>>): ChildSpec {
-  const entry = `${role}/bin/${role}.mjs`;
+  const entry = join(layout.shape.root ?? ROOT, `${role}/bin/${role}.mjs`);
   const common = {
     CIRCLET_CLUSTER: CLUSTER_ID,
     CIRCLET_SECRETS_FILE: layout.secretsFile,
@@ -315,7 +315,7 @@ function podSpec(layout: Layout, role: Role, name: string, env: Readonly<Record<
   return {
     name,
     command: process.execPath,
-    args: [...flagsOf(join(ROOT, entry)), '--import', join(ROOT, 'otel/register.mjs'), join(ROOT, entry)],
+    args: [...flagsOf(entry), '--import', join(ROOT, 'otel/register.mjs'), entry],
     env: { ...common, ...layout.shape.env, ...layout.shape.envOfRole?.[role], CIRCLET_NAME: name, ...env },
     logFile: logFileOf(layout, name),
   };
