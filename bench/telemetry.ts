@@ -1,107 +1,134 @@
+import { once } from 'node:events';
+import { createServer } from 'node:http';
+import type { AddressInfo } from 'node:net';
+import { resolve } from 'node:path';
+import { buffer } from 'node:stream/consumers';
 import { Command } from 'commander';
 import { type LocalCluster, startLocalCluster } from '@circlet/cluster/local-cluster.ts';
-import { exportTo, startReceiver } from '@circlet/otel/receiver/receiver.ts';
-import { TraceStore } from '@circlet/otel/receiver/trace-store.ts';
+import { cpuUs } from './cpu.ts';
 import { Client, measure } from './load.ts';
 
 /**
- * `npm run bench:telemetry`: what traces cost the servers, as a ratio of CPU per operation. Four equal clusters take turns in one run,
- * two of them without traces: what lies between these two is noise.
+ * `npm run bench:telemetry`: what traces cost the servers, as a ratio of CPU per operation. Equal clusters take short turns, so that
+ * whatever else the machine does meets all alike, and their CPU counts between the turns too: that is when spans are sent.
+ * Two of them have no traces: what lies between these is noise.
  */
-const options = new Command('bench:telemetry')
+const { clients, rounds, against } = new Command('bench:telemetry')
   .option('--clients <n>', 'callers in the closed loop', Number, 32)
-  .option('--keys <n>', 'keys that are loaded first', Number, 5_000)
-  .option('--operations <n>', 'operations of each phase', Number, 10_000)
-  .option('--rounds <n>', 'times that each cluster has its turn', Number, 5)
+  .option(
+    '--rounds <n>',
+    'turns of each cluster, of a thousand operations; half as many come before and do not count',
+    Number,
+    100,
+  )
+  .option('--against <dir>', 'another checkout to run beside them, without traces')
   .parse()
-  .opts<{ clients: number; keys: number; operations: number; rounds: number }>();
+  .opts<{ clients: number; rounds: number; against?: string }>();
 
+const TURN_OPERATIONS = 1_000;
+const KEYS = 5_000;
+const VALUE = Buffer.alloc(256, 'v');
 const say = (line: string) => process.stdout.write(`${line}\n`);
-const { clients, keys, operations, rounds } = options;
-const receiver = await startReceiver(new TraceStore(10));
-const sampled = (ratio: string) => ({
-  ...exportTo(receiver),
-  OTEL_BSP_SCHEDULE_DELAY: '1000',
-  OTEL_TRACES_SAMPLER: 'parentbased_traceidratio',
-  OTEL_TRACES_SAMPLER_ARG: ratio,
-});
+
+/** By the ratio that is sampled: requests whose span has arrived. An SDK that drops them would look cheap. */
+const arrived = new Map<number, number>();
+const collector = createServer((request, response) => {
+  const ratio = Number(request.url?.slice(1));
+  buffer(request).then(
+    (protobuf) => {
+      const requests = protobuf.toString('latin1').split('http.request.method').length - 1;
+      arrived.set(ratio, (arrived.get(ratio) ?? 0) + requests);
+      return response.end();
+    },
+    () => response.destroy(),
+  );
+}).listen(0, '127.0.0.1');
+await once(collector, 'listening');
 
 interface Case {
   readonly name: string;
+  readonly ratio: number;
   readonly cluster: LocalCluster;
   readonly client: Client;
   readonly contexts: Map<number, string>;
-  readonly cpuUs: { readonly put: number[]; readonly get: number[] };
 }
 
-async function started(name: string, env: Readonly<Record<string, string>>): Promise<Case> {
-  const cluster = await startLocalCluster({ env });
-  const client = new Client(cluster.urls, clients);
-  return { name, cluster, client, contexts: new Map(), cpuUs: { put: [], get: [] } };
-}
-
-const value = Buffer.alloc(256, 'v');
-const pathOf = (n: number) => `/v1/kv/bench/k${n}`;
-
-async function put({ client, contexts }: Case, caller: number, n: number): Promise<void> {
-  const context = contexts.get(n);
-  const headers = {
-    'content-type': 'text/plain',
-    ...(context === undefined ? {} : { 'circlet-context': context }),
+async function started(name: string, ratio: number, root?: string): Promise<Case> {
+  const env = {
+    OTEL_EXPORTER_OTLP_TRACES_ENDPOINT: `http://127.0.0.1:${(collector.address() as AddressInfo).port}/${ratio}`,
+    OTEL_TRACES_SAMPLER: 'parentbased_traceidratio',
+    OTEL_TRACES_SAMPLER_ARG: String(ratio),
   };
-  const answer = await client.request(caller, 'PUT', pathOf(n), value, headers);
-  if (answer.status !== 204) throw new Error(`PUT ${answer.status}`);
-  contexts.set(n, String(answer.headers['circlet-context']));
-}
-
-async function get({ client }: Case, caller: number, n: number): Promise<void> {
-  const answer = await client.request(caller, 'GET', pathOf(n));
-  if (answer.status !== 200 && answer.status !== 300) throw new Error(`GET ${answer.status}`);
-}
-
-async function turn(of: Case, what: 'put' | 'get', count: number): Promise<number> {
-  const run = what === 'put' ? put : get;
-  const { serverCpuUs } = await measure({
-    name: `${of.name} ${what}`,
-    clients,
-    operations: count,
-    run: (caller, n) => run(of, caller, count === keys ? n : Math.floor(Math.random() * keys)),
-    servers: { all: of.cluster.pids() },
+  const cluster = await startLocalCluster({
+    env: ratio === 0 ? {} : env,
+    ...(root === undefined ? {} : { root }),
   });
-  return serverCpuUs;
+  return { name, ratio, cluster, client: new Client(cluster.urls, clients), contexts: new Map() };
 }
 
-const median = (values: readonly number[]) =>
-  values.toSorted((a, b) => a - b)[Math.floor(values.length / 2)] ?? Number.NaN;
+/** A put that replaces the last one, and a get of it. */
+async function putAndGet({ client, contexts }: Case, caller: number, key: number): Promise<void> {
+  const path = `/v1/kv/bench/k${key}`;
+  const context = contexts.get(key);
+  const put = await client.request(
+    caller,
+    'PUT',
+    path,
+    VALUE,
+    context === undefined ? {} : { 'circlet-context': context },
+  );
+  contexts.set(key, String(put.headers['circlet-context']));
+  const get = await client.request(caller, 'GET', path);
+  if (put.status !== 204 || get.status !== 200) throw new Error(`${put.status} ${get.status}`);
+}
+
+async function play(what: string, times: number): Promise<void> {
+  const pairs = TURN_OPERATIONS / 2;
+  for (let round = 0; round < times; round++) {
+    if (round % 25 === 0) say(`${what}: round ${round + 1} of ${times}`);
+    for (const of of round % 2 === 0 ? cases : cases.toReversed()) {
+      const run = (caller: number, n: number) => putAndGet(of, caller, (round * pairs + n) % KEYS);
+      const { errors } = await measure({ name: of.name, clients, operations: pairs, run, servers: {} });
+      if (errors > 0)
+        throw new Error(`${errors} requests to "${of.name}" failed, so its figure would say nothing`);
+    }
+  }
+}
 
 const cases: Case[] = [];
 try {
-  for (const [name, env] of [
-    ['off', {}],
-    ['off again', {}],
-    ['1 %', sampled('0.01')],
-    ['100 %', sampled('1')],
+  for (const [name, ratio] of [
+    ['off', 0],
+    ['off again', 0],
+    ['1 %', 0.01],
+    ['100 %', 1],
   ] as const)
-    cases.push(await started(name, env));
-  for (const of of cases) await turn(of, 'put', keys);
-  for (let round = 1; round <= rounds; round++) {
-    say(`round ${round} of ${rounds}`);
-    for (const what of ['put', 'get'] as const)
-      for (const of of cases) of.cpuUs[what].push(await turn(of, what, operations));
+    cases.push(await started(name, ratio));
+  if (against !== undefined) cases.push(await started('the other', 0, resolve(against)));
+  await play('warming up', Math.ceil(rounds / 2));
+  arrived.clear();
+  const before = cases.map(({ cluster }) => cpuUs(cluster.pids()));
+  await play('measuring', rounds);
+  const operations = rounds * TURN_OPERATIONS;
+  const used = cases.map(({ cluster }, i) => (cpuUs(cluster.pids()) - (before[i] ?? 0)) / operations);
+  const off = ((used[0] ?? 0) + (used[1] ?? 0)) / 2;
+  say(
+    '\nserver CPU per operation (half puts, half gets), its ratio to no traces, and requests whose trace arrived',
+  );
+  for (const [i, { name, ratio }] of cases.entries()) {
+    const us = used[i] ?? 0;
+    const share = (100 * (arrived.get(ratio) ?? 0)) / operations;
+    say(
+      `${name.padEnd(10)} ${us.toFixed(0).padStart(4)} µs  ${(us / off).toFixed(3)}  ${share.toFixed(1).padStart(5)} %`,
+    );
   }
-  const [off] = cases;
-  say('\nserver CPU per operation, median of the rounds, and its ratio to no traces');
-  for (const { name, cpuUs } of cases) {
-    const cells = (['put', 'get'] as const).map((what) => {
-      const us = median(cpuUs[what]);
-      return `${what} ${us.toFixed(0).padStart(4)} µs (${(us / median(off?.cpuUs[what] ?? [])).toFixed(2)})`;
-    });
-    say(`${name.padEnd(10)} ${cells.join('   ')}`);
-  }
+} catch (error) {
+  process.stderr.write(`bench:telemetry: ${error instanceof Error ? error.message : String(error)}\n`);
+  process.exitCode = 1;
 } finally {
   for (const { client, cluster } of cases) {
     await client.close();
     await cluster.down();
   }
-  receiver.close();
+  collector.close();
 }

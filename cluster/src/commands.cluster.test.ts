@@ -207,6 +207,23 @@ it('keeps its data over a restart', async () => {
   expect((await call('GET', url)).body.toString()).toBe('kept');
 });
 
+it('shows the trace of a request on a page with --traces', async () => {
+  const [port = 0] = await freePorts(1);
+  start(process.execPath, [
+    join(ROOT, 'cluster/bin/start.mjs'),
+    '--data',
+    folder(),
+    '--port',
+    String(port),
+    '--traces',
+  ]);
+  const url = `http://127.0.0.1:${port}`;
+  await until('it serves', async () => (await call('PUT', `${url}/v1/kv/b/k`, 'v')).status === 204);
+  const page = async () => (await call('GET', `${url}/traces`)).body.toString();
+  await until('the last hop is there', async () => (await page()).includes('commit'));
+  expect(await page()).toContain('PUT /v1/kv/{bucket}/{key}');
+});
+
 it('says in one line what is wrong when the port is taken', async () => {
   const data = folder();
   const [port = 0] = await freePorts(1);

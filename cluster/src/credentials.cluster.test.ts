@@ -160,3 +160,35 @@ it.each(['storage', 'coordinator'])('a %s pod without credentials says what it n
     stderr: expect.stringMatching(/^circlet-\w+: --nats-nkey-file is needed: .*--insecure-dev\n$/) as string,
   });
 });
+
+it('why a quorum was not met is explained to those with "admin" alone, and once in a batch', async () => {
+  const boss = {
+    name: 'boss',
+    sha256: hash('sha256', 'boss', 'hex'),
+    grants: [{ buckets: ['b'], may: ['read', 'admin'] }],
+  };
+  file('access.json', JSON.stringify({ tokens: [...access.tokens, boss] }));
+  const asBoss = { authorization: 'Bearer boss' };
+  await until(
+    'the new token is known',
+    async () => (await call('GET', `${url}/v1/kv/b/k`, undefined, asBoss)).status === 200,
+  );
+  await cluster.supervisor.kill('storage-0');
+  const operations = ['k', 'l'].map((key) => ({ op: 'get', bucket: 'b', key }));
+  for (const [headers, explanations] of [
+    [authorization, 0],
+    [asBoss, 1],
+  ] as const) {
+    const answers = [
+      await call('GET', `${url}/v1/kv/b/k?r=3&pr=3`, undefined, headers),
+      await call('POST', `${url}/v1/batch?r=3&pr=3`, JSON.stringify({ operations }), {
+        ...headers,
+        'content-type': 'application/json',
+      }),
+    ];
+    for (const { body } of answers) {
+      expect(body.toString()).toContain('quorum_unavailable');
+      expect(body.toString().split('"explain"').length - 1).toBe(explanations);
+    }
+  }
+});

@@ -1,5 +1,5 @@
 import { resolve } from 'node:path';
-import { Command } from 'commander';
+import { Command, Option } from 'commander';
 import { stopOnSignal } from '@circlet/shared/adapters/signals.ts';
 import { sendLastSpans } from '@circlet/otel/last-spans.ts';
 import { createLogger, logNotice } from '@circlet/otel/log.ts';
@@ -20,7 +20,11 @@ const program = new Command('start')
   .option('--port <n>', 'port of the HTTP API on 127.0.0.1', wholeNumber(0, 65_535), 8080)
   .option('--reconcilers <dir>', 'modules that merge concurrent values (docs/reconciliation.md)')
   .option('--traces', 'trace every request, and show the last ones at /traces')
-  .option('--log-level <level>', 'least severe level that is logged', 'warn');
+  .addOption(
+    new Option('--log-level <level>', 'least severe level that is logged')
+      .env('CIRCLET_LOG_LEVEL')
+      .default('warn'),
+  );
 
 interface StartOptions {
   readonly data: string;

@@ -3,21 +3,33 @@ import { createServer, type Server } from 'node:http';
 import type { AddressInfo } from 'node:net';
 import { join } from 'node:path';
 import { must } from '@circlet/shared/assert.ts';
+import { INSTRUMENTS, type Instrument } from '@circlet/otel/instruments.ts';
 import { exportTo, type Receiver, startReceiver } from '@circlet/otel/receiver/receiver.ts';
 import { type StoredSpan, TraceStore } from '@circlet/otel/receiver/trace-store.ts';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
-import { call, preferenceList, until } from './http.case.ts';
+import { circlet, circletSays } from './circlet.case.ts';
+import { call, nodes, preferenceList, until } from './http.case.ts';
 import { type LocalCluster, startLocalCluster } from './local-cluster.ts';
 
 /** One trace from a client to SQLite, over real processes and a real bus. */
 const store = new TraceStore();
+/** All that exporters have sent, also what the store does not keep. */
+const exported: string[] = [];
 let receiver: Receiver;
 let cluster: LocalCluster;
 let url: string;
 
 beforeAll(async () => {
-  receiver = await startReceiver(store);
-  cluster = await startLocalCluster({ storage: 4, env: exportTo(receiver) });
+  receiver = await startReceiver({
+    take: (body) => {
+      exported.push(JSON.stringify(body));
+      store.take(body);
+    },
+  });
+  cluster = await startLocalCluster({
+    storage: 4,
+    env: { ...exportTo(receiver), CIRCLET_LOG_LEVEL: 'debug' },
+  });
   [url = ''] = cluster.urls;
   // The coordinator has heard of every pod that it is ready; and what is said of the bucket is read once, and kept.
   await until('nobody is passed over', async () => {
@@ -60,6 +72,21 @@ async function settled(id: string, lines: number): Promise<readonly string[]> {
   return treeOf(id);
 }
 
+const isLinked = (what: string, id: string) =>
+  Promise.resolve(
+    store
+      .all()
+      .flat()
+      .some(({ name, links }) => name.startsWith(what) && links.includes(id)),
+  );
+
+const metrics = () =>
+  Promise.all(
+    [...cluster.layout.storage, ...cluster.layout.coordinators].map(async ({ metricsPort }) =>
+      (await call('GET', `http://127.0.0.1:${metricsPort}/metrics`)).body.toString(),
+    ),
+  );
+
 describe('one trace', () => {
   it('shows a put: the coordinator, each replica, and the commits there', async () => {
     const [lead, ...others] = (await preferenceList(url, 'b', 'k')).slice(0, 3);
@@ -86,6 +113,19 @@ describe('one trace', () => {
     expect(new Set(spans.map(({ instance }) => instance))).toEqual(
       new Set(['coordinator-0', must(lead, 'an owner'), ...others]),
     );
+    const number = expect.any(Number);
+    expect(Object.fromEntries(spans.map(({ name, attributes }) => [name, attributes]))).toMatchObject({
+      write: {
+        'circlet.quorum.n': 3,
+        'circlet.quorum.w': 2,
+        'circlet.epoch': 1,
+        'circlet.vnode': number,
+        'circlet.preference_list': [lead, ...others],
+      },
+      [`lead ${lead}`]: { 'circlet.replica.role': 'owner', 'circlet.attempt': 1, 'circlet.deadline': number },
+      lead: { 'circlet.queue.duration': number },
+      commit: { 'db.system.name': 'sqlite', 'circlet.commit.events': number },
+    });
     // Two copies are enough: the third answers when the client has gone, and is in the trace all the same.
     expect(spans.filter(({ attributes }) => attributes['circlet.late'] === true)).toHaveLength(1);
   });
@@ -137,19 +177,22 @@ describe('one trace', () => {
     await cluster.supervisor.start(owner);
   });
 
-  it('shows who did not answer in time', async () => {
+  it('shows who did not answer in time, and its answer of seconds later', async () => {
     const [owner = ''] = await preferenceList(url, 'b', 'frozen');
     const { id, headers } = traced();
     process.kill(cluster.pid(owner), 'SIGSTOP');
     try {
       const answer = await call('PUT', `${url}/v1/kv/b/frozen?w=3&sloppy=false&timeout=300`, 'v', headers);
       expect([answer.status, answer.code]).toEqual([504, 'timeout']);
+      await until('the others have given it up', async () =>
+        (await nodes(url)).some(({ name, status }) => name === owner && status === 'down'),
+      );
     } finally {
       process.kill(cluster.pid(owner), 'SIGCONT');
     }
-    await settled(id, 4);
-    const calls = store.trace(id).filter(({ attributes }) => attributes['circlet.node'] === owner);
-    expect(calls.map(({ attributes }) => attributes['circlet.outcome'])).toContain('none');
+    const isLate = ({ attributes: of }: StoredSpan) =>
+      of['circlet.node'] === owner && of['circlet.late'] === true && of['circlet.outcome'] !== 'none';
+    await until('its answer is in the trace', () => Promise.resolve(store.trace(id).some(isLate)), 10_000);
   });
 
   it('of a read that finds an owner behind leads to its repair', async () => {
@@ -157,37 +200,80 @@ describe('one trace', () => {
     // Nobody can keep a hint: the owner will not know of the write.
     await Promise.all([owner, fallback].map((name) => cluster.supervisor.kill(name)));
     expect((await call('PUT', `${url}/v1/kv/b/behind`, 'v')).status).toBe(204);
+    const unread = traced();
+    for (let i = 0; i < 8; i++) await call('PUT', `${url}/v1/kv/b/unread-${i}?w=1`, 'v', unread.headers);
     await cluster.supervisor.start(owner);
     const { id, headers } = traced();
     await call('GET', `${url}/v1/kv/b/behind?r=3`, undefined, headers);
-    const isRepair = (spans: readonly StoredSpan[]) =>
-      spans.some(({ name, links }) => name === 'read repair' && links.includes(id));
-    await until('it is told', () => Promise.resolve(store.all().some(isRepair)), 10_000);
+    await until('it is told', () => isLinked('read repair', id), 10_000);
+    await until('what nobody has read is repaired too', () => isLinked('anti-entropy', unread.id), 60_000);
     await cluster.supervisor.start(fallback);
   });
+});
+
+it('circlet explain draws who was asked, and what each said', async () => {
+  const [owner] = await preferenceList(url, 'b', 'drawn');
+  const put = await circletSays(cluster, '--url', url, 'explain', 'put', 'b', 'drawn', 'v');
+  expect(put).toMatch(/^write: 2 of 3 needed[^]* lead .*=.* minted[^]*trace [0-9a-f]{32}/m);
+  const get = await circletSays(cluster, '--url', url, 'explain', 'get', 'b', 'drawn');
+  expect(get).toMatch(new RegExp(`^${owner} +owner`, 'm'));
 });
 
 it('nothing that a client stores or names is in a span, a metric or a log line', async () => {
   const secret = 'planted-secret';
   const path = `${url}/v1/kv/${secret}-bucket/${secret}-key`;
   const { id, headers } = traced();
+  Object.assign(headers, {
+    authorization: `Bearer ${secret}`,
+    tracestate: `a=${secret}`,
+    baggage: `a=${secret}`,
+  });
   const put = await call('PUT', path, `${secret}-value`, { ...headers, 'circlet-meta-a': `${secret}-meta` });
   await call('GET', `${path}?explain=1`, undefined, { ...headers, 'circlet-context': put.context ?? '' });
   await call('PUT', `${path}?w=9`, 'x', { ...headers, 'idempotency-key': `${secret}-id` });
   await call('GET', `${url}/v1/kv/${secret}-bucket?prefix=${secret}`, undefined, headers);
   await settled(id, 20);
   expect(store.trace(id).length).toBeGreaterThan(15);
-  const told = [JSON.stringify(store.all())];
-  const { storage, coordinators, shape } = cluster.layout;
-  for (const { metricsPort } of [...storage, ...coordinators])
-    told.push((await call('GET', `http://127.0.0.1:${metricsPort}/metrics`)).body.toString());
-  const logs = join(shape.dataDir, 'logs');
+  const told = [...exported, ...(await metrics())];
+  const logs = join(cluster.layout.shape.dataDir, 'logs');
   for (const file of readdirSync(logs)) told.push(readFileSync(join(logs, file), 'utf8'));
   for (const text of told) {
     expect(text.length).toBeGreaterThan(0);
     expect(text).not.toContain(secret);
     expect(text).not.toContain(put.context);
   }
+});
+
+it('requests are counted by operation, and no label has a value that the table of instruments lacks', async () => {
+  for (let i = 0; i < 30; i++)
+    await call(i % 2 === 0 ? 'PUT' : 'DELETE', `${url}/v1/kv/bucket-${i}/key-${i}`);
+  const text = (await metrics()).join('');
+  for (const operation of ['get', 'put', 'delete', 'list'])
+    expect(text).toMatch(new RegExp(`_count{circlet_operation="${operation}",circlet_outcome="ok".*} [1-9]`));
+  const declared = Object.values<Instrument>(INSTRUMENTS).flatMap(({ attributes = {} }) =>
+    Object.entries(attributes),
+  );
+  const isDeclared = (label: string, value: string) =>
+    declared.some(([name, values]) => {
+      if (name.replaceAll('.', '_') !== label) return false;
+      if (typeof values !== 'string') return values.includes(value);
+      return (values === 'a storage pod' ? /^storage-\d$/ : /^[a-z_]+$/).test(value);
+    });
+  const labels = [...text.replaceAll(/^target_info.*/gm, '').matchAll(/(\w+)="([^"]*)"/g)];
+  const others = labels.filter(([, label = '', value = '']) => !isDeclared(label, value));
+  expect(new Set(others.map(([, label]) => label))).toEqual(new Set(['le']));
+});
+
+it('the handoff to a pod that joins is linked to the writes that it moves', async () => {
+  const { id, headers } = traced();
+  for (let i = 0; i < 12; i++) await call('PUT', `${url}/v1/kv/b/moved-${i}`, 'v', headers);
+  await cluster.supervisor.addStorage('n5');
+  await until('it joins', async () => {
+    const { digest } = await circlet<{ digest: string }>(cluster, 'cluster', 'plan', 'join', 'n5');
+    await circlet(cluster, 'cluster', 'commit', digest, 'join', 'n5');
+    return true;
+  });
+  await until('it is told', () => isLinked('refill', id), 60_000);
 });
 
 describe('a collector', () => {
@@ -198,15 +284,23 @@ describe('a collector', () => {
     deaf.closeAllConnections();
   });
 
-  it('that never answers holds up neither requests nor a stop', async () => {
+  it('that never answers, and then refuses, holds up neither requests nor a stop', async () => {
     deaf = createServer(() => undefined);
     await new Promise<void>((resolve) => {
       deaf.listen(0, '127.0.0.1', resolve);
     });
     const endpoint = `http://127.0.0.1:${(deaf.address() as AddressInfo).port}`;
-    const other = await startLocalCluster({ env: exportTo({ endpoint }) });
+    const other = await startLocalCluster({
+      env: exportTo({ endpoint }),
+      envOfRole: { storage: {}, coordinator: { OTEL_EXPORTER_OTLP_TIMEOUT: '1000' } },
+    });
     const [at = ''] = other.urls;
     for (let i = 0; i < 50; i++) expect((await call('PUT', `${at}/v1/kv/b/${i}`, 'v')).status).toBe(204);
+    // Calls that it has taken hang on.
+    deaf.close();
+    const log = join(other.layout.shape.dataDir, 'logs/coordinator-0.log');
+    await until('it is said', () => Promise.resolve(readFileSync(log, 'utf8').includes('spans_not_sent')));
+    for (let i = 0; i < 50; i++) expect((await call('GET', `${at}/v1/kv/b/${i}`)).status).toBe(200);
     const beganMs = performance.now();
     await other.down();
     expect(performance.now() - beganMs).toBeLessThan(8_000);

@@ -12,11 +12,12 @@ import {
   type Tracer,
 } from '@opentelemetry/api';
 import { type Account, type Asked, inWord, type Settled, type Step } from './core/account.ts';
+import { TRACED_LATE_MS } from './core/operations.ts';
 
 /**
  * Makes spans of the steps that the machine tells of a request:
  *
- *     PUT /v1/kv/{bucket}/{key}          of the HTTP server, in `http/server-span.ts`
+ *     PUT /v1/kv/{bucket}/{key}          of the HTTP server, in `http/server-spans.ts`
  *       write                            until all copies and hints are placed; an event marks when the client could be answered
  *         lead storage-1                 one for each question, in the frame of which its span travels on
  *         merge storage-2
@@ -97,7 +98,7 @@ export class RequestTraces implements Onlooker<unknown, unknown> {
     setTimeout(() => {
       const silent = waiting.filter(([id]) => this.late.delete(id));
       endUnanswered(new Map(silent));
-    }, LATE_MS).unref();
+    }, TRACED_LATE_MS).unref();
   }
 
   before(message: Message): MessageOf<'traced'> | undefined {
@@ -155,9 +156,6 @@ export class RequestTraces implements Onlooker<unknown, unknown> {
   }
 }
 
-/** Whoever answers later than that is as good as silent. */
-const LATE_MS = 10_000;
-
 /** A request of a client whose trace is sampled. */
 interface Traced {
   readonly parent: Context;
@@ -211,6 +209,7 @@ function end({ span, calls, repair }: Operation): void {
 function endUnanswered(calls: Map<number, Span>): void {
   for (const span of calls.values()) {
     span.setAttribute('circlet.outcome', 'none');
+    span.setStatus({ code: SpanStatusCode.ERROR, message: 'no answer' });
     span.end();
   }
   calls.clear();

@@ -127,7 +127,7 @@ export const INSTRUMENTS = {
     kind: 'counter',
     unit: '{row}',
     description:
-      'Rows that were compared one by one with those of another owner, because a part of the tree differed.',
+      'Rows that were compared one by one with those of another owner, because a part of the tree differed; not those of a part that one of them lacked altogether.',
     worry: 'it grows for hours while nothing is repaired',
     of: 'storage pods',
   },

@@ -1,5 +1,7 @@
+import { diag, DiagLogLevel } from '@opentelemetry/api';
 import { NodeSDK } from '@opentelemetry/sdk-node';
 import { whenStopping } from './last-spans.ts';
+import { createLogger } from './log.ts';
 import { LinkSampler, samplerOf } from './sampler.ts';
 
 /**
@@ -14,8 +16,23 @@ export function startTraces(env: NodeJS.ProcessEnv = process.env): void {
   env['OTEL_RESOURCE_ATTRIBUTES'] = resourceOf(env);
   const sdk = new NodeSDK({ sampler: new LinkSampler(samplerOf(env)) });
   sdk.start();
+  if (env['OTEL_LOG_LEVEL'] === undefined) warnOfErrors();
   whenStopping(() => sdk.shutdown());
 }
+
+/** The SDK is silent about a collector that it cannot reach. Its own words may have the address, with credentials in it. */
+function warnOfErrors(): void {
+  const logger = createLogger({ role: 'traces', level: 'warn' });
+  let saidMs = Number.NEGATIVE_INFINITY;
+  const error = () => {
+    if (performance.now() - saidMs < WARN_EVERY_MS) return;
+    saidMs = performance.now();
+    logger.warn({ todo: 'see to the collector; OTEL_LOG_LEVEL=error says more' }, 'spans_not_sent');
+  };
+  diag.setLogger({ error, warn: error, info: error, debug: error, verbose: error }, DiagLogLevel.ERROR);
+}
+
+const WARN_EVERY_MS = 60_000;
 
 /** `circlet-storage` for what runs `storage.mjs`: each role is a service of its own, as tracing tools see it. */
 function serviceOf(entry: string): string {

@@ -244,8 +244,9 @@ export class Operations implements Desk {
 
   /** Questions that nobody will answer any more: their operation is over and their deadline has passed. */
   forgetUnanswered(): void {
-    for (const { id, deadlineMs } of this.outstanding.values()) {
-      if (deadlineMs + FORGET_AFTER_MS < this.nowMs) this.outstanding.delete(id);
+    for (const { id, deadlineMs, operation } of this.outstanding.values()) {
+      const keptMs = operation.tracedFor === undefined ? FORGET_AFTER_MS : TRACED_LATE_MS;
+      if (deadlineMs + keptMs < this.nowMs) this.outstanding.delete(id);
     }
   }
 
@@ -281,6 +282,8 @@ export class Operations implements Desk {
 }
 
 const FORGET_AFTER_MS = 1_000;
+/** A trace waits so long for an answer: it tells who is slow from who is gone. */
+export const TRACED_LATE_MS = 10_000;
 
 type WithoutKind<S> = S extends Step ? Omit<S, 'kind'> : never;
 type Told = WithoutKind<Step>;

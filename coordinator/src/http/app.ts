@@ -136,15 +136,13 @@ const OPERATIONS: Partial<Record<RouteId, OperationName>> = {
   getObject: 'get',
   putObject: 'put',
   deleteObject: 'delete',
+  listKeys: 'list',
   batch: 'batch',
 };
 
 function servedInto(figures: RequestFigures, monotonicMs: () => number): Watch {
   return {
     nowMs: monotonicMs,
-    served: ({ path }, route, status, ms) => {
-      const operation = OPERATIONS[route as RouteId] ?? 'other';
-      figures.served(operation === 'get' && isOfBucket(path) ? 'list' : operation, status, ms / 1000);
-    },
+    served: (route, status, ms) => figures.served(OPERATIONS[route as RouteId] ?? 'other', status, ms / 1000),
   };
 }

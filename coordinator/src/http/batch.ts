@@ -79,8 +79,7 @@ export class Batch {
       monotonicMs() + quorumIn(NO_PRESET).timeoutMs,
     );
     const results = await run.all(operations);
-    // How each came about would be said once for each of them.
-    const problems = results.flatMap(({ problem }) => (problem ? { ...problem, accounts: undefined } : []));
+    const problems = results.flatMap(({ problem }) => problem ?? []);
     const bodies = problemBodies(call, problems).values();
     const answers = results.map(({ problem, ...rest }) => {
       const body = problem === undefined ? undefined : bodies.next().value;
@@ -102,6 +101,7 @@ class BatchRun {
   private readonly quorumIn: (preset: Preset) => Quorum;
   private readonly deadlineMs: number;
   private answerBytes = 0;
+  private isExplained = false;
 
   constructor(
     options: BatchOptions,
@@ -147,7 +147,8 @@ class BatchRun {
     try {
       const quorum = this.quorumIn(rules.preset);
       const inTime = { ...quorum, timeoutMs: Math.min(leftMs, quorum.timeoutMs) };
-      return this.resultOf(await this.run(task, inTime, rules));
+      const result = await this.run(task, inTime, rules);
+      return result.kind === 'failed' ? { problem: this.shown(task, result.problem) } : this.resultOf(result);
     } catch (error) {
       return { problem: problemIn(error) };
     }
@@ -191,8 +192,16 @@ class BatchRun {
     });
   }
 
-  private resultOf(result: Result): OperationResult {
-    if (result.kind === 'failed') return { problem: result.problem };
+  /** How it came about is for those who may ask for that, and is said once: a thousand operations fail for one reason. */
+  private shown({ key }: Task, problem: Problem): Problem {
+    if (problem.accounts === undefined) return problem;
+    if (this.isExplained || !this.principal.may('admin', bucketOf(key)))
+      return { ...problem, accounts: undefined };
+    this.isExplained = true;
+    return problem;
+  }
+
+  private resultOf(result: Exclude<Result, { kind: 'failed' }>): OperationResult {
     if (result.kind === 'done') return { status: 204, ...naming(result.token, result.etag) };
     for (const { value } of result.representation.parts) this.answerBytes += value.length;
     const { representation } = result;

@@ -36,7 +36,7 @@ export interface MountOptions<Id extends string> {
 /** Is told of each answer how long it took. */
 export interface Watch {
   nowMs(): number;
-  served(call: Call, route: string, status: number, ms: number): void;
+  served(route: string, status: number, ms: number): void;
 }
 
 /** Its pattern is that of a GET of an object, which comes first. */
@@ -78,7 +78,7 @@ export function mount<Id extends string>({
         ? reporter.reply(call, route?.id ?? 'none', handled.problem, handled.headers)
         : handled;
     if (serving !== undefined) endServing(serving, reply.status, problem?.code);
-    watch?.served(call, route?.id ?? 'none', reply.status, watch.nowMs() - beganMs);
+    watch?.served(route?.id ?? 'none', reply.status, watch.nowMs() - beganMs);
     const headers = { ...reply.headers, [TRACE_HEADER]: call.traceId };
     return toResponse({ ...reply, headers }, call.method === 'HEAD', draining());
   };

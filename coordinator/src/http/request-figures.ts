@@ -4,7 +4,15 @@ import type { ClientAnswer, Failure } from '../core/client.ts';
 
 /** What a coordinator counts of its clients' requests: plain numbers, read when somebody looks. */
 export class RequestFigures {
-  private readonly durations = new Map<string, Timed>();
+  /** All from the start: `rate()` does not see what a series has when it first appears. */
+  private readonly durations = {
+    get: byOutcome(),
+    put: byOutcome(),
+    delete: byOutcome(),
+    list: byOutcome(),
+    batch: byOutcome(),
+    other: byOutcome(),
+  };
   private readonly outcomes: Record<QuorumOutcome, number> = {
     met: 0,
     gave_way: 0,
@@ -20,13 +28,7 @@ export class RequestFigures {
   /** An answer has gone out: `seconds` after its request's head had come. */
   served(operation: OperationName, status: number, seconds: number): void {
     const outcome = status < 400 ? 'ok' : status < 500 ? 'refused' : 'failed';
-    const name = `${operation} ${outcome}`;
-    let timed = this.durations.get(name);
-    if (timed === undefined) {
-      timed = { operation, outcome, histogram: new Histogram(DURATIONS) };
-      this.durations.set(name, timed);
-    }
-    timed.histogram.add(seconds);
+    this.durations[operation][outcome].add(seconds);
   }
 
   answered(answer: ClientAnswer): void {
@@ -36,11 +38,13 @@ export class RequestFigures {
 
   readings(): readonly Reading[] {
     return [
-      ...[...this.durations.values()].map(({ operation, outcome, histogram }) => ({
-        name: 'circlet.request.duration' as const,
-        value: histogram,
-        attributes: { 'circlet.operation': operation, 'circlet.outcome': outcome },
-      })),
+      ...Object.entries(this.durations).flatMap(([operation, outcomes]) =>
+        Object.entries(outcomes).map(([outcome, histogram]) => ({
+          name: 'circlet.request.duration' as const,
+          value: histogram,
+          attributes: { 'circlet.operation': operation, 'circlet.outcome': outcome },
+        })),
+      ),
       ...Object.entries(this.outcomes).map(([outcome, value]) => ({
         name: 'circlet.quorum.count' as const,
         value,
@@ -53,10 +57,12 @@ export class RequestFigures {
 
 export type OperationName = 'get' | 'put' | 'delete' | 'list' | 'batch' | 'other';
 
-interface Timed {
-  readonly operation: OperationName;
-  readonly outcome: string;
-  readonly histogram: Histogram;
+function byOutcome() {
+  return {
+    ok: new Histogram(DURATIONS),
+    refused: new Histogram(DURATIONS),
+    failed: new Histogram(DURATIONS),
+  };
 }
 
 type QuorumOutcome =

@@ -10,7 +10,7 @@ export interface Receiver {
   close(): void;
 }
 
-export async function startReceiver(store: TraceStore): Promise<Receiver> {
+export async function startReceiver(store: Pick<TraceStore, 'take'>): Promise<Receiver> {
   const server = createServer((request, response) => {
     // A web page cannot send JSON to another origin without asking first.
     const isJson = request.headers['content-type']?.startsWith('application/json') === true;
