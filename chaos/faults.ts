@@ -1,3 +1,4 @@
+import { must } from '@circlet/shared/assert.ts';
 import type { Machines } from './machines.ts';
 import { COORDINATORS, NATS, type Pods, STORAGE } from './pods.ts';
 
@@ -7,8 +8,12 @@ interface Fault {
   readonly undo: () => void;
 }
 
+/** In turn, so that a short run has them all. */
+export const KINDS = ['kill', 'freeze', 'part', 'split', 'deafen', 'fill'] as const;
+
 /** One fault at a time befalls the machines: two of them can be more than two copies survive, and nothing would be learnt from it. */
 export class Faults {
+  begun = 0;
   readonly counts = new Map<string, number>();
   private readonly machines: Machines;
   private readonly pods: Pods;
@@ -22,8 +27,7 @@ export class Faults {
 
   /** Returns what undoes it. */
   begin(): Fault {
-    const kinds = ['kill', 'freeze', 'part', 'split', 'deafen', 'fill'] as const;
-    const fault = this[this.pick(kinds)]();
+    const fault = this[must(KINDS[this.begun++ % KINDS.length], 'a kind')]();
     const [kind = ''] = fault.what.split(':');
     this.counts.set(kind, (this.counts.get(kind) ?? 0) + 1);
     return fault;
@@ -51,7 +55,10 @@ export class Faults {
 
   /** Two machines do not hear each other, and everybody else hears both. */
   private split(): Fault {
-    const [a, b] = [this.pick(NATS), this.pick([...STORAGE, ...COORDINATORS])];
+    const a = this.pick(NATS);
+    const b = this.pick(
+      this.random() < 0.5 ? NATS.filter((name) => name !== a) : [...STORAGE, ...COORDINATORS],
+    );
     this.cutBoth(a, b);
     return { what: `split: ${a} ${b}`, undo: () => this.machines.heal() };
   }

@@ -7,7 +7,7 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { until } from '@circlet/cluster/http.case.ts';
 import { Prng } from '@circlet/shared/prng.ts';
 import { program } from 'commander';
-import { Faults } from './faults.ts';
+import { Faults, KINDS } from './faults.ts';
 import { Machines } from './machines.ts';
 import { COORDINATORS, NATS, Pods, STORAGE } from './pods.ts';
 import { Sets } from './sets.ts';
@@ -17,6 +17,8 @@ import { Sets } from './sets.ts';
  * error when an acknowledged write is not there at the end. Needs root on Linux; everything that it makes is gone with it.
  */
 const FAULT_MS_MAX = 8_000;
+/** Of every fifth: NATS gives a silent route up after 15 s. */
+const LONG_FAULT_MS = 20_000;
 const CALM_MS_MAX = 3_000;
 const HEALED_MS = 120_000;
 /** Set for the process inside the namespaces. */
@@ -62,22 +64,22 @@ async function run(): Promise<void> {
   );
   const faults = new Faults(machines, pods, random);
   const endMs = performance.now() + seconds * 1_000;
-  while (performance.now() < endMs && sets.violations.length === 0) {
+  while ((performance.now() < endMs || faults.begun < KINDS.length) && sets.violations.length === 0) {
     await sleep(random() * CALM_MS_MAX);
     const { what, undo } = faults.begin();
-    await sleep(random() * FAULT_MS_MAX);
+    await sleep(faults.begun % 5 === 0 ? LONG_FAULT_MS : 1_000 + random() * FAULT_MS_MAX);
     undo();
     const left = Math.max(0, Math.round((endMs - performance.now()) / 1_000));
-    process.stdout.write(`${left} s left  ${sets.succeeded} of ${sets.asked} written  ${what}\n`);
+    process.stdout.write(`${left} s left  ${sets.succeeded} written  ${what}\n`);
   }
   await sets.stop();
-  for (const name of pods.names) pods.start(name);
-  await until('all pods are ready again', allReady, HEALED_MS);
-  await sets.check();
+  await sets.check(HEALED_MS);
+  const violations = [...sets.violations, ...pods.violations];
+  if (sets.succeeded < seconds) violations.push('too few writes were acknowledged to show anything');
   const told = [...faults.counts].map(([kind, count]) => `${count} ${kind}`).join(', ');
   process.stdout.write(`Seed ${seed}: ${sets.succeeded} acknowledged writes; ${told}\n`);
-  if (sets.violations.length > 0) {
-    process.stderr.write(`${sets.violations.join('\n')}\nThe logs are in ${directory}\n`);
+  if (violations.length > 0) {
+    process.stderr.write(`${violations.join('\n')}\nThe logs are in ${directory}\n`);
     process.exit(1);
   }
   process.stdout.write('Nothing was lost.\n');

@@ -1,10 +1,11 @@
-import { execFileSync } from 'node:child_process';
+import { execFileSync, spawnSync } from 'node:child_process';
 import { hash } from 'node:crypto';
-import { existsSync, mkdirSync, rmSync, writeFileSync } from 'node:fs';
+import { existsSync, mkdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { Child, type ChildSpec } from '@circlet/cluster/child.ts';
 import { findNatsServer, NATS_SERVER_MISSING, natsAuthorization } from '@circlet/cluster/nats-server.ts';
 import { newSecrets } from '@circlet/shared/adapters/secrets.ts';
+import { must } from '@circlet/shared/assert.ts';
 import type { Role } from '@circlet/shared/machine.ts';
 import { nkeys } from '@nats-io/transport-node';
 import type { Machines } from './machines.ts';
@@ -17,6 +18,8 @@ const ROOT = join(import.meta.dirname, '..');
 /** Of each disk: a file that fills it is written in no time. */
 const DISK_MIB = 192;
 const STOP_MS = 20_000;
+const BUG =
+  /^.*"(?:event_dropped|http_handler_failed|message_unsendable|identity_clone|row_lost|hint_lost)".*$/gm;
 const TOKEN = 'chaos';
 export const AUTHORIZATION = { authorization: `Bearer ${TOKEN}` };
 
@@ -25,6 +28,8 @@ export class Pods {
   private readonly machines: Machines;
   private readonly directory: string;
   private readonly children = new Map<string, Child>();
+  private readonly killed = new Set<Child>();
+  private readonly died: string[] = [];
   private readonly specs: ReadonlyMap<string, ChildSpec>;
 
   constructor(machines: Machines, directory: string) {
@@ -73,15 +78,25 @@ export class Pods {
     return `http://${this.machines.address(coordinator)}:8080`;
   }
 
-  /** Nothing when it runs. */
   start(name: string): void {
-    const spec = this.specs.get(name);
-    if (spec !== undefined && this.children.get(name)?.hasExited !== false)
-      this.children.set(name, new Child(spec, () => undefined));
+    const child = new Child(must(this.specs.get(name), name), () => {
+      if (!this.killed.has(child)) this.died.push(name);
+    });
+    this.children.set(name, child);
+  }
+
+  /** What pods did that no fault excuses. */
+  get violations(): readonly string[] {
+    const bugs = [...this.specs.values()].flatMap(
+      ({ logFile }) => readFileSync(logFile, 'utf8').match(BUG) ?? [],
+    );
+    return [...this.died.map((name) => `${name} ended by itself`), ...bugs];
   }
 
   signal(name: string, signal: NodeJS.Signals): void {
-    this.children.get(name)?.signal(signal);
+    const child = must(this.children.get(name), name);
+    if (signal === 'SIGKILL') this.killed.add(child);
+    child.signal(signal);
   }
 
   async isReady(name: string): Promise<boolean> {
@@ -97,11 +112,7 @@ export class Pods {
   /** Until {@link empty}, the pod's disk has no room. */
   fill(name: string): void {
     // It ends with an error when the disk is full, which is what it is for.
-    try {
-      execFileSync('dd', ['if=/dev/zero', `of=${this.filler(name)}`, 'bs=1M'], { stdio: 'ignore' });
-    } catch {
-      // As said.
-    }
+    spawnSync('dd', ['if=/dev/zero', `of=${this.filler(name)}`, 'bs=1M'], { stdio: 'ignore' });
   }
 
   empty(name: string): void {

@@ -15,6 +15,7 @@ export class Liar {
   private readonly cluster: string;
   private readonly mouth: Transport;
   private readonly prng: Prng;
+  private readonly lies = new WeakSet<Uint8Array>();
   private heard = 0;
   private said = 0;
 
@@ -43,14 +44,16 @@ export class Liar {
     const boot = LIE + life.toString(36).padStart(11 - LIE.length, '0');
     const builder = new FrameBuilder();
     builder.begin({ ...header, boot, toBoot: undefined, number });
-    const frame = Buffer.concat([builder.finish(), mutated(messages, other.bytes, this.prng)]);
+    const head = number % 16 === 0 ? mutated(builder.finish(), other.bytes, this.prng) : builder.finish();
+    const frame = Buffer.concat([head, mutated(messages, other.bytes, this.prng)]);
+    this.lies.add(frame);
     this.mouth.send(sample.subject, frame, 0);
     return frame;
   }
 
   private keep(pod: Address, bytes: Uint8Array): void {
-    const { role, boot } = readHeader(new Reader(bytes));
-    if (boot.startsWith(LIE) || (this.heard >= KEPT_MAX && this.prng.u32() % 100 > 0)) return;
+    if (this.lies.has(bytes) || (this.heard >= KEPT_MAX && this.prng.u32() % 100 > 0)) return;
+    const { role } = readHeader(new Reader(bytes));
     const subject = subjectOf(this.cluster, role, pod);
     this.kept[this.heard++ % KEPT_MAX] = { subject, bytes: bytes.slice() };
   }

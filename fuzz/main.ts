@@ -15,7 +15,7 @@ import { badRequest, samples, send } from './requests.ts';
  * have. That is kept in `.scratch/`.
  */
 const MB_MAX = 512;
-const AT_ONCE = 16;
+const AT_ONCE = 64;
 const PODS: readonly Address[] = [
   { role: 'coordinator', name: 'coordinator-0', boot: undefined },
   ...['storage-0', 'storage-1', 'storage-2'].map((name) => ({
@@ -25,7 +25,7 @@ const PODS: readonly Address[] = [
   })),
 ];
 /** The alarms of a machine that met its own bug. */
-const BUGS = ['event_dropped', 'machine_discarded'];
+const BUGS = ['event_dropped', 'machine_discarded', 'http_handler_failed'];
 
 program
   .description('Look for input that breaks a pod')
@@ -36,6 +36,7 @@ const { seconds, seed } = program.opts<{ readonly seconds: number; readonly seed
 const prng = new Prng(seed);
 let last: readonly Uint8Array[] = [];
 let mbMost = 0;
+let served = 0;
 
 function broken(what: string): never {
   const directory = join(import.meta.dirname, '../.scratch', `fuzz-${seed}`);
@@ -93,22 +94,29 @@ await phase('requests', async ({ url }) => {
   const others = `${url}/v1/kv/others/k`;
   await fetch(`${url}/v1/kv/b/k`, { method: 'PUT', body: 'v' });
   const context = (await fetch(`${url}/v1/kv/b/k`)).headers.get('circlet-context') ?? '';
-  const good = samples(context);
+  await fetch(`${url}/v1/kv/b/l`, { method: 'PUT', body: 'v' });
+  const { cursor } = (await (await fetch(`${url}/v1/kv/b?limit=1`)).json()) as { readonly cursor: string };
+  const good = samples(context, cursor);
+  let othersContext = {};
   return {
     async round() {
       last = Array.from({ length: AT_ONCE }, () => badRequest(good, prng));
       const answers = await Promise.all(last.map((bytes) => send(port, bytes)));
+      served += answers.filter((answer) => answer.startsWith('HTTP/1.1 204')).length;
       const bug = answers.findIndex((answer) => answer.startsWith('HTTP/1.1 500'));
       if (bug >= 0) {
         last = last.slice(bug, bug + 1);
         broken(`a request is a 500: ${answers[bug]}`);
       }
-      const { status } = await fetch(others, { method: 'PUT', body: 'v' });
+      const { status, headers } = await fetch(others, { method: 'PUT', body: 'v', headers: othersContext });
+      othersContext = { 'circlet-context': headers.get('circlet-context') };
       if (status !== 204) broken(`somebody else gets ${status}`);
       return AT_ONCE;
     },
   };
 });
+
+if (served === 0) broken('no write was answered, so nothing behind the parsers was tried');
 
 await phase('frames', async ({ url, bus }) => {
   const liar = new Liar(bus, 'local', PODS, prng);
@@ -120,7 +128,7 @@ await phase('frames', async ({ url, bus }) => {
         fetch(value, { method: 'PUT', body: 'v', signal: AbortSignal.timeout(500) }).catch(() => undefined),
         fetch(value, { signal: AbortSignal.timeout(500) }).catch(() => undefined),
       ]);
-      last = Array.from({ length: 10 * AT_ONCE }, () => liar.lie() ?? new Uint8Array(0));
+      last = Array.from({ length: 2 * AT_ONCE }, () => liar.lie() ?? new Uint8Array(0));
       await new Promise((wake) => setImmediate(wake));
       return last.length;
     },

@@ -7,11 +7,11 @@ interface Sample {
   readonly body: string;
 }
 
-const put = { op: 'put', bucket: 'b', key: 'k', valueBase64: 'dg==', meta: { a: 'b' } };
-const batch = JSON.stringify({ operations: [put, { op: 'get', bucket: 'b', key: 'k' }], r: 2 });
+const put = { op: 'put', bucket: 'b', key: 'k', valueBase64: 'dg==', contentType: 'text/plain' };
+const batch = JSON.stringify({ operations: [put, { op: 'get', bucket: 'b', key: 'k' }] });
 
 /** Requests that are in order, of each kind that there is. */
-export function samples(context: string): readonly Sample[] {
+export function samples(context: string, cursor: string): readonly Sample[] {
   const json = 'Content-Type: application/json';
   return [
     {
@@ -29,9 +29,15 @@ export function samples(context: string): readonly Sample[] {
     },
     { head: `DELETE /v1/kv/b/k HTTP/1.1\r\nCirclet-Context: ${context}\r\nIf-Match: "x"`, body: '' },
     { head: 'GET /v1/kv/b?limit=10&values=1&prefix=a HTTP/1.1', body: '' },
+    { head: `GET /v1/kv/b?limit=1&cursor=${cursor} HTTP/1.1`, body: '' },
+    {
+      head: 'PUT /v1/kv/b/parts HTTP/1.1\r\nContent-Type: multipart/mixed; boundary=x',
+      body: '--x\r\nContent-Type: text/plain\r\n\r\none\r\n--x\r\n\r\ntwo\r\n--x--\r\n',
+    },
+    { head: 'GET /v1/kv/b/parts HTTP/1.1\r\nAccept: multipart/mixed', body: '' },
     { head: `POST /v1/batch HTTP/1.1\r\n${json}`, body: batch },
     {
-      head: `PUT /v1/buckets/b HTTP/1.1\r\n${json}`,
+      head: `PUT /v1/buckets/c HTTP/1.1\r\n${json}`,
       body: '{"r": 2, "w": 2, "reconcile": "lww", "ttlSeconds": 60}',
     },
     {
@@ -58,16 +64,19 @@ export function badRequest(of: readonly Sample[], prng: Prng): Uint8Array {
   return isWhole ? mutated(all, bytes(other.head), prng) : all;
 }
 
+const PATIENCE_MS = 250;
+
 /** What comes back, as far as it does before the connection ends. */
 export function send(port: number, request: Uint8Array): Promise<string> {
   return new Promise((resolve) => {
     const chunks: Buffer[] = [];
     const socket = connect({ port, host: '127.0.0.1' });
-    socket.setTimeout(5_000, () => socket.destroy());
+    // Not at once: a server drops the answer to who has hung up. But it waits for the rest of a request that was cut.
+    socket.setTimeout(PATIENCE_MS, () => socket.destroy());
     socket.on('data', (chunk: Buffer) => chunks.push(chunk));
     // A connection that is closed in our face is an answer too.
     socket.on('error', () => undefined);
     socket.on('close', () => resolve(Buffer.concat(chunks).toString('latin1')));
-    socket.end(request);
+    socket.write(request);
   });
 }

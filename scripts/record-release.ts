@@ -5,7 +5,7 @@ import { toHex } from '@circlet/shared/codec/bytes.ts';
 import { decodeFrame, FrameBuilder } from '@circlet/shared/protocol/frame.ts';
 import { wireLayout } from '@circlet/shared/protocol/message.ts';
 import { anyHeader, anyKinds } from '@circlet/shared/protocol/messages.case.ts';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 
 /** Run on the commit of a release: writes down what it says on the wire, for the tests of the next one. */
 const frames = Object.values(anyKinds).flatMap((kind, seed) =>

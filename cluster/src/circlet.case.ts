@@ -14,7 +14,8 @@ export async function circlet<T>(cluster: LocalCluster, ...args: readonly string
 
 /** What it prints. */
 export async function circletSays({ layout }: LocalCluster, ...args: readonly string[]): Promise<string> {
-  const { adminPort } = must(layout.coordinators[0], 'there is one');
-  const { stdout } = await run(process.execPath, [CLI, ...args, '--admin', `http://127.0.0.1:${adminPort}`]);
+  const { port, adminPort } = must(layout.coordinators[0], 'there is one');
+  const env = { CIRCLET_URL: `http://127.0.0.1:${port}`, CIRCLET_ADMIN_URL: `http://127.0.0.1:${adminPort}` };
+  const { stdout } = await run(process.execPath, [CLI, ...args], { env });
   return stdout;
 }

@@ -1,4 +1,7 @@
+import { execFileSync } from 'node:child_process';
+import { join } from 'node:path';
 import { afterAll, beforeAll, expect, it } from 'vitest';
+import { circletSays } from './circlet.case.ts';
 import { call, nodes, until } from './http.case.ts';
 import { type LocalCluster, startLocalCluster } from './local-cluster.ts';
 
@@ -15,19 +18,31 @@ beforeAll(async () => {
 afterAll(() => cluster.down());
 
 const members = async () => (await nodes(url)).map(({ name }) => name).toSorted();
-const untilMembers = (...names: readonly string[]) =>
-  until(
-    `members are ${names.join()}`,
-    async () => {
-      const { move } = (await (await fetch(`${url}/v1/cluster`)).json()) as { readonly move?: unknown };
-      return (await members()).join() === names.join() && (move ?? null) === null;
-    },
-    90_000,
-  );
+
+async function untilMembers(...names: readonly string[]): Promise<void> {
+  await until(`members are ${names.join()}`, async () => (await members()).join() === names.join(), 90_000);
+  await circletSays(cluster, 'cluster', 'watch', '--every', '100ms');
+}
 
 async function expectAll(): Promise<void> {
   for (let i = 0; i < 50; i++)
     expect((await call('GET', `${url}/v1/kv/b/${i}?r=quorum`)).body.toString()).toBe(`v${i}`);
+}
+
+/** As the init container of the component `restore`. */
+function restoreIfAny(name: string): string {
+  const { shape, secretsFile } = cluster.layout;
+  const entry = join(import.meta.dirname, '../../storage/bin/storage.mjs');
+  const env = {
+    CIRCLET_NAME: name,
+    CIRCLET_CLUSTER: 'local',
+    CIRCLET_SECRETS_FILE: secretsFile,
+    CIRCLET_DATA_DIR: join(shape.dataDir, name),
+  };
+  return execFileSync(process.execPath, [entry, 'restore', join(shape.dataDir, 'backups'), '--if-any'], {
+    env,
+    encoding: 'utf8',
+  });
 }
 
 it('two pods that are started are taken in together, and one that is drained comes back when it is started', async () => {
@@ -35,7 +50,9 @@ it('two pods that are started are taken in together, and one that is drained com
   await Promise.all(['n4', 'n5'].map((name) => cluster.supervisor.addStorage(name)));
   await untilMembers('n4', 'n5', 'storage-0', 'storage-1', 'storage-2');
   await expectAll();
+  await circletSays(cluster, 'backup', '--all');
   await cluster.supervisor.drain('n5');
+  for (const name of ['n4', 'n5']) expect(restoreIfAny(name)).toContain('it stays as it is');
   expect(await members()).toEqual(['n4', 'storage-0', 'storage-1', 'storage-2']);
   await expectAll();
   await cluster.supervisor.start('n5');

@@ -6,7 +6,7 @@ import { must } from '@circlet/shared/assert.ts';
 import { INSTRUMENTS, type Instrument } from '@circlet/otel/instruments.ts';
 import { exportTo, type Receiver, startReceiver } from '@circlet/otel/receiver/receiver.ts';
 import { type StoredSpan, TraceStore } from '@circlet/otel/receiver/trace-store.ts';
-import { afterAll, beforeAll, describe, expect, it } from 'vitest';
+import { afterAll, beforeAll, beforeEach, describe, expect, it } from 'vitest';
 import { circlet, circletSays } from './circlet.case.ts';
 import { call, nodes, preferenceList, until } from './http.case.ts';
 import { type LocalCluster, startLocalCluster } from './local-cluster.ts';
@@ -31,6 +31,9 @@ beforeAll(async () => {
     env: { ...exportTo(receiver), CIRCLET_LOG_LEVEL: 'debug' },
   });
   [url = ''] = cluster.urls;
+});
+
+beforeEach(async () => {
   // The coordinator has heard of every pod that it is ready; and what is said of the bucket is read once, and kept.
   await until('nobody is passed over', async () => {
     const answer = await fetch(`${url}/v1/kv/b/first?explain=1`);
@@ -204,7 +207,10 @@ describe('one trace', () => {
     for (let i = 0; i < 8; i++) await call('PUT', `${url}/v1/kv/b/unread-${i}?w=1`, 'v', unread.headers);
     await cluster.supervisor.start(owner);
     const { id, headers } = traced();
-    await call('GET', `${url}/v1/kv/b/behind?r=3`, undefined, headers);
+    await until(
+      'all three are read',
+      async () => (await call('GET', `${url}/v1/kv/b/behind?r=3`, undefined, headers)).status === 200,
+    );
     await until('it is told', () => isLinked('read repair', id), 10_000);
     await until('what nobody has read is repaired too', () => isLinked('anti-entropy', unread.id), 60_000);
     await cluster.supervisor.start(fallback);
@@ -213,9 +219,9 @@ describe('one trace', () => {
 
 it('circlet explain draws who was asked, and what each said', async () => {
   const [owner] = await preferenceList(url, 'b', 'drawn');
-  const put = await circletSays(cluster, '--url', url, 'explain', 'put', 'b', 'drawn', 'v');
+  const put = await circletSays(cluster, 'explain', 'put', 'b', 'drawn', 'v');
   expect(put).toMatch(/^write: 2 of 3 needed[^]* lead .*=.* minted[^]*trace [0-9a-f]{32}/m);
-  const get = await circletSays(cluster, '--url', url, 'explain', 'get', 'b', 'drawn');
+  const get = await circletSays(cluster, 'explain', 'get', 'b', 'drawn');
   expect(get).toMatch(new RegExp(`^${owner} +owner`, 'm'));
 });
 
@@ -273,7 +279,7 @@ it('the handoff to a pod that joins is linked to the writes that it moves', asyn
     await circlet(cluster, 'cluster', 'commit', digest, 'join', 'n5');
     return true;
   });
-  await until('it is told', () => isLinked('refill', id), 60_000);
+  await expect.poll(() => isLinked('refill', id), { timeout: 60_000 }).toBe(true);
 });
 
 describe('a collector', () => {

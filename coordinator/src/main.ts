@@ -60,6 +60,7 @@ async function main(): Promise<void> {
     role: 'coordinator',
     name,
     credentials,
+    notice,
   });
   const pod = new CoordinatorPod({
     name,

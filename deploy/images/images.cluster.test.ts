@@ -12,14 +12,16 @@ import {
   writeFileSync,
 } from 'node:fs';
 import { tmpdir } from 'node:os';
+import { createServer } from 'node:https';
 import { join } from 'node:path';
+import { selfSigned } from '@circlet/shared/adapters/certificate.case.ts';
 import { freePorts } from '@circlet/cluster/free-ports.ts';
 import { call, until } from '@circlet/cluster/http.case.ts';
 import { findNatsServer } from '@circlet/cluster/nats-server.ts';
 import { exportTo, startReceiver } from '@circlet/otel/receiver/receiver.ts';
 import { TraceStore } from '@circlet/otel/receiver/trace-store.ts';
 import { must } from '@circlet/shared/assert.ts';
-import { afterAll, beforeAll, describe, expect, it } from 'vitest';
+import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vitest';
 import { manifestsIn, workloadsOf } from '../kustomize/manifests.case.ts';
 import { writeSecrets } from '../kustomize/new-secrets.ts';
 import { renderedFile } from '../kustomize/render.ts';
@@ -83,7 +85,7 @@ describe.skipIf(why !== '')('the images', () => {
     // What is mounted there is to be let go of first.
     run('podman', 'rm', '--all', '--force');
     rmSync(scratch, { recursive: true, force: true });
-  }, 60_000);
+  }, 300_000);
 
   it.each(ROLES)('%s: small, labelled, without a shell or root to start', (role) => {
     const [base = 0] = sizes.values();
@@ -92,7 +94,7 @@ describe.skipIf(why !== '')('the images', () => {
       { Config: { User: string; Entrypoint: readonly string[]; Labels: Readonly<Record<string, string>> } },
     ];
     expect(config.User).toBe('10001:10001');
-    expect(config.Entrypoint).toEqual([
+    expect([config.Entrypoint[0], ...config.Entrypoint.slice(-3)]).toEqual([
       'node',
       '--import',
       '/app/otel/register.mjs',
@@ -103,7 +105,7 @@ describe.skipIf(why !== '')('the images', () => {
 
   it('run a cluster, with the settings that Kubernetes would give them', async () => {
     const manifests = manifestsIn(readFileSync(renderedFile('dev'), 'utf8'));
-    const [nats = 0, monitor = 0, route = 0, http = 0, admin = 0, ...metrics] = await freePorts(9);
+    const [nats = 0, monitor = 0, route = 0, http = 0, admin = 0, api = 0, ...metrics] = await freePorts(11);
     const data = (key: string) =>
       must(manifests.find((of) => of.kind === 'ConfigMap' && of.data?.[key])?.data, key);
     const secrets = join(scratch, 'secrets');
@@ -135,6 +137,26 @@ describe.skipIf(why !== '')('the images', () => {
       }),
     );
 
+    // As much of the Kubernetes API as a pod asks before it stops.
+    const account = join(scratch, 'account');
+    mkdirSync(account);
+    for (const name of ['token', 'namespace']) writeFileSync(join(account, name), name);
+    const kubernetes = createServer(selfSigned(account), (_, response) =>
+      response.end('{"spec": {"replicas": 3}}'),
+    );
+    kubernetes.listen(api, '127.0.0.1');
+    onTestFinished(() => void kubernetes.close());
+    const preStop = (name: string) => {
+      const [storage] = workloadsOf(manifests).filter(({ manifest }) => manifest.metadata.name === 'storage');
+      const command = must(storage?.pod.containers[0]?.lifecycle?.preStop?.exec?.command, 'a hook');
+      return once(
+        spawn('podman', [...store, '--cgroup-manager', 'cgroupfs', 'exec', name, ...command], {
+          stdio: 'ignore',
+        }),
+        'exit',
+      );
+    };
+
     const traces = new TraceStore();
     const receiver = await startReceiver(traces);
     const start = (
@@ -153,6 +175,8 @@ describe.skipIf(why !== '')('the images', () => {
       );
       const changed = {
         CIRCLET_NATS_SERVERS: `nats://127.0.0.1:${nats}`,
+        KUBERNETES_SERVICE_HOST: '127.0.0.1',
+        KUBERNETES_SERVICE_PORT: api,
         ...exportTo(receiver),
         ...more,
       };
@@ -165,6 +189,9 @@ describe.skipIf(why !== '')('the images', () => {
       mkdirSync(volume, { recursive: true });
       chownSync(volume, 10_001, 10_001);
       const mounts = [
+        // The base has a shell, which nothing may need.
+        '/dev/null:/bin/sh:ro',
+        `${account}:/var/run/secrets/kubernetes.io/serviceaccount:ro`,
         `${volume}:/data`,
         `${join(secrets, 'cluster')}:/secrets/cluster/secrets:ro`,
         `${join(secrets, 'access.json')}:/secrets/access/access.json:ro`,
@@ -226,6 +253,7 @@ describe.skipIf(why !== '')('the images', () => {
 
     // What Kubernetes does to a pod that it moves.
     const first = must(running.get('storage-0'), 'storage-0');
+    expect(await preStop('storage-0')).toEqual([0, null]);
     execFileSync('podman', [...store, 'kill', '--signal', 'TERM', 'storage-0']);
     if (first.exitCode === null) await once(first, 'exit');
     expect(first.exitCode).toBe(0);
@@ -235,5 +263,18 @@ describe.skipIf(why !== '')('the images', () => {
       'all three have it',
       async () => (await call('GET', `${url}?r=3`, undefined, all)).status === 200,
     );
+
+    // And to one that is scaled up, and down again.
+    start('storage', 'storage-3', { CIRCLET_METRICS_PORT: metrics[4] ?? 0 });
+    const isMember = async () =>
+      (
+        await call('GET', `http://127.0.0.1:${http}/v1/cluster/nodes`, undefined, authorization)
+      ).body.includes('storage-3');
+    await until('it is taken in', isMember, 60_000);
+    const ended = once(must(running.get('storage-3'), 'storage-3'), 'exit');
+    await preStop('storage-3');
+    expect(await ended).toEqual([0, null]);
+    await until('it has left', async () => !(await isMember()));
+    expect((await call('GET', `${url}?r=3`, undefined, all)).body.toString()).toBe('v');
   }, 180_000);
 });

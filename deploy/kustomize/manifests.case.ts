@@ -9,6 +9,7 @@ export interface Selector {
   readonly matchExpressions?: readonly { readonly key: string; readonly values: readonly string[] }[];
 }
 export interface Container {
+  readonly lifecycle?: { readonly preStop?: { readonly exec?: { readonly command: readonly string[] } } };
   readonly name: string;
   readonly image: string;
   readonly args?: readonly string[];

@@ -1,6 +1,9 @@
 apiVersion: kustomize.config.k8s.io/v1alpha1
 kind: Component
 # The rules, and the dashboards as Grafana's sidecar takes them.
+generatorOptions:
+  # Others find them by name.
+  disableNameSuffixHash: true
 configMapGenerator:
   - name: circlet-alerts
     files:

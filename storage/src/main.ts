@@ -1,4 +1,4 @@
-import { readdirSync, rmSync } from 'node:fs';
+import { readdirSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { connectNats } from '@circlet/shared/adapters/nats-transport.ts';
 import { readSecrets, SecretsError } from '@circlet/shared/adapters/secrets.ts';
@@ -10,7 +10,7 @@ import { sendLastSpans } from '@circlet/otel/last-spans.ts';
 import { createLogger, logNotice } from '@circlet/otel/log.ts';
 import { Telemetry } from '@circlet/otel/telemetry.ts';
 import { BackupUnusable } from './backup/manifest.ts';
-import { restore, RESTORE_HELP } from './backup/restore-command.ts';
+import { LEFT_FILE, restore, RESTORE_HELP } from './backup/restore-command.ts';
 import { storageOptions } from './options.ts';
 import { StoragePod } from './pod.ts';
 import { StoreUnusable } from './sqlite/errors.ts';
@@ -55,6 +55,7 @@ async function main(): Promise<void> {
     role: 'storage',
     name: options.name,
     credentials,
+    notice: (notice) => logNotice(logger, notice),
   });
   const pod = new StoragePod({
     name: options.name,
@@ -99,6 +100,7 @@ async function main(): Promise<void> {
       stop();
     },
   });
+  rmSync(join(options.dataDir, LEFT_FILE), { force: true });
   telemetry.observe(() => pod.readings);
   const ready = () => ({
     ...(pod.draining !== undefined && { draining: pod.draining }),
@@ -129,6 +131,7 @@ async function main(): Promise<void> {
 
 /** With its log and whatever was set aside; nothing else that is in the directory. */
 function removeStore(dataDir: string): void {
+  writeFileSync(join(dataDir, LEFT_FILE), '');
   for (const name of readdirSync(dataDir)) if (name.startsWith(STORE_FILE)) rmSync(join(dataDir, name));
 }
 

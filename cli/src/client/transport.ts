@@ -91,6 +91,7 @@ async function send(
   return await new Promise<HttpAnswer>((resolve, reject) => {
     const outgoing = secure ? https.request(options) : http.request(options);
     let connected = false;
+    let isAnswered = false;
     let movedBytes = 0;
     let timer: NodeJS.Timeout;
 
@@ -122,7 +123,8 @@ async function send(
       else onConnected();
     });
     outgoing.on('finish', () => {
-      if (connected) watchSilence();
+      // Over TLS that can be behind the answer, and the timer would keep the process alive.
+      if (connected && !isAnswered) watchSilence();
     });
     outgoing.on('error', (error) => fail(reasonOf(error)));
     outgoing.on('response', (incoming) => {
@@ -135,6 +137,7 @@ async function send(
       });
       incoming.on('error', (error) => fail(reasonOf(error)));
       incoming.on('end', () => {
+        isAnswered = true;
         clearTimeout(timer);
         const [only] = chunks;
         const body = chunks.length === 1 && only !== undefined ? only : Buffer.concat(chunks, bytes);

@@ -6,7 +6,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import type { Notice } from '@circlet/shared/machine.ts';
 import { exportJWK, generateKeyPair, SignJWT } from 'jose';
-import { afterAll, beforeAll, describe, expect, it, vi } from 'vitest';
+import { afterAll, beforeAll, describe, expect, it, onTestFinished, vi } from 'vitest';
 import { type TestApp, testApp } from '../http/app.case.ts';
 import { type Access, AccessError, parseAccess, watchAccess } from './access-file.ts';
 import { Allowance } from './allowance.ts';
@@ -112,7 +112,7 @@ it('an allowance is for a second at most, and says how long to wait', () => {
 
 function guarded(issuer?: Issuer): TestApp {
   const clock = { ms: 0 };
-  const gate = new Gate({ monotonicMs: () => clock.ms, wallClockMs: () => 0, issuer });
+  const gate = new Gate({ monotonicMs: () => clock.ms, wallClockMs: () => Date.now(), issuer });
   gate.adopt(access());
   return testApp({ gate });
 }
@@ -309,6 +309,26 @@ describe('an issuer of JWTs', () => {
       asked.mockRestore();
       clock.mockRestore();
     }
+  });
+
+  it.each([
+    ['has withdrawn its key', () => Response.json({ keys: [] }), 401],
+    ['is away', () => new Response('', { status: 503 }), 404],
+  ])('is asked again after minutes, when it %s', async (_, answer, status) => {
+    onTestFinished(() => void vi.restoreAllMocks());
+    const test = guarded(new Oidc(options()));
+    const jwt = await token({});
+    expect(await ask(test, jwt, 'GET /v1/kv/carts/1')).toBe(404);
+    vi.spyOn(globalThis, 'fetch').mockResolvedValue(answer());
+    const laterMs = Date.now() + 6 * 60_000;
+    vi.spyOn(Date, 'now').mockReturnValue(laterMs);
+    expect(await ask(test, jwt, 'GET /v1/kv/carts/1')).toBe(status);
+  });
+
+  it('that answers with a web page vouches for nobody', async () => {
+    onTestFinished(() => void vi.restoreAllMocks());
+    vi.spyOn(globalThis, 'fetch').mockResolvedValue(new Response('<html>'));
+    expect(await ask(guarded(new Oidc(options())), 'a.b.c', 'GET /v1/kv/carts/1')).toBe(401);
   });
 
   it('that cannot be reached vouches for nobody, and is told to operators', async () => {

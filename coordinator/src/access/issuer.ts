@@ -16,6 +16,8 @@ const FETCH_MS_MAX = 5_000;
 const AGAIN_MS = 30_000;
 /** For so long its keys are good while it is away. */
 const KEYS_MS = 24 * 3_600_000;
+/** While it is there, a key that it has withdrawn is believed for so long, and so is a token that was checked with it. */
+const FRESH_MS = 5 * 60_000;
 const CLOCK_SECONDS_OFF = 30;
 
 class Unreachable extends Error {
@@ -26,6 +28,7 @@ export class Oidc implements Issuer {
   private readonly options: OidcOptions;
   private keys: Promise<ReturnType<typeof createRemoteJWKSet>> | undefined;
   private againMs = 0;
+  private freshUntilMs = 0;
 
   constructor(options: OidcOptions) {
     this.options = options;
@@ -34,28 +37,47 @@ export class Oidc implements Issuer {
   async verify(token: string): Promise<Vouched | undefined> {
     const { issuer, audience, rolesClaim } = this.options;
     try {
-      this.keys ??= this.discover();
-      const { payload } = await jwtVerify(token, await this.keys, {
+      const { payload } = await jwtVerify(token, await this.freshKeys(), {
         issuer,
         audience,
         clockTolerance: CLOCK_SECONDS_OFF,
         requiredClaims: ['sub', 'exp'],
       });
       const { sub = '', exp = 0, [rolesClaim]: roles } = payload;
-      return { subject: sub, roles: namesIn(roles, rolesClaim), untilMs: exp * 1000 };
+      return {
+        subject: sub,
+        roles: namesIn(roles, rolesClaim),
+        untilMs: Math.min(exp * 1000, Date.now() + FRESH_MS),
+      };
     } catch (error) {
       // Whose token is not valid hears no more than that. That the provider cannot be asked has been told to operators.
-      if (error instanceof errors.JOSEError || error instanceof Unreachable) return undefined;
+      if (isExpected(error)) return undefined;
       throw error;
     }
+  }
+
+  private async freshKeys(): Promise<ReturnType<typeof createRemoteJWKSet>> {
+    const keys = await (this.keys ??= this.discover());
+    if (Date.now() < this.freshUntilMs) return keys;
+    this.freshUntilMs = Date.now() + FRESH_MS;
+    await keys.reload().catch((error: unknown) => {
+      // Those that there are stay good while it is away.
+      if (!isExpected(error)) throw error;
+    });
+    return keys;
   }
 
   private async discover(): Promise<ReturnType<typeof createRemoteJWKSet>> {
     try {
       const base = this.options.issuer.replace(/\/$/, '');
       const answer = await this.ask(`${base}/.well-known/openid-configuration`);
-      const { jwks_uri: keysAt } = (await answer.json()) as { readonly jwks_uri?: unknown };
-      if (typeof keysAt !== 'string' || (base.startsWith('https:') && !keysAt.startsWith('https:')))
+      const document = (await answer.json().catch(() => null)) as { readonly jwks_uri?: unknown } | null;
+      const keysAt = document?.jwks_uri;
+      if (
+        typeof keysAt !== 'string' ||
+        !URL.canParse(keysAt) ||
+        (base.startsWith('https:') && !keysAt.startsWith('https:'))
+      )
         throw this.unreachable('it names no jwks_uri in https');
       return createRemoteJWKSet(new URL(keysAt), {
         cacheMaxAge: KEYS_MS,
@@ -85,6 +107,8 @@ export class Oidc implements Issuer {
     return new Unreachable(reason);
   }
 }
+
+const isExpected = (error: unknown) => error instanceof errors.JOSEError || error instanceof Unreachable;
 
 /** A list of names, or one; `scope` is a string of several. */
 function namesIn(claim: unknown, of: string): readonly string[] {

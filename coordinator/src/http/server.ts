@@ -83,7 +83,12 @@ export function serveHttp(app: App, options: ServeOptions): Promise<HttpServer> 
   const server =
     tls === undefined
       ? createServer(nodeOptions(bounds))
-      : createSecureServer({ ...nodeOptions(bounds), ...tls, minVersion: 'TLSv1.2' });
+      : createSecureServer({
+          ...nodeOptions(bounds),
+          ...tls,
+          minVersion: 'TLSv1.2',
+          handshakeTimeout: bounds.headersTimeoutMs / 2,
+        });
   server.timeout = bounds.silenceTimeoutMs;
   server.maxConnections = bounds.connectionsMax;
   // Counted below instead: some versions of Node drop what exceeds their maximum in silence, an If-Match maybe.
@@ -157,6 +162,8 @@ function listenTo(server: Server, app: App, options: ServeOptions, bounds: Serve
   });
   // Whoever expects something that we do not know gets an answer all the same (RFC 9110, section 10.1.1).
   server.on('checkExpectation', (incoming, outgoing) => server.emit('request', incoming, outgoing));
+  // Before it is taken for a client's error: nothing can be said to who has not shaken hands.
+  server.prependListener('tlsClientError', (_: Error, socket: Socket) => socket.destroy());
   server.on('clientError', (error: ParserError, socket: Socket) => {
     // What we said of the rest would be taken for the answer to a request that is under way, and may have been a write.
     const isOwed = [...(open.get(socket) ?? [])].some(

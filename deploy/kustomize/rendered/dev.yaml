@@ -45,14 +45,14 @@ metadata:
   name: circlet-scale-reader
   namespace: circlet-dev
 rules:
-  - apiGroups:
-      - apps
-    resourceNames:
-      - storage
-    resources:
-      - statefulsets
-    verbs:
-      - get
+- apiGroups:
+  - apps
+  resourceNames:
+  - storage
+  resources:
+  - statefulsets
+  verbs:
+  - get
 ---
 apiVersion: rbac.authorization.k8s.io/v1
 kind: RoleBinding
@@ -67,9 +67,9 @@ roleRef:
   kind: Role
   name: circlet-scale-reader
 subjects:
-  - kind: ServiceAccount
-    name: storage
-    namespace: circlet-dev
+- kind: ServiceAccount
+  name: storage
+  namespace: circlet-dev
 ---
 apiVersion: v1
 data:
@@ -199,9 +199,9 @@ metadata:
   namespace: circlet-dev
 spec:
   ports:
-    - name: http
-      port: 80
-      targetPort: http
+  - name: http
+    port: 80
+    targetPort: http
   selector:
     app.kubernetes.io/component: coordinator
     app.kubernetes.io/name: circlet
@@ -216,9 +216,9 @@ metadata:
   namespace: circlet-dev
 spec:
   ports:
-    - name: admin
-      port: 8180
-      targetPort: admin
+  - name: admin
+    port: 8180
+    targetPort: admin
   selector:
     app.kubernetes.io/component: coordinator
     app.kubernetes.io/name: circlet
@@ -233,12 +233,12 @@ metadata:
   namespace: circlet-dev
 spec:
   ports:
-    - name: otlp
-      port: 4318
-      targetPort: otlp
-    - name: ui
-      port: 16686
-      targetPort: ui
+  - name: otlp
+    port: 4318
+    targetPort: otlp
+  - name: ui
+    port: 16686
+    targetPort: ui
   selector:
     app.kubernetes.io/component: tracing
     app.kubernetes.io/name: jaeger
@@ -254,15 +254,15 @@ metadata:
 spec:
   clusterIP: None
   ports:
-    - name: client
-      port: 4222
-      targetPort: client
-    - name: route
-      port: 6222
-      targetPort: route
-    - name: monitor
-      port: 8222
-      targetPort: monitor
+  - name: client
+    port: 4222
+    targetPort: client
+  - name: route
+    port: 6222
+    targetPort: route
+  - name: monitor
+    port: 8222
+    targetPort: monitor
   publishNotReadyAddresses: true
   selector:
     app.kubernetes.io/component: nats
@@ -279,9 +279,9 @@ metadata:
 spec:
   clusterIP: None
   ports:
-    - name: metrics
-      port: 9464
-      targetPort: metrics
+  - name: metrics
+    port: 9464
+    targetPort: metrics
   publishNotReadyAddresses: true
   selector:
     app.kubernetes.io/component: storage
@@ -313,83 +313,83 @@ spec:
     spec:
       automountServiceAccountToken: false
       containers:
-        - env:
-            - name: CIRCLET_NAME
-              valueFrom:
-                fieldRef:
-                  fieldPath: metadata.name
-            - name: CIRCLET_HOST
-              value: 0.0.0.0
-            - name: CIRCLET_ADMIN_LISTEN
-              value: 0.0.0.0:8180
-            - name: CIRCLET_METRICS_HOST
-              value: 0.0.0.0
-            - name: CIRCLET_METRICS_PORT
-              value: "9464"
-            - name: CIRCLET_SECRETS_FILE
-              value: /secrets/cluster/secrets
-            - name: CIRCLET_ACCESS_FILE
-              value: /secrets/access/access.json
-            - name: CIRCLET_NATS_NKEY_FILE
-              value: /secrets/nats/seed
-          envFrom:
-            - configMapRef:
-                name: circlet-8896788cb5
-          image: circlet-coordinator:0.1.0
-          lifecycle:
-            preStop:
-              sleep:
-                seconds: 5
-          livenessProbe:
-            failureThreshold: 6
-            httpGet:
-              path: /healthz/live
-              port: metrics
-            periodSeconds: 10
-          name: coordinator
-          ports:
-            - containerPort: 8080
-              name: http
-            - containerPort: 8180
-              name: admin
-            - containerPort: 9464
-              name: metrics
-          readinessProbe:
-            failureThreshold: 2
-            httpGet:
-              path: /healthz/ready
-              port: metrics
-            periodSeconds: 2
-          resources:
-            limits:
-              memory: 512Mi
-            requests:
-              cpu: 50m
-              memory: 128Mi
-          securityContext:
-            allowPrivilegeEscalation: false
-            capabilities:
-              drop:
-                - ALL
-            readOnlyRootFilesystem: true
-          startupProbe:
-            failureThreshold: 300
-            httpGet:
-              path: /healthz/startup
-              port: metrics
-            periodSeconds: 2
-          volumeMounts:
-            - mountPath: /secrets/cluster
-              name: cluster
-              readOnly: true
-            - mountPath: /secrets/access
-              name: access
-              readOnly: true
-            - mountPath: /secrets/nats
-              name: nats
-              readOnly: true
-            - mountPath: /tmp
-              name: tmp
+      - env:
+        - name: CIRCLET_NAME
+          valueFrom:
+            fieldRef:
+              fieldPath: metadata.name
+        - name: CIRCLET_HOST
+          value: 0.0.0.0
+        - name: CIRCLET_ADMIN_LISTEN
+          value: 0.0.0.0:8180
+        - name: CIRCLET_METRICS_HOST
+          value: 0.0.0.0
+        - name: CIRCLET_METRICS_PORT
+          value: "9464"
+        - name: CIRCLET_SECRETS_FILE
+          value: /secrets/cluster/secrets
+        - name: CIRCLET_ACCESS_FILE
+          value: /secrets/access/access.json
+        - name: CIRCLET_NATS_NKEY_FILE
+          value: /secrets/nats/seed
+        envFrom:
+        - configMapRef:
+            name: circlet-8896788cb5
+        image: circlet-coordinator:0.1.0
+        lifecycle:
+          preStop:
+            sleep:
+              seconds: 5
+        livenessProbe:
+          failureThreshold: 6
+          httpGet:
+            path: /healthz/live
+            port: metrics
+          periodSeconds: 10
+        name: coordinator
+        ports:
+        - containerPort: 8080
+          name: http
+        - containerPort: 8180
+          name: admin
+        - containerPort: 9464
+          name: metrics
+        readinessProbe:
+          failureThreshold: 2
+          httpGet:
+            path: /healthz/ready
+            port: metrics
+          periodSeconds: 2
+        resources:
+          limits:
+            memory: 512Mi
+          requests:
+            cpu: 50m
+            memory: 128Mi
+        securityContext:
+          allowPrivilegeEscalation: false
+          capabilities:
+            drop:
+            - ALL
+          readOnlyRootFilesystem: true
+        startupProbe:
+          failureThreshold: 300
+          httpGet:
+            path: /healthz/startup
+            port: metrics
+          periodSeconds: 2
+        volumeMounts:
+        - mountPath: /secrets/cluster
+          name: cluster
+          readOnly: true
+        - mountPath: /secrets/access
+          name: access
+          readOnly: true
+        - mountPath: /secrets/nats
+          name: nats
+          readOnly: true
+        - mountPath: /tmp
+          name: tmp
       enableServiceLinks: false
       securityContext:
         runAsGroup: 10001
@@ -400,40 +400,40 @@ spec:
       serviceAccountName: coordinator
       terminationGracePeriodSeconds: 30
       topologySpreadConstraints:
-        - labelSelector:
-            matchLabels:
-              app.kubernetes.io/component: coordinator
-              app.kubernetes.io/name: circlet
-          matchLabelKeys:
-            - pod-template-hash
-          maxSkew: 1
-          topologyKey: topology.kubernetes.io/zone
-          whenUnsatisfiable: ScheduleAnyway
-        - labelSelector:
-            matchLabels:
-              app.kubernetes.io/component: coordinator
-              app.kubernetes.io/name: circlet
-          matchLabelKeys:
-            - pod-template-hash
-          maxSkew: 1
-          topologyKey: kubernetes.io/hostname
-          whenUnsatisfiable: ScheduleAnyway
+      - labelSelector:
+          matchLabels:
+            app.kubernetes.io/component: coordinator
+            app.kubernetes.io/name: circlet
+        matchLabelKeys:
+        - pod-template-hash
+        maxSkew: 1
+        topologyKey: topology.kubernetes.io/zone
+        whenUnsatisfiable: ScheduleAnyway
+      - labelSelector:
+          matchLabels:
+            app.kubernetes.io/component: coordinator
+            app.kubernetes.io/name: circlet
+        matchLabelKeys:
+        - pod-template-hash
+        maxSkew: 1
+        topologyKey: kubernetes.io/hostname
+        whenUnsatisfiable: ScheduleAnyway
       volumes:
-        - name: cluster
-          secret:
-            defaultMode: 292
-            secretName: circlet-cluster-hf8m7tf4ft
-        - name: access
-          secret:
-            defaultMode: 292
-            secretName: circlet-access
-        - name: nats
-          secret:
-            defaultMode: 292
-            secretName: circlet-nats-coordinator-h574f7tb98
-        - emptyDir:
-            sizeLimit: 64Mi
-          name: tmp
+      - name: cluster
+        secret:
+          defaultMode: 292
+          secretName: circlet-cluster-hf8m7tf4ft
+      - name: access
+        secret:
+          defaultMode: 292
+          secretName: circlet-access
+      - name: nats
+        secret:
+          defaultMode: 292
+          secretName: circlet-nats-coordinator-h574f7tb98
+      - emptyDir:
+          sizeLimit: 64Mi
+        name: tmp
 ---
 apiVersion: apps/v1
 kind: Deployment
@@ -459,37 +459,37 @@ spec:
     spec:
       automountServiceAccountToken: false
       containers:
-        - env:
-            - name: JAEGER_LISTEN_HOST
-              value: 0.0.0.0
-          image: jaegertracing/jaeger:2.20.0
-          name: jaeger
-          ports:
-            - containerPort: 4318
-              name: otlp
-            - containerPort: 16686
-              name: ui
-            - containerPort: 13133
-              name: health
-          readinessProbe:
-            httpGet:
-              path: /status
-              port: health
-          resources:
-            limits:
-              memory: 1Gi
-            requests:
-              cpu: 100m
-              memory: 512Mi
-          securityContext:
-            allowPrivilegeEscalation: false
-            capabilities:
-              drop:
-                - ALL
-            readOnlyRootFilesystem: true
-          volumeMounts:
-            - mountPath: /tmp
-              name: tmp
+      - env:
+        - name: JAEGER_LISTEN_HOST
+          value: 0.0.0.0
+        image: jaegertracing/jaeger:2.20.0
+        name: jaeger
+        ports:
+        - containerPort: 4318
+          name: otlp
+        - containerPort: 16686
+          name: ui
+        - containerPort: 13133
+          name: health
+        readinessProbe:
+          httpGet:
+            path: /status
+            port: health
+        resources:
+          limits:
+            memory: 1Gi
+          requests:
+            cpu: 100m
+            memory: 512Mi
+        securityContext:
+          allowPrivilegeEscalation: false
+          capabilities:
+            drop:
+            - ALL
+          readOnlyRootFilesystem: true
+        volumeMounts:
+        - mountPath: /tmp
+          name: tmp
       enableServiceLinks: false
       securityContext:
         runAsGroup: 10001
@@ -498,8 +498,8 @@ spec:
         seccompProfile:
           type: RuntimeDefault
       volumes:
-        - emptyDir: {}
-          name: tmp
+      - emptyDir: {}
+        name: tmp
 ---
 apiVersion: apps/v1
 kind: StatefulSet
@@ -525,72 +525,72 @@ spec:
     spec:
       automountServiceAccountToken: false
       containers:
-        - args:
-            - --config
-            - /etc/nats/nats.conf
-          env:
-            - name: POD_NAME
-              valueFrom:
-                fieldRef:
-                  fieldPath: metadata.name
-            - name: GOMAXPROCS
-              value: "1"
-            - name: GOMEMLIMIT
-              value: 200MiB
-          image: nats:2.14.5-alpine
-          lifecycle:
-            preStop:
-              exec:
-                command:
-                  - nats-server
-                  - --signal
-                  - ldm=/run/nats/nats.pid
-          livenessProbe:
-            failureThreshold: 6
-            httpGet:
-              path: /healthz
-              port: monitor
-            periodSeconds: 10
-          name: nats
-          ports:
-            - containerPort: 4222
-              name: client
-            - containerPort: 6222
-              name: route
-            - containerPort: 8222
-              name: monitor
-          readinessProbe:
-            httpGet:
-              path: /healthz
-              port: monitor
-            periodSeconds: 5
-          resources:
-            limits:
-              memory: 256Mi
-            requests:
-              cpu: 50m
-              memory: 128Mi
-          securityContext:
-            allowPrivilegeEscalation: false
-            capabilities:
-              drop:
-                - ALL
-            readOnlyRootFilesystem: true
-          startupProbe:
-            failureThreshold: 60
-            httpGet:
-              path: /healthz
-              port: monitor
-            periodSeconds: 2
-          volumeMounts:
-            - mountPath: /etc/nats
-              name: config
-              readOnly: true
-            - mountPath: /secrets/nats
-              name: keys
-              readOnly: true
-            - mountPath: /run/nats
-              name: run
+      - args:
+        - --config
+        - /etc/nats/nats.conf
+        env:
+        - name: POD_NAME
+          valueFrom:
+            fieldRef:
+              fieldPath: metadata.name
+        - name: GOMAXPROCS
+          value: "1"
+        - name: GOMEMLIMIT
+          value: 200MiB
+        image: nats:2.14.5-alpine
+        lifecycle:
+          preStop:
+            exec:
+              command:
+              - nats-server
+              - --signal
+              - ldm=/run/nats/nats.pid
+        livenessProbe:
+          failureThreshold: 6
+          httpGet:
+            path: /healthz
+            port: monitor
+          periodSeconds: 10
+        name: nats
+        ports:
+        - containerPort: 4222
+          name: client
+        - containerPort: 6222
+          name: route
+        - containerPort: 8222
+          name: monitor
+        readinessProbe:
+          httpGet:
+            path: /healthz
+            port: monitor
+          periodSeconds: 5
+        resources:
+          limits:
+            memory: 256Mi
+          requests:
+            cpu: 50m
+            memory: 128Mi
+        securityContext:
+          allowPrivilegeEscalation: false
+          capabilities:
+            drop:
+            - ALL
+          readOnlyRootFilesystem: true
+        startupProbe:
+          failureThreshold: 60
+          httpGet:
+            path: /healthz
+            port: monitor
+          periodSeconds: 2
+        volumeMounts:
+        - mountPath: /etc/nats
+          name: config
+          readOnly: true
+        - mountPath: /secrets/nats
+          name: keys
+          readOnly: true
+        - mountPath: /run/nats
+          name: run
       enableServiceLinks: false
       securityContext:
         runAsGroup: 10002
@@ -601,31 +601,31 @@ spec:
       serviceAccountName: nats
       terminationGracePeriodSeconds: 60
       topologySpreadConstraints:
-        - labelSelector:
-            matchLabels:
-              app.kubernetes.io/component: nats
-              app.kubernetes.io/name: circlet
-          maxSkew: 1
-          topologyKey: topology.kubernetes.io/zone
-          whenUnsatisfiable: ScheduleAnyway
-        - labelSelector:
-            matchLabels:
-              app.kubernetes.io/component: nats
-              app.kubernetes.io/name: circlet
-          maxSkew: 1
-          topologyKey: kubernetes.io/hostname
-          whenUnsatisfiable: ScheduleAnyway
+      - labelSelector:
+          matchLabels:
+            app.kubernetes.io/component: nats
+            app.kubernetes.io/name: circlet
+        maxSkew: 1
+        topologyKey: topology.kubernetes.io/zone
+        whenUnsatisfiable: ScheduleAnyway
+      - labelSelector:
+          matchLabels:
+            app.kubernetes.io/component: nats
+            app.kubernetes.io/name: circlet
+        maxSkew: 1
+        topologyKey: kubernetes.io/hostname
+        whenUnsatisfiable: ScheduleAnyway
       volumes:
-        - configMap:
-            name: nats-8hkk48d7t7
-          name: config
-        - name: keys
-          secret:
-            defaultMode: 292
-            secretName: circlet-nats-keys-c9b472d4kt
-        - emptyDir:
-            sizeLimit: 1Mi
-          name: run
+      - configMap:
+          name: nats-8hkk48d7t7
+        name: config
+      - name: keys
+        secret:
+          defaultMode: 292
+          secretName: circlet-nats-keys-c9b472d4kt
+      - emptyDir:
+          sizeLimit: 1Mi
+        name: run
 ---
 apiVersion: apps/v1
 kind: StatefulSet
@@ -654,84 +654,84 @@ spec:
     spec:
       automountServiceAccountToken: true
       containers:
-        - env:
-            - name: CIRCLET_NAME
-              valueFrom:
-                fieldRef:
-                  fieldPath: metadata.name
-            - name: CIRCLET_ZONE
-              valueFrom:
-                fieldRef:
-                  fieldPath: metadata.labels['topology.kubernetes.io/zone']
-            - name: CIRCLET_DATA_DIR
-              value: /data/store
-            - name: CIRCLET_JOINS_BY_ITSELF
-              value: "true"
-            - name: CIRCLET_METRICS_HOST
-              value: 0.0.0.0
-            - name: CIRCLET_METRICS_PORT
-              value: "9464"
-            - name: CIRCLET_SECRETS_FILE
-              value: /secrets/cluster/secrets
-            - name: CIRCLET_NATS_NKEY_FILE
-              value: /secrets/nats/seed
-          envFrom:
-            - configMapRef:
-                name: circlet-8896788cb5
-          image: circlet-storage:0.1.0
-          lifecycle:
-            preStop:
-              exec:
-                command:
-                  - node
-                  - /app/storage/bin/before-stop.mjs
-          livenessProbe:
-            failureThreshold: 6
-            httpGet:
-              path: /healthz/live
-              port: metrics
-            periodSeconds: 10
-            terminationGracePeriodSeconds: 30
-          name: storage
-          ports:
-            - containerPort: 9464
-              name: metrics
-          readinessProbe:
-            failureThreshold: 2
-            httpGet:
-              path: /healthz/ready
-              port: metrics
-            periodSeconds: 2
-          resources:
-            limits:
-              memory: 512Mi
-            requests:
-              cpu: 50m
-              memory: 128Mi
-          securityContext:
-            allowPrivilegeEscalation: false
-            capabilities:
-              drop:
-                - ALL
-            readOnlyRootFilesystem: true
-          startupProbe:
-            failureThreshold: 300
-            httpGet:
-              path: /healthz/startup
-              port: metrics
-            periodSeconds: 2
-            terminationGracePeriodSeconds: 30
-          volumeMounts:
-            - mountPath: /data
-              name: data
-            - mountPath: /secrets/cluster
-              name: cluster
-              readOnly: true
-            - mountPath: /secrets/nats
-              name: nats
-              readOnly: true
-            - mountPath: /tmp
-              name: tmp
+      - env:
+        - name: CIRCLET_NAME
+          valueFrom:
+            fieldRef:
+              fieldPath: metadata.name
+        - name: CIRCLET_ZONE
+          valueFrom:
+            fieldRef:
+              fieldPath: metadata.labels['topology.kubernetes.io/zone']
+        - name: CIRCLET_DATA_DIR
+          value: /data/store
+        - name: CIRCLET_JOINS_BY_ITSELF
+          value: "true"
+        - name: CIRCLET_METRICS_HOST
+          value: 0.0.0.0
+        - name: CIRCLET_METRICS_PORT
+          value: "9464"
+        - name: CIRCLET_SECRETS_FILE
+          value: /secrets/cluster/secrets
+        - name: CIRCLET_NATS_NKEY_FILE
+          value: /secrets/nats/seed
+        envFrom:
+        - configMapRef:
+            name: circlet-8896788cb5
+        image: circlet-storage:0.1.0
+        lifecycle:
+          preStop:
+            exec:
+              command:
+              - node
+              - /app/storage/bin/before-stop.mjs
+        livenessProbe:
+          failureThreshold: 6
+          httpGet:
+            path: /healthz/live
+            port: metrics
+          periodSeconds: 10
+          terminationGracePeriodSeconds: 30
+        name: storage
+        ports:
+        - containerPort: 9464
+          name: metrics
+        readinessProbe:
+          failureThreshold: 2
+          httpGet:
+            path: /healthz/ready
+            port: metrics
+          periodSeconds: 2
+        resources:
+          limits:
+            memory: 512Mi
+          requests:
+            cpu: 50m
+            memory: 128Mi
+        securityContext:
+          allowPrivilegeEscalation: false
+          capabilities:
+            drop:
+            - ALL
+          readOnlyRootFilesystem: true
+        startupProbe:
+          failureThreshold: 300
+          httpGet:
+            path: /healthz/startup
+            port: metrics
+          periodSeconds: 2
+          terminationGracePeriodSeconds: 30
+        volumeMounts:
+        - mountPath: /data
+          name: data
+        - mountPath: /secrets/cluster
+          name: cluster
+          readOnly: true
+        - mountPath: /secrets/nats
+          name: nats
+          readOnly: true
+        - mountPath: /tmp
+          name: tmp
       enableServiceLinks: false
       securityContext:
         fsGroup: 10001
@@ -744,41 +744,41 @@ spec:
       serviceAccountName: storage
       terminationGracePeriodSeconds: 86400
       topologySpreadConstraints:
-        - labelSelector:
-            matchLabels:
-              app.kubernetes.io/component: storage
-              app.kubernetes.io/name: circlet
-          maxSkew: 1
-          topologyKey: topology.kubernetes.io/zone
-          whenUnsatisfiable: ScheduleAnyway
-        - labelSelector:
-            matchLabels:
-              app.kubernetes.io/component: storage
-              app.kubernetes.io/name: circlet
-          maxSkew: 1
-          topologyKey: kubernetes.io/hostname
-          whenUnsatisfiable: ScheduleAnyway
+      - labelSelector:
+          matchLabels:
+            app.kubernetes.io/component: storage
+            app.kubernetes.io/name: circlet
+        maxSkew: 1
+        topologyKey: topology.kubernetes.io/zone
+        whenUnsatisfiable: ScheduleAnyway
+      - labelSelector:
+          matchLabels:
+            app.kubernetes.io/component: storage
+            app.kubernetes.io/name: circlet
+        maxSkew: 1
+        topologyKey: kubernetes.io/hostname
+        whenUnsatisfiable: ScheduleAnyway
       volumes:
-        - name: cluster
-          secret:
-            defaultMode: 292
-            secretName: circlet-cluster-hf8m7tf4ft
-        - name: nats
-          secret:
-            defaultMode: 292
-            secretName: circlet-nats-storage-h574f7tb98
-        - emptyDir:
-            sizeLimit: 64Mi
-          name: tmp
+      - name: cluster
+        secret:
+          defaultMode: 292
+          secretName: circlet-cluster-hf8m7tf4ft
+      - name: nats
+        secret:
+          defaultMode: 292
+          secretName: circlet-nats-storage-h574f7tb98
+      - emptyDir:
+          sizeLimit: 64Mi
+        name: tmp
   volumeClaimTemplates:
-    - metadata:
-        name: data
-      spec:
-        accessModes:
-          - ReadWriteOnce
-        resources:
-          requests:
-            storage: 20Gi
+  - metadata:
+      name: data
+    spec:
+      accessModes:
+      - ReadWriteOnce
+      resources:
+        requests:
+          storage: 20Gi
 ---
 apiVersion: policy/v1
 kind: PodDisruptionBudget

@@ -45,14 +45,14 @@ metadata:
   name: circlet-scale-reader
   namespace: circlet-production
 rules:
-  - apiGroups:
-      - apps
-    resourceNames:
-      - storage
-    resources:
-      - statefulsets
-    verbs:
-      - get
+- apiGroups:
+  - apps
+  resourceNames:
+  - storage
+  resources:
+  - statefulsets
+  verbs:
+  - get
 ---
 apiVersion: rbac.authorization.k8s.io/v1
 kind: RoleBinding
@@ -67,9 +67,9 @@ roleRef:
   kind: Role
   name: circlet-scale-reader
 subjects:
-  - kind: ServiceAccount
-    name: storage
-    namespace: circlet-production
+- kind: ServiceAccount
+  name: storage
+  namespace: circlet-production
 ---
 apiVersion: v1
 data:
@@ -199,7 +199,7 @@ data:
               runbook: docs/operations/alerts.md#circletpodrestarts
 kind: ConfigMap
 metadata:
-  name: circlet-alerts-4mkgdhc2h6
+  name: circlet-alerts
   namespace: circlet-production
 ---
 apiVersion: v1
@@ -1389,7 +1389,7 @@ kind: ConfigMap
 metadata:
   labels:
     grafana_dashboard: "1"
-  name: circlet-dashboards-ff8cf6htdt
+  name: circlet-dashboards
   namespace: circlet-production
 ---
 apiVersion: v1
@@ -1510,9 +1510,9 @@ metadata:
   namespace: circlet-production
 spec:
   ports:
-    - name: http
-      port: 80
-      targetPort: http
+  - name: http
+    port: 80
+    targetPort: http
   selector:
     app.kubernetes.io/component: coordinator
     app.kubernetes.io/name: circlet
@@ -1527,9 +1527,9 @@ metadata:
   namespace: circlet-production
 spec:
   ports:
-    - name: admin
-      port: 8180
-      targetPort: admin
+  - name: admin
+    port: 8180
+    targetPort: admin
   selector:
     app.kubernetes.io/component: coordinator
     app.kubernetes.io/name: circlet
@@ -1545,15 +1545,15 @@ metadata:
 spec:
   clusterIP: None
   ports:
-    - name: client
-      port: 4222
-      targetPort: client
-    - name: route
-      port: 6222
-      targetPort: route
-    - name: monitor
-      port: 8222
-      targetPort: monitor
+  - name: client
+    port: 4222
+    targetPort: client
+  - name: route
+    port: 6222
+    targetPort: route
+  - name: monitor
+    port: 8222
+    targetPort: monitor
   publishNotReadyAddresses: true
   selector:
     app.kubernetes.io/component: nats
@@ -1570,9 +1570,9 @@ metadata:
 spec:
   clusterIP: None
   ports:
-    - name: metrics
-      port: 9464
-      targetPort: metrics
+  - name: metrics
+    port: 9464
+    targetPort: metrics
   publishNotReadyAddresses: true
   selector:
     app.kubernetes.io/component: storage
@@ -1606,99 +1606,99 @@ spec:
     spec:
       automountServiceAccountToken: false
       containers:
-        - env:
-            - name: CIRCLET_NAME
-              valueFrom:
-                fieldRef:
-                  fieldPath: metadata.name
-            - name: CIRCLET_HOST
-              value: 0.0.0.0
-            - name: CIRCLET_ADMIN_LISTEN
-              value: 0.0.0.0:8180
-            - name: CIRCLET_METRICS_HOST
-              value: 0.0.0.0
-            - name: CIRCLET_METRICS_PORT
-              value: "9464"
-            - name: CIRCLET_SECRETS_FILE
-              value: /secrets/cluster/secrets
-            - name: CIRCLET_ACCESS_FILE
-              value: /secrets/access/access.json
-            - name: CIRCLET_NATS_NKEY_FILE
-              value: /secrets/nats/seed
-            - name: CIRCLET_NATS_CA_FILE
-              value: /secrets/tls/ca.crt
-            - name: CIRCLET_NATS_CERT_FILE
-              value: /secrets/tls/tls.crt
-            - name: CIRCLET_NATS_KEY_FILE
-              value: /secrets/tls/tls.key
-            - name: CIRCLET_TLS_CERT_FILE
-              value: /secrets/https/tls.crt
-            - name: CIRCLET_TLS_KEY_FILE
-              value: /secrets/https/tls.key
-          envFrom:
-            - configMapRef:
-                name: circlet-8bd56b2862
-          image: registry.example.org/circlet-coordinator:0.1.0
-          lifecycle:
-            preStop:
-              sleep:
-                seconds: 5
-          livenessProbe:
-            failureThreshold: 6
-            httpGet:
-              path: /healthz/live
-              port: metrics
-            periodSeconds: 10
-          name: coordinator
-          ports:
-            - containerPort: 8080
-              name: http
-            - containerPort: 8180
-              name: admin
-            - containerPort: 9464
-              name: metrics
-          readinessProbe:
-            failureThreshold: 2
-            httpGet:
-              path: /healthz/ready
-              port: metrics
-            periodSeconds: 2
-          resources:
-            limits:
-              memory: 512Mi
-            requests:
-              cpu: 500m
-              memory: 256Mi
-          securityContext:
-            allowPrivilegeEscalation: false
-            capabilities:
-              drop:
-                - ALL
-            readOnlyRootFilesystem: true
-          startupProbe:
-            failureThreshold: 300
-            httpGet:
-              path: /healthz/startup
-              port: metrics
-            periodSeconds: 2
-          volumeMounts:
-            - mountPath: /secrets/cluster
-              name: cluster
-              readOnly: true
-            - mountPath: /secrets/access
-              name: access
-              readOnly: true
-            - mountPath: /secrets/nats
-              name: nats
-              readOnly: true
-            - mountPath: /tmp
-              name: tmp
-            - mountPath: /secrets/tls
-              name: tls
-              readOnly: true
-            - mountPath: /secrets/https
-              name: https
-              readOnly: true
+      - env:
+        - name: CIRCLET_NAME
+          valueFrom:
+            fieldRef:
+              fieldPath: metadata.name
+        - name: CIRCLET_HOST
+          value: 0.0.0.0
+        - name: CIRCLET_ADMIN_LISTEN
+          value: 0.0.0.0:8180
+        - name: CIRCLET_METRICS_HOST
+          value: 0.0.0.0
+        - name: CIRCLET_METRICS_PORT
+          value: "9464"
+        - name: CIRCLET_SECRETS_FILE
+          value: /secrets/cluster/secrets
+        - name: CIRCLET_ACCESS_FILE
+          value: /secrets/access/access.json
+        - name: CIRCLET_NATS_NKEY_FILE
+          value: /secrets/nats/seed
+        - name: CIRCLET_NATS_CA_FILE
+          value: /secrets/tls/ca.crt
+        - name: CIRCLET_NATS_CERT_FILE
+          value: /secrets/tls/tls.crt
+        - name: CIRCLET_NATS_KEY_FILE
+          value: /secrets/tls/tls.key
+        - name: CIRCLET_TLS_CERT_FILE
+          value: /secrets/https/tls.crt
+        - name: CIRCLET_TLS_KEY_FILE
+          value: /secrets/https/tls.key
+        envFrom:
+        - configMapRef:
+            name: circlet-8bd56b2862
+        image: registry.example.org/circlet-coordinator:0.1.0
+        lifecycle:
+          preStop:
+            sleep:
+              seconds: 5
+        livenessProbe:
+          failureThreshold: 6
+          httpGet:
+            path: /healthz/live
+            port: metrics
+          periodSeconds: 10
+        name: coordinator
+        ports:
+        - containerPort: 8080
+          name: http
+        - containerPort: 8180
+          name: admin
+        - containerPort: 9464
+          name: metrics
+        readinessProbe:
+          failureThreshold: 2
+          httpGet:
+            path: /healthz/ready
+            port: metrics
+          periodSeconds: 2
+        resources:
+          limits:
+            memory: 512Mi
+          requests:
+            cpu: 500m
+            memory: 256Mi
+        securityContext:
+          allowPrivilegeEscalation: false
+          capabilities:
+            drop:
+            - ALL
+          readOnlyRootFilesystem: true
+        startupProbe:
+          failureThreshold: 300
+          httpGet:
+            path: /healthz/startup
+            port: metrics
+          periodSeconds: 2
+        volumeMounts:
+        - mountPath: /secrets/cluster
+          name: cluster
+          readOnly: true
+        - mountPath: /secrets/access
+          name: access
+          readOnly: true
+        - mountPath: /secrets/nats
+          name: nats
+          readOnly: true
+        - mountPath: /tmp
+          name: tmp
+        - mountPath: /secrets/tls
+          name: tls
+          readOnly: true
+        - mountPath: /secrets/https
+          name: https
+          readOnly: true
       enableServiceLinks: false
       securityContext:
         runAsGroup: 10001
@@ -1709,48 +1709,48 @@ spec:
       serviceAccountName: coordinator
       terminationGracePeriodSeconds: 30
       topologySpreadConstraints:
-        - labelSelector:
-            matchLabels:
-              app.kubernetes.io/component: coordinator
-              app.kubernetes.io/name: circlet
-          matchLabelKeys:
-            - pod-template-hash
-          maxSkew: 1
-          topologyKey: topology.kubernetes.io/zone
-          whenUnsatisfiable: ScheduleAnyway
-        - labelSelector:
-            matchLabels:
-              app.kubernetes.io/component: coordinator
-              app.kubernetes.io/name: circlet
-          matchLabelKeys:
-            - pod-template-hash
-          maxSkew: 1
-          topologyKey: kubernetes.io/hostname
-          whenUnsatisfiable: ScheduleAnyway
+      - labelSelector:
+          matchLabels:
+            app.kubernetes.io/component: coordinator
+            app.kubernetes.io/name: circlet
+        matchLabelKeys:
+        - pod-template-hash
+        maxSkew: 1
+        topologyKey: topology.kubernetes.io/zone
+        whenUnsatisfiable: ScheduleAnyway
+      - labelSelector:
+          matchLabels:
+            app.kubernetes.io/component: coordinator
+            app.kubernetes.io/name: circlet
+        matchLabelKeys:
+        - pod-template-hash
+        maxSkew: 1
+        topologyKey: kubernetes.io/hostname
+        whenUnsatisfiable: ScheduleAnyway
       volumes:
-        - name: cluster
-          secret:
-            defaultMode: 292
-            secretName: circlet-cluster-hf8m7tf4ft
-        - name: access
-          secret:
-            defaultMode: 292
-            secretName: circlet-access
-        - name: nats
-          secret:
-            defaultMode: 292
-            secretName: circlet-nats-coordinator-h574f7tb98
-        - emptyDir:
-            sizeLimit: 64Mi
-          name: tmp
-        - name: tls
-          secret:
-            defaultMode: 292
-            secretName: circlet-nats-client-tls
-        - name: https
-          secret:
-            defaultMode: 292
-            secretName: circlet-https
+      - name: cluster
+        secret:
+          defaultMode: 292
+          secretName: circlet-cluster-hf8m7tf4ft
+      - name: access
+        secret:
+          defaultMode: 292
+          secretName: circlet-access
+      - name: nats
+        secret:
+          defaultMode: 292
+          secretName: circlet-nats-coordinator-h574f7tb98
+      - emptyDir:
+          sizeLimit: 64Mi
+        name: tmp
+      - name: tls
+        secret:
+          defaultMode: 292
+          secretName: circlet-nats-client-tls
+      - name: https
+        secret:
+          defaultMode: 292
+          secretName: circlet-https
 ---
 apiVersion: apps/v1
 kind: StatefulSet
@@ -1777,82 +1777,82 @@ spec:
       affinity:
         podAntiAffinity:
           requiredDuringSchedulingIgnoredDuringExecution:
-            - labelSelector:
-                matchLabels:
-                  app.kubernetes.io/component: nats
-                  app.kubernetes.io/name: circlet
-              topologyKey: kubernetes.io/hostname
+          - labelSelector:
+              matchLabels:
+                app.kubernetes.io/component: nats
+                app.kubernetes.io/name: circlet
+            topologyKey: kubernetes.io/hostname
       automountServiceAccountToken: false
       containers:
-        - args:
-            - --config
-            - /etc/nats/nats.conf
-          env:
-            - name: POD_NAME
-              valueFrom:
-                fieldRef:
-                  fieldPath: metadata.name
-            - name: GOMAXPROCS
-              value: "1"
-            - name: GOMEMLIMIT
-              value: 200MiB
-          image: nats:2.14.5-alpine
-          lifecycle:
-            preStop:
-              exec:
-                command:
-                  - nats-server
-                  - --signal
-                  - ldm=/run/nats/nats.pid
-          livenessProbe:
-            failureThreshold: 6
-            httpGet:
-              path: /healthz
-              port: monitor
-            periodSeconds: 10
-          name: nats
-          ports:
-            - containerPort: 4222
-              name: client
-            - containerPort: 6222
-              name: route
-            - containerPort: 8222
-              name: monitor
-          readinessProbe:
-            httpGet:
-              path: /healthz
-              port: monitor
-            periodSeconds: 5
-          resources:
-            limits:
-              memory: 256Mi
-            requests:
-              cpu: 250m
-              memory: 256Mi
-          securityContext:
-            allowPrivilegeEscalation: false
-            capabilities:
-              drop:
-                - ALL
-            readOnlyRootFilesystem: true
-          startupProbe:
-            failureThreshold: 60
-            httpGet:
-              path: /healthz
-              port: monitor
-            periodSeconds: 2
-          volumeMounts:
-            - mountPath: /etc/nats
-              name: config
-              readOnly: true
-            - mountPath: /secrets/nats
-              name: keys
-              readOnly: true
-            - mountPath: /run/nats
-              name: run
-            - mountPath: /secrets/tls
-              name: tls
-              readOnly: true
+      - args:
+        - --config
+        - /etc/nats/nats.conf
+        env:
+        - name: POD_NAME
+          valueFrom:
+            fieldRef:
+              fieldPath: metadata.name
+        - name: GOMAXPROCS
+          value: "1"
+        - name: GOMEMLIMIT
+          value: 200MiB
+        image: nats:2.14.5-alpine
+        lifecycle:
+          preStop:
+            exec:
+              command:
+              - nats-server
+              - --signal
+              - ldm=/run/nats/nats.pid
+        livenessProbe:
+          failureThreshold: 6
+          httpGet:
+            path: /healthz
+            port: monitor
+          periodSeconds: 10
+        name: nats
+        ports:
+        - containerPort: 4222
+          name: client
+        - containerPort: 6222
+          name: route
+        - containerPort: 8222
+          name: monitor
+        readinessProbe:
+          httpGet:
+            path: /healthz
+            port: monitor
+          periodSeconds: 5
+        resources:
+          limits:
+            memory: 256Mi
+          requests:
+            cpu: 250m
+            memory: 256Mi
+        securityContext:
+          allowPrivilegeEscalation: false
+          capabilities:
+            drop:
+            - ALL
+          readOnlyRootFilesystem: true
+        startupProbe:
+          failureThreshold: 60
+          httpGet:
+            path: /healthz
+            port: monitor
+          periodSeconds: 2
+        volumeMounts:
+        - mountPath: /etc/nats
+          name: config
+          readOnly: true
+        - mountPath: /secrets/nats
+          name: keys
+          readOnly: true
+        - mountPath: /run/nats
+          name: run
+        - mountPath: /secrets/tls
+          name: tls
+          readOnly: true
       enableServiceLinks: false
       securityContext:
         runAsGroup: 10002
@@ -1863,35 +1863,35 @@ spec:
       serviceAccountName: nats
       terminationGracePeriodSeconds: 60
       topologySpreadConstraints:
-        - labelSelector:
-            matchLabels:
-              app.kubernetes.io/component: nats
-              app.kubernetes.io/name: circlet
-          maxSkew: 1
-          topologyKey: topology.kubernetes.io/zone
-          whenUnsatisfiable: ScheduleAnyway
-        - labelSelector:
-            matchLabels:
-              app.kubernetes.io/component: nats
-              app.kubernetes.io/name: circlet
-          maxSkew: 1
-          topologyKey: kubernetes.io/hostname
-          whenUnsatisfiable: ScheduleAnyway
+      - labelSelector:
+          matchLabels:
+            app.kubernetes.io/component: nats
+            app.kubernetes.io/name: circlet
+        maxSkew: 1
+        topologyKey: topology.kubernetes.io/zone
+        whenUnsatisfiable: ScheduleAnyway
+      - labelSelector:
+          matchLabels:
+            app.kubernetes.io/component: nats
+            app.kubernetes.io/name: circlet
+        maxSkew: 1
+        topologyKey: kubernetes.io/hostname
+        whenUnsatisfiable: ScheduleAnyway
       volumes:
-        - configMap:
-            name: nats-tfdm45ckf9
-          name: config
-        - name: keys
-          secret:
-            defaultMode: 292
-            secretName: circlet-nats-keys-c9b472d4kt
-        - emptyDir:
-            sizeLimit: 1Mi
-          name: run
-        - name: tls
-          secret:
-            defaultMode: 292
-            secretName: circlet-nats-tls
+      - configMap:
+          name: nats-tfdm45ckf9
+        name: config
+      - name: keys
+        secret:
+          defaultMode: 292
+          secretName: circlet-nats-keys-c9b472d4kt
+      - emptyDir:
+          sizeLimit: 1Mi
+        name: run
+      - name: tls
+        secret:
+          defaultMode: 292
+          secretName: circlet-nats-tls
 ---
 apiVersion: apps/v1
 kind: StatefulSet
@@ -1924,102 +1924,102 @@ spec:
       affinity:
         podAntiAffinity:
           requiredDuringSchedulingIgnoredDuringExecution:
-            - labelSelector:
-                matchLabels:
-                  app.kubernetes.io/component: storage
-                  app.kubernetes.io/name: circlet
-              topologyKey: kubernetes.io/hostname
+          - labelSelector:
+              matchLabels:
+                app.kubernetes.io/component: storage
+                app.kubernetes.io/name: circlet
+            topologyKey: kubernetes.io/hostname
       automountServiceAccountToken: true
       containers:
-        - env:
-            - name: CIRCLET_NAME
-              valueFrom:
-                fieldRef:
-                  fieldPath: metadata.name
-            - name: CIRCLET_ZONE
-              valueFrom:
-                fieldRef:
-                  fieldPath: metadata.labels['topology.kubernetes.io/zone']
-            - name: CIRCLET_DATA_DIR
-              value: /data/store
-            - name: CIRCLET_JOINS_BY_ITSELF
-              value: "true"
-            - name: CIRCLET_METRICS_HOST
-              value: 0.0.0.0
-            - name: CIRCLET_METRICS_PORT
-              value: "9464"
-            - name: CIRCLET_SECRETS_FILE
-              value: /secrets/cluster/secrets
-            - name: CIRCLET_NATS_NKEY_FILE
-              value: /secrets/nats/seed
-            - name: CIRCLET_NATS_CA_FILE
-              value: /secrets/tls/ca.crt
-            - name: CIRCLET_NATS_CERT_FILE
-              value: /secrets/tls/tls.crt
-            - name: CIRCLET_NATS_KEY_FILE
-              value: /secrets/tls/tls.key
-            - name: CIRCLET_CACHE_KIB
-              value: "2097152"
-          envFrom:
-            - configMapRef:
-                name: circlet-8bd56b2862
-          image: registry.example.org/circlet-storage:0.1.0
-          lifecycle:
-            preStop:
-              exec:
-                command:
-                  - node
-                  - /app/storage/bin/before-stop.mjs
-          livenessProbe:
-            failureThreshold: 6
-            httpGet:
-              path: /healthz/live
-              port: metrics
-            periodSeconds: 10
-            terminationGracePeriodSeconds: 30
-          name: storage
-          ports:
-            - containerPort: 9464
-              name: metrics
-          readinessProbe:
-            failureThreshold: 2
-            httpGet:
-              path: /healthz/ready
-              port: metrics
-            periodSeconds: 2
-          resources:
-            limits:
-              memory: 4Gi
-            requests:
-              cpu: "2"
-              memory: 4Gi
-          securityContext:
-            allowPrivilegeEscalation: false
-            capabilities:
-              drop:
-                - ALL
-            readOnlyRootFilesystem: true
-          startupProbe:
-            failureThreshold: 300
-            httpGet:
-              path: /healthz/startup
-              port: metrics
-            periodSeconds: 2
-            terminationGracePeriodSeconds: 30
-          volumeMounts:
-            - mountPath: /data
-              name: data
-            - mountPath: /secrets/cluster
-              name: cluster
-              readOnly: true
-            - mountPath: /secrets/nats
-              name: nats
-              readOnly: true
-            - mountPath: /tmp
-              name: tmp
-            - mountPath: /secrets/tls
-              name: tls
-              readOnly: true
+      - env:
+        - name: CIRCLET_NAME
+          valueFrom:
+            fieldRef:
+              fieldPath: metadata.name
+        - name: CIRCLET_ZONE
+          valueFrom:
+            fieldRef:
+              fieldPath: metadata.labels['topology.kubernetes.io/zone']
+        - name: CIRCLET_DATA_DIR
+          value: /data/store
+        - name: CIRCLET_JOINS_BY_ITSELF
+          value: "true"
+        - name: CIRCLET_METRICS_HOST
+          value: 0.0.0.0
+        - name: CIRCLET_METRICS_PORT
+          value: "9464"
+        - name: CIRCLET_SECRETS_FILE
+          value: /secrets/cluster/secrets
+        - name: CIRCLET_NATS_NKEY_FILE
+          value: /secrets/nats/seed
+        - name: CIRCLET_NATS_CA_FILE
+          value: /secrets/tls/ca.crt
+        - name: CIRCLET_NATS_CERT_FILE
+          value: /secrets/tls/tls.crt
+        - name: CIRCLET_NATS_KEY_FILE
+          value: /secrets/tls/tls.key
+        - name: CIRCLET_CACHE_KIB
+          value: "2097152"
+        envFrom:
+        - configMapRef:
+            name: circlet-8bd56b2862
+        image: registry.example.org/circlet-storage:0.1.0
+        lifecycle:
+          preStop:
+            exec:
+              command:
+              - node
+              - /app/storage/bin/before-stop.mjs
+        livenessProbe:
+          failureThreshold: 6
+          httpGet:
+            path: /healthz/live
+            port: metrics
+          periodSeconds: 10
+          terminationGracePeriodSeconds: 30
+        name: storage
+        ports:
+        - containerPort: 9464
+          name: metrics
+        readinessProbe:
+          failureThreshold: 2
+          httpGet:
+            path: /healthz/ready
+            port: metrics
+          periodSeconds: 2
+        resources:
+          limits:
+            memory: 4Gi
+          requests:
+            cpu: "2"
+            memory: 4Gi
+        securityContext:
+          allowPrivilegeEscalation: false
+          capabilities:
+            drop:
+            - ALL
+          readOnlyRootFilesystem: true
+        startupProbe:
+          failureThreshold: 300
+          httpGet:
+            path: /healthz/startup
+            port: metrics
+          periodSeconds: 2
+          terminationGracePeriodSeconds: 30
+        volumeMounts:
+        - mountPath: /data
+          name: data
+        - mountPath: /secrets/cluster
+          name: cluster
+          readOnly: true
+        - mountPath: /secrets/nats
+          name: nats
+          readOnly: true
+        - mountPath: /tmp
+          name: tmp
+        - mountPath: /secrets/tls
+          name: tls
+          readOnly: true
       enableServiceLinks: false
       securityContext:
         fsGroup: 10001
@@ -2032,45 +2032,45 @@ spec:
       serviceAccountName: storage
       terminationGracePeriodSeconds: 86400
       topologySpreadConstraints:
-        - labelSelector:
-            matchLabels:
-              app.kubernetes.io/component: storage
-              app.kubernetes.io/name: circlet
-          maxSkew: 1
-          topologyKey: topology.kubernetes.io/zone
-          whenUnsatisfiable: ScheduleAnyway
-        - labelSelector:
-            matchLabels:
-              app.kubernetes.io/component: storage
-              app.kubernetes.io/name: circlet
-          maxSkew: 1
-          topologyKey: kubernetes.io/hostname
-          whenUnsatisfiable: ScheduleAnyway
+      - labelSelector:
+          matchLabels:
+            app.kubernetes.io/component: storage
+            app.kubernetes.io/name: circlet
+        maxSkew: 1
+        topologyKey: topology.kubernetes.io/zone
+        whenUnsatisfiable: ScheduleAnyway
+      - labelSelector:
+          matchLabels:
+            app.kubernetes.io/component: storage
+            app.kubernetes.io/name: circlet
+        maxSkew: 1
+        topologyKey: kubernetes.io/hostname
+        whenUnsatisfiable: ScheduleAnyway
       volumes:
-        - name: cluster
-          secret:
-            defaultMode: 292
-            secretName: circlet-cluster-hf8m7tf4ft
-        - name: nats
-          secret:
-            defaultMode: 292
-            secretName: circlet-nats-storage-h574f7tb98
-        - emptyDir:
-            sizeLimit: 64Mi
-          name: tmp
-        - name: tls
-          secret:
-            defaultMode: 292
-            secretName: circlet-nats-client-tls
+      - name: cluster
+        secret:
+          defaultMode: 292
+          secretName: circlet-cluster-hf8m7tf4ft
+      - name: nats
+        secret:
+          defaultMode: 292
+          secretName: circlet-nats-storage-h574f7tb98
+      - emptyDir:
+          sizeLimit: 64Mi
+        name: tmp
+      - name: tls
+        secret:
+          defaultMode: 292
+          secretName: circlet-nats-client-tls
   volumeClaimTemplates:
-    - metadata:
-        name: data
-      spec:
-        accessModes:
-          - ReadWriteOnce
-        resources:
-          requests:
-            storage: 20Gi
+  - metadata:
+      name: data
+    spec:
+      accessModes:
+      - ReadWriteOnce
+      resources:
+        requests:
+          storage: 20Gi
 ---
 apiVersion: policy/v1
 kind: PodDisruptionBudget
@@ -2134,12 +2134,12 @@ spec:
       stabilizationWindowSeconds: 300
   maxReplicas: 16
   metrics:
-    - resource:
-        name: cpu
-        target:
-          averageUtilization: 70
-          type: Utilization
-      type: Resource
+  - resource:
+      name: cpu
+      target:
+        averageUtilization: 70
+        type: Utilization
+    type: Resource
   minReplicas: 2
   scaleTargetRef:
     apiVersion: apps/v1
@@ -2158,20 +2158,20 @@ metadata:
   namespace: circlet-production
 spec:
   rules:
-    - host: circlet.example.org
-      http:
-        paths:
-          - backend:
-              service:
-                name: circlet
-                port:
-                  name: http
-            path: /v1
-            pathType: Prefix
+  - host: circlet.example.org
+    http:
+      paths:
+      - backend:
+          service:
+            name: circlet
+            port:
+              name: http
+        path: /v1
+        pathType: Prefix
   tls:
-    - hosts:
-        - circlet.example.org
-      secretName: circlet-tls
+  - hosts:
+    - circlet.example.org
+    secretName: circlet-tls
 ---
 apiVersion: networking.k8s.io/v1
 kind: NetworkPolicy
@@ -2182,45 +2182,45 @@ metadata:
   namespace: circlet-production
 spec:
   egress:
-    - ports:
-        - port: 4222
-      to:
-        - podSelector:
-            matchLabels:
-              app.kubernetes.io/component: nats
-              app.kubernetes.io/name: circlet
-    - ports:
-        - port: 4318
+  - ports:
+    - port: 4222
+    to:
+    - podSelector:
+        matchLabels:
+          app.kubernetes.io/component: nats
+          app.kubernetes.io/name: circlet
+  - ports:
+    - port: 4318
   ingress:
-    - from:
-        - namespaceSelector: {}
-          podSelector:
-            matchLabels:
-              circlet-client: "true"
-        - namespaceSelector:
-            matchLabels:
-              circlet-clients: "true"
-      ports:
-        - port: http
-    - from:
-        - podSelector:
-            matchLabels:
-              app.kubernetes.io/component: backup
-      ports:
-        - port: admin
-    - from:
-        - namespaceSelector:
-            matchLabels:
-              circlet-metrics: "true"
-      ports:
-        - port: metrics
+  - from:
+    - namespaceSelector: {}
+      podSelector:
+        matchLabels:
+          circlet-client: "true"
+    - namespaceSelector:
+        matchLabels:
+          circlet-clients: "true"
+    ports:
+    - port: http
+  - from:
+    - podSelector:
+        matchLabels:
+          app.kubernetes.io/component: backup
+    ports:
+    - port: admin
+  - from:
+    - namespaceSelector:
+        matchLabels:
+          circlet-metrics: "true"
+    ports:
+    - port: metrics
   podSelector:
     matchLabels:
       app.kubernetes.io/component: coordinator
       app.kubernetes.io/name: circlet
   policyTypes:
-    - Ingress
-    - Egress
+  - Ingress
+  - Egress
 ---
 apiVersion: networking.k8s.io/v1
 kind: NetworkPolicy
@@ -2231,46 +2231,46 @@ metadata:
   namespace: circlet-production
 spec:
   egress:
-    - ports:
-        - port: 6222
-      to:
-        - podSelector:
-            matchLabels:
-              app.kubernetes.io/component: nats
-              app.kubernetes.io/name: circlet
+  - ports:
+    - port: 6222
+    to:
+    - podSelector:
+        matchLabels:
+          app.kubernetes.io/component: nats
+          app.kubernetes.io/name: circlet
   ingress:
-    - from:
-        - podSelector:
-            matchExpressions:
-              - key: app.kubernetes.io/component
-                operator: In
-                values:
-                  - coordinator
-                  - storage
-            matchLabels:
-              app.kubernetes.io/name: circlet
-      ports:
-        - port: client
-    - from:
-        - podSelector:
-            matchLabels:
-              app.kubernetes.io/component: nats
-              app.kubernetes.io/name: circlet
-      ports:
-        - port: route
-    - from:
-        - namespaceSelector:
-            matchLabels:
-              circlet-metrics: "true"
-      ports:
-        - port: monitor
+  - from:
+    - podSelector:
+        matchExpressions:
+        - key: app.kubernetes.io/component
+          operator: In
+          values:
+          - coordinator
+          - storage
+        matchLabels:
+          app.kubernetes.io/name: circlet
+    ports:
+    - port: client
+  - from:
+    - podSelector:
+        matchLabels:
+          app.kubernetes.io/component: nats
+          app.kubernetes.io/name: circlet
+    ports:
+    - port: route
+  - from:
+    - namespaceSelector:
+        matchLabels:
+          circlet-metrics: "true"
+    ports:
+    - port: monitor
   podSelector:
     matchLabels:
       app.kubernetes.io/component: nats
       app.kubernetes.io/name: circlet
   policyTypes:
-    - Ingress
-    - Egress
+  - Ingress
+  - Egress
 ---
 apiVersion: networking.k8s.io/v1
 kind: NetworkPolicy
@@ -2281,21 +2281,21 @@ metadata:
   namespace: circlet-production
 spec:
   egress:
-    - ports:
-        - port: 53
-          protocol: UDP
-        - port: 53
-          protocol: TCP
-        - port: 5353
-          protocol: UDP
-        - port: 5353
-          protocol: TCP
+  - ports:
+    - port: 53
+      protocol: UDP
+    - port: 53
+      protocol: TCP
+    - port: 5353
+      protocol: UDP
+    - port: 5353
+      protocol: TCP
   podSelector:
     matchLabels:
       app.kubernetes.io/name: circlet
   policyTypes:
-    - Ingress
-    - Egress
+  - Ingress
+  - Egress
 ---
 apiVersion: networking.k8s.io/v1
 kind: NetworkPolicy
@@ -2306,31 +2306,31 @@ metadata:
   namespace: circlet-production
 spec:
   egress:
-    - ports:
-        - port: 4222
-      to:
-        - podSelector:
-            matchLabels:
-              app.kubernetes.io/component: nats
-              app.kubernetes.io/name: circlet
-    - ports:
-        - port: 4318
-    - ports:
-        - port: 443
-        - port: 6443
-        - port: 8443
-        - port: 16443
+  - ports:
+    - port: 4222
+    to:
+    - podSelector:
+        matchLabels:
+          app.kubernetes.io/component: nats
+          app.kubernetes.io/name: circlet
+  - ports:
+    - port: 4318
+  - ports:
+    - port: 443
+    - port: 6443
+    - port: 8443
+    - port: 16443
   ingress:
-    - from:
-        - namespaceSelector:
-            matchLabels:
-              circlet-metrics: "true"
-      ports:
-        - port: metrics
+  - from:
+    - namespaceSelector:
+        matchLabels:
+          circlet-metrics: "true"
+    ports:
+    - port: metrics
   podSelector:
     matchLabels:
       app.kubernetes.io/component: storage
       app.kubernetes.io/name: circlet
   policyTypes:
-    - Ingress
-    - Egress
+  - Ingress
+  - Egress

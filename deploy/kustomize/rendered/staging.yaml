@@ -45,14 +45,14 @@ metadata:
   name: circlet-scale-reader
   namespace: circlet-staging
 rules:
-  - apiGroups:
-      - apps
-    resourceNames:
-      - storage
-    resources:
-      - statefulsets
-    verbs:
-      - get
+- apiGroups:
+  - apps
+  resourceNames:
+  - storage
+  resources:
+  - statefulsets
+  verbs:
+  - get
 ---
 apiVersion: rbac.authorization.k8s.io/v1
 kind: RoleBinding
@@ -67,9 +67,9 @@ roleRef:
   kind: Role
   name: circlet-scale-reader
 subjects:
-  - kind: ServiceAccount
-    name: storage
-    namespace: circlet-staging
+- kind: ServiceAccount
+  name: storage
+  namespace: circlet-staging
 ---
 apiVersion: v1
 data:
@@ -200,7 +200,7 @@ data:
               runbook: docs/operations/alerts.md#circletpodrestarts
 kind: ConfigMap
 metadata:
-  name: circlet-alerts-4mkgdhc2h6
+  name: circlet-alerts
   namespace: circlet-staging
 ---
 apiVersion: v1
@@ -1390,7 +1390,7 @@ kind: ConfigMap
 metadata:
   labels:
     grafana_dashboard: "1"
-  name: circlet-dashboards-ff8cf6htdt
+  name: circlet-dashboards
   namespace: circlet-staging
 ---
 apiVersion: v1
@@ -1506,9 +1506,9 @@ metadata:
   namespace: circlet-staging
 spec:
   ports:
-    - name: http
-      port: 80
-      targetPort: http
+  - name: http
+    port: 80
+    targetPort: http
   selector:
     app.kubernetes.io/component: coordinator
     app.kubernetes.io/name: circlet
@@ -1523,9 +1523,9 @@ metadata:
   namespace: circlet-staging
 spec:
   ports:
-    - name: admin
-      port: 8180
-      targetPort: admin
+  - name: admin
+    port: 8180
+    targetPort: admin
   selector:
     app.kubernetes.io/component: coordinator
     app.kubernetes.io/name: circlet
@@ -1540,12 +1540,12 @@ metadata:
   namespace: circlet-staging
 spec:
   ports:
-    - name: otlp
-      port: 4318
-      targetPort: otlp
-    - name: ui
-      port: 16686
-      targetPort: ui
+  - name: otlp
+    port: 4318
+    targetPort: otlp
+  - name: ui
+    port: 16686
+    targetPort: ui
   selector:
     app.kubernetes.io/component: tracing
     app.kubernetes.io/name: jaeger
@@ -1561,15 +1561,15 @@ metadata:
 spec:
   clusterIP: None
   ports:
-    - name: client
-      port: 4222
-      targetPort: client
-    - name: route
-      port: 6222
-      targetPort: route
-    - name: monitor
-      port: 8222
-      targetPort: monitor
+  - name: client
+    port: 4222
+    targetPort: client
+  - name: route
+    port: 6222
+    targetPort: route
+  - name: monitor
+    port: 8222
+    targetPort: monitor
   publishNotReadyAddresses: true
   selector:
     app.kubernetes.io/component: nats
@@ -1586,9 +1586,9 @@ metadata:
 spec:
   clusterIP: None
   ports:
-    - name: metrics
-      port: 9464
-      targetPort: metrics
+  - name: metrics
+    port: 9464
+    targetPort: metrics
   publishNotReadyAddresses: true
   selector:
     app.kubernetes.io/component: storage
@@ -1604,7 +1604,7 @@ metadata:
   namespace: circlet-staging
 spec:
   accessModes:
-    - ReadWriteMany
+  - ReadWriteMany
   resources:
     requests:
       storage: 200Gi
@@ -1638,90 +1638,90 @@ spec:
     spec:
       automountServiceAccountToken: false
       containers:
-        - env:
-            - name: CIRCLET_NAME
-              valueFrom:
-                fieldRef:
-                  fieldPath: metadata.name
-            - name: CIRCLET_HOST
-              value: 0.0.0.0
-            - name: CIRCLET_ADMIN_LISTEN
-              value: 0.0.0.0:8180
-            - name: CIRCLET_METRICS_HOST
-              value: 0.0.0.0
-            - name: CIRCLET_METRICS_PORT
-              value: "9464"
-            - name: CIRCLET_SECRETS_FILE
-              value: /secrets/cluster/secrets
-            - name: CIRCLET_ACCESS_FILE
-              value: /secrets/access/access.json
-            - name: CIRCLET_NATS_NKEY_FILE
-              value: /secrets/nats/seed
-            - name: CIRCLET_TLS_CERT_FILE
-              value: /secrets/https/tls.crt
-            - name: CIRCLET_TLS_KEY_FILE
-              value: /secrets/https/tls.key
-          envFrom:
-            - configMapRef:
-                name: circlet-8hkbfc9thb
-          image: registry.example.org/circlet-coordinator:0.1.0
-          lifecycle:
-            preStop:
-              sleep:
-                seconds: 5
-          livenessProbe:
-            failureThreshold: 6
-            httpGet:
-              path: /healthz/live
-              port: metrics
-            periodSeconds: 10
-          name: coordinator
-          ports:
-            - containerPort: 8080
-              name: http
-            - containerPort: 8180
-              name: admin
-            - containerPort: 9464
-              name: metrics
-          readinessProbe:
-            failureThreshold: 2
-            httpGet:
-              path: /healthz/ready
-              port: metrics
-            periodSeconds: 2
-          resources:
-            limits:
-              memory: 512Mi
-            requests:
-              cpu: 500m
-              memory: 256Mi
-          securityContext:
-            allowPrivilegeEscalation: false
-            capabilities:
-              drop:
-                - ALL
-            readOnlyRootFilesystem: true
-          startupProbe:
-            failureThreshold: 300
-            httpGet:
-              path: /healthz/startup
-              port: metrics
-            periodSeconds: 2
-          volumeMounts:
-            - mountPath: /secrets/cluster
-              name: cluster
-              readOnly: true
-            - mountPath: /secrets/access
-              name: access
-              readOnly: true
-            - mountPath: /secrets/nats
-              name: nats
-              readOnly: true
-            - mountPath: /tmp
-              name: tmp
-            - mountPath: /secrets/https
-              name: https
-              readOnly: true
+      - env:
+        - name: CIRCLET_NAME
+          valueFrom:
+            fieldRef:
+              fieldPath: metadata.name
+        - name: CIRCLET_HOST
+          value: 0.0.0.0
+        - name: CIRCLET_ADMIN_LISTEN
+          value: 0.0.0.0:8180
+        - name: CIRCLET_METRICS_HOST
+          value: 0.0.0.0
+        - name: CIRCLET_METRICS_PORT
+          value: "9464"
+        - name: CIRCLET_SECRETS_FILE
+          value: /secrets/cluster/secrets
+        - name: CIRCLET_ACCESS_FILE
+          value: /secrets/access/access.json
+        - name: CIRCLET_NATS_NKEY_FILE
+          value: /secrets/nats/seed
+        - name: CIRCLET_TLS_CERT_FILE
+          value: /secrets/https/tls.crt
+        - name: CIRCLET_TLS_KEY_FILE
+          value: /secrets/https/tls.key
+        envFrom:
+        - configMapRef:
+            name: circlet-8hkbfc9thb
+        image: registry.example.org/circlet-coordinator:0.1.0
+        lifecycle:
+          preStop:
+            sleep:
+              seconds: 5
+        livenessProbe:
+          failureThreshold: 6
+          httpGet:
+            path: /healthz/live
+            port: metrics
+          periodSeconds: 10
+        name: coordinator
+        ports:
+        - containerPort: 8080
+          name: http
+        - containerPort: 8180
+          name: admin
+        - containerPort: 9464
+          name: metrics
+        readinessProbe:
+          failureThreshold: 2
+          httpGet:
+            path: /healthz/ready
+            port: metrics
+          periodSeconds: 2
+        resources:
+          limits:
+            memory: 512Mi
+          requests:
+            cpu: 500m
+            memory: 256Mi
+        securityContext:
+          allowPrivilegeEscalation: false
+          capabilities:
+            drop:
+            - ALL
+          readOnlyRootFilesystem: true
+        startupProbe:
+          failureThreshold: 300
+          httpGet:
+            path: /healthz/startup
+            port: metrics
+          periodSeconds: 2
+        volumeMounts:
+        - mountPath: /secrets/cluster
+          name: cluster
+          readOnly: true
+        - mountPath: /secrets/access
+          name: access
+          readOnly: true
+        - mountPath: /secrets/nats
+          name: nats
+          readOnly: true
+        - mountPath: /tmp
+          name: tmp
+        - mountPath: /secrets/https
+          name: https
+          readOnly: true
       enableServiceLinks: false
       securityContext:
         runAsGroup: 10001
@@ -1732,44 +1732,44 @@ spec:
       serviceAccountName: coordinator
       terminationGracePeriodSeconds: 30
       topologySpreadConstraints:
-        - labelSelector:
-            matchLabels:
-              app.kubernetes.io/component: coordinator
-              app.kubernetes.io/name: circlet
-          matchLabelKeys:
-            - pod-template-hash
-          maxSkew: 1
-          topologyKey: topology.kubernetes.io/zone
-          whenUnsatisfiable: ScheduleAnyway
-        - labelSelector:
-            matchLabels:
-              app.kubernetes.io/component: coordinator
-              app.kubernetes.io/name: circlet
-          matchLabelKeys:
-            - pod-template-hash
-          maxSkew: 1
-          topologyKey: kubernetes.io/hostname
-          whenUnsatisfiable: ScheduleAnyway
+      - labelSelector:
+          matchLabels:
+            app.kubernetes.io/component: coordinator
+            app.kubernetes.io/name: circlet
+        matchLabelKeys:
+        - pod-template-hash
+        maxSkew: 1
+        topologyKey: topology.kubernetes.io/zone
+        whenUnsatisfiable: ScheduleAnyway
+      - labelSelector:
+          matchLabels:
+            app.kubernetes.io/component: coordinator
+            app.kubernetes.io/name: circlet
+        matchLabelKeys:
+        - pod-template-hash
+        maxSkew: 1
+        topologyKey: kubernetes.io/hostname
+        whenUnsatisfiable: ScheduleAnyway
       volumes:
-        - name: cluster
-          secret:
-            defaultMode: 292
-            secretName: circlet-cluster-hf8m7tf4ft
-        - name: access
-          secret:
-            defaultMode: 292
-            secretName: circlet-access
-        - name: nats
-          secret:
-            defaultMode: 292
-            secretName: circlet-nats-coordinator-h574f7tb98
-        - emptyDir:
-            sizeLimit: 64Mi
-          name: tmp
-        - name: https
-          secret:
-            defaultMode: 292
-            secretName: circlet-https
+      - name: cluster
+        secret:
+          defaultMode: 292
+          secretName: circlet-cluster-hf8m7tf4ft
+      - name: access
+        secret:
+          defaultMode: 292
+          secretName: circlet-access
+      - name: nats
+        secret:
+          defaultMode: 292
+          secretName: circlet-nats-coordinator-h574f7tb98
+      - emptyDir:
+          sizeLimit: 64Mi
+        name: tmp
+      - name: https
+        secret:
+          defaultMode: 292
+          secretName: circlet-https
 ---
 apiVersion: apps/v1
 kind: Deployment
@@ -1795,37 +1795,37 @@ spec:
     spec:
       automountServiceAccountToken: false
       containers:
-        - env:
-            - name: JAEGER_LISTEN_HOST
-              value: 0.0.0.0
-          image: jaegertracing/jaeger:2.20.0
-          name: jaeger
-          ports:
-            - containerPort: 4318
-              name: otlp
-            - containerPort: 16686
-              name: ui
-            - containerPort: 13133
-              name: health
-          readinessProbe:
-            httpGet:
-              path: /status
-              port: health
-          resources:
-            limits:
-              memory: 1Gi
-            requests:
-              cpu: 100m
-              memory: 512Mi
-          securityContext:
-            allowPrivilegeEscalation: false
-            capabilities:
-              drop:
-                - ALL
-            readOnlyRootFilesystem: true
-          volumeMounts:
-            - mountPath: /tmp
-              name: tmp
+      - env:
+        - name: JAEGER_LISTEN_HOST
+          value: 0.0.0.0
+        image: jaegertracing/jaeger:2.20.0
+        name: jaeger
+        ports:
+        - containerPort: 4318
+          name: otlp
+        - containerPort: 16686
+          name: ui
+        - containerPort: 13133
+          name: health
+        readinessProbe:
+          httpGet:
+            path: /status
+            port: health
+        resources:
+          limits:
+            memory: 1Gi
+          requests:
+            cpu: 100m
+            memory: 512Mi
+        securityContext:
+          allowPrivilegeEscalation: false
+          capabilities:
+            drop:
+            - ALL
+          readOnlyRootFilesystem: true
+        volumeMounts:
+        - mountPath: /tmp
+          name: tmp
       enableServiceLinks: false
       securityContext:
         runAsGroup: 10001
@@ -1834,8 +1834,8 @@ spec:
         seccompProfile:
           type: RuntimeDefault
       volumes:
-        - emptyDir: {}
-          name: tmp
+      - emptyDir: {}
+        name: tmp
 ---
 apiVersion: apps/v1
 kind: StatefulSet
@@ -1861,72 +1861,72 @@ spec:
     spec:
       automountServiceAccountToken: false
       containers:
-        - args:
-            - --config
-            - /etc/nats/nats.conf
-          env:
-            - name: POD_NAME
-              valueFrom:
-                fieldRef:
-                  fieldPath: metadata.name
-            - name: GOMAXPROCS
-              value: "1"
-            - name: GOMEMLIMIT
-              value: 200MiB
-          image: nats:2.14.5-alpine
-          lifecycle:
-            preStop:
-              exec:
-                command:
-                  - nats-server
-                  - --signal
-                  - ldm=/run/nats/nats.pid
-          livenessProbe:
-            failureThreshold: 6
-            httpGet:
-              path: /healthz
-              port: monitor
-            periodSeconds: 10
-          name: nats
-          ports:
-            - containerPort: 4222
-              name: client
-            - containerPort: 6222
-              name: route
-            - containerPort: 8222
-              name: monitor
-          readinessProbe:
-            httpGet:
-              path: /healthz
-              port: monitor
-            periodSeconds: 5
-          resources:
-            limits:
-              memory: 256Mi
-            requests:
-              cpu: 250m
-              memory: 256Mi
-          securityContext:
-            allowPrivilegeEscalation: false
-            capabilities:
-              drop:
-                - ALL
-            readOnlyRootFilesystem: true
-          startupProbe:
-            failureThreshold: 60
-            httpGet:
-              path: /healthz
-              port: monitor
-            periodSeconds: 2
-          volumeMounts:
-            - mountPath: /etc/nats
-              name: config
-              readOnly: true
-            - mountPath: /secrets/nats
-              name: keys
-              readOnly: true
-            - mountPath: /run/nats
-              name: run
+      - args:
+        - --config
+        - /etc/nats/nats.conf
+        env:
+        - name: POD_NAME
+          valueFrom:
+            fieldRef:
+              fieldPath: metadata.name
+        - name: GOMAXPROCS
+          value: "1"
+        - name: GOMEMLIMIT
+          value: 200MiB
+        image: nats:2.14.5-alpine
+        lifecycle:
+          preStop:
+            exec:
+              command:
+              - nats-server
+              - --signal
+              - ldm=/run/nats/nats.pid
+        livenessProbe:
+          failureThreshold: 6
+          httpGet:
+            path: /healthz
+            port: monitor
+          periodSeconds: 10
+        name: nats
+        ports:
+        - containerPort: 4222
+          name: client
+        - containerPort: 6222
+          name: route
+        - containerPort: 8222
+          name: monitor
+        readinessProbe:
+          httpGet:
+            path: /healthz
+            port: monitor
+          periodSeconds: 5
+        resources:
+          limits:
+            memory: 256Mi
+          requests:
+            cpu: 250m
+            memory: 256Mi
+        securityContext:
+          allowPrivilegeEscalation: false
+          capabilities:
+            drop:
+            - ALL
+          readOnlyRootFilesystem: true
+        startupProbe:
+          failureThreshold: 60
+          httpGet:
+            path: /healthz
+            port: monitor
+          periodSeconds: 2
+        volumeMounts:
+        - mountPath: /etc/nats
+          name: config
+          readOnly: true
+        - mountPath: /secrets/nats
+          name: keys
+          readOnly: true
+        - mountPath: /run/nats
+          name: run
       enableServiceLinks: false
       securityContext:
         runAsGroup: 10002
@@ -1937,31 +1937,31 @@ spec:
       serviceAccountName: nats
       terminationGracePeriodSeconds: 60
       topologySpreadConstraints:
-        - labelSelector:
-            matchLabels:
-              app.kubernetes.io/component: nats
-              app.kubernetes.io/name: circlet
-          maxSkew: 1
-          topologyKey: topology.kubernetes.io/zone
-          whenUnsatisfiable: ScheduleAnyway
-        - labelSelector:
-            matchLabels:
-              app.kubernetes.io/component: nats
-              app.kubernetes.io/name: circlet
-          maxSkew: 1
-          topologyKey: kubernetes.io/hostname
-          whenUnsatisfiable: ScheduleAnyway
+      - labelSelector:
+          matchLabels:
+            app.kubernetes.io/component: nats
+            app.kubernetes.io/name: circlet
+        maxSkew: 1
+        topologyKey: topology.kubernetes.io/zone
+        whenUnsatisfiable: ScheduleAnyway
+      - labelSelector:
+          matchLabels:
+            app.kubernetes.io/component: nats
+            app.kubernetes.io/name: circlet
+        maxSkew: 1
+        topologyKey: kubernetes.io/hostname
+        whenUnsatisfiable: ScheduleAnyway
       volumes:
-        - configMap:
-            name: nats-8hkk48d7t7
-          name: config
-        - name: keys
-          secret:
-            defaultMode: 292
-            secretName: circlet-nats-keys-c9b472d4kt
-        - emptyDir:
-            sizeLimit: 1Mi
-          name: run
+      - configMap:
+          name: nats-8hkk48d7t7
+        name: config
+      - name: keys
+        secret:
+          defaultMode: 292
+          secretName: circlet-nats-keys-c9b472d4kt
+      - emptyDir:
+          sizeLimit: 1Mi
+        name: run
 ---
 apiVersion: apps/v1
 kind: StatefulSet
@@ -1993,91 +1993,131 @@ spec:
     spec:
       automountServiceAccountToken: true
       containers:
-        - env:
-            - name: CIRCLET_NAME
-              valueFrom:
-                fieldRef:
-                  fieldPath: metadata.name
-            - name: CIRCLET_ZONE
-              valueFrom:
-                fieldRef:
-                  fieldPath: metadata.labels['topology.kubernetes.io/zone']
-            - name: CIRCLET_DATA_DIR
-              value: /data/store
-            - name: CIRCLET_JOINS_BY_ITSELF
-              value: "true"
-            - name: CIRCLET_METRICS_HOST
-              value: 0.0.0.0
-            - name: CIRCLET_METRICS_PORT
-              value: "9464"
-            - name: CIRCLET_SECRETS_FILE
-              value: /secrets/cluster/secrets
-            - name: CIRCLET_NATS_NKEY_FILE
-              value: /secrets/nats/seed
-            - name: CIRCLET_BACKUP_DIR
-              value: /backups
-            - name: CIRCLET_BACKUP_EVERY_HOURS
-              value: "0"
-          envFrom:
-            - configMapRef:
-                name: circlet-8hkbfc9thb
-          image: registry.example.org/circlet-storage:0.1.0
-          lifecycle:
-            preStop:
-              exec:
-                command:
-                  - node
-                  - /app/storage/bin/before-stop.mjs
-          livenessProbe:
-            failureThreshold: 6
-            httpGet:
-              path: /healthz/live
-              port: metrics
-            periodSeconds: 10
-            terminationGracePeriodSeconds: 30
-          name: storage
-          ports:
-            - containerPort: 9464
-              name: metrics
-          readinessProbe:
-            failureThreshold: 2
-            httpGet:
-              path: /healthz/ready
-              port: metrics
-            periodSeconds: 2
-          resources:
-            limits:
-              memory: 512Mi
-            requests:
-              cpu: 500m
-              memory: 512Mi
-          securityContext:
-            allowPrivilegeEscalation: false
-            capabilities:
-              drop:
-                - ALL
-            readOnlyRootFilesystem: true
-          startupProbe:
-            failureThreshold: 300
-            httpGet:
-              path: /healthz/startup
-              port: metrics
-            periodSeconds: 2
-            terminationGracePeriodSeconds: 30
-          volumeMounts:
-            - mountPath: /data
-              name: data
-            - mountPath: /secrets/cluster
-              name: cluster
-              readOnly: true
-            - mountPath: /secrets/nats
-              name: nats
-              readOnly: true
-            - mountPath: /tmp
-              name: tmp
-            - mountPath: /backups
-              name: backups
+      - env:
+        - name: CIRCLET_NAME
+          valueFrom:
+            fieldRef:
+              fieldPath: metadata.name
+        - name: CIRCLET_ZONE
+          valueFrom:
+            fieldRef:
+              fieldPath: metadata.labels['topology.kubernetes.io/zone']
+        - name: CIRCLET_DATA_DIR
+          value: /data/store
+        - name: CIRCLET_JOINS_BY_ITSELF
+          value: "true"
+        - name: CIRCLET_METRICS_HOST
+          value: 0.0.0.0
+        - name: CIRCLET_METRICS_PORT
+          value: "9464"
+        - name: CIRCLET_SECRETS_FILE
+          value: /secrets/cluster/secrets
+        - name: CIRCLET_NATS_NKEY_FILE
+          value: /secrets/nats/seed
+        - name: CIRCLET_BACKUP_DIR
+          value: /backups
+        - name: CIRCLET_BACKUP_EVERY_HOURS
+          value: "0"
+        envFrom:
+        - configMapRef:
+            name: circlet-8hkbfc9thb
+        image: registry.example.org/circlet-storage:0.1.0
+        lifecycle:
+          preStop:
+            exec:
+              command:
+              - node
+              - /app/storage/bin/before-stop.mjs
+        livenessProbe:
+          failureThreshold: 6
+          httpGet:
+            path: /healthz/live
+            port: metrics
+          periodSeconds: 10
+          terminationGracePeriodSeconds: 30
+        name: storage
+        ports:
+        - containerPort: 9464
+          name: metrics
+        readinessProbe:
+          failureThreshold: 2
+          httpGet:
+            path: /healthz/ready
+            port: metrics
+          periodSeconds: 2
+        resources:
+          limits:
+            memory: 512Mi
+          requests:
+            cpu: 500m
+            memory: 512Mi
+        securityContext:
+          allowPrivilegeEscalation: false
+          capabilities:
+            drop:
+            - ALL
+          readOnlyRootFilesystem: true
+        startupProbe:
+          failureThreshold: 300
+          httpGet:
+            path: /healthz/startup
+            port: metrics
+          periodSeconds: 2
+          terminationGracePeriodSeconds: 30
+        volumeMounts:
+        - mountPath: /data
+          name: data
+        - mountPath: /secrets/cluster
+          name: cluster
+          readOnly: true
+        - mountPath: /secrets/nats
+          name: nats
+          readOnly: true
+        - mountPath: /tmp
+          name: tmp
+        - mountPath: /backups
+          name: backups
       enableServiceLinks: false
+      initContainers:
+      - args:
+        - restore
+        - /backups
+        - --if-any
+        env:
+        - name: CIRCLET_NAME
+          valueFrom:
+            fieldRef:
+              fieldPath: metadata.name
+        - name: CIRCLET_DATA_DIR
+          value: /data/store
+        - name: CIRCLET_SECRETS_FILE
+          value: /secrets/cluster/secrets
+        envFrom:
+        - configMapRef:
+            name: circlet-8hkbfc9thb
+        image: registry.example.org/circlet-storage:0.1.0
+        name: restore
+        resources:
+          limits:
+            memory: 512Mi
+          requests:
+            cpu: 500m
+            memory: 512Mi
+        securityContext:
+          allowPrivilegeEscalation: false
+          capabilities:
+            drop:
+            - ALL
+          readOnlyRootFilesystem: true
+        volumeMounts:
+        - mountPath: /data
+          name: data
+        - mountPath: /secrets/cluster
+          name: cluster
+          readOnly: true
+        - mountPath: /backups
+          name: backups
+          readOnly: true
       securityContext:
         fsGroup: 10001
         fsGroupChangePolicy: OnRootMismatch
@@ -2089,44 +2129,44 @@ spec:
       serviceAccountName: storage
       terminationGracePeriodSeconds: 86400
       topologySpreadConstraints:
-        - labelSelector:
-            matchLabels:
-              app.kubernetes.io/component: storage
-              app.kubernetes.io/name: circlet
-          maxSkew: 1
-          topologyKey: topology.kubernetes.io/zone
-          whenUnsatisfiable: ScheduleAnyway
-        - labelSelector:
-            matchLabels:
-              app.kubernetes.io/component: storage
-              app.kubernetes.io/name: circlet
-          maxSkew: 1
-          topologyKey: kubernetes.io/hostname
-          whenUnsatisfiable: ScheduleAnyway
+      - labelSelector:
+          matchLabels:
+            app.kubernetes.io/component: storage
+            app.kubernetes.io/name: circlet
+        maxSkew: 1
+        topologyKey: topology.kubernetes.io/zone
+        whenUnsatisfiable: ScheduleAnyway
+      - labelSelector:
+          matchLabels:
+            app.kubernetes.io/component: storage
+            app.kubernetes.io/name: circlet
+        maxSkew: 1
+        topologyKey: kubernetes.io/hostname
+        whenUnsatisfiable: ScheduleAnyway
       volumes:
-        - name: cluster
-          secret:
-            defaultMode: 292
-            secretName: circlet-cluster-hf8m7tf4ft
-        - name: nats
-          secret:
-            defaultMode: 292
-            secretName: circlet-nats-storage-h574f7tb98
-        - emptyDir:
-            sizeLimit: 64Mi
-          name: tmp
-        - name: backups
-          persistentVolumeClaim:
-            claimName: circlet-backups
+      - name: cluster
+        secret:
+          defaultMode: 292
+          secretName: circlet-cluster-hf8m7tf4ft
+      - name: nats
+        secret:
+          defaultMode: 292
+          secretName: circlet-nats-storage-h574f7tb98
+      - emptyDir:
+          sizeLimit: 64Mi
+        name: tmp
+      - name: backups
+        persistentVolumeClaim:
+          claimName: circlet-backups
   volumeClaimTemplates:
-    - metadata:
-        name: data
-      spec:
-        accessModes:
-          - ReadWriteOnce
-        resources:
-          requests:
-            storage: 20Gi
+  - metadata:
+      name: data
+    spec:
+      accessModes:
+      - ReadWriteOnce
+      resources:
+        requests:
+          storage: 20Gi
 ---
 apiVersion: batch/v1
 kind: CronJob
@@ -2149,39 +2189,39 @@ spec:
         spec:
           automountServiceAccountToken: false
           containers:
-            - command:
-                - node
-                - /app/cli/bin/circlet.mjs
-                - backup
-                - --all
-              env:
-                - name: CIRCLET_ADMIN
-                  value: https://circlet-admin:8180
-                - name: CIRCLET_TOKEN_FILE
-                  value: /secrets/operator/token
-                - name: NODE_EXTRA_CA_CERTS
-                  value: /secrets/https/ca.crt
-              image: registry.example.org/circlet-coordinator:0.1.0
-              name: circlet
-              resources:
-                limits:
-                  memory: 128Mi
-                requests:
-                  cpu: 50m
-                  memory: 128Mi
-              securityContext:
-                allowPrivilegeEscalation: false
-                capabilities:
-                  drop:
-                    - ALL
-                readOnlyRootFilesystem: true
-              volumeMounts:
-                - mountPath: /secrets/operator
-                  name: operator
-                  readOnly: true
-                - mountPath: /secrets/https
-                  name: https
-                  readOnly: true
+          - command:
+            - node
+            - /app/cli/bin/circlet.mjs
+            - backup
+            - --all
+            env:
+            - name: CIRCLET_ADMIN
+              value: https://circlet-admin:8180
+            - name: CIRCLET_TOKEN_FILE
+              value: /secrets/operator/token
+            - name: NODE_EXTRA_CA_CERTS
+              value: /secrets/https/ca.crt
+            image: registry.example.org/circlet-coordinator:0.1.0
+            name: circlet
+            resources:
+              limits:
+                memory: 128Mi
+              requests:
+                cpu: 50m
+                memory: 128Mi
+            securityContext:
+              allowPrivilegeEscalation: false
+              capabilities:
+                drop:
+                - ALL
+              readOnlyRootFilesystem: true
+            volumeMounts:
+            - mountPath: /secrets/operator
+              name: operator
+              readOnly: true
+            - mountPath: /secrets/https
+              name: https
+              readOnly: true
           enableServiceLinks: false
           restartPolicy: Never
           securityContext:
@@ -2191,17 +2231,17 @@ spec:
             seccompProfile:
               type: RuntimeDefault
           volumes:
-            - name: operator
-              secret:
-                defaultMode: 292
-                secretName: circlet-operator
-            - name: https
-              secret:
-                defaultMode: 292
-                items:
-                  - key: ca.crt
-                    path: ca.crt
-                secretName: circlet-https
+          - name: operator
+            secret:
+              defaultMode: 292
+              secretName: circlet-operator
+          - name: https
+            secret:
+              defaultMode: 292
+              items:
+              - key: ca.crt
+                path: ca.crt
+              secretName: circlet-https
   schedule: 17 6 * * *
 ---
 apiVersion: policy/v1
@@ -2261,28 +2301,28 @@ metadata:
   namespace: circlet-staging
 spec:
   egress:
-    - ports:
-        - port: 53
-          protocol: UDP
-        - port: 53
-          protocol: TCP
-        - port: 5353
-          protocol: UDP
-        - port: 5353
-          protocol: TCP
-    - ports:
-        - port: admin
-      to:
-        - podSelector:
-            matchLabels:
-              app.kubernetes.io/component: coordinator
-              app.kubernetes.io/name: circlet
+  - ports:
+    - port: 53
+      protocol: UDP
+    - port: 53
+      protocol: TCP
+    - port: 5353
+      protocol: UDP
+    - port: 5353
+      protocol: TCP
+  - ports:
+    - port: admin
+    to:
+    - podSelector:
+        matchLabels:
+          app.kubernetes.io/component: coordinator
+          app.kubernetes.io/name: circlet
   podSelector:
     matchLabels:
       app.kubernetes.io/component: backup
       app.kubernetes.io/name: circlet
   policyTypes:
-    - Egress
+  - Egress
 ---
 apiVersion: networking.k8s.io/v1
 kind: NetworkPolicy
@@ -2293,47 +2333,47 @@ metadata:
   namespace: circlet-staging
 spec:
   egress:
-    - ports:
-        - port: 4222
-      to:
-        - podSelector:
-            matchLabels:
-              app.kubernetes.io/component: nats
-              app.kubernetes.io/name: circlet
-    - ports:
-        - port: 4318
-    - ports:
-        - port: 443
+  - ports:
+    - port: 4222
+    to:
+    - podSelector:
+        matchLabels:
+          app.kubernetes.io/component: nats
+          app.kubernetes.io/name: circlet
+  - ports:
+    - port: 4318
+  - ports:
+    - port: 443
   ingress:
-    - from:
-        - namespaceSelector: {}
-          podSelector:
-            matchLabels:
-              circlet-client: "true"
-        - namespaceSelector:
-            matchLabels:
-              circlet-clients: "true"
-      ports:
-        - port: http
-    - from:
-        - podSelector:
-            matchLabels:
-              app.kubernetes.io/component: backup
-      ports:
-        - port: admin
-    - from:
-        - namespaceSelector:
-            matchLabels:
-              circlet-metrics: "true"
-      ports:
-        - port: metrics
+  - from:
+    - namespaceSelector: {}
+      podSelector:
+        matchLabels:
+          circlet-client: "true"
+    - namespaceSelector:
+        matchLabels:
+          circlet-clients: "true"
+    ports:
+    - port: http
+  - from:
+    - podSelector:
+        matchLabels:
+          app.kubernetes.io/component: backup
+    ports:
+    - port: admin
+  - from:
+    - namespaceSelector:
+        matchLabels:
+          circlet-metrics: "true"
+    ports:
+    - port: metrics
   podSelector:
     matchLabels:
       app.kubernetes.io/component: coordinator
       app.kubernetes.io/name: circlet
   policyTypes:
-    - Ingress
-    - Egress
+  - Ingress
+  - Egress
 ---
 apiVersion: networking.k8s.io/v1
 kind: NetworkPolicy
@@ -2344,46 +2384,46 @@ metadata:
   namespace: circlet-staging
 spec:
   egress:
-    - ports:
-        - port: 6222
-      to:
-        - podSelector:
-            matchLabels:
-              app.kubernetes.io/component: nats
-              app.kubernetes.io/name: circlet
+  - ports:
+    - port: 6222
+    to:
+    - podSelector:
+        matchLabels:
+          app.kubernetes.io/component: nats
+          app.kubernetes.io/name: circlet
   ingress:
-    - from:
-        - podSelector:
-            matchExpressions:
-              - key: app.kubernetes.io/component
-                operator: In
-                values:
-                  - coordinator
-                  - storage
-            matchLabels:
-              app.kubernetes.io/name: circlet
-      ports:
-        - port: client
-    - from:
-        - podSelector:
-            matchLabels:
-              app.kubernetes.io/component: nats
-              app.kubernetes.io/name: circlet
-      ports:
-        - port: route
-    - from:
-        - namespaceSelector:
-            matchLabels:
-              circlet-metrics: "true"
-      ports:
-        - port: monitor
+  - from:
+    - podSelector:
+        matchExpressions:
+        - key: app.kubernetes.io/component
+          operator: In
+          values:
+          - coordinator
+          - storage
+        matchLabels:
+          app.kubernetes.io/name: circlet
+    ports:
+    - port: client
+  - from:
+    - podSelector:
+        matchLabels:
+          app.kubernetes.io/component: nats
+          app.kubernetes.io/name: circlet
+    ports:
+    - port: route
+  - from:
+    - namespaceSelector:
+        matchLabels:
+          circlet-metrics: "true"
+    ports:
+    - port: monitor
   podSelector:
     matchLabels:
       app.kubernetes.io/component: nats
       app.kubernetes.io/name: circlet
   policyTypes:
-    - Ingress
-    - Egress
+  - Ingress
+  - Egress
 ---
 apiVersion: networking.k8s.io/v1
 kind: NetworkPolicy
@@ -2394,21 +2434,21 @@ metadata:
   namespace: circlet-staging
 spec:
   egress:
-    - ports:
-        - port: 53
-          protocol: UDP
-        - port: 53
-          protocol: TCP
-        - port: 5353
-          protocol: UDP
-        - port: 5353
-          protocol: TCP
+  - ports:
+    - port: 53
+      protocol: UDP
+    - port: 53
+      protocol: TCP
+    - port: 5353
+      protocol: UDP
+    - port: 5353
+      protocol: TCP
   podSelector:
     matchLabels:
       app.kubernetes.io/name: circlet
   policyTypes:
-    - Ingress
-    - Egress
+  - Ingress
+  - Egress
 ---
 apiVersion: networking.k8s.io/v1
 kind: NetworkPolicy
@@ -2419,31 +2459,31 @@ metadata:
   namespace: circlet-staging
 spec:
   egress:
-    - ports:
-        - port: 4222
-      to:
-        - podSelector:
-            matchLabels:
-              app.kubernetes.io/component: nats
-              app.kubernetes.io/name: circlet
-    - ports:
-        - port: 4318
-    - ports:
-        - port: 443
-        - port: 6443
-        - port: 8443
-        - port: 16443
+  - ports:
+    - port: 4222
+    to:
+    - podSelector:
+        matchLabels:
+          app.kubernetes.io/component: nats
+          app.kubernetes.io/name: circlet
+  - ports:
+    - port: 4318
+  - ports:
+    - port: 443
+    - port: 6443
+    - port: 8443
+    - port: 16443
   ingress:
-    - from:
-        - namespaceSelector:
-            matchLabels:
-              circlet-metrics: "true"
-      ports:
-        - port: metrics
+  - from:
+    - namespaceSelector:
+        matchLabels:
+          circlet-metrics: "true"
+    ports:
+    - port: metrics
   podSelector:
     matchLabels:
       app.kubernetes.io/component: storage
       app.kubernetes.io/name: circlet
   policyTypes:
-    - Ingress
-    - Egress
+  - Ingress
+  - Egress

@@ -14,7 +14,7 @@ import {
 import { must } from '../assert.ts';
 import type { NatsCredentials } from '../cluster-options.ts';
 import type { Transport, TransportListener } from '../host/ports.ts';
-import type { Role } from '../machine.ts';
+import type { Notice, Role } from '../machine.ts';
 import { PAYLOAD_BYTES_MAX } from '../protocol/limits.ts';
 import { conversationOf, listenSubjects, undeliveredPrefix } from '../protocol/subjects.ts';
 
@@ -24,6 +24,8 @@ export interface NatsOptions {
   readonly role: Role;
   readonly name: string;
   readonly credentials?: NatsCredentials | undefined;
+  /** Told why a server cannot be had: each reason once, until there is a connection. */
+  readonly notice?: (notice: Notice) => void;
 }
 
 /** Files are read at each connection, as Secrets are mounted: what is rotated is in force with the next. */
@@ -72,9 +74,10 @@ export async function connectNats(options: NatsOptions): Promise<NatsTransport> 
  */
 async function dialled(
   servers: readonly string[],
-  { role, name, credentials }: NatsOptions,
+  { role, name, credentials, notice }: NatsOptions,
   isOver?: () => boolean,
 ): Promise<NatsConnection | undefined> {
+  const told = new Set<string>();
   for (let i = Math.floor(Math.random() * servers.length); ; i++) {
     if (isOver?.() === true) return undefined;
     const server = servers[i % servers.length] ?? '';
@@ -96,6 +99,9 @@ async function dialled(
     } catch (error) {
       // At the start a mistake is to be told; later it is one in the configuration of the servers, and mended there.
       if (isOver === undefined && error instanceof errors.AuthorizationError) throw error;
+      const reason = error instanceof Error ? error.message : String(error);
+      if (!told.has(reason)) notice?.({ level: 'warn', event: 'nats_unreachable', fields: { reason } });
+      told.add(reason);
     }
     if ((i + 1) % servers.length === 0) await delay(RETRY_MS * (1 + Math.random() / 2));
   }

@@ -4,6 +4,7 @@ import { identityOf } from '@circlet/shared/adapters/identity.ts';
 import { readSecrets } from '@circlet/shared/adapters/secrets.ts';
 import { OptionError, readOptions } from '@circlet/shared/options.ts';
 import { restoreOptions } from '../options.ts';
+import { STORE_FILE } from '../sqlite/sqlite-store.ts';
 import { fullerOf, newestIn } from './backup-directory.ts';
 import { BackupUnusable, MANIFEST_FILE, markOf } from './manifest.ts';
 import { restoreBackup } from './restore-backup.ts';
@@ -11,13 +12,22 @@ import { restoreBackup } from './restore-backup.ts';
 /** `storage.mjs restore DIR`, run before the pod starts, with the pod's own environment. */
 export const RESTORE_HELP = `restore DIR [--if-any] [options]
       Fill an empty data directory from a backup, before the pod starts: DIR is a backup, or has backups of this pod, of which
-      the newest is taken; with --if-any it is no error that there is none. Takes --name, --cluster, --secrets-file and --data-dir, or what the environment says of them.`;
+      the newest is taken; with --if-any nothing is done where there is none, or a store, or the pod has left the cluster.
+      Takes --name, --cluster, --secrets-file and --data-dir, or what the environment says of them.`;
+
+/** In the data directory of a pod that has left, until it runs again: it can only join with an empty store. */
+export const LEFT_FILE = 'has-left';
 
 export async function restore(args: readonly string[]): Promise<void> {
   const [given, ...rest] = args.filter((arg) => arg !== IF_ANY);
   if (given === undefined || given.startsWith('--'))
     throw new OptionError('name the directory of a backup, or of backups, behind "restore"');
   const { name, cluster, secretsFile, dataDir } = readOptions(restoreOptions, rest, process.env);
+  const found = [STORE_FILE, LEFT_FILE].find((file) => existsSync(join(dataDir, file)));
+  if (args.includes(IF_ANY) && found !== undefined) {
+    process.stdout.write(`${dataDir} has ${found}: it stays as it is\n`);
+    return;
+  }
   const { clusterKey } = readSecrets(secretsFile);
   const isOne = existsSync(join(given, MANIFEST_FILE));
   const from = isOne ? given : (await newestIn(given, name))?.path;

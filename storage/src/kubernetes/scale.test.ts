@@ -1,9 +1,9 @@
-import { execFileSync } from 'node:child_process';
-import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { createServer, type Server } from 'node:https';
 import type { AddressInfo } from 'node:net';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
+import { selfSigned } from '@circlet/shared/adapters/certificate.case.ts';
 import { afterAll, beforeAll, expect, it } from 'vitest';
 import { isScaledAway } from './scale.ts';
 
@@ -14,15 +14,9 @@ let answer: { status: number; body: unknown };
 const asked: string[] = [];
 
 beforeAll(async () => {
-  const files = ['-keyout', join(account, 'key'), '-out', join(account, 'ca.crt')];
-  const subject = ['-subj', '/CN=kubernetes', '-addext', 'subjectAltName=IP:127.0.0.1'];
-  execFileSync('openssl', ['req', '-x509', '-newkey', 'rsa:2048', '-nodes', ...files, ...subject], {
-    stdio: 'ignore',
-  });
   writeFileSync(join(account, 'token'), 'the-token\n');
   writeFileSync(join(account, 'namespace'), 'shop');
-  const read = (name: string) => readFileSync(join(account, name));
-  server = createServer({ key: read('key'), cert: read('ca.crt') }, (request, response) => {
+  server = createServer(selfSigned(account), (request, response) => {
     asked.push(`${request.headers.authorization} ${request.url}`);
     response.writeHead(answer.status).end(JSON.stringify(answer.body));
   });

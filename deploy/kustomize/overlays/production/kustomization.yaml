@@ -16,6 +16,7 @@ components:
   - ../../components/https
   # It needs a storage class for volumes that all pods can write (ReadWriteMany): name it there, or no storage pod starts.
   # - ../../components/backup
+  # - ../../components/restore
 # From your own registry, better by digest than by tag: docs/operations/kubernetes.md says how they are built.
 images:
   - name: circlet-coordinator

@@ -11,6 +11,7 @@ components:
   - ../../components/prometheus
   - ../../components/network-policies
   - ../../components/backup
+  - ../../components/restore
   - ../../components/https
   - ../../components/oidc
 # From your own registry: docs/operations/kubernetes.md says how they are built.

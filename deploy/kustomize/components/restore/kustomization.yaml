@@ -1,0 +1,48 @@
+apiVersion: kustomize.config.k8s.io/v1alpha1
+kind: Component
+# A storage pod whose volume is empty begins with its newest backup (docs/operations/backup.md). Behind the component "backup".
+patches:
+  - patch: |-
+      apiVersion: apps/v1
+      kind: StatefulSet
+      metadata:
+        name: storage
+      spec:
+        template:
+          spec:
+            initContainers:
+              - name: restore
+                image: circlet-storage
+                args: [restore, /backups, --if-any]
+                envFrom:
+                  - configMapRef:
+                      name: circlet
+                env:
+                  - name: CIRCLET_NAME
+                    valueFrom:
+                      fieldRef:
+                        fieldPath: metadata.name
+                  - name: CIRCLET_DATA_DIR
+                    value: /data/store
+                  - name: CIRCLET_SECRETS_FILE
+                    value: /secrets/cluster/secrets
+                resources:
+                  requests:
+                    cpu: 500m
+                    memory: 512Mi
+                  limits:
+                    memory: 512Mi
+                securityContext:
+                  allowPrivilegeEscalation: false
+                  readOnlyRootFilesystem: true
+                  capabilities:
+                    drop: [ALL]
+                volumeMounts:
+                  - name: data
+                    mountPath: /data
+                  - name: cluster
+                    mountPath: /secrets/cluster
+                    readOnly: true
+                  - name: backups
+                    mountPath: /backups
+                    readOnly: true
