@@ -15,7 +15,7 @@ export async function circlet<T>(cluster: LocalCluster, ...args: readonly string
 /** What it prints. */
 export async function circletSays({ layout }: LocalCluster, ...args: readonly string[]): Promise<string> {
   const { port, adminPort } = must(layout.coordinators[0], 'there is one');
-  const env = { CIRCLET_URL: `http://127.0.0.1:${port}`, CIRCLET_ADMIN_URL: `http://127.0.0.1:${adminPort}` };
+  const env = { CIRCLET_URL: `http://127.0.0.1:${port}`, CIRCLET_ADMIN: `http://127.0.0.1:${adminPort}` };
   const { stdout } = await run(process.execPath, [CLI, ...args], { env });
   return stdout;
 }

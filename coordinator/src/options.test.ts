@@ -7,6 +7,7 @@ const read = (env: Readonly<Record<string, string>>) =>
 
 it('there is no admin listener unless one is asked for', () => {
   expect(adminAddress(read({}))).toBeUndefined();
+  expect(adminAddress(read({ CIRCLET_ADMIN_LISTEN: '' }))).toBeUndefined();
 });
 
 it.each([
@@ -17,7 +18,7 @@ it.each([
   expect(adminAddress(read({ CIRCLET_ADMIN_LISTEN: text }))).toEqual(address);
 });
 
-it.each(['8180', ':8180', '127.0.0.1', 'http://127.0.0.1:8180', '127.0.0.1:x', '127.0.0.1:70000', ''])(
+it.each(['8180', ':8180', '127.0.0.1', 'http://127.0.0.1:8180', '127.0.0.1:x', '127.0.0.1:70000'])(
   'CIRCLET_ADMIN_LISTEN=%j is refused',
   (text) => {
     expect(() => adminAddress(read({ CIRCLET_ADMIN_LISTEN: text }))).toThrow(OptionError);

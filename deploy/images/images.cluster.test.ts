@@ -45,7 +45,15 @@ if (why !== '') process.stderr.write(`SKIPPED: the images are neither built nor 
 /** Both images are built on a base made of this machine's own files, so no registry of images is needed; npm's is. */
 describe.skipIf(why !== '')('the images', () => {
   const scratch = mkdtempSync(join(tmpdir(), 'circlet-images-'));
-  const store = ['--root', join(scratch, 'images'), '--runroot', join(scratch, 'run')];
+  const storeBy = (driver: string) => [
+    `--storage-driver=${driver}`,
+    `--root=${join(scratch, driver)}`,
+    `--runroot=${join(scratch, `${driver}-run`)}`,
+  ];
+  // Without overlays each layer and each container is a copy of everything: a minute more.
+  const store = storeBy(
+    spawnSync('buildah', [...storeBy('overlay'), 'info']).status === 0 ? 'overlay' : 'vfs',
+  );
   const run = (tool: string, ...args: readonly string[]) =>
     execFileSync(tool, [...store, ...args], { encoding: 'utf8', stdio: ['ignore', 'pipe', 'pipe'] }).trim();
   const sizes = new Map<string, number>();

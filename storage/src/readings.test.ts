@@ -11,8 +11,8 @@ const RESTING: Pulse = {
   ready: true,
   writable: true,
   version: '1',
-  keys: 5,
-  bytes: 4096,
+  keys: 0,
+  bytes: 0,
   hintsHeld: [],
   members: [],
   filling: { left: 0, of: 0, bytes: 0 },
@@ -43,7 +43,9 @@ describe('the gauges of a storage pod', () => {
       { target: 'b', keys: 2, bytes: 300, oldestAgeMs: 1_500, ...hint },
       { target: 'c', keys: 5, bytes: 700, oldestAgeMs: 90_000, ...hint },
     ];
-    expect(shown({ pulse: { ...RESTING, hintsHeld } })).toEqual({
+    expect(shown({ pulse: { ...RESTING, hintsHeld, keys: 5, bytes: 4096 } })).toEqual({
+      'circlet.store.keys': 5,
+      'circlet.store.size': 4096,
       'circlet.hint.count': 7,
       'circlet.hint.size': 1000,
       'circlet.hint.age': 90,
