@@ -1,7 +1,14 @@
-import { diag, DiagLogLevel } from '@opentelemetry/api';
+import { diag, DiagLogLevel, ROOT_CONTEXT, SpanKind } from '@opentelemetry/api';
 import { NodeSDK } from '@opentelemetry/sdk-node';
+import {
+  type IdGenerator,
+  RandomIdGenerator,
+  type Sampler,
+  SamplingDecision,
+} from '@opentelemetry/sdk-trace';
 import { whenStopping } from './last-spans.ts';
 import { createLogger } from './log.ts';
+import { decideBy } from './new-traces.ts';
 import { LinkSampler, samplerOf } from './sampler.ts';
 
 /**
@@ -14,10 +21,27 @@ export function startTraces(env: NodeJS.ProcessEnv = process.env): void {
   env['OTEL_NODE_RESOURCE_DETECTORS'] ??= 'env,host';
   env['OTEL_SERVICE_NAME'] ??= serviceOf(process.argv[1] ?? '');
   env['OTEL_RESOURCE_ATTRIBUTES'] = resourceOf(env);
-  const sdk = new NodeSDK({ sampler: new LinkSampler(samplerOf(env)) });
+  const sampler = samplerOf(env);
+  const sdk = new NodeSDK({ sampler: new LinkSampler(sampler), idGenerator: idsDecidedBy(sampler) });
   sdk.start();
   if (env['OTEL_LOG_LEVEL'] === undefined) warnOfErrors();
   whenStopping(() => sdk.shutdown());
+}
+
+/** All standard samplers go by the id alone, so the SDK comes to the same decision when it is given the same one. */
+function idsDecidedBy(sampler: Sampler): IdGenerator {
+  const random = new RandomIdGenerator();
+  const chosen: string[] = [];
+  decideBy((traceId) => {
+    const { decision } = sampler.shouldSample(ROOT_CONTEXT, traceId, '', SpanKind.SERVER, {}, []);
+    if (decision === SamplingDecision.NOT_RECORD) return false;
+    chosen[0] = traceId;
+    return true;
+  });
+  return {
+    generateTraceId: () => chosen.pop() ?? random.generateTraceId(),
+    generateSpanId: () => random.generateSpanId(),
+  };
 }
 
 /** The SDK is silent about a collector that it cannot reach. Its own words may have the address, with credentials in it. */

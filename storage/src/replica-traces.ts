@@ -75,12 +75,12 @@ export class ReplicaTraces implements Onlooker<StorageEvent, StorageEffect> {
       if (event.kind !== 'message') continue;
       const { from, message } = event;
       if (message.kind === 'hintAck') this.delivered(from.name, message);
-      const arrival = this.arrived.get(message);
+      const arrival = this.arrived.size === 0 ? undefined : this.arrived.get(message);
       if (arrival === undefined) continue;
       this.arrived.delete(message);
       this.served(turn, from, message, arrival);
     }
-    this.leaving.clear();
+    if (this.leaving.size > 0) this.leaving.clear();
     if (this.writers.size + this.owed.size === 0) return;
     for (const effect of turn.effects)
       if (effect.kind === 'send') this.sentOn(effect.to.name, effect.message);

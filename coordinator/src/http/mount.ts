@@ -1,3 +1,4 @@
+import { isToBeTraced } from '@circlet/otel/new-traces.ts';
 import { context, type Tracer } from '@opentelemetry/api';
 import { type Context, Hono } from 'hono';
 import { type Bindings, type Call, callOf, routedPath } from './call.ts';
@@ -67,9 +68,13 @@ export function mount<Id extends string>({
     const beganMs = watch?.nowMs() ?? 0;
     const call = callOf(c, intake);
     const route = matched?.id === 'getObject' && isOfBucket(call.path) ? LISTING : matched;
-    const serving = spans?.begin(call, route);
-    call.traceId =
-      serving?.span.spanContext().traceId ?? traceIdOf(call.header('traceparent')) ?? traceIds.next();
+    const named = traceIdOf(call.header('traceparent'));
+    const traceId = named ?? traceIds.next();
+    const serving =
+      spans !== undefined && (named !== undefined || isToBeTraced(traceId))
+        ? spans.begin(call, route)
+        : undefined;
+    call.traceId = serving?.span.spanContext().traceId ?? traceId;
     const isGuarded = gate !== undefined && route !== undefined && route.isOpen !== true;
     const handled = await handledBy(isGuarded ? guarded(handler, gate) : handler, call, serving);
     const problem = 'problem' in handled ? handled.problem : undefined;
