@@ -23,6 +23,12 @@ export interface Held {
 export type Shelf = Map<string, Held>;
 export type Shelves = Record<Table, Shelf>;
 
+/** The writes of one key, by slot and by disk. */
+export interface Spread {
+  readonly slots: readonly Bits[];
+  readonly disks: readonly Bits[];
+}
+
 /** Every entry of every disk as it became durable, and so all copies that there are of a write. */
 export class Copies {
   /** What the disks say of the cluster. */
@@ -76,7 +82,7 @@ export class Copies {
    * The same by disk, of those that have a copy for a slot: one that has it for two is lost at once. Who was read before is one of them, as
    * long as it keeps its rows: that is until no new owner stands for two.
    */
-  disksWith(key: Uint8Array): readonly Bits[] {
+  private disksWith(key: Uint8Array): readonly Bits[] {
     const ledger = this.ledgerOf(key);
     if (ledger === undefined) return [];
     const name = latin1(key);
@@ -89,6 +95,10 @@ export class Copies {
       if (hint !== undefined && hint.owed !== 0) bits.addAll(closureOf(ledger, hint.state));
       return bits;
     });
+  }
+
+  spreadOf(key: Uint8Array): Spread {
+    return { slots: this.slots(key), disks: this.disksWith(key) };
   }
 
   /** What every member's disk has of the key, merged as a reader of all of them would. */
@@ -135,6 +145,11 @@ function dotsOf({ siblings }: KeyState): string {
 
 export function closureOf(ledger: KeyLedger, { siblings }: KeyState): Bits {
   return ledger.closure(siblings.flatMap(({ writeId }) => ledger.find(writeId) ?? []));
+}
+
+/** Two disks for one slot are one copy, and so is one disk for two slots. */
+export function copiesOf({ slots, disks }: Spread, record: WriteRecord): number {
+  return Math.min(countOf(slots, record), countOf(disks, record));
 }
 
 export function countOf(slots: readonly Bits[], { index }: WriteRecord): number {

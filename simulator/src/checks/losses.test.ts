@@ -55,6 +55,7 @@ function written(...holders: readonly string[]) {
     record,
     blamed,
     take,
+    hint: (pod: string, owed: number) => copies.diskOf(pod).hints.set(NAME, { ...HELD, owed }),
     placement: new Placement(copies, losses, options),
     /** By no fault that anybody knows of. */
     vanish: (pod: string) => copies.diskOf(pod).rows.delete(NAME),
@@ -97,6 +98,22 @@ describe('a disk that is lost', () => {
     take('a');
     lose('b');
     expect(record).toMatchObject({ copies: 1, isLost: false });
+  });
+
+  it('leaves one copy where one hint is left, for however many owners that is (seed 906705)', () => {
+    const { record, hint, lose, placement, blamed } = written('a');
+    hint('b', 0b111);
+    lose('a');
+    placement.changedOwners();
+    expect([record.copies, blamed]).toEqual([1, []]);
+  });
+
+  it('excuses nobody who had made one copy of two, when it had none itself', () => {
+    const { hint, lose, placement, blamed } = written();
+    hint('b', 0b111);
+    lose('a');
+    placement.changedOwners();
+    expect(blamed).toEqual(['I10 w is on 1 disks now, and 2 acknowledged it']);
   });
 
   it('leaves others to blame for what they have no more when owners change, or who drops the last copy (I10)', () => {

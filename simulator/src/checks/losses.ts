@@ -1,8 +1,9 @@
+import { must } from '@circlet/shared/assert.ts';
 import { type KeyState, merge } from '@circlet/shared/causality/key-state.ts';
 import { latin1 } from '@circlet/shared/codec/bytes.ts';
 import type { Ring } from '@circlet/shared/ring/topology.ts';
 import { Bits } from './bits.ts';
-import { closureOf, type Copies, countOf, isCovered, NOBODY } from './copies.ts';
+import { closureOf, type Copies, copiesOf, countOf, isCovered, NOBODY, type Spread } from './copies.ts';
 import type { KeyLedger, WriteRecord } from './key-ledger.ts';
 import { slotsOf } from './topologies.ts';
 import type { WatchOptions } from './watch-options.ts';
@@ -82,11 +83,11 @@ export class Losses {
   ofGone(key: Uint8Array, copy: KeyState): void {
     const ledger = this.options.ledgerOf(key);
     if (ledger === undefined) return;
-    const slots = this.copies.slots(key);
+    const spread = this.copies.spreadOf(key);
     for (const index of closureOf(ledger, copy).members()) {
       const record = ledger.writes[index];
       if (record?.outcome !== 'ok') continue;
-      const copies = Math.min(record.copies, countOf(slots, record));
+      const copies = Math.min(record.copies, copiesOf(spread, record));
       if (copies === record.copies) continue;
       record.lostSince.copies += record.copies - copies;
       ledger.weaken(record, { copies, owners: record.okOwners, lost: copies === 0 });
@@ -94,7 +95,7 @@ export class Losses {
   }
 
   /** Whoever takes the place of a dead member begins with an empty disk, and the other's is as good as lost (rule 13). */
-  ofReplaced(last: Ring, next: Ring, before: readonly (readonly Bits[])[]): void {
+  ofReplaced(last: Ring, next: Ring, before: readonly Spread[]): void {
     for (const { name, state } of last.topology.members) {
       if (state === 'leaving' || state === 'joining' || next.member(name) !== undefined) continue;
       this.lastMs = this.options.nowMs();
@@ -102,13 +103,13 @@ export class Losses {
       this.options.keys().forEach((key, i) => {
         this.lastOfKeyMs.set(latin1(key), this.lastMs);
         const ledger = this.options.ledgerOf(key);
-        if (ledger !== undefined) this.weaken(ledger, before[i] ?? [], key, name, false);
+        if (ledger !== undefined) this.weaken(ledger, must(before[i], 'each key'), key, name, false);
       });
     }
   }
 
   private lose(pod: string, keys: readonly Uint8Array[], damage: () => void, isVoterStill: boolean): void {
-    const before = keys.map((key) => this.copies.slots(key));
+    const before = keys.map((key) => this.copies.spreadOf(key));
     for (const key of keys) {
       const row = this.copies.rowOf(pod, key);
       if (row === undefined) continue;
@@ -123,7 +124,7 @@ export class Losses {
     keys.forEach((key, i) => {
       this.lastOfKeyMs.set(latin1(key), this.lastMs);
       const ledger = this.options.ledgerOf(key);
-      if (ledger !== undefined) this.weaken(ledger, before[i] ?? [], key, pod, isVoterStill);
+      if (ledger !== undefined) this.weaken(ledger, must(before[i], 'each key'), key, pod, isVoterStill);
     });
   }
 
@@ -143,23 +144,27 @@ export class Losses {
 
   private weaken(
     ledger: KeyLedger,
-    before: readonly Bits[],
+    before: Spread,
     key: Uint8Array,
     pod: string,
     isVoterStill: boolean,
   ): void {
-    const after = this.copies.slots(key);
+    const after = this.copies.spreadOf(key);
     const heirs = this.heirs(ledger, key);
     const isRead = (record: WriteRecord) => (_: Bits, i: number) => heirs[i]?.has(record.index) !== false;
     const slot = this.copies.ownersOf(key).indexOf(pod);
     for (const record of ledger.writes) {
-      const had = countOf(before, record);
-      const has = countOf(after.filter(isRead(record)), record);
-      if (record.outcome === 'ok' && had < record.copies) {
-        this.options.blame('I1', `${record.name} has ${had} copies, and ${record.copies} were acknowledged`);
+      const had = copiesOf(before, record);
+      const has = copiesOf({ ...after, slots: after.slots.filter(isRead(record)) }, record);
+      const slots = countOf(before.slots, record);
+      if (record.outcome === 'ok' && slots < record.copies) {
+        this.options.blame(
+          'I1',
+          `${record.name} has ${slots} copies, and ${record.copies} were acknowledged`,
+        );
       }
       // A disk that went back to what it was votes as if nothing had been; one that knows of its damage does not.
-      const isForgotten = isVoterStill && slot >= 0 && after[slot]?.has(record.index) !== true;
+      const isForgotten = isVoterStill && slot >= 0 && after.slots[slot]?.has(record.index) !== true;
       if (has === had && !isForgotten) continue;
       record.lostSince.copies += had - has;
       record.lostSince.owners += isForgotten ? 1 : 0;

@@ -66,7 +66,7 @@ export class Placement {
   changedOwners(): void {
     for (const key of this.options.keys()) {
       const writes = this.options.ledgerOf(key)?.writes.filter(({ outcome }) => outcome === 'ok') ?? [];
-      const [slots, disks] = [this.copies.slots(key), this.copies.disksWith(key)];
+      const { slots, disks } = this.copies.spreadOf(key);
       const few = (of: readonly Bits[]) => writes.find((record) => countOf(of, record) < record.copies);
       const [unread, huddled] = [few(slots), few(disks)];
       const blame = ({ name, copies }: WriteRecord, where: string) =>

@@ -1,5 +1,5 @@
 import { Bits } from './bits.ts';
-import { closureOf, type Copies, countOf } from './copies.ts';
+import { closureOf, type Copies, copiesOf } from './copies.ts';
 import type { Losses } from './losses.ts';
 import type { WatchOptions } from './watch-options.ts';
 
@@ -57,10 +57,10 @@ export class Refills {
       // What another disk has lost since, nobody could tell it.
       if (first !== undefined && this.losses.lastMs <= wiped.atMs)
         this.options.blame('I14', `${pod} is refilled without ${ledger.nameOf(first)}, which others had`);
-      const slots = this.copies.slots(key);
+      const spread = this.copies.spreadOf(key);
       for (const record of ledger.writes) {
         if (record.outcome !== 'ok') continue;
-        record.copies = Math.max(record.copies, Math.min(record.promised, countOf(slots, record)));
+        record.copies = Math.max(record.copies, Math.min(record.promised, copiesOf(spread, record)));
       }
     }
   }

@@ -224,7 +224,7 @@ export class ReplicaWatch implements WorldWatch {
   recorded(pod: string, name: string, value: Uint8Array): void {
     if (name !== 'topology') return;
     const last = this.topologies.newest;
-    const copies = this.options.keys().map((key) => this.copies.slots(key));
+    const copies = this.options.keys().map((key) => this.copies.spreadOf(key));
     const { topology } = this.topologies.recorded(pod, value);
     this.lastMovedMs = this.options.nowMs();
     const { newest } = this.topologies;
