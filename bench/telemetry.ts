@@ -17,9 +17,9 @@ const { clients, rounds, against } = new Command('bench:telemetry')
   .option('--clients <n>', 'callers in the closed loop', Number, 32)
   .option(
     '--rounds <n>',
-    'turns of each cluster, of a thousand operations; half as many come before and do not count',
+    'turns of each cluster, of a thousand operations; as many come before and do not count',
     Number,
-    100,
+    150,
   )
   .option('--against <dir>', 'another checkout to run beside them, without traces')
   .parse()
@@ -105,7 +105,8 @@ try {
   ] as const)
     cases.push(await started(name, ratio));
   if (against !== undefined) cases.push(await started('the other', 0, resolve(against)));
-  await play('warming up', Math.ceil(rounds / 2));
+  // What runs for one request in a hundred takes a hundred times as long to be compiled.
+  await play('warming up', rounds);
   arrived.clear();
   const before = cases.map(({ cluster }) => cpuUs(cluster.pids()));
   await play('measuring', rounds);

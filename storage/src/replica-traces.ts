@@ -83,7 +83,7 @@ export class ReplicaTraces implements Onlooker<StorageEvent, StorageEffect> {
     if (this.leaving.size > 0) this.leaving.clear();
     if (this.writers.size + this.owed.size === 0) return;
     for (const effect of turn.effects)
-      if (effect.kind === 'send') this.sentOn(effect.to.name, effect.message);
+      if (effect.kind === 'send' && effect.to.role === 'storage') this.sentOn(effect.to.name, effect.message);
   }
 
   private served(
