@@ -34,13 +34,13 @@ export class Faults {
   }
 
   private kill(): Fault {
-    const pod = this.pick([...STORAGE, ...COORDINATORS, ...NATS]);
+    const pod = this.victim();
     this.pods.signal(pod, 'SIGKILL');
     return { what: `killed: ${pod}`, undo: () => this.pods.start(pod) };
   }
 
   private freeze(): Fault {
-    const pod = this.pick([...STORAGE, ...COORDINATORS, ...NATS]);
+    const pod = this.victim();
     this.pods.signal(pod, 'SIGSTOP');
     return { what: `frozen: ${pod}`, undo: () => this.pods.signal(pod, 'SIGCONT') };
   }
@@ -76,6 +76,11 @@ export class Faults {
     const pod = this.pick(STORAGE);
     this.pods.fill(pod);
     return { what: `full: ${pod}`, undo: () => this.pods.empty(pod) };
+  }
+
+  /** At first one with a disk: a short run has no second. */
+  private victim(): string {
+    return this.pick(this.begun <= KINDS.length ? STORAGE : this.machines.names);
   }
 
   private cutBoth(a: string, b: string): void {

@@ -1,4 +1,4 @@
-import { until } from '@circlet/cluster/http.case.ts';
+import { type NodeFigures, until } from '@circlet/cluster/http.case.ts';
 import { AUTHORIZATION } from './pods.ts';
 
 const KEYS = 200;
@@ -42,9 +42,10 @@ export class Sets {
     await Promise.all(this.workers);
   }
 
-  /** When all faults are over. The owners of each key have to become equal, and to have everything. */
+  /** When all faults are over. Hints have to come home; the owners of each key have to become equal, if only by these reads, and to have everything. */
   async check(withinMs: number): Promise<void> {
     try {
+      await until('no hint is left', () => this.areHintsHome(), withinMs);
       for (const key of [...this.acknowledged.keys(), ...this.deleted])
         await until(`the owners of ${key} are equal`, () => this.areOwnersEqual(key), withinMs);
     } catch (error) {
@@ -66,6 +67,13 @@ export class Sets {
       if (invented.length > 0)
         this.violations.push(`${key} has ${invented.join(', ')}, which nobody has added`);
     }
+  }
+
+  private async areHintsHome(): Promise<boolean> {
+    const answer = await this.ask(`${this.urls[0]}/v1/cluster/nodes`, { headers: AUTHORIZATION });
+    if (answer?.status !== 200) return false;
+    const { nodes } = JSON.parse(answer.text) as { readonly nodes: readonly NodeFigures[] };
+    return nodes.every(({ status, hints }) => status === 'alive' && hints.held === 0);
   }
 
   private async areOwnersEqual(key: string): Promise<boolean> {

@@ -52,7 +52,7 @@ it('two pods that are started are taken in together, and one that is drained com
   await expectAll();
   await circletSays(cluster, 'backup', '--all');
   await cluster.supervisor.drain('n5');
-  for (const name of ['n4', 'n5']) expect(restoreIfAny(name)).toContain('it stays as it is');
+  for (const name of ['n4', 'n5']) expect(restoreIfAny(name)).toContain('the data directory stays as it is');
   expect(await members()).toEqual(['n4', 'storage-0', 'storage-1', 'storage-2']);
   await expectAll();
   await cluster.supervisor.start('n5');

@@ -15,6 +15,7 @@ import { type LocalCluster, startLocalCluster } from './local-cluster.ts';
 const folder = mkdtempSync(join(tmpdir(), 'circlet-tls-'));
 const { certFile, keyFile, cert, key } = selfSigned(folder);
 let cluster: LocalCluster;
+const logOf = (pod: string) => readFileSync(join(cluster.layout.shape.dataDir, `logs/${pod}.log`), 'utf8');
 
 beforeAll(async () => {
   const user = nkeys.createUser();
@@ -30,7 +31,11 @@ tls { cert_file: "${certFile}", key_file: "${keyFile}", ca_file: "${certFile}", 
     },
     envOfRole: {
       storage: {},
-      coordinator: { CIRCLET_TLS_CERT_FILE: certFile, CIRCLET_TLS_KEY_FILE: keyFile },
+      coordinator: {
+        CIRCLET_TLS_CERT_FILE: certFile,
+        CIRCLET_TLS_KEY_FILE: keyFile,
+        OTEL_TRACES_EXPORTER: 'console',
+      },
     },
   });
 });
@@ -50,6 +55,7 @@ it('a value is written and read with every hop encrypted', async () => {
     promisify(execFile)(process.execPath, [...cli, ...args], { env: { NODE_EXTRA_CA_CERTS: certFile } });
   await run('put', 'b', 'k', 'v');
   expect((await run('get', 'b', 'k')).stdout).toBe('v');
+  await expect.poll(() => logOf('coordinator-0'), { timeout: 10_000 }).toMatch(/url\.scheme.*https/);
 });
 
 it('who connects and never shakes hands is hung up on within 15 s', async () => {
@@ -62,10 +68,7 @@ it('a pod with the wrong certificate says so, and comes up when it has the right
   await cluster.supervisor.stop('storage-0');
   selfSigned(folder);
   const started = cluster.supervisor.start('storage-0');
-  const log = join(cluster.layout.shape.dataDir, 'logs/storage-0.log');
-  await until('it says why', () =>
-    Promise.resolve(/certificate.*nats_unreachable/.test(readFileSync(log, 'utf8'))),
-  );
+  await until('it says why', () => Promise.resolve(/certificate.*nats_unreachable/.test(logOf('storage-0'))));
   writeFileSync(certFile, cert);
   writeFileSync(keyFile, key);
   await expect(started).resolves.toBeUndefined();

@@ -6,7 +6,7 @@ import { must } from '@circlet/shared/assert.ts';
 import { INSTRUMENTS, type Instrument } from '@circlet/otel/instruments.ts';
 import { exportTo, type Receiver, startReceiver } from '@circlet/otel/receiver/receiver.ts';
 import { type StoredSpan, TraceStore } from '@circlet/otel/receiver/trace-store.ts';
-import { afterAll, beforeAll, beforeEach, describe, expect, it } from 'vitest';
+import { afterAll, beforeAll, beforeEach, describe, expect, it, onTestFinished } from 'vitest';
 import { circlet, circletSays } from './circlet.case.ts';
 import { call, nodes, preferenceList, until } from './http.case.ts';
 import { type LocalCluster, startLocalCluster } from './local-cluster.ts';
@@ -199,20 +199,32 @@ describe('one trace', () => {
   });
 
   it('of a read that finds an owner behind leads to its repair', async () => {
-    const [, owner = '', , fallback = ''] = await preferenceList(url, 'b', 'behind');
-    // Nobody can keep a hint: the owner will not know of the write.
-    await Promise.all([owner, fallback].map((name) => cluster.supervisor.kill(name)));
-    expect((await call('PUT', `${url}/v1/kv/b/behind`, 'v')).status).toBe(204);
-    const unread = traced();
-    for (let i = 0; i < 8; i++) await call('PUT', `${url}/v1/kv/b/unread-${i}?w=1`, 'v', unread.headers);
-    await cluster.supervisor.start(owner);
+    // Nobody can keep a hint there, and nothing else repairs.
+    const three = await startLocalCluster({
+      env: exportTo(receiver),
+      envOfRole: { storage: { CIRCLET_ANTI_ENTROPY_SECONDS: '0' }, coordinator: {} },
+    });
+    onTestFinished(() => three.down());
+    const path = `${three.urls[0]}/v1/kv/b/behind`;
+    await three.supervisor.kill('storage-1');
+    await until('it is written', async () => (await call('PUT', path, 'v')).status === 204);
+    await three.supervisor.start('storage-1');
     const { id, headers } = traced();
     await until(
       'all three are read',
-      async () => (await call('GET', `${url}/v1/kv/b/behind?r=3`, undefined, headers)).status === 200,
+      async () => (await call('GET', `${path}?r=3`, undefined, headers)).status <= 300,
     );
-    await until('it is told', () => isLinked('read repair', id), 10_000);
-    await until('what nobody has read is repaired too', () => isLinked('anti-entropy', unread.id), 60_000);
+    await expect.poll(() => isLinked('read repair', id), { timeout: 10_000 }).toBe(true);
+  });
+
+  it('of a write that an owner has missed leads to the anti-entropy that brings it there', async () => {
+    const [, owner = '', , fallback = ''] = await preferenceList(url, 'b', 'unread');
+    // Nobody can keep a hint.
+    await Promise.all([owner, fallback].map((name) => cluster.supervisor.kill(name)));
+    const { id, headers } = traced();
+    expect((await call('PUT', `${url}/v1/kv/b/unread`, 'v', headers)).status).toBe(204);
+    await cluster.supervisor.start(owner);
+    await until('it is told', () => isLinked('anti-entropy', id), 60_000);
     await cluster.supervisor.start(fallback);
   });
 });

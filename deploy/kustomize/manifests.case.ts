@@ -39,6 +39,7 @@ export interface Reference {
 }
 export interface PodSpec {
   readonly containers: readonly Container[];
+  readonly initContainers?: readonly Container[];
   readonly volumes?: readonly {
     readonly name: string;
     readonly secret?: { readonly secretName: string };
@@ -79,3 +80,8 @@ export function workloadsOf(manifests: readonly Manifest[]): readonly Workload[]
     return { manifest, labels: template.metadata.labels, pod: template.spec };
   });
 }
+
+export const containersOf = ({ initContainers = [], containers }: PodSpec) => [
+  ...initContainers,
+  ...containers,
+];

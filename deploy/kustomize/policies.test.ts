@@ -9,7 +9,14 @@ import { helpText } from '@circlet/shared/options.ts';
 import { permissionsOf } from '@circlet/shared/protocol/permissions.ts';
 import { storageOptions } from '@circlet/storage/options.ts';
 import { afterAll, describe, expect, it } from 'vitest';
-import { type Labels, type Manifest, manifestsIn, type Selector, workloadsOf } from './manifests.case.ts';
+import {
+  containersOf,
+  type Labels,
+  type Manifest,
+  manifestsIn,
+  type Selector,
+  workloadsOf,
+} from './manifests.case.ts';
 import { NATS_SERVERS, writeSecrets } from './new-secrets.ts';
 import { OVERLAYS, render, renderedFile } from './render.ts';
 
@@ -34,7 +41,7 @@ describe.each(OVERLAYS)('%s', (overlay) => {
   const manifests = manifestsIn(text);
   const ofKind = (...kinds: readonly string[]) => manifests.filter(({ kind }) => kinds.includes(kind));
   const workloads = workloadsOf(manifests);
-  const containers = workloads.flatMap(({ pod }) => pod.containers);
+  const containers = workloads.flatMap(({ pod }) => containersOf(pod));
   const selected = (selector: Selector) => workloads.filter(({ labels }) => isSelected(selector, labels));
 
   it.runIf(hasKubectl)('is what is rendered: npm run k8s:render', () => {
@@ -88,7 +95,7 @@ describe.each(OVERLAYS)('%s', (overlay) => {
     }
     for (const { pod } of workloads) {
       const volumes = (pod.volumes ?? []).map(({ name }) => name);
-      for (const container of pod.containers) {
+      for (const container of containersOf(pod)) {
         const ports = container.ports?.map(({ name }) => name) ?? [];
         const probes = [container.startupProbe, container.readinessProbe, container.livenessProbe];
         for (const probe of probes) if (probe !== undefined) expect(ports).toContain(probe.httpGet.port);
@@ -137,7 +144,7 @@ describe.each(OVERLAYS)('%s', (overlay) => {
         const [type] = Object.keys(volume).filter((key) => key !== 'name');
         expect(['configMap', 'emptyDir', 'secret', 'persistentVolumeClaim']).toContain(type);
       }
-      for (const container of pod.containers)
+      for (const container of containersOf(pod))
         expect(container.securityContext).toEqual({
           allowPrivilegeEscalation: false,
           readOnlyRootFilesystem: true,

@@ -1,4 +1,4 @@
-import { readdirSync, rmSync, writeFileSync } from 'node:fs';
+import { existsSync, readdirSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { connectNats } from '@circlet/shared/adapters/nats-transport.ts';
 import { readSecrets, SecretsError } from '@circlet/shared/adapters/secrets.ts';
@@ -10,7 +10,7 @@ import { sendLastSpans } from '@circlet/otel/last-spans.ts';
 import { createLogger, logNotice } from '@circlet/otel/log.ts';
 import { Telemetry } from '@circlet/otel/telemetry.ts';
 import { BackupUnusable } from './backup/manifest.ts';
-import { LEFT_FILE, restore, RESTORE_HELP } from './backup/restore-command.ts';
+import { leftFileOf, restore, RESTORE_HELP } from './backup/restore-command.ts';
 import { storageOptions } from './options.ts';
 import { StoragePod } from './pod.ts';
 import { StoreUnusable } from './sqlite/errors.ts';
@@ -100,7 +100,8 @@ async function main(): Promise<void> {
       stop();
     },
   });
-  rmSync(join(options.dataDir, LEFT_FILE), { force: true });
+  const leftFile = leftFileOf(options.backupDir, options.name);
+  if (existsSync(leftFile)) rmSync(leftFile);
   telemetry.observe(() => pod.readings);
   const ready = () => ({
     ...(pod.draining !== undefined && { draining: pod.draining }),
@@ -120,6 +121,7 @@ async function main(): Promise<void> {
     pod.stop();
     // Others have what it had, and it can only come back with an empty disk.
     if (hasLeft) removeStore(options.dataDir);
+    if (hasLeft && existsSync(options.backupDir)) writeFileSync(leftFile, '');
     await transport.close();
     await sendLastSpans(LAST_SPANS_MS);
     health.close();
@@ -131,7 +133,6 @@ async function main(): Promise<void> {
 
 /** With its log and whatever was set aside; nothing else that is in the directory. */
 function removeStore(dataDir: string): void {
-  writeFileSync(join(dataDir, LEFT_FILE), '');
   for (const name of readdirSync(dataDir)) if (name.startsWith(STORE_FILE)) rmSync(join(dataDir, name));
 }
 

@@ -322,7 +322,8 @@ describe('an issuer of JWTs', () => {
     vi.spyOn(globalThis, 'fetch').mockResolvedValue(answer());
     const laterMs = Date.now() + 6 * 60_000;
     vi.spyOn(Date, 'now').mockReturnValue(laterMs);
-    expect(await ask(test, jwt, 'GET /v1/kv/carts/1')).toBe(status);
+    const atOnce = [1, 2].map((key) => ask(test, jwt, `GET /v1/kv/carts/${key}`));
+    expect(await Promise.all(atOnce)).toEqual([status, status]);
   });
 
   it('that answers with a web page vouches for nobody', async () => {

@@ -29,6 +29,7 @@ export class Oidc implements Issuer {
   private keys: Promise<ReturnType<typeof createRemoteJWKSet>> | undefined;
   private againMs = 0;
   private freshUntilMs = 0;
+  private reloaded: Promise<void> | undefined;
 
   constructor(options: OidcOptions) {
     this.options = options;
@@ -58,20 +59,23 @@ export class Oidc implements Issuer {
 
   private async freshKeys(): Promise<ReturnType<typeof createRemoteJWKSet>> {
     const keys = await (this.keys ??= this.discover());
-    if (Date.now() < this.freshUntilMs) return keys;
-    this.freshUntilMs = Date.now() + FRESH_MS;
-    await keys.reload().catch((error: unknown) => {
-      // Those that there are stay good while it is away.
-      if (!isExpected(error)) throw error;
-    });
+    if (Date.now() >= this.freshUntilMs) {
+      this.freshUntilMs = Date.now() + FRESH_MS;
+      this.reloaded = keys.reload().catch((error: unknown) => {
+        // Those that there are stay good while it is away.
+        if (!isExpected(error)) throw error;
+      });
+    }
+    await this.reloaded;
     return keys;
   }
 
   private async discover(): Promise<ReturnType<typeof createRemoteJWKSet>> {
     try {
       const base = this.options.issuer.replace(/\/$/, '');
-      const answer = await this.ask(`${base}/.well-known/openid-configuration`);
-      const document = (await answer.json().catch(() => null)) as { readonly jwks_uri?: unknown } | null;
+      const document = (await this.ask(`${base}/.well-known/openid-configuration`)) as {
+        readonly jwks_uri?: unknown;
+      } | null;
       const keysAt = document?.jwks_uri;
       if (
         typeof keysAt !== 'string' ||
@@ -82,7 +86,7 @@ export class Oidc implements Issuer {
       return createRemoteJWKSet(new URL(keysAt), {
         cacheMaxAge: KEYS_MS,
         timeoutDuration: FETCH_MS_MAX,
-        [customFetch]: (url) => this.ask(url),
+        [customFetch]: async (url) => Response.json(await this.ask(url)),
       });
     } catch (error) {
       this.keys = undefined;
@@ -90,11 +94,11 @@ export class Oidc implements Issuer {
     }
   }
 
-  private async ask(url: string): Promise<Response> {
+  private async ask(url: string): Promise<unknown> {
     if (performance.now() < this.againMs) throw new Unreachable('asked a moment ago');
     try {
       const answer = await fetch(url, { signal: AbortSignal.timeout(FETCH_MS_MAX), redirect: 'manual' });
-      if (answer.ok) return answer;
+      if (answer.ok) return await answer.json();
       throw new Error(`it answers ${answer.status}`);
     } catch (error) {
       throw this.unreachable(error instanceof Error ? error.message : String(error));

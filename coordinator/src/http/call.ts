@@ -17,6 +17,7 @@ export interface Call {
   /** Who makes it. As with the trace, whoever serves it sets it first. */
   principal: Principal;
   readonly method: string;
+  readonly scheme: string;
   /** The path with its escapes and dot segments untouched. */
   readonly path: string;
   /** What follows the question mark. */
@@ -55,6 +56,10 @@ class SocketCall implements Call {
 
   get method(): string {
     return this.incoming.method ?? '';
+  }
+
+  get scheme(): string {
+    return 'encrypted' in this.incoming.socket ? 'https' : 'http';
   }
 
   get query(): string {
@@ -100,6 +105,10 @@ class FetchCall implements Call {
 
   get method(): string {
     return this.request.method;
+  }
+
+  get scheme(): string {
+    return this.request.url.startsWith('https:') ? 'https' : 'http';
   }
 
   header(name: string): string | undefined {

@@ -30,7 +30,7 @@ export class ServerSpans {
         kind: SpanKind.SERVER,
         attributes: {
           'http.request.method': method,
-          'url.scheme': 'http',
+          'url.scheme': call.scheme,
           ...(route === undefined ? {} : { 'http.route': route.path }),
         },
       },

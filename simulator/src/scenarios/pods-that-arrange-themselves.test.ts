@@ -128,3 +128,17 @@ it('one that an operator had leave does not ask to be taken in on its way out', 
   story.world.run(90_000);
   expect([calls.seen, membersOf(story)]).toEqual([0, ['n1', 'n2', 'n3']]);
 });
+
+it('one that joins without a zone does not take theirs from those who come later', () => {
+  const story = new Story({
+    seed: 1,
+    storage: 3,
+    joins: (name) => (name === 'n4' ? nowhere() : joins(name)),
+  });
+  for (const name of ['n4', 'n5']) {
+    story.world.run(40_000);
+    add(story, name);
+  }
+  story.world.run(40_000);
+  expect(story.world.newest?.members.map(({ zone }) => zone)).toEqual(['b', 'c', 'a', 'default', 'c']);
+});

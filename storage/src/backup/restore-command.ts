@@ -15,17 +15,17 @@ export const RESTORE_HELP = `restore DIR [--if-any] [options]
       the newest is taken; with --if-any nothing is done where there is none, or a store, or the pod has left the cluster.
       Takes --name, --cluster, --secrets-file and --data-dir, or what the environment says of them.`;
 
-/** In the data directory of a pod that has left, until it runs again: it can only join with an empty store. */
-export const LEFT_FILE = 'has-left';
+/** Beside the backups of a pod that has left, until it runs again: it can only join with an empty store. */
+export const leftFileOf = (backups: string, name: string) => join(backups, `${name}.has-left`);
 
 export async function restore(args: readonly string[]): Promise<void> {
   const [given, ...rest] = args.filter((arg) => arg !== IF_ANY);
   if (given === undefined || given.startsWith('--'))
     throw new OptionError('name the directory of a backup, or of backups, behind "restore"');
   const { name, cluster, secretsFile, dataDir } = readOptions(restoreOptions, rest, process.env);
-  const found = [STORE_FILE, LEFT_FILE].find((file) => existsSync(join(dataDir, file)));
+  const found = [join(dataDir, STORE_FILE), leftFileOf(given, name)].find((file) => existsSync(file));
   if (args.includes(IF_ANY) && found !== undefined) {
-    process.stdout.write(`${dataDir} has ${found}: it stays as it is\n`);
+    process.stdout.write(`there is ${found}: the data directory stays as it is\n`);
     return;
   }
   const { clusterKey } = readSecrets(secretsFile);

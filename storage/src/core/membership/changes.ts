@@ -59,9 +59,8 @@ export class Changes {
     const members = eager.map(([name, { disk, zone, weight }]) => ({ name, disk, zone, weight }));
     const within = members.filter((of) => topology.members.some(({ disk }) => disk === of.disk));
     // The first to know its zone would be the only one outside that of all others, and be given a copy of everything.
-    const areZonesKnown = topology.members.every(
-      ({ name, zone }) => zone !== ZONE_UNKNOWN || within.some((of) => of.name === name),
-    );
+    const unplaced = topology.members.filter(({ zone }) => zone === ZONE_UNKNOWN);
+    const areZonesKnown = unplaced.length < topology.members.length || within.length === unplaced.length;
     if (within.length > 0 && areZonesKnown) return begun(topology, { kind: 'zones', of: within });
     const newcomers = members
       .filter((of) => !within.includes(of))
