@@ -57,7 +57,7 @@ async function counted(name: string, event: string): Promise<number> {
   const { storage, coordinators } = cluster.layout;
   const port = [...storage, ...coordinators].find((pod) => pod.name === name)?.metricsPort;
   const text = await (await fetch(`http://127.0.0.1:${port}/metrics`)).text();
-  return Number(new RegExp(`event="${event}"\\} (\\d+)`).exec(text)?.[1] ?? 0);
+  return Number(new RegExp(`event="${event}"[^}]*\\} (\\d+)`).exec(text)?.[1] ?? 0);
 }
 
 async function keys(): Promise<number> {
