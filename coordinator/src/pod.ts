@@ -8,7 +8,7 @@ import { Host } from '@circlet/shared/host/host.ts';
 import type { Transport } from '@circlet/shared/host/ports.ts';
 import type { Notice } from '@circlet/shared/machine.ts';
 import type { TopologyDigest } from '@circlet/shared/ring/topology.ts';
-import { context, ROOT_CONTEXT, trace } from '@opentelemetry/api';
+import { type Context, context, ROOT_CONTEXT, trace } from '@opentelemetry/api';
 import { clusterView } from './http/cluster-view.ts';
 import type { Change, ChangeAnswer, Untold } from './core/changes.ts';
 import type { Answer, ClientAnswer, ClientRequest, OperatorAnswer } from './core/client.ts';
@@ -123,10 +123,11 @@ export class CoordinatorPod implements CoordinatorPort, AdminPort {
     const id = ++this.lastId;
     return new Promise((resolve) => {
       this.waiting.set({ id, isOwn: isOwn === true, resolve });
+      const within = this.activeContext();
       const isTraced =
-        isOwn !== true && this.traces !== undefined && trace.getActiveSpan()?.isRecording() === true;
-      if (isTraced) this.traces?.follow(id, context.active());
-      this.deliver({ kind: 'request', request: { ...request, id, isTraced } as ClientRequest });
+        within !== ROOT_CONTEXT && isOwn !== true && trace.getSpan(within)?.isRecording() === true;
+      if (isTraced) this.traces?.follow(id, within);
+      this.deliver({ kind: 'request', request: { ...request, id, isTraced } as ClientRequest }, within);
     });
   }
 
@@ -155,9 +156,14 @@ export class CoordinatorPod implements CoordinatorPort, AdminPort {
   }
 
   /** Apart from the request that brings it: turns and timers come of it that others share, and their log lines are not about this one. */
-  private deliver(event: Parameters<typeof this.host.deliver>[0]): void {
-    if (this.traces === undefined) this.host.deliver(event);
+  private deliver(event: Parameters<typeof this.host.deliver>[0], within = this.activeContext()): void {
+    // Node copies a map to enter a context and another to leave it: what is not sampled is in none, and does neither.
+    if (within === ROOT_CONTEXT) this.host.deliver(event);
     else context.with(ROOT_CONTEXT, () => this.host.deliver(event));
+  }
+
+  private activeContext(): Context {
+    return this.traces === undefined ? ROOT_CONTEXT : context.active();
   }
 
   /** Each event has answers of its own kind. */
