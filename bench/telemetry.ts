@@ -43,6 +43,8 @@ const collector = createServer((request, response) => {
     () => response.destroy(),
   );
 }).listen(0, '127.0.0.1');
+// As real ones do: Node's five seconds would end the connection between any two batches.
+collector.keepAliveTimeout = 60_000;
 await once(collector, 'listening');
 
 interface Case {
@@ -82,11 +84,12 @@ async function putAndGet({ client, contexts }: Case, caller: number, key: number
   if (put.status !== 204 || get.status !== 200) throw new Error(`${put.status} ${get.status}`);
 }
 
-async function play(what: string, times: number): Promise<void> {
+async function play(cases: readonly Case[], what: string, times: number): Promise<void> {
   const pairs = TURN_OPERATIONS / 2;
   for (let round = 0; round < times; round++) {
     if (round % 25 === 0) say(`${what}: round ${round + 1} of ${times}`);
-    for (const of of round % 2 === 0 ? cases : cases.toReversed()) {
+    // Always in one order: a cluster with two turns in a row would find the caches warm.
+    for (const of of cases) {
       const run = (caller: number, n: number) => putAndGet(of, caller, (round * pairs + n) % KEYS);
       const { errors } = await measure({ name: of.name, clients, operations: pairs, run, servers: {} });
       if (errors > 0)
@@ -95,41 +98,50 @@ async function play(what: string, times: number): Promise<void> {
   }
 }
 
-const cases: Case[] = [];
-try {
-  for (const [name, ratio] of [
-    ['off', 0],
-    ['off again', 0],
-    ['1 %', 0.01],
-    ['100 %', 1],
-  ] as const)
-    cases.push(await started(name, ratio));
-  if (against !== undefined) cases.push(await started('the other', 0, resolve(against)));
-  // What runs for one request in a hundred takes a hundred times as long to be compiled.
-  await play('warming up', rounds);
-  arrived.clear();
-  const before = cases.map(({ cluster }) => cpuUs(cluster.pids()));
-  await play('measuring', rounds);
-  const operations = rounds * TURN_OPERATIONS;
-  const used = cases.map(({ cluster }, i) => (cpuUs(cluster.pids()) - (before[i] ?? 0)) / operations);
-  const off = ((used[0] ?? 0) + (used[1] ?? 0)) / 2;
-  say(
-    '\nserver CPU per operation (half puts, half gets), its ratio to no traces, and requests whose trace arrived',
-  );
-  for (const [i, { name, ratio }] of cases.entries()) {
-    const us = used[i] ?? 0;
-    const share = (100 * (arrived.get(ratio) ?? 0)) / operations;
-    say(
-      `${name.padEnd(10)} ${us.toFixed(0).padStart(4)} µs  ${(us / off).toFixed(3)}  ${share.toFixed(1).padStart(5)} %`,
-    );
+/** Each against a cluster without traces, after as many rounds that do not count. */
+async function compare(times: number, others: readonly Parameters<typeof started>[]): Promise<void> {
+  const cases = [await started('off', 0)];
+  try {
+    for (const other of others) cases.push(await started(...other));
+    await play(cases, 'warming up', times);
+    arrived.clear();
+    const before = cases.map(({ cluster }) => cpuUs(cluster.pids()));
+    const beganMs = performance.now();
+    await play(cases, 'measuring', times);
+    const operations = times * TURN_OPERATIONS;
+    const perSecond = Math.round((1000 * operations) / (performance.now() - beganMs));
+    const used = cases.map(({ cluster }, i) => (cpuUs(cluster.pids()) - (before[i] ?? 0)) / operations);
+    const offs = used.filter((_, i) => cases[i]?.name.startsWith('off'));
+    const off = offs.reduce((sum, us) => sum + us) / offs.length;
+    say(`\n${perSecond} operations a second for each cluster, half puts and half gets`);
+    say('server CPU per operation, its ratio to no traces, and requests whose trace arrived');
+    for (const [i, { name, ratio }] of cases.entries()) {
+      const us = used[i] ?? 0;
+      const share = (100 * (arrived.get(ratio) ?? 0)) / operations;
+      say(
+        `${name.padEnd(10)} ${us.toFixed(0).padStart(4)} µs  ${(us / off).toFixed(3)}  ${share.toFixed(1).padStart(5)} %`,
+      );
+    }
+    say('');
+  } finally {
+    for (const { client, cluster } of cases) {
+      await client.close();
+      await cluster.down();
+    }
   }
+}
+
+try {
+  // What runs for one request in a hundred takes longer to be compiled, and a small difference takes longer to be seen.
+  await compare(rounds, [
+    ['1 %', 0.01],
+    ['off again', 0],
+  ]);
+  await compare(Math.ceil(rounds / 4), [['100 %', 1]]);
+  if (against !== undefined) await compare(Math.ceil(rounds / 2), [['the other', 0, resolve(against)]]);
 } catch (error) {
   process.stderr.write(`bench:telemetry: ${error instanceof Error ? error.message : String(error)}\n`);
   process.exitCode = 1;
 } finally {
-  for (const { client, cluster } of cases) {
-    await client.close();
-    await cluster.down();
-  }
   collector.close();
 }

@@ -119,13 +119,13 @@ export class CoordinatorPod implements CoordinatorPort, AdminPort {
     ];
   }
 
-  submit({ isOwn, ...request }: Submission): Promise<ClientAnswer> {
+  submit(request: Submission): Promise<ClientAnswer> {
+    const isOwn = request.isOwn === true;
     const id = ++this.lastId;
     return new Promise((resolve) => {
-      this.waiting.set({ id, isOwn: isOwn === true, resolve });
+      this.waiting.set({ id, isOwn, resolve });
       const within = this.activeContext();
-      const isTraced =
-        within !== ROOT_CONTEXT && isOwn !== true && trace.getSpan(within)?.isRecording() === true;
+      const isTraced = within !== ROOT_CONTEXT && !isOwn && trace.getSpan(within)?.isRecording() === true;
       if (isTraced) this.traces?.follow(id, within);
       this.deliver({ kind: 'request', request: { ...request, id, isTraced } as ClientRequest }, within);
     });

@@ -2,7 +2,6 @@ import { carried } from '@circlet/otel/tracing.ts';
 import type { Onlooker } from '@circlet/shared/host/onlooker.ts';
 import type { Message, MessageOf } from '@circlet/shared/protocol/message.ts';
 import {
-  type Attributes,
   type Context,
   ROOT_CONTEXT,
   type Span,
@@ -115,7 +114,8 @@ export class RequestTraces implements Onlooker<unknown, unknown> {
   turned(): void {}
 
   private begun(parent: Context, account: Account): Operation {
-    const span = this.tracer.startSpan(account.does, { attributes: attributesOf(account) }, parent);
+    const span = this.tracer.startSpan(account.does, {}, parent);
+    describeQuorum(span, account);
     return {
       span,
       account,
@@ -133,11 +133,8 @@ export class RequestTraces implements Onlooker<unknown, unknown> {
     const parent = isRepair ? this.repairOf(operation) : operation.context;
     const attempt = (operation.attempts.get(node) ?? 0) + 1;
     operation.attempts.set(node, attempt);
-    const span = this.tracer.startSpan(
-      `${question.kind} ${node}`,
-      { kind: SpanKind.CLIENT, attributes: attributesOfCall(operation, asked, attempt) },
-      parent,
-    );
+    const span = this.tracer.startSpan(`${question.kind} ${node}`, { kind: SpanKind.CLIENT }, parent);
+    describeCall(span, operation, asked, attempt);
     operation.calls.set(id, span);
     if (span.isRecording()) this.leaving.set(id, span);
   }
@@ -215,36 +212,35 @@ function endUnanswered(calls: Map<number, Span>): void {
   calls.clear();
 }
 
-function attributesOf({ does, epoch, vnode, replicas, quorum, nodes }: Account): Attributes {
-  const skipped = nodes.filter((node) => node.skipped !== undefined);
-  return {
+function describeQuorum(span: Span, { does, epoch, vnode, replicas, quorum, nodes }: Account): void {
+  span.setAttributes({
     'circlet.epoch': epoch,
     'circlet.vnode': vnode,
     'circlet.quorum.n': replicas,
-    ...(does === 'read'
-      ? { 'circlet.quorum.r': quorum.r, 'circlet.quorum.pr': quorum.pr }
-      : { 'circlet.quorum.w': quorum.w, 'circlet.quorum.pw': quorum.pw }),
     'circlet.quorum.sloppy': quorum.sloppy,
     'circlet.preference_list': nodes.filter(({ role }) => role !== 'fallback').map(({ node }) => node),
-    ...(skipped.length === 0
-      ? {}
-      : { 'circlet.skipped': skipped.map(({ node, skipped: why }) => `${node} ${why}`) }),
-  };
+  });
+  if (does === 'read') span.setAttributes({ 'circlet.quorum.r': quorum.r, 'circlet.quorum.pr': quorum.pr });
+  else span.setAttributes({ 'circlet.quorum.w': quorum.w, 'circlet.quorum.pw': quorum.pw });
+  const skipped = nodes
+    .filter((node) => node.skipped !== undefined)
+    .map(({ node, skipped: why }) => `${node} ${why}`);
+  if (skipped.length > 0) span.setAttribute('circlet.skipped', skipped);
 }
 
-function attributesOfCall({ account, isMet }: Operation, asked: Asked, attempt: number): Attributes {
+function describeCall(span: Span, { account, isMet }: Operation, asked: Asked, attempt: number): void {
   const { node, question, deadlineMs, sentMs } = asked;
   const role = account.nodes.find((each) => each.node === node)?.role ?? 'fallback';
   const isHint = (question.kind === 'lead' || question.kind === 'merge') && question.owedSlots !== 0;
-  return {
+  span.setAttributes({
     'rpc.system.name': 'circlet',
     'rpc.method': question.kind,
     'circlet.node': node,
     'circlet.replica.role': role,
     'circlet.attempt': attempt,
     'circlet.deadline': Math.round(deadlineMs - sentMs) / 1000,
-    ...(question.kind === 'read' ? { 'circlet.wanted': question.want } : {}),
-    ...(isHint ? { 'circlet.hint': true } : {}),
-    ...(isMet ? { 'circlet.late': true } : {}),
-  };
+  });
+  if (question.kind === 'read') span.setAttribute('circlet.wanted', question.want);
+  if (isHint) span.setAttribute('circlet.hint', true);
+  if (isMet) span.setAttribute('circlet.late', true);
 }

@@ -41,6 +41,7 @@ export class ProcessReadings {
   }
 }
 
-const DELAY_RESOLUTION_MS = 20;
+/** Each look wakes a process that has nothing else to do; 150 of them lie between two scrapes of 15 s. */
+const DELAY_RESOLUTION_MS = 100;
 const BEGAN_S = performance.timeOrigin / 1000;
 const seconds = (nanos: number) => Math.max(0, nanos / 1e9 - DELAY_RESOLUTION_MS / 1e3);

@@ -71,6 +71,14 @@ export class ReplicaTraces implements Onlooker<StorageEvent, StorageEffect> {
   }
 
   turned(turn: TurnSeen<StorageEvent, StorageEffect>): void {
+    if (this.arrived.size + this.owed.size + this.underWay.size > 0) this.heard(turn);
+    if (this.leaving.size > 0) this.leaving.clear();
+    if (this.writers.size + this.owed.size === 0) return;
+    for (const effect of turn.effects)
+      if (effect.kind === 'send' && effect.to.role === 'storage') this.sentOn(effect.to.name, effect.message);
+  }
+
+  private heard(turn: TurnSeen<StorageEvent, StorageEffect>): void {
     for (const event of turn.events) {
       if (event.kind !== 'message') continue;
       const { from, message } = event;
@@ -80,10 +88,6 @@ export class ReplicaTraces implements Onlooker<StorageEvent, StorageEffect> {
       this.arrived.delete(message);
       this.served(turn, from, message, arrival);
     }
-    if (this.leaving.size > 0) this.leaving.clear();
-    if (this.writers.size + this.owed.size === 0) return;
-    for (const effect of turn.effects)
-      if (effect.kind === 'send' && effect.to.role === 'storage') this.sentOn(effect.to.name, effect.message);
   }
 
   private served(
@@ -95,19 +99,16 @@ export class ReplicaTraces implements Onlooker<StorageEvent, StorageEffect> {
     const owed = 'owedSlots' in message && message.owedSlots !== 0;
     const span = this.tracer.startSpan(
       message.kind,
-      {
-        kind: SpanKind.SERVER,
-        startTime: wallMs,
-        attributes: {
-          'rpc.system.name': 'circlet',
-          'rpc.method': message.kind,
-          'circlet.node': this.node,
-          'circlet.queue.duration': Math.max(0, turn.beganMs - atMs) / 1000,
-          ...(owed ? { 'circlet.hint': true } : {}),
-        },
-      },
+      { kind: SpanKind.SERVER, startTime: wallMs },
       remoteParent(parent),
     );
+    span.setAttributes({
+      'rpc.system.name': 'circlet',
+      'rpc.method': message.kind,
+      'circlet.node': this.node,
+      'circlet.queue.duration': Math.max(0, turn.beganMs - atMs) / 1000,
+    });
+    if (owed) span.setAttribute('circlet.hint', true);
     const refusal = 'id' in message ? refusalOf(turn.effects, from, message.id) : undefined;
     if (refusal !== undefined) {
       span.setAttribute('circlet.outcome', refusal);
@@ -134,7 +135,8 @@ export class ReplicaTraces implements Onlooker<StorageEvent, StorageEffect> {
       'circlet.commit.events': events.length,
     };
     this.tracer
-      .startSpan('commit', { kind: SpanKind.CLIENT, startTime: handledMs + offsetMs, attributes }, parent)
+      .startSpan('commit', { kind: SpanKind.CLIENT, startTime: handledMs + offsetMs }, parent)
+      .setAttributes(attributes)
       .end(committedMs + offsetMs);
   }
 

@@ -76,7 +76,12 @@ export function mount<Id extends string>({
         : undefined;
     call.traceId = serving?.span.spanContext().traceId ?? traceId;
     const isGuarded = gate !== undefined && route !== undefined && route.isOpen !== true;
-    const handled = await handledBy(isGuarded ? guarded(handler, gate) : handler, call, serving);
+    let handled: Handled;
+    try {
+      handled = await within(serving, isGuarded ? guarded(handler, gate) : handler, call);
+    } catch (error) {
+      handled = { problem: problemFrom(error, call, reporter), headers: {} };
+    }
     const problem = 'problem' in handled ? handled.problem : undefined;
     const reply =
       'problem' in handled
@@ -88,17 +93,6 @@ export function mount<Id extends string>({
     return toResponse({ ...reply, headers }, call.method === 'HEAD', draining());
   };
 
-  const handledBy = async (handler: Handler, call: Call, serving: Serving | undefined): Promise<Handled> => {
-    try {
-      // What is not sampled has no context to carry: whatever asks for one would pay for it.
-      return serving?.span.isRecording() === true
-        ? await context.with(serving.context, () => handler(call))
-        : await handler(call);
-    } catch (error) {
-      return { problem: problemFrom(error, call, reporter), headers: {} };
-    }
-  };
-
   for (const route of routes) {
     const { id, method } = route;
     const handler = handlers[id];
@@ -107,6 +101,13 @@ export function mount<Id extends string>({
   }
   app.notFound((c) => serve(c, undefined, (call) => unrouted(call.path, routes)));
   return app;
+}
+
+/** What is not sampled has no context to carry: whatever asks for one would pay for it. */
+function within(serving: Serving | undefined, handler: Handler, call: Call): Handled | Promise<Handled> {
+  return serving?.span.isRecording() === true
+    ? context.with(serving.context, () => handler(call))
+    : handler(call);
 }
 
 function problemFrom(error: unknown, { method, traceId }: Call, reporter: ProblemReporter): Problem {

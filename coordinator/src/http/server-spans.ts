@@ -26,16 +26,14 @@ export class ServerSpans {
     const method = METHODS.has(call.method) ? call.method : '_OTHER';
     const span = this.tracer.startSpan(
       route === undefined ? method : `${method} ${route.path}`,
-      {
-        kind: SpanKind.SERVER,
-        attributes: {
-          'http.request.method': method,
-          'url.scheme': call.scheme,
-          ...(route === undefined ? {} : { 'http.route': route.path }),
-        },
-      },
+      { kind: SpanKind.SERVER },
       parent,
     );
+    span.setAttributes({
+      'http.request.method': method,
+      'url.scheme': call.scheme,
+      'http.route': route?.path,
+    });
     return { span, context: trace.setSpan(parent, span) };
   }
 }
