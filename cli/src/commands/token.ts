@@ -31,7 +31,8 @@ export function addToken(program: Command): void {
       return;
     }
     await writeData(`${token}\n`);
-    say(`Give that to ${name}, and add this to "tokens" in the access file:\n${JSON.stringify(entry)}`);
+    say(`Give that to ${name}, and add this to "tokens" in the access file:`);
+    say(JSON.stringify(entry));
   });
 }
 

@@ -1,0 +1,13 @@
+import { hash } from 'node:crypto';
+import { expect, test } from 'vitest';
+import { runCli } from '../cli.case.ts';
+
+test('the entry for the access file is on a line of its own, to be copied', async () => {
+  const { stdout, stderr } = await runCli(['token', 'me', '--may', 'read']);
+  const [, entry = ''] = stderr.split('\n');
+  expect(JSON.parse(entry)).toEqual({
+    name: 'me',
+    sha256: hash('sha256', stdout.toString().trim(), 'hex'),
+    grants: [{ buckets: ['*'], may: ['read'] }],
+  });
+});
