@@ -510,6 +510,7 @@ metadata:
   name: nats
   namespace: circlet-dev
 spec:
+  minReadySeconds: 35
   podManagementPolicy: Parallel
   replicas: 3
   selector:

@@ -1761,6 +1761,7 @@ metadata:
   name: nats
   namespace: circlet-production
 spec:
+  minReadySeconds: 35
   podManagementPolicy: Parallel
   replicas: 3
   selector:

@@ -1846,6 +1846,7 @@ metadata:
   name: nats
   namespace: circlet-staging
 spec:
+  minReadySeconds: 35
   podManagementPolicy: Parallel
   replicas: 3
   selector:

@@ -9,6 +9,8 @@ spec:
   serviceName: nats
   replicas: 3
   podManagementPolicy: Parallel
+  # A new pod has a new address, and DNS may give the old one for 30 s: sooner than that, all three could be out of reach.
+  minReadySeconds: 35
   selector:
     matchLabels: *labels
   template:
