@@ -11,6 +11,7 @@ import {
   type Tracer,
 } from '@opentelemetry/api';
 import { type Account, type Asked, inWord, type Settled, type Step } from './core/account.ts';
+import { InFlight } from './core/in-flight.ts';
 import { TRACED_LATE_MS } from './core/operations.ts';
 
 /**
@@ -25,18 +26,18 @@ import { TRACED_LATE_MS } from './core/operations.ts';
 export class RequestTraces implements Onlooker<unknown, unknown> {
   readonly isInterested = false;
   private readonly tracer: Tracer;
-  private readonly requests = new Map<number, Traced>();
-  /** Spans of questions that are about to be sent, by message. */
-  private readonly leaving = new Map<number, Span>();
+  private readonly requests = new InFlight<Traced>();
+  /** The question that is about to be sent: the machine tells of each right before it sends it. */
+  private leaving: Call | undefined;
   /** Of questions without an answer when their request was over: it may come yet, and tells who is slow from who is gone. */
-  private readonly late = new Map<number, Span>();
+  private readonly late = new InFlight<Call>();
 
   constructor(tracer: Tracer) {
     this.tracer = tracer;
   }
 
   follow(request: number, parent: Context): void {
-    this.requests.set(request, { parent, operations: new Map(), isAnswered: false });
+    this.requests.set({ id: request, parent, operations: new Map(), isAnswered: false });
   }
 
   /** The client has its answer; what is still under way is told on. */
@@ -84,28 +85,31 @@ export class RequestTraces implements Onlooker<unknown, unknown> {
   discarded(): void {
     for (const { operations } of this.requests.values())
       for (const operation of operations.values()) end(operation);
-    endUnanswered(this.late);
+    for (const call of this.late.values()) endUnanswered(call);
+    this.late.clear();
     this.requests.clear();
-    this.leaving.clear();
+    this.leaving = undefined;
   }
 
-  private waitFor(calls: Map<number, Span>): void {
-    if (calls.size === 0) return;
-    const waiting = [...calls];
+  private waitFor(calls: Map<number, Call>): void {
+    for (const [id, call] of calls) {
+      this.late.set(call);
+      call.timer = setTimeout(() => this.giveUp(id), TRACED_LATE_MS).unref();
+    }
     calls.clear();
-    for (const [id, span] of waiting) this.late.set(id, span);
-    setTimeout(() => {
-      const silent = waiting.filter(([id]) => this.late.delete(id));
-      endUnanswered(new Map(silent));
-    }, TRACED_LATE_MS).unref();
+  }
+
+  private giveUp(id: number): void {
+    const call = this.late.get(id);
+    this.late.delete(id);
+    if (call !== undefined) endUnanswered(call);
   }
 
   before(message: Message): MessageOf<'traced'> | undefined {
-    if (this.leaving.size === 0 || !('id' in message)) return undefined;
-    const span = this.leaving.get(message.id);
-    if (span === undefined) return undefined;
-    this.leaving.delete(message.id);
-    return { kind: 'traced', ...carried(span.spanContext()) };
+    const { leaving } = this;
+    if (leaving === undefined || !('id' in message) || message.id !== leaving.id) return undefined;
+    this.leaving = undefined;
+    return { kind: 'traced', ...carried(leaving.span.spanContext()) };
   }
 
   /** Storage pods trace nothing that they send to coordinators. */
@@ -135,8 +139,9 @@ export class RequestTraces implements Onlooker<unknown, unknown> {
     operation.attempts.set(node, attempt);
     const span = this.tracer.startSpan(`${question.kind} ${node}`, { kind: SpanKind.CLIENT }, parent);
     describeCall(span, operation, asked, attempt);
-    operation.calls.set(id, span);
-    if (span.isRecording()) this.leaving.set(id, span);
+    const call = { id, span, timer: undefined };
+    operation.calls.set(id, call);
+    if (span.isRecording()) this.leaving = call;
   }
 
   private repairOf(operation: Operation): Context {
@@ -155,6 +160,7 @@ export class RequestTraces implements Onlooker<unknown, unknown> {
 
 /** A request of a client whose trace is sampled. */
 interface Traced {
+  readonly id: number;
   readonly parent: Context;
   readonly operations: Map<number, Operation>;
   isAnswered: boolean;
@@ -165,12 +171,20 @@ interface Operation {
   readonly account: Account;
   readonly context: Context;
   /** Without an answer yet, by message. */
-  readonly calls: Map<number, Span>;
+  readonly calls: Map<number, Call>;
   /** By node. */
   readonly attempts: Map<string, number>;
   /** The client was answered, or could have been. */
   isMet: boolean;
   repair: Span | undefined;
+}
+
+/** A question, by the id of its message. */
+interface Call {
+  readonly id: number;
+  readonly span: Span;
+  /** Runs when its request is over and its answer has not come. */
+  timer: NodeJS.Timeout | undefined;
 }
 
 function settle(span: Span, as: Settled): void {
@@ -186,9 +200,15 @@ function settle(span: Span, as: Settled): void {
 const UNMET = new Set<Settled>(['quorum_unavailable', 'timeout', 'stale_replicas', 'overloaded', 'internal']);
 
 /** Whether the question was among these. */
-function heard(calls: Map<number, Span>, { id, outcome }: Asked, isLate: boolean): boolean {
-  const span = calls.get(id);
-  if (span === undefined || outcome === undefined) return false;
+function heard(
+  calls: Pick<InFlight<Call>, 'get' | 'delete'>,
+  { id, outcome }: Asked,
+  isLate: boolean,
+): boolean {
+  const call = calls.get(id);
+  if (call === undefined || outcome === undefined) return false;
+  const { span, timer } = call;
+  clearTimeout(timer);
   calls.delete(id);
   span.setAttribute('circlet.outcome', inWord(outcome));
   if (isLate) span.setAttribute('circlet.late', true);
@@ -198,18 +218,16 @@ function heard(calls: Map<number, Span>, { id, outcome }: Asked, isLate: boolean
 }
 
 function end({ span, calls, repair }: Operation): void {
-  endUnanswered(calls);
+  for (const call of calls.values()) endUnanswered(call);
   repair?.end();
   span.end();
 }
 
-function endUnanswered(calls: Map<number, Span>): void {
-  for (const span of calls.values()) {
-    span.setAttribute('circlet.outcome', 'none');
-    span.setStatus({ code: SpanStatusCode.ERROR, message: 'no answer' });
-    span.end();
-  }
-  calls.clear();
+function endUnanswered({ span, timer }: Call): void {
+  clearTimeout(timer);
+  span.setAttribute('circlet.outcome', 'none');
+  span.setStatus({ code: SpanStatusCode.ERROR, message: 'no answer' });
+  span.end();
 }
 
 function describeQuorum(span: Span, { does, epoch, vnode, replicas, quorum, nodes }: Account): void {

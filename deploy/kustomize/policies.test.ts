@@ -198,6 +198,11 @@ describe.each(OVERLAYS)('%s', (overlay) => {
     expect(NATS_SERVERS.map((host) => `nats://${host}`)).toEqual(hosts);
   });
 
+  it('replaces NATS servers no faster than DNS forgets their addresses', () => {
+    const nats = ofKind('StatefulSet').find(({ metadata }) => metadata.name === 'nats');
+    expect(nats?.spec.minReadySeconds).toBeGreaterThan(30);
+  });
+
   it('allows each role exactly its subjects', () => {
     const said = [...(natsConfig(manifests)['nats.conf'] ?? '').matchAll(/(?:publish|subscribe): (\[.*\])/g)];
     const allowed = said.map(([, list = '']) => JSON.parse(list) as unknown);

@@ -1,7 +1,7 @@
 import { type Link, ROOT_CONTEXT, SpanKind, trace, TraceFlags } from '@opentelemetry/api';
 import { SamplingDecision } from '@opentelemetry/sdk-trace';
 import { describe, expect, it } from 'vitest';
-import { LinkSampler, samplerOf } from './sampler.ts';
+import { LinkSampler } from './sampler.ts';
 
 const spanContext = (traceFlags: TraceFlags) => ({
   traceId: 'f'.repeat(32),
@@ -12,7 +12,7 @@ const spanContext = (traceFlags: TraceFlags) => ({
 function isSampled(env: NodeJS.ProcessEnv, links: Link[] = [], parent?: TraceFlags): boolean {
   const context =
     parent === undefined ? ROOT_CONTEXT : trace.setSpanContext(ROOT_CONTEXT, spanContext(parent));
-  const { decision } = new LinkSampler(samplerOf(env)).shouldSample(
+  const { decision } = new LinkSampler(env).shouldSample(
     context,
     'f'.repeat(32),
     'x',
@@ -35,6 +35,17 @@ describe('what is sampled', () => {
     [{ OTEL_TRACES_SAMPLER: 'traceidratio', OTEL_TRACES_SAMPLER_ARG: 'nonsense' }, true],
   ])('is what the environment says: %j', (env, wanted) => {
     expect(isSampled(env)).toBe(wanted);
+  });
+
+  it.each([
+    ['always_on', TraceFlags.NONE, true],
+    ['traceidratio', TraceFlags.NONE, true],
+    ['always_off', TraceFlags.SAMPLED, false],
+    ['parentbased_always_on', TraceFlags.NONE, false],
+    ['parentbased_traceidratio', TraceFlags.NONE, false],
+    ['nonsense', TraceFlags.NONE, false],
+  ])('by %s, under a parent with the flags %i: %s', (name, parent, wanted) => {
+    expect(isSampled({ OTEL_TRACES_SAMPLER: name }, [], parent)).toBe(wanted);
   });
 
   it('is what a client wants, and what a sampled request has caused', () => {

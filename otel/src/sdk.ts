@@ -1,15 +1,10 @@
-import { diag, DiagLogLevel, ROOT_CONTEXT, SpanKind } from '@opentelemetry/api';
+import { diag, DiagLogLevel } from '@opentelemetry/api';
 import { NodeSDK } from '@opentelemetry/sdk-node';
-import {
-  type IdGenerator,
-  RandomIdGenerator,
-  type Sampler,
-  SamplingDecision,
-} from '@opentelemetry/sdk-trace';
+import { type IdGenerator, RandomIdGenerator } from '@opentelemetry/sdk-trace';
 import { whenStopping } from './last-spans.ts';
 import { createLogger } from './log.ts';
 import { decideBy } from './new-traces.ts';
-import { LinkSampler, samplerOf } from './sampler.ts';
+import { LinkSampler } from './sampler.ts';
 
 /**
  * Starts the OpenTelemetry SDK as the OTEL_* variables say, for traces alone: metrics are read from the metrics port, and logs are
@@ -21,20 +16,19 @@ export function startTraces(env: NodeJS.ProcessEnv = process.env): void {
   env['OTEL_NODE_RESOURCE_DETECTORS'] ??= 'env,host';
   env['OTEL_SERVICE_NAME'] ??= serviceOf(process.argv[1] ?? '');
   env['OTEL_RESOURCE_ATTRIBUTES'] = resourceOf(env);
-  const sampler = samplerOf(env);
-  const sdk = new NodeSDK({ sampler: new LinkSampler(sampler), idGenerator: idsDecidedBy(sampler) });
+  const sampler = new LinkSampler(env);
+  const sdk = new NodeSDK({ sampler, idGenerator: idsDecidedBy(sampler) });
   sdk.start();
   if (env['OTEL_LOG_LEVEL'] === undefined) warnOfErrors();
   whenStopping(() => sdk.shutdown());
 }
 
-/** All standard samplers go by the id alone, so the SDK comes to the same decision when it is given the same one. */
-function idsDecidedBy(sampler: Sampler): IdGenerator {
+/** The sampler goes by the id alone, so the SDK comes to the same decision when it is given the same one. */
+function idsDecidedBy(sampler: LinkSampler): IdGenerator {
   const random = new RandomIdGenerator();
   const chosen: string[] = [];
   decideBy((traceId) => {
-    const { decision } = sampler.shouldSample(ROOT_CONTEXT, traceId, '', SpanKind.SERVER, {}, []);
-    if (decision === SamplingDecision.NOT_RECORD) return false;
+    if (!sampler.takes(traceId)) return false;
     chosen[0] = traceId;
     return true;
   });

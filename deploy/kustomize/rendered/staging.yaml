@@ -2102,7 +2102,7 @@ spec:
           limits:
             memory: 512Mi
           requests:
-            cpu: 500m
+            cpu: 50m
             memory: 512Mi
         securityContext:
           allowPrivilegeEscalation: false

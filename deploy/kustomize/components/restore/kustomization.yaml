@@ -28,7 +28,8 @@ patches:
                     value: /secrets/cluster/secrets
                 resources:
                   requests:
-                    cpu: 500m
+                    # A pod takes the most that any of its containers asks for.
+                    cpu: 50m
                     memory: 512Mi
                   limits:
                     memory: 512Mi
