@@ -36,5 +36,7 @@ export function remoteParent(span: CarriedSpan): Context {
   });
 }
 
-const bytesOf = (hex: string) => Buffer.from(hex, 'hex').toString('latin1');
-const hexOf = (bytes: string) => Buffer.from(bytes, 'latin1').toString('hex');
+/** As long as the id of a trace. */
+const SCRATCH = Buffer.alloc(16);
+const bytesOf = (hex: string) => SCRATCH.toString('latin1', 0, SCRATCH.write(hex, 'hex'));
+const hexOf = (bytes: string) => SCRATCH.toString('hex', 0, SCRATCH.write(bytes, 'latin1'));

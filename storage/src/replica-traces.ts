@@ -29,7 +29,7 @@ export class ReplicaTraces implements Onlooker<StorageEvent, StorageEffect> {
   private readonly tracer: Tracer;
   private readonly node: string;
   /** Traced messages that wait for their turn. */
-  private readonly arrived = new Map<Message, Arrival>();
+  private arrived = new Map<Message, Arrival>();
   /** By key, what has last written it under a trace. */
   private readonly writers = new Map<string, SpanContext>();
   /** The same of hints, until their target has them: that can take as long as an outage. */
@@ -88,6 +88,8 @@ export class ReplicaTraces implements Onlooker<StorageEvent, StorageEffect> {
       this.arrived.delete(message);
       this.served(turn, from, message, arrival);
     }
+    // The tables that an old Map leaves behind would keep the messages, and their frames, from dying young.
+    if (this.arrived.size === 0) this.arrived = new Map();
   }
 
   private served(
@@ -201,14 +203,14 @@ const OWED_MAX = 32_768;
 /** Of one span: as many as exporters take. */
 const LINKS_MAX = 128;
 
-/** The oldest make room. */
+/** The oldest make room, an eighth at a time: the way to the oldest leads over all that were deleted. */
 function keep<K, T>(map: Map<K, T>, name: K, value: T, max: number): void {
   map.delete(name);
   map.set(name, value);
-  if (map.size <= max) return;
+  if (map.size <= max + max / 8) return;
   for (const oldest of map.keys()) {
     map.delete(oldest);
-    return;
+    if (map.size === max) return;
   }
 }
 
