@@ -62,7 +62,7 @@ async function started(name: string, ratio: number, root?: string): Promise<Case
     OTEL_TRACES_SAMPLER_ARG: String(ratio),
   };
   const cluster = await startLocalCluster({
-    env: ratio === 0 ? {} : env,
+    env: ratio === 0 ? { OTEL_SDK_DISABLED: 'true' } : env,
     ...(root === undefined ? {} : { root }),
   });
   return { name, ratio, cluster, client: new Client(cluster.urls, clients), contexts: new Map() };

@@ -17,4 +17,9 @@ it('as many traces are chosen as the ratio says, and the SDK records each of the
     expect(trace.getTracer('test').startSpan('s').spanContext()).toMatchObject({ traceId, traceFlags: 1 });
   }
   expect(Math.abs(chosen - 1_000)).toBeLessThan(200);
+
+  // A client decides on its own trace, whose id no other one gets.
+  expect(isToBeTraced('f'.repeat(32), false)).toBe(false);
+  expect(isToBeTraced('1'.repeat(32), true)).toBe(true);
+  expect(trace.getTracer('test').startSpan('s').spanContext().traceId).not.toBe('1'.repeat(32));
 });

@@ -3,12 +3,7 @@ import type { Reading } from './instruments.ts';
 
 /** What every process has. */
 export class ProcessReadings {
-  private readonly delay: ReturnType<typeof monitorEventLoopDelay>;
-
-  constructor() {
-    this.delay = monitorEventLoopDelay({ resolution: DELAY_RESOLUTION_MS });
-    this.delay.enable();
-  }
+  private readonly delay = monitorEventLoopDelay({ resolution: DELAY_RESOLUTION_MS });
 
   read(): readonly Reading[] {
     const { user, system } = process.cpuUsage();
@@ -37,11 +32,13 @@ export class ProcessReadings {
       attributes: { quantile: quantile },
     }));
     delay.reset();
+    // From the first look on: it wakes the process fifty times a second, which is for nothing where nobody reads metrics.
+    delay.enable();
     return readings;
   }
 }
 
-/** Each look wakes a process that has nothing else to do; 150 of them lie between two scrapes of 15 s. */
-const DELAY_RESOLUTION_MS = 100;
+/** A stall can look shorter than it was by so much. */
+const DELAY_RESOLUTION_MS = 20;
 const BEGAN_S = performance.timeOrigin / 1000;
 const seconds = (nanos: number) => Math.max(0, nanos / 1e9 - DELAY_RESOLUTION_MS / 1e3);

@@ -29,6 +29,7 @@ describe('what is sampled', () => {
   it.each([
     [{}, true],
     [OFF, false],
+    [{ OTEL_TRACES_SAMPLER: 'ALWAYS_OFF ' }, false],
     [{ OTEL_TRACES_SAMPLER: 'always_off' }, false],
     [{ OTEL_TRACES_SAMPLER: 'parentbased_traceidratio', OTEL_TRACES_SAMPLER_ARG: '0' }, false],
     [{ OTEL_TRACES_SAMPLER: 'parentbased_traceidratio', OTEL_TRACES_SAMPLER_ARG: '1' }, true],

@@ -17,19 +17,24 @@ import { type Sampler, SamplingDecision, type SamplingResult } from '@openteleme
  * The SDK's samplers know no links, and read each id twice, digit by digit: 2 µs for each request, a fifth of all that one trace in a hundred costs.
  */
 export class LinkSampler implements Sampler {
+  /** If not, the ratio is 1. */
+  readonly isUnderstood: boolean;
   private readonly isParentBased: boolean;
   private readonly ratio: number;
 
   constructor({ OTEL_TRACES_SAMPLER: name = '', OTEL_TRACES_SAMPLER_ARG: argument }: NodeJS.ProcessEnv) {
-    // What is not understood is `parentbased_always_on`.
-    const [, parentBased, root] = /^(parentbased_)?(always_on|always_off|traceidratio)$/.exec(name) ?? [];
+    const named = name.trim().toLowerCase() || 'parentbased_always_on';
+    const [, parentBased, root] = /^(parentbased_)?(always_on|always_off|traceidratio)$/.exec(named) ?? [];
     const ratio = root === 'traceidratio' ? Number(argument || 1) : Number(root !== 'always_off');
     this.isParentBased = root === undefined || parentBased !== undefined;
-    this.ratio = ratio >= 0 && ratio <= 1 ? ratio : 1;
+    this.isUnderstood = root !== undefined && ratio >= 0 && ratio <= 1;
+    this.ratio = this.isUnderstood ? ratio : 1;
   }
 
-  /** By 28 bits of the last seven bytes of its id, which are the random ones (Trace Context, level 2). All pods decide alike. */
-  takes(traceId: string): boolean {
+  /** `isParentSampled`: undefined for a new trace. */
+  takes(traceId: string, isParentSampled: boolean | undefined): boolean {
+    if (this.isParentBased && isParentSampled !== undefined) return isParentSampled;
+    // 28 bits of the last seven bytes, which are the random ones (Trace Context, level 2). All pods decide alike.
     return Number.parseInt(traceId.slice(18, 25), 16) >= (1 - this.ratio) * 2 ** 28;
   }
 
@@ -42,9 +47,9 @@ export class LinkSampler implements Sampler {
     links: Link[],
   ): SamplingResult {
     const parent = trace.getSpanContext(context);
-    if (parent === undefined)
-      return decided(this.takes(traceId) || links.some((link) => isSampled(link.context)));
-    return decided(this.isParentBased ? isSampled(parent) : this.takes(traceId));
+    const isCaused = parent === undefined && links.some((link) => isSampled(link.context));
+    const isTaken = isCaused || this.takes(traceId, parent && isSampled(parent));
+    return { decision: isTaken ? SamplingDecision.RECORD_AND_SAMPLED : SamplingDecision.NOT_RECORD };
   }
 
   toString(): string {
@@ -53,7 +58,3 @@ export class LinkSampler implements Sampler {
 }
 
 const isSampled = ({ traceFlags }: SpanContext) => (traceFlags & TraceFlags.SAMPLED) !== 0;
-
-function decided(isTaken: boolean): SamplingResult {
-  return { decision: isTaken ? SamplingDecision.RECORD_AND_SAMPLED : SamplingDecision.NOT_RECORD };
-}

@@ -6,6 +6,8 @@ import { createLogger } from './log.ts';
 import { decideBy } from './new-traces.ts';
 import { LinkSampler } from './sampler.ts';
 
+const logger = createLogger({ role: 'traces', level: 'warn' });
+
 /**
  * Starts the OpenTelemetry SDK as the OTEL_* variables say, for traces alone: metrics are read from the metrics port, and logs are
  * lines on stdout. Once in a process.
@@ -17,6 +19,11 @@ export function startTraces(env: NodeJS.ProcessEnv = process.env): void {
   env['OTEL_SERVICE_NAME'] ??= serviceOf(process.argv[1] ?? '');
   env['OTEL_RESOURCE_ATTRIBUTES'] = resourceOf(env);
   const sampler = new LinkSampler(env);
+  if (!sampler.isUnderstood) {
+    const todo =
+      'everything is traced; for one in a hundred: OTEL_TRACES_SAMPLER=parentbased_traceidratio OTEL_TRACES_SAMPLER_ARG=0.01';
+    logger.warn({ todo }, 'sampler_not_understood');
+  }
   const sdk = new NodeSDK({ sampler, idGenerator: idsDecidedBy(sampler) });
   sdk.start();
   if (env['OTEL_LOG_LEVEL'] === undefined) warnOfErrors();
@@ -27,9 +34,9 @@ export function startTraces(env: NodeJS.ProcessEnv = process.env): void {
 function idsDecidedBy(sampler: LinkSampler): IdGenerator {
   const random = new RandomIdGenerator();
   const chosen: string[] = [];
-  decideBy((traceId) => {
-    if (!sampler.takes(traceId)) return false;
-    chosen[0] = traceId;
+  decideBy((traceId, isParentSampled) => {
+    if (!sampler.takes(traceId, isParentSampled)) return false;
+    if (isParentSampled === undefined) chosen[0] = traceId;
     return true;
   });
   return {
@@ -40,7 +47,6 @@ function idsDecidedBy(sampler: LinkSampler): IdGenerator {
 
 /** The SDK is silent about a collector that it cannot reach. Its own words may have the address, with credentials in it. */
 function warnOfErrors(): void {
-  const logger = createLogger({ role: 'traces', level: 'warn' });
   let saidMs = Number.NEGATIVE_INFINITY;
   const error = () => {
     if (performance.now() - saidMs < WARN_EVERY_MS) return;

@@ -10,7 +10,7 @@ import type { BodyIntake } from './request-body.ts';
 import { isOfBucket } from './keys.ts';
 import { type AnyRoute, patternOf, ROUTES } from './routes.ts';
 import { endServing, type Serving, ServerSpans } from './server-spans.ts';
-import { TRACE_HEADER, TraceIds, traceIdOf } from './trace-id.ts';
+import { isSampled, TRACE_HEADER, TraceIds, traceIdOf } from './trace-id.ts';
 import { unrouted } from './unrouted.ts';
 
 /**
@@ -68,12 +68,12 @@ export function mount<Id extends string>({
     const beganMs = watch?.nowMs() ?? 0;
     const call = callOf(c, intake);
     const route = matched?.id === 'getObject' && isOfBucket(call.path) ? LISTING : matched;
-    const named = traceIdOf(call.header('traceparent'));
+    const parent = call.header('traceparent');
+    const named = traceIdOf(parent);
     const traceId = named ?? traceIds.next();
+    const isWanted = parent === undefined || named === undefined ? undefined : isSampled(parent);
     const serving =
-      spans !== undefined && (named !== undefined || isToBeTraced(traceId))
-        ? spans.begin(call, route)
-        : undefined;
+      spans !== undefined && isToBeTraced(traceId, isWanted) ? spans.begin(call, route) : undefined;
     call.traceId = serving?.span.spanContext().traceId ?? traceId;
     const isGuarded = gate !== undefined && route !== undefined && route.isOpen !== true;
     let handled: Handled;

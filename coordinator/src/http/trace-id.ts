@@ -11,6 +11,11 @@ export function traceIdOf(traceparent: string | undefined): string | undefined {
   return version === '00' && rest !== '' ? undefined : traceId;
 }
 
+/** Of a header that is valid: the last bit of its flags. */
+export function isSampled(traceparent: string): boolean {
+  return (Number.parseInt(traceparent.slice(53, 55), 16) & 1) === 1;
+}
+
 /** On every answer. */
 export const TRACE_HEADER = 'Circlet-Trace-Id';
 
