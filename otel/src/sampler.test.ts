@@ -49,6 +49,17 @@ describe('what is sampled', () => {
     expect(isSampled({ OTEL_TRACES_SAMPLER: name }, [], parent)).toBe(wanted);
   });
 
+  it.each([
+    ['', '', true],
+    ['traceidratio', '0.01', true],
+    ['traceidratio', '1%', false],
+    ['nonsense', '0.01', false],
+  ])('by "%s" with "%s" is understood: %s', (name, ratio, wanted) => {
+    expect(new LinkSampler({ OTEL_TRACES_SAMPLER: name, OTEL_TRACES_SAMPLER_ARG: ratio }).isUnderstood).toBe(
+      wanted,
+    );
+  });
+
   it('is what a client wants, and what a sampled request has caused', () => {
     expect(isSampled(OFF, [], TraceFlags.SAMPLED)).toBe(true);
     expect(isSampled(OFF, [{ context: spanContext(TraceFlags.SAMPLED) }])).toBe(true);

@@ -14,7 +14,7 @@ import { type Sampler, SamplingDecision, type SamplingResult } from '@openteleme
  * has caused, though it has a trace of its own: hints that are delivered hours later, repairs. By a ratio alone, one in a hundred would be
  * seen of one in a hundred.
  *
- * The SDK's samplers know no links, and read each id twice, digit by digit: 2 µs for each request, a fifth of all that one trace in a hundred costs.
+ * The SDK's samplers know no links, and read each id twice, digit by digit: 2 µs for each request, sampled or not.
  */
 export class LinkSampler implements Sampler {
   /** If not, the ratio is 1. */

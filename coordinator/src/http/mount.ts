@@ -71,9 +71,10 @@ export function mount<Id extends string>({
     const parent = call.header('traceparent');
     const named = traceIdOf(parent);
     const traceId = named ?? traceIds.next();
-    const isWanted = parent === undefined || named === undefined ? undefined : isSampled(parent);
     const serving =
-      spans !== undefined && isToBeTraced(traceId, isWanted) ? spans.begin(call, route) : undefined;
+      spans !== undefined && isToBeTraced(traceId, named === undefined ? undefined : isSampled(parent ?? ''))
+        ? spans.begin(call, route)
+        : undefined;
     call.traceId = serving?.span.spanContext().traceId ?? traceId;
     const isGuarded = gate !== undefined && route !== undefined && route.isOpen !== true;
     let handled: Handled;

@@ -1,11 +1,18 @@
 import { expect, it } from 'vitest';
-import { traceIdOf } from './trace-id.ts';
+import { isSampled, traceIdOf } from './trace-id.ts';
 
 const TRACE = '4bf92f3577b34da6a3ce929d0e0e4736';
 const PARENT = '00f067aa0ba902b7';
 
 it('is the trace id of a valid traceparent', () => {
   expect(traceIdOf(`00-${TRACE}-${PARENT}-01`)).toBe(TRACE);
+});
+
+it('is sampled by the last bit of its flags alone', () => {
+  const sampled = ['00', '01', '02', '03', '10', '0b'].filter((flags) =>
+    isSampled(`00-${TRACE}-${PARENT}-${flags}`),
+  );
+  expect(sampled).toEqual(['01', '03', '0b']);
 });
 
 it('is read from later versions too, which may say more', () => {
