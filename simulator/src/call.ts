@@ -1,4 +1,5 @@
 import type { Answer, ClientRequest } from '@circlet/coordinator/core/client.ts';
+import type { Ring } from '@circlet/shared/ring/topology.ts';
 
 /** A client's request under way, or answered. */
 export class Call {
@@ -7,6 +8,8 @@ export class Call {
   readonly askedMs: number;
   answer: Answer | undefined;
   answeredMs: number | undefined;
+  /** The coordinator's when it answered, which may be the last thing it did. */
+  ring: Ring | undefined;
   private readonly answered: (call: Call) => void;
 
   constructor(
@@ -21,7 +24,8 @@ export class Call {
     this.askedMs = askedMs;
   }
 
-  end(answer: Answer, atMs: number): void {
+  end(answer: Answer, atMs: number, ring: Ring | undefined): void {
+    this.ring = ring;
     this.answer = answer;
     this.answeredMs = atMs;
     this.answered(this);

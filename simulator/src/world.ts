@@ -144,7 +144,7 @@ export class World {
     if (call.isOver) throw new Error(`call ${id} was answered twice`);
     this.calls.delete(id);
     this.trace.add(this.nowMs, `answer ${id} ${answer.kind}`);
-    call.end(answer, this.nowMs);
+    call.end(answer, this.nowMs, this.coordinator(call.coordinator).ring);
   }
 
   // ---- pods ----

@@ -128,18 +128,23 @@ export class Losses {
     });
   }
 
-  /**
-   * By slot that is to be read from another node soon: what that one has, if its disk has lost something. Others may go by what it
-   * said before, and read it as it is.
-   */
-  private heirs(ledger: KeyLedger, key: Uint8Array): readonly (Bits | undefined)[] {
+  /** Counts the copies of a write. A slot that moves, and whose second node `isAsked`, is one only if that node has it too. */
+  private paired(
+    ledger: KeyLedger,
+    key: Uint8Array,
+    spread: Spread,
+    isAsked: (second: string) => boolean,
+  ): (record: WriteRecord) => number {
     const { newest } = this.copies.topologies;
-    if (newest === undefined) return [];
-    return slotsOf(newest, key).map(({ second }) => {
-      if (second === undefined || !this.isRecent(second, key)) return undefined;
+    const seconds = (newest === undefined ? [] : slotsOf(newest, key)).map(({ second }) => {
+      if (second === undefined || !isAsked(second)) return undefined;
       const row = this.copies.rowOf(second, key);
       return row === undefined ? new Bits() : closureOf(ledger, row.state);
     });
+    return (record) => {
+      const slots = spread.slots.filter((_, i) => seconds[i]?.has(record.index) !== false);
+      return copiesOf({ ...spread, slots }, record);
+    };
   }
 
   private weaken(
@@ -150,12 +155,13 @@ export class Losses {
     isVoterStill: boolean,
   ): void {
     const after = this.copies.spreadOf(key);
-    const heirs = this.heirs(ledger, key);
-    const isRead = (record: WriteRecord) => (_: Bits, i: number) => heirs[i]?.has(record.index) !== false;
+    // Others may go by what a new owner said before its disk lost something, and read it as it is.
+    const left = this.paired(ledger, key, after, (second) => this.isRecent(second, key));
+    const whole = this.paired(ledger, key, after, () => true);
     const slot = this.copies.ownersOf(key).indexOf(pod);
     for (const record of ledger.writes) {
       const had = copiesOf(before, record);
-      const has = copiesOf({ ...after, slots: after.slots.filter(isRead(record)) }, record);
+      const has = left(record);
       const slots = countOf(before.slots, record);
       if (record.outcome === 'ok' && slots < record.copies) {
         this.options.blame(
@@ -169,8 +175,10 @@ export class Losses {
       record.lostSince.copies += had - has;
       record.lostSince.owners += isForgotten ? 1 : 0;
       if (record.outcome !== 'ok') continue;
-      // Of copies that were repaired since the last loss, as many as were promised count again.
-      const copies = Math.max(0, Math.min(record.promised, has));
+      // Copies that nobody waited for, or that were repaired, take the place of the lost one, up to as many as were promised.
+      // Half a pair does not: it acknowledges nothing (I10), and its other half may have been filled before the write came.
+      const owed = Math.max(record.copies - (had - has), whole(record));
+      const copies = Math.min(record.promised, has, owed);
       const owners = record.okOwners - (isForgotten ? 1 : 0);
       ledger.weaken(record, { copies, owners: Math.max(0, owners), lost: copies === 0 });
     }

@@ -81,9 +81,9 @@ export class AnswerChecks {
    * An `r` that the client named is that many who can vouch: owners, and fallbacks that hold the key. "Not found" is as many
    * owners whatever was named (rule 7).
    */
-  vouchers({ key, step, client }: Operation, { askedMs, coordinator, request, answer }: Call): void {
+  vouchers({ key, step, client }: Operation, { askedMs, coordinator, request, answer, ring }: Call): void {
     const { sloppy } = step.quorum;
-    const { story, watch, tellings } = this.options;
+    const { watch, tellings } = this.options;
     const reading = answer?.kind === 'read' ? answer.reading : undefined;
     const isThere = reading !== undefined && liveSiblings(asOf(reading.state, reading.atMs)).length > 0;
     if (isThere && sloppy && step.quorum.r === undefined) return;
@@ -92,8 +92,7 @@ export class AnswerChecks {
       tellings.hasVouched(owner, coordinator, key.key, askedMs) &&
       !watch.damagedRows.isDoubtfulSince(owner, key.key, askedMs);
     // Those of the coordinator's topology: it may not have heard of the newest.
-    const ring = must(story.world.coordinator(coordinator).ring, 'it knows the cluster');
-    const vouching = ownersIn(ring, key.key).filter(hasVouched).length;
+    const vouching = ownersIn(must(ring, 'it knows the cluster'), key.key).filter(hasVouched).length;
     const holders = isThere && sloppy ? tellings.holdersFor(coordinator, key.key, askedMs) : 0;
     if (vouching + holders < r)
       this.options.blame(

@@ -180,12 +180,12 @@ export class Writes {
   private acknowledged(write: WriteUnderWay, call: Call, atMs: number): void {
     const { key, record } = write;
     if (write.attempt === 0) this.checks.condition(write);
-    const { story, watch } = this.options;
+    const { watch } = this.options;
     const { w, pw, sloppy } = call.request.quorum;
     const owners = sloppy ? pw : Math.max(w, pw);
     const any = Math.max(w, pw);
     key.ledger.conclude(record, 'ok', atMs, owners, any);
-    const now = must(story.world.coordinator(call.coordinator).ring, 'it knows the cluster');
+    const now = must(call.ring, 'it knows the cluster');
     const rings = write.ring === undefined || write.ring === now ? [now] : [write.ring, now];
     watch.placement.acknowledged(key.key, record, { any, owners }, call.askedMs, rings);
   }
