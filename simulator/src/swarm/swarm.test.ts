@@ -30,6 +30,14 @@ describe('whatever happens, no acknowledged write is lost, none comes back, and 
     expect(performance.now() - startMs).toBeLessThan(ALL_MS_MAX);
   });
 
+  it.each([
+    ['a coordinator acknowledges a write as it stops', 922_004],
+    ['a coordinator answers a read as it stops', 922_140],
+    ['a disk is lost while half a pair has the write', 928_394],
+  ])('and when %s (seed %i)', { timeout: 60_000 }, (_, seed) => {
+    expect(runPlan(drawPlan(seed)).violations).toEqual([]);
+  });
+
   it('and two processes do the same with a seed', async () => {
     const main = fileURLToPath(new URL('../campaign/main.ts', import.meta.url));
     const run = () => promisify(execFile)(process.execPath, [main, '--seed', '7']);
