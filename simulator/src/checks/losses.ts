@@ -157,7 +157,8 @@ export class Losses {
     const after = this.copies.spreadOf(key);
     // Others may go by what a new owner said before its disk lost something, and read it as it is.
     const left = this.paired(ledger, key, after, (second) => this.isRecent(second, key));
-    const whole = this.paired(ledger, key, after, () => true);
+    const isFilling = this.copies.topologies.newest?.topology.move?.phase === 'filling';
+    const whole = this.paired(ledger, key, after, () => isFilling);
     const slot = this.copies.ownersOf(key).indexOf(pod);
     for (const record of ledger.writes) {
       const had = copiesOf(before, record);
@@ -176,8 +177,9 @@ export class Losses {
       record.lostSince.owners += isForgotten ? 1 : 0;
       if (record.outcome !== 'ok') continue;
       // Copies that nobody waited for, or that were repaired, take the place of the lost one, up to as many as were promised.
-      // Half a pair does not: it acknowledges nothing (I10), and its other half may have been filled before the write came.
-      const owed = Math.max(record.copies - (had - has), whole(record));
+      // The old half of a pair that fills does so only as the last copy: it acknowledges nothing (I10), and the new half may have been
+      // filled before the write came.
+      const owed = Math.max(record.copies - (had - has), whole(record), 1);
       const copies = Math.min(record.promised, has, owed);
       const owners = record.okOwners - (isForgotten ? 1 : 0);
       ledger.weaken(record, { copies, owners: Math.max(0, owners), lost: copies === 0 });
