@@ -1,6 +1,7 @@
 import { emptyState } from '@circlet/shared/causality/key-state.ts';
 import { latin1 } from '@circlet/shared/codec/bytes.ts';
 import { sipKey } from '@circlet/shared/hash/siphash.ts';
+import { begun, switched } from '@circlet/shared/ring/change.ts';
 import { found } from '@circlet/shared/ring/founding.ts';
 import { encodeTopology } from '@circlet/shared/ring/topology.ts';
 import { describe, expect, it } from 'vitest';
@@ -37,7 +38,10 @@ function written(...holders: readonly string[]) {
   const members = ['a', 'b', 'c'].map((name) => ({ name, zone: 'z', weight: 1 }));
   const disks = [1, 2, 3].map((n) => n.toString(16).padStart(32, '0'));
   const whole = { cluster: 'sim', vnodes: 2, replicas: 3, members };
-  copies.topologies.recorded('a', encodeTopology(found(sipKey(new Uint8Array(16)), whole, disks)));
+  const founded = found(sipKey(new Uint8Array(16)), whole, disks);
+  copies.topologies.recorded('a', encodeTopology(founded));
+  const by = { name: 'd', zone: 'z', weight: 1, disk: '9'.repeat(32) };
+  const filling = begun(founded, { kind: 'replace', name: 'c', isDead: false, by });
   const record = ledger.attempt({
     writeId: WRITE,
     name: 'w',
@@ -55,6 +59,9 @@ function written(...holders: readonly string[]) {
     record,
     blamed,
     take,
+    /** The slot of c, to d. */
+    move: (phase: 'filling' | 'switching') =>
+      copies.topologies.recorded('a', encodeTopology(phase === 'filling' ? filling : switched(filling))),
     hint: (pod: string, owed: number) => copies.diskOf(pod).hints.set(NAME, { ...HELD, owed }),
     placement: new Placement(copies, losses, options),
     /** By no fault that anybody knows of. */
@@ -115,6 +122,22 @@ describe('a disk that is lost', () => {
     placement.changedOwners();
     expect(blamed).toEqual(['I10 w is on 1 disks now, and 2 acknowledged it']);
   });
+
+  it.each([
+    { phase: 'filling', with: ['c'], lost: ['a'], copies: 1 },
+    { phase: 'filling', with: ['c', 'd'], lost: ['a'], copies: 2 },
+    { phase: 'filling', with: ['c'], lost: ['a', 'b'], copies: 1 },
+    { phase: 'switching', with: ['d'], lost: ['a'], copies: 2 },
+    { phase: 'switching', with: ['d'], lost: ['a', 'b'], copies: 1 },
+  ] as const)(
+    'leaves $copies owed when $lost go, and of a pair that is $phase $with have it (seed 928394)',
+    (each) => {
+      const { record, move, lose } = written('a', 'b', ...each.with);
+      move(each.phase);
+      for (const pod of each.lost) lose(pod);
+      expect(record).toMatchObject({ copies: each.copies, outcome: 'ok' });
+    },
+  );
 
   it('leaves others to blame for what they have no more when owners change, or who drops the last copy (I10)', () => {
     const { lose, vanish, placement, blamed } = written('a', 'b', 'c');

@@ -19,6 +19,27 @@ describe('owners become equal without a read (I3)', () => {
     expect([A, B, C].map((node) => world.store(node).count('rows'))).toEqual([20, 20, 20]);
   });
 
+  it.each([
+    ['that is asked for it', 'owner'],
+    ['that is about to send it', 'other'],
+  ])('and a damaged row is repaired without the scrub by an owner %s (seed 939693)', (_, quiet) => {
+    const story = new Story({ seed: 1, storage: 3, repair });
+    const { world, A, B, C } = story;
+    const all = keys(40);
+    for (const key of all) story.written(story.put('p', 'v', { key, w: 3 }));
+    world.tap({ from: 'p', to: C }, 'drop');
+    // C compares with B alone, as when that walk is always under way at the turn of A.
+    world.tap({ kind: 'treeRoots', from: [A, quiet === 'owner' ? B : C] }, 'drop');
+    world.tap({ kind: 'treeRoots', to: A }, 'drop');
+    world.run(5_000);
+    story.written(story.put('p', 'V', { w: 2 }));
+    world.crash('p');
+    story.damage(B);
+    expect(story.holds(C)).toEqual([]);
+    world.run(ROUNDS_MS);
+    expect(story.holds(C)).toEqual(['V']);
+  });
+
   it('and what was deleted on one side of a partition stays deleted on both', () => {
     const story = new Story({ seed: 2, storage: 3, repair });
     const { world, A, B, C } = story;

@@ -91,7 +91,10 @@ export class AntiEntropy {
     const trees = before?.trees ?? new Trees(store, ring.vnodes);
     const scrub = before?.scrub ?? new Scrub(store, trees, ring.vnodes);
     this.repairs.askAnew();
-    this.parts = { ring, trees, scrub, walk: new Walk(name, store, this.budget, ring, trees) };
+    const walk = new Walk(name, store, this.budget, ring, trees, (prefix, nowMs) =>
+      this.found(prefix, nowMs),
+    );
+    this.parts = { ring, trees, scrub, walk };
     return trees;
   }
 

@@ -26,7 +26,7 @@ describe('what a peer says', () => {
     trees = new Trees(store, RING.vnodes);
     trees.build(1_000);
     budget = new Budget(1024 * 1024);
-    walk = new Walk('a', store, budget, RING, trees);
+    walk = new Walk('a', store, budget, RING, trees, () => undefined);
     turn = { now: { monoMs: 1_000, wallMs: 1_000 }, effects: [] };
   });
 

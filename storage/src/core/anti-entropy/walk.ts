@@ -44,6 +44,7 @@ export class Walk {
   private readonly budget: Budget;
   private readonly ring: Ring;
   private readonly trees: Trees;
+  private readonly damaged: Damaged;
   private readonly peers: ReadonlySet<string>;
   private readonly tasks = new Tasks();
   /** Vnodes of which a walk is under way, and when it was last heard of. */
@@ -51,12 +52,13 @@ export class Walk {
   /** By their place, rows of others that had nothing new: one whose disk is full has them for as long as it is. */
   private readonly covered = new Map<number, string>();
 
-  constructor(name: string, store: Store, budget: Budget, ring: Ring, trees: Trees) {
+  constructor(name: string, store: Store, budget: Budget, ring: Ring, trees: Trees, damaged: Damaged) {
     this.name = name;
     this.store = store;
     this.budget = budget;
     this.ring = ring;
     this.trees = trees;
+    this.damaged = damaged;
     const owners = Array.from({ length: ring.vnodes }, (_, vnode) => ring.owners(vnode));
     this.peers = new Set(owners.filter((names) => names.includes(name)).flat());
   }
@@ -274,6 +276,12 @@ export class Walk {
 
   // ---- rows ----
 
+  /** A damaged row is in the tree and cannot be sent: left to the scrub, it would draw the same walk in every round, in place of others. */
+  private read(turn: Turn, entries: readonly Entry[]): void {
+    this.budget.read(entries);
+    for (const { kind, at } of entries) if (kind === 'corrupt') this.damaged(at.prefix, turn.now.monoMs);
+  }
+
   /** Sends what the other has not, or has otherwise, and at the end asks for what only it has. */
   private reconcile(turn: Turn, task: Reconcile): void {
     const { peer, range, theirs } = task;
@@ -288,7 +296,7 @@ export class Walk {
     }
     const entries = Math.max(1, Math.min(Math.floor(this.budget.rows), ROWS_PER_TASK));
     const stretch = stretchOf(this.store, task.from, end, { entries, bytes: STATE_PART_BYTES_MAX });
-    for (const place of stretch.places) this.budget.read(place.entries);
+    for (const place of stretch.places) this.read(turn, place.entries);
     const from = this.sendDiffering(turn, task, stretch);
     if (from < end) {
       this.add({ ...task, from });
@@ -347,7 +355,7 @@ export class Walk {
       if (bytes > STATE_PART_BYTES_MAX) break;
       const rows = rowsAt(this.store, prefix);
       this.budget.rows--;
-      this.budget.read(rows);
+      this.read(turn, rows);
       const parts = partsOfEntries(rows);
       entries.push(...parts);
       for (const part of parts) bytes += partBytes(part);
@@ -366,6 +374,9 @@ export class Walk {
     if (later.length > 0) this.add({ ...task, prefixes: later });
   }
 }
+
+/** Is told the place of a row that has failed its checksum. */
+type Damaged = (prefix: number, nowMs: number) => void;
 
 type Sent = TreeMessage | MessageOf<'rowsAsk'> | MessageOf<'rowsTold'>;
 
