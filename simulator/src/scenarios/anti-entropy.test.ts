@@ -1,5 +1,6 @@
 import { describe, expect, it } from 'vitest';
 import { TIMEOUT_MS_MAX } from '@circlet/shared/protocol/limits.ts';
+import { locate } from '@circlet/storage/core/hint-ledger.ts';
 import { keyNamed, Story } from '../story.ts';
 
 const repair = { everyMs: 5_000, bytesPerSecond: 8_000_000, scrubRowsPerSecond: 100 };
@@ -38,6 +39,30 @@ describe('owners become equal without a read (I3)', () => {
     expect(story.holds(C)).toEqual([]);
     world.run(ROUNDS_MS);
     expect(story.holds(C)).toEqual(['V']);
+  });
+
+  it('and walks that bring nothing, for a row that has vanished under its tree, keep no other owner waiting', () => {
+    // Whose turn falls into whose walk is drawn once, when pods start.
+    for (let seed = 1; seed <= 12; seed++) {
+      const story = new Story({ seed, storage: 3, repair: { ...repair, everyMs: 3_000 } });
+      const { world, B, C } = story;
+      const rests = world.tap({ kind: 'treeRoots', from: story.A }, 'drop');
+      const unheard = world.tap({ kind: 'treeRoots', to: story.A }, 'drop');
+      world.tap({ from: 'p', to: C }, 'drop');
+      world.run(5_000);
+      story.written(story.put('p', 'V', { w: 2 }));
+      world.crash('p');
+      const store = world.store(B);
+      store.begin();
+      store.delete('rows', locate(story.key));
+      store.commit();
+      world.run(7_000);
+      rests.stop();
+      unheard.stop();
+      expect(story.holds(C)).toEqual([]);
+      world.run(ROUNDS_MS);
+      expect(story.holds(C), `seed ${seed}`).toEqual(['V']);
+    }
   });
 
   it('and what was deleted on one side of a partition stays deleted on both', () => {

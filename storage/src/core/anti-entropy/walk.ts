@@ -49,6 +49,8 @@ export class Walk {
   private readonly tasks = new Tasks();
   /** Vnodes of which a walk is under way, and when it was last heard of. */
   private readonly walked = new Map<number, number>();
+  /** By vnode, the rounds that have had to wait for a walk since it last brought rows, and since when. */
+  private readonly waiting = new Map<number, Map<Round, number>>();
   /** By their place, rows of others that had nothing new: one whose disk is full has them for as long as it is. */
   private readonly covered = new Map<number, string>();
 
@@ -76,7 +78,7 @@ export class Walk {
   rootsFor(peer: string, nowMs: number): MessageOf<'treeRoots'> | undefined {
     const roots = [];
     for (let vnode = 0; vnode < this.ring.vnodes; vnode++) {
-      if (this.isCompared(vnode, peer) && !this.isWalked(vnode, nowMs))
+      if (this.isCompared(vnode, peer) && !this.mustWait(vnode, `to ${peer}`, nowMs))
         roots.push({ vnode, hash: wholeHash(this.trees.hash(wholeVnode(vnode))) });
     }
     return roots.length === 0 ? undefined : { kind: 'treeRoots', roots };
@@ -124,15 +126,25 @@ export class Walk {
     return member?.state !== 'refilling' || member.disk.startsWith(RESTORED_DISK);
   }
 
-  /** One walk at a time: two would send the same rows, and a node that has none gets them from one owner, not from all. */
-  private isWalked(vnode: number, nowMs: number): boolean {
-    if (this.tasks.areAbout(vnode)) return true;
-    return nowMs - (this.walked.get(vnode) ?? Number.NEGATIVE_INFINITY) <= SILENCE_MS;
+  /**
+   * One walk at a time: two would send the same rows, and a node that has none gets them from one owner, not from all. But nobody waits
+   * twice for walks that bring nothing, as those with a full disk: rounds keep their beat, so it would be the same peer each time.
+   */
+  private mustWait(vnode: number, round: Round, nowMs: number): boolean {
+    const waiting = this.waiting.get(vnode);
+    const sinceMs = waiting?.get(round) ?? nowMs;
+    const isWalked = nowMs - (this.walked.get(vnode) ?? Number.NEGATIVE_INFINITY) <= SILENCE_MS;
+    const waits = this.tasks.areAbout(vnode) || (isWalked && nowMs - sinceMs <= SILENCE_MS);
+    if (waits) this.waiting.set(vnode, (waiting ?? new Map<Round, number>()).set(round, sinceMs));
+    else waiting?.delete(round);
+    return waits;
   }
 
-  /** A walk of the vnode that lies there goes on. */
+  /** A walk of the vnode that lies there has brought a row. */
   heard(prefix: number, nowMs: number): void {
-    this.walked.set(rangeOf(prefix, 0, this.ring.vnodes).vnode, nowMs);
+    const { vnode } = rangeOf(prefix, 0, this.ring.vnodes);
+    this.walked.set(vnode, nowMs);
+    this.waiting.delete(vnode);
   }
 
   /** What was told of a place was here already, and more. */
@@ -183,7 +195,7 @@ export class Walk {
         return;
       }
       this.budget.rows--;
-      if (this.isWalked(vnode, turn.now.monoMs) || !this.isCompared(vnode, peer)) continue;
+      if (!this.isCompared(vnode, peer) || this.mustWait(vnode, `from ${peer}`, turn.now.monoMs)) continue;
       const ours = this.trees.hash(wholeVnode(vnode));
       if (hash === wholeHash(ours)) continue;
       this.walked.set(vnode, turn.now.monoMs);
@@ -377,6 +389,9 @@ export class Walk {
 
 /** Is told the place of a row that has failed its checksum. */
 type Damaged = (prefix: number, nowMs: number) => void;
+
+/** Who begins it. Both ends may make it wait, and each lets it pass by itself. */
+type Round = `${'to' | 'from'} ${string}`;
 
 type Sent = TreeMessage | MessageOf<'rowsAsk'> | MessageOf<'rowsTold'>;
 
