@@ -9,9 +9,9 @@ import { cpuUs } from './cpu.ts';
 import { Client, measure } from './load.ts';
 
 /**
- * `npm run bench:telemetry`: what traces cost the servers, as a ratio of CPU per operation. Equal clusters take short turns, so that
- * whatever else the machine does meets all alike, and their CPU counts between the turns too: that is when spans are sent.
- * Two of them have no traces: what lies between these is noise.
+ * `npm run bench:telemetry`: what traces cost the servers, as a ratio of CPU per operation. Two clusters take short turns, so that
+ * whatever else the machine does meets both alike, and their CPU counts between the turns too: that is when spans are sent.
+ * The one that is started first tends to cost some per cent more, so each comparison is made in both orders, with new clusters.
  */
 const { clients, rounds, against } = new Command('bench:telemetry')
   .option('--clients <n>', 'callers in the closed loop', Number, 32)
@@ -98,11 +98,13 @@ async function play(cases: readonly Case[], what: string, times: number): Promis
   }
 }
 
-/** Each against a cluster without traces, after as many rounds that do not count. */
-async function compare(times: number, others: readonly Parameters<typeof started>[]): Promise<void> {
-  const cases = [await started('off', 0)];
+type Setup = Parameters<typeof started>;
+
+/** Microseconds of server CPU for an operation of each, after as many rounds that do not count. */
+async function costs(times: number, setups: readonly Setup[]): Promise<readonly number[]> {
+  const cases: Case[] = [];
   try {
-    for (const other of others) cases.push(await started(...other));
+    for (const setup of setups) cases.push(await started(...setup));
     await play(cases, 'warming up', times);
     arrived.clear();
     const before = cases.map(({ cluster }) => cpuUs(cluster.pids()));
@@ -111,18 +113,13 @@ async function compare(times: number, others: readonly Parameters<typeof started
     const operations = times * TURN_OPERATIONS;
     const perSecond = Math.round((1000 * operations) / (performance.now() - beganMs));
     const used = cases.map(({ cluster }, i) => (cpuUs(cluster.pids()) - (before[i] ?? 0)) / operations);
-    const offs = used.filter((_, i) => cases[i]?.name.startsWith('off'));
-    const off = offs.reduce((sum, us) => sum + us) / offs.length;
-    say(`\n${perSecond} operations a second for each cluster, half puts and half gets`);
-    say('server CPU per operation, its ratio to no traces, and requests whose trace arrived');
     for (const [i, { name, ratio }] of cases.entries()) {
-      const us = used[i] ?? 0;
       const share = (100 * (arrived.get(ratio) ?? 0)) / operations;
       say(
-        `${name.padEnd(10)} ${us.toFixed(0).padStart(4)} µs  ${(us / off).toFixed(3)}  ${share.toFixed(1).padStart(5)} %`,
+        `  ${name.padEnd(10)} ${used[i]?.toFixed(0)} µs, ${perSecond} operations a second, traces of ${share.toFixed(1)} % arrived`,
       );
     }
-    say('');
+    return used;
   } finally {
     for (const { client, cluster } of cases) {
       await client.close();
@@ -131,14 +128,23 @@ async function compare(times: number, others: readonly Parameters<typeof started
   }
 }
 
+/** A line of the table: the ratio to a cluster without traces, and what it was in each order. */
+async function compare(times: number, setup: Setup): Promise<string> {
+  const [offFirst = 0, second = 0] = await costs(times, [['off', 0], setup]);
+  const [first = 0, offSecond = 0] = await costs(times, [setup, ['off', 0]]);
+  const [a, b] = [second / offFirst, first / offSecond];
+  return `${setup[0].padEnd(10)} ${Math.sqrt(a * b).toFixed(3)}  (${a.toFixed(3)}, ${b.toFixed(3)})`;
+}
+
 try {
   // What runs for one request in a hundred takes longer to be compiled, and a small difference takes longer to be seen.
-  await compare(rounds, [
-    ['1 %', 0.01],
-    ['off again', 0],
-  ]);
-  await compare(Math.ceil(rounds / 4), [['100 %', 1]]);
-  if (against !== undefined) await compare(Math.ceil(rounds / 2), [['the other', 0, resolve(against)]]);
+  const few = Math.ceil(rounds / 4);
+  const table = [
+    await compare(rounds, ['1 %', 0.01]),
+    await compare(few, ['100 %', 1]),
+    await compare(few, against === undefined ? ['off again', 0] : ['the other', 0, resolve(against)]),
+  ];
+  say(`\nserver CPU per operation (half puts, half gets), as a ratio to no traces\n${table.join('\n')}`);
 } catch (error) {
   process.stderr.write(`bench:telemetry: ${error instanceof Error ? error.message : String(error)}\n`);
   process.exitCode = 1;

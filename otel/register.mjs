@@ -4,6 +4,8 @@
  *
  * It is on when one of these is set, and OTEL_SDK_DISABLED is not "true".
  */
+import { isMainThread } from 'node:worker_threads';
+
 const SWITCHES = [
   'OTEL_EXPORTER_OTLP_ENDPOINT',
   'OTEL_EXPORTER_OTLP_TRACES_ENDPOINT',
@@ -11,7 +13,8 @@ const SWITCHES = [
 ];
 
 const { env } = process;
-if (env.OTEL_SDK_DISABLED !== 'true' && SWITCHES.some((name) => (env[name] ?? '') !== '')) {
-  const { startTraces } = await import('./src/sdk.ts');
-  startTraces();
+// From NODE_OPTIONS it is imported in the SDK's own thread too.
+if (isMainThread && env.OTEL_SDK_DISABLED !== 'true' && SWITCHES.some((name) => (env[name] ?? '') !== '')) {
+  const { startTraces } = await import('./src/start-traces.ts');
+  await startTraces();
 }

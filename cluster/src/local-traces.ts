@@ -1,7 +1,7 @@
 import { exportTo, startReceiver } from '@circlet/otel/receiver/receiver.ts';
 import { TraceStore } from '@circlet/otel/receiver/trace-store.ts';
 import { tracesPage } from '@circlet/otel/receiver/traces-page.ts';
-import { startTraces } from '@circlet/otel/sdk.ts';
+import { startTraces } from '@circlet/otel/start-traces.ts';
 
 /** `npm start -- --traces`: loaded only then. */
 export interface LocalTraces {
@@ -16,6 +16,6 @@ export async function startLocalTraces(env: NodeJS.ProcessEnv = process.env): Pr
   );
   const store = isTaken ? undefined : new TraceStore();
   if (store !== undefined) Object.assign(env, exportTo(await startReceiver(store)));
-  startTraces(env);
+  await startTraces(env);
   return { page: store && (() => tracesPage(store)) };
 }

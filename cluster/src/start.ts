@@ -1,7 +1,7 @@
 import { resolve } from 'node:path';
 import { Command, Option } from 'commander';
 import { stopOnSignal } from '@circlet/shared/adapters/signals.ts';
-import { sendLastSpans } from '@circlet/otel/last-spans.ts';
+import { sendLastSpans } from '@circlet/otel/tracing.ts';
 import { createLogger, logNotice } from '@circlet/otel/log.ts';
 import { banner } from './banner.ts';
 import { startEmbedded } from './embedded.ts';

@@ -6,7 +6,7 @@ import type { Notice } from '@circlet/shared/machine.ts';
 import { natsCredentials } from '@circlet/shared/cluster-options.ts';
 import { helpText, OptionError, type OptionValues, readOptions } from '@circlet/shared/options.ts';
 import { isHealthy, serveHealth } from '@circlet/otel/health-server.ts';
-import { sendLastSpans } from '@circlet/otel/last-spans.ts';
+import { sendLastSpans } from '@circlet/otel/tracing.ts';
 import { createLogger, logNotice } from '@circlet/otel/log.ts';
 import { Telemetry } from '@circlet/otel/telemetry.ts';
 import { AccessError, watchAccess } from './access/access-file.ts';

@@ -2,13 +2,12 @@ import { identityOf, newBoot } from '@circlet/shared/adapters/identity.ts';
 import type { Secrets } from '@circlet/shared/adapters/secrets.ts';
 import { systemClock, systemScheduler } from '@circlet/shared/adapters/system-clock.ts';
 import type { Reading } from '@circlet/otel/instruments.ts';
-import { tracerOf } from '@circlet/otel/tracing.ts';
+import { processTracer, serving } from '@circlet/otel/tracing.ts';
 import { trafficReadings } from '@circlet/otel/traffic-readings.ts';
 import { Host } from '@circlet/shared/host/host.ts';
 import type { Transport } from '@circlet/shared/host/ports.ts';
 import type { Notice } from '@circlet/shared/machine.ts';
 import type { TopologyDigest } from '@circlet/shared/ring/topology.ts';
-import { type Context, context, ROOT_CONTEXT, trace } from '@opentelemetry/api';
 import { clusterView } from './http/cluster-view.ts';
 import type { Change, ChangeAnswer, Untold } from './core/changes.ts';
 import type { Answer, ClientAnswer, ClientRequest, OperatorAnswer } from './core/client.ts';
@@ -65,7 +64,7 @@ export class CoordinatorPod implements CoordinatorPort, AdminPort {
   private lastId = 0;
 
   constructor(options: CoordinatorPodOptions) {
-    const tracer = tracerOf(options.version);
+    const tracer = processTracer();
     this.traces = tracer && new RequestTraces(tracer);
     const { clusterKey } = options.secrets;
     const identity = identityOf(options.cluster, clusterKey, 'coordinator', options.name);
@@ -124,10 +123,10 @@ export class CoordinatorPod implements CoordinatorPort, AdminPort {
     const id = ++this.lastId;
     return new Promise((resolve) => {
       this.waiting.set({ id, isOwn, resolve });
-      const within = this.activeContext();
-      const isTraced = within !== ROOT_CONTEXT && !isOwn && trace.getSpan(within)?.isRecording() === true;
+      const within = this.traces && serving.getStore();
+      const isTraced = within !== undefined && !isOwn;
       if (isTraced) this.traces?.follow(id, within);
-      this.deliver({ kind: 'request', request: { ...request, id, isTraced } as ClientRequest }, within);
+      this.deliver({ kind: 'request', request: { ...request, id, isTraced } as ClientRequest });
     });
   }
 
@@ -156,14 +155,10 @@ export class CoordinatorPod implements CoordinatorPort, AdminPort {
   }
 
   /** Apart from the request that brings it: turns and timers come of it that others share, and their log lines are not about this one. */
-  private deliver(event: Parameters<typeof this.host.deliver>[0], within = this.activeContext()): void {
+  private deliver(event: Parameters<typeof this.host.deliver>[0]): void {
     // Node copies a map to enter a context and another to leave it: what is not sampled is in none, and does neither.
-    if (within === ROOT_CONTEXT) this.host.deliver(event);
-    else context.with(ROOT_CONTEXT, () => this.host.deliver(event));
-  }
-
-  private activeContext(): Context {
-    return this.traces === undefined ? ROOT_CONTEXT : context.active();
+    if (this.traces === undefined || serving.getStore() === undefined) this.host.deliver(event);
+    else serving.run(undefined, () => this.host.deliver(event));
   }
 
   /** Each event has answers of its own kind. */

@@ -1,4 +1,8 @@
-import { context, type HrTime, ROOT_CONTEXT, SpanKind, trace } from '@opentelemetry/api';
+import { AS_NOTED, replay } from '@circlet/otel/replay.ts';
+import { Sampler } from '@circlet/otel/sampler.ts';
+import { begin } from '@circlet/otel/span.ts';
+import type { Tracer } from '@circlet/otel/tracing.ts';
+import { type HrTime, SpanKind } from '@opentelemetry/api';
 import { InMemorySpanExporter, SimpleSpanProcessor, TracerProvider } from '@opentelemetry/sdk-trace';
 import { beforeEach, describe, expect, it, vi } from 'vitest';
 import type { Account, Asked, Step } from './core/account.ts';
@@ -6,16 +10,18 @@ import type { Question } from './core/desk.ts';
 import { RequestTraces } from './request-traces.ts';
 
 const exporter = new InMemorySpanExporter();
-const provider = new TracerProvider({ spanProcessors: [new SimpleSpanProcessor({ exporter })] });
-const tracer = provider.getTracer('test');
+const provider = new TracerProvider({ ...AS_NOTED, spanProcessors: [new SimpleSpanProcessor({ exporter })] });
+const tracer: Tracer = {
+  sampler: new Sampler({}),
+  end: (span) => replay(provider.getTracer('test'), span, performance.timeOrigin),
+};
 let traces: RequestTraces;
-let parent: ReturnType<typeof tracer.startSpan>;
+const parent = begin('PUT', SpanKind.SERVER, { traceId: 'f'.repeat(32) }, {});
 
 beforeEach(() => {
   exporter.reset();
   traces = new RequestTraces(tracer);
-  parent = tracer.startSpan('PUT', { kind: SpanKind.SERVER });
-  traces.follow(1, trace.setSpan(ROOT_CONTEXT, parent));
+  traces.follow(1, parent);
 });
 
 const account: Account = {
@@ -73,7 +79,7 @@ describe('the spans of a request', () => {
     tell({ step: 'settled', as: 'met' });
     tell({ step: 'over' });
     const [call, operation] = spans();
-    expect(operation).toMatchObject({ name: 'read', parent: parent.spanContext().spanId });
+    expect(operation).toMatchObject({ name: 'read', parent: parent.spanId });
     expect(operation?.attributes).toMatchObject({
       'circlet.preference_list': ['a', 'b'],
       'circlet.skipped': ['b missing'],
@@ -153,6 +159,5 @@ describe('the spans of a request', () => {
     expect(spans()).toHaveLength(2);
     const times: readonly HrTime[] = exporter.getFinishedSpans().map(({ endTime }) => endTime);
     expect(times.every(([seconds]) => seconds > 0)).toBe(true);
-    expect(trace.getSpan(context.active())).toBeUndefined();
   });
 });

@@ -1,15 +1,8 @@
-import { carried } from '@circlet/otel/tracing.ts';
+import { addEvent, begin, beginLinked, carried, type Span } from '@circlet/otel/span.ts';
+import type { Tracer } from '@circlet/otel/tracing.ts';
 import type { Onlooker } from '@circlet/shared/host/onlooker.ts';
 import type { Message, MessageOf } from '@circlet/shared/protocol/message.ts';
-import {
-  type Context,
-  ROOT_CONTEXT,
-  type Span,
-  SpanKind,
-  SpanStatusCode,
-  trace,
-  type Tracer,
-} from '@opentelemetry/api';
+import { type Attributes, SpanKind } from '@opentelemetry/api';
 import { type Account, type Asked, inWord, type Settled, type Step } from './core/account.ts';
 import { InFlight } from './core/in-flight.ts';
 import { TRACED_LATE_MS } from './core/operations.ts';
@@ -36,7 +29,7 @@ export class RequestTraces implements Onlooker<unknown, unknown> {
     this.tracer = tracer;
   }
 
-  follow(request: number, parent: Context): void {
+  follow(request: number, parent: Span): void {
     this.requests.set({ id: request, parent, operations: new Map(), isAnswered: false });
   }
 
@@ -49,7 +42,7 @@ export class RequestTraces implements Onlooker<unknown, unknown> {
   }
 
   told(request: number, step: Step): void {
-    if (step.step === 'heard' && heard(this.late, step.asked, true)) return;
+    if (step.step === 'heard' && this.heard(this.late, step.asked, true)) return;
     const traced = this.requests.get(request);
     if (traced === undefined) return;
     if (step.step === 'begun') {
@@ -63,18 +56,18 @@ export class RequestTraces implements Onlooker<unknown, unknown> {
         this.asked(operation, step.asked);
         break;
       case 'heard':
-        heard(operation.calls, step.asked, operation.isMet);
+        this.heard(operation.calls, step.asked, operation.isMet);
         break;
       case 'settled':
         operation.isMet = true;
         settle(operation.span, step.as);
         break;
       case 'restarted':
-        operation.span.addEvent('topology changed', { 'circlet.epoch': step.epoch });
+        addEvent(operation.span, 'topology changed', { 'circlet.epoch': step.epoch });
         break;
       case 'over':
         this.waitFor(operation.calls);
-        end(operation);
+        this.end(operation);
         traced.operations.delete(step.operation);
         this.forgetIfOver(request, traced);
         break;
@@ -84,8 +77,8 @@ export class RequestTraces implements Onlooker<unknown, unknown> {
   /** The machine was discarded: nothing more is told of anything. */
   discarded(): void {
     for (const { operations } of this.requests.values())
-      for (const operation of operations.values()) end(operation);
-    for (const call of this.late.values()) endUnanswered(call);
+      for (const operation of operations.values()) this.end(operation);
+    for (const call of this.late.values()) this.endUnanswered(call);
     this.late.clear();
     this.requests.clear();
     this.leaving = undefined;
@@ -102,14 +95,14 @@ export class RequestTraces implements Onlooker<unknown, unknown> {
   private giveUp(id: number): void {
     const call = this.late.get(id);
     this.late.delete(id);
-    if (call !== undefined) endUnanswered(call);
+    if (call !== undefined) this.endUnanswered(call);
   }
 
   before(message: Message): MessageOf<'traced'> | undefined {
     const { leaving } = this;
     if (leaving === undefined || !('id' in message) || message.id !== leaving.id) return undefined;
     this.leaving = undefined;
-    return { kind: 'traced', ...carried(leaving.span.spanContext()) };
+    return { kind: 'traced', ...carried(leaving.span) };
   }
 
   /** Storage pods trace nothing that they send to coordinators. */
@@ -117,13 +110,10 @@ export class RequestTraces implements Onlooker<unknown, unknown> {
 
   turned(): void {}
 
-  private begun(parent: Context, account: Account): Operation {
-    const span = this.tracer.startSpan(account.does, {}, parent);
-    describeQuorum(span, account);
+  private begun(parent: Span, account: Account): Operation {
     return {
-      span,
+      span: begin(account.does, SpanKind.INTERNAL, parent, ofQuorum(account)),
       account,
-      context: trace.setSpan(parent, span),
       calls: new Map(),
       attempts: new Map(),
       isMet: false,
@@ -134,23 +124,49 @@ export class RequestTraces implements Onlooker<unknown, unknown> {
   private asked(operation: Operation, asked: Asked): void {
     const { question, node, id } = asked;
     const isRepair = operation.account.does === 'read' && question.kind === 'merge';
-    const parent = isRepair ? this.repairOf(operation) : operation.context;
+    const parent = isRepair ? repairOf(operation) : operation.span;
     const attempt = (operation.attempts.get(node) ?? 0) + 1;
     operation.attempts.set(node, attempt);
-    const span = this.tracer.startSpan(`${question.kind} ${node}`, { kind: SpanKind.CLIENT }, parent);
-    describeCall(span, operation, asked, attempt);
+    const span = begin(
+      `${question.kind} ${node}`,
+      SpanKind.CLIENT,
+      parent,
+      ofCall(operation, asked, attempt),
+    );
     const call = { id, span, timer: undefined };
     operation.calls.set(id, call);
-    if (span.isRecording()) this.leaving = call;
+    this.leaving = call;
   }
 
-  private repairOf(operation: Operation): Context {
-    operation.repair ??= this.tracer.startSpan(
-      'read repair',
-      { root: true, links: [{ context: operation.span.spanContext() }] },
-      ROOT_CONTEXT,
-    );
-    return trace.setSpan(ROOT_CONTEXT, operation.repair);
+  /** Whether the question was among these. */
+  private heard(
+    calls: Pick<InFlight<Call>, 'get' | 'delete'>,
+    { id, outcome }: Asked,
+    isLate: boolean,
+  ): boolean {
+    const call = calls.get(id);
+    if (call === undefined || outcome === undefined) return false;
+    const { span, timer } = call;
+    clearTimeout(timer);
+    calls.delete(id);
+    span.attributes['circlet.outcome'] = inWord(outcome);
+    if (isLate) span.attributes['circlet.late'] = true;
+    if (typeof outcome === 'string') span.error = outcome;
+    this.tracer.end(span);
+    return true;
+  }
+
+  private end({ span, calls, repair }: Operation): void {
+    for (const call of calls.values()) this.endUnanswered(call);
+    if (repair !== undefined) this.tracer.end(repair);
+    this.tracer.end(span);
+  }
+
+  private endUnanswered({ span, timer }: Call): void {
+    clearTimeout(timer);
+    span.attributes['circlet.outcome'] = 'none';
+    span.error = 'no answer';
+    this.tracer.end(span);
   }
 
   private forgetIfOver(request: number, { isAnswered, operations }: Traced): void {
@@ -161,7 +177,7 @@ export class RequestTraces implements Onlooker<unknown, unknown> {
 /** A request of a client whose trace is sampled. */
 interface Traced {
   readonly id: number;
-  readonly parent: Context;
+  readonly parent: Span;
   readonly operations: Map<number, Operation>;
   isAnswered: boolean;
 }
@@ -169,7 +185,6 @@ interface Traced {
 interface Operation {
   readonly span: Span;
   readonly account: Account;
-  readonly context: Context;
   /** Without an answer yet, by message. */
   readonly calls: Map<number, Call>;
   /** By node. */
@@ -187,78 +202,53 @@ interface Call {
   timer: NodeJS.Timeout | undefined;
 }
 
+function repairOf(operation: Operation): Span {
+  return (operation.repair ??= beginLinked('read repair', SpanKind.INTERNAL, [operation.span], {}));
+}
+
 function settle(span: Span, as: Settled): void {
-  if (as === 'met') span.addEvent('quorum met');
-  else if (as === 'gaveWay') span.addEvent('answered with fewer');
+  if (as === 'met') addEvent(span, 'quorum met');
+  else if (as === 'gaveWay') addEvent(span, 'answered with fewer');
   else {
-    span.setAttribute('circlet.outcome', as);
+    span.attributes['circlet.outcome'] = as;
     // Others are about what its client wanted, and enough replicas said so.
-    if (UNMET.has(as)) span.setStatus({ code: SpanStatusCode.ERROR, message: 'quorum not met' });
+    if (UNMET.has(as)) span.error = 'quorum not met';
   }
 }
 
 const UNMET = new Set<Settled>(['quorum_unavailable', 'timeout', 'stale_replicas', 'overloaded', 'internal']);
 
-/** Whether the question was among these. */
-function heard(
-  calls: Pick<InFlight<Call>, 'get' | 'delete'>,
-  { id, outcome }: Asked,
-  isLate: boolean,
-): boolean {
-  const call = calls.get(id);
-  if (call === undefined || outcome === undefined) return false;
-  const { span, timer } = call;
-  clearTimeout(timer);
-  calls.delete(id);
-  span.setAttribute('circlet.outcome', inWord(outcome));
-  if (isLate) span.setAttribute('circlet.late', true);
-  if (typeof outcome === 'string') span.setStatus({ code: SpanStatusCode.ERROR, message: outcome });
-  span.end();
-  return true;
-}
-
-function end({ span, calls, repair }: Operation): void {
-  for (const call of calls.values()) endUnanswered(call);
-  repair?.end();
-  span.end();
-}
-
-function endUnanswered({ span, timer }: Call): void {
-  clearTimeout(timer);
-  span.setAttribute('circlet.outcome', 'none');
-  span.setStatus({ code: SpanStatusCode.ERROR, message: 'no answer' });
-  span.end();
-}
-
-function describeQuorum(span: Span, { does, epoch, vnode, replicas, quorum, nodes }: Account): void {
-  span.setAttributes({
-    'circlet.epoch': epoch,
-    'circlet.vnode': vnode,
-    'circlet.quorum.n': replicas,
-    'circlet.quorum.sloppy': quorum.sloppy,
-    'circlet.preference_list': nodes.filter(({ role }) => role !== 'fallback').map(({ node }) => node),
-  });
-  if (does === 'read') span.setAttributes({ 'circlet.quorum.r': quorum.r, 'circlet.quorum.pr': quorum.pr });
-  else span.setAttributes({ 'circlet.quorum.w': quorum.w, 'circlet.quorum.pw': quorum.pw });
+function ofQuorum({ does, epoch, vnode, replicas, quorum, nodes }: Account): Attributes {
+  const isRead = does === 'read';
   const skipped = nodes
     .filter((node) => node.skipped !== undefined)
     .map(({ node, skipped: why }) => `${node} ${why}`);
-  if (skipped.length > 0) span.setAttribute('circlet.skipped', skipped);
+  return {
+    'circlet.epoch': epoch,
+    'circlet.vnode': vnode,
+    'circlet.quorum.n': replicas,
+    'circlet.quorum.r': isRead ? quorum.r : undefined,
+    'circlet.quorum.pr': isRead ? quorum.pr : undefined,
+    'circlet.quorum.w': isRead ? undefined : quorum.w,
+    'circlet.quorum.pw': isRead ? undefined : quorum.pw,
+    'circlet.quorum.sloppy': quorum.sloppy,
+    'circlet.preference_list': nodes.filter(({ role }) => role !== 'fallback').map(({ node }) => node),
+    'circlet.skipped': skipped.length > 0 ? skipped : undefined,
+  };
 }
 
-function describeCall(span: Span, { account, isMet }: Operation, asked: Asked, attempt: number): void {
+function ofCall({ account, isMet }: Operation, asked: Asked, attempt: number): Attributes {
   const { node, question, deadlineMs, sentMs } = asked;
-  const role = account.nodes.find((each) => each.node === node)?.role ?? 'fallback';
   const isHint = (question.kind === 'lead' || question.kind === 'merge') && question.owedSlots !== 0;
-  span.setAttributes({
+  return {
     'rpc.system.name': 'circlet',
     'rpc.method': question.kind,
     'circlet.node': node,
-    'circlet.replica.role': role,
+    'circlet.replica.role': account.nodes.find((each) => each.node === node)?.role ?? 'fallback',
     'circlet.attempt': attempt,
     'circlet.deadline': Math.round(deadlineMs - sentMs) / 1000,
-  });
-  if (question.kind === 'read') span.setAttribute('circlet.wanted', question.want);
-  if (isHint) span.setAttribute('circlet.hint', true);
-  if (isMet) span.setAttribute('circlet.late', true);
+    'circlet.wanted': question.kind === 'read' ? question.want : undefined,
+    'circlet.hint': isHint || undefined,
+    'circlet.late': isMet || undefined,
+  };
 }

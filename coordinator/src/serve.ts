@@ -1,6 +1,6 @@
 import { randomBytes } from 'node:crypto';
 import type { Secrets } from '@circlet/shared/adapters/secrets.ts';
-import { tracerOf } from '@circlet/otel/tracing.ts';
+import { processTracer } from '@circlet/otel/tracing.ts';
 import type { Notice } from '@circlet/shared/machine.ts';
 import type { Gate } from './access/gate.ts';
 import type { Reconcilers } from './buckets/reconcile.ts';
@@ -59,7 +59,7 @@ export async function serveApi({
     draining,
     log: notice,
     reconcilers,
-    tracer: tracerOf(pod.cluster.version),
+    tracer: processTracer(),
     figures: pod.figures,
     gate,
   });

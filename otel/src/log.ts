@@ -1,6 +1,6 @@
-import { trace } from '@opentelemetry/api';
 import { type Logger, pino } from 'pino';
 import pretty from 'pino-pretty';
+import { serving } from './tracing.ts';
 
 /**
  * Structured logs: one JSON line for each notable thing. Never keys, values or tokens: the fields are those of a
@@ -34,7 +34,7 @@ export function createLogger({ role, name, level, isForPeople = false }: LogOpti
 
 /** Of the request that a line is about, where it is traced. */
 function traceOf(): Record<string, string> {
-  const span = trace.getActiveSpan()?.spanContext();
+  const span = serving.getStore();
   return span === undefined ? {} : { traceId: span.traceId, spanId: span.spanId };
 }
 

@@ -1,27 +1,9 @@
-import { type Link, ROOT_CONTEXT, SpanKind, trace, TraceFlags } from '@opentelemetry/api';
-import { SamplingDecision } from '@opentelemetry/sdk-trace';
+import { randomBytes } from 'node:crypto';
 import { describe, expect, it } from 'vitest';
-import { LinkSampler } from './sampler.ts';
+import { Sampler } from './sampler.ts';
 
-const spanContext = (traceFlags: TraceFlags) => ({
-  traceId: 'f'.repeat(32),
-  spanId: 'f'.repeat(16),
-  traceFlags,
-});
-
-function isSampled(env: NodeJS.ProcessEnv, links: Link[] = [], parent?: TraceFlags): boolean {
-  const context =
-    parent === undefined ? ROOT_CONTEXT : trace.setSpanContext(ROOT_CONTEXT, spanContext(parent));
-  const { decision } = new LinkSampler(env).shouldSample(
-    context,
-    'f'.repeat(32),
-    'x',
-    SpanKind.INTERNAL,
-    {},
-    links,
-  );
-  return decision === SamplingDecision.RECORD_AND_SAMPLED;
-}
+const isSampled = (env: NodeJS.ProcessEnv, parent?: boolean) =>
+  new Sampler(env).takes('f'.repeat(32), parent);
 
 const OFF = { OTEL_TRACES_SAMPLER: 'parentbased_always_off' };
 
@@ -39,14 +21,14 @@ describe('what is sampled', () => {
   });
 
   it.each([
-    ['always_on', TraceFlags.NONE, true],
-    ['traceidratio', TraceFlags.NONE, true],
-    ['always_off', TraceFlags.SAMPLED, false],
-    ['parentbased_always_on', TraceFlags.NONE, false],
-    ['parentbased_traceidratio', TraceFlags.NONE, false],
-    ['nonsense', TraceFlags.NONE, false],
-  ])('by %s, under a parent with the flags %i: %s', (name, parent, wanted) => {
-    expect(isSampled({ OTEL_TRACES_SAMPLER: name }, [], parent)).toBe(wanted);
+    ['always_on', false, true],
+    ['traceidratio', false, true],
+    ['always_off', true, false],
+    ['parentbased_always_on', false, false],
+    ['parentbased_traceidratio', false, false],
+    ['nonsense', false, false],
+  ])('by %s, under a parent that is sampled (%s): %s', (name, parent, wanted) => {
+    expect(isSampled({ OTEL_TRACES_SAMPLER: name }, parent)).toBe(wanted);
   });
 
   it.each([
@@ -55,16 +37,15 @@ describe('what is sampled', () => {
     ['traceidratio', '1%', false],
     ['nonsense', '0.01', false],
   ])('by "%s" with "%s" is understood: %s', (name, ratio, wanted) => {
-    expect(new LinkSampler({ OTEL_TRACES_SAMPLER: name, OTEL_TRACES_SAMPLER_ARG: ratio }).isUnderstood).toBe(
+    expect(new Sampler({ OTEL_TRACES_SAMPLER: name, OTEL_TRACES_SAMPLER_ARG: ratio }).isUnderstood).toBe(
       wanted,
     );
   });
 
-  it('is what a client wants, and what a sampled request has caused', () => {
-    expect(isSampled(OFF, [], TraceFlags.SAMPLED)).toBe(true);
-    expect(isSampled(OFF, [{ context: spanContext(TraceFlags.SAMPLED) }])).toBe(true);
-    expect(isSampled(OFF, [{ context: spanContext(TraceFlags.NONE) }])).toBe(false);
-    // A child is of its own trace, whatever it is linked to.
-    expect(isSampled(OFF, [{ context: spanContext(TraceFlags.SAMPLED) }], TraceFlags.NONE)).toBe(false);
+  it('is what a client wants, and of the other requests as many as the ratio says', () => {
+    expect(isSampled(OFF, true)).toBe(true);
+    const sampler = new Sampler({ OTEL_TRACES_SAMPLER: 'traceidratio', OTEL_TRACES_SAMPLER_ARG: '0.1' });
+    const ids = Array.from({ length: 10_000 }, () => randomBytes(16).toString('hex'));
+    expect(Math.abs(ids.filter((id) => sampler.takes(id, undefined)).length - 1_000)).toBeLessThan(200);
   });
 });

@@ -9,6 +9,7 @@ import {
   type MetricData,
   type MetricProducer,
 } from '@opentelemetry/sdk-metrics';
+import { hrTime } from './hr-time.ts';
 import { INSTRUMENTS, type Instrument, type InstrumentName, type Reading } from './instruments.ts';
 import { LEVELS, type Noticed } from './log.ts';
 import { ProcessReadings } from './process-readings.ts';
@@ -129,5 +130,3 @@ function metricOf(
     ? { ...common, dataPointType: DataPointType.GAUGE, dataPoints }
     : { ...common, dataPointType: DataPointType.SUM, isMonotonic: true, dataPoints };
 }
-
-const hrTime = (ms: number): [number, number] => [Math.floor(ms / 1000), (ms % 1000) * 1e6];

@@ -1,42 +1,33 @@
-import {
-  type Context,
-  ProxyTracerProvider,
-  ROOT_CONTEXT,
-  type SpanContext,
-  trace,
-  TraceFlags,
-  type Tracer,
-} from '@opentelemetry/api';
+import { AsyncLocalStorage } from 'node:async_hooks';
+import type { Sampler } from './sampler.ts';
+import type { Span } from './span.ts';
 
-/** The tracer of this process; undefined when nobody has started an SDK, and then nobody does anything for traces. */
-export function tracerOf(version: string): Tracer | undefined {
-  const provider = trace.getTracerProvider();
-  const idle = new ProxyTracerProvider().getDelegate();
-  const isOn = !(provider instanceof ProxyTracerProvider) || provider.getDelegate() !== idle;
-  return isOn ? trace.getTracer('circlet', version) : undefined;
+/** What hosts need for traces: which requests to follow, and where to leave a span. */
+export interface Tracer {
+  readonly sampler: Sampler;
+  /** Once for each span, which must not be changed afterwards. `endedMs`: of `performance.now()`, and now unless it is given. */
+  end(span: Span, endedMs?: number): void;
 }
 
-/** A span as our frames carry it: ids as bytes. Only sampled ones are carried. */
-export interface CarriedSpan {
-  readonly traceId: string;
-  readonly spanId: string;
+interface Started extends Tracer {
+  stop(withinMs: number): Promise<void>;
 }
 
-export function carried({ traceId, spanId }: SpanContext): CarriedSpan {
-  return { traceId: bytesOf(traceId), spanId: bytesOf(spanId) };
+let started: Started | undefined;
+
+export function traceWith(tracer: Started): void {
+  started = tracer;
 }
 
-/** As the parent of what is begun here. */
-export function remoteParent(span: CarriedSpan): Context {
-  return trace.setSpanContext(ROOT_CONTEXT, {
-    traceId: hexOf(span.traceId),
-    spanId: hexOf(span.spanId),
-    traceFlags: TraceFlags.SAMPLED,
-    isRemote: true,
-  });
+/** Undefined when traces are off, and then nobody does anything for them. */
+export function processTracer(): Tracer | undefined {
+  return started;
 }
 
-/** As long as the id of a trace. */
-const SCRATCH = Buffer.alloc(16);
-const bytesOf = (hex: string) => SCRATCH.toString('latin1', 0, SCRATCH.write(hex, 'hex'));
-const hexOf = (bytes: string) => SCRATCH.toString('hex', 0, SCRATCH.write(bytes, 'latin1'));
+/** Sends what is left, for as long as `withinMs`. Never fails: whoever cannot be reached must not keep a pod from stopping. */
+export async function sendLastSpans(withinMs: number): Promise<void> {
+  await started?.stop(withinMs);
+}
+
+/** The span of the HTTP server, for all that is done on behalf of a sampled request. */
+export const serving = new AsyncLocalStorage<Span | undefined>();

@@ -6,7 +6,7 @@ import { exitOnSignal, stopOnSignal } from '@circlet/shared/adapters/signals.ts'
 import { foundingConfig, natsCredentials } from '@circlet/shared/cluster-options.ts';
 import { helpText, OptionError, readOptions } from '@circlet/shared/options.ts';
 import { type HealthReport, OK, serveHealth } from '@circlet/otel/health-server.ts';
-import { sendLastSpans } from '@circlet/otel/last-spans.ts';
+import { sendLastSpans } from '@circlet/otel/tracing.ts';
 import { createLogger, logNotice } from '@circlet/otel/log.ts';
 import { Telemetry } from '@circlet/otel/telemetry.ts';
 import { BackupUnusable } from './backup/manifest.ts';

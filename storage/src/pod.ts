@@ -2,7 +2,7 @@ import { randomInt } from 'node:crypto';
 import { statfsSync } from 'node:fs';
 import { join } from 'node:path';
 import type { Reading } from '@circlet/otel/instruments.ts';
-import { tracerOf } from '@circlet/otel/tracing.ts';
+import { processTracer } from '@circlet/otel/tracing.ts';
 import { trafficReadings } from '@circlet/otel/traffic-readings.ts';
 import { identityOf, newBoot } from '@circlet/shared/adapters/identity.ts';
 import { systemClock, systemScheduler } from '@circlet/shared/adapters/system-clock.ts';
@@ -114,7 +114,7 @@ export class StoragePod {
       remember(path, error);
       throw error;
     }
-    const tracer = tracerOf(options.version);
+    const tracer = processTracer();
     this.traces = tracer && new ReplicaTraces(tracer, name);
     this.host = new Host<StorageEvent, StorageTimer, never>({
       identity,

@@ -1,19 +1,20 @@
-import { carried, type CarriedSpan, remoteParent } from '@circlet/otel/tracing.ts';
+import {
+  addEvent,
+  begin,
+  beginLinked,
+  carried,
+  type Parent,
+  refOf,
+  remoteParent,
+  type Span,
+  type SpanRef,
+} from '@circlet/otel/span.ts';
+import type { Tracer } from '@circlet/otel/tracing.ts';
 import { latin1 } from '@circlet/shared/codec/bytes.ts';
 import type { Onlooker, TurnSeen } from '@circlet/shared/host/onlooker.ts';
 import type { FrameHeader } from '@circlet/shared/protocol/frame.ts';
 import type { Message, MessageOf } from '@circlet/shared/protocol/message.ts';
-import {
-  type Attributes,
-  type Context,
-  ROOT_CONTEXT,
-  type Span,
-  type SpanContext,
-  SpanKind,
-  SpanStatusCode,
-  trace,
-  type Tracer,
-} from '@opentelemetry/api';
+import { type Attributes, SpanKind } from '@opentelemetry/api';
 import type { StorageEffect, StorageEvent } from './core/effects.ts';
 
 /**
@@ -31,9 +32,9 @@ export class ReplicaTraces implements Onlooker<StorageEvent, StorageEffect> {
   /** Traced messages that wait for their turn. */
   private arrived = new Map<Message, Arrival>();
   /** By key, what has last written it under a trace. */
-  private readonly writers = new Map<string, SpanContext>();
+  private readonly writers = new Map<string, SpanRef>();
   /** The same of hints, until their target has them: that can take as long as an outage. */
-  private readonly owed = new Map<string, SpanContext>();
+  private readonly owed = new Map<string, SpanRef>();
   /** Pages of keys that were sent on, by target, until it says that it has them. */
   private readonly underWay = new Map<string, Span>();
   private readonly leaving = new Map<Message, Span>();
@@ -48,7 +49,9 @@ export class ReplicaTraces implements Onlooker<StorageEvent, StorageEffect> {
   }
 
   traced(message: Message, span: MessageOf<'traced'>): void {
-    keep(this.arrived, message, { span, atMs: performance.now(), wallMs: Date.now() }, ARRIVED_MAX);
+    const parent = remoteParent(span);
+    if (this.tracer.sampler.takes(parent.traceId, true))
+      keep(this.arrived, message, { parent, atMs: performance.now() }, ARRIVED_MAX);
   }
 
   /** What had arrived is gone with the machine. */
@@ -59,7 +62,7 @@ export class ReplicaTraces implements Onlooker<StorageEvent, StorageEffect> {
 
   /** What is under way is told as far as it got. */
   stop(): void {
-    for (const span of this.underWay.values()) span.end();
+    for (const span of this.underWay.values()) this.tracer.end(span);
     this.underWay.clear();
   }
 
@@ -67,7 +70,7 @@ export class ReplicaTraces implements Onlooker<StorageEvent, StorageEffect> {
     const span = this.leaving.size === 0 ? undefined : this.leaving.get(message);
     if (span === undefined) return undefined;
     this.leaving.delete(message);
-    return { kind: 'traced', ...carried(span.spanContext()) };
+    return { kind: 'traced', ...carried(span) };
   }
 
   turned(turn: TurnSeen<StorageEvent, StorageEffect>): void {
@@ -96,79 +99,64 @@ export class ReplicaTraces implements Onlooker<StorageEvent, StorageEffect> {
     turn: TurnSeen<StorageEvent, StorageEffect>,
     from: FrameHeader,
     message: Message,
-    { span: parent, atMs, wallMs }: Arrival,
+    { parent, atMs }: Arrival,
   ): void {
     const owed = 'owedSlots' in message && message.owedSlots !== 0;
-    const span = this.tracer.startSpan(
-      message.kind,
-      { kind: SpanKind.SERVER, startTime: wallMs },
-      remoteParent(parent),
-    );
-    span.setAttributes({
+    const attributes: Attributes = {
       'rpc.system.name': 'circlet',
       'rpc.method': message.kind,
       'circlet.node': this.node,
       'circlet.queue.duration': Math.max(0, turn.beganMs - atMs) / 1000,
-    });
-    if (owed) span.setAttribute('circlet.hint', true);
+      'circlet.hint': owed || undefined,
+    };
+    const span = begin(message.kind, SpanKind.SERVER, parent, attributes, atMs);
     const refusal = 'id' in message ? refusalOf(turn.effects, from, message.id) : undefined;
     if (refusal !== undefined) {
-      span.setAttribute('circlet.outcome', refusal);
-      span.setStatus({ code: SpanStatusCode.ERROR, message: refusal });
+      span.attributes['circlet.outcome'] = refusal;
+      span.error = refusal;
     } else if (message.kind !== 'read' && message.kind !== 'list') {
-      this.committed(turn, trace.setSpan(ROOT_CONTEXT, span), wallMs - atMs);
+      this.committed(turn, span);
       if ('key' in message) {
         const [map, max] = owed ? [this.owed, OWED_MAX] : [this.writers, WRITERS_MAX];
-        keep(map, latin1(message.key), span.spanContext(), max);
+        keep(map, latin1(message.key), refOf(span), max);
       }
     }
-    span.end(turn.committedMs + wallMs - atMs);
+    this.tracer.end(span, turn.committedMs);
   }
 
-  /** `offsetMs`: from the clock of the process to that of the wall. */
-  private committed(
-    { events, handledMs, committedMs }: TurnSeen<unknown, unknown>,
-    parent: Context,
-    offsetMs: number,
-  ): void {
+  private committed({ events, handledMs, committedMs }: TurnSeen<unknown, unknown>, parent: Span): void {
     const attributes: Attributes = {
       'db.system.name': 'sqlite',
       'db.operation.name': 'COMMIT',
       'circlet.commit.events': events.length,
     };
-    this.tracer
-      .startSpan('commit', { kind: SpanKind.CLIENT, startTime: handledMs + offsetMs }, parent)
-      .setAttributes(attributes)
-      .end(committedMs + offsetMs);
+    this.tracer.end(begin('commit', SpanKind.CLIENT, parent, attributes, handledMs), committedMs);
   }
 
   /** A page with something that was written under a trace. */
   private sentOn(to: string, message: Message): void {
     const name = SENT_ON[message.kind];
     if (name === undefined || !('entries' in message)) return;
-    const links: { context: SpanContext }[] = [];
+    const links: SpanRef[] = [];
     for (const entry of message.entries) {
       const writer = 'key' in entry && 'state' in entry ? this.writerOf(latin1(entry.key)) : undefined;
-      if (writer !== undefined && links.length < LINKS_MAX) links.push({ context: writer });
+      if (writer !== undefined && links.length < LINKS_MAX) links.push(writer);
     }
     if (links.length === 0) return;
     const attributes: Attributes = { 'circlet.node': to, 'circlet.keys': message.entries.length };
-    const span = this.tracer.startSpan(
-      `${name} ${to}`,
-      { kind: SpanKind.PRODUCER, root: true, links, attributes },
-      ROOT_CONTEXT,
-    );
+    const span = beginLinked(`${name} ${to}`, SpanKind.PRODUCER, links, attributes);
     this.leaving.set(message, span);
     if (message.kind !== 'hintPage') {
       // Nobody acknowledges these.
-      span.end();
+      this.tracer.end(span);
       return;
     }
-    this.underWay.get(to)?.end();
+    const unanswered = this.underWay.get(to);
+    if (unanswered !== undefined) this.tracer.end(unanswered);
     this.underWay.set(to, span);
   }
 
-  private writerOf(key: string): SpanContext | undefined {
+  private writerOf(key: string): SpanRef | undefined {
     return this.owed.get(key) ?? this.writers.get(key);
   }
 
@@ -176,17 +164,15 @@ export class ReplicaTraces implements Onlooker<StorageEvent, StorageEffect> {
     for (const { key } of entries) this.owed.delete(latin1(key));
     const span = this.underWay.get(target);
     if (span === undefined) return;
-    span.addEvent('acknowledged');
-    span.end();
+    addEvent(span, 'acknowledged');
+    this.tracer.end(span);
     this.underWay.delete(target);
   }
 }
 
 interface Arrival {
-  readonly span: CarriedSpan;
-  /** In the monotonic clock of the process, and in that of the wall: spans are told in the latter. */
+  readonly parent: Parent;
   readonly atMs: number;
-  readonly wallMs: number;
 }
 
 /** What carries states from one storage pod to another, and what for. */

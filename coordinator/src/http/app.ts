@@ -1,5 +1,5 @@
 import { assert } from '@circlet/shared/assert.ts';
-import type { Tracer } from '@opentelemetry/api';
+import type { Tracer } from '@circlet/otel/tracing.ts';
 import type { Notice } from '@circlet/shared/machine.ts';
 import type { SipKey } from '@circlet/shared/hash/siphash.ts';
 import { VALUE_BYTES_MAX } from '@circlet/shared/protocol/limits.ts';

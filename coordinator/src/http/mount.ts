@@ -1,5 +1,4 @@
-import { isToBeTraced } from '@circlet/otel/new-traces.ts';
-import { context, type Tracer } from '@opentelemetry/api';
+import { serving, type Tracer } from '@circlet/otel/tracing.ts';
 import { type Context, Hono } from 'hono';
 import { type Bindings, type Call, callOf, routedPath } from './call.ts';
 import type { Gate } from '../access/gate.ts';
@@ -9,8 +8,8 @@ import { toResponse } from './reply.ts';
 import type { BodyIntake } from './request-body.ts';
 import { isOfBucket } from './keys.ts';
 import { type AnyRoute, patternOf, ROUTES } from './routes.ts';
-import { endServing, type Serving, ServerSpans } from './server-spans.ts';
-import { isSampled, TRACE_HEADER, TraceIds, traceIdOf } from './trace-id.ts';
+import { ServerSpans } from './server-spans.ts';
+import { TRACE_HEADER, TraceIds, traceIdOf } from './trace-id.ts';
 import { unrouted } from './unrouted.ts';
 
 /**
@@ -70,16 +69,13 @@ export function mount<Id extends string>({
     const route = matched?.id === 'getObject' && isOfBucket(call.path) ? LISTING : matched;
     const parent = call.header('traceparent');
     const named = traceIdOf(parent);
-    const traceId = named ?? traceIds.next();
-    const serving =
-      spans !== undefined && isToBeTraced(traceId, named === undefined ? undefined : isSampled(parent ?? ''))
-        ? spans.begin(call, route)
-        : undefined;
-    call.traceId = serving?.span.spanContext().traceId ?? traceId;
+    call.traceId = named ?? traceIds.next();
+    const span = spans?.begin(call, route, named === undefined ? undefined : parent);
     const isGuarded = gate !== undefined && route !== undefined && route.isOpen !== true;
+    const handle = isGuarded ? guarded(handler, gate) : handler;
     let handled: Handled;
     try {
-      handled = await within(serving, isGuarded ? guarded(handler, gate) : handler, call);
+      handled = await (span === undefined ? handle(call) : serving.run(span, handle, call));
     } catch (error) {
       handled = { problem: problemFrom(error, call, reporter), headers: {} };
     }
@@ -88,7 +84,7 @@ export function mount<Id extends string>({
       'problem' in handled
         ? reporter.reply(call, route?.id ?? 'none', handled.problem, handled.headers)
         : handled;
-    if (serving !== undefined) endServing(serving, reply.status, problem?.code);
+    if (span !== undefined) spans?.end(span, reply.status, problem?.code);
     watch?.served(route?.id ?? 'none', reply.status, watch.nowMs() - beganMs);
     const headers = { ...reply.headers, [TRACE_HEADER]: call.traceId };
     return toResponse({ ...reply, headers }, call.method === 'HEAD', draining());
@@ -102,13 +98,6 @@ export function mount<Id extends string>({
   }
   app.notFound((c) => serve(c, undefined, (call) => unrouted(call.path, routes)));
   return app;
-}
-
-/** What is not sampled has no context to carry: whatever asks for one would pay for it. */
-function within(serving: Serving | undefined, handler: Handler, call: Call): Handled | Promise<Handled> {
-  return serving?.span.isRecording() === true
-    ? context.with(serving.context, () => handler(call))
-    : handler(call);
 }
 
 function problemFrom(error: unknown, { method, traceId }: Call, reporter: ProblemReporter): Problem {

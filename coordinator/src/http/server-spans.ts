@@ -1,16 +1,9 @@
-import {
-  type Context,
-  propagation,
-  ROOT_CONTEXT,
-  type Span,
-  SpanKind,
-  SpanStatusCode,
-  type TextMapGetter,
-  trace,
-  type Tracer,
-} from '@opentelemetry/api';
+import { begin, type Span } from '@circlet/otel/span.ts';
+import type { Tracer } from '@circlet/otel/tracing.ts';
+import { SpanKind } from '@opentelemetry/api';
 import type { Call } from './call.ts';
 import type { AnyRoute } from './routes.ts';
+import { isSampled, parentIdOf } from './trace-id.ts';
 
 /** The span of the HTTP server (OpenTelemetry's stable HTTP conventions), without the path and query: keys are in them. */
 export class ServerSpans {
@@ -20,44 +13,26 @@ export class ServerSpans {
     this.tracer = tracer;
   }
 
-  /** Goes on with the trace that the client names, or begins one. */
-  begin(call: Call, route: AnyRoute | undefined): Serving {
-    const parent = propagation.extract(ROOT_CONTEXT, call, HEADERS);
+  /** Undefined unless the request is sampled. `traceparent`: the client's, if it is valid. */
+  begin(call: Call, route: AnyRoute | undefined, traceparent: string | undefined): Span | undefined {
+    const { traceId } = call;
+    if (!this.tracer.sampler.takes(traceId, traceparent === undefined ? undefined : isSampled(traceparent)))
+      return undefined;
     const method = METHODS.has(call.method) ? call.method : '_OTHER';
-    const span = this.tracer.startSpan(
+    return begin(
       route === undefined ? method : `${method} ${route.path}`,
-      { kind: SpanKind.SERVER },
-      parent,
+      SpanKind.SERVER,
+      traceparent === undefined ? { traceId } : { traceId, spanId: parentIdOf(traceparent), isRemote: true },
+      { 'http.request.method': method, 'url.scheme': call.scheme, 'http.route': route?.path },
     );
-    span.setAttributes({
-      'http.request.method': method,
-      'url.scheme': call.scheme,
-      'http.route': route?.path,
-    });
-    return { span, context: trace.setSpan(parent, span) };
+  }
+
+  end(span: Span, status: number, problem: string | undefined): void {
+    span.attributes['http.response.status_code'] = status;
+    if (status >= 500) span.error = span.attributes['error.type'] = problem ?? `${status}`;
+    else span.attributes['circlet.problem'] = problem;
+    this.tracer.end(span);
   }
 }
-
-export interface Serving {
-  readonly span: Span;
-  readonly context: Context;
-}
-
-export function endServing({ span }: Serving, status: number, problem: string | undefined): void {
-  span.setAttribute('http.response.status_code', status);
-  if (status >= 500) {
-    span.setAttribute('error.type', problem ?? `${status}`);
-    span.setStatus({ code: SpanStatusCode.ERROR });
-  } else if (problem !== undefined) {
-    span.setAttribute('circlet.problem', problem);
-  }
-  span.end();
-}
-
-const HEADERS: TextMapGetter<Call> = {
-  // What else a client says of its trace would be exported as it is.
-  get: (call, name) => (name === 'traceparent' ? call.header(name) : undefined),
-  keys: () => [],
-};
 
 const METHODS = new Set(['GET', 'HEAD', 'PUT', 'POST', 'DELETE', 'PATCH', 'OPTIONS', 'TRACE', 'CONNECT']);

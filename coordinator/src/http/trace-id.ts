@@ -16,6 +16,11 @@ export function isSampled(traceparent: string): boolean {
   return (Number.parseInt(traceparent.slice(53, 55), 16) & 1) === 1;
 }
 
+/** Of a header that is valid: the client's own span. */
+export function parentIdOf(traceparent: string): string {
+  return traceparent.slice(36, 52);
+}
+
 /** On every answer. */
 export const TRACE_HEADER = 'Circlet-Trace-Id';
 
