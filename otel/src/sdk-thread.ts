@@ -67,7 +67,7 @@ export class SdkThread implements Tracer {
     });
     worker.on('error', (error) => {
       this.hasFailed = true;
-      const said = env['OTEL_LOG_LEVEL'] === undefined ? {} : { error: String(error) };
+      const said = (env['OTEL_LOG_LEVEL'] ?? '') === '' ? {} : { error: String(error) };
       logger.warn({ todo: SDK_FAILED, ...said }, 'spans_not_sent');
     });
     this.isOn = Promise.race([loaded, this.exited]).finally(() => worker.unref());

@@ -17,7 +17,7 @@ const tracer = trace.getTracer('circlet', manifest.version);
 // The SDK is silent about a collector that it cannot reach. Its own words may have the address, with credentials in it.
 const error = () => report('failed');
 const warn = (message: string) => /^Dropped \d+ spans/.test(message) && error();
-if (process.env['OTEL_LOG_LEVEL'] === undefined)
+if ((process.env['OTEL_LOG_LEVEL'] ?? '') === '')
   diag.setLogger({ error, warn, info: error, debug: error, verbose: error }, DiagLogLevel.WARN);
 
 parentPort?.on('message', (batch: Batch | 'stop') => {

@@ -7,19 +7,24 @@ import { traceWith } from './tracing.ts';
  * lines on stdout. Once in a process, before its pods.
  */
 export async function startTraces(env: NodeJS.ProcessEnv = process.env): Promise<void> {
+  const logger = createLogger({ role: 'traces', level: 'warn' });
   const thread = new SdkThread(
     {
       // The other detectors and signals would send more than was asked for, the command line of the process among it.
       OTEL_NODE_RESOURCE_DETECTORS: 'env,host',
-      OTEL_SERVICE_NAME: serviceOf(process.argv[1] ?? ''),
       ...env,
       OTEL_METRICS_EXPORTER: 'none',
       OTEL_LOGS_EXPORTER: 'none',
       OTEL_RESOURCE_ATTRIBUTES: resourceOf(env),
     },
-    createLogger({ role: 'traces', level: 'warn' }),
+    logger,
   );
   if (await thread.isOn) traceWith(thread);
+  else if (env['OTEL_TRACES_EXPORTER'] !== 'none' && env['OTEL_SDK_DISABLED']?.toLowerCase() !== 'true')
+    logger.warn(
+      { todo: 'there is no exporter: OTEL_TRACES_EXPORTER takes otlp, console or none' },
+      'spans_not_sent',
+    );
 }
 
 /** `circlet-storage` for what runs `storage.mjs`: each role is a service of its own, as tracing tools see it. */
@@ -28,11 +33,11 @@ function serviceOf(entry: string): string {
   return role === undefined ? 'circlet' : `circlet-${role}`;
 }
 
-/** With the pod's name, unless something else is given. */
+/** With the pod's role and name. Of two values the later counts, and OTEL_SERVICE_NAME before both. */
 function resourceOf({
   OTEL_RESOURCE_ATTRIBUTES: given = '',
   CIRCLET_NAME: name = '',
 }: NodeJS.ProcessEnv): string {
-  if (name === '' || given.includes('service.instance.id=')) return given;
-  return given === '' ? `service.instance.id=${name}` : `${given},service.instance.id=${name}`;
+  const ours = [`service.name=${serviceOf(process.argv[1] ?? '')}`, name && `service.instance.id=${name}`];
+  return [...ours, given].filter((pairs) => pairs !== '').join(',');
 }
