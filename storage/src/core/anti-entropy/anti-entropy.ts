@@ -239,7 +239,7 @@ export class AntiEntropy {
     if (this.options.store.readOnly) return;
     const taken = this.replicas.takeStates(turn, from, message.entries);
     if (taken === undefined) return;
-    for (const { prefix } of taken) walk.heard(prefix, turn.now.monoMs);
+    for (const { prefix, isNew } of taken) walk.heard(prefix, turn.now.monoMs, isNew);
     for (const { entry, prefix, isNew } of taken)
       if (!isNew && entry.parts === 1) walk.covers(prefix, entry.digest);
     const repaired = taken.filter(({ isNew }) => isNew).length;

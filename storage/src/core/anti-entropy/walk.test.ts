@@ -44,6 +44,17 @@ describe('what a peer says', () => {
   });
   const ours = (vnode: number) => wholeHash(trees.hash(wholeVnode(vnode)));
 
+  it.each([
+    { brings: 'new rows', isNew: true, compared: [false, false, false] },
+    { brings: 'the old rows of a full disk', isNew: false, compared: [false, true, false] },
+  ])('keeps another peer waiting only while it is of use: $brings', ({ isNew, compared }) => {
+    const turns = [0, 10_000, 20_000].map((nowMs) => {
+      walk.heard(0, nowMs, isNew);
+      return walk.rootsFor('c', nowMs + 1_000)?.roots.some(({ vnode }) => vnode === 0);
+    });
+    expect(turns).toEqual(compared);
+  });
+
   it('of its roots costs what they are many', () => {
     for (let i = 0; i < 100; i++) walk.add({ kind: 'compare', peer: 'b', message: roots(ours) });
     expect(step()).toBeLessThanOrEqual(512 / RING.vnodes);

@@ -49,7 +49,7 @@ export class Walk {
   private readonly tasks = new Tasks();
   /** Vnodes of which a walk is under way, and when it was last heard of. */
   private readonly walked = new Map<number, number>();
-  /** By vnode, the rounds that have had to wait for a walk since it last brought rows, and since when. */
+  /** By vnode, the rounds that have had to wait for a walk since it last brought something new, and since when. */
   private readonly waiting = new Map<number, Map<Round, number>>();
   /** By their place, rows of others that had nothing new: one whose disk is full has them for as long as it is. */
   private readonly covered = new Map<number, string>();
@@ -141,10 +141,10 @@ export class Walk {
   }
 
   /** A walk of the vnode that lies there has brought a row. */
-  heard(prefix: number, nowMs: number): void {
+  heard(prefix: number, nowMs: number, isNew: boolean): void {
     const { vnode } = rangeOf(prefix, 0, this.ring.vnodes);
     this.walked.set(vnode, nowMs);
-    this.waiting.delete(vnode);
+    if (isNew) this.waiting.delete(vnode);
   }
 
   /** What was told of a place was here already, and more. */
