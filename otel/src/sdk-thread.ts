@@ -5,7 +5,7 @@ import type { Span } from './span.ts';
 import type { Tracer } from './tracing.ts';
 
 export interface Batch {
-  /** As JSON, which is quicker than a structured clone. */
+  /** As JSON, which leaves out the attributes that are undefined: `replay` relies on that. */
   readonly spans: string;
   readonly originMs: number;
 }

@@ -1,0 +1,20 @@
+import { execFileSync } from 'node:child_process';
+import { expect, it } from 'vitest';
+
+const TWO_LINES = `
+  import { createLogger } from './log.ts';
+  import { serving } from './tracing.ts';
+  const logger = createLogger({ role: 'test', level: 'info' });
+  await serving.run({ traceId: 't', spanId: 's' }, () => Promise.resolve().then(() => logger.info('within')));
+  logger.info('outside');`;
+
+it('a line that is logged for a sampled request names its trace, and no other does', {
+  timeout: 30_000,
+}, () => {
+  const printed = execFileSync(process.execPath, ['--input-type=module', '--eval', TWO_LINES], {
+    cwd: import.meta.dirname,
+    encoding: 'utf8',
+  });
+  expect(printed).toContain('"role":"test","traceId":"t","spanId":"s","msg":"within"');
+  expect(printed).toContain('"role":"test","msg":"outside"');
+});
