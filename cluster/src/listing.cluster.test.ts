@@ -34,7 +34,8 @@ const ids = people.map(({ id }) => id).toSorted();
 it('what was imported is listed and exported while a pod dies, and what was exported can be imported', async () => {
   const file = join(folder, 'people.ndjson');
   writeFileSync(file, people.map((person) => `${JSON.stringify(person)}\n`).join(''));
-  await circlet('import', 'people', file, '--key', 'id');
+  // A listing asks one owner, and in a cluster that has just started one may be stood in for.
+  await circlet('import', 'people', file, '--key', 'id', '--w', '3', '--pw', '3');
   await cluster.supervisor.kill('storage-1');
   expect((await circlet('ls', 'people')).split('\n').slice(0, -1)).toEqual(ids);
   expect(JSON.parse(await circlet('ls', 'people', '--prefix', 'p12', '-o', 'json'))).toEqual({

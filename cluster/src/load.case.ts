@@ -4,7 +4,9 @@ const WORKERS = 6;
 
 /**
  * Each worker counts up in a key of its own, reading before it writes, through one coordinator and then the other: what was
- * acknowledged must be there, and the counter never goes back.
+ * acknowledged must be there, and the counter never goes back. There are two ways to be promised that (docs/guarantees.md), and half
+ * of the workers take each: strict quorums, or sloppy ones and a read that shows the context of the last write. A sloppy read without
+ * it does go back, when one owner and a fallback were the first to return to a restarted bus.
  */
 export class Load {
   asked = 0;
@@ -18,7 +20,7 @@ export class Load {
   /** Base URLs of coordinators. */
   constructor(urls: readonly string[]) {
     this.urls = urls;
-    this.workers = Array.from({ length: WORKERS }, (_, i) => this.work(`w${i}`));
+    this.workers = Array.from({ length: WORKERS }, (_, i) => this.work(`w${i}`, i % 2 === 0));
   }
 
   async stop(): Promise<void> {
@@ -36,17 +38,19 @@ export class Load {
     }
   }
 
-  private async work(key: string): Promise<void> {
+  private async work(key: string, isSloppy: boolean): Promise<void> {
+    let session: string | undefined;
     for (let n = 0; !this.isOver; n++) {
-      const via = this.urls[n % this.urls.length];
-      const before = await this.ask('GET', `${via}/v1/kv/load/${key}?r=2`);
+      const url = `${this.urls[n % this.urls.length]}/v1/kv/load/${key}?sloppy=${isSloppy}`;
+      const before = await this.ask('GET', `${url}&r=2`, undefined, showing(session));
       if (before === undefined) continue;
       const was = before.status === 404 ? 0 : highestIn(before.body);
       const last = this.acknowledged.get(key) ?? 0;
       if (was < last) this.wentBack.push(`${key} from ${last} to ${was}`);
-      const headers = before.context === undefined ? {} : { 'circlet-context': before.context };
-      const put = await this.ask('PUT', `${via}/v1/kv/load/${key}?w=2`, String(was + 1), headers);
-      if (put !== undefined) this.acknowledged.set(key, was + 1);
+      const put = await this.ask('PUT', `${url}&w=2`, String(was + 1), showing(before.context));
+      if (put === undefined) continue;
+      this.acknowledged.set(key, was + 1);
+      if (isSloppy) session = put.context;
     }
   }
 
@@ -63,6 +67,9 @@ export class Load {
     return undefined;
   }
 }
+
+const showing = (context: string | undefined) =>
+  context === undefined ? {} : { 'circlet-context': context };
 
 /** Of several values, too: a put whose coordinator died may be done when the next has been asked for. */
 function highestIn(body: Buffer): number {
