@@ -25,6 +25,29 @@ describe('a pod with a full disk (rule 20)', () => {
     expect(world.newest?.members).toHaveLength(6);
   });
 
+  it('keeps no other owner waiting with an old row that it tells in every round, since it has several parts', () => {
+    // Whose turn falls into whose walk is drawn once, when pods start.
+    for (let seed = 1; seed <= 12; seed++) {
+      const story = new Story({ seed, storage: 3, repair: { ...repair, everyMs: 3_000 } });
+      const { world, A, B, C } = story;
+      for (const letter of 'ab') story.written(story.put('p', letter.repeat(500_000), { w: 3 }));
+      world.fill(B, true);
+      story.written(story.put('p', 'X', { w: 2 }));
+      const rests = world.tap({ kind: 'treeRoots', from: A }, 'drop');
+      const unheard = world.tap({ kind: 'treeRoots', to: A }, 'drop');
+      world.tap({ from: 'p', to: C }, 'drop');
+      world.run(5_000);
+      story.written(story.put('p', 'V', { w: 1 }));
+      world.crash('p');
+      world.run(7_000);
+      rests.stop();
+      unheard.stop();
+      expect(story.holds(C).includes('V')).toBe(false);
+      world.run(30_000);
+      expect(story.holds(C).includes('V'), `seed ${seed}`).toBe(true);
+    }
+  });
+
   it('has no part in a reap round, also when it filled up while nobody wrote', () => {
     const story = new Story({ seed: 1, storage: 4, skew, repair: { ...repair, reapEveryMs: 100_000 } });
     const { world, A } = story;
