@@ -1,4 +1,4 @@
-import { addEvent, begin, beginLinked, carried, type Span } from '@circlet/otel/span.ts';
+import { addEvent, begin, beginLinked, carried, nameOf, type Span } from '@circlet/otel/span.ts';
 import type { Tracer } from '@circlet/otel/tracing.ts';
 import type { Onlooker } from '@circlet/shared/host/onlooker.ts';
 import type { Message, MessageOf } from '@circlet/shared/protocol/message.ts';
@@ -128,7 +128,7 @@ export class RequestTraces implements Onlooker<unknown, unknown> {
     const attempt = (operation.attempts.get(node) ?? 0) + 1;
     operation.attempts.set(node, attempt);
     const span = begin(
-      `${question.kind} ${node}`,
+      nameOf(question.kind, node),
       SpanKind.CLIENT,
       parent,
       ofCall(operation, asked, attempt),

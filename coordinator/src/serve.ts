@@ -65,7 +65,7 @@ export async function serveApi({
   });
   for (const [path, page] of Object.entries(pages)) app.get(path, (c) => c.html(page(), 200, PAGE_GUARDS));
   const bounds = { connectionsMax };
-  const server = await serveHttp(app, { host, port, log: notice, randomBytes, bounds, tls });
+  const server = await serveHttp(app, { host, port, log: notice, bounds, tls });
   return {
     port: server.port,
     health: new Health(pod.cluster, draining),
@@ -100,9 +100,9 @@ export async function serveAdmin({
   tls,
 }: Pick<ApiOptions, 'pod' | 'host' | 'port' | 'notice' | 'gate' | 'tls'>): Promise<Admin> {
   let isDraining = false;
-  const app = createAdminApp({ port: pod, randomBytes, draining: () => isDraining, log: notice, gate });
+  const app = createAdminApp({ port: pod, draining: () => isDraining, log: notice, gate });
   const bounds = { connectionsMax: ADMIN_CONNECTIONS_MAX };
-  const server = await serveHttp(app, { host, port, log: notice, randomBytes, bounds, tls });
+  const server = await serveHttp(app, { host, port, log: notice, bounds, tls });
   return {
     port: server.port,
     close: (graceMs) => {

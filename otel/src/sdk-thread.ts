@@ -5,8 +5,8 @@ import type { Span } from './span.ts';
 import type { Tracer } from './tracing.ts';
 
 export interface Batch {
-  /** As JSON, which leaves out the attributes that are undefined: `replay` relies on that. */
-  readonly spans: string;
+  /** Arrays of them as JSON, which leaves out the attributes that are undefined: `replay` relies on that. */
+  readonly chunks: readonly string[];
   readonly originMs: number;
 }
 
@@ -29,6 +29,9 @@ export class SdkThread implements Tracer {
   private readonly batchMax: number;
   private readonly queueMax: number;
   private hasFailed = false;
+  /** The next batch: how many spans it has, those that are text already, and the last few. */
+  private count = 0;
+  private chunks: string[] = [];
   private spans: Span[] = [];
   private timer: NodeJS.Timeout | undefined;
   private originMs = performance.timeOrigin;
@@ -75,7 +78,8 @@ export class SdkThread implements Tracer {
 
   end(span: Span, endedMs = performance.now()): void {
     span.endedMs = endedMs;
-    if (this.spans.push(span) >= this.batchMax) this.handOver();
+    if (this.spans.push(span) >= CHUNK_SPANS) this.seal();
+    if (++this.count >= this.batchMax) this.handOver();
     else this.timer ??= setTimeout(() => this.handOver(), this.delayMs).unref();
   }
 
@@ -91,11 +95,18 @@ export class SdkThread implements Tracer {
     clearTimeout(timer);
   }
 
+  private seal(): void {
+    this.chunks.push(JSON.stringify(this.spans));
+    this.spans = [];
+  }
+
   private handOver(): void {
-    const { spans } = this;
+    this.seal();
+    const { chunks, count } = this;
     clearTimeout(this.timer);
     this.timer = undefined;
-    this.spans = [];
+    this.chunks = [];
+    this.count = 0;
     if (Atomics.load(this.waiting, 0) >= this.queueMax) {
       this.warn(this.hasFailed ? SDK_FAILED : 'the SDK does not keep up: sample fewer requests');
       return;
@@ -103,8 +114,8 @@ export class SdkThread implements Tracer {
     // The origin is finer than `Date.now()`, and good until the wall clock is set.
     const originMs = Date.now() - performance.now();
     if (Math.abs(originMs - this.originMs) > 2) this.originMs = originMs;
-    Atomics.add(this.waiting, 0, spans.length);
-    this.worker.postMessage({ spans: JSON.stringify(spans), originMs: this.originMs } satisfies Batch, []);
+    Atomics.add(this.waiting, 0, count);
+    this.worker.postMessage({ chunks, originMs: this.originMs } satisfies Batch, []);
   }
 
   private warn(todo: string): void {
@@ -118,4 +129,6 @@ const wholeNumber = (text = '') => (/^\s*\d{1,9}\s*$/.test(text) ? Number(text) 
 
 const SDK_FAILED =
   'the SDK has failed: check the OTEL_* variables and restart; OTEL_LOG_LEVEL=error says more';
+/** So few are still in the caches when they are written, and when they are read; and the garbage collector need not look into text. */
+const CHUNK_SPANS = 32;
 const WARN_EVERY_MS = 60_000;

@@ -28,9 +28,11 @@ parentPort?.on('message', (batch: Batch | 'stop') => {
       .finally(() => parentPort?.close());
     return;
   }
-  const spans = JSON.parse(batch.spans) as Span[];
-  for (const span of spans) replay(tracer, span, batch.originMs);
-  Atomics.sub(waiting, 0, spans.length);
+  for (const chunk of batch.chunks) {
+    const spans = JSON.parse(chunk) as Span[];
+    for (const span of spans) replay(tracer, span, batch.originMs);
+    Atomics.sub(waiting, 0, spans.length);
+  }
 });
 
 // It records nothing when it is disabled, or has no exporter. A span that is never ended is not sent.

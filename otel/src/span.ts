@@ -67,10 +67,13 @@ export function beginLinked(
   causes: readonly SpanRef[],
   attributes: Attributes,
 ): Span {
-  const span = begin(name, kind, { traceId: randomId(16) }, attributes);
+  const span = begin(name, kind, { traceId: newTraceId() }, attributes);
   span.links = causes.map(refOf);
   return span;
 }
+
+/** Joined, since one string that V8 has in two pieces takes all of `JSON.stringify` off its fast path. */
+export const nameOf = (operation: string, target: string) => [operation, target].join(' ');
 
 export function addEvent(span: Span, name: string, attributes?: Attributes): void {
   (span.events ??= []).push({ name, atMs: performance.now(), attributes });
@@ -92,6 +95,8 @@ export function remoteParent({ traceId, spanId }: SpanRef): Parent {
 const SCRATCH = Buffer.alloc(16);
 const bytesOf = (hex: string) => SCRATCH.toString('latin1', 0, SCRATCH.write(hex, 'hex'));
 const hexOf = (bytes: string) => SCRATCH.toString('hex', 0, SCRATCH.write(bytes, 'latin1'));
+
+export const newTraceId = () => randomId(16);
 
 /** For many ids at once: a draw costs as much as a hundred of them. */
 const DRAWN = Buffer.alloc(4_096);

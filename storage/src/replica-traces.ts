@@ -3,6 +3,7 @@ import {
   begin,
   beginLinked,
   carried,
+  nameOf,
   type Parent,
   refOf,
   remoteParent,
@@ -144,7 +145,7 @@ export class ReplicaTraces implements Onlooker<StorageEvent, StorageEffect> {
     }
     if (links.length === 0) return;
     const attributes: Attributes = { 'circlet.node': to, 'circlet.keys': message.entries.length };
-    const span = beginLinked(`${name} ${to}`, SpanKind.PRODUCER, links, attributes);
+    const span = beginLinked(nameOf(name, to), SpanKind.PRODUCER, links, attributes);
     this.leaving.set(message, span);
     if (message.kind !== 'hintPage') {
       // Nobody acknowledges these.

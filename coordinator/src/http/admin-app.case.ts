@@ -1,5 +1,4 @@
 import type { Notice } from '@circlet/shared/machine.ts';
-import { Prng } from '@circlet/shared/prng.ts';
 import { Ring, type Topology, type TopologyDigest } from '@circlet/shared/ring/topology.ts';
 import type { Change, ChangeAnswer } from '../core/changes.ts';
 import type { LossAnswer, LossRequest } from '../core/losses.ts';
@@ -23,10 +22,8 @@ export class AdminTest implements AdminPort {
   readonly losses: LossAnswer[] = [];
 
   constructor() {
-    const prng = new Prng(1);
     this.options = {
       port: this,
-      randomBytes: (n) => Uint8Array.from({ length: n }, () => prng.u32() & 0xff),
       draining: () => false,
       log: (notice) => void this.log.push(notice),
     };

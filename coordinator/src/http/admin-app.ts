@@ -12,7 +12,6 @@ import { ADMIN_ROUTES } from './routes.ts';
 /** What operators change, on a listener of its own: nobody who may only read and write values can reach it. */
 export interface AdminAppOptions {
   readonly port: AdminPort;
-  readonly randomBytes: (n: number) => Uint8Array;
   readonly draining: () => boolean;
   readonly log: (notice: Notice) => void;
   /** Undefined: anybody may do anything. */
@@ -39,7 +38,6 @@ export function createAdminApp(options: AdminAppOptions): App {
     intake: new BodyIntake(BODIES_UNDER_WAY * CHANGE_BYTES_MAX),
     reporter: new ProblemReporter(options),
     draining: options.draining,
-    randomBytes: options.randomBytes,
     // Operators are few, and what they ask of the cluster is in its log.
     tracer: undefined,
     gate: options.gate && operatorsOnly(options.gate),

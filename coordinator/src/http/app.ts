@@ -61,7 +61,6 @@ export function createApp(options: AppOptions): App {
     intake: new BodyIntake(limits.bodyBytesUnderWay),
     reporter,
     draining: options.draining,
-    randomBytes: options.randomBytes,
     tracer: options.tracer,
     gate: options.gate,
     watch: options.figures && servedInto(options.figures, options.monotonicMs),

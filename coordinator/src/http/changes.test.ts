@@ -381,8 +381,8 @@ describe('the two listeners', () => {
   it('cuts a body off that comes too slowly', async () => {
     const test = new AdminTest();
     const bounds = { requestTimeoutMs: 200, headersTimeoutMs: 200, checkIntervalMs: 20 };
-    const { log, randomBytes } = test.options;
-    const server = await serveHttp(test.app, { host: '127.0.0.1', port: 0, log, randomBytes, bounds });
+    const { log } = test.options;
+    const server = await serveHttp(test.app, { host: '127.0.0.1', port: 0, log, bounds });
     const socket = connect(server.port, '127.0.0.1');
     let received = '';
     socket.on('data', (chunk) => (received += chunk.toString()));

@@ -1,3 +1,4 @@
+import { newTraceId } from '@circlet/otel/span.ts';
 import { serving, type Tracer } from '@circlet/otel/tracing.ts';
 import { type Context, Hono } from 'hono';
 import { type Bindings, type Call, callOf, routedPath } from './call.ts';
@@ -9,7 +10,7 @@ import type { BodyIntake } from './request-body.ts';
 import { isOfBucket } from './keys.ts';
 import { type AnyRoute, patternOf, ROUTES } from './routes.ts';
 import { ServerSpans } from './server-spans.ts';
-import { TRACE_HEADER, TraceIds, traceIdOf } from './trace-id.ts';
+import { TRACE_HEADER, traceIdOf } from './trace-id.ts';
 import { unrouted } from './unrouted.ts';
 
 /**
@@ -25,7 +26,6 @@ export interface MountOptions<Id extends string> {
   readonly intake: BodyIntake;
   readonly reporter: ProblemReporter;
   readonly draining: () => boolean;
-  readonly randomBytes: (n: number) => Uint8Array;
   /** Undefined when this process traces nothing. */
   readonly tracer: Tracer | undefined;
   readonly watch?: Watch | undefined;
@@ -48,12 +48,10 @@ export function mount<Id extends string>({
   intake,
   reporter,
   draining,
-  randomBytes,
   tracer,
   watch,
   gate,
 }: MountOptions<Id>): App {
-  const traceIds = new TraceIds(randomBytes);
   const spans = tracer && new ServerSpans(tracer);
   const app: App = new Hono({
     getPath: (request, options) => routedPath(request, options?.env),
@@ -69,7 +67,7 @@ export function mount<Id extends string>({
     const route = matched?.id === 'getObject' && isOfBucket(call.path) ? LISTING : matched;
     const parent = call.header('traceparent');
     const named = traceIdOf(parent);
-    call.traceId = named ?? traceIds.next();
+    call.traceId = named ?? newTraceId();
     const span = spans?.begin(call, route, named === undefined ? undefined : parent);
     const isGuarded = gate !== undefined && route !== undefined && route.isOpen !== true;
     const handle = isGuarded ? guarded(handler, gate) : handler;

@@ -1,4 +1,4 @@
-import { begin, type Span } from '@circlet/otel/span.ts';
+import { begin, nameOf, type Span } from '@circlet/otel/span.ts';
 import type { Tracer } from '@circlet/otel/tracing.ts';
 import { SpanKind } from '@opentelemetry/api';
 import type { Call } from './call.ts';
@@ -20,7 +20,7 @@ export class ServerSpans {
       return undefined;
     const method = METHODS.has(call.method) ? call.method : '_OTHER';
     return begin(
-      route === undefined ? method : `${method} ${route.path}`,
+      route === undefined ? method : nameOf(method, route.path),
       SpanKind.SERVER,
       traceparent === undefined ? { traceId } : { traceId, spanId: parentIdOf(traceparent), isRemote: true },
       { 'http.request.method': method, 'url.scheme': call.scheme, 'http.route': route?.path },

@@ -23,8 +23,8 @@ async function start(
   overrides: Partial<AppOptions> = {},
 ): Promise<Running> {
   const test = testApp(overrides);
-  const { log, randomBytes } = test.options;
-  const server = await serveHttp(test.app, { host: '127.0.0.1', port: 0, log, randomBytes, bounds });
+  const { log } = test.options;
+  const server = await serveHttp(test.app, { host: '127.0.0.1', port: 0, log, bounds });
   cleanups.push(() => server.close(0));
   return { ...test, server };
 }
@@ -644,7 +644,6 @@ it('a port that is taken is an error, not a crash', async () => {
     host: '127.0.0.1',
     port: running.server.port,
     log: options.log,
-    randomBytes: options.randomBytes,
   });
   await expect(again).rejects.toThrow('EADDRINUSE');
 });

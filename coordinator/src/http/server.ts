@@ -10,6 +10,7 @@ import { createServer as createSecureServer } from 'node:https';
 import type { Socket } from 'node:net';
 import { promisify } from 'node:util';
 import { getRequestListener, RequestError } from '@hono/node-server';
+import { newTraceId } from '@circlet/otel/span.ts';
 import { assert } from '@circlet/shared/assert.ts';
 import type { Notice } from '@circlet/shared/machine.ts';
 import { TIMEOUT_MS_MAX } from '@circlet/shared/protocol/limits.ts';
@@ -17,7 +18,7 @@ import type { App } from './mount.ts';
 import { problemOf, problemReply, type ProblemWithHeaders } from './problems.ts';
 import { type HeaderFields, type Reply, toResponse } from './reply.ts';
 import { invitations } from './request-body.ts';
-import { TRACE_HEADER, traceIdOf, TraceIds } from './trace-id.ts';
+import { TRACE_HEADER, traceIdOf } from './trace-id.ts';
 import { HEAD_TOO_LARGE, type ParserError, unparsed } from './unparsed.ts';
 
 /**
@@ -29,7 +30,6 @@ export interface ServeOptions {
   /** 0 for any free one. */
   readonly port: number;
   readonly log: (notice: Notice) => void;
-  readonly randomBytes: (n: number) => Uint8Array;
   readonly bounds?: Partial<ServerBounds>;
   /** Undefined: what is said is not encrypted. */
   readonly tls?: Tls | undefined;
@@ -128,10 +128,9 @@ function nodeOptions(bounds: ServerBounds): ServerOptions {
 
 function listenTo(server: Server, app: App, options: ServeOptions, bounds: ServerBounds): void {
   const { log } = options;
-  const traceIds = new TraceIds(options.randomBytes);
   /** What never became a request of the application: told, logged, and the last on its connection. */
   const refuse = ({ problem, headers }: ProblemWithHeaders, cause: string, traceparent?: string): Reply => {
-    const traceId = traceIdOf(traceparent) ?? traceIds.next();
+    const traceId = traceIdOf(traceparent) ?? newTraceId();
     log({ level: 'info', event: 'http_malformed', fields: { code: problem.code, cause, traceId } });
     return problemReply(problem, traceId, { ...headers, [TRACE_HEADER]: traceId, Connection: 'close' });
   };

@@ -27,26 +27,3 @@ export const TRACE_HEADER = 'Circlet-Trace-Id';
 const TRACEPARENT = /^([0-9a-f]{2})-([0-9a-f]{32})-([0-9a-f]{16})-[0-9a-f]{2}($|-.{0,200}$)/;
 const NO_TRACE = '0'.repeat(32);
 const NO_PARENT = '0'.repeat(16);
-
-/** Ids for requests that come without one. Random bytes are drawn for many at once: one draw costs as much as a hundred ids. */
-export class TraceIds {
-  private readonly randomBytes: (n: number) => Uint8Array;
-  private drawn = '';
-  private at = 0;
-
-  constructor(randomBytes: (n: number) => Uint8Array) {
-    this.randomBytes = randomBytes;
-  }
-
-  next(): string {
-    if (this.at === this.drawn.length) {
-      this.drawn = Buffer.from(this.randomBytes(ID_BYTES * IDS_DRAWN)).toString('hex');
-      this.at = 0;
-    }
-    this.at += 2 * ID_BYTES;
-    return this.drawn.slice(this.at - 2 * ID_BYTES, this.at);
-  }
-}
-
-const ID_BYTES = 16;
-const IDS_DRAWN = 256;
