@@ -1,5 +1,6 @@
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
+import { existsSync } from 'node:fs';
 import { ensureNatsServer } from './ensure-nats.ts';
 
 /**
@@ -24,7 +25,10 @@ if (await passes('unit')) {
 /** Whether the tests of a project pass. What they say goes to `said`, or out at once. */
 async function passes(project: string, said?: Buffer[]): Promise<boolean> {
   const output = said === undefined ? 'inherit' : 'pipe';
-  const args = ['run', '--project', project, ...process.argv.slice(2)];
+  const given = process.argv.slice(2);
+  // A file that is named is in one of the projects only. One that is misspelt is not there, and fails.
+  const mayBeEmpty = given.some((path) => existsSync(path)) ? ['--passWithNoTests'] : [];
+  const args = ['run', '--project', project, ...given, ...mayBeEmpty];
   const tests = spawn('vitest', args, { stdio: ['inherit', output, output] });
   for (const stream of [tests.stdout, tests.stderr]) stream?.on('data', (chunk: Buffer) => said?.push(chunk));
   const [status] = await once(tests, 'close');
