@@ -2,8 +2,9 @@ import { MemoryBus } from '@circlet/shared/adapters/memory-bus.ts';
 import type { HostEffect, HostEvent } from '@circlet/shared/host/host.ts';
 import { addressOf } from '@circlet/shared/protocol/frame.ts';
 import { encodeTopology, type Topology } from '@circlet/shared/ring/topology.ts';
-import { expect, it, vi } from 'vitest';
-import { TOPOLOGY } from './core/scripted-desk.case.ts';
+import { expect, it, onTestFinished, vi } from 'vitest';
+import { pulse } from './core/pulse.case.ts';
+import { KEY, OWNERS, QUORUM, TOPOLOGY } from './core/scripted-desk.case.ts';
 import { objectParams } from './http/quorum-params.ts';
 import { hostStandIn, podOn, type StandIn } from './pod.case.ts';
 
@@ -33,4 +34,37 @@ it('a quorum is one of the configured N, also while there are fewer members (rul
   expect(objectParams('', pod.cluster.replicas).quorum).toMatchObject({ r: 3, w: 3 });
   pod.stop();
   teller.stop();
+});
+
+it('an explanation says who was passed over, though that one is back by the end and those who were asked are gone', async () => {
+  const bus = new MemoryBus();
+  const teller = new Teller(TOPOLOGY);
+  let isAsked = false;
+  const hosts = OWNERS.map((name) =>
+    hostStandIn(bus, name, {
+      mutations: 0,
+      handle: (event, now) => {
+        if (event.kind !== 'message' || event.message.kind !== 'echo') return teller.handle(event);
+        const ready = name === 'c' ? isAsked : !isAsked;
+        const said = pulse({ sentMs: event.message.sentMs, monoMs: Math.floor(now.monoMs), ready });
+        return [{ kind: 'send', to: addressOf(event.from), message: { kind: 'echoed', ...said } }];
+      },
+    }),
+  );
+  const pod = podOn(bus);
+  onTestFinished(() => [pod, ...hosts].forEach((each) => each.stop()));
+  const readiness = () => OWNERS.map((name) => pod.cluster.node(name)?.pulse?.ready);
+  await vi.waitFor(() => expect(readiness()).toEqual([true, true, false]), 5_000);
+  const quorum = { ...QUORUM, timeoutMs: 1_500 };
+  const answer = pod.submit({
+    kind: 'get',
+    key: KEY,
+    quorum,
+    atMs: 0,
+    atLeast: undefined,
+    isExplained: true,
+  });
+  isAsked = true;
+  const owners = (await answer).accounts?.[0]?.nodes.slice(0, 3);
+  expect(owners?.map(({ skipped }) => skipped)).toEqual([undefined, undefined, 'not_ready']);
 });

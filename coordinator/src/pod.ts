@@ -19,13 +19,14 @@ import {
   type ListEvent,
   type LossEvent,
 } from './core/coordinator.ts';
-import type { Step } from './core/account.ts';
+import type { Account, Step } from './core/account.ts';
 import { InFlight } from './core/in-flight.ts';
 import type { ListAnswer, ListRequest } from './core/listing.ts';
 import type { LossAnswer, LossRequest } from './core/losses.ts';
 import type { CoordinatorTimer } from './core/turn.ts';
 import type { AdminPort, ClusterView, CoordinatorPort, Submission } from './http/port.ts';
 import { RequestFigures } from './http/request-figures.ts';
+import { withPassedOver } from './passed-over.ts';
 import { RequestTraces } from './request-traces.ts';
 
 /** A coordinator pod without its HTTP server: the machine, the bus, and requests as promises. */
@@ -40,6 +41,8 @@ export interface CoordinatorPodOptions extends Omit<CoordinatorOptions, 'cluster
 interface Waiting {
   readonly id: number;
   readonly isOwn: boolean;
+  /** Of a request that is explained: its operations so far, as each began. */
+  readonly begun: Account[] | undefined;
   readonly resolve: (answer: ClientAnswer) => void;
 }
 
@@ -122,10 +125,12 @@ export class CoordinatorPod implements CoordinatorPort, AdminPort {
     const isOwn = request.isOwn === true;
     const id = ++this.lastId;
     return new Promise((resolve) => {
-      this.waiting.set({ id, isOwn, resolve });
+      const begun = request.isExplained === true ? [] : undefined;
+      this.waiting.set({ id, isOwn, begun, resolve });
       const within = this.traces && serving.getStore();
-      const isTraced = within !== undefined && !isOwn;
-      if (isTraced) this.traces?.follow(id, within);
+      const isSampled = within !== undefined && !isOwn;
+      if (isSampled) this.traces?.follow(id, within);
+      const isTraced = isSampled || begun !== undefined;
       this.deliver({ kind: 'request', request: { ...request, id, isTraced } as ClientRequest });
     });
   }
@@ -171,6 +176,7 @@ export class CoordinatorPod implements CoordinatorPort, AdminPort {
 
   private settle(id: number, answer: Answer): void {
     if (answer.kind === 'step') {
+      if (answer.step === 'begun') this.waiting.get(id)?.begun?.push(answer.account);
       this.traces?.told(id, answer);
       return;
     }
@@ -183,7 +189,8 @@ export class CoordinatorPod implements CoordinatorPort, AdminPort {
     this.waiting.delete(id);
     this.traces?.answered(id);
     if (waiting?.isOwn !== true) this.figures.answered(answer);
-    waiting?.resolve(answer);
+    const accounts = answer.accounts?.map((ended, i) => withPassedOver(ended, waiting?.begun?.[i]));
+    waiting?.resolve(accounts === undefined ? answer : { ...answer, accounts });
   }
 }
 

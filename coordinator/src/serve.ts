@@ -1,4 +1,5 @@
 import { randomBytes } from 'node:crypto';
+import { newTraceId } from '@circlet/otel/span.ts';
 import type { Secrets } from '@circlet/shared/adapters/secrets.ts';
 import { processTracer } from '@circlet/otel/tracing.ts';
 import type { Notice } from '@circlet/shared/machine.ts';
@@ -8,6 +9,7 @@ import { createAdminApp } from './http/admin-app.ts';
 import { createApp } from './http/app.ts';
 import { Health } from './http/health.ts';
 import { serveHttp, type Tls } from './http/server.ts';
+import { TRACE_HEADER } from './http/trace-id.ts';
 import type { CoordinatorPod } from './pod.ts';
 
 /** A coordinator pod's HTTP API on a port: the same for a process of its own and for a cluster in one process. */
@@ -63,7 +65,8 @@ export async function serveApi({
     figures: pod.figures,
     gate,
   });
-  for (const [path, page] of Object.entries(pages)) app.get(path, (c) => c.html(page(), 200, PAGE_GUARDS));
+  for (const [path, page] of Object.entries(pages))
+    app.get(path, (c) => c.html(page(), 200, { ...PAGE_GUARDS, [TRACE_HEADER]: newTraceId() }));
   const bounds = { connectionsMax };
   const server = await serveHttp(app, { host, port, log: notice, bounds, tls });
   return {
