@@ -222,6 +222,7 @@ it('shows the trace of a request on a page with --traces', async () => {
   const page = async () => (await call('GET', `${url}/traces`)).body.toString();
   await until('the last hop is there', async () => (await page()).includes('commit'));
   expect(await page()).toContain('PUT /v1/kv/{bucket}/{key}');
+  expect((await fetch(`${url}/traces`)).headers.get('circlet-trace-id')).toMatch(/^[0-9a-f]{32}$/);
 });
 
 it('says in one line what is wrong when the port is taken', async () => {

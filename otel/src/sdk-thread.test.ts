@@ -57,6 +57,14 @@ describe('the thread of the SDK', { timeout: 3 * WITHIN_MS }, () => {
     expect([arrived().length, warned()]).toEqual([10, ['spans_not_sent']]);
   });
 
+  it('has room again for as many as it has sent', async () => {
+    const { end, arrived } = await started({ OTEL_BSP_MAX_QUEUE_SIZE: '40' });
+    for (const total of [40, 80, 120]) {
+      end(40);
+      await vi.waitFor(() => expect(arrived()).toHaveLength(total), WITHIN_MS);
+    }
+  });
+
   it('tells times by the wall clock, also when that was set', async () => {
     const { thread, end, arrived } = await started();
     const wallMs = Date.now() + 3_600_000;

@@ -5,7 +5,7 @@ import type { Span } from './span.ts';
 import type { Tracer } from './tracing.ts';
 
 export interface Batch {
-  /** Arrays of them as JSON, which leaves out the attributes that are undefined: `replay` relies on that. */
+  /** Arrays of spans as JSON, which leaves out the attributes that are undefined: `replay` relies on that. */
   readonly chunks: readonly string[];
   readonly originMs: number;
 }
