@@ -31,6 +31,8 @@ export class Changes {
     const { epoch } = ring.topology;
     const ended = moveCancelled(this.ring?.topology, ring.topology);
     for (const of of this.adopted) of.isCancelled ||= of.epoch === ended?.since;
+    // In an epoch that was missed, whoever called before it may have joined and been given rows.
+    if (epoch !== (this.ring?.topology.epoch ?? 0) + 1) this.candidates.clear();
     this.ring = ring;
     this.adopted.push({ digest: ring.digest, epoch, isCancelled: false });
     if (this.adopted.length > ADOPTED_MAX) this.adopted.shift();

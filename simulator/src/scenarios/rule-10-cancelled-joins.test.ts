@@ -1,0 +1,42 @@
+import { describe, expect, it } from 'vitest';
+import { keyNamed, Story } from '../story.ts';
+
+const keys = Array.from({ length: 20 }, (_, i) => keyNamed(`k${i}`));
+const repair = { everyMs: 3_000, bytesPerSecond: 8_000_000, scrubRowsPerSecond: 100, reapEveryMs: 100_000 };
+const skew = () => ({ monoMs: 0, wallMs: 1.8e12 });
+
+describe('a pod whose join was cancelled, and that has kept its rows (rules 8 and 10)', () => {
+  it.each([
+    { who: 'saw the join', isAway: false },
+    { who: 'missed the join', isAway: true },
+  ])('is not taken for empty, and brings nothing back, through a member that $who', ({ isAway }) => {
+    const story = new Story({ seed: 1, storage: 3, repair, skew });
+    const { world } = story;
+    const written = keys.map((key) => ({ key, context: story.written(story.put('p', 'X', { key, w: 3 })) }));
+    // Something for the scrub to find dead, so that there is a round when its time has come: 70 s after the start.
+    story.written(story.remove('p', { context: story.written(story.put('p', 'Y', { w: 3 })), w: 3 }));
+    world.addStorage('n4', 'n4');
+    world.start('n4');
+    world.run(65_000 - world.nowMs);
+
+    if (isAway) world.isolate('n3');
+    const still = world.tap({ kind: 'moved' }, 'drop');
+    expect(world.operator.change('n1', { verb: 'join', names: ['n4'] })).toBeUndefined();
+    world.run(2_000);
+    expect(keys.some((key) => story.holds('n4', key).includes('X'))).toBe(true);
+    expect(world.operator.change('n1', { verb: 'cancel', names: [] })).toBeUndefined();
+    still.stop();
+    world.run(200);
+    world.heal();
+    world.run(1_500);
+    for (const of of written) story.written(story.remove('p', { ...of, w: 3 }));
+    expect(world.until(() => world.newest?.reaped !== undefined, 20_000)).toBeDefined();
+    world.run(1_000);
+
+    const refusal = world.operator.change('n3', { verb: 'join', names: ['n4'] });
+    world.run(60_000);
+    const read = keys.flatMap((key) => story.found(story.get('q', { key, r: 3, sloppy: false })).values);
+    expect(read).toEqual([]);
+    expect(refusal).toContain('no pod called n4 with an empty disk');
+  });
+});
