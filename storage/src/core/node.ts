@@ -413,7 +413,7 @@ export class StorageNode implements Machine<StorageEvent, StorageEffect>, Turn {
       if (this.readiness.ready) this.reaper.receive(this, from, message, this.condition);
     } else if (isSuccessionMessage(message)) {
       if (!this.standing.isConflicted)
-        this.follow(this.succession.receive(this, from.name, message, this.gossip.status));
+        this.follow(this.succession.receive(this, from, message, this.gossip.status));
     } else if (isAntiEntropyMessage(message)) {
       // What a disk outside the topology has is not what its owner has, nor does it count as told.
       if (this.isMember && this.ring?.member(from.name) !== undefined)

@@ -43,7 +43,7 @@ export class Recall {
     turn.effects.push(notice('info', 'recalled'));
   }
 
-  told(turn: Turn, from: string, message: MessageOf<'refillTold'>): void {
-    this.refill?.told(turn, from, message);
+  told(turn: Turn, from: string, boot: string, message: MessageOf<'refillTold'>): void {
+    this.refill?.told(turn, from, boot, message);
   }
 }

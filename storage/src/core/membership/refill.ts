@@ -107,7 +107,8 @@ export class Refill {
   }
 
   /** Throws {@link DecodeError} before anything is changed. */
-  told(turn: Turn, from: string, { id, page, pages, reached, entries }: MessageOf<'refillTold'>): void {
+  told(turn: Turn, from: string, boot: string, message: MessageOf<'refillTold'>): void {
+    const { id, page, pages, reached, entries } = message;
     const { open } = this;
     const [source] = this.left;
     if (open?.id !== id || source?.owner !== from) {
@@ -122,6 +123,9 @@ export class Refill {
     const taken = this.replicas.takeStates(turn, from, entries);
     // Something did not fit: the stretch is asked about again, by the tick.
     if (taken === undefined || taken.length !== entries.length) return;
+    // Each life of an owner answers a copy of the question, and their pages do not make one answer.
+    if (open.boot !== boot) open.pages.clear();
+    open.boot = boot;
     open.pages.add(page);
     // A place may be larger than what comes in the time that silence is given.
     open.askedMs = turn.now.monoMs;
@@ -153,7 +157,7 @@ export class Refill {
       : { places: [], reached: first };
     for (const place of places) this.steps.budget.read(place.entries);
     const id = ++this.lastId;
-    this.open = { id, first, end, askedMs: turn.now.monoMs, pages: new Set() };
+    this.open = { id, first, end, askedMs: turn.now.monoMs, pages: new Set(), boot: undefined };
     const rows = places.map(({ prefix, hash }) => ({ offset: prefix - first, hash: shortHash(hash) }));
     turn.effects.push(toPeer(source.owner, { kind: 'refillAsk', id, vnode, first, end, rows, parts }));
   }
@@ -174,6 +178,8 @@ interface Question {
   /** Or when something of the answer last came. */
   askedMs: number;
   readonly pages: Set<number>;
+  /** The life that has sent them. */
+  boot: string | undefined;
 }
 
 const SILENCE_MS = 3_000;

@@ -208,7 +208,7 @@ export class Succession {
   /** In our topology. Throws {@link DecodeError} before anything is changed. */
   receive(
     turn: Turn,
-    from: string,
+    { name: from, boot }: FrameHeader,
     message: SuccessionMessage,
     status: (name: string) => Liveness | undefined,
   ): Topology | undefined {
@@ -223,7 +223,7 @@ export class Succession {
         if (!this.folds.isRunning) this.steps.do(turn, from, (then) => this.tell(then, ring, from, message));
         return undefined;
       case 'refillTold':
-        (this.refill?.isDone === false ? this.refill : this.recall).told(turn, from, message);
+        (this.refill?.isDone === false ? this.refill : this.recall).told(turn, from, boot, message);
         return undefined;
       case 'candidate':
       case 'volunteer':

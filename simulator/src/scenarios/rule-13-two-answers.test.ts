@@ -1,0 +1,65 @@
+import { must } from '@circlet/shared/assert.ts';
+import type { Message } from '@circlet/shared/protocol/message.ts';
+import { positionOf, vnodeOf } from '@circlet/shared/ring/position.ts';
+import { locate } from '@circlet/storage/core/hint-ledger.ts';
+import { describe, expect, it } from 'vitest';
+import { keyNamed, Story } from '../story.ts';
+
+/** Three keys that follow each other in one part of a vnode. */
+const neighbours = Array.from({ length: 20_000 }, (_, i) => keyNamed(`k${i}`))
+  .filter((key) => vnodeOf(positionOf(key), 256) === 0)
+  .toSorted((a, b) => locate(a).prefix - locate(b).prefix);
+const first = must(neighbours[0], 'a key');
+const key = must(neighbours[1], 'a key');
+const last = must(neighbours[2], 'a key');
+
+const asksFirstVnode = (of: Message) => of.kind === 'refillAsk' && of.vnode === 0;
+const pageOfTwo = (page: number) => (of: Message) =>
+  of.kind === 'refillTold' && of.pages === 2 && of.page === page;
+
+describe('a question of a refill that is answered twice, and each answer loses another page (rule 13)', () => {
+  it.each([
+    { why: 'the owner has started again', isRestarted: true },
+    { why: 'who asks hung until the owner had forgotten its frames', isRestarted: false },
+  ])('passes over no row when $why', ({ isRestarted }) => {
+    const story = new Story({ seed: 1, storage: 3 });
+    const { world, A, B, C } = story;
+    for (const letter of 'ab') {
+      story.written(story.put('p', letter.repeat(524_000), { key: first, w: 3 }));
+      story.written(story.put('p', letter.repeat(460_000), { key: last, w: 3 }));
+    }
+    const { context } = story.found(story.get('p', { key: first }));
+    world.crash(C);
+    world.run(5_000);
+    story.written(story.put('p', 'X', { key, sloppy: false }));
+    world.crash('p');
+    world.crash(A);
+    world.wipe(A);
+    world.start(C);
+
+    // Both pages of the first answer are of `first`.
+    const unfed = world.tap({ from: C, to: A, kind: 'refillTold' }, 'drop');
+    const asked = world.tap({ to: B, where: asksFirstVnode, times: 1 }, 'watch');
+    const lost = world.tap({ from: B, where: pageOfTwo(1), times: 1 }, 'drop');
+    world.start(A);
+    expect(world.until(() => lost.seen === 1, 120_000)).toBeDefined();
+    world.run(50);
+    if (isRestarted) world.restart(B);
+    else world.freeze(A);
+    world.run(isRestarted ? 1_000 : 250_000);
+
+    // `first` shrinks: page 0 of the second answer has it and X, page 1 has `last`.
+    story.written(story.put('q', 'c'.repeat(125_000), { key: first, context }));
+    const lostToo = world.tap({ from: B, where: pageOfTwo(0), times: 1 }, 'drop');
+    asked.replay();
+    world.run(200);
+    expect(lostToo.seen).toBe(1);
+    if (!isRestarted) world.thaw(A);
+    unfed.stop();
+    expect(world.until(() => world.memberState(A) === 'active', 120_000)).toBeDefined();
+    world.run(2_000);
+    world.crash(B);
+    world.run(5_000);
+    expect(story.found(story.get('q', { key, r: 2, sloppy: false })).values).toEqual(['X']);
+  });
+});
