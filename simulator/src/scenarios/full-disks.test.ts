@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest';
-import { Story } from '../story.ts';
+import { keyNamed, Story } from '../story.ts';
 
 const repair = { everyMs: 5_000, bytesPerSecond: 8_000_000, scrubRowsPerSecond: 500 };
 const skew = () => ({ monoMs: 0, wallMs: 1.8e12 });
@@ -47,6 +47,40 @@ describe('a pod with a full disk (rule 20)', () => {
       expect(story.holds(C).includes('V'), `seed ${seed}`).toBe(true);
     }
   });
+
+  it.each([3, 2])(
+    'gives away what only it has, though its old rows take longer to tell than a round (N = %i)',
+    (replicas) => {
+      const story = new Story({
+        seed: 1,
+        storage: 3,
+        replicas,
+        repair: { ...repair, bytesPerSecond: 512 * 1024 },
+      });
+      const { world } = story;
+      const ofFull = (name: string, count: number) =>
+        Array.from({ length: 4 * count }, (_, i) => keyNamed(`${name}${i}`))
+          .filter((key) => story.ownersOf(key).includes('n2'))
+          .slice(0, count);
+      const [old, only] = [ofFull('old', 12), ofFull('only', 40)];
+      for (const key of old)
+        for (const letter of 'ab')
+          story.written(story.put('p', letter.repeat(500_000), { key, w: replicas }));
+      world.cut(['n2', 'p'], ['n1', 'n3']);
+      world.run(10_000);
+      for (const key of only) story.written(story.put('p', 'V', { key, w: 1 }));
+      world.crash('p');
+      world.fill('n2', true);
+      for (const key of old) story.written(story.put('q', 'newer', { key, w: 1, pw: 1 }));
+      world.run(1_000);
+      world.heal();
+      const lacking = () =>
+        only.filter((key) => story.ownersOf(key).some((of) => story.holds(of, key).length === 0));
+      expect(lacking()).toHaveLength(only.length);
+      for (let i = 0; i < 30 && lacking().length > 0; i++) world.run(10_000);
+      expect(lacking()).toHaveLength(0);
+    },
+  );
 
   it('has no part in a reap round, also when it filled up while nobody wrote', () => {
     const story = new Story({ seed: 1, storage: 4, skew, repair: { ...repair, reapEveryMs: 100_000 } });

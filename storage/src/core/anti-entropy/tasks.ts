@@ -17,6 +17,10 @@ export class Tasks {
     return (this.queued.get(vnode) ?? 0) > 0;
   }
 
+  areFor(peer: string): boolean {
+    return (this.waiting.get(peer) ?? 0) > 0;
+  }
+
   next(): Task | undefined {
     const task = this.stack.pop();
     if (task !== undefined) this.tally(task, -1);
@@ -28,6 +32,13 @@ export class Tasks {
     const waiting = this.waiting.get(task.peer) ?? 0;
     if (waiting + sizeOfTask(task) > WAITING_PER_PEER || this.isAskedAgain(task)) return;
     this.stack.push(task);
+    this.tally(task, 1);
+  }
+
+  /** Behind all that waits, unless a round of that peer is among it. */
+  addRound(task: Task): void {
+    if (this.stack.some((other) => other.peer === task.peer && isRound(other))) return;
+    this.stack.unshift(task);
     this.tally(task, 1);
   }
 
@@ -85,6 +96,10 @@ export interface Give {
 }
 
 export type Task = Compare | Reconcile | Give;
+
+export function isRound(task: Task): boolean {
+  return task.kind === 'compare' && task.message.kind === 'treeRoots';
+}
 
 function vnodeOf(task: Task): number | undefined {
   if (task.kind === 'reconcile') return task.range.vnode;

@@ -55,6 +55,14 @@ describe('what a peer says', () => {
     expect(turns).toEqual(compared);
   });
 
+  it('is worked off before the next round with that peer begins', () => {
+    walk.add({ kind: 'compare', peer: 'b', message: roots(ours) });
+    expect(walk.rootsFor('b', 0)).toBeUndefined();
+    expect(walk.rootsFor('c', 0)).toBeDefined();
+    while (walk.isBusy) step();
+    expect(walk.rootsFor('b', 0)).toBeDefined();
+  });
+
   it('of its roots costs what they are many', () => {
     for (let i = 0; i < 100; i++) walk.add({ kind: 'compare', peer: 'b', message: roots(ours) });
     expect(step()).toBeLessThanOrEqual(512 / RING.vnodes);

@@ -30,7 +30,7 @@ import { inFrames, partBytes } from '../state-parts.ts';
 import type { Entry, Store } from '../store.ts';
 import type { Budget } from './budget.ts';
 import { dotsIn, partsOfEntries, placesIn, rowsAt, rowsIn, type Stretch, stretchOf } from './places.ts';
-import { type Give, type Reconcile, type Task, Tasks, type TreeMessage } from './tasks.ts';
+import { type Give, isRound, type Reconcile, type Task, Tasks, type TreeMessage } from './tasks.ts';
 import { hashOf, type Trees } from './trees.ts';
 
 /**
@@ -76,6 +76,8 @@ export class Walk {
 
   /** What a round begins with; undefined when there is nothing to compare, or nothing that is not compared already. */
   rootsFor(peer: string, nowMs: number): MessageOf<'treeRoots'> | undefined {
+    // The answers would come on top of those of the last round, and with a full disk there are as many each time.
+    if (this.tasks.areFor(peer)) return undefined;
     const roots = [];
     for (let vnode = 0; vnode < this.ring.vnodes; vnode++) {
       if (this.isCompared(vnode, peer) && !this.mustWait(vnode, `to ${peer}`, nowMs))
@@ -84,8 +86,10 @@ export class Walk {
     return roots.length === 0 ? undefined : { kind: 'treeRoots', roots };
   }
 
+  /** A full disk differs in every round, so its work has no end: rounds on top of each other would bury the rest of the first for good. */
   add(task: Task): void {
-    this.tasks.add(task);
+    if (this.store.readOnly && isRound(task)) this.tasks.addRound(task);
+    else this.tasks.add(task);
   }
 
   drop(peer: string): void {
