@@ -20,7 +20,10 @@ const pageOfTwo = (page: number) => (of: Message) =>
 describe('a question of a refill that is answered twice, and each answer loses another page (rule 13)', () => {
   it.each([
     { why: 'the owner has started again', isRestarted: true },
-    { why: 'who asks hung until the owner had forgotten its frames', isRestarted: false },
+    {
+      why: 'the clock of the owner has leapt, and it has forgotten which frames it has seen',
+      isRestarted: false,
+    },
   ])('passes over no row when $why', ({ isRestarted }) => {
     const story = new Story({ seed: 1, storage: 3 });
     const { world, A, B, C } = story;
@@ -45,16 +48,15 @@ describe('a question of a refill that is answered twice, and each answer loses a
     expect(world.until(() => lost.seen === 1, 120_000)).toBeDefined();
     world.run(50);
     if (isRestarted) world.restart(B);
-    else world.freeze(A);
-    world.run(isRestarted ? 1_000 : 250_000);
+    world.run(1_000);
 
     // `first` shrinks: page 0 of the second answer has it and X, page 1 has `last`.
     story.written(story.put('q', 'c'.repeat(125_000), { key: first, context }));
     const lostToo = world.tap({ from: B, where: pageOfTwo(0), times: 1 }, 'drop');
+    if (!isRestarted) world.jump(B, 250_000);
     asked.replay();
     world.run(200);
-    expect(lostToo.seen).toBe(1);
-    if (!isRestarted) world.thaw(A);
+    lostToo.stop();
     unfed.stop();
     expect(world.until(() => world.memberState(A) === 'active', 120_000)).toBeDefined();
     world.run(2_000);

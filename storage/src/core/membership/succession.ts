@@ -84,6 +84,8 @@ export class Succession {
   private readonly prng: Prng;
   private readonly steps: Steps;
   private readonly recall: Recall;
+  /** The question of each member's refill that was answered last. */
+  private readonly answered = new Map<string, number>();
   private ring: Ring | undefined;
   private trees: Trees | undefined;
   private refill: Refill | undefined;
@@ -239,7 +241,9 @@ export class Succession {
 
   private tell(turn: Turn, { vnodes }: Ring, to: string, ask: RefillAsk): void {
     const { steps, trees, bytesPerSecond } = this;
-    if (trees === undefined) return;
+    // Who asks again has a new id. Pages of two answers to a late copy would pass for one answer.
+    if (trees === undefined || this.answered.get(to) === ask.id) return;
+    this.answered.set(to, ask.id);
     const asked = { store: this.options.store, trees, vnodes, budget: steps.budget, bytesPerSecond };
     for (const told of tellForRefill(asked, ask)) turn.effects.push(toPeer(to, told));
   }
