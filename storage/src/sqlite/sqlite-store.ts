@@ -21,6 +21,7 @@ import { asStoreError, isDiskFull, StoreDamaged, StoreUnusable, whyUnusable } fr
 import { FileSize } from './file-size.ts';
 import { KeptRecords, keptOf } from './kept-records.ts';
 import { LogEnd } from './log-end.ts';
+import { Neighbours } from './neighbours.ts';
 import { sealed, unsealed } from './sealed.ts';
 import { isNewStore, markStore, pragma } from './store-format.ts';
 import { StoreLock } from './store-lock.ts';
@@ -202,6 +203,8 @@ export class SqliteStore implements Store {
     let size = 0;
     const isFull = () => entries.length >= limit || size >= bytes;
     let last = (after?.prefix ?? 0) - 1;
+    const begun = last;
+    this.checkAround(table, begun);
     for (const [prefix, blob] of this.scanned(table, last + 1, end)) {
       // A page whose keys are damaged, or that hangs elsewhere in the tree: SQLite goes by it and says nothing.
       if (!(prefix > last && prefix < end)) throw new StoreDamaged(`${table} out of order`);
@@ -221,6 +224,7 @@ export class SqliteStore implements Store {
         if (isFull()) return { entries, isAll: false };
       }
     }
+    if (last !== begun) this.checkAround(table, last);
     return { entries, isAll: true };
   }
 
@@ -424,20 +428,30 @@ export class SqliteStore implements Store {
     const last = this.lookedUp;
     if (last !== undefined && last.table === table && last.prefix === prefix) return last.chain;
     const row = this.statements[table].get.get(prefix) as unknown as [unknown] | undefined;
+    if (row === undefined) this.checkAround(table, prefix);
     // A damaged row may hold something other than a blob.
     const chain = row === undefined ? [] : decodeChain(prefix, row[0]);
     this.lookedUp = { table, prefix, chain };
     return chain;
   }
 
+  /** Before it is believed that there is no row at a place, or none up to the next. */
+  private checkAround(table: Table, prefix: number): void {
+    if (table === 'hints' && this.counts.hints === 0) return;
+    if (!this.statements[table].neighbours.areInOrder(prefix))
+      throw new StoreDamaged(`${table} out of order`);
+  }
+
   private prepare(table: Table): Statements {
     const get = this.database.prepare(`SELECT d FROM ${table} WHERE h = ?`);
-    const scan = this.database.prepare(`SELECT h, d FROM ${table} WHERE h >= ? AND h < ? ORDER BY h`);
+    // As a float: a damaged key can be beyond what a number holds, which the binding would throw for.
+    const scan = this.database.prepare(`SELECT h + 0.0, d FROM ${table} WHERE h >= ? AND h < ? ORDER BY h`);
     get.setReturnArrays(true);
     scan.setReturnArrays(true);
     return {
       get,
       scan,
+      neighbours: new Neighbours(this.database, table),
       put: this.database.prepare(
         `INSERT INTO ${table} (h, d) VALUES (?, ?) ON CONFLICT (h) DO UPDATE SET d = excluded.d`,
       ),
@@ -513,6 +527,7 @@ export class SqliteStore implements Store {
 interface Statements {
   readonly get: StatementSync;
   readonly scan: StatementSync;
+  readonly neighbours: Neighbours;
   readonly put: StatementSync;
   readonly delete: StatementSync;
 }
