@@ -434,6 +434,13 @@ export const MUTANTS: readonly Mutant[] = [
     from: 'const context = { ...contextOf(state, this.replies.sole), epoch',
     to: 'const context = { ...contextOf({ ...state, history: { actors: state.history.actors.slice(1), ranges: state.history.ranges.slice(1) } }, this.replies.sole), epoch',
   },
+  {
+    name: 'parts-of-two-answers',
+    breaks: 'rule 3: parts of what a node said twice are joined',
+    file: REPLIES,
+    from: 'if (requestId !== contact.partsAnswer || found.part',
+    to: 'if (found.part',
+  },
   // ---- the coordinator ----
   {
     name: 'repeat-checks-again',
@@ -713,6 +720,14 @@ export const MUTANTS: readonly Mutant[] = [
     to: '',
   },
   // ---- reap rounds ----
+  {
+    name: 'reaped-beside-hints',
+    breaks: 'rule 8: what was replaced is forgotten while a hint still has it',
+    file: REAPER,
+    from: "if (hints > 0) return 'hints';",
+    to: 'void hints;',
+    and: { file: REAPER, from: ' || hinted.has(vnode)', to: '' },
+  },
   {
     name: 'reaped-unequal',
     breaks: 'rule 8: what is dead on one owner is forgotten, whatever the others have',

@@ -191,6 +191,28 @@ function drawReaping(draw: Draw, shape: Shape, busyMs: number): FaultStep[] {
   return [...steps, step(atMs, draw.scale(20, 20_000), old)];
 }
 
+/**
+ * In some seeds with reap rounds an owner misses writes for a moment, and who holds them for it cannot reach it for minutes. All of them
+ * reach the first member, who calls for rounds: only the hints stand in the way of one.
+ */
+export function strandedHints(draw: Draw, shape: Shape, busyMs: number): FaultStep[] {
+  const others = podsOf(shape).slice(1, shape.storage - shape.spares);
+  if (shape.repair?.reapEveryMs === undefined || others.length < shape.replicas || draw.chance(0.75))
+    return [];
+  const owner = draw.pick(others);
+  const atMs = 0.1 * draw.share() * busyMs;
+  const cut = (left: readonly string[]): Fault => ({
+    fault: 'partition',
+    left,
+    right: [owner],
+    oneWay: false,
+  });
+  return [
+    step(atMs, 10_000, cut(coordinatorsOf(shape))),
+    step(atMs, 0.7 * busyMs, cut(others.filter((pod) => pod !== owner))),
+  ];
+}
+
 /** Keys move that are written again meanwhile, and others that are not: what is owed to those comes as hints or never. */
 const MOVES: Theme = {
   faults: drawMoves,

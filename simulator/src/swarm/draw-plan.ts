@@ -1,6 +1,6 @@
 import { DAY_MS } from '../world.ts';
 import { Draw } from './draw.ts';
-import { felt, themeAt } from './draw-faults.ts';
+import { felt, strandedHints, themeAt } from './draw-faults.ts';
 import type { ClientStep, FaultStep, Network, Plan, Shape, Verb } from './plan.ts';
 
 /**
@@ -24,7 +24,8 @@ export function drawPlan(seed: number): Plan {
   const lasting = withListings(new Draw(seed ^ 0x1157), [...clients, ...encore]);
   const operations = withTtls(new Draw(seed ^ 0x771), shape, lasting);
   const replays = oldFrames(new Draw(seed ^ 0x01d), habits.busyMs);
-  const steps = [...operations, ...faults, ...replays].toSorted((a, b) => a.atMs - b.atMs);
+  const stranded = strandedHints(new Draw(seed ^ 0x57a9d), shape, habits.busyMs);
+  const steps = [...operations, ...faults, ...replays, ...stranded].toSorted((a, b) => a.atMs - b.atMs);
   const network = { ...drawNetwork(draw), ...theme.network?.(draw) };
   return { seed, shape, network, steps, busyMs: habits.busyMs };
 }
