@@ -15,6 +15,7 @@ it('is the set of what was added, whatever the numbers', () => {
       expect(sorted(left.copy().keepAll(right).members())).toEqual(sorted(a.filter((n) => b.includes(n))));
       expect(left.firstBeyond(right)).toBe(sorted(a.filter((n) => !b.includes(n)))[0]);
       expect(left.firstCommon(right)).toBe(sorted(a.filter((n) => b.includes(n)))[0]);
+      expect(left.last()).toBe(sorted(a).at(-1));
       for (const n of b) expect(left.has(n)).toBe(a.includes(n));
     }),
   );

@@ -1,6 +1,6 @@
 /**
  * A set of small numbers, one bit each: what a context stands for is a set of writes of one key, and with it every check
- * that compares two of them costs a few words, however long the key has been written.
+ * that compares two of them costs one word for 32 writes of that key.
  */
 export class Bits {
   private readonly words: number[];
@@ -69,6 +69,11 @@ export class Bits {
       if (common !== 0) return 32 * i + 31 - Math.clz32(common & -common);
     }
     return undefined;
+  }
+
+  last(): number | undefined {
+    const i = this.words.findLastIndex((word) => word !== 0);
+    return i < 0 ? undefined : 32 * i + 31 - Math.clz32(this.words[i] ?? 0);
   }
 
   *members(): Iterable<number> {

@@ -1,3 +1,4 @@
+import { must } from '@circlet/shared/assert.ts';
 import { covers } from '@circlet/shared/causality/history.ts';
 import type { WriteId } from '@circlet/shared/causality/key-state.ts';
 import { fromLatin1, toHex } from '@circlet/shared/codec/bytes.ts';
@@ -158,8 +159,7 @@ export class KeyLedger {
   /** The context that a coordinator took from its own read for a write sent without one. */
   resolve(record: WriteRecord, context: Context): void {
     // Of what those had seen, a reap round may have left no dots.
-    const named = [...this.dots.coverOf(context.history).writes.members()];
-    const seen = this.closure(named.flatMap((index) => this.writes[index] ?? []));
+    const seen = this.closure(this.newestOf(this.dots.coverOf(context.history).writes));
     seen.delete(record.index);
     record.supersedes.addAll(seen);
     if (record.isOpen) {
@@ -170,6 +170,18 @@ export class KeyLedger {
     record.certain = record.certain.copy().keepAll(seen);
     this.grown.push(record);
     for (const other of this.writes) inherit(other, record);
+  }
+
+  /** Without those that a later one of them had seen: a context names all writes that there ever were, and a few stand for the rest. */
+  private newestOf(named: Bits): readonly WriteRecord[] {
+    const left = named.copy();
+    const newest: WriteRecord[] = [];
+    for (let index = left.last(); index !== undefined; index = left.last()) {
+      const write = must(this.writes[index], 'dots stand for writes of this key');
+      newest.push(write);
+      left.removeAll(write.supersedes).delete(index);
+    }
+    return newest;
   }
 
   /** One attempt has ended. A write happened if any attempt did. */
@@ -367,7 +379,10 @@ export class KeyLedger {
     const acknowledged = this.writes.filter(({ index, outcome }) => outcome === 'ok' && covered.has(index));
     const explained = Bits.of(...records.map(({ index }) => index));
     for (const { supersedes } of acknowledged) explained.addAll(supersedes);
-    return acknowledged.filter(({ index }) => !explained.has(index)).length;
+    // Nothing has to replace a deletion or what has expired: a reap round takes it away.
+    const isReaped = (write: WriteRecord) =>
+      this.forgotten.has(write.index) && (write.deleted || mayExpire(write));
+    return acknowledged.filter((write) => !explained.has(write.index) && !isReaped(write)).length;
   }
 
   private checkSiblings(records: readonly WriteRecord[], who: string): void {

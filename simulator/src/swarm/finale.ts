@@ -77,22 +77,22 @@ export class Finale {
     const { repair, lateDamage } = this.options;
     if (repair !== undefined && lateDamage !== 'none' && first !== undefined)
       faults.disks.rotUnread(first.key, lateDamage === 'all');
-    if (repair !== undefined) this.repairThemselves(repair);
+    const repairedMs = repair === undefined ? undefined : this.repairThemselves(repair);
     for (const key of keys) this.converge(key);
-    let convergedMs = world.nowMs - startMs;
+    let readMs = world.nowMs;
     world.run(REPAIR_MS);
     // The last repair of a client's own read may have reached some owners only since.
     const undone = keys.filter(({ key }) => !this.isEqual(key));
     if (undone.length > 0) {
       for (const key of undone) this.converge(key);
-      convergedMs = world.nowMs - startMs;
+      readMs = world.nowMs;
       world.run(REPAIR_MS);
     }
     if (keys.some(({ key }) => this.readable(key).length < this.healthy(key).length)) this.heal();
     for (const key of keys) this.conclude(key);
     const stray = this.strayRows();
     if (stray !== undefined) this.options.blame('I3', `${stray} holds rows that it does not own`);
-    return convergedMs;
+    return (repairedMs ?? readMs) - startMs;
   }
 
   /** Everybody serves, every call and its repeats have ended, and every hint is home: all of it at the same time. */
@@ -108,8 +108,11 @@ export class Finale {
     this.serves();
   }
 
-  /** Without a read: anti-entropy makes owners equal, and the scrub has damaged rows repaired until they vouch again. */
-  private repairThemselves(options: RepairOptions): void {
+  /**
+   * Without a read: anti-entropy makes owners equal, and the scrub has damaged rows repaired until they vouch again. When they were first
+   * equal: what is waited for after that, for minutes, is no part of the time to converge.
+   */
+  private repairThemselves(options: RepairOptions): number {
     const { everyMs, scrubRowsPerSecond, bytesPerSecond, reapEveryMs } = options;
     const { keys, blame, story } = this.options;
     const areEqual = () => keys.every(({ key }) => this.isEqual(key));
@@ -124,8 +127,9 @@ export class Finale {
     const roundsMs = turnsMs + bytesMs;
     if (!this.poll(areEqual, roundsMs))
       blame('I3', `owners differ ${roundsMs} ms after all faults, and repair is on`);
+    const equalMs = story.world.nowMs;
     // The only copy has nobody to be repaired from.
-    if (keys.some(({ owners }) => owners === 1)) return;
+    if (keys.some(({ owners }) => owners === 1)) return equalMs;
     const isWhole = () => keys.every(({ key }) => this.readable(key).length === this.healthy(key).length);
     const healMs = bytesMs + SCRUB_MS + (keys.length / scrubRowsPerSecond) * 1000 + 3 * HEALABLE_MS + FULL_MS;
     if (!this.poll(isWhole, healMs)) blame('I14', 'a damaged row was not repaired, and nobody read it');
@@ -137,6 +141,7 @@ export class Finale {
     else blame('I3', 'owners are not equal with all their rows in trees, and repair is on');
     // A window is as long as a run; one in three is enough to find who goes on for ever.
     if (this.options.isWatchedLong) this.rests(turnsMs, bytesMs);
+    return equalMs;
   }
 
   /** Trees are in step with rows at any time: where rows are equal, roots are, and nobody has to mend a tree first. */

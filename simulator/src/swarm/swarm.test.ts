@@ -39,6 +39,20 @@ describe('whatever happens, no acknowledged write is lost, none comes back, and 
     expect(runPlan(drawPlan(seed)).violations).toEqual([]);
   });
 
+  it('and frames that are hours old change nothing (seed 1112)', { timeout: 120_000 }, () => {
+    const plan = drawPlan(1_112);
+    expect(plan.busyMs).toBeGreaterThan(3_600_000);
+    expect(runPlan(plan).violations).toEqual([]);
+  });
+
+  it('and the time to converge is not how long equal owners are watched afterwards (seed 925011)', () => {
+    expect(runPlan(drawPlan(925_011)).convergedMs).toBeLessThan(10_000);
+  });
+
+  it('and what a reap round took away is not counted as replaced by writes of unknown outcome (seed 925012)', () => {
+    expect(runPlan(drawPlan(925_012)).excusedByUnknown).toBe(0);
+  });
+
   it('and two processes do the same with a seed', async () => {
     const main = fileURLToPath(new URL('../campaign/main.ts', import.meta.url));
     const run = () => promisify(execFile)(process.execPath, [main, '--seed', '7']);
