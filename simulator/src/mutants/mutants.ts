@@ -718,6 +718,11 @@ export const MUTANTS: readonly Mutant[] = [
     file: ANTI_ENTROPY,
     from: '    this.repairs.askAnew();',
     to: '',
+    and: {
+      file: ANTI_ENTROPY,
+      from: 'if (others.length === 0) this.heal(',
+      to: 'if (othersOf(prefix)?.length === 0) this.heal(',
+    },
   },
   // ---- reap rounds ----
   {

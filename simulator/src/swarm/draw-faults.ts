@@ -213,6 +213,21 @@ export function strandedHints(draw: Draw, shape: Shape, busyMs: number): FaultSt
   ];
 }
 
+/** In some seeds with reap rounds one pod after the other comes back from an early backup: it has what was forgotten for a second only. */
+export function oldBackups(draw: Draw, shape: Shape, busyMs: number): FaultStep[] {
+  if (shape.repair?.reapEveryMs === undefined || draw.chance(0.7)) return [];
+  return [0.5, 0.6, 0.7, 0.8, 0.9].map((share) => {
+    const atMs = share * busyMs;
+    const pod = `n${draw.between(1, shape.storage - shape.spares)}`;
+    return step(atMs, 1_000, {
+      fault: 'wipe',
+      pod,
+      refillMs: 0,
+      backupAgeMs: atMs - draw.scale(10_000, 60_000),
+    });
+  });
+}
+
 /** Keys move that are written again meanwhile, and others that are not: what is owed to those comes as hints or never. */
 const MOVES: Theme = {
   faults: drawMoves,

@@ -1,6 +1,6 @@
 import { DAY_MS } from '../world.ts';
 import { Draw } from './draw.ts';
-import { felt, strandedHints, themeAt } from './draw-faults.ts';
+import { felt, oldBackups, strandedHints, themeAt } from './draw-faults.ts';
 import type { ClientStep, FaultStep, Network, Plan, Shape, Verb } from './plan.ts';
 
 /**
@@ -25,7 +25,10 @@ export function drawPlan(seed: number): Plan {
   const operations = withTtls(new Draw(seed ^ 0x771), shape, lasting);
   const replays = oldFrames(new Draw(seed ^ 0x01d), habits.busyMs);
   const stranded = strandedHints(new Draw(seed ^ 0x57a9d), shape, habits.busyMs);
-  const steps = [...operations, ...faults, ...replays, ...stranded].toSorted((a, b) => a.atMs - b.atMs);
+  const backups = oldBackups(new Draw(seed ^ 0xbac4), shape, habits.busyMs);
+  const steps = [...operations, ...faults, ...replays, ...stranded, ...backups].toSorted(
+    (a, b) => a.atMs - b.atMs,
+  );
   const network = { ...drawNetwork(draw), ...theme.network?.(draw) };
   return { seed, shape, network, steps, busyMs: habits.busyMs };
 }
