@@ -48,7 +48,7 @@ export interface WriteRecord {
   lostSince: { copies: number; owners: number };
   /** Until when a lead may still begin it. */
   deadlineMs: number;
-  /** What of it was acknowledged is gone with the disks that had it, and no fewer were lost than copies promised. */
+  /** It is gone with the disks that had it; if it was acknowledged, no fewer were lost than copies promised. */
   isLost: boolean;
 }
 

@@ -175,7 +175,11 @@ export class Losses {
       if (has === had && !isForgotten) continue;
       record.lostSince.copies += had - has;
       record.lostSince.owners += isForgotten ? 1 : 0;
-      if (record.outcome !== 'ok') continue;
+      if (record.outcome !== 'ok') {
+        // A read may have shown it, though its writer was never told.
+        record.isLost ||= had > 0 && copiesOf(after, record) === 0;
+        continue;
+      }
       // Copies that nobody waited for, or that were repaired, take the place of the lost one, up to as many as were promised.
       // The old half of a pair that fills does so only as the last copy: it acknowledges nothing (I10), and the new half may have been
       // filled before the write came.

@@ -35,6 +35,10 @@ describe('whatever happens, no acknowledged write is lost, none comes back, and 
     ['a coordinator answers a read as it stops', 922_140],
     ['a disk is lost while half a pair has the write', 928_394],
     ['an owner is asked for a row that has gone bad', 939_693],
+    [
+      'a session has seen a write that nobody acknowledged, and its only copy is lost before a reap round',
+      1_777,
+    ],
   ])('and when %s (seed %i)', { timeout: 60_000 }, (_, seed) => {
     expect(runPlan(drawPlan(seed)).violations).toEqual([]);
   });
