@@ -52,7 +52,10 @@ export class Refills {
       const ledger = this.options.ledgerOf(key);
       if (ledger === undefined || !this.copies.ownersOf(key).includes(pod)) continue;
       const row = this.copies.rowOf(pod, key);
-      const missing = held.copy().removeAll(row === undefined ? new Bits() : closureOf(ledger, row.state));
+      // A round may have ended just before the disk was lost, and the others have dropped their rows since.
+      const missing = held
+        .copy()
+        .removeAll(row === undefined ? ledger.forgotten : closureOf(ledger, row.state));
       const first = [...missing.members()][0];
       // What another disk has lost since, nobody could tell it.
       if (first !== undefined && this.losses.lastMs <= wiped.atMs)

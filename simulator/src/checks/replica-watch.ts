@@ -109,8 +109,10 @@ export class ReplicaWatch implements WorldWatch {
     const ring = this.topologies.of(pod);
     const isDropped = ring !== undefined && !keeps(ring, key, pod);
     const isGivenUp = before === undefined && this.damagedRows.replaced(pod, 'rows', at.prefix);
+    // A backup from before a reap round: all that it has of the vnode, the others have, and its pod vouches for nothing yet.
+    const isOutdated = this.refills.isAwaited(pod) && this.histories.cutAt(pod, at) > 0;
     if (isGivenUp && !isDropped) {
-      this.damagedRows.checkWaited(pod, name);
+      if (!isOutdated) this.damagedRows.checkWaited(pod, name);
       this.damagedRows.isSure(pod, name);
       return;
     }
@@ -121,8 +123,8 @@ export class ReplicaWatch implements WorldWatch {
       return;
     }
     if (before !== undefined && this.histories.isReaped(pod, key, at, before)) return;
-    // A backup from before a reap round: all that it has of the vnode, the others have.
-    if (this.refills.isAwaited(pod) && this.histories.cutAt(pod, at) > 0) {
+    if (isOutdated) {
+      this.damagedRows.isSure(pod, name);
       if (before !== undefined) this.losses.ofGone(key, before.state);
       return;
     }

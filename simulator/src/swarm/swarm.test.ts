@@ -35,6 +35,8 @@ describe('whatever happens, no acknowledged write is lost, none comes back, and 
     ['a coordinator answers a read as it stops', 922_140],
     ['a disk is lost while half a pair has the write', 928_394],
     ['an owner is asked for a row that has gone bad', 939_693],
+    ['a row goes bad in a backup that is outdated', 953_095],
+    ['a disk is lost while the others drop what a round has found dead', 941_874],
     [
       'a session has seen a write that nobody acknowledged, and its only copy is lost before a reap round',
       1_777,
