@@ -36,8 +36,14 @@ function blamedWhenTold(told: Readonly<Record<string, number>>): readonly string
   Object.entries(told).forEach(([owner, reached], id) => {
     const ask = { kind: 'refillAsk', id, vnode: VNODE, first: FIRST, end: END, rows: [], parts: [] } as const;
     const answer = { kind: 'refillTold', id, page: 0, pages: 1, reached, entries: [] } as const;
-    tellings.delivered({ from: 'b', to: owner, messages: [ask] }, ++nowMs);
-    tellings.delivered({ from: owner, to: 'b', messages: [answer] }, ++nowMs);
+    tellings.delivered(
+      { from: 'b', to: owner, header: { boot: 'b', toBoot: undefined }, messages: [ask] },
+      ++nowMs,
+    );
+    tellings.delivered(
+      { from: owner, to: 'b', header: { boot: owner, toBoot: 'b' }, messages: [answer] },
+      ++nowMs,
+    );
   });
   fillings.follows(ring(refilling), ring(refilled(refilling, 'b')));
   return blamed;

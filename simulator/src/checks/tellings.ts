@@ -14,6 +14,10 @@ export const TELLING: readonly MessageKind[] = [
   'refillTold',
 ];
 
+interface Delivered extends Pick<Frame, 'from' | 'to' | 'messages'> {
+  readonly header: Pick<Frame['header'], 'boot' | 'toBoot'>;
+}
+
 /** Places in the ring: from `first`, to before `end`. */
 interface Stretch {
   readonly first: number;
@@ -26,7 +30,10 @@ interface Stretch {
  */
 export class Tellings {
   private readonly keyAt: ReadonlyMap<number, FullKey>;
-  /** What was asked about, by who asked and the number of the question: keys as they are named, or a stretch. */
+  /**
+   * What was asked about, by who asked and the number of the question: keys as they are named, or a stretch. Who reads is one life of a
+   * coordinator: the next has the same numbers.
+   */
   private readonly reads = new Pairs<string, number, string>();
   private readonly asked = new Map<string, Stretch>();
   /** When one last told another of a key, and when it vouched for what it told, as an owner. */
@@ -40,8 +47,8 @@ export class Tellings {
     this.keyAt = keyAt;
   }
 
-  delivered({ from, to, messages }: Pick<Frame, 'from' | 'to' | 'messages'>, nowMs: number): void {
-    for (const message of messages) this.take(from, to, message, nowMs);
+  delivered(frame: Delivered, nowMs: number): void {
+    for (const message of frame.messages) this.take(frame, message, nowMs);
   }
 
   hasTold(owner: string, listener: string, key: FullKey, sinceMs: number): boolean {
@@ -58,10 +65,10 @@ export class Tellings {
     return [...(shown?.values() ?? [])].filter((ms) => ms >= sinceMs).length;
   }
 
-  private take(from: string, to: string, message: Message, nowMs: number): void {
+  private take({ from, to, header }: Delivered, message: Message, nowMs: number): void {
     switch (message.kind) {
       case 'read':
-        this.reads.set(from, message.id, latin1(message.key));
+        this.reads.set(header.boot, message.id, latin1(message.key));
         return;
       case 'rowsAsk': {
         const [first] = message.prefixes;
@@ -73,7 +80,7 @@ export class Tellings {
         this.asked.set(`${from} refills ${message.id}`, message);
         return;
       case 'found': {
-        const name = this.reads.get(to, message.id);
+        const name = this.reads.get(header.toBoot ?? '', message.id);
         if (name === undefined) return;
         this.toldMs.set(telling(from, to, name), nowMs);
         if (message.what !== 'suspect' && message.as === 'owner')
