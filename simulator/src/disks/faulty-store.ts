@@ -76,7 +76,9 @@ export class FaultyStore implements Store {
   }
 
   get(table: Table, at: Locator): Lookup {
-    return this.isRotten(table, at) ? CORRUPT : this.engine.get(table, at);
+    const lookup = this.engine.get(table, at);
+    // A log that was cut short may have taken the entry along, and its damage with it.
+    return lookup.kind === 'found' && this.isRotten(table, at) ? CORRUPT : lookup;
   }
 
   put(table: Table, at: Locator, value: Uint8Array): void {

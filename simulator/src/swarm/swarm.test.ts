@@ -35,6 +35,7 @@ describe('whatever happens, no acknowledged write is lost, none comes back, and 
     ['a coordinator answers a read as it stops', 922_140],
     ['a disk is lost while half a pair has the write', 928_394],
     ['an owner is asked for a row that has gone bad', 939_693],
+    ['a row that has gone bad is in the part of a log that is cut off', 954_825],
     ['a read of a dead coordinator is delivered again while its next life has one of that number', 948_730],
     ['a row goes bad in a backup that is outdated', 953_095],
     ['a disk is lost while the others drop what a round has found dead', 941_874],
