@@ -63,6 +63,15 @@ describe('what a peer says', () => {
     expect(walk.rootsFor('b', 0)).toBeDefined();
   });
 
+  it('of its roots waits once in a pod whose disk is full, however often it is said', () => {
+    store.readOnly = true;
+    for (let i = 0; i < 100; i++)
+      for (const peer of ['b', 'c']) walk.add({ kind: 'compare', peer, message: roots(ours) });
+    let tasks = 0;
+    while (walk.isBusy) tasks += step();
+    expect(tasks).toBe(2);
+  });
+
   it('of its roots costs what they are many', () => {
     for (let i = 0; i < 100; i++) walk.add({ kind: 'compare', peer: 'b', message: roots(ours) });
     expect(step()).toBeLessThanOrEqual(512 / RING.vnodes);
