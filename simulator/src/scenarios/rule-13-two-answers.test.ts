@@ -5,15 +5,18 @@ import { locate } from '@circlet/storage/core/hint-ledger.ts';
 import { describe, expect, it } from 'vitest';
 import { keyNamed, Story } from '../story.ts';
 
+/** Not the first that is asked about. */
+const VNODE = 3;
 /** Three keys that follow each other in one part of a vnode. */
 const neighbours = Array.from({ length: 20_000 }, (_, i) => keyNamed(`k${i}`))
-  .filter((key) => vnodeOf(positionOf(key), 256) === 0)
+  .filter((key) => vnodeOf(positionOf(key), 256) === 16 * VNODE)
   .toSorted((a, b) => locate(a).prefix - locate(b).prefix);
 const first = must(neighbours[0], 'a key');
 const key = must(neighbours[1], 'a key');
 const last = must(neighbours[2], 'a key');
 
-const asksFirstVnode = (of: Message) => of.kind === 'refillAsk' && of.vnode === 0;
+const asksTheirVnode = (of: Message) => of.kind === 'refillAsk' && of.vnode === VNODE;
+const asksAnotherVnode = (of: Message) => of.kind === 'refillAsk' && of.vnode !== VNODE;
 const pageOfTwo = (page: number) => (of: Message) =>
   of.kind === 'refillTold' && of.pages === 2 && of.page === page;
 
@@ -24,7 +27,8 @@ describe('a question of a refill that is answered twice, and each answer loses a
       why: 'the clock of the owner has leapt, and it has forgotten which frames it has seen',
       isRestarted: false,
     },
-  ])('passes over no row when $why', ({ isRestarted }) => {
+    { why: 'a copy of another question has come in between', isRestarted: false, isBetween: true },
+  ])('passes over no row when $why', ({ isRestarted, isBetween }) => {
     const story = new Story({ seed: 1, storage: 3 });
     const { world, A, B, C } = story;
     for (const letter of 'ab') {
@@ -42,7 +46,8 @@ describe('a question of a refill that is answered twice, and each answer loses a
 
     // Both pages of the first answer are of `first`.
     const unfed = world.tap({ from: C, to: A, kind: 'refillTold' }, 'drop');
-    const asked = world.tap({ to: B, where: asksFirstVnode, times: 1 }, 'watch');
+    const asked = world.tap({ to: B, where: asksTheirVnode, times: 1 }, 'watch');
+    const other = world.tap({ to: B, where: asksAnotherVnode, times: 1 }, 'watch');
     const lost = world.tap({ from: B, where: pageOfTwo(1), times: 1 }, 'drop');
     world.start(A);
     expect(world.until(() => lost.seen === 1, 120_000)).toBeDefined();
@@ -54,6 +59,11 @@ describe('a question of a refill that is answered twice, and each answer loses a
     story.written(story.put('q', 'c'.repeat(125_000), { key: first, context }));
     const lostToo = world.tap({ from: B, where: pageOfTwo(0), times: 1 }, 'drop');
     if (!isRestarted) world.jump(B, 250_000);
+    expect(other.seen).toBe(1);
+    if (isBetween) {
+      other.replay();
+      world.run(200);
+    }
     asked.replay();
     world.run(200);
     lostToo.stop();

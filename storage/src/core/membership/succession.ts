@@ -84,8 +84,8 @@ export class Succession {
   private readonly prng: Prng;
   private readonly steps: Steps;
   private readonly recall: Recall;
-  /** The question of each member's refill that was answered last. */
-  private readonly answered = new Map<string, number>();
+  /** The questions of each member's refills that were answered last, the oldest first. */
+  private readonly answered = new Map<string, readonly number[]>();
   private ring: Ring | undefined;
   private trees: Trees | undefined;
   private refill: Refill | undefined;
@@ -242,8 +242,9 @@ export class Succession {
   private tell(turn: Turn, { vnodes }: Ring, to: string, ask: RefillAsk): void {
     const { steps, trees, bytesPerSecond } = this;
     // Who asks again has a new id. Pages of two answers to a late copy would pass for one answer.
-    if (trees === undefined || this.answered.get(to) === ask.id) return;
-    this.answered.set(to, ask.id);
+    const answered = this.answered.get(to) ?? [];
+    if (trees === undefined || answered.includes(ask.id)) return;
+    this.answered.set(to, [...answered.slice(1 - ANSWERED_MAX), ask.id]);
     const asked = { store: this.options.store, trees, vnodes, budget: steps.budget, bytesPerSecond };
     for (const told of tellForRefill(asked, ask)) turn.effects.push(toPeer(to, told));
   }
@@ -398,3 +399,5 @@ export class Succession {
 }
 
 const REFILL_BYTES_PER_SECOND = 8 * 1024 * 1024;
+/** So many late copies of other questions would have to come between two of the one that is open. */
+const ANSWERED_MAX = 256;
