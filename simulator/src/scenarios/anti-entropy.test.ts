@@ -41,6 +41,32 @@ describe('owners become equal without a read (I3)', () => {
     expect(story.holds(C)).toEqual(['V']);
   });
 
+  it('while what they send a third never arrives', () => {
+    const story = new Story({
+      seed: 1,
+      storage: 3,
+      repair: { ...repair, bytesPerSecond: 64 * 1024, scrubRowsPerSecond: 5 },
+    });
+    const { world } = story;
+    world.tap({ to: 'n2', where: (of) => of.kind === 'rowsTold' || of.kind === 'merge' }, 'drop');
+    world.cut('p', 'n2');
+    world.run(10_000);
+    for (const key of keys(50).slice(20)) story.written(story.put('p', 'a'.repeat(100_000), { key, w: 2 }));
+    world.run(100_000);
+
+    const lost = world.tap({ to: 'n3', kind: 'merge' }, 'drop');
+    world.cut('p', 'n3');
+    world.run(5_000);
+    const only = keys(20);
+    for (const key of only) story.written(story.put('p', 'V', { key, w: 1 }));
+    world.crash('p');
+    lost.stop();
+    const lacking = () => only.filter((key) => story.holds('n3', key).length === 0);
+    expect(lacking()).toHaveLength(only.length);
+    world.run(600_000);
+    expect(lacking()).toHaveLength(0);
+  });
+
   it('and walks that bring nothing, for a row that has vanished under its tree, keep no other owner waiting', () => {
     // Whose turn falls into whose walk is drawn once, when pods start.
     for (let seed = 1; seed <= 12; seed++) {

@@ -170,6 +170,22 @@ describe('owners that differ', () => {
   });
 });
 
+describe('a refill that outlasts many rounds', () => {
+  it.each([6_000, 12_000])('is not sent again for a round that has waited behind it (%i B/s)', (rate) => {
+    const two = topologyOf(['a', 'b']);
+    const many = keysOf(3_000);
+    const net = readyNet(two, {}, []);
+    for (const name of ['a', 'b']) {
+      const store = storeWith(name, two);
+      if (name === 'a') fill(store, many);
+      net.start(name, { store, repair: { ...REPAIR, bytesPerSecond: rate }, seed: 2 + seedOf(name) });
+    }
+    net.run(120_000);
+    expect(areEqual(net)).toBe(true);
+    expect(entriesTold(net)).toBe(many.length);
+  });
+});
+
 describe('a refill that is interrupted', () => {
   it.each(['a', 'b', 'c'])('by the death of %s goes on with what is missing', (dies) => {
     const many = keysOf(3_000);

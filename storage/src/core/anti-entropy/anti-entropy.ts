@@ -11,9 +11,8 @@ import { Budget, STEP_MS } from './budget.ts';
 import { rowsAt } from './places.ts';
 import { type Asked, Repairs } from './repairs.ts';
 import { isSuspect, Scrub } from './scrub.ts';
-import type { TreeMessage } from './tasks.ts';
 import { Trees } from './trees.ts';
-import { Walk } from './walk.ts';
+import { type TreeMessage, Walk } from './walk.ts';
 
 export type AntiEntropyMessage = TreeMessage | MessageOf<'rowsAsk'> | MessageOf<'rowsTold'>;
 
@@ -195,6 +194,8 @@ export class AntiEntropy {
       if (message.kind === 'treeRows') this.figures.compared += message.rows.length;
       if (message.kind === 'rowsAsk')
         walk.add({ kind: 'give', peer, id: message.id, prefixes: message.prefixes, more: message.id === 0 });
+      else if (message.kind === 'treeRoots')
+        walk.add({ kind: 'round', peer, roots: message.roots, sinceMs: turn.now.monoMs });
       else walk.add({ kind: 'compare', peer, message });
     }
     this.wake(turn, parts);

@@ -1,7 +1,11 @@
 import type { MessageOf } from '@circlet/shared/protocol/message.ts';
 import type { Range } from '@circlet/shared/merkle/range.ts';
 
-/** What is to be compared, sent and answered. The last one is first; there is so much memory for each peer, and no more. */
+/**
+ * What is to be compared, sent and answered; there is so much memory for each peer, and no more. The last task is first, except
+ * that a round waits behind all others: a peer that never gets equal, as with a full disk, brings new work in every round, and on top
+ * of the stack that would bury the rest for good.
+ */
 export class Tasks {
   private stack: Task[] = [];
   /** How much of them is for each peer. */
@@ -31,19 +35,15 @@ export class Tasks {
   add(task: Task): void {
     const waiting = this.waiting.get(task.peer) ?? 0;
     if (waiting + sizeOfTask(task) > WAITING_PER_PEER || this.isAskedAgain(task)) return;
-    this.stack.push(task);
-    this.tally(task, 1);
-  }
-
-  /** Behind all that waits, unless a round of that peer is among it. */
-  addRound(task: Task): void {
-    if (this.stack.some((other) => other.peer === task.peer && isRound(other))) return;
-    this.stack.unshift(task);
+    if (task.kind === 'round') this.stack.unshift(task);
+    else this.stack.push(task);
     this.tally(task, 1);
   }
 
   /** The same question waits already: one answer will do. */
   private isAskedAgain(task: Task): boolean {
+    if (task.kind === 'round')
+      return this.stack.some((other) => other.kind === 'round' && other.peer === task.peer);
     if (task.kind !== 'give' || task.id === 0) return false;
     return this.stack.some(
       (other) => other.kind === 'give' && other.peer === task.peer && other.id === task.id,
@@ -64,12 +64,18 @@ export class Tasks {
   }
 }
 
-export type TreeMessage = MessageOf<'treeRoots'> | MessageOf<'treeNodes'> | MessageOf<'treeRows'>;
+export interface Round {
+  readonly kind: 'round';
+  readonly peer: string;
+  /** Those that are still to be compared. */
+  readonly roots: MessageOf<'treeRoots'>['roots'];
+  readonly sinceMs: number;
+}
 
-interface Compare {
+export interface Compare {
   readonly kind: 'compare';
   readonly peer: string;
-  readonly message: TreeMessage;
+  readonly message: MessageOf<'treeNodes'> | MessageOf<'treeRows'>;
 }
 
 export interface Reconcile {
@@ -95,23 +101,19 @@ export interface Give {
   readonly more: boolean;
 }
 
-export type Task = Compare | Reconcile | Give;
-
-export function isRound(task: Task): boolean {
-  return task.kind === 'compare' && task.message.kind === 'treeRoots';
-}
+export type Task = Round | Compare | Reconcile | Give;
 
 function vnodeOf(task: Task): number | undefined {
   if (task.kind === 'reconcile') return task.range.vnode;
-  return task.kind === 'compare' && task.message.kind !== 'treeRoots' ? task.message.vnode : undefined;
+  return task.kind === 'compare' ? task.message.vnode : undefined;
 }
 
 /** In items of a list, of about a hundred bytes each. */
 function sizeOfTask(task: Task): number {
   if (task.kind === 'give') return TASK_SIZE + task.prefixes.length;
   if (task.kind === 'reconcile') return TASK_SIZE + task.theirs.size;
+  if (task.kind === 'round') return TASK_SIZE + task.roots.length;
   const { message } = task;
-  if (message.kind === 'treeRoots') return TASK_SIZE + message.roots.length;
   return TASK_SIZE + (message.kind === 'treeNodes' ? message.hashes : message.rows).length;
 }
 

@@ -38,8 +38,10 @@ describe('what a peer says', () => {
     return tasks;
   }
 
-  const roots = (hashOf: (vnode: number) => string) => ({
-    kind: 'treeRoots' as const,
+  const round = (peer: string, hashOf: (vnode: number) => string) => ({
+    kind: 'round' as const,
+    peer,
+    sinceMs: turn.now.monoMs,
     roots: Array.from({ length: RING.vnodes }, (_, vnode) => ({ vnode, hash: hashOf(vnode) })),
   });
   const ours = (vnode: number) => wholeHash(trees.hash(wholeVnode(vnode)));
@@ -56,30 +58,28 @@ describe('what a peer says', () => {
   });
 
   it('is worked off before the next round with that peer begins', () => {
-    walk.add({ kind: 'compare', peer: 'b', message: roots(ours) });
+    walk.add(round('b', ours));
     expect(walk.rootsFor('b', 0)).toBeUndefined();
     expect(walk.rootsFor('c', 0)).toBeDefined();
     while (walk.isBusy) step();
     expect(walk.rootsFor('b', 0)).toBeDefined();
   });
 
-  it('of its roots waits once in a pod whose disk is full, however often it is said', () => {
-    store.readOnly = true;
-    for (let i = 0; i < 100; i++)
-      for (const peer of ['b', 'c']) walk.add({ kind: 'compare', peer, message: roots(ours) });
+  it('of its roots waits once, however often it is said', () => {
+    for (let i = 0; i < 100; i++) for (const peer of ['b', 'c']) walk.add(round(peer, ours));
     let tasks = 0;
     while (walk.isBusy) tasks += step();
     expect(tasks).toBe(2);
   });
 
   it('of its roots costs what they are many', () => {
-    for (let i = 0; i < 100; i++) walk.add({ kind: 'compare', peer: 'b', message: roots(ours) });
+    for (let i = 0; i < 100; i++) walk.add(round(`peer${i}`, ours));
     expect(step()).toBeLessThanOrEqual(512 / RING.vnodes);
   });
 
   it('of its roots is gone through in parts when a step has no room for all, and none of it is lost', () => {
-    const message = roots(() => 'of another state');
-    walk.add({ kind: 'compare', peer: 'b', message });
+    const task = round('b', () => 'of another state');
+    walk.add(task);
     let parts = 0;
     for (; walk.isBusy; parts++) {
       budget.begin(0, 0);
@@ -89,7 +89,7 @@ describe('what a peer says', () => {
     expect(parts).toBeGreaterThan(2);
     const described = turn.effects.map((effect) => (effect.kind === 'send' ? effect.message : undefined));
     expect(described.map((each) => each?.kind === 'treeRows' || each?.kind === 'treeNodes')).toEqual(
-      message.roots.map(() => true),
+      task.roots.map(() => true),
     );
   });
 

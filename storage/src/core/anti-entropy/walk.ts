@@ -30,7 +30,7 @@ import { inFrames, partBytes } from '../state-parts.ts';
 import type { Entry, Store } from '../store.ts';
 import type { Budget } from './budget.ts';
 import { dotsIn, partsOfEntries, placesIn, rowsAt, rowsIn, type Stretch, stretchOf } from './places.ts';
-import { type Give, isRound, type Reconcile, type Task, Tasks, type TreeMessage } from './tasks.ts';
+import { type Compare, type Give, type Reconcile, type Round, type Task, Tasks } from './tasks.ts';
 import { hashOf, type Trees } from './trees.ts';
 
 /**
@@ -50,7 +50,7 @@ export class Walk {
   /** Vnodes of which a walk is under way, and when it was last heard of. */
   private readonly walked = new Map<number, number>();
   /** By vnode, the rounds that have had to wait for a walk since it last brought something new, and since when. */
-  private readonly waiting = new Map<number, Map<Round, number>>();
+  private readonly waiting = new Map<number, Map<RoundOf, number>>();
   /** By their place, rows of others that had nothing new: one whose disk is full has them for as long as it is. */
   private readonly covered = new Map<number, string>();
 
@@ -86,10 +86,8 @@ export class Walk {
     return roots.length === 0 ? undefined : { kind: 'treeRoots', roots };
   }
 
-  /** A full disk differs in every round, so its work has no end: rounds on top of each other would bury the rest of the first for good. */
   add(task: Task): void {
-    if (this.store.readOnly && isRound(task)) this.tasks.addRound(task);
-    else this.tasks.add(task);
+    this.tasks.add(task);
   }
 
   drop(peer: string): void {
@@ -102,8 +100,11 @@ export class Walk {
     if (task === undefined) return;
     this.budget.rows--;
     switch (task.kind) {
+      case 'round':
+        this.compareRoots(turn, task);
+        break;
       case 'compare':
-        this.compare(turn, task.peer, task.message);
+        this.compare(turn, task);
         break;
       case 'reconcile':
         this.reconcile(turn, task);
@@ -134,12 +135,12 @@ export class Walk {
    * One walk at a time: two would send the same rows, and a node that has none gets them from one owner, not from all. But nobody waits
    * twice for walks that bring nothing, as those with a full disk: rounds keep their beat, so it would be the same peer each time.
    */
-  private mustWait(vnode: number, round: Round, nowMs: number): boolean {
+  private mustWait(vnode: number, round: RoundOf, nowMs: number): boolean {
     const waiting = this.waiting.get(vnode);
     const sinceMs = waiting?.get(round) ?? nowMs;
     const isWalked = nowMs - (this.walked.get(vnode) ?? Number.NEGATIVE_INFINITY) <= SILENCE_MS;
     const waits = this.tasks.areAbout(vnode) || (isWalked && nowMs - sinceMs <= SILENCE_MS);
-    if (waits) this.waiting.set(vnode, (waiting ?? new Map<Round, number>()).set(round, sinceMs));
+    if (waits) this.waiting.set(vnode, (waiting ?? new Map<RoundOf, number>()).set(round, sinceMs));
     else waiting?.delete(round);
     return waits;
   }
@@ -167,11 +168,7 @@ export class Walk {
 
   // ---- down the trees ----
 
-  private compare(turn: Turn, peer: string, message: TreeMessage): void {
-    if (message.kind === 'treeRoots') {
-      this.compareRoots(turn, peer, message);
-      return;
-    }
+  private compare(turn: Turn, { peer, message }: Compare): void {
     const { vnode, level, index } = message;
     if (!this.isCompared(vnode, peer)) return;
     this.walked.set(vnode, turn.now.monoMs);
@@ -192,10 +189,13 @@ export class Walk {
     }
   }
 
-  private compareRoots(turn: Turn, peer: string, { roots }: MessageOf<'treeRoots'>): void {
+  private compareRoots(turn: Turn, round: Round): void {
+    const { peer, roots } = round;
+    // What it lacked then may be just what the round has waited behind.
+    const isStale = turn.now.monoMs - round.sinceMs > STALE_MS;
     for (const [i, { vnode, hash }] of roots.entries()) {
       if (this.budget.isSpent && i > 0) {
-        this.add({ kind: 'compare', peer, message: { kind: 'treeRoots', roots: roots.slice(i) } });
+        this.add({ ...round, roots: roots.slice(i) });
         return;
       }
       this.budget.rows--;
@@ -203,7 +203,7 @@ export class Walk {
       const ours = this.trees.hash(wholeVnode(vnode));
       if (hash === wholeHash(ours)) continue;
       this.walked.set(vnode, turn.now.monoMs);
-      this.describe(turn, peer, wholeVnode(vnode), ours, hash === NOTHING_WHOLE);
+      this.describe(turn, peer, wholeVnode(vnode), ours, hash === NOTHING_WHOLE && !isStale);
     }
   }
 
@@ -395,7 +395,9 @@ export class Walk {
 type Damaged = (prefix: number, nowMs: number) => void;
 
 /** Who begins it. Both ends may make it wait, and each lets it pass by itself. */
-type Round = `${'to' | 'from'} ${string}`;
+type RoundOf = `${'to' | 'from'} ${string}`;
+
+export type TreeMessage = MessageOf<'treeRoots'> | Compare['message'];
 
 type Sent = TreeMessage | MessageOf<'rowsAsk'> | MessageOf<'rowsTold'>;
 
