@@ -6,7 +6,7 @@ import { keyNamed, Story } from '../story.ts';
 const repair = { everyMs: 5_000, bytesPerSecond: 8_000_000, scrubRowsPerSecond: 100 };
 /** Everybody has compared with everybody. */
 const ROUNDS_MS = 30_000;
-const keys = (count: number) => Array.from({ length: count }, (_, i) => keyNamed(`k${i}`));
+const keys = (count: number, name = 'k') => Array.from({ length: count }, (_, i) => keyNamed(`${name}${i}`));
 
 describe('owners become equal without a read (I3)', () => {
   it('when one was cut off while the others took writes, and nobody held hints for it', () => {
@@ -51,13 +51,13 @@ describe('owners become equal without a read (I3)', () => {
     world.tap({ to: 'n2', where: (of) => of.kind === 'rowsTold' || of.kind === 'merge' }, 'drop');
     world.cut('p', 'n2');
     world.run(10_000);
-    for (const key of keys(50).slice(20)) story.written(story.put('p', 'a'.repeat(100_000), { key, w: 2 }));
+    for (const key of keys(30, 'large')) story.written(story.put('p', 'a'.repeat(100_000), { key, w: 2 }));
     world.run(100_000);
 
     const lost = world.tap({ to: 'n3', kind: 'merge' }, 'drop');
     world.cut('p', 'n3');
     world.run(5_000);
-    const only = keys(20);
+    const only = keys(20, 'only');
     for (const key of only) story.written(story.put('p', 'V', { key, w: 1 }));
     world.crash('p');
     lost.stop();
