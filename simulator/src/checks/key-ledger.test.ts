@@ -8,9 +8,13 @@ const ACTOR = 'n1.AAAAAAAAAAA.1';
 const NOTHING_ASKED = { atLeast: undefined, required: undefined, dead: undefined };
 
 /** A ledger of one key, and what it blamed. */
-function ledgerOfOneKey() {
+function ledgerOfOneKey(hasReaped = false) {
   const blamed: string[] = [];
-  const ledger = new KeyLedger('k', (invariant, what) => blamed.push(`${invariant} ${what}`));
+  const ledger = new KeyLedger(
+    'k',
+    (invariant, what) => blamed.push(`${invariant} ${what}`),
+    () => hasReaped,
+  );
   /** A write that has been led: it has the next dot. */
   const write = (name: string, sent?: HeldContext, deleted = false): WriteRecord => {
     const record = ledger.attempt({
@@ -236,5 +240,24 @@ describe('a ledger excuses', () => {
     ledger.conclude(a, 'ok', 20, 2, 2);
     ledger.conclusion([b.writeId]);
     expect(blamed).toEqual([]);
+  });
+});
+
+describe('a session that is answered in a later epoch without what it has seen (I5)', () => {
+  it.each([
+    { why: 'it saw the lost write, and a round has been', isSeen: true, hasReaped: true, blames: 0 },
+    { why: 'no round has been', isSeen: true, hasReaped: false, blames: 1 },
+    { why: 'it saw only what the lost write had replaced', isSeen: false, hasReaped: true, blames: 1 },
+  ])('is blamed $blames times when $why', ({ isSeen, hasReaped, blames }) => {
+    const { ledger, blamed, write } = ledgerOfOneKey(hasReaped);
+    const a = write('a');
+    ledger.conclude(a, 'ok', 10, 3, 3);
+    const b = write('b', held(a));
+    ledger.conclude(b, 'unknown', 20);
+    b.isLost = true;
+    const { context, seen } = isSeen ? held(a, b) : held(a);
+    const atLeast = { context: { ...context, epoch: 1 }, seen };
+    ledger.afterGet([], { ...emptyContext, epoch: 2 }, { ...NOTHING_ASKED, atLeast }, 'a get');
+    expect(blamed.filter((each) => each.includes('which its session had seen'))).toHaveLength(blames);
   });
 });

@@ -90,9 +90,12 @@ export class KeyLedger {
   private gone: Bits[] = [];
   /** Writes have been weakened since: `shown` and `gone` are made anew when they are looked at. */
   private isStale = false;
+  private readonly hasReaped: () => boolean;
 
-  constructor(name: string, blame: Blame) {
+  /** `hasReaped`: whether a reap round has come to an end so far. */
+  constructor(name: string, blame: Blame, hasReaped: () => boolean) {
     this.name = name;
+    this.hasReaped = hasReaped;
     this.blame = (invariant, what) => blame(invariant, `${this.name}: ${what}`);
   }
 
@@ -325,8 +328,8 @@ export class KeyLedger {
 
   /** What a session may rely on. Behind a reap round, what is lost with all its disks cannot be told from what was forgotten. */
   private claimed({ atLeast }: ReadClaim, { epoch }: Context): Bits | undefined {
-    if (atLeast === undefined || atLeast.context.epoch === epoch) return atLeast?.seen;
-    const lost = this.writes.filter(({ isLost }) => isLost);
+    if (atLeast === undefined || atLeast.context.epoch === epoch || !this.hasReaped()) return atLeast?.seen;
+    const lost = this.writes.filter(({ isLost, index }) => isLost && atLeast.seen.has(index));
     return lost.length === 0 ? atLeast.seen : atLeast.seen.copy().removeAll(this.closure(lost));
   }
 

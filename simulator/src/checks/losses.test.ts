@@ -19,7 +19,11 @@ const WRITE = 'w'.repeat(16);
 /** Owners a, b and c of one key, and one write, acknowledged with two copies, that `holders` have. */
 function written(...holders: readonly string[]) {
   const blamed: string[] = [];
-  const ledger = new KeyLedger('k', (invariant, what) => blamed.push(`${invariant} ${what}`));
+  const ledger = new KeyLedger(
+    'k',
+    (invariant, what) => blamed.push(`${invariant} ${what}`),
+    () => false,
+  );
   const options = {
     ledgerOf: () => ledger,
     keys: () => [KEY],

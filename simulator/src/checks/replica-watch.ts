@@ -1,7 +1,7 @@
 import { isEmptyState } from '@circlet/shared/causality/key-state.ts';
 import { latin1 } from '@circlet/shared/codec/bytes.ts';
 import type { Notice } from '@circlet/shared/machine.ts';
-import type { Ring } from '@circlet/shared/ring/topology.ts';
+import { RESTORED_DISK, type Ring } from '@circlet/shared/ring/topology.ts';
 import { locate } from '@circlet/storage/core/hint-ledger.ts';
 import type { Locator, Store, Table } from '@circlet/storage/core/store.ts';
 import type { WorldWatch } from '../world-options.ts';
@@ -110,7 +110,8 @@ export class ReplicaWatch implements WorldWatch {
     const isDropped = ring !== undefined && !keeps(ring, key, pod);
     const isGivenUp = before === undefined && this.damagedRows.replaced(pod, 'rows', at.prefix);
     // A backup from before a reap round: all that it has of the vnode, the others have, and its pod vouches for nothing yet.
-    const isOutdated = this.refills.isAwaited(pod) && this.histories.cutAt(pod, at) > 0;
+    const isRestored = ring?.member(pod)?.disk.startsWith(RESTORED_DISK) === true;
+    const isOutdated = isRestored && this.refills.isAwaited(pod) && this.histories.cutAt(pod, at) > 0;
     if (isGivenUp && !isDropped) {
       if (!isOutdated) this.damagedRows.checkWaited(pod, name);
       this.damagedRows.isSure(pod, name);

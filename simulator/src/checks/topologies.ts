@@ -12,6 +12,8 @@ export interface SlotNodes {
 /** The topology that each disk has recorded, and the newest of them all: what was chosen. */
 export class Topologies {
   newest: Ring | undefined;
+  /** A reap round has come to an end. */
+  hasReaped = false;
   private readonly rings = new Map<string, Ring>();
   private readonly ofPods = new Map<string, Ring>();
 
@@ -24,6 +26,7 @@ export class Topologies {
   recorded(pod: string, document: Uint8Array): Ring {
     const ring = this.ringOf(document);
     this.ofPods.set(pod, ring);
+    this.hasReaped ||= ring.topology.reaped !== undefined;
     const { newest } = this;
     if (newest === undefined || isAfter(ring, newest)) this.newest = ring;
     return ring;

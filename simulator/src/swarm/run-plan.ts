@@ -122,7 +122,11 @@ class Run {
     this.keys = Array.from({ length: shape.keys }, (_, i) => {
       const name = `key-${i}`;
       const key = keyNamed(name);
-      const ledger = new KeyLedger(name, (invariant, what) => this.blame(invariant, what));
+      const ledger = new KeyLedger(
+        name,
+        (invariant, what) => this.blame(invariant, what),
+        () => watch.copies.topologies.hasReaped,
+      );
       places.set(locate(key).prefix, key);
       ledgers.set(latin1(key), ledger);
       return { name, key, ledger, owners: watch.copies.ownersOf(key).length };
