@@ -90,12 +90,12 @@ export class KeyLedger {
   private gone: Bits[] = [];
   /** Writes have been weakened since: `shown` and `gone` are made anew when they are looked at. */
   private isStale = false;
-  private readonly hasReaped: () => boolean;
+  private readonly lastCut: () => number;
 
-  /** `hasReaped`: whether a reap round has come to an end so far. */
-  constructor(name: string, blame: Blame, hasReaped: () => boolean) {
+  /** `lastCut`: the epoch with which the last reap round began that has come to an end, 0 before the first. */
+  constructor(name: string, blame: Blame, lastCut: () => number) {
     this.name = name;
-    this.hasReaped = hasReaped;
+    this.lastCut = lastCut;
     this.blame = (invariant, what) => blame(invariant, `${this.name}: ${what}`);
   }
 
@@ -328,7 +328,9 @@ export class KeyLedger {
 
   /** What a session may rely on. Behind a reap round, what is lost with all its disks cannot be told from what was forgotten. */
   private claimed({ atLeast }: ReadClaim, { epoch }: Context): Bits | undefined {
-    if (atLeast === undefined || atLeast.context.epoch === epoch || !this.hasReaped()) return atLeast?.seen;
+    if (atLeast === undefined) return undefined;
+    const givenIn = atLeast.context.epoch;
+    if (givenIn === undefined || givenIn === epoch || givenIn >= this.lastCut()) return atLeast.seen;
     const lost = this.writes.filter(({ isLost, index }) => isLost && atLeast.seen.has(index));
     return lost.length === 0 ? atLeast.seen : atLeast.seen.copy().removeAll(this.closure(lost));
   }

@@ -22,7 +22,7 @@ function written(...holders: readonly string[]) {
   const ledger = new KeyLedger(
     'k',
     (invariant, what) => blamed.push(`${invariant} ${what}`),
-    () => false,
+    () => 0,
   );
   const options = {
     ledgerOf: () => ledger,

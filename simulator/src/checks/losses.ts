@@ -35,7 +35,11 @@ export class Losses {
 
   /** Something of the key was lost since: whoever acknowledged a write of it may not have it any more. */
   isSince(key: Uint8Array, sinceMs: number): boolean {
-    return (this.lastOfKeyMs.get(latin1(key)) ?? Number.NEGATIVE_INFINITY) >= sinceMs;
+    return this.lastMsOf(key) >= sinceMs;
+  }
+
+  lastMsOf(key: Uint8Array): number {
+    return this.lastOfKeyMs.get(latin1(key)) ?? Number.NEGATIVE_INFINITY;
   }
 
   isUnderWay(pod: string): boolean {

@@ -58,7 +58,7 @@ export class Refills {
         .removeAll(row === undefined ? ledger.forgotten : closureOf(ledger, row.state));
       const first = [...missing.members()][0];
       // What another disk has lost since, nobody could tell it.
-      if (first !== undefined && this.losses.lastMs <= wiped.atMs)
+      if (first !== undefined && this.losses.lastMsOf(key) <= wiped.atMs)
         this.options.blame('I14', `${pod} is refilled without ${ledger.nameOf(first)}, which others had`);
       const spread = this.copies.spreadOf(key);
       for (const record of ledger.writes) {

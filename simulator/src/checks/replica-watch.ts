@@ -2,6 +2,7 @@ import { isEmptyState } from '@circlet/shared/causality/key-state.ts';
 import { latin1 } from '@circlet/shared/codec/bytes.ts';
 import type { Notice } from '@circlet/shared/machine.ts';
 import { RESTORED_DISK, type Ring } from '@circlet/shared/ring/topology.ts';
+import { originOf } from '@circlet/storage/core/backup/pieces.ts';
 import { locate } from '@circlet/storage/core/hint-ledger.ts';
 import type { Locator, Store, Table } from '@circlet/storage/core/store.ts';
 import type { WorldWatch } from '../world-options.ts';
@@ -36,6 +37,8 @@ export class ReplicaWatch implements WorldWatch {
   /** When a topology was last adopted. */
   lastMovedMs = Number.NEGATIVE_INFINITY;
   private readonly options: WatchOptions;
+  /** By pod: the epoch of the backup that its disk was restored from. */
+  private readonly backupEpochs = new Map<string, number | undefined>();
   private readonly births: Births;
   private readonly epochs: Epochs;
   private readonly fillings: Fillings;
@@ -111,7 +114,8 @@ export class ReplicaWatch implements WorldWatch {
     const isGivenUp = before === undefined && this.damagedRows.replaced(pod, 'rows', at.prefix);
     // A backup from before a reap round: all that it has of the vnode, the others have, and its pod vouches for nothing yet.
     const isRestored = ring?.member(pod)?.disk.startsWith(RESTORED_DISK) === true;
-    const isOutdated = isRestored && this.refills.isAwaited(pod) && this.histories.cutAt(pod, at) > 0;
+    const isOlder = (this.backupEpochs.get(pod) ?? Number.POSITIVE_INFINITY) < this.histories.cutAt(pod, at);
+    const isOutdated = isRestored && this.refills.isAwaited(pod) && isOlder;
     if (isGivenUp && !isDropped) {
       if (!isOutdated) this.damagedRows.checkWaited(pod, name);
       this.damagedRows.isSure(pod, name);
@@ -151,6 +155,7 @@ export class ReplicaWatch implements WorldWatch {
       this.options.gaveUpDisk(pod);
       return;
     }
+    this.backupEpochs.set(pod, originOf(store)?.epoch);
     this.topologies.opened(pod, store.readMeta('topology'));
     const shelves = this.copies.disks.get(pod);
     const mayDiffer = this.losses.isUnderWay(pod) || shelves === undefined;

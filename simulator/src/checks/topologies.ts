@@ -12,8 +12,8 @@ export interface SlotNodes {
 /** The topology that each disk has recorded, and the newest of them all: what was chosen. */
 export class Topologies {
   newest: Ring | undefined;
-  /** A reap round has come to an end. */
-  hasReaped = false;
+  /** The epoch with which the last reap round began that has come to an end. */
+  lastCut = 0;
   private readonly rings = new Map<string, Ring>();
   private readonly ofPods = new Map<string, Ring>();
 
@@ -26,7 +26,7 @@ export class Topologies {
   recorded(pod: string, document: Uint8Array): Ring {
     const ring = this.ringOf(document);
     this.ofPods.set(pod, ring);
-    this.hasReaped ||= ring.topology.reaped !== undefined;
+    this.lastCut = Math.max(this.lastCut, ring.lastCut);
     const { newest } = this;
     if (newest === undefined || isAfter(ring, newest)) this.newest = ring;
     return ring;

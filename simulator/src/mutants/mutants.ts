@@ -839,6 +839,13 @@ export const MUTANTS: readonly Mutant[] = [
     to: 'vnode < 0 &&',
   },
   {
+    name: 'fresh-backups-are-dropped',
+    breaks: 'rule 8: a backup from after the last round is taken for outdated, with a write that only it has',
+    file: RESTORED_ROWS,
+    from: 'origin.epoch < ring.cutOf(vnode) &&',
+    to: '0 < ring.cutOf(vnode) &&',
+  },
+  {
     name: 'unsorted-backups-are-told',
     breaks: 'rule 8: what a backup brought is told to others before it is sorted',
     file: NODE,

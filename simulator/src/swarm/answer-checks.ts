@@ -86,13 +86,20 @@ export class AnswerChecks {
     const { watch, tellings } = this.options;
     const reading = answer?.kind === 'read' ? answer.reading : undefined;
     const isThere = reading !== undefined && liveSiblings(asOf(reading.state, reading.atMs)).length > 0;
-    if (isThere && sloppy && step.quorum.r === undefined) return;
-    const { r } = request.quorum;
+    const { r, pr } = request.quorum;
+    const givesWay = isThere && sloppy && step.quorum.r === undefined;
+    if (givesWay && pr === 0) return;
     const hasVouched = (owner: string) =>
       tellings.hasVouched(owner, coordinator, key.key, askedMs) &&
       !watch.damagedRows.isDoubtfulSince(owner, key.key, askedMs);
     // Those of the coordinator's topology: it may not have heard of the newest.
     const vouching = ownersIn(must(ring, 'it knows the cluster'), key.key).filter(hasVouched).length;
+    if (vouching < pr)
+      this.options.blame(
+        'I6',
+        `${key.name}: ${step.verb} ${step.id} with pr=${pr} was answered by ${vouching}`,
+      );
+    if (givesWay) return;
     const holders = isThere && sloppy ? tellings.holdersFor(coordinator, key.key, askedMs) : 0;
     if (vouching + holders < r)
       this.options.blame(

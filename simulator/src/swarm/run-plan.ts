@@ -125,7 +125,7 @@ class Run {
       const ledger = new KeyLedger(
         name,
         (invariant, what) => this.blame(invariant, what),
-        () => watch.copies.topologies.hasReaped,
+        () => watch.copies.topologies.lastCut,
       );
       places.set(locate(key).prefix, key);
       ledgers.set(latin1(key), ledger);
