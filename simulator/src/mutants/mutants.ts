@@ -372,6 +372,13 @@ export const MUTANTS: readonly Mutant[] = [
     to: '      if (owners < 0) {',
   },
   {
+    name: 'pr-ignored',
+    breaks: 'I6: a read is answered by fewer owners than PR',
+    file: READ,
+    from: 'this.replies.tally().owners >= this.options.quorum.pr;',
+    to: 'true;',
+  },
+  {
     name: 'strangers-vouch',
     breaks: 'rule 7: a node that owns nothing and holds nothing says "not found"',
     file: REPLIES,

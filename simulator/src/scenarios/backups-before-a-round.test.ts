@@ -237,3 +237,25 @@ describe('backups from before a reap round', () => {
     expect(story.found(story.get('p', { r: 2, key })).values).toEqual([]);
   });
 });
+
+it('a backup from after the last reap round brings back a write that only it has', () => {
+  const story = new Story({ seed: 5, ...options, storage: 3 });
+  const { world, A, B, C } = story;
+  const context = story.written(story.put('p', 'gone', { w: 3 }));
+  story.written(story.remove('p', { context, w: 3 }));
+  untilReaped(story);
+  world.cut(['p', A], [B, C]);
+  story.written(story.put('p', 'V', { w: 1 }));
+  const backup = world.backedUp(A);
+  world.crash(A);
+  world.crash('p');
+  world.run(1_000);
+  world.restore(A, backup);
+  world.heal();
+  world.run(1_000);
+  expect([story.holds(B), story.holds(C)]).toEqual([[], []]);
+  world.start(A);
+  untilTakenBack(story, A);
+  untilWhole(story);
+  expect(story.found(story.get('q', { r: 3 })).values).toEqual(['V']);
+});
