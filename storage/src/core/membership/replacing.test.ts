@@ -195,7 +195,8 @@ describe('a member that comes back with an empty disk (rule 13)', () => {
     net.run(60_000);
     net.stop('a');
     net.run(15_000);
-    const a = startNew(net, new MemoryStore('e'.repeat(32)));
+    // Each life draws a seed of its own (`pod.ts`), and with it the ids of its questions: none is answered twice.
+    const a = net.start('a', { store: new MemoryStore('e'.repeat(32)), seed: 78 });
     net.run(60_000);
     expect(stateOfA(a)).toMatchObject({ disk: 'e'.repeat(32), state: 'active' });
     expect(document(a).epoch).toBe(5);
