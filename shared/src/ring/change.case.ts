@@ -200,5 +200,6 @@ export function everyCourse(check: (of: Course) => void, kinds = KINDS): void {
     }),
     { numRuns: 1200 / kinds.length },
   );
-  expect(count).toBeGreaterThan(50 * kinds.length);
+  // Of all four kinds there are about 243, give or take 16: a bound of 200 failed by chance.
+  expect(count).toBeGreaterThan(40 * kinds.length);
 }
