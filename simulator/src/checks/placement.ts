@@ -4,7 +4,7 @@ import type { Bits } from './bits.ts';
 import { closureOf, type Copies, countOf, type Held } from './copies.ts';
 import type { WriteRecord } from './key-ledger.ts';
 import type { Losses } from './losses.ts';
-import { type SlotNodes, slotsOf } from './topologies.ts';
+import { keeps, type SlotNodes, slotsOf } from './topologies.ts';
 import type { WatchOptions } from './watch-options.ts';
 
 /** An acknowledged write is on as many slots as was promised when that is said (I6), and wherever the slots go (I10). */
@@ -46,7 +46,7 @@ export class Placement {
         const isHeld = hint !== undefined && (hint.owed & (1 << slot)) !== 0;
         return isHeld && closureOf(ledger, hint.state).has(record.index) ? [pod] : [];
       });
-    const counts = rings.map((ring) => {
+    const counts = [...rings, ...this.afterMove(key, rings)].map((ring) => {
       const slots = slotsOf(ring, key)
         .map((of, slot) => ({ ...of, slot }))
         .filter(({ owner }) => owner !== undefined);
@@ -60,6 +60,19 @@ export class Placement {
     if (any < need.any) blame('I6', `${record.name} is acknowledged with ${any} copies of ${need.any}`);
     if (owners < need.owners)
       blame('I6', `${record.name} is acknowledged by ${owners} owners of ${need.owners}`);
+  }
+
+  /** A node that has answered may have dropped its row since, in a topology that the coordinator has not heard of: that one counts then. */
+  private afterMove(key: Uint8Array, rings: readonly Ring[]): readonly Ring[] {
+    return rings.flatMap((ring) =>
+      slotsOf(ring, key)
+        .flatMap(nodesOf)
+        .flatMap((node) => {
+          const its = this.copies.topologies.of(node);
+          const isLater = its !== undefined && its.topology.epoch > ring.topology.epoch;
+          return isLater && !keeps(its, key, node) && this.copies.rowOf(node, key) === undefined ? [its] : [];
+        }),
+    );
   }
 
   /** Rule 10: with those who are read from now on, what was acknowledged is on as many slots and disks as before. */

@@ -33,6 +33,10 @@ describe('whatever happens, no acknowledged write is lost, none comes back, and 
   it.each([
     ['a coordinator acknowledges a write as it stops', 922_004],
     ['a coordinator answers a read as it stops', 922_140],
+    [
+      'an old owner drops its row before the last answer reaches a coordinator that is an epoch behind',
+      1_006_577,
+    ],
     ['a disk is lost while half a pair has the write', 928_394],
     ['an owner is asked for a row that has gone bad', 939_693],
     ['a row that has gone bad is in the part of a log that is cut off', 954_825],
