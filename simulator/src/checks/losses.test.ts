@@ -10,6 +10,7 @@ import { Copies, type Held } from './copies.ts';
 import { KeyLedger } from './key-ledger.ts';
 import { Losses } from './losses.ts';
 import { Placement } from './placement.ts';
+import { Refills } from './refills.ts';
 import { Tellings } from './tellings.ts';
 
 const KEY = keyNamed('k');
@@ -19,17 +20,18 @@ const WRITE = 'w'.repeat(16);
 /** Owners a, b and c of one key, and one write, acknowledged with two copies, that `holders` have. */
 function written(...holders: readonly string[]) {
   const blamed: string[] = [];
+  const clock = { ms: 0 };
   const ledger = new KeyLedger(
     'k',
     (invariant, what) => blamed.push(`${invariant} ${what}`),
     () => 0,
   );
   const options = {
-    ledgerOf: () => ledger,
+    ledgerOf: (key: Uint8Array) => (latin1(key) === NAME ? ledger : undefined),
     keys: () => [KEY],
     keyAt: () => KEY,
     blame: (invariant: string, what: string) => void blamed.push(`${invariant} ${what}`),
-    nowMs: () => 0,
+    nowMs: () => clock.ms,
     lifeOf: (pod: string) => pod,
     leadsUntilMs: () => 0,
     monoMs: () => 0,
@@ -68,6 +70,9 @@ function written(...holders: readonly string[]) {
       copies.topologies.recorded('a', encodeTopology(phase === 'filling' ? filling : switched(filling))),
     hint: (pod: string, owed: number) => copies.diskOf(pod).hints.set(NAME, { ...HELD, owed }),
     placement: new Placement(copies, losses, options),
+    refills: new Refills(copies, losses, options),
+    losses,
+    clock,
     /** By no fault that anybody knows of. */
     vanish: (pod: string) => copies.diskOf(pod).rows.delete(NAME),
     lose: (pod: string) => losses.ofDisk(pod, () => void copies.diskOf(pod).rows.delete(NAME), false),
@@ -155,5 +160,23 @@ describe('a disk that is lost', () => {
     vanish('c');
     placement.dropped('d', KEY, HELD);
     expect(blamed.slice(1)).toEqual(['I10 d drops w, which no owner has']);
+  });
+});
+
+describe('a pod that is refilled without what others had', () => {
+  it.each([
+    { what: 'that key', key: KEY, blames: [] },
+    {
+      what: 'another key',
+      key: keyNamed('other'),
+      blames: ['I14 a is refilled without w, which others had'],
+    },
+  ])('is excused only by a later loss of the same key: $what', ({ key, blames }) => {
+    const { blamed, clock, losses, refills } = written('b', 'c');
+    refills.isWiped('a');
+    clock.ms++;
+    losses.ofRow('b', key, () => undefined);
+    refills.refilled('a');
+    expect(blamed).toEqual(blames);
   });
 });

@@ -21,7 +21,6 @@ export class Losses {
   private readonly lostRows = new Map<string, KeyState>();
   /** When something of each key was last lost, wherever it was. */
   private readonly lastOfKeyMs = new Map<string, number>();
-  lastMs = Number.NEGATIVE_INFINITY;
 
   constructor(copies: Copies, options: WatchOptions) {
     this.copies = copies;
@@ -102,10 +101,10 @@ export class Losses {
   ofReplaced(last: Ring, next: Ring, before: readonly Spread[]): void {
     for (const { name, state } of last.topology.members) {
       if (state === 'leaving' || state === 'joining' || next.member(name) !== undefined) continue;
-      this.lastMs = this.options.nowMs();
-      this.forgetfulMs.set(name, this.lastMs);
+      const nowMs = this.options.nowMs();
+      this.forgetfulMs.set(name, nowMs);
       this.options.keys().forEach((key, i) => {
-        this.lastOfKeyMs.set(latin1(key), this.lastMs);
+        this.lastOfKeyMs.set(latin1(key), nowMs);
         const ledger = this.options.ledgerOf(key);
         if (ledger !== undefined) this.weaken(ledger, must(before[i], 'each key'), key, name, false);
       });
@@ -122,11 +121,11 @@ export class Losses {
       this.lostRows.set(place, lost === undefined ? row.state : merge(lost, row.state, NOBODY).state);
     }
     this.damaged.add(pod);
-    this.lastMs = this.options.nowMs();
+    const nowMs = this.options.nowMs();
     damage();
     this.damaged.delete(pod);
     keys.forEach((key, i) => {
-      this.lastOfKeyMs.set(latin1(key), this.lastMs);
+      this.lastOfKeyMs.set(latin1(key), nowMs);
       const ledger = this.options.ledgerOf(key);
       if (ledger !== undefined) this.weaken(ledger, must(before[i], 'each key'), key, pod, isVoterStill);
     });

@@ -203,6 +203,22 @@ describe('a member that comes back with an empty disk (rule 13)', () => {
   });
 });
 
+it('an owner answers none of the last 256 questions of a refill again, and remembers no more', () => {
+  const net = readyNet(ABC, {});
+  const b = net.pod('b');
+  const { epoch, topology } = b;
+  const isAnswered = (id: number) => {
+    net.run(100);
+    const ask = { kind: 'refillAsk', id, vnode: 0, first: 0, end: 1, rows: [], parts: [] } as const;
+    net.sent.length = 0;
+    net.tell(b, { name: 'a', epoch, topology }, ask);
+    net.run(100);
+    return net.messages('refillTold').length > 0;
+  };
+  for (let id = 1; id <= 257; id++) expect(isAnswered(id)).toBe(true);
+  expect([isAnswered(2), isAnswered(1)]).toEqual([false, true]);
+});
+
 describe('nobody else takes the place of a member', () => {
   it('not while it lives: a second pod under its name gets nothing', () => {
     const net = readyNet(ABC, { repair: REPAIR });
