@@ -1,5 +1,5 @@
 import { must } from '@circlet/shared/assert.ts';
-import { type KeyState, merge } from '@circlet/shared/causality/key-state.ts';
+import { emptyState, type KeyState, merge } from '@circlet/shared/causality/key-state.ts';
 import { latin1 } from '@circlet/shared/codec/bytes.ts';
 import type { Ring } from '@circlet/shared/ring/topology.ts';
 import { Bits } from './bits.ts';
@@ -162,7 +162,10 @@ export class Losses {
     const left = this.paired(ledger, key, after, (second) => this.isRecent(second, key));
     const isFilling = this.copies.topologies.newest?.topology.move?.phase === 'filling';
     const whole = this.paired(ledger, key, after, () => isFilling);
-    const slot = this.copies.ownersOf(key).indexOf(pod);
+    // A disk that went back to what it was votes as if nothing had been, and by its row alone, whatever hints wait for it. One that
+    // knows of its damage does not vote.
+    const votes = isVoterStill && this.copies.ownersOf(key).includes(pod);
+    const shown = closureOf(ledger, this.copies.rowOf(pod, key)?.state ?? emptyState);
     for (const record of ledger.writes) {
       const had = copiesOf(before, record);
       const has = left(record);
@@ -173,8 +176,7 @@ export class Losses {
           `${record.name} has ${slots} copies, and ${record.copies} were acknowledged`,
         );
       }
-      // A disk that went back to what it was votes as if nothing had been; one that knows of its damage does not.
-      const isForgotten = isVoterStill && slot >= 0 && after.slots[slot]?.has(record.index) !== true;
+      const isForgotten = votes && !shown.has(record.index);
       if (has === had && !isForgotten) continue;
       record.lostSince.copies += had - has;
       record.lostSince.owners += isForgotten ? 1 : 0;

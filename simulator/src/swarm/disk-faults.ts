@@ -1,6 +1,7 @@
 import type { Message } from '@circlet/shared/protocol/message.ts';
 import type { FullKey } from '@circlet/shared/ring/key.ts';
 import { locate } from '@circlet/storage/core/hint-ledger.ts';
+import { RestoredRows } from '@circlet/storage/core/membership/restored-rows.ts';
 import type { ReplicaWatch } from '../checks/replica-watch.ts';
 import type { Disk } from '../disk.ts';
 import { keyNamed } from '../story.ts';
@@ -46,7 +47,11 @@ export class DiskFaults {
           this.older.set(step, { disk: world.backup(step.pod), epoch });
         });
       if (step.fault === 'wipe' && step.backupAgeMs !== undefined)
-        before(step.backupAgeMs, () => this.backups.set(step, world.backedUp(step.pod)));
+        before(step.backupAgeMs, () => {
+          // No pod makes one of rows that it has not sorted: it would not say how old they are.
+          if (!RestoredRows.areIn(world.store(step.pod), true))
+            this.backups.set(step, world.backedUp(step.pod));
+        });
     }
   }
 

@@ -42,6 +42,9 @@ describe('whatever happens, no acknowledged write is lost, none comes back, and 
     ['a row that has gone bad is in the part of a log that is cut off', 954_825],
     ['a read of a dead coordinator is delivered again while its next life has one of that number', 948_730],
     ['a row goes bad in a backup that is outdated', 953_095],
+    ['a disk that was put back is read alone, while a hint for it has what it forgot', 1_016_119],
+    ['the same beside an owner that had missed the write', 1_016_689],
+    ['a backup is due of a disk that has only just been restored', 1_017_448],
     ['a disk is lost while the others drop what a round has found dead', 941_874],
     [
       'a session has seen a write that nobody acknowledged, and its only copy is lost before a reap round',
