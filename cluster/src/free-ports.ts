@@ -1,13 +1,25 @@
+import { randomInt } from 'node:crypto';
 import { createServer } from 'node:net';
 
-/** `count` loopback ports that nobody listens on now. All are held until all are found, so they are distinct. */
+/**
+ * Below those that the kernel gives to outgoing connections (from 32768 on Linux, 49152 elsewhere): one of these could be taken by
+ * the first pod that connects, before the pod listens for which it was meant, or while that one restarts.
+ */
+const FIRST = 12_000;
+const PORTS = 18_000;
+
+/** Each process goes on from a place of its own, so that a port which is promised and not listened on yet is not promised again. */
+let next = randomInt(PORTS);
+
+/** `count` loopback ports that nobody listens on now, consecutive where that is so. */
 export async function freePorts(count: number): Promise<readonly number[]> {
-  const servers = await Promise.all(Array.from({ length: count }, () => listen(0)));
-  const ports = servers.map((server) => {
-    const address = server.address();
-    return typeof address === 'object' && address !== null ? address.port : 0;
-  });
-  await Promise.all(servers.map((server) => new Promise((resolve) => server.close(resolve))));
+  const ports: number[] = [];
+  for (let tried = 0; ports.length < count; tried++) {
+    if (tried === PORTS)
+      throw new Error(`no ${count} free ports on 127.0.0.1 from ${FIRST} to ${FIRST + PORTS - 1}`);
+    const port = FIRST + (next++ % PORTS);
+    if (await isFree(port)) ports.push(port);
+  }
   return ports;
 }
 

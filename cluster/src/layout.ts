@@ -79,7 +79,7 @@ export async function planLayout(shape: ClusterShape): Promise<Layout> {
   }
   const added = readAdded(dataDir);
   const count = 2 * shape.nats + shape.storage + added.length + 2 * shape.coordinators;
-  const ports = [...(await freePorts(count))];
+  const ports = (await freePorts(count + httpPorts.length)).filter((each) => !httpPorts.includes(each));
   const take = () => ports.pop() ?? 0;
   const adminPorts: number[] = [];
   for (const httpPort of httpPorts) {

@@ -1,7 +1,7 @@
 import { mkdirSync, mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { freePorts, isFree } from './free-ports.ts';
+import { freePorts } from './free-ports.ts';
 import { type ClusterShape, type Layout, planLayout } from './layout.ts';
 import { findNatsServer, NATS_SERVER_MISSING } from './nats-server.ts';
 import { Supervisor } from './supervisor.ts';
@@ -63,13 +63,9 @@ export async function startLocalCluster(
 /** The first of `count` consecutive free ports. */
 async function consecutivePorts(count: number): Promise<number> {
   for (let tries = 0; tries < 50; tries++) {
-    const [first = 0] = await freePorts(1);
-    if (await areFree(first, count)) return first;
+    const ports = await freePorts(count);
+    const [first = 0] = ports;
+    if (ports.every((port, i) => port === first + i)) return first;
   }
   throw new Error(`no ${count} consecutive free ports on 127.0.0.1`);
-}
-
-async function areFree(first: number, count: number): Promise<boolean> {
-  for (let i = 0; i < count; i++) if (!(await isFree(first + i))) return false;
-  return true;
 }
