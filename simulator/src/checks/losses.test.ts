@@ -1,7 +1,8 @@
+import { must } from '@circlet/shared/assert.ts';
 import { emptyState } from '@circlet/shared/causality/key-state.ts';
 import { latin1 } from '@circlet/shared/codec/bytes.ts';
 import { sipKey } from '@circlet/shared/hash/siphash.ts';
-import { begun, switched } from '@circlet/shared/ring/change.ts';
+import { begun, finished, switched } from '@circlet/shared/ring/change.ts';
 import { found } from '@circlet/shared/ring/founding.ts';
 import { encodeTopology } from '@circlet/shared/ring/topology.ts';
 import { describe, expect, it } from 'vitest';
@@ -75,6 +76,13 @@ function written(...holders: readonly string[]) {
     clock,
     /** By no fault that anybody knows of. */
     vanish: (pod: string) => copies.diskOf(pod).rows.delete(NAME),
+    putBack: (pod: string) => losses.ofDisk(pod, () => void copies.diskOf(pod).rows.delete(NAME), true),
+    /** Of a coordinator that knows only of the founding, when c knows that d has its slot for good, or does not. */
+    acknowledge: (isKnownToC: boolean) => {
+      const ring = must(copies.topologies.newest, 'it is founded');
+      if (isKnownToC) copies.topologies.recorded('c', encodeTopology(finished(switched(filling))));
+      new Placement(copies, losses, options).acknowledged(KEY, record, { any: 2, owners: 0 }, 0, [ring]);
+    },
     lose: (pod: string) => losses.ofDisk(pod, () => void copies.diskOf(pod).rows.delete(NAME), false),
   };
 }
@@ -160,6 +168,35 @@ describe('a disk that is lost', () => {
     vanish('c');
     placement.dropped('d', KEY, HELD);
     expect(blamed.slice(1)).toEqual(['I10 d drops w, which no owner has']);
+  });
+});
+
+describe('a disk that is put back to before a write', () => {
+  it('is one owner less that shows it, though a hint for it has the write (seed 1016119)', () => {
+    const { record, hint, putBack } = written('a', 'b');
+    hint('c', 0b111);
+    putBack('a');
+    expect(record).toMatchObject({ okOwners: 1, copies: 2 });
+  });
+
+  it('excuses no strict read when it is no owner, or is found out', () => {
+    const { record, lose, putBack } = written('a', 'b', 'c');
+    putBack('d');
+    lose('a');
+    expect(record.okOwners).toBe(2);
+  });
+});
+
+describe('a write that two owners are to have when it is acknowledged (seed 1006577)', () => {
+  const short = ['I6 w is acknowledged with 1 copies of 2'];
+  it.each([
+    { how: 'may be with the heir of one that has dropped it', with: ['a', 'd'], isKnown: true, blames: [] },
+    { how: 'has to be with that heir', with: ['a'], isKnown: true, blames: short },
+    { how: 'has to be with one that knows of no heir', with: ['a', 'd'], isKnown: false, blames: short },
+  ])('$how', (each) => {
+    const { acknowledge, blamed } = written(...each.with);
+    acknowledge(each.isKnown);
+    expect(blamed).toEqual(each.blames);
   });
 });
 

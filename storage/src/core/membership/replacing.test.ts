@@ -1,6 +1,6 @@
 import { NO_BACKUPS } from '@circlet/shared/protocol/backup.ts';
 import type { Message } from '@circlet/shared/protocol/message.ts';
-import { decodeTopology, type Topology } from '@circlet/shared/ring/topology.ts';
+import { decodeTopology, RESTORED_DISK, type Topology } from '@circlet/shared/ring/topology.ts';
 import { Prng } from '@circlet/shared/prng.ts';
 import { describe, expect, it } from 'vitest';
 import { fill, keysOf, REPAIR, rowsOf } from '../anti-entropy/rows.case.ts';
@@ -11,6 +11,7 @@ import { type Net, type Pod, readyNet, storeWith } from '../pods.case.ts';
 import { lead, read } from '../requests.case.ts';
 import { topologyOf } from '../ring.case.ts';
 import type { Store } from '../store.ts';
+import { RestoredRows } from './restored-rows.ts';
 
 const ABC = topologyOf(['a', 'b', 'c']);
 const KEYS = keysOf(400);
@@ -101,6 +102,20 @@ describe('a member that comes back with an empty disk (rule 13)', () => {
     net.loses = () => false;
     net.run(60_000);
     expect(begun[0]).toBe(3);
+  });
+
+  it('nor is a restored one, whose backup would pass old rows off as of today (seed 1017448)', () => {
+    const net = withoutA();
+    net.loses = (_, to, message) => to === 'a' && isLedger(message);
+    const begun: string[] = [];
+    const store = new MemoryStore(RESTORED_DISK.padEnd(32, 'f'));
+    fill(store, KEYS);
+    const begin = () => void begun.push(RestoredRows.areIn(store, true) ? 'unsorted' : 'sorted');
+    net.start('a', { store, seed: 77, backups: { state: NO_BACKUPS, isDue: true, begin } });
+    net.run(20_000);
+    net.loses = () => false;
+    net.run(60_000);
+    expect(new Set(begun)).toEqual(new Set(['sorted']));
   });
 
   it('waits for every other owner: one of them may be the only one that has a write', () => {
