@@ -179,8 +179,9 @@ describe('a disk that is put back to before a write', () => {
     expect(record).toMatchObject({ okOwners: 1, copies: 2 });
   });
 
-  it('excuses no strict read when it is no owner, or is found out', () => {
-    const { record, lose, putBack } = written('a', 'b', 'c');
+  it('excuses no strict read when it never had it, is no owner, or is found out', () => {
+    const { record, lose, putBack } = written('a', 'b', 'd');
+    putBack('c');
     putBack('d');
     lose('a');
     expect(record.okOwners).toBe(2);

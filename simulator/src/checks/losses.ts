@@ -165,7 +165,9 @@ export class Losses {
     // A disk that went back to what it was votes as if nothing had been, and by its row alone, whatever hints wait for it. One that
     // knows of its damage does not vote.
     const votes = isVoterStill && this.copies.ownersOf(key).includes(pod);
-    const shown = closureOf(ledger, this.copies.rowOf(pod, key)?.state ?? emptyState);
+    const forgotten = closureOf(ledger, this.lostRows.get(`${pod}/${latin1(key)}`) ?? emptyState).removeAll(
+      closureOf(ledger, this.copies.rowOf(pod, key)?.state ?? emptyState),
+    );
     for (const record of ledger.writes) {
       const had = copiesOf(before, record);
       const has = left(record);
@@ -176,7 +178,7 @@ export class Losses {
           `${record.name} has ${slots} copies, and ${record.copies} were acknowledged`,
         );
       }
-      const isForgotten = votes && !shown.has(record.index);
+      const isForgotten = votes && forgotten.has(record.index);
       if (has === had && !isForgotten) continue;
       record.lostSince.copies += had - has;
       record.lostSince.owners += isForgotten ? 1 : 0;
