@@ -2,7 +2,8 @@ import { must } from '@circlet/shared/assert.ts';
 import type { FullKey } from '@circlet/shared/ring/key.ts';
 import { positionOf, vnodeOf } from '@circlet/shared/ring/position.ts';
 import { Clearing } from '@circlet/storage/core/membership/clearing.ts';
-import { afterEach, describe, expect, it, vi } from 'vitest';
+import { afterEach, describe, expect, it, onTestFinished, vi } from 'vitest';
+import { SqliteDisk } from '../disks/sqlite-disk.ts';
 import { keyNamed, Story } from '../story.ts';
 
 /**
@@ -259,3 +260,45 @@ it('a backup from after the last reap round brings back a write that only it has
   untilWhole(story);
   expect(story.found(story.get('q', { r: 3 })).values).toEqual(['V']);
 });
+
+it.each(['was put back', 'had its log cut'])(
+  'a backup made during a round undoes no delete, though its disk %s since it told what it had',
+  (how) => {
+    const disks = (id: string) => {
+      const disk = new SqliteDisk(id);
+      onTestFinished(() => disk.remove());
+      return disk;
+    };
+    const story = new Story({ seed: 1, ...options, storage: 3, disks });
+    const { world } = story;
+    const other = story.written(story.put('p', 'other', { key: deleted, w: 3 }));
+    story.written(story.remove('p', { key: deleted, context: other, w: 3 }));
+    const context = story.written(story.put('p', 'gone', { w: 3 }));
+    world.run(2_000);
+    const older = how === 'was put back' ? world.backup('n2') : undefined;
+    const called = world.tap({ kind: 'reapCall' }, 'watch');
+    expect(world.until(() => called.seen > 0, 400_000)).toBeDefined();
+    world.run(100);
+    story.written(story.remove('p', { context, w: 3 }));
+    const told = world.tap({ from: 'n2', kind: 'reapTold' }, 'watch');
+    const slow = world.tap({ from: 'n3', kind: 'reapTold' }, 'drop');
+    expect(world.until(() => told.seen > 0, 10_000)).toBeDefined();
+    world.run(1);
+    world.crash('n2');
+    // Five frames from the end: the delete goes, and the put stays.
+    if (older === undefined) world.changeDisk('n2', (disk) => void disk.flipLog?.(() => 0.6));
+    else world.replaceDisk('n2', older);
+    world.start('n2');
+    world.run(500);
+    expect([story.holds('n2'), world.newest?.reaped]).toEqual([['gone'], undefined]);
+    const backup = world.backedUp('n2');
+    world.crash('n2');
+    slow.stop();
+    untilReaped(story);
+    world.restore('n2', backup);
+    world.start('n2');
+    untilTakenBack(story, 'n2');
+    untilWhole(story);
+    expect(story.found(story.get('p', { r: 3 })).values).toEqual([]);
+  },
+);

@@ -4,6 +4,7 @@ import { bytes, id, type Infer, list, optional, struct, varint, word } from '@ci
 import type { SipKey } from '@circlet/shared/hash/siphash.ts';
 import { FULL_KEY_BYTES_MAX } from '@circlet/shared/protocol/limits.ts';
 import { decodeTopology } from '@circlet/shared/ring/topology.ts';
+import { lastRound } from '../reaping/memory.ts';
 import { OWES_NOTHING } from '../replica.ts';
 import { decodeRow, encodeRow, type Row, seal, stateOf } from '../row.ts';
 import { soleOf } from '@circlet/shared/causality/sole-mask.ts';
@@ -42,8 +43,7 @@ const piece = struct({
 export type Origin = Infer<typeof origin>;
 
 export function* piecesOf(store: Store): Generator<Piece, void> {
-  const document = store.readMeta('topology');
-  let from = document && decodeTopology(document);
+  let from = originNow(store);
   for (const table of TABLES) {
     let isAll = false;
     for (let after: Locator | undefined; !isAll; ) {
@@ -60,6 +60,18 @@ export function* piecesOf(store: Store): Generator<Piece, void> {
       isAll = part.isAll;
     }
   }
+}
+
+/**
+ * A round that has begun is behind the rows only if the store remembers its part in it. One that was put back, or whose log was cut,
+ * may have told of a delete that it has no more, and finds that out only when the round has ended.
+ */
+function originNow(store: Store): Origin | undefined {
+  const document = store.readMeta('topology');
+  if (document === undefined) return undefined;
+  const { incarnation, epoch, reaping } = decodeTopology(document);
+  const isBeforeRound = reaping !== undefined && lastRound(store) !== epoch;
+  return { incarnation, epoch: isBeforeRound ? epoch - 1 : epoch };
 }
 
 /**

@@ -22,7 +22,7 @@ export class ReapMemory {
   /** Before `ring` is adopted. Throws {@link StoreOutdated}. */
   check(before: Ring | undefined, ring: Ring): void {
     if (!this.isMemberOf(ring)) return;
-    const known = this.lastRound();
+    const known = lastRound(this.store);
     if (this.isMemberOf(before) && ring.topology.replicas > 1) {
       if (ring.lastCut > known)
         throw new StoreOutdated(
@@ -41,14 +41,15 @@ export class ReapMemory {
     this.store.writeMeta(RECORD, writer.finish());
   }
 
-  private lastRound(): number {
-    const record = this.store.readMeta(RECORD);
-    return record === undefined ? 0 : new Reader(record).varint();
-  }
-
   private isMemberOf(ring: Ring | undefined): boolean {
     return ring?.member(this.name)?.disk === this.store.disk;
   }
+}
+
+/** The epoch that began the last round of which the store remembers its part; 0 when there was none. */
+export function lastRound(store: Store): number {
+  const record = store.readMeta(RECORD);
+  return record === undefined ? 0 : new Reader(record).varint();
 }
 
 const RECORD = 'last-reap';
