@@ -179,6 +179,16 @@ describe('a disk that is put back to before a write', () => {
     expect(record).toMatchObject({ okOwners: 1, copies: 2 });
   });
 
+  it.each([
+    { with: ['a', 'b'], owners: 1 },
+    { with: ['a', 'b', 'c'], owners: 2 },
+  ])('leaves $owners that have to show it when $with had it, however often that happens', (each) => {
+    const { record, putBack } = written(...each.with);
+    putBack('a');
+    putBack('a');
+    expect(record.okOwners).toBe(each.owners);
+  });
+
   it('excuses no strict read when it never had it, is no owner, or is found out', () => {
     const { record, lose, putBack } = written('a', 'b', 'd');
     putBack('c');

@@ -165,9 +165,11 @@ export class Losses {
     // A disk that went back to what it was votes as if nothing had been, and by its row alone, whatever hints wait for it. One that
     // knows of its damage does not vote.
     const votes = isVoterStill && this.copies.ownersOf(key).includes(pod);
-    const forgotten = closureOf(ledger, this.lostRows.get(`${pod}/${latin1(key)}`) ?? emptyState).removeAll(
-      closureOf(ledger, this.copies.rowOf(pod, key)?.state ?? emptyState),
-    );
+    const shown = (owner: string) => closureOf(ledger, this.copies.rowOf(owner, key)?.state ?? emptyState);
+    const lost = this.lostRows.get(`${pod}/${latin1(key)}`) ?? emptyState;
+    const forgotten = closureOf(ledger, lost).removeAll(shown(pod));
+    // While slots move, who has it now is not who will be read.
+    const shownBy = this.copies.topologies.newest?.isMoving ? [] : this.copies.ownersOf(key).map(shown);
     for (const record of ledger.writes) {
       const had = copiesOf(before, record);
       const has = left(record);
@@ -192,8 +194,11 @@ export class Losses {
       // filled before the write came.
       const owed = Math.max(record.copies - (had - has), whole(record), 1);
       const copies = Math.min(record.promised, has, owed);
-      const owners = record.okOwners - (isForgotten ? 1 : 0);
-      ledger.weaken(record, { copies, owners: Math.max(0, owners), lost: copies === 0 });
+      const owners = Math.min(
+        record.okOwners,
+        Math.max(record.okOwners - (isForgotten ? 1 : 0), countOf(shownBy, record)),
+      );
+      ledger.weaken(record, { copies, owners, lost: copies === 0 });
     }
   }
 }
