@@ -315,10 +315,10 @@ export class StorageNode implements Machine<StorageEvent, StorageEffect>, Turn {
     return this.hints?.held ?? 0;
   }
 
-  /** Not of a disk that is being filled, or whose log was cut: its backup would take the place of an older one that has what it lacks. */
+  /** Not of a disk that is being filled: its backup would lack most, and take the place of an older one that has it. */
   private backUp(): void {
     if (this.ring === undefined || !this.readiness.ready || !this.succession.isWhole) return;
-    if (!this.replicas.mayLack) this.options.backups?.begin(this.ring.topology.epoch);
+    this.options.backups?.begin(this.ring.topology.epoch);
   }
 
   // ---- messages ----

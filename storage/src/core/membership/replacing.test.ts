@@ -118,16 +118,6 @@ describe('a member that comes back with an empty disk (rule 13)', () => {
     expect(new Set(begun)).toEqual(new Set(['sorted']));
   });
 
-  it('nor one whose log was cut short, before it has asked the others for what it had acknowledged', () => {
-    const net = withoutA();
-    const store = Object.assign(storeWith('a', ABC), { mayLack: true });
-    const lacked: boolean[] = [];
-    const begin = () => void lacked.push(store.mayLack);
-    net.start('a', { store, seed: 77, backups: { state: NO_BACKUPS, isDue: true, begin } });
-    net.run(150_000);
-    expect(new Set(lacked)).toEqual(new Set([false]));
-  });
-
   it('waits for every other owner: one of them may be the only one that has a write', () => {
     const net = withoutA();
     net.loses = (from, _, message) => from === 'c' && message.kind === 'refillTold';
