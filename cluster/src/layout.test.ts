@@ -56,3 +56,16 @@ it('pods that were added come up again, and found nothing', async () => {
   expect(layout.added[0]?.metricsPort).toBeGreaterThan(0);
   expect(initialMembers(layout)).toBe('storage-0=zone-0,storage-1=zone-1,storage-2=zone-2');
 });
+
+it('the port that a coordinator is to serve at is given to nobody else, though it is the next free one', async () => {
+  const { shape } = await plan();
+  const [last = 0] = await freePorts(1);
+  let port = last + 5;
+  while (!(await isFree(port))) port++;
+  const { nats, storage, coordinators } = await planLayout({ ...shape, port });
+  const others = [
+    ...nats.flatMap(({ ports }) => [ports.client, ports.route]),
+    ...[...storage, ...coordinators].map(({ metricsPort }) => metricsPort),
+  ];
+  expect(others).not.toContain(port);
+});

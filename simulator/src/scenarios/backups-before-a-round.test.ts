@@ -302,3 +302,32 @@ it.each(['was put back', 'had its log cut'])(
     expect(story.found(story.get('p', { r: 3 })).values).toEqual([]);
   },
 );
+
+it('a backup made during a round by a disk that had its part in it brings back a write that only it has', () => {
+  const story = new Story({ seed: 1, ...options, storage: 3 });
+  const { world } = story;
+  const context = story.written(story.put('p', 'gone', { w: 3 }));
+  story.written(story.remove('p', { context, w: 3 }));
+  const told = world.tap({ from: 'n2', kind: 'reapTold' }, 'watch');
+  const slow = world.tap({ from: 'n3', kind: 'reapTold' }, 'drop');
+  expect(world.until(() => told.seen > 0, 400_000)).toBeDefined();
+  world.run(100);
+  world.cut(['p', 'n2'], ['n1', 'n3']);
+  // Until the coordinator leads nothing through those whom it cannot reach.
+  world.run(5_000);
+  story.written(story.put('p', 'V', { w: 1 }));
+  expect(world.newest?.reaping).toBeDefined();
+  const backup = world.backedUp('n2');
+  world.crash('n2');
+  world.crash('p');
+  world.run(1_000);
+  world.heal();
+  slow.stop();
+  untilReaped(story);
+  expect([story.holds('n1'), story.holds('n3')]).toEqual([[], []]);
+  world.restore('n2', backup);
+  world.start('n2');
+  untilTakenBack(story, 'n2');
+  untilWhole(story);
+  expect(story.found(story.get('q', { r: 3 })).values).toEqual(['V']);
+});
