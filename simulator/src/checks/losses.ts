@@ -150,6 +150,27 @@ export class Losses {
     };
   }
 
+  /**
+   * The writes that the pod votes against though it had them, and those that each owner shows. A disk that went back to what it was
+   * votes as if nothing had been, and by its row alone, whatever hints wait for it. One that knows of its damage does not vote.
+   */
+  private votes(
+    ledger: KeyLedger,
+    key: Uint8Array,
+    pod: string,
+    isVoterStill: boolean,
+  ): { forgotten: Bits; shownBy: Bits[] } {
+    const owners = this.copies.ownersOf(key);
+    const shown = (owner: string) => closureOf(ledger, this.copies.rowOf(owner, key)?.state ?? emptyState);
+    const lost = this.lostRows.get(`${pod}/${latin1(key)}`) ?? emptyState;
+    const isVoter = isVoterStill && owners.includes(pod);
+    return {
+      forgotten: isVoter ? closureOf(ledger, lost).removeAll(shown(pod)) : new Bits(),
+      // While slots move, who has it now is not who will be read.
+      shownBy: this.copies.topologies.newest?.isMoving ? [] : owners.map(shown),
+    };
+  }
+
   private weaken(
     ledger: KeyLedger,
     before: Spread,
@@ -162,14 +183,7 @@ export class Losses {
     const left = this.paired(ledger, key, after, (second) => this.isRecent(second, key));
     const isFilling = this.copies.topologies.newest?.topology.move?.phase === 'filling';
     const whole = this.paired(ledger, key, after, () => isFilling);
-    // A disk that went back to what it was votes as if nothing had been, and by its row alone, whatever hints wait for it. One that
-    // knows of its damage does not vote.
-    const votes = isVoterStill && this.copies.ownersOf(key).includes(pod);
-    const shown = (owner: string) => closureOf(ledger, this.copies.rowOf(owner, key)?.state ?? emptyState);
-    const lost = this.lostRows.get(`${pod}/${latin1(key)}`) ?? emptyState;
-    const forgotten = closureOf(ledger, lost).removeAll(shown(pod));
-    // While slots move, who has it now is not who will be read.
-    const shownBy = this.copies.topologies.newest?.isMoving ? [] : this.copies.ownersOf(key).map(shown);
+    const { forgotten, shownBy } = this.votes(ledger, key, pod, isVoterStill);
     for (const record of ledger.writes) {
       const had = copiesOf(before, record);
       const has = left(record);
@@ -180,7 +194,7 @@ export class Losses {
           `${record.name} has ${slots} copies, and ${record.copies} were acknowledged`,
         );
       }
-      const isForgotten = votes && forgotten.has(record.index);
+      const isForgotten = forgotten.has(record.index);
       if (has === had && !isForgotten) continue;
       record.lostSince.copies += had - has;
       record.lostSince.owners += isForgotten ? 1 : 0;

@@ -106,6 +106,7 @@ describe('members that come and go (rule 10)', () => {
     expect(world.operator.change('n2', { verb: 'leave', names: ['n1', 'n5'] })).toBeUndefined();
     untilMoved(story, () => load.step());
     expect(names(story)).toEqual(['n2', 'n3', 'n4'].map((name) => `${name} active`));
+    expect(world.until(() => world.noticesOf('drained') === 2, 10_000)).toBeDefined();
     load.check();
   });
 

@@ -193,9 +193,9 @@ export class StorageNode implements Machine<StorageEvent, StorageEffect>, Turn {
     this.reaper.check(ring);
     this.store.writeMeta('topology', ring.bytes);
     this.actOn(ring, 'new');
-    // It was told to go, and has died since and forgotten it: with what it still has on its disk it could not come back either.
-    if (options.joins.isEager === true && before !== undefined && hasLeft(options.name, before, topology))
-      this.go();
+    // Whoever asked for it, an operator or a life of this pod that is forgotten: others have all that is on this disk, and with it
+    // the pod could not come back.
+    if (before !== undefined && hasLeft(options.name, before, topology)) this.go();
   }
 
   private go(): void {
