@@ -1,3 +1,5 @@
+import { existsSync } from 'node:fs';
+import { join } from 'node:path';
 import { must } from '@circlet/shared/assert.ts';
 import { afterAll, beforeAll, expect, it } from 'vitest';
 import { circlet, circletSays } from './circlet.case.ts';
@@ -125,12 +127,16 @@ it('one of five is drained: it leaves, ends by itself, and nothing is lost; one 
 }, 180_000);
 
 it('one of four leaves, though the bus and a coordinator die meanwhile, and what it had is with those who stay', async () => {
+  const pid = cluster.supervisor.pidOf('storage-0');
+  const store = join(must(cluster.layout.storage[0], 'there are three').dataDir, 'store.sqlite');
+  expect(existsSync(store)).toBe(true);
   await change({ verb: 'leave', names: ['storage-0'] }, async () => {
     for (const name of ['nats-0', 'coordinator-1']) await cluster.supervisor.kill(name);
     for (const name of ['nats-0', 'coordinator-1']) await cluster.supervisor.start(name);
   });
   expect(await members()).toEqual(['n4', 'storage-1', 'storage-2']);
-  await cluster.supervisor.kill('storage-0');
+  await until('it has ended', () => Promise.resolve(!cluster.supervisor.pids().includes(pid)));
+  expect(existsSync(store)).toBe(false);
   await expectAll();
 }, 180_000);
 

@@ -40,6 +40,11 @@ export function planText(plan: Plan): string {
   return movesText(plan) + plan.givenUp.map(lossText).join('') + plan.waitsFor.map(waitText).join('');
 }
 
+/** The plan is the last moment to learn that a disk will be emptied. */
+export function leaveText(name: string): string {
+  return `${printable(name)} removes its store and ends when the others have all that it had.\n`;
+}
+
 function lossText({ node, keys, bytes }: Plan['givenUp'][number]): string {
   const name = printable(node);
   const held =

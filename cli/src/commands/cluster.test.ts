@@ -111,6 +111,11 @@ describe('plan', () => {
     );
   });
 
+  test('says that who leaves removes its store', async () => {
+    answers = [answer(200, PLAN)];
+    expect((await run('plan', 'leave', 'n4')).stdout.toString()).toContain('n4 removes its store and ends');
+  });
+
   test('nothing moves', async () => {
     answers = [answer(200, { ...PLAN, transfers: [] })];
     expect((await run('plan', 'leave', 'n4')).stdout.toString()).toContain(

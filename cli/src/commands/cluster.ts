@@ -3,7 +3,7 @@ import type { AdminClient, Change, Plan } from '../client/admin.ts';
 import { changeFrom, type Verb, VERBS } from '../changes/change-words.ts';
 import { OPEN, untilChosen } from '../changes/chosen.ts';
 import { explainingChange } from '../changes/explain.ts';
-import { planText, secondsOf, secondsOfAll } from '../changes/plan-table.ts';
+import { leaveText, planText, secondsOf, secondsOfAll } from '../changes/plan-table.ts';
 import { watchMove } from '../changes/watch.ts';
 import { usageFailure } from '../failure.ts';
 import { quoted } from '../import/resume.ts';
@@ -48,8 +48,9 @@ function addPlan(cluster: Command): void {
     await withAdmin(options, async (client) => {
       const plan = await explainingChange('plan the change', client.plan(change));
       const commit = commitCommand(cluster, options, plan, verb, words);
+      const leaving = verb === 'leave' ? words.map(leaveText).join('') : '';
       if (options.o === 'json') await writeJson(documentOf(plan, commit));
-      else await writeData(`${planText(plan)}\nCommit it with:\n  ${commit}\n`);
+      else await writeData(`${planText(plan)}${leaving}\nCommit it with:\n  ${commit}\n`);
     });
   });
 }

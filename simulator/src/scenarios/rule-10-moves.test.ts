@@ -121,9 +121,8 @@ describe('members that come and go (rule 10)', () => {
     world.crash(first);
     world.run(5_000);
     expect(world.newest?.members).toHaveLength(5);
-    // The change goes on with the next life, the wish to end does not: it is told again.
+    // It has forgotten that it was told, and ends with the change all the same.
     world.start(first);
-    world.drain(first);
     const areGone = () => !world.isRunning('n1') && !world.isRunning('n5');
     for (let i = 0; !areGone(); i++) {
       load.step();
