@@ -160,6 +160,25 @@ describe('members that come and go while there is one copy of each key (rule 10)
   });
 
   // A bad stretch of the new disk, found by reads, when the old one is about to go.
+  it('a disk that was fenced keeps the only copies when another one of its name leaves', () => {
+    const story = new Story({ seed: 2, storage: 3, replicas: 1 });
+    const { world } = story;
+    world.addStorage('twin', 'n3');
+    world.crash('n3');
+    world.run(60_000);
+    world.start('twin');
+    const { disk } = world.store('twin');
+    const isTakenIn = () => world.newest?.members.some((of) => of.disk === disk && of.state === 'active');
+    expect(world.until(() => isTakenIn() === true, 120_000)).toBeDefined();
+    world.start('n3');
+    world.run(10_000);
+    expect(world.operator.change('n1', { verb: 'leave', names: ['n3'] })).toBeUndefined();
+    expect(world.until(() => !world.isRunning('twin'), 60_000)).toBeDefined();
+    world.run(30_000);
+    expect(world.node('n3').topology?.members).toHaveLength(2);
+    expect(world.noticesOf('drained')).toBe(1);
+  });
+
   it('the old owner does not drop rows that the new one is known to lack', () => {
     const many = Array.from({ length: 2_000 }, (_, i) => keyNamed(`k${i}`));
     const story = withNewcomers(many, 'n4');

@@ -188,7 +188,8 @@ export class StorageNode implements Machine<StorageEvent, StorageEffect>, Turn {
   /** Takes a topology for good: in the store with this turn's commit, in frames from then on. */
   private adopt(topology: Topology): void {
     const { options } = this;
-    const before = this.ring?.topology;
+    // A disk that was fenced has handed nothing over when another one of its name leaves.
+    const before = this.isMember ? this.ring?.topology : undefined;
     const ring = new Ring(topology, options.clusterKey);
     this.reaper.check(ring);
     this.store.writeMeta('topology', ring.bytes);
