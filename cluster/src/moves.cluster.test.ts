@@ -160,3 +160,16 @@ it('one that is dead for good is replaced by an empty one, which is filled from 
     return true;
   });
 }, 180_000);
+
+it('two of five leave at once, under a load: nothing is lost and hardly anything fails', async () => {
+  for (const name of ['n7', 'n8']) await cluster.supervisor.addStorage(name);
+  await change({ verb: 'join', names: ['n7', 'n8'] });
+  const before = [load.failed.length, load.asked] as const;
+  const names = ['n4', 'storage-1'];
+  const pids = names.map((name) => cluster.pid(name));
+  await change({ verb: 'leave', names });
+  await until('both have ended', () => Promise.resolve(!cluster.pids().some((pid) => pids.includes(pid))));
+  expect(await members()).toEqual(['n6', 'n7', 'n8']);
+  expectFew(...before);
+  await expectAll();
+}, 180_000);

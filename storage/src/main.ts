@@ -1,4 +1,4 @@
-import { existsSync, readdirSync, rmSync, writeFileSync } from 'node:fs';
+import { existsSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { connectNats } from '@circlet/shared/adapters/nats-transport.ts';
 import { readSecrets, SecretsError } from '@circlet/shared/adapters/secrets.ts';
@@ -11,10 +11,10 @@ import { createLogger, logNotice } from '@circlet/otel/log.ts';
 import { Telemetry } from '@circlet/otel/telemetry.ts';
 import { BackupUnusable } from './backup/manifest.ts';
 import { leftFileOf, restore, RESTORE_HELP } from './backup/restore-command.ts';
+import { depart, DEPARTED_FILE, hasDeparted } from './departure.ts';
 import { storageOptions } from './options.ts';
 import { StoragePod } from './pod.ts';
 import { StoreUnusable } from './sqlite/errors.ts';
-import { STORE_FILE } from './sqlite/sqlite-store.ts';
 import { VERSION } from './version.ts';
 
 /** The storage process: options, bus, pod, signals. */
@@ -44,9 +44,11 @@ async function main(): Promise<void> {
   const secrets = readSecrets(options.secretsFile);
   const founders = foundingConfig(options.cluster, options.initialMembers, options.vnodes, options.replicas);
   const isFounder = founders?.members.some(({ name }) => name === options.name) === true;
-  // The pods of a StatefulSet all have the same list, and those that came later are not on it.
-  const founding = isFounder || !options.joinsByItself ? founders : undefined;
   const logger = createLogger({ role: 'storage', name: options.name, level: options.logLevel });
+  const isFormer = isFounder && hasDeparted(options.dataDir);
+  if (isFormer) logger.warn({ toFoundAnewRemove: join(options.dataDir, DEPARTED_FILE) }, 'founder_has_left');
+  // The pods of a StatefulSet all have the same list, and those that came later are not on it.
+  const founding = !isFormer && (isFounder || !options.joinsByItself) ? founders : undefined;
   let hasLeft = false;
   const telemetry = new Telemetry();
   const transport = await connectNats({
@@ -120,7 +122,7 @@ async function main(): Promise<void> {
     await transport.quiesce();
     pod.stop();
     // Others have what it had, and it can only come back with an empty disk.
-    if (hasLeft) removeStore(options.dataDir);
+    if (hasLeft) depart(options.dataDir);
     if (hasLeft && existsSync(options.backupDir)) writeFileSync(leftFile, '');
     await transport.close();
     await sendLastSpans(LAST_SPANS_MS);
@@ -129,11 +131,6 @@ async function main(): Promise<void> {
   }, STOP_WITHIN_MS);
   drain = () => pod.drain();
   if (isToGo) drain();
-}
-
-/** With its log and whatever was set aside; nothing else that is in the directory. */
-function removeStore(dataDir: string): void {
-  for (const name of readdirSync(dataDir)) if (name.startsWith(STORE_FILE)) rmSync(join(dataDir, name));
 }
 
 /** That it answers is the check. */

@@ -1,4 +1,4 @@
-import type { Plan, Transfer } from '../client/admin.ts';
+import type { Change, Plan, Transfer } from '../client/admin.ts';
 import { formatDuration } from '../duration.ts';
 import { formatBytes, formatCount, plural, printable } from '../human.ts';
 import { type Column, formatTable } from '../table.ts';
@@ -41,8 +41,10 @@ export function planText(plan: Plan): string {
 }
 
 /** The plan is the last moment to learn that a disk will be emptied. */
-export function leaveText(name: string): string {
-  return `${printable(name)} removes its store and ends when the others have all that it had.\n`;
+export function leaveText(change: Change): string {
+  const ends = 'removes its store and ends when the others have all that it had.\n';
+  if (change.verb === 'replace') return `If it is up, ${change.names[0]} ${ends}`;
+  return change.verb === 'leave' ? change.names.map((name) => `${name} ${ends}`).join('') : '';
 }
 
 function lossText({ node, keys, bytes }: Plan['givenUp'][number]): string {

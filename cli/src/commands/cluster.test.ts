@@ -111,9 +111,14 @@ describe('plan', () => {
     );
   });
 
-  test('says that who leaves removes its store', async () => {
+  test.each([
+    ['leave', 'n3', 'n4'],
+    ['replace', 'n4', 'n5'],
+  ])('says who removes its store: %s', async (...words) => {
     answers = [answer(200, PLAN)];
-    expect((await run('plan', 'leave', 'n4')).stdout.toString()).toContain('n4 removes its store and ends');
+    const said = (await run('plan', ...words)).stdout.toString();
+    expect(said).toContain('n4 removes its store and ends');
+    expect(said).not.toContain('n5 removes');
   });
 
   test('nothing moves', async () => {

@@ -48,7 +48,7 @@ function addPlan(cluster: Command): void {
     await withAdmin(options, async (client) => {
       const plan = await explainingChange('plan the change', client.plan(change));
       const commit = commitCommand(cluster, options, plan, verb, words);
-      const leaving = verb === 'leave' ? words.map(leaveText).join('') : '';
+      const leaving = leaveText(change);
       if (options.o === 'json') await writeJson(documentOf(plan, commit));
       else await writeData(`${planText(plan)}${leaving}\nCommit it with:\n  ${commit}\n`);
     });
