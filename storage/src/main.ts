@@ -46,7 +46,7 @@ async function main(): Promise<void> {
   const isFounder = founders?.members.some(({ name }) => name === options.name) === true;
   const logger = createLogger({ role: 'storage', name: options.name, level: options.logLevel });
   const isFormer = isFounder && hasDeparted(options.dataDir);
-  if (isFormer) logger.warn({ toFoundAnewRemove: join(options.dataDir, DEPARTED_FILE) }, 'founder_has_left');
+  if (isFormer) logger.info({ toFoundAnewRemove: join(options.dataDir, DEPARTED_FILE) }, 'founder_has_left');
   // The pods of a StatefulSet all have the same list, and those that came later are not on it.
   const founding = !isFormer && (isFounder || !options.joinsByItself) ? founders : undefined;
   let hasLeft = false;

@@ -38,6 +38,27 @@ describe('a cluster is founded once, by all of its initial members (rule 12)', (
     expect(world.alarms).toEqual([]);
   });
 
+  it('and not again by its only founder, which lost its disk after others had joined', () => {
+    const story = new Story({ seed: 5, storage: 1 });
+    const { world } = story;
+    const names = ['n2', 'n3'];
+    for (const name of names) {
+      world.addStorage(name, name);
+      world.start(name);
+    }
+    world.run(3_000);
+    expect(world.operator.change('n1', { verb: 'join', names })).toBeUndefined();
+    const isWhole = () => world.newest?.members.filter(({ state }) => state === 'active').length === 3;
+    expect(world.until(() => isWhole() && world.newest?.move === undefined, 60_000)).toBeDefined();
+    world.run(5_000);
+    story.written(story.put('p', 'X', { w: 3 }));
+    world.crash('n1');
+    world.wipe('n1');
+    world.start('n1');
+    expect(world.until(() => story.row('n1') !== undefined, 120_000)).toBeDefined();
+    expect(world.node('n1').topology?.members).toHaveLength(3);
+  });
+
   it('and not again by two that lost their disks while the third is away', () => {
     const story = new Story({ seed: 4, storage: 3 });
     const { world, A, B, C } = story;

@@ -23,6 +23,7 @@ export interface BootstrapOptions {
 export class Bootstrap {
   private readonly options: BootstrapOptions;
   private founding: Founding | undefined;
+  private calls = 0;
 
   constructor(options: BootstrapOptions) {
     this.options = options;
@@ -43,11 +44,12 @@ export class Bootstrap {
   call(turn: Turn): Topology | undefined {
     const { founding } = this;
     turn.effects.push(send(EVERY_STORAGE, { kind: 'topologyAsk' }));
+    this.calls++;
     if (founding === undefined) return undefined;
     for (const other of founding.others) {
       turn.effects.push(toPeer(other, { kind: 'foundingCall', presence: founding.presence }));
     }
-    return founding.topology();
+    return this.founded(founding);
   }
 
   heard(
@@ -62,6 +64,14 @@ export class Bootstrap {
       turn.effects.push(notice('warn', 'founding_mismatch', { from: from.name, reason: verdict }));
     if (verdict !== 'forged' && kind === 'foundingCall')
       turn.effects.push(send(addressOf(from), { kind: 'foundingAnswer', presence: founding.presence }));
-    return founding.topology();
+    return this.founded(founding);
+  }
+
+  /** A sole founder waits for no signature, and would have founded before the members of its cluster could answer. */
+  private founded(founding: Founding): Topology | undefined {
+    return founding.others.length === 0 && this.calls <= CALLS_UNANSWERED ? undefined : founding.topology();
   }
 }
+
+/** About a second. */
+const CALLS_UNANSWERED = 5;

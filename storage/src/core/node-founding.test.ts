@@ -223,7 +223,7 @@ describe('a roster', () => {
     net.start('b', { founding: CONFIG, store: b });
     net.run(500);
     net.start('b', { founding: other, store: b });
-    net.run(500);
+    net.run(1500);
     expect(net.pod('b').epoch).toBe(1);
   });
 
