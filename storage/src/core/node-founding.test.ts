@@ -150,10 +150,12 @@ describe('three pods with empty stores', () => {
 describe('one pod that is the only initial member', () => {
   const alone = configOf('a');
 
-  it('founds its cluster as soon as the bus is up', () => {
+  it('founds its cluster when nobody has answered for a second', () => {
     const net = new Net();
     net.start('a', { founding: alone });
-    net.run(50);
+    net.run(500);
+    expect(epochs(net)).toEqual(['a 0']);
+    net.run(700);
     expect([epochs(net), ready(net)]).toEqual([['a 1'], ['a true']]);
     expect(documentOf(net.pod('a'))).toEqual(found(DIGEST_KEY, alone, [diskOf('a')]));
   });
@@ -166,6 +168,7 @@ describe('one pod that is the only initial member', () => {
     expect(net.messages('topologyAsk', 'a')).toEqual([]);
     net.run(3000);
     expect(net.messages('topologyAsk', 'a').length).toBeGreaterThan(0);
+    expect(documentOf(net.pod('a'))).toEqual(documentOf(net.pod('b')));
   });
 });
 
