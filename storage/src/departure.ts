@@ -1,6 +1,7 @@
-import { closeSync, existsSync, fsyncSync, openSync, readdirSync, rmSync, writeFileSync } from 'node:fs';
+import { existsSync, readdirSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { STORE_FILE } from './sqlite/sqlite-store.ts';
+import { syncDirectory } from './sync-directory.ts';
 
 /**
  * What stays in the data directory of a pod that has left. Only its store kept a founder from signing once more (protocol.md,
@@ -14,8 +15,6 @@ export const hasDeparted = (dataDir: string) => existsSync(join(dataDir, DEPARTE
 export function depart(dataDir: string): void {
   // Durable before the store goes: no crash leaves neither. Empty, as the disk may be full.
   writeFileSync(join(dataDir, DEPARTED_FILE), '', { flush: true });
-  const directory = openSync(dataDir, 'r');
-  fsyncSync(directory);
-  closeSync(directory);
+  syncDirectory(dataDir);
   for (const name of readdirSync(dataDir)) if (name.startsWith(STORE_FILE)) rmSync(join(dataDir, name));
 }

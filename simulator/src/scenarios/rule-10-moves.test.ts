@@ -110,6 +110,23 @@ describe('members that come and go (rule 10)', () => {
     load.check();
   });
 
+  it('one that dies right after it has left keeps its rows, and ends when it is drained', () => {
+    const story = new Story({ seed: 2, storage: 4 });
+    const { world } = story;
+    for (const key of keys) story.written(story.put('p', 'V', { key }));
+    world.run(5_000);
+    expect(world.operator.change('n1', { verb: 'leave', names: ['n4'] })).toBeUndefined();
+    expect(world.until(() => world.node('n4').topology?.members.length === 3, MOVE_MS_MAX)).toBeDefined();
+    world.run(50);
+    world.crash('n4');
+    world.start('n4');
+    world.run(60_000);
+    expect(world.isRunning('n4')).toBe(true);
+    expect(world.store('n4').count('rows')).toBeGreaterThan(0);
+    world.drain('n4');
+    expect(world.until(() => !world.isRunning('n4'), 10_000)).toBeDefined();
+  });
+
   it('two of five are drained at once, and one of them dies in the middle: they go one after the other, and end', () => {
     const story = new Story({ seed: 21, storage: 5 });
     const { world } = story;

@@ -159,7 +159,6 @@ describe('members that come and go while there is one copy of each key (rule 10)
     expect(values).toEqual(deleted.kind === 'failed' ? ['V'] : []);
   });
 
-  // A bad stretch of the new disk, found by reads, when the old one is about to go.
   it('a disk that was fenced keeps the only copies when another one of its name leaves', () => {
     const story = new Story({ seed: 2, storage: 3, replicas: 1 });
     const { world } = story;
@@ -179,6 +178,7 @@ describe('members that come and go while there is one copy of each key (rule 10)
     expect(world.noticesOf('drained')).toBe(1);
   });
 
+  // A bad stretch of the new disk, found by reads, when the old one is about to go.
   it('the old owner does not drop rows that the new one is known to lack', () => {
     const many = Array.from({ length: 2_000 }, (_, i) => keyNamed(`k${i}`));
     const story = withNewcomers(many, 'n4');

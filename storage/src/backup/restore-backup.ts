@@ -1,15 +1,5 @@
 import { randomBytes } from 'node:crypto';
-import {
-  closeSync,
-  existsSync,
-  fstatSync,
-  fsyncSync,
-  mkdirSync,
-  openSync,
-  readSync,
-  renameSync,
-  rmSync,
-} from 'node:fs';
+import { closeSync, existsSync, fstatSync, mkdirSync, openSync, readSync, renameSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { crc32 } from 'node:zlib';
 import { DecodeError } from '@circlet/shared/codec/bytes.ts';
@@ -22,6 +12,7 @@ import { noteOf } from '../sqlite/log-end.ts';
 import { markOf } from '../sqlite/set-aside.ts';
 import { SqliteStore, STORE_FILE } from '../sqlite/sqlite-store.ts';
 import { lockOf, StoreLock } from '../sqlite/store-lock.ts';
+import { syncDirectory } from '../sync-directory.ts';
 import { BackupUnusable, type Manifest, readManifest, ROWS_FILE } from './manifest.ts';
 import { HEADER_BYTES } from './write-backup.ts';
 
@@ -89,9 +80,7 @@ async function restored({ from, dataDir, clusterMark, clusterKey }: RestoreOptio
   for (const file of [noteOf(path), keptOf(path), markOf(path)]) rmSync(file, { force: true });
   renameSync(unfinished, path);
   remove();
-  const directory = openSync(dataDir, 'r');
-  fsyncSync(directory);
-  closeSync(directory);
+  syncDirectory(dataDir);
   return manifest;
 }
 
