@@ -193,6 +193,28 @@ test('batches stay under the limit of bytes', async () => {
   expect(fake.writes).toBe(20);
 });
 
+test('a batch that a proxy answers with 413 is halved until it fits, and later batches are halved at once', async () => {
+  const isTooLarge = ({ body }: { readonly body: Buffer }) => body.length > 50_000;
+  fake.trick = (request) =>
+    isTooLarge(request) ? { kind: 'answer', status: 413, body: 'large' } : undefined;
+  const lines = Array.from({ length: 48 }, (_, i) =>
+    JSON.stringify({ id: `p${i + 10}`, blob: 'x'.repeat(i === 47 ? 60_000 : 9_000) }),
+  );
+  const ran = await importFile(
+    input('big.ndjson', lines),
+    '--batch',
+    '16',
+    '--concurrency',
+    '1',
+    '-o',
+    'json',
+  );
+  expect(reportIn(ran)).toMatchObject({ stored: 47, failed: 1, failures: { http_413: 1 } });
+  expect(fake.writes).toBe(47);
+  // 16 records, 8 records, the last two records, and the last one, which is too large alone.
+  expect(fake.seen.filter(isTooLarge).map(({ method }) => method)).toEqual(['POST', 'POST', 'POST', 'PUT']);
+});
+
 test('failed records: counted, told, kept with their reason, and importable again', async () => {
   const big = JSON.stringify({ id: 'big', blob: 'x'.repeat(VALUE_BYTES_MAX) });
   const file = input('mixed.ndjson', ['{"id":"a"}', '{"id":', big, '{"name":"no key"}', '{"id":"b"}']);

@@ -1,5 +1,6 @@
 import type { CircletClient } from '../client/client.ts';
-import { CircletError } from '../client/errors.ts';
+import { CircletError, ProblemError } from '../client/errors.ts';
+import { operationBytes } from './batches.ts';
 import type { ImportRecord } from './record.ts';
 
 /** A record with the name of its write. */
@@ -46,9 +47,29 @@ export function senderFor(
     return results.map((result) => (result instanceof CircletError ? result : 'stored'));
   };
 
-  // One alone needs no batch, and one that is too large for a batch must not go in one.
-  return async (items) => {
+  /** The smallest batch that got a 413. A proxy may allow less than a coordinator does. */
+  let refusedBytes = Number.POSITIVE_INFINITY;
+
+  const send: Send = async (items) => {
     const [only] = items;
-    return items.length === 1 && only !== undefined ? [await putOne(only)] : await putBatch(items);
+    // One alone needs no batch, and one that is too large for a batch must not go in one.
+    if (items.length === 1 && only !== undefined) return [await putOne(only)];
+    const bytes = items.reduce(
+      (sum, { record }) => sum + operationBytes(bucket, record.key, record.value.length),
+      0,
+    );
+    if (bytes < refusedBytes) {
+      try {
+        return await putBatch(items);
+      } catch (error) {
+        if (!(error instanceof CircletError)) throw error;
+        if (!(error instanceof ProblemError && error.status === 413)) return items.map(() => error);
+        refusedBytes = Math.min(refusedBytes, bytes);
+      }
+    }
+    // One after the other, so that --concurrency holds.
+    const half = Math.ceil(items.length / 2);
+    return [...(await send(items.slice(0, half))), ...(await send(items.slice(half)))];
   };
+  return send;
 }
