@@ -3,6 +3,7 @@ import { once } from 'node:events';
 import { fileURLToPath } from 'node:url';
 import { Command } from 'commander';
 import { startLocalCluster } from '@circlet/cluster/local-cluster.ts';
+import { atExit } from '@circlet/shared/adapters/at-exit.ts';
 import { peakMiB } from './cpu.ts';
 import { Client, type Measured, measure } from './load.ts';
 
@@ -26,6 +27,7 @@ const { clients, keys, operations, valueBytes, rounds } = options;
 const nullServer = spawn(process.execPath, [fileURLToPath(new URL('null-server.ts', import.meta.url))], {
   stdio: ['ignore', 'pipe', 'inherit'],
 });
+atExit(() => nullServer.kill());
 const [banner] = (await once(nullServer.stdout, 'data')) as [Buffer];
 const cluster = await startLocalCluster({ storage: 3, coordinators: 1 });
 const ours = new Client(cluster.urls, clients);

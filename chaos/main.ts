@@ -5,6 +5,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { until } from '@circlet/cluster/http.case.ts';
+import { atExit } from '@circlet/shared/adapters/at-exit.ts';
 import { Prng } from '@circlet/shared/prng.ts';
 import { program } from 'commander';
 import { Faults, KINDS } from './faults.ts';
@@ -42,7 +43,7 @@ async function enter(): Promise<void> {
     env: { ...process.env, [INSIDE]: '1' },
     stdio: 'inherit',
   });
-  process.on('SIGINT', () => inside.kill('SIGKILL'));
+  atExit(() => inside.kill('SIGKILL'));
   const [status] = (await once(inside, 'exit')) as [number | null];
   process.exitCode = status ?? 1;
 }

@@ -1,14 +1,15 @@
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { existsSync } from 'node:fs';
-import { ensureNatsServer } from './ensure-nats.ts';
+import { atExit } from '@circlet/shared/adapters/at-exit.ts';
+import { ensurePrograms } from './ensure-programs.ts';
 
 /**
  * `npm test`: everything. Unit tests in parallel, then those with real processes one after the other, and beside them those that
  * hardly do anything but wait: what they say comes at the end.
  */
 try {
-  ensureNatsServer();
+  ensurePrograms();
 } catch (error) {
   process.stderr.write(`${error instanceof Error ? error.message : String(error)}\n`);
   process.exit(1);
@@ -30,6 +31,7 @@ async function passes(project: string, said?: Buffer[]): Promise<boolean> {
   const mayBeEmpty = given.some((path) => existsSync(path)) ? ['--passWithNoTests'] : [];
   const args = ['run', '--project', project, ...given, ...mayBeEmpty];
   const tests = spawn('vitest', args, { stdio: ['inherit', output, output] });
+  atExit(() => tests.kill('SIGINT'));
   for (const stream of [tests.stdout, tests.stderr]) stream?.on('data', (chunk: Buffer) => said?.push(chunk));
   const [status] = await once(tests, 'close');
   return status === 0;

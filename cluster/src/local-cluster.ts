@@ -1,6 +1,7 @@
-import { mkdirSync, mkdtempSync, rmSync } from 'node:fs';
+import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
+import { atExit } from '@circlet/shared/adapters/at-exit.ts';
 import { freePorts } from './free-ports.ts';
 import { type ClusterShape, type Layout, planLayout } from './layout.ts';
 import { findNatsServer, NATS_SERVER_MISSING } from './nats-server.ts';
@@ -25,7 +26,9 @@ export async function startLocalCluster(
   const natsServer = findNatsServer();
   if (natsServer === undefined) throw new Error(NATS_SERVER_MISSING);
   const dataDir = mkdtempSync(join(tmpdir(), 'circlet-'));
-  mkdirSync(dataDir, { recursive: true });
+  // A pod that was just killed can still complete the creation of a file.
+  const removeData = () => rmSync(dataDir, { recursive: true, force: true, maxRetries: 5 });
+  const cancelRemoval = atExit(removeData);
   const coordinators = shape.coordinators ?? 1;
   const port = await consecutivePorts(coordinators);
   const layout = await planLayout({
@@ -40,11 +43,7 @@ export async function startLocalCluster(
     ...shape,
   });
   const supervisor = new Supervisor(layout, natsServer);
-  const cleanUp = () => {
-    supervisor.killAll();
-    rmSync(dataDir, { recursive: true, force: true });
-  };
-  process.once('exit', cleanUp);
+  const cancelKill = atExit(() => supervisor.killAll());
   await supervisor.up();
   return {
     supervisor,
@@ -54,8 +53,9 @@ export async function startLocalCluster(
     pids: () => supervisor.pids(),
     down: async () => {
       await supervisor.down();
-      process.off('exit', cleanUp);
-      rmSync(dataDir, { recursive: true, force: true });
+      cancelKill();
+      removeData();
+      cancelRemoval();
     },
   };
 }

@@ -38,14 +38,19 @@ async function up(options: UpOptions): Promise<void> {
   const stop = () => {
     stopping ??= supervisor.down().then(() => process.exit(0));
   };
-  process.on('SIGINT', stop);
-  process.on('SIGTERM', stop);
+  // Pods have process groups of their own, so the SIGHUP of a closed terminal does not reach them either.
+  for (const signal of ['SIGINT', 'SIGTERM', 'SIGHUP'] as const) process.on(signal, stop);
   const control = await serveControl(dataDir, (command, name) =>
     command === 'add-storage' ? supervisor.addStorage(name) : supervisor[command](name),
   );
   control.unref();
-  await supervisor.up();
-  say('ready');
+  try {
+    await supervisor.up();
+  } catch (error) {
+    // Pods that a signal stopped while they were starting did not fail.
+    if (stopping === undefined) throw error;
+  }
+  if (stopping === undefined) say('ready');
 }
 
 const program = new Command('cluster').description('Run a Circlet cluster of real processes on this machine');

@@ -2,6 +2,7 @@ import { spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { fileURLToPath } from 'node:url';
 import { type LocalCluster, startLocalCluster } from '@circlet/cluster/local-cluster.ts';
+import { atExit } from '@circlet/shared/adapters/at-exit.ts';
 import { type CityRecord, cities } from './dataset.ts';
 
 /**
@@ -160,6 +161,8 @@ async function importAll(
     'json',
   ];
   const child = spawn(process.execPath, [CIRCLET, ...args], { stdio: ['pipe', 'pipe', 'inherit'] });
+  const cancelKill = atExit(() => child.kill('SIGKILL'));
+  child.once('exit', cancelKill);
   let report = '';
   child.stdout.setEncoding('utf8').on('data', (text: string) => {
     report += text;

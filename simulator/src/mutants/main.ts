@@ -2,6 +2,7 @@ import { execFile } from 'node:child_process';
 import { availableParallelism } from 'node:os';
 import { fileURLToPath } from 'node:url';
 import { parseArgs, promisify } from 'node:util';
+import { atExit } from '@circlet/shared/adapters/at-exit.ts';
 import { type Mutant, MUTANTS } from './mutants.ts';
 import type { Trial } from './trial.ts';
 
@@ -49,7 +50,8 @@ const say = (line: string) => process.stdout.write(`${line}\n`);
 
 async function trialOf(args: readonly string[], env: NodeJS.ProcessEnv = process.env): Promise<Trial> {
   const all = [...process.execArgv, ...args];
-  const { stdout } = await promisify(execFile)(process.execPath, all, { env, maxBuffer: 2 ** 26 });
+  const running = promisify(execFile)(process.execPath, all, { env, maxBuffer: 2 ** 26 });
+  const { stdout } = await running.finally(atExit(() => running.child.kill('SIGKILL')));
   return JSON.parse(stdout) as Trial;
 }
 
