@@ -23,6 +23,7 @@ export interface EmbeddedOptions {
   readonly version: string;
   /** Directory of the modules that merge concurrent values. */
   readonly reconcilers?: string;
+  readonly corsOrigins?: ApiOptions['corsOrigins'];
   /** Pages in HTML beside the API, by path. */
   readonly pages?: ApiOptions['pages'];
   /** That others listen and talk on too. */
@@ -49,6 +50,7 @@ export async function startEmbedded({
   adminPort,
   version,
   reconcilers = '',
+  corsOrigins,
   pages,
   bus = new MemoryBus(),
   notice,
@@ -103,6 +105,7 @@ export async function startEmbedded({
     port,
     connectionsMax: 4_096,
     reconcilers: modules,
+    corsOrigins,
     pages,
     notice: (noticed) => notice(coordinator, noticed),
   });

@@ -1,5 +1,7 @@
 import { resolve } from 'node:path';
-import { Command, Option } from 'commander';
+import { Command, InvalidArgumentError, Option } from 'commander';
+import { coordinatorOptions } from '@circlet/coordinator/options.ts';
+import { OptionError } from '@circlet/shared/options.ts';
 import { stopOnSignal } from '@circlet/shared/adapters/signals.ts';
 import { sendLastSpans } from '@circlet/otel/tracing.ts';
 import { createLogger, logNotice } from '@circlet/otel/log.ts';
@@ -21,6 +23,11 @@ const program = new Command('start')
   .option('--reconcilers <dir>', 'modules that merge concurrent values (docs/reconciliation.md)')
   .option('--traces', 'trace every request, and show the last ones at /traces')
   .addOption(
+    new Option('--cors-origins <origins>', 'origins of web pages that may call the API, separated by commas')
+      .env('CIRCLET_CORS_ORIGINS')
+      .argParser(origins),
+  )
+  .addOption(
     new Option('--log-level <level>', 'least severe level that is logged')
       .env('CIRCLET_LOG_LEVEL')
       .default('warn'),
@@ -32,10 +39,11 @@ interface StartOptions {
   readonly logLevel: string;
   readonly reconcilers?: string;
   readonly traces?: true;
+  readonly corsOrigins?: readonly string[];
 }
 
 async function main(): Promise<void> {
-  const { data, port, logLevel, reconcilers, traces } = program.parse().opts<StartOptions>();
+  const { data, port, logLevel, reconcilers, traces, corsOrigins } = program.parse().opts<StartOptions>();
   const dataDir = resolve(data);
   if (port !== 0 && !(await isFree(port))) {
     throw new Error(
@@ -55,6 +63,7 @@ async function main(): Promise<void> {
     adminPort: await adminPortFor(port),
     version: VERSION,
     ...(reconcilers === undefined ? {} : { reconcilers: resolve(reconcilers) }),
+    corsOrigins,
     pages: traced?.page === undefined ? {} : { '/traces': traced.page },
     notice: (pod, notice) => logNotice(logger.child({ node: pod }), notice),
     fatal: (error) => {
@@ -68,6 +77,14 @@ async function main(): Promise<void> {
     await sendLastSpans(LAST_SPANS_MS);
   }, STOP_WITHIN_MS);
   process.stdout.write(banner(await starting, dataDir, traced?.page !== undefined));
+}
+
+function origins(given: string): readonly string[] {
+  try {
+    return coordinatorOptions.corsOrigins.parse(given);
+  } catch (error) {
+    throw error instanceof OptionError ? new InvalidArgumentError(error.message) : error;
+  }
 }
 
 /** Any free one where the usual is taken: whoever asked for a port did not ask for two. */

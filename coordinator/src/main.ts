@@ -92,6 +92,7 @@ async function main(): Promise<void> {
     host: options.host,
     port: options.port,
     connectionsMax: options.connectionsMax,
+    corsOrigins: options.corsOrigins,
     reconcilers: modules,
     notice,
   });
@@ -117,11 +118,12 @@ const NO_ACCESS_FILE =
 type Options = OptionValues<typeof coordinatorOptions>;
 
 function guardedBy(options: Options, log: (notice: Notice) => void): { readonly gate: Gate; close(): void } {
-  const { oidcIssuer, oidcAudience, oidcRolesClaim } = options;
+  const { oidcIssuer, oidcAudience, oidcRolesClaim, oidcJwks: jwks } = options;
+  if (jwks !== '' && oidcIssuer === '') throw new OptionError('--oidc-jwks needs --oidc-issuer');
   const issuer =
     oidcIssuer === ''
       ? undefined
-      : new Oidc({ issuer: oidcIssuer, audience: oidcAudience, rolesClaim: oidcRolesClaim, log });
+      : new Oidc({ issuer: oidcIssuer, audience: oidcAudience, rolesClaim: oidcRolesClaim, jwks, log });
   const gate = new Gate({ monotonicMs: () => performance.now(), wallClockMs: Date.now, issuer });
   const watch = watchAccess(options.accessFile, log, (access) => gate.adopt(access));
   return { gate, close: () => watch.close() };

@@ -28,3 +28,29 @@ it.each(['8180', ':8180', '127.0.0.1', 'http://127.0.0.1:8180', '127.0.0.1:x', '
 it.each(['0.0.0.0', '::', '10.0.0.1', 'example.org'])('%s is not loopback', (host) => {
   expect(() => checkLoopback('admin-listen', host)).toThrow('--admin-listen: without credentials');
 });
+
+it('--cors-origins is a list of origins, and empty by default', () => {
+  const { fallback, parse } = coordinatorOptions.corsOrigins;
+  expect([fallback, parse('https://a.example.org, http://localhost:5173')]).toEqual([
+    [],
+    ['https://a.example.org', 'http://localhost:5173'],
+  ]);
+});
+
+it.each([
+  '*',
+  'null',
+  'example.org',
+  'https://example.org/',
+  'https://*.example.org',
+  'https://example.org:443',
+])('--cors-origins refuses %s, which no browser sends as an allowed origin', (origin) => {
+  expect(() => coordinatorOptions.corsOrigins.parse(origin)).toThrow('expected origins such as');
+});
+
+it('--oidc-jwks takes a file or HTTPS, and plain HTTP only on loopback', () => {
+  const { parse } = coordinatorOptions.oidcJwks;
+  const taken = ['/keys/jwks.json', 'https://example.org/keys', 'http://127.0.0.1:8000/keys'];
+  expect(taken.map(parse)).toEqual(taken);
+  expect(() => parse('http://127.example.org/keys')).toThrow(OptionError);
+});

@@ -1,8 +1,13 @@
 import { clusterOptions, metricsHost, podName } from '@circlet/shared/cluster-options.ts';
-import { integer, OptionError, text } from '@circlet/shared/options.ts';
+import { integer, OptionError, text, words } from '@circlet/shared/options.ts';
 import { SIBLINGS_DEFAULT_MAX, SIBLINGS_MAX } from '@circlet/shared/protocol/limits.ts';
 
 const MEBIBYTE = 1024 * 1024;
+
+const originList = words({
+  fallback: [],
+  help: 'Origins of web pages that may call the HTTP API (CORS), separated by commas, such as https://app.example.org.',
+});
 
 export const coordinatorOptions = {
   name: podName,
@@ -34,7 +39,17 @@ export const coordinatorOptions = {
     help: 'OpenID Connect provider whose JWTs are taken as well. Their roles have their rights in the access file.',
   }),
   oidcAudience: text({ fallback: 'circlet', help: 'Audience that these JWTs have to name.' }),
-  oidcRolesClaim: text({ fallback: 'groups', help: 'Claim of these JWTs that lists roles.' }),
+  oidcRolesClaim: text({
+    fallback: 'groups',
+    help: 'Claim of these JWTs that lists roles; a nested one as a dotted path, such as realm_access.roles.',
+  }),
+  oidcJwks: text({
+    pattern: /^(?!http:\/\/)|^http:\/\/(?:127(?:\.\d+){3}|localhost)[:/]/,
+    expected: 'a file, or a URL that begins with https://',
+    fallback: '',
+    help: "File or URL with the provider's public keys, for one whose discovery document cannot be fetched. Empty: discovery names them.",
+  }),
+  corsOrigins: { ...originList, parse: (given: string) => originList.parse(given).map(checkedOrigin) },
   tlsCertFile: text({
     fallback: '',
     help: 'File with the certificate of the HTTP API and the admin listener, and those that vouch for it. Empty: they are not encrypted.',
@@ -76,6 +91,15 @@ export const coordinatorOptions = {
     help: 'Concurrent values of one key before a write that would add another is answered 409. Repair is never limited.',
   }),
 } as const;
+
+/** Browsers send one spelling of an origin, so any other could never match. */
+function checkedOrigin(origin: string): string {
+  const url = URL.parse(origin);
+  if (url !== null && origin === `${url.protocol}//${url.host}` && !origin.includes('*')) return origin;
+  throw new OptionError(
+    'expected origins such as https://app.example.org: in lower case, without a path, a default port or a wildcard',
+  );
+}
 
 export interface ListenAddress {
   readonly host: string;

@@ -25,6 +25,8 @@ export interface ApiOptions {
   /** Undefined: anybody may do anything. */
   readonly gate?: Gate | undefined;
   readonly tls?: Tls | undefined;
+  /** Origins of web pages that may call the API. Default none. */
+  readonly corsOrigins?: readonly string[] | undefined;
   /** Pages in HTML beside the API, by path: of a cluster on somebody's own machine. */
   readonly pages?: Readonly<Record<string, () => string>> | undefined;
 }
@@ -46,6 +48,7 @@ export async function serveApi({
   notice,
   gate,
   tls,
+  corsOrigins,
   pages = {},
 }: ApiOptions): Promise<Api> {
   let isDraining = false;
@@ -64,6 +67,7 @@ export async function serveApi({
     tracer: processTracer(),
     figures: pod.figures,
     gate,
+    corsOrigins,
   });
   for (const [path, page] of Object.entries(pages))
     app.get(path, (c) => c.html(page(), 200, { ...PAGE_GUARDS, [TRACE_HEADER]: newTraceId() }));

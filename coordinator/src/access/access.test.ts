@@ -1,17 +1,13 @@
 import { hash } from 'node:crypto';
-import { createServer, type Server } from 'node:http';
-import type { AddressInfo } from 'node:net';
 import { mkdtempSync, renameSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import type { Notice } from '@circlet/shared/machine.ts';
-import { exportJWK, generateKeyPair, SignJWT } from 'jose';
-import { afterAll, beforeAll, describe, expect, it, onTestFinished, vi } from 'vitest';
+import { describe, expect, it } from 'vitest';
 import { type TestApp, testApp } from '../http/app.case.ts';
 import { type Access, AccessError, parseAccess, watchAccess } from './access-file.ts';
 import { Allowance } from './allowance.ts';
-import { Gate, type Issuer } from './gate.ts';
-import { Oidc } from './issuer.ts';
+import { Gate } from './gate.ts';
 import { Principal } from './principal.ts';
 
 const sha256 = (text: string) => hash('sha256', text, 'hex');
@@ -110,9 +106,9 @@ it('an allowance is for a second at most, and says how long to wait', () => {
   expect([allowance.take(99_000), allowance.take(99_000), allowance.take(99_000)]).toEqual([0, 0, 500]);
 });
 
-function guarded(issuer?: Issuer): TestApp {
+function guarded(): TestApp {
   const clock = { ms: 0 };
-  const gate = new Gate({ monotonicMs: () => clock.ms, wallClockMs: () => Date.now(), issuer });
+  const gate = new Gate({ monotonicMs: () => clock.ms, wallClockMs: () => Date.now() });
   gate.adopt(access());
   return testApp({ gate });
 }
@@ -229,112 +225,5 @@ describe('a coordinator with credentials', () => {
         body,
       });
     expect([(await put('w', 'a')).status, (await put('o', 'b')).status]).toEqual([204, 204]);
-  });
-});
-
-describe('an issuer of JWTs', () => {
-  let server: Server;
-  let issuer: string;
-  let privateKey: CryptoKey;
-  const log: Notice[] = [];
-
-  beforeAll(async () => {
-    const pair = await generateKeyPair('ES256');
-    privateKey = pair.privateKey;
-    const jwk = { ...(await exportJWK(pair.publicKey)), kid: 'k', alg: 'ES256' };
-    server = createServer((request, response) => {
-      const document = request.url === '/keys' ? { keys: [jwk] } : { jwks_uri: `${issuer}/keys` };
-      response.setHeader('content-type', 'application/json').end(JSON.stringify(document));
-    });
-    await new Promise<void>((resolve) => {
-      server.listen(0, '127.0.0.1', resolve);
-    });
-    issuer = `http://127.0.0.1:${(server.address() as AddressInfo).port}`;
-  });
-
-  afterAll(() => {
-    server.close();
-    server.closeAllConnections();
-  });
-
-  const options = () => ({
-    issuer,
-    audience: 'circlet',
-    rolesClaim: 'groups',
-    log: (notice: Notice) => log.push(notice),
-  });
-  const token = (claims: object, lives = '1h') =>
-    new SignJWT({ groups: ['analysts'], ...claims })
-      .setProtectedHeader({ alg: 'ES256', kid: 'k' })
-      .setIssuer(issuer)
-      .setAudience('circlet')
-      .setSubject('ann')
-      .setExpirationTime(lives)
-      .sign(privateKey);
-
-  it('vouches for roles, which the file gives rights', async () => {
-    const test = guarded(new Oidc(options()));
-    expect(await ask(test, await token({}), 'GET /v1/kv/carts/1')).toBe(404);
-    expect(await ask(test, await token({}), 'PUT /v1/kv/carts/1', 'v')).toBe(403);
-    expect(await ask(test, await token({ groups: ['others'] }), 'GET /v1/kv/carts/1')).toBe(403);
-  });
-
-  it('is not believed when the token has expired, is for others, or was changed', async () => {
-    const test = guarded(new Oidc(options()));
-    const good = await token({});
-    const [head, , signature] = good.split('.');
-    const forged = Buffer.from(JSON.stringify({ sub: 'ann', groups: ['analysts'] })).toString('base64url');
-    for (const bad of [
-      await token({}, '-1h'),
-      await token({ aud: 'x' }).then((t) => `${t}x`),
-      `${head}.${forged}.${signature}`,
-    ])
-      expect(await ask(test, bad, 'GET /v1/kv/carts/1')).toBe(401);
-  });
-
-  it('is believed while it is away, and is not asked about each forged token', async () => {
-    const test = guarded(new Oidc(options()));
-    expect(await ask(test, await token({}), 'GET /v1/kv/carts/1')).toBe(404);
-    const asked = vi.spyOn(globalThis, 'fetch').mockRejectedValue(new Error('away'));
-    // Past the time for which an unknown key is not looked for again.
-    const now = Date.now();
-    const clock = vi.spyOn(Date, 'now').mockReturnValue(now + 60_000);
-    try {
-      const unknown = Buffer.from('{"alg":"ES256","kid":"zz"}').toString('base64url');
-      for (let i = 0; i < 20; i++)
-        expect(await ask(test, `${unknown}.e30.eA`, 'GET /v1/kv/carts/1')).toBe(401);
-      expect(asked).toHaveBeenCalledTimes(1);
-      expect(await ask(test, await token({ jti: 'another' }), 'GET /v1/kv/carts/1')).toBe(404);
-    } finally {
-      asked.mockRestore();
-      clock.mockRestore();
-    }
-  });
-
-  it.each([
-    ['has withdrawn its key', () => Response.json({ keys: [] }), 401],
-    ['is away', () => new Response('', { status: 503 }), 404],
-  ])('is asked again after minutes, when it %s', async (_, answer, status) => {
-    onTestFinished(() => void vi.restoreAllMocks());
-    const test = guarded(new Oidc(options()));
-    const jwt = await token({});
-    expect(await ask(test, jwt, 'GET /v1/kv/carts/1')).toBe(404);
-    vi.spyOn(globalThis, 'fetch').mockResolvedValue(answer());
-    const laterMs = Date.now() + 6 * 60_000;
-    vi.spyOn(Date, 'now').mockReturnValue(laterMs);
-    const atOnce = [1, 2].map((key) => ask(test, jwt, `GET /v1/kv/carts/${key}`));
-    expect(await Promise.all(atOnce)).toEqual([status, status]);
-  });
-
-  it('that answers with a web page vouches for nobody', async () => {
-    onTestFinished(() => void vi.restoreAllMocks());
-    vi.spyOn(globalThis, 'fetch').mockResolvedValue(new Response('<html>'));
-    expect(await ask(guarded(new Oidc(options())), 'a.b.c', 'GET /v1/kv/carts/1')).toBe(401);
-  });
-
-  it('that cannot be reached vouches for nobody, and is told to operators', async () => {
-    const test = guarded(new Oidc({ ...options(), issuer: 'http://127.0.0.1:1' }));
-    expect(await ask(test, await token({}), 'GET /v1/kv/carts/1')).toBe(401);
-    expect(log.map(({ event }) => event)).toContain('issuer_unreachable');
   });
 });

@@ -4,17 +4,22 @@ import type { Access, Entitled } from './access-file.ts';
 import { Allowance } from './allowance.ts';
 import { Principal, SUBJECT } from './principal.ts';
 
-/** Vouches for the bearer of a JWT: its subject, and the roles that it claims. Undefined when it is not valid. */
+/** Verifies a JWT. `isRole` says which role names have rights here. */
 export interface Issuer {
-  verify(token: string): Promise<Vouched | undefined>;
+  verify(token: string, isRole: (name: string) => boolean): Promise<Verdict>;
 }
 
-export interface Vouched {
-  readonly subject: string;
-  readonly roles: readonly string[];
-  /** Until when, milliseconds since 1970. */
-  readonly untilMs: number;
-}
+export type Verdict =
+  | {
+      readonly kind: 'valid';
+      readonly subject: string;
+      readonly roles: readonly string[];
+      /** Until when, milliseconds since 1970. */
+      readonly untilMs: number;
+    }
+  | { readonly kind: 'invalid' | 'no_role' }
+  /** The provider's keys cannot be fetched, so the token may well be valid. */
+  | { readonly kind: 'unavailable'; readonly retryAfterMs: number };
 
 export interface GateOptions {
   readonly monotonicMs: () => number;
@@ -51,9 +56,9 @@ export class Gate {
     this.allowances = new Map();
   }
 
-  /** Throws Refused: 401 without valid credentials, 403 when they are good for nothing here, 429 when they were used too often. */
+  /** Throws Refused: 401 without valid credentials, 403 when they are good for nothing here, 429 when they were used too often, 503 when they cannot be checked. */
   admit(authorization: string | undefined): Principal | Promise<Principal> {
-    const [, token] = /^Bearer ([\x21-\x7e]{1,8192})$/i.exec(authorization ?? '') ?? [];
+    const [, token] = /^Bearer ([\x21-\x7e]+)$/i.exec(authorization ?? '') ?? [];
     if (token === undefined) throw new Refused(NO_CREDENTIALS);
     const id = hash('sha256', token, 'hex');
     const known = this.tokens.get(id) ?? this.vouched.get(id);
@@ -63,9 +68,12 @@ export class Gate {
   }
 
   private async vouchedFor(issuer: Issuer, id: string, token: string): Promise<Principal> {
-    const vouched = await issuer.verify(token);
-    if (vouched === undefined) throw new Refused(BAD_CREDENTIALS);
+    const vouched = await issuer.verify(token, (name) => this.roles.has(name));
+    if (vouched.kind === 'unavailable')
+      throw new Refused({ ...NO_ISSUER, retryAfterMs: vouched.retryAfterMs });
+    if (vouched.kind !== 'valid') throw new Refused(vouched.kind === 'invalid' ? BAD_CREDENTIALS : NO_ROLE);
     const roles = vouched.roles.flatMap((role) => this.roles.get(role) ?? []);
+    // The access file may have changed during the verification.
     if (roles.length === 0) throw new Refused(NO_ROLE);
     const entitled = entitlement(`${SUBJECT}${vouched.subject}`, roles, vouched.untilMs);
     remember(this.vouched, id, entitled);
@@ -120,6 +128,11 @@ const BAD_CREDENTIALS: Problem = {
   code: 'unauthorized',
   reason: 'invalid',
   detail: 'The token is not known here, or has expired. Whoever runs the cluster gives out new ones.',
+};
+const NO_ISSUER: Problem = {
+  code: 'issuer_unavailable',
+  detail:
+    "The token cannot be checked, because this coordinator cannot fetch the identity provider's keys. Try again after the time in Retry-After.",
 };
 const TOO_OFTEN: Problem = {
   code: 'overloaded',

@@ -1,121 +1,83 @@
-import type { Notice } from '@circlet/shared/machine.ts';
-import { createRemoteJWKSet, customFetch, errors, jwtVerify } from 'jose';
-import type { Issuer, Vouched } from './gate.ts';
+import { decodeJwt, errors, jwtVerify } from 'jose';
+import { isDistributed, rolesIn } from './claims.ts';
+import type { Issuer, Verdict } from './gate.ts';
+import { FETCH_GAP_MS, FRESH_MS, type KeySet, ProviderKeys, type ProviderOptions } from './provider-keys.ts';
 
-/** An OpenID Connect provider: its keys are found by its configuration document, and fetched again when it uses a new one. */
-export interface OidcOptions {
-  readonly issuer: string;
+/** Verifies the JWTs of an OpenID Connect provider. Each refusal is logged with the claim that failed, and nothing of the token. */
+export interface OidcOptions extends ProviderOptions {
   readonly audience: string;
-  /** The claim that lists roles, such as `groups`. */
+  /** The claim that lists roles, such as `groups` or `realm_access.roles`. */
   readonly rolesClaim: string;
-  readonly log: (notice: Notice) => void;
 }
 
-const FETCH_MS_MAX = 5_000;
-/** A provider that did not answer is not asked again for so long, however many tokens come that it would have to be asked about. */
-const AGAIN_MS = 30_000;
-/** For so long its keys are good while it is away. */
-const KEYS_MS = 24 * 3_600_000;
-/** While it is there, a key that it has withdrawn is believed for so long, and so is a token that was checked with it. */
-const FRESH_MS = 5 * 60_000;
 const CLOCK_SECONDS_OFF = 30;
-
-class Unreachable extends Error {
-  override name = 'Unreachable';
-}
+const UNAVAILABLE: Verdict = { kind: 'unavailable', retryAfterMs: FETCH_GAP_MS };
 
 export class Oidc implements Issuer {
   private readonly options: OidcOptions;
-  private keys: Promise<ReturnType<typeof createRemoteJWKSet>> | undefined;
-  private againMs = 0;
-  private freshUntilMs = 0;
-  private reloaded: Promise<void> | undefined;
+  private readonly keys: ProviderKeys;
 
   constructor(options: OidcOptions) {
     this.options = options;
+    this.keys = new ProviderKeys(options);
   }
 
-  async verify(token: string): Promise<Vouched | undefined> {
-    const { issuer, audience, rolesClaim } = this.options;
+  async verify(token: string, isRole: (name: string) => boolean): Promise<Verdict> {
     try {
-      const { payload } = await jwtVerify(token, await this.freshKeys(), {
-        issuer,
-        audience,
-        clockTolerance: CLOCK_SECONDS_OFF,
-        requiredClaims: ['sub', 'exp'],
-      });
-      const { sub = '', exp = 0, [rolesClaim]: roles } = payload;
-      return {
-        subject: sub,
-        roles: namesIn(roles, rolesClaim),
-        untilMs: Math.min(exp * 1000, Date.now() + FRESH_MS),
-      };
-    } catch (error) {
-      // Whose token is not valid hears no more than that. That the provider cannot be asked has been told to operators.
-      if (isExpected(error)) return undefined;
-      throw error;
-    }
-  }
-
-  private async freshKeys(): Promise<ReturnType<typeof createRemoteJWKSet>> {
-    const keys = await (this.keys ??= this.discover());
-    if (Date.now() >= this.freshUntilMs) {
-      this.freshUntilMs = Date.now() + FRESH_MS;
-      this.reloaded = keys.reload().catch((error: unknown) => {
-        // Those that there are stay good while it is away.
-        if (!isExpected(error)) throw error;
-      });
-    }
-    await this.reloaded;
-    return keys;
-  }
-
-  private async discover(): Promise<ReturnType<typeof createRemoteJWKSet>> {
-    try {
-      const base = this.options.issuer.replace(/\/$/, '');
-      const document = (await this.ask(`${base}/.well-known/openid-configuration`)) as {
-        readonly jwks_uri?: unknown;
-      } | null;
-      const keysAt = document?.jwks_uri;
-      if (
-        typeof keysAt !== 'string' ||
-        !URL.canParse(keysAt) ||
-        (base.startsWith('https:') && !keysAt.startsWith('https:'))
-      )
-        throw this.unreachable('it names no jwks_uri in https');
-      return createRemoteJWKSet(new URL(keysAt), {
-        cacheMaxAge: KEYS_MS,
-        timeoutDuration: FETCH_MS_MAX,
-        [customFetch]: async (url) => Response.json(await this.ask(url)),
+      const { iss = '' } = decodeJwt(token);
+      const keys = await this.keys.current();
+      if (keys === undefined) return UNAVAILABLE;
+      // Before the signature: a token of another provider has an unknown key too, but that is not its mistake.
+      if (!keys.issuers.includes(iss))
+        return this.refuse('invalid', 'iss', 'mismatch', keys.issuers.join(' '));
+      return await this.verifyWith(keys, token, isRole).catch(async (error: unknown) => {
+        if (!(error instanceof errors.JWKSNoMatchingKey)) throw error;
+        const newer = await this.keys.fetched();
+        return newer === undefined ? UNAVAILABLE : await this.verifyWith(newer, token, isRole);
       });
     } catch (error) {
-      this.keys = undefined;
-      throw error;
+      if (!(error instanceof errors.JOSEError)) throw error;
+      const [claim, reason] = flawOf(error);
+      return this.refuse('invalid', claim, reason, claim === 'aud' ? this.options.audience : undefined);
     }
   }
 
-  private async ask(url: string): Promise<unknown> {
-    if (performance.now() < this.againMs) throw new Unreachable('asked a moment ago');
-    try {
-      const answer = await fetch(url, { signal: AbortSignal.timeout(FETCH_MS_MAX), redirect: 'manual' });
-      if (answer.ok) return await answer.json();
-      throw new Error(`it answers ${answer.status}`);
-    } catch (error) {
-      throw this.unreachable(error instanceof Error ? error.message : String(error));
-    }
+  private async verifyWith(keys: KeySet, token: string, isRole: (name: string) => boolean): Promise<Verdict> {
+    const { audience, rolesClaim } = this.options;
+    const { payload } = await jwtVerify(token, keys.find, {
+      issuer: [...keys.issuers],
+      audience,
+      clockTolerance: CLOCK_SECONDS_OFF,
+      requiredClaims: ['sub', 'exp'],
+    });
+    const roles = rolesIn(payload, rolesClaim)?.filter(isRole);
+    if (roles === undefined)
+      return this.refuse(
+        'no_role',
+        rolesClaim,
+        isDistributed(payload, rolesClaim) ? 'distributed' : 'missing',
+      );
+    if (roles.length === 0) return this.refuse('no_role', rolesClaim, 'no_known_role');
+    const { sub: subject = '', exp = 0 } = payload;
+    return { kind: 'valid', subject, roles, untilMs: Math.min(exp * 1000, Date.now() + FRESH_MS) };
   }
 
-  private unreachable(reason: string): Unreachable {
-    this.againMs = performance.now() + AGAIN_MS;
-    this.options.log({ level: 'warn', event: 'issuer_unreachable', fields: { reason } });
-    return new Unreachable(reason);
+  private refuse(kind: 'invalid' | 'no_role', claim: string, reason: string, expected?: string): Verdict {
+    const fields = { claim, reason, ...(expected === undefined ? {} : { expected }) };
+    this.options.log({ level: 'info', event: 'token_refused', fields });
+    return { kind };
   }
 }
 
-const isExpected = (error: unknown) => error instanceof errors.JOSEError || error instanceof Unreachable;
-
-/** A list of names, or one; `scope` is a string of several. */
-function namesIn(claim: unknown, of: string): readonly string[] {
-  if (typeof claim === 'string') return of === 'scope' ? claim.split(' ') : [claim];
-  return Array.isArray(claim) ? claim.filter((name): name is string => typeof name === 'string') : [];
+function flawOf(error: errors.JOSEError): readonly [claim: string, reason: string] {
+  if (error instanceof errors.JWTExpired) return [error.claim, 'expired'];
+  if (error instanceof errors.JWTClaimValidationFailed) {
+    if (error.reason !== 'check_failed') return [error.claim, error.reason];
+    return [error.claim, error.claim === 'nbf' ? 'not_yet_valid' : 'mismatch'];
+  }
+  if (error instanceof errors.JWKSNoMatchingKey) return ['kid', 'unknown_key'];
+  if (error instanceof errors.JWKSMultipleMatchingKeys) return ['kid', 'ambiguous'];
+  if (error instanceof errors.JWSSignatureVerificationFailed) return ['signature', 'mismatch'];
+  if (error instanceof errors.JOSENotSupported) return ['alg', 'unsupported'];
+  return ['token', 'malformed'];
 }

@@ -12,6 +12,7 @@ import { Batch } from './batch.ts';
 import { BucketProperties } from './bucket-properties.ts';
 import { Cluster } from './cluster.ts';
 import { ContextTokens } from './context-token.ts';
+import { Cors } from './cors.ts';
 import { Health, healthReply } from './health.ts';
 import { isOfBucket, Keys } from './keys.ts';
 import { DEFAULT_HTTP_LIMITS, type HttpLimits } from './limits.ts';
@@ -46,6 +47,8 @@ export interface AppOptions {
   readonly reconcilers?: Reconcilers;
   /** Undefined: anybody may do anything. */
   readonly gate?: Pick<Gate, 'admit'> | undefined;
+  /** Origins of web pages that may call the API. Default none. */
+  readonly corsOrigins?: readonly string[] | undefined;
   /** Undefined when this process traces nothing. */
   readonly tracer?: Tracer | undefined;
   readonly figures?: RequestFigures | undefined;
@@ -55,6 +58,7 @@ export function createApp(options: AppOptions): App {
   const reporter = new ProblemReporter(options);
   const limits = { ...DEFAULT_HTTP_LIMITS, ...options.limits };
   assert(limits.valueBytes <= VALUE_BYTES_MAX, 'a value fits a frame');
+  const { corsOrigins = [] } = options;
   return mount({
     routes: ROUTES,
     handlers: handlersOf(options, limits, reporter),
@@ -63,6 +67,7 @@ export function createApp(options: AppOptions): App {
     draining: options.draining,
     tracer: options.tracer,
     gate: options.gate,
+    cors: corsOrigins.length === 0 ? undefined : new Cors(corsOrigins),
     watch: options.figures && servedInto(options.figures, options.monotonicMs),
   });
 }

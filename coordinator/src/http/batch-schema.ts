@@ -73,6 +73,7 @@ export const keysSchema = z
     cursor: z.string().nullable().describe('For the next page; null behind the last one.'),
     complete: z.boolean().describe('Whether enough owners of every key were asked.'),
     missing: z.array(z.int()).describe('The vnodes of which too few were.'),
+    warning: z.string().optional().describe('For people: `prefix` had a bare `+`, which was read as a plus.'),
   })
   .meta({ id: 'Keys' });
 

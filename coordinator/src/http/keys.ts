@@ -18,6 +18,7 @@ import { NOT_READY, type Problem, Refused } from './problems.ts';
 import { invalidParameter } from './query.ts';
 import { type ListParams, listParams } from './quorum-params.ts';
 import { freshReply, type Reply } from './reply.ts';
+import { prefixWarning } from './warnings.ts';
 
 const PREFIX = '/v1/kv/';
 
@@ -58,7 +59,7 @@ export class Keys {
     if (params.values) call.principal.demand('read', name);
     const page = new Page(this.options, bucket, params);
     await page.fill();
-    return freshReply(200, page.answer);
+    return freshReply(200, { ...page.answer, warning: prefixWarning(call.query) });
   }
 }
 

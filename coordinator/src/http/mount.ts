@@ -3,6 +3,7 @@ import { serving, type Tracer } from '@circlet/otel/tracing.ts';
 import { type Context, Hono } from 'hono';
 import { type Bindings, type Call, callOf, routedPath } from './call.ts';
 import type { Gate } from '../access/gate.ts';
+import type { Cors } from './cors.ts';
 import type { ProblemReporter } from './problem-reporter.ts';
 import { type Handled, type Problem, problemOf, Refused } from './problems.ts';
 import { toResponse } from './reply.ts';
@@ -31,6 +32,8 @@ export interface MountOptions<Id extends string> {
   readonly watch?: Watch | undefined;
   /** Undefined: anybody may do anything. */
   readonly gate?: Pick<Gate, 'admit'> | undefined;
+  /** Undefined: no web page of another origin may call. */
+  readonly cors?: Cors | undefined;
 }
 
 /** Is told of each answer how long it took. */
@@ -51,6 +54,7 @@ export function mount<Id extends string>({
   tracer,
   watch,
   gate,
+  cors,
 }: MountOptions<Id>): App {
   const spans = tracer && new ServerSpans(tracer);
   const app: App = new Hono({
@@ -84,7 +88,8 @@ export function mount<Id extends string>({
         : handled;
     if (span !== undefined) spans?.end(span, reply.status, problem?.code);
     watch?.served(route?.id ?? 'none', reply.status, watch.nowMs() - beganMs);
-    const headers = { ...reply.headers, [TRACE_HEADER]: call.traceId };
+    const own = { ...reply.headers, [TRACE_HEADER]: call.traceId };
+    const headers = cors?.share(call, own) ?? own;
     return toResponse({ ...reply, headers }, call.method === 'HEAD', draining());
   };
 
@@ -94,14 +99,20 @@ export function mount<Id extends string>({
     if (method === 'HEAD') continue;
     app.on(method, patternOf(route), (c) => serve(c, route, handler));
   }
-  app.notFound((c) => serve(c, undefined, (call) => unrouted(call.path, routes)));
+  app.notFound((c) =>
+    serve(c, undefined, (call) => cors?.preflight(call, routes) ?? unrouted(call.path, routes)),
+  );
   return app;
 }
 
 function problemFrom(error: unknown, { method, traceId }: Call, reporter: ProblemReporter): Problem {
-  if (error instanceof Refused) return error.problem;
-  reporter.alarm('http_handler_failed', error, traceId);
   const isRead = method === 'GET' || method === 'HEAD';
+  if (error instanceof Refused) {
+    const { problem } = error;
+    // The gate does not know the method, and every 5xx to a write states its outcome.
+    return problem.code === 'issuer_unavailable' && !isRead ? { ...problem, outcome: 'none' } : problem;
+  }
+  reporter.alarm('http_handler_failed', error, traceId);
   return problemOf({ code: 'internal', outcome: undefined }, isRead ? 'get' : 'write');
 }
 

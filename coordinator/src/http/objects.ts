@@ -25,6 +25,7 @@ import { type ObjectParams, objectParams, type Preset } from './quorum-params.ts
 import type { HeaderFields, Reply } from './reply.ts';
 import type { Part, Representation } from './representation.ts';
 import { siblingJson } from './sibling-json.ts';
+import { metaWarning, WARNING_HEADER } from './warnings.ts';
 import { checkedIdempotencyKey } from './write-id.ts';
 
 /** `/v1/kv/{bucket}/{key}`: the checks in the order in which they cost, then one request, then its answer as HTTP. */
@@ -79,7 +80,7 @@ export class Objects {
     if (isTimed) this.options.clock.check();
     const replaces = replacedByPut(isOverwritten, head);
     const result = await this.options.requests.write({ ...head, method: 'PUT', body, ...lives, replaces });
-    return explained(call, head.accounts, this.answer(call, result));
+    return warned(metaWarning(meta), explained(call, head.accounts, this.answer(call, result)));
   }
 
   async delete(call: Call): Promise<Handled> {
@@ -166,6 +167,11 @@ function explained(call: Call, accounts: readonly Account[] | undefined, handled
   if (accounts === undefined) return handled;
   const text = JSON.stringify(explanationOf(call.traceId, accounts));
   return { ...handled, headers: { ...handled.headers, [EXPLAIN_HEADER]: text } };
+}
+
+function warned(warning: string | undefined, handled: Handled): Handled {
+  if (warning === undefined) return handled;
+  return { ...handled, headers: { ...handled.headers, [WARNING_HEADER]: warning } };
 }
 
 function demand({ principal }: Call, right: Right, key: FullKey): void {

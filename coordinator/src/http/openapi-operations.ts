@@ -41,7 +41,7 @@ export const HEADERS = {
     'The causal context: opaque, and good for this key only. Send back what you were given with what you write.',
   'Circlet-Explain': 'With `explain=1`: how the answer came about, an `Explanation` in JSON.',
   'Circlet-Trace-Id': 'Names the request in logs and traces. On every answer.',
-  'Circlet-Meta-*': 'Metadata kept with the value: any names with this prefix, 4 KiB in all.',
+  'Circlet-Warning': 'The metadata of this put may not pass common proxies or clients. It says why.',
   'Circlet-Siblings-Omitted':
     'How many concurrent values did not fit. The context does not cover them, so they survive a write that names it.',
   'Circlet-TTL':
@@ -119,8 +119,9 @@ const getDoc: OperationDoc = {
   requestHeaders: ['Circlet-Context', 'If-None-Match', 'If-Match', 'Accept', 'traceparent'],
   answers: {
     200: {
-      description: 'The one live value, under the type it was stored with.',
-      headers: ['Circlet-Context', 'Circlet-Meta-*', 'Circlet-TTL', 'ETag', 'Last-Modified'],
+      description:
+        'The one live value, under the type it was stored with. Its metadata is in headers named `Circlet-Meta-NAME`.',
+      headers: ['Circlet-Context', 'Circlet-TTL', 'ETag', 'Last-Modified'],
       content: 'bytes',
     },
     300: {
@@ -162,11 +163,10 @@ export const OPERATION_DOCS: Record<RouteId, OperationDoc> = {
     tag: 'objects',
     summary: 'Put a value',
     description:
-      'Without a context it adds a value beside those that are there; with one it replaces what that context covers.',
+      'Without a context it adds a value beside those that are there; with one it replaces what that context covers. Headers named `Circlet-Meta-NAME` are kept with the value as its metadata, 4 KiB in all.',
     query: 'object',
     requestHeaders: [
       'Content-Type',
-      'Circlet-Meta-*',
       'Circlet-Context',
       'Circlet-TTL',
       'Idempotency-Key',
@@ -178,7 +178,7 @@ export const OPERATION_DOCS: Record<RouteId, OperationDoc> = {
     answers: {
       204: {
         description: 'Written. The context is the one sent and this write.',
-        headers: ['Circlet-Context', 'ETag'],
+        headers: ['Circlet-Context', 'Circlet-Warning', 'ETag'],
       },
       200: {
         description: 'With `returnvalue=1`: as a get.',

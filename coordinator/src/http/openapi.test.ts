@@ -16,6 +16,7 @@ const parameterSchema = z.object({
 const operationSchema = z.object({
   operationId: z.string(),
   summary: z.string(),
+  security: z.array(z.unknown()).optional(),
   parameters: z.array(parameterSchema),
   responses: z.record(
     z.string().regex(/^[1-5]\d\d$/),
@@ -25,6 +26,7 @@ const operationSchema = z.object({
 const documentSchema = z.object({
   openapi: z.literal('3.1.0'),
   info: z.object({ title: z.string(), version: z.string() }),
+  security: z.array(z.unknown()),
   paths: z.record(
     z.string().startsWith('/'),
     z.partialRecord(z.enum(['get', 'head', 'put', 'post', 'delete']), operationSchema),
@@ -99,6 +101,20 @@ describe('the document', () => {
       expect(declared.map(({ name }) => `{${name}}`)).toEqual(path.match(/\{\w+\}/g) ?? []);
       expect(declared.every(({ required }) => required)).toBe(true);
     }
+  });
+
+  it('asks for a bearer token, and lists 401 and 403, exactly where the route is guarded', () => {
+    for (const { path, operation } of operations) {
+      const isOpen = path.startsWith('/healthz/') || path === '/openapi.json';
+      const statuses = Object.keys(operation.responses).filter((status) => /^40[13]$/.test(status));
+      expect([path, operation.security ?? document.security, statuses]).toEqual(
+        isOpen ? [path, [], []] : [path, [{ bearer: [] }], ['401', '403']],
+      );
+    }
+  });
+
+  it('names no header with a wildcard, which a generated client would send as it is', () => {
+    expect(JSON.stringify(document)).not.toContain('-*"');
   });
 
   it('knows each problem code by its status', () => {

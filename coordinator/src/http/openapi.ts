@@ -35,6 +35,19 @@ export class OpenApi {
 
 type Json = Record<string, unknown>;
 
+const BEARER = {
+  type: 'http',
+  scheme: 'bearer',
+  description: 'A token from `circlet token`, or a JWT of the configured OpenID Connect provider.',
+};
+/** What the check of credentials can answer. A token's rate limit is `overloaded`. */
+const GATE_PROBLEMS: readonly ProblemCode[] = [
+  'unauthorized',
+  'forbidden',
+  'overloaded',
+  'issuer_unavailable',
+];
+
 export function openApiDocument(replicas: number, version: string): Json {
   const paths: Record<string, Json> = {};
   for (const route of ROUTES) {
@@ -50,13 +63,17 @@ export function openApiDocument(replicas: number, version: string): Json {
       description:
         'A Dynamo-style replicated key-value store: it keeps accepting writes while machines fail, keeps concurrent values side by side, and never silently drops a write that it acknowledged.',
     },
+    servers: [{ url: '/', description: 'The coordinator that served this document.' }],
+    security: [{ bearer: [] }],
     paths,
-    components: { schemas: namedSchemas() },
+    components: { schemas: namedSchemas(), securitySchemes: { bearer: BEARER } },
   };
 }
 
 function operation(route: Route, doc: OperationDoc, replicas: number): Json {
   const { tag, summary, description, requestBody } = doc;
+  const isOpen = 'isOpen' in route;
+  const problems = [...new Set([...doc.problems, ...(isOpen ? [] : GATE_PROBLEMS)])];
   return {
     operationId: route.id,
     tags: [tag],
@@ -70,7 +87,8 @@ function operation(route: Route, doc: OperationDoc, replicas: number): Json {
     ...(requestBody === undefined
       ? {}
       : { requestBody: { required: true, content: contentOf(requestBody) } }),
-    responses: responsesOf(doc),
+    ...(isOpen ? { security: [] } : {}),
+    responses: responsesOf({ ...doc, problems }),
   };
 }
 
@@ -152,10 +170,13 @@ function headerObjects(names: readonly HeaderName[]): Json {
   );
 }
 
+/** Generators need a schema to give a body a type. */
+const BYTES = { schema: { type: 'string', format: 'binary' } };
+
 function contentOf(content: Content): Json {
-  if (content === 'bytes') return { '*/*': {} };
+  if (content === 'bytes') return { '*/*': BYTES };
   if (content === 'siblings') {
-    return { 'multipart/mixed': {}, 'application/json': { schema: { $ref: refOf('Siblings') } } };
+    return { 'multipart/mixed': BYTES, 'application/json': { schema: { $ref: refOf('Siblings') } } };
   }
   return { 'application/json': { schema: jsonSchema(content) } };
 }

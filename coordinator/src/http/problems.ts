@@ -33,6 +33,7 @@ export const PROBLEMS = {
   quorum_unavailable: { status: 503, title: 'Too few replicas can be reached' },
   stale_replicas: { status: 503, title: 'The replicas that answered are older than the context' },
   not_ready: { status: 503, title: 'This coordinator does not know the cluster yet' },
+  issuer_unavailable: { status: 503, title: 'The identity provider cannot be reached' },
   clock_off: { status: 503, title: 'The clock of this coordinator is off' },
   timeout: { status: 504, title: 'The replicas did not answer in time' },
 } as const;

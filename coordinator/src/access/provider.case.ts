@@ -1,0 +1,65 @@
+import { once } from 'node:events';
+import { createServer } from 'node:http';
+import type { AddressInfo } from 'node:net';
+import { type CryptoKey, exportJWK, generateKeyPair, type JWK, type JWTPayload, SignJWT } from 'jose';
+import { onTestFinished } from 'vitest';
+
+export interface SigningKey {
+  readonly privateKey: CryptoKey;
+  readonly jwk: JWK & { readonly kid: string };
+}
+
+/** RS256 and no `alg` in the key set, as Entra publishes its keys. */
+export async function signingKey(kid: string): Promise<SigningKey> {
+  const { privateKey, publicKey } = await generateKeyPair('RS256');
+  return { privateKey, jwk: { ...(await exportJWK(publicKey)), kid, use: 'sig' } };
+}
+
+export function signed({ privateKey, jwk }: SigningKey, claims: JWTPayload): Promise<string> {
+  const exp = Math.floor(Date.now() / 1000) + 3_600;
+  return new SignJWT({ sub: 'ann', aud: 'circlet', exp, ...claims })
+    .setProtectedHeader({ alg: 'RS256', typ: 'JWT', kid: jwk.kid })
+    .sign(privateKey);
+}
+
+export interface MockProvider {
+  readonly origin: string;
+  /** As its discovery document says it. */
+  issuer: string;
+  keys: readonly SigningKey[];
+  /** Answers in its place, where it returns something. */
+  instead: (path: string) => { readonly status: number; readonly body?: string } | undefined;
+  /** The paths that were requested. */
+  readonly requests: string[];
+}
+
+/** An OpenID Connect provider on loopback, until the test ends. Its issuer is its origin and `path`. */
+export async function mockProvider(key: SigningKey, path = ''): Promise<MockProvider> {
+  const server = createServer(({ url = '' }, response) => {
+    provider.requests.push(url);
+    const documents: Record<string, object> = {
+      '/keys': { keys: provider.keys.map(({ jwk }) => jwk) },
+      [`${path.replace(/\/$/, '')}/.well-known/openid-configuration`]: {
+        issuer: provider.issuer,
+        jwks_uri: `${origin}/keys`,
+      },
+    };
+    const usual = url in documents ? { status: 200, body: JSON.stringify(documents[url]) } : { status: 404 };
+    const { status, body } = provider.instead(url) ?? usual;
+    response.writeHead(status).end(body);
+  });
+  await once(server.listen(0, '127.0.0.1'), 'listening');
+  onTestFinished(() => {
+    server.close();
+    server.closeAllConnections();
+  });
+  const origin = `http://127.0.0.1:${(server.address() as AddressInfo).port}`;
+  const provider: MockProvider = {
+    origin,
+    issuer: origin + path,
+    keys: [key],
+    instead: () => undefined,
+    requests: [],
+  };
+  return provider;
+}

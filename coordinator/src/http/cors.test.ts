@@ -1,0 +1,76 @@
+import { describe, expect, it } from 'vitest';
+import { parseAccess } from '../access/access-file.ts';
+import { Gate } from '../access/gate.ts';
+import { testApp } from './app.case.ts';
+
+const ORIGIN = 'https://app.example.org';
+const corsOrigins = ['http://localhost:5173', ORIGIN];
+const KEY = '/v1/kv/b/k';
+const ASKED = 'authorization,circlet-context,circlet-meta-source,idempotency-key';
+
+const preflight = (origin: string) => ({
+  method: 'OPTIONS',
+  headers: { origin, 'access-control-request-method': 'PUT', 'access-control-request-headers': ASKED },
+});
+const corsHeaders = ({ headers }: Response) =>
+  Object.fromEntries([...headers].filter(([name]) => name.startsWith('access-control-')));
+
+function guarded() {
+  const gate = new Gate({ monotonicMs: () => 0, wallClockMs: () => 0 });
+  gate.adopt(parseAccess('{"tokens": []}'));
+  return testApp({ corsOrigins, gate }).app;
+}
+
+it('without --cors-origins a preflight is a 405 and no response is shared', async () => {
+  const { app } = testApp();
+  const refused = await app.request(KEY, preflight(ORIGIN));
+  const read = await app.request(KEY, { headers: { origin: ORIGIN } });
+  expect([refused.status, corsHeaders(refused), corsHeaders(read)]).toEqual([405, {}, {}]);
+});
+
+describe('with --cors-origins', () => {
+  it('the preflight of a listed origin needs no token and allows the headers it asks for', async () => {
+    const answer = await guarded().request(KEY, preflight(ORIGIN));
+    expect(answer.status).toBe(204);
+    expect(corsHeaders(answer)).toMatchObject({
+      'access-control-allow-origin': ORIGIN,
+      'access-control-allow-methods': 'GET, HEAD, PUT, DELETE',
+      'access-control-allow-headers': ASKED,
+    });
+  });
+
+  it('the request itself still needs a token, and the page can read the 401', async () => {
+    const answer = await guarded().request(KEY, { headers: { origin: ORIGIN } });
+    expect([answer.status, answer.headers.get('access-control-allow-origin')]).toEqual([401, ORIGIN]);
+  });
+
+  it('a listed origin can read the context, the tag and the metadata', async () => {
+    const { app } = testApp({ corsOrigins });
+    await app.request(KEY, { method: 'PUT', body: 'v', headers: { 'circlet-meta-source': 'web' } });
+    const { headers } = await app.request(KEY, { headers: { origin: ORIGIN } });
+    expect(headers.get('access-control-expose-headers')?.split(', ')).toEqual(
+      expect.arrayContaining(['Circlet-Context', 'ETag', 'Circlet-Meta-source', 'Circlet-Trace-Id']),
+    );
+  });
+
+  it.each(['http://app.example.org', `${ORIGIN}:8443`, `${ORIGIN}.example.com`, 'null'])(
+    'the origin %s, which is not listed, is allowed nothing',
+    async (origin) => {
+      const { app } = testApp({ corsOrigins });
+      const refused = await app.request(KEY, preflight(origin));
+      expect(await refused.json()).toMatchObject({ status: 403, reason: 'origin' });
+      const read = await app.request(KEY, { headers: { origin } });
+      expect([corsHeaders(refused), corsHeaders(read)]).toEqual([{}, {}]);
+    },
+  );
+
+  it('caches are told that a response depends on the origin, also when none was sent', async () => {
+    const { app } = testApp({ corsOrigins });
+    const varies = [];
+    for (const body of ['one', 'sibling']) {
+      await app.request(KEY, { method: 'PUT', body });
+      varies.push((await app.request(KEY)).headers.get('vary'));
+    }
+    expect(varies).toEqual(['Origin', 'Accept, Origin']);
+  });
+});
