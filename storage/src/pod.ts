@@ -20,7 +20,8 @@ import { StorageNode } from './core/node.ts';
 import { readingsOf } from './readings.ts';
 import { ReplicaTraces } from './replica-traces.ts';
 import { openOrSetAside, remember } from './sqlite/set-aside.ts';
-import { isDiskFull, isFatalStoreError } from './sqlite/errors.ts';
+import { isDiskFull, isFatalStoreError, quotaAsFull } from './sqlite/errors.ts';
+import { availableBytes } from './sqlite/no-room.ts';
 import { SqliteStore, STORE_FILE } from './sqlite/sqlite-store.ts';
 
 /** A storage pod: the machine, its SQLite file and the bus, wired together. `main.ts` runs one in a process of its own. */
@@ -141,7 +142,9 @@ export class StoragePod {
         this.traces?.discarded();
         if (this.isDraining) this.drain();
       },
-      isFatal: (error) => {
+      isFatal: (thrown) => {
+        // A large turn writes before its commit.
+        const error = quotaAsFull(thrown, path);
         if (isDiskFull(error)) store.readOnly = true;
         return isFatalStoreError(error);
       },
@@ -181,10 +184,9 @@ export class StoragePod {
 
   /** For the metrics port. */
   get readings(): readonly Reading[] {
-    const { bavail, bsize } = statfsSync(this.dataDir);
     const { pulse, topology, figures } = this.node;
     return [
-      ...readingsOf({ pulse, topology, figures, diskAvailable: bavail * bsize }),
+      ...readingsOf({ pulse, topology, figures, diskAvailable: availableBytes(statfsSync(this.dataDir)) }),
       { name: 'circlet.commit.duration', value: this.commits.durations },
       { name: 'circlet.commit.events', value: this.commits.events },
       ...trafficReadings(this.host.traffic.sent),

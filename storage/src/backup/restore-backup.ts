@@ -74,7 +74,7 @@ async function restored({ from, dataDir, clusterMark, clusterKey }: RestoreOptio
     if (existsSync(`${unfinished}-wal`)) throw noRoom(dataDir, from, manifest);
   } catch (error) {
     remove();
-    throw isDiskFull(asStoreError(error)) ? noRoom(dataDir, from, manifest) : error;
+    throw isDiskFull(asStoreError(error, unfinished)) ? noRoom(dataDir, from, manifest) : error;
   }
   // What was noted of a store before is not true of this one.
   for (const file of [noteOf(path), keptOf(path), markOf(path)]) rmSync(file, { force: true });

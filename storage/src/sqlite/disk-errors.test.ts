@@ -8,6 +8,7 @@ import { COMMITTER, scratch, works } from './scratch.case.ts';
 import { isDiskFull, isFatalStoreError } from './errors.ts';
 import { KeptRecords, keptOf } from './kept-records.ts';
 import { LogEnd } from './log-end.ts';
+import { availableBytes } from './no-room.ts';
 import { SqliteStore } from './sqlite-store.ts';
 
 const directory = scratch();
@@ -167,6 +168,33 @@ describe.skipIf(!works('failing syncs are not tried', 'strace', '-V'))('a sync t
     expect(acked.filter((write) => !there.has(write))).toEqual([]);
     store.close();
   });
+});
+
+describe.skipIf(!works('failing writes are not tried', 'strace', '-V'))('a write that fails', () => {
+  it.each([
+    ['EDQUOT', 'is a full disk', 'fatal=false full=true'],
+    ['EIO', 'ends the process', 'fatal=true full=false'],
+  ])('with %s %s, and loses no acknowledged write', (errno, _, verdict) => {
+    // Several in a row, so that the database, its log and the files beside them each meet it first.
+    for (let from = 200; from < 208; from++) {
+      const path = join(directory, `${errno}-${from}`, 's.sqlite');
+      const inject = `inject=pwrite64:error=${errno}:when=${from}+`;
+      const strace = ['-qq', '-e', 'trace=pwrite64', '-e', inject, '-o', '/dev/null'];
+      const child = [process.execPath, COMMITTER, path, '0', '100'];
+      const { stdout } = spawnSync('strace', [...strace, ...child], { encoding: 'utf8' });
+      expect(stdout).toContain(`failed ${verdict}`);
+      const store = open(path);
+      const there = present(store, 100);
+      expect(ackedIn(stdout).length).toBeGreaterThan(5);
+      expect(ackedIn(stdout).filter((write) => !there.has(write))).toEqual([]);
+      store.close();
+    }
+  });
+});
+
+it('free space is counted in fragments where the file system tells their size, and else in blocks', () => {
+  expect(availableBytes({ bavail: 10, bsize: 1_048_576, frsize: 4_096 })).toBe(40_960);
+  expect(availableBytes({ bavail: 10, bsize: 4_096 })).toBe(40_960);
 });
 
 const failing = (errcode: number) => Object.assign(new Error('x'), { errcode });

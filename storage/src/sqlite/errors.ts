@@ -1,6 +1,7 @@
 import { accessSync, constants } from 'node:fs';
 import { dirname } from 'node:path';
 import { StoreOutdated } from '../core/store.ts';
+import { isNoRoom, lacksRoomBeside } from './no-room.ts';
 
 /** SQLite primary result codes after which nothing this process knows of the file can be trusted. */
 const FATAL_CODES = new Set([
@@ -16,6 +17,8 @@ const DAMAGE_CODES = new Set([
 ]);
 /** IOERR_SHORT_READ: the file ends before a page that it should have. */
 const SHORT_READ = 522;
+/** IOERR_WRITE: what SQLite makes of every failed write but one with ENOSPC, and so of one with EDQUOT. */
+const FAILED_WRITE = 778;
 const SQLITE_ERROR = 1;
 const SQLITE_BUSY = 5;
 const SQLITE_READONLY = 8;
@@ -40,11 +43,19 @@ function saysDamaged(error: unknown): boolean {
   return DAMAGE_CODES.has(primaryCode(error)) || extendedCode(error) === SHORT_READ;
 }
 
-/** Of the files beside the database, as SQLite would have put it. */
-export function asStoreError(error: unknown): unknown {
-  if (!(error instanceof Error) || 'errcode' in error) return error;
-  const isFull = 'code' in error && error.code === 'ENOSPC';
-  return Object.assign(new Error(error.message, { cause: error }), { errcode: isFull ? SQLITE_FULL : 10 });
+/** An error of the database `file` or of the files beside it, as SQLite would have put it; a used-up quota is a full disk. */
+export function asStoreError(error: unknown, file: string | undefined): unknown {
+  if (!(error instanceof Error) || 'errcode' in error) return quotaAsFull(error, file);
+  const errcode = isNoRoom(error) ? SQLITE_FULL : 10;
+  return Object.assign(new Error(error.message, { cause: error }), { errcode });
+}
+
+/** SQLite does not tell why a write failed: a write of our own does. Any other error is returned as it is. */
+export function quotaAsFull(error: unknown, file: string | undefined): unknown {
+  if (extendedCode(error) !== FAILED_WRITE || file === undefined || !lacksRoomBeside(file)) return error;
+  return Object.assign(new Error('the disk or its quota is full', { cause: error }), {
+    errcode: SQLITE_FULL,
+  });
 }
 
 /** Whether the process must end: what it believes of its file may be wrong (invariants.md, section 4). */

@@ -17,7 +17,7 @@ import {
   type Table,
 } from '../core/store.ts';
 import { type ChainEntry, decodeChain, encodeChain, withEntry, withoutKey } from './chain.ts';
-import { asStoreError, isDiskFull, StoreDamaged, StoreUnusable, whyUnusable } from './errors.ts';
+import { asStoreError, isDiskFull, quotaAsFull, StoreDamaged, StoreUnusable, whyUnusable } from './errors.ts';
 import { FileSize } from './file-size.ts';
 import { KeptRecords, keptOf } from './kept-records.ts';
 import { LogEnd } from './log-end.ts';
@@ -141,7 +141,7 @@ export class SqliteStore implements Store {
       this.database.close();
       if (isFile && !this.isCutUntold) LogEnd.closed(path);
       this.lock?.release();
-      throw whyUnusable(path, error);
+      throw whyUnusable(path, quotaAsFull(error, this.file));
     }
   }
 
@@ -287,10 +287,10 @@ export class SqliteStore implements Store {
     if (!this.inTransaction) return;
     try {
       this.logEnd?.beforeCommit();
+      this.statementCommit.run();
     } catch (error) {
-      throw asStoreError(error);
+      throw asStoreError(error, this.file);
     }
-    this.statementCommit.run();
     this.inTransaction = false;
     this.isCutUntold = false;
     this.size.changed();
@@ -303,7 +303,7 @@ export class SqliteStore implements Store {
         this.kept?.committed();
       }
     } catch (error) {
-      throw asStoreError(error);
+      throw asStoreError(error, this.file);
     }
   }
 
@@ -323,7 +323,7 @@ export class SqliteStore implements Store {
       if (!this.isCutUntold) this.logEnd?.checkIn();
     } catch (error) {
       // Without the note the log is the next life's to bring in.
-      if (!isDiskFull(asStoreError(error))) throw error;
+      if (!isDiskFull(asStoreError(error, this.file))) throw error;
     }
     this.logEnd?.close();
     this.kept?.close();
@@ -367,7 +367,7 @@ export class SqliteStore implements Store {
       else if (did === 'cutDue') this.logEnd?.checkIn();
     } catch (error) {
       // Rows are moved by way of the log, which may have no room on a full disk; nor may what is noted of it.
-      if (!isDiskFull(asStoreError(error))) throw error;
+      if (!isDiskFull(asStoreError(error, this.file))) throw error;
     }
   }
 
@@ -381,7 +381,7 @@ export class SqliteStore implements Store {
       return true;
     } catch (error) {
       this.rollback();
-      if (isDiskFull(error)) return false;
+      if (isDiskFull(quotaAsFull(error, this.file))) return false;
       throw error;
     }
   }
@@ -402,7 +402,7 @@ export class SqliteStore implements Store {
       this.commit();
     } catch (error) {
       this.rollback();
-      const why = asStoreError(error);
+      const why = asStoreError(error, this.file);
       if (!isDiskFull(why)) throw why;
     }
   }
