@@ -1,11 +1,16 @@
 import { type ChildProcess, spawn } from 'node:child_process';
 import { once } from 'node:events';
+import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
+import { createConnection } from 'node:net';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
 import { setTimeout as delay } from 'node:timers/promises';
 import { must } from '@circlet/shared/assert.ts';
 import { connectNats } from '@circlet/shared/adapters/nats-transport.ts';
-import { afterEach, expect, it, vi } from 'vitest';
+import type { Notice } from '@circlet/shared/machine.ts';
+import { afterEach, expect, it, onTestFinished, vi } from 'vitest';
 import { findNatsServer, NATS_SERVER_MISSING } from './nats-server.ts';
-import { freePorts } from './free-ports.ts';
+import { freePorts, isFree } from './free-ports.ts';
 
 const children: ChildProcess[] = [];
 afterEach(() => {
@@ -20,27 +25,112 @@ function serve(port: number, ...options: readonly string[]): ChildProcess {
   return child;
 }
 
+async function listens(port: number): Promise<void> {
+  serve(port);
+  await vi.waitFor(async () => {
+    const socket = createConnection(port, '127.0.0.1');
+    await once(socket, 'data').finally(() => socket.destroy());
+  }, 10_000);
+}
+
 type Connected = (up: boolean) => void;
 
 async function joined(ports: readonly number[]) {
   const connected = vi.fn<Connected>();
   const servers = ports.map((port) => `127.0.0.1:${port}`);
-  const transport = await connectNats({ servers, cluster: 'c', role: 'storage', name: 'a' });
-  transport.listen({ frame: () => undefined, undelivered: () => undefined, connected });
+  const notices: Notice[] = [];
+  const notice = (noticed: Notice) => void notices.push(noticed);
+  const transport = await connectNats({ servers, cluster: 'c', role: 'storage', name: 'a', notice });
+  const frame = vi.fn<(bytes: Uint8Array) => void>();
+  transport.listen({ frame, undelivered: () => undefined, connected });
+  const changed = async () =>
+    await vi.waitUntil(() => notices.find(({ event }) => event === 'nats_server_changed')?.fields, 20_000);
+  const hearsItself = async () => {
+    frame.mockClear();
+    transport.send('circlet.c.peer.a', Uint8Array.of(1), 0);
+    return await vi.waitUntil(() => frame.mock.calls.length > 0, 5_000);
+  };
   const until = async (...ups: readonly boolean[]) =>
     await vi.waitUntil(() => connected.mock.calls.flat().join() === ups.join(), { timeout: 20_000 });
   expect(await until(true)).toBe(true);
-  return { transport, until };
+  return { transport, until, changed, hearsItself };
 }
 
 it('a pod whose NATS server hangs leaves it for another, though megabytes are on their way to it', async () => {
   const [one = 0, other = 0] = await freePorts(2);
   const hanging = serve(one);
-  const { transport, until } = await joined([one, other]);
-  serve(other);
+  const { transport, until, changed, hearsItself } = await joined([one, other]);
+  await listens(other);
   hanging.kill('SIGSTOP');
   for (let i = 0; i < 80; i++) transport.send('x.nobody', new Uint8Array(256 * 1024), i);
-  expect(await until(true, false, true)).toBe(true);
+  expect(await changed()).toEqual({ reason: 'stalled' });
+  expect(await hearsItself()).toBe(true);
+  expect(await until(true)).toBe(true);
+  await transport.close();
+});
+
+it('a pod whose NATS server enters lame-duck mode moves to another and is never disconnected', async () => {
+  const [one = 0, other = 0] = await freePorts(2);
+  const leaving = serve(one);
+  const { transport, until, changed, hearsItself } = await joined([one, other]);
+  await listens(other);
+  leaving.kill('SIGUSR2');
+  expect(await changed()).toEqual({ reason: 'lame_duck' });
+  const gone = once(leaving, 'exit');
+  leaving.kill('SIGKILL');
+  await gone;
+  expect(await hearsItself()).toBe(true);
+  expect(await until(true)).toBe(true);
+  await transport.close();
+});
+
+it('a pod whose only NATS server enters lame-duck mode goes on using it', async () => {
+  const [port = 0] = await freePorts(1);
+  const leaving = serve(port);
+  const { transport, until, hearsItself } = await joined([port]);
+  leaving.kill('SIGUSR2');
+  await vi.waitUntil(() => isFree(port), 5_000);
+  expect(await hearsItself()).toBe(true);
+  expect(await until(true)).toBe(true);
+  await transport.close();
+});
+
+it('a pod whose subjects NATS refuses names the cluster id, stays down, and comes up when they are allowed', async () => {
+  const [port = 0] = await freePorts(1);
+  const directory = mkdtempSync(join(tmpdir(), 'circlet-bus-'));
+  onTestFinished(() => rmSync(directory, { recursive: true }));
+  const file = join(directory, 'nats.conf');
+  const allow = (cluster: string) =>
+    writeFileSync(
+      file,
+      `no_auth_user: pod\nauthorization { users: [{ user: pod, password: x, permissions: { subscribe: "circlet.${cluster}.>" } }] }`,
+    );
+  allow('circlet');
+  const server = serve(port, '-c', file);
+  const notice = vi.fn<(notice: Notice) => void>();
+  const connected = vi.fn<Connected>();
+  const servers = [`127.0.0.1:${port}`];
+  const transport = await connectNats({ servers, cluster: 'shop', role: 'coordinator', name: 'a', notice });
+  transport.listen({ frame: () => undefined, undelivered: () => undefined, connected });
+  await vi.waitFor(() => {
+    expect(notice).toHaveBeenCalledWith({
+      level: 'alarm',
+      event: 'nats_permission_denied',
+      fields: {
+        operation: 'subscription',
+        subject: 'circlet.shop.reply.a',
+        advice: expect.stringContaining('--cluster shop'),
+      },
+    });
+  }, 5_000);
+  expect(transport.isRefused).toBe(true);
+  expect(connected).not.toHaveBeenCalled();
+  allow('shop');
+  server.kill('SIGHUP');
+  await vi.waitFor(() => expect(connected.mock.calls).toEqual([[true]]), 10_000);
+  allow('circlet');
+  server.kill('SIGHUP');
+  await vi.waitFor(() => expect(connected.mock.calls).toEqual([[true], [false]]), 10_000);
   await transport.close();
 });
 

@@ -53,6 +53,8 @@ max_payload: 1MB
 ping_interval: "5s"
 ping_max: 2
 write_deadline: "5s"
+lame_duck_grace_period: "2s"
+lame_duck_duration: "30s"
 ${cluster}${authorization}`;
 }
 

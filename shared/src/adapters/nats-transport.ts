@@ -1,47 +1,10 @@
-import { once } from 'node:events';
-import { readFileSync } from 'node:fs';
-import { createConnection } from 'node:net';
 import { setTimeout as delay } from 'node:timers/promises';
-import {
-  connect,
-  type ConnectionOptions,
-  errors,
-  type NatsConnection,
-  nkeyAuthenticator,
-  type Status,
-  type Subscription,
-} from '@nats-io/transport-node';
 import { must } from '../assert.ts';
-import type { NatsCredentials } from '../cluster-options.ts';
 import type { Transport, TransportListener } from '../host/ports.ts';
-import type { Notice, Role } from '../machine.ts';
-import { PAYLOAD_BYTES_MAX } from '../protocol/limits.ts';
-import { conversationOf, listenSubjects, undeliveredPrefix } from '../protocol/subjects.ts';
+import { checkOptions, dial, DIAL_MS, type Dialled, fromRandom, type NatsOptions } from './nats-dial.ts';
+import { Link } from './nats-link.ts';
 
-export interface NatsOptions {
-  readonly servers: readonly string[];
-  readonly cluster: string;
-  readonly role: Role;
-  readonly name: string;
-  readonly credentials?: NatsCredentials | undefined;
-  /** Told why a server cannot be had: each reason once, until there is a connection. */
-  readonly notice?: (notice: Notice) => void;
-}
-
-/** Files are read at each connection, as Secrets are mounted: what is rotated is in force with the next. */
-function secured({ nkeyFile, caFile, certFile, keyFile }: NatsCredentials): ConnectionOptions {
-  const seed = () => new TextEncoder().encode(readFileSync(nkeyFile, 'utf8').trim());
-  // A file that is not there or holds no seed is said at the start, not at the first connection.
-  seed();
-  const files = { caFile, certFile, keyFile };
-  const given = Object.entries(files).filter(([, file]) => file !== undefined);
-  return {
-    authenticator: nkeyAuthenticator(seed),
-    ...(given.length === 0 ? {} : { tls: Object.fromEntries(given) }),
-  };
-}
-
-/** Carries frames over core NATS, at most once. */
+/** Carries frames over core NATS. While a pod changes servers a frame may arrive twice; the host drops the copy. */
 export interface NatsTransport extends Transport {
   /** Listens no more; what has arrived is still handed over, and answers still go out. */
   quiesce(): Promise<void>;
@@ -49,103 +12,58 @@ export interface NatsTransport extends Transport {
   close(): Promise<void>;
 }
 
-/**
- * Waits for a first server as long as it takes. The settings are measured ones (invariants.md, section 4): a killed
- * server costs about 100 ms, a frozen one some 4 s, because a hung connection shows only in missed pings.
- */
+/** Waits for a first server as long as it takes. Throws when a setting cannot work, or a server refuses the credentials. */
 export async function connectNats(options: NatsOptions): Promise<NatsTransport> {
-  // A file that is not there or holds no seed is said now.
-  if (options.credentials !== undefined) secured(options.credentials);
-  for (const server of options.servers) placeOf(server);
-  const connection = must(await dialled(options.servers, options), 'it is never over');
-  const payloadBytesMax = connection.info?.max_payload ?? 0;
-  if (payloadBytesMax < PAYLOAD_BYTES_MAX) {
-    await connection.close();
-    throw new Error(
-      `the NATS server takes messages of at most ${payloadBytesMax} bytes; Circlet needs max_payload: ${PAYLOAD_BYTES_MAX} or more`,
-    );
-  }
-  return new Connected(options, connection, payloadBytesMax);
+  checkOptions(options);
+  const first = await dial(options, {
+    servers: () => fromRandom(options.servers),
+    greetingMs: () => DIAL_MS,
+    isOver: () => false,
+    refused: (error) => {
+      throw error;
+    },
+  });
+  return new Connected(options, must(first, 'it is never over'));
 }
+
+/** An advertised address may be the frozen server under another name: a pod that is in a hurry soon tries the next. */
+const MOVE_GREETING_MS = 500;
+/** The old subscriptions stay until every server has heard of the new ones. Less than `lame_duck_grace_period`. */
+const OVERLAP_MS = 1_000;
+/** Permissions are mended by a reload of the servers, which tells no client. */
+const DENIED_RETRY_MS = 1_000;
+/** A refusal is current for this long: longer than the pauses between attempts, and between echoes. */
+const REFUSED_MS = 3_000;
+const ALARM_AGAIN_MS = 60_000;
 
 /**
- * One connection to any of them, and not one that comes back by itself: the client waits for its next attempt by the wall clock, for an
- * hour when that is set back by one, and it can come back after it was closed, as a second one of this pod.
+ * Keeps a pod on a working server.
+ *
+ *     connection lost                 down; dial any server; subscribe; up
+ *     lame duck, or server stalled    dial another; subscribe; send there; leave the old one. The pod is never down.
  */
-async function dialled(
-  servers: readonly string[],
-  { role, name, credentials, notice }: NatsOptions,
-  isOver?: () => boolean,
-): Promise<NatsConnection | undefined> {
-  const told = new Set<string>();
-  for (let i = Math.floor(Math.random() * servers.length); ; i++) {
-    if (isOver?.() === true) return undefined;
-    const server = servers[i % servers.length] ?? '';
-    try {
-      await greeted(server);
-      const connection = await connect({
-        servers: server,
-        // With several addresses of one name it goes on to the next after it has closed itself for good.
-        resolve: false,
-        name: `circlet ${role} ${name}`,
-        reconnect: false,
-        pingInterval: 1_000,
-        maxPingOut: 2,
-        timeout: DIAL_MS,
-        noAsyncTraces: true,
-        ...(credentials === undefined ? {} : secured(credentials)),
-      });
-      if (!connection.isClosed()) return connection;
-    } catch (error) {
-      // At the start a mistake is to be told; later it is one in the configuration of the servers, and mended there.
-      if (isOver === undefined && error instanceof errors.AuthorizationError) throw error;
-      const reason = error instanceof Error ? error.message : String(error);
-      if (!told.has(reason)) notice?.({ level: 'warn', event: 'nats_unreachable', fields: { reason } });
-      told.add(reason);
-    }
-    if ((i + 1) % servers.length === 0) await delay(RETRY_MS * (1 + Math.random() / 2));
-  }
-}
-
-/** A server speaks first. The client would keep the socket to one that hangs, and one more for each time it was dialled. */
-async function greeted(server: string): Promise<void> {
-  const socket = createConnection(placeOf(server));
-  try {
-    await once(socket, 'data', { signal: AbortSignal.timeout(DIAL_MS) });
-  } finally {
-    socket.destroy();
-  }
-}
-
-/** Throws when it can be no server. */
-function placeOf(server: string): { readonly host: string; readonly port: number } {
-  const url = server.includes('://') ? server : `nats://${server}`;
-  const { hostname, port, protocol } = URL.canParse(url) ? new URL(url) : {};
-  if (hostname === undefined || (protocol !== 'nats:' && protocol !== 'tls:'))
-    throw new Error(`"${server}" is no address of a NATS server: it takes HOST:PORT or nats://HOST:PORT`);
-  return { host: hostname.replace(/^\[(.*)\]$/, '$1'), port: Number(port) || NATS_PORT };
-}
-
-const DIAL_MS = 2_000;
-const NATS_PORT = 4_222;
-const RETRY_MS = 100;
-/** For a server to take leave of. */
-const LEAVE_MS = 2_000;
-
 class Connected implements NatsTransport {
   readonly payloadBytesMax: number;
   private readonly options: NatsOptions;
-  private connection: NatsConnection;
-  private subscriptions: readonly Subscription[] = [];
-  /** Other servers of the cluster. */
-  private others: readonly string[] = [];
-  private up = true;
+  private readonly first: Dialled;
+  /** The one that frames are sent on; undefined while the pod is down. */
+  private current: Link | undefined;
+  /** All that are open: also one that is not confirmed yet, and those that are being left. */
+  private readonly links = new Set<Link>();
+  private wake: () => void = () => undefined;
   private isClosing = false;
+  private refusedMs = Number.NEGATIVE_INFINITY;
+  /** When each denied operation was last logged. */
+  private readonly alarmedMs = new Map<string, number>();
 
-  constructor(options: NatsOptions, connection: NatsConnection, payloadBytesMax: number) {
+  constructor(options: NatsOptions, first: Dialled) {
     this.options = options;
-    this.connection = connection;
-    this.payloadBytesMax = payloadBytesMax;
+    this.first = first;
+    this.payloadBytesMax = first.connection.info?.max_payload ?? 0;
+  }
+
+  get isRefused(): boolean {
+    return performance.now() - this.refusedMs < REFUSED_MS;
   }
 
   listen(listener: TransportListener): void {
@@ -153,104 +71,106 @@ class Connected implements NatsTransport {
   }
 
   send(subject: string, frame: Uint8Array, token: number): void {
-    // While disconnected the client drops what is published without a word; the machine knows and fails fast.
-    if (!this.up) return;
-    this.connection.publish(subject, frame, { reply: `${this.undelivered}${token}` });
+    // What is sent while the pod is down is dropped; the machine knows and fails fast.
+    this.current?.publish(subject, frame, token);
   }
 
   async quiesce(): Promise<void> {
     this.isClosing = true;
-    if (!this.up) return;
-    await atMost(
-      LEAVE_MS,
-      Promise.allSettled(this.subscriptions.map((subscription) => subscription.drain())),
-    );
+    await Promise.all([...this.links].map((link) => link.quiesce()));
   }
 
   async close(): Promise<void> {
     this.isClosing = true;
-    if (this.up) await atMost(LEAVE_MS, this.connection.drain());
-    await this.connection.close();
+    this.current = undefined;
+    this.wake();
+    await Promise.all([...this.links].map((link) => link.leave()));
+    await this.first.connection.close();
   }
 
-  private get undelivered(): string {
-    const { cluster, role, name } = this.options;
-    return undeliveredPrefix(cluster, role, name);
+  private get needsServer(): boolean {
+    return !this.isClosing && (this.current === undefined || this.current.trouble !== undefined);
   }
 
-  /** On one connection until it is lost, and then on the next. */
   private async stay(listener: TransportListener): Promise<void> {
+    let last = this.open(this.first, listener);
+    await this.adopt(last, listener);
     while (!this.isClosing) {
-      const { connection } = this;
-      // The first one may be lost by now.
-      if (!connection.isClosed()) {
-        this.up = true;
-        this.subscribe(connection, listener);
-        void this.announce(connection, listener);
-        await Promise.race([connection.closed(), this.lost(connection)]);
+      if (!this.needsServer) {
+        await new Promise<void>((wake) => (this.wake = wake));
+        continue;
       }
-      this.up = false;
-      listener.connected(false);
-      // At once: by itself the client does not leave a server that hangs before all that was sent to it has been taken.
-      void connection.close();
-      if (this.isClosing) return;
-      const servers = new Set([...this.options.servers, ...this.others]);
-      const next = await dialled([...servers], this.options, () => this.isClosing);
-      if (next !== undefined) this.connection = next;
-    }
-    await this.connection.close();
-  }
-
-  /** Until then the server says who else is in its cluster; once it is over, nobody does. */
-  private async lost(connection: NatsConnection): Promise<void> {
-    this.others = connection.info?.connect_urls ?? [];
-    for await (const { type } of connection.status()) {
-      if (LOST.has(type)) return;
-      this.others = connection.info?.connect_urls ?? this.others;
+      const next = await this.dialAfter(this.current ?? last);
+      if (next === undefined) continue;
+      // A server that was only slow for a moment is kept.
+      if (this.needsServer) await this.adopt((last = this.open(next, listener)), listener);
+      else await next.connection.close();
     }
   }
 
-  private subscribe(connection: NatsConnection, listener: TransportListener): void {
-    const { cluster, role, name } = this.options;
-    this.subscriptions = listenSubjects(cluster, role, name).map((subject) => {
-      const conversation = conversationOf(subject);
-      return connection.subscribe(subject, {
-        callback: (error, message) => {
-          // Frames say who sent them; a reply subject that a peer chose is never used.
-          if (error === null) listener.frame(message.data, conversation);
-        },
-      });
+  /** The server that failed comes last: a new connection to it helps where only the old connection was broken. */
+  private dialAfter(failed: Link): Promise<Dialled | undefined> {
+    return dial(this.options, {
+      servers: () => {
+        const all = new Set([...fromRandom(this.options.servers), ...fromRandom(failed.others)]);
+        all.delete(failed.server);
+        return [...all, failed.server];
+      },
+      greetingMs: () => (this.current === undefined ? DIAL_MS : MOVE_GREETING_MS),
+      isOver: () => !this.needsServer,
+      refused: () => (this.refusedMs = performance.now()),
     });
-    connection.subscribe(`${this.undelivered}*`, {
-      callback: (error, message) => {
-        // Only the server's own 503 status, an empty message, says "no responders".
-        if (error !== null || message.data.length > 0 || message.headers?.code !== 503) return;
-        listener.undelivered(Number(message.subject.slice(this.undelivered.length)));
+  }
+
+  private open(dialled: Dialled, listener: TransportListener): Link {
+    const link = new Link(dialled, this.options, {
+      frame: (bytes, conversation) => listener.frame(bytes, conversation),
+      undelivered: (token) => listener.undelivered(token),
+      denied: (operation, subject) => this.denied(operation, subject),
+      changed: (changed) => {
+        if (changed.isLost) this.links.delete(changed);
+        if (changed.isLost && changed === this.current) {
+          this.current = undefined;
+          listener.connected(false);
+        }
+        this.wake();
       },
     });
+    this.links.add(link);
+    return link;
   }
 
-  /** Subscriptions go out with the connection; the round trip proves that the server has taken them. */
-  private async announce(connection: NatsConnection, listener: TransportListener): Promise<void> {
-    try {
-      await connection.flush();
-    } catch {
-      // That connection is gone already, and the next one is announced in its turn.
+  /** Sends on the link from now on, if its server takes the subscriptions. */
+  private async adopt(link: Link, listener: TransportListener): Promise<void> {
+    const outcome = await link.confirm();
+    if (outcome !== 'subscribed' || this.isClosing) {
+      if (outcome === 'denied') await delay(DENIED_RETRY_MS);
+      await link.close();
       return;
     }
-    if (this.up && this.connection === connection) listener.connected(true);
+    const before = this.current;
+    this.current = link;
+    if (before === undefined) {
+      listener.connected(true);
+      return;
+    }
+    const fields = { reason: before.trouble ?? 'stalled' };
+    this.options.notice?.({ level: 'info', event: 'nats_server_changed', fields });
+    setTimeout(() => void before.leave(), OVERLAP_MS).unref();
   }
-}
 
-const LOST = new Set<Status['type']>(['disconnect', 'staleConnection', 'close']);
-
-async function atMost(ms: number, work: Promise<unknown>): Promise<void> {
-  const end = new AbortController();
-  try {
-    await Promise.race([work, delay(ms, undefined, { signal: end.signal })]);
-  } catch {
-    // The connection is gone, and with it what was to be finished on it.
-  } finally {
-    end.abort();
+  private denied(operation: string, subject: string): void {
+    const nowMs = performance.now();
+    this.refusedMs = nowMs;
+    const what = `${operation} ${subject}`;
+    if (nowMs - (this.alarmedMs.get(what) ?? Number.NEGATIVE_INFINITY) < ALARM_AGAIN_MS) return;
+    this.alarmedMs.set(what, nowMs);
+    const { cluster, role } = this.options;
+    const advice = `NATS must allow the subjects of --cluster ${cluster} (CIRCLET_CLUSTER) to the ${role} user of --nats-nkey-file`;
+    this.options.notice?.({
+      level: 'alarm',
+      event: 'nats_permission_denied',
+      fields: { operation, subject, advice },
+    });
   }
 }

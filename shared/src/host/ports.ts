@@ -17,6 +17,8 @@ export interface Scheduler {
 export interface Transport {
   /** Largest frame that the bus takes, bytes. */
   readonly payloadBytesMax: number;
+  /** The bus has just refused this pod's credentials, or a subject that it needs. */
+  readonly isRefused?: boolean;
   listen(listener: TransportListener): void;
   /** `token` comes back through `undelivered` if the bus knows that nobody listens. */
   send(subject: string, frame: Uint8Array, token: number): void;
