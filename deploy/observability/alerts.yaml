@@ -3,45 +3,50 @@ groups:
   - name: circlet
     rules:
       - alert: CircletNobodyServes
-        expr: "absent(circlet_ready == 1)"
+        expr: "(group by (namespace) (last_over_time(circlet_ready[1d]) or circlet_alarm_time) unless on (namespace) circlet_ready == 1) or absent(group by (namespace) (last_over_time(circlet_ready[1d]) or circlet_alarm_time))"
         for: 2m
         labels:
           severity: page
         annotations:
           summary: "There is no coordinator that can serve."
           runbook: docs/operations/alerts.md#circletnobodyserves
+          runbook_url: https://git.example.org/circlet/blob/main/docs/operations/alerts.md#circletnobodyserves
       - alert: CircletRequestsFail
-        expr: "sum(rate(circlet_quorum_count_total{circlet_quorum_outcome=~\"quorum_unavailable|timeout|internal\"}[5m])) / sum(rate(circlet_quorum_count_total[5m])) > 0.001 or sum(rate(circlet_request_duration_count{circlet_outcome=\"failed\"}[5m])) / sum(rate(circlet_request_duration_count[5m])) > 0.001"
+        expr: "sum by (namespace) (rate(circlet_quorum_count_total{circlet_quorum_outcome=~\"quorum_unavailable|timeout|internal\"}[5m])) / sum by (namespace) (rate(circlet_quorum_count_total[5m])) > 0.001 or sum by (namespace) (rate(circlet_request_duration_count{circlet_outcome=\"failed\"}[5m])) / sum by (namespace) (rate(circlet_request_duration_count[5m])) > 0.001"
         for: 5m
         labels:
           severity: page
         annotations:
           summary: "More than one request in a thousand fails."
           runbook: docs/operations/alerts.md#circletrequestsfail
+          runbook_url: https://git.example.org/circlet/blob/main/docs/operations/alerts.md#circletrequestsfail
       - alert: CircletRequestsSlow
-        expr: "histogram_quantile(0.99, sum by (le) (rate(circlet_request_duration_bucket{circlet_operation=~\"get|put|delete\"}[5m]))) > 0.5"
+        expr: "histogram_quantile(0.99, sum by (namespace, le) (rate(circlet_request_duration_bucket{circlet_operation=~\"get|put|delete\"}[5m]))) > 0.5"
         for: 10m
         labels:
           severity: page
         annotations:
           summary: "One request in a hundred takes more than half a second."
           runbook: docs/operations/alerts.md#circletrequestsslow
+          runbook_url: https://git.example.org/circlet/blob/main/docs/operations/alerts.md#circletrequestsslow
       - alert: CircletMemberDown
-        expr: "max(circlet_member_count{circlet_member_state=\"down\"}) > 0"
+        expr: "max by (namespace) (circlet_member_count{circlet_member_state=\"down\"}) > 0"
         for: 10m
         labels:
           severity: ticket
         annotations:
           summary: "A storage pod cannot be reached by the others."
           runbook: docs/operations/alerts.md#circletmemberdown
+          runbook_url: https://git.example.org/circlet/blob/main/docs/operations/alerts.md#circletmemberdown
       - alert: CircletHintsOld
-        expr: "max(circlet_hint_age) > 3600 and on () max(circlet_member_count{circlet_member_state=\"down\"}) == 0"
+        expr: "max by (namespace) (circlet_hint_age) > 3600 and on (namespace) max by (namespace) (circlet_member_count{circlet_member_state=\"down\"}) == 0"
         for: 10m
         labels:
           severity: ticket
         annotations:
           summary: "Writes wait for a pod that is there."
           runbook: docs/operations/alerts.md#circlethintsold
+          runbook_url: https://git.example.org/circlet/blob/main/docs/operations/alerts.md#circlethintsold
       - alert: CircletDiskFull
         expr: "circlet_disk_available < 1e9"
         for: 1m
@@ -50,6 +55,7 @@ groups:
         annotations:
           summary: "A storage pod has less than a gigabyte left, and will serve reads only."
           runbook: docs/operations/alerts.md#circletdiskfull
+          runbook_url: https://git.example.org/circlet/blob/main/docs/operations/alerts.md#circletdiskfull
       - alert: CircletDiskFilling
         expr: "predict_linear(circlet_disk_available[1d], 7 * 86400) < 0"
         for: 6h
@@ -58,22 +64,25 @@ groups:
         annotations:
           summary: "A storage pod will be full within a week."
           runbook: docs/operations/alerts.md#circletdiskfilling
+          runbook_url: https://git.example.org/circlet/blob/main/docs/operations/alerts.md#circletdiskfilling
       - alert: CircletTransfersStuck
-        expr: "sum(circlet_transfer_count) > 0 and sum(delta(circlet_transfer_count[30m])) >= 0"
+        expr: "sum by (namespace) (circlet_transfer_count) > 0 and sum by (namespace) (delta(circlet_transfer_count[30m])) >= 0"
         for: 30m
         labels:
           severity: ticket
         annotations:
           summary: "Pods that are to be filled get no further."
           runbook: docs/operations/alerts.md#circlettransfersstuck
+          runbook_url: https://git.example.org/circlet/blob/main/docs/operations/alerts.md#circlettransfersstuck
       - alert: CircletReapingStuck
-        expr: "max by (circlet_reap_obstacle) (circlet_reap_blocked) == 1"
+        expr: "max by (namespace, circlet_reap_obstacle) (circlet_reap_blocked) == 1"
         for: 3d
         labels:
           severity: ticket
         annotations:
           summary: "What was deleted has not been forgotten for days, and takes space."
           runbook: docs/operations/alerts.md#circletreapingstuck
+          runbook_url: https://git.example.org/circlet/blob/main/docs/operations/alerts.md#circletreapingstuck
       - alert: CircletAlarm
         expr: "time() - circlet_alarm_time < 3600"
         for: 0m
@@ -82,6 +91,7 @@ groups:
         annotations:
           summary: "A pod has met something that should not be: its log says more."
           runbook: docs/operations/alerts.md#circletalarm
+          runbook_url: https://git.example.org/circlet/blob/main/docs/operations/alerts.md#circletalarm
       - alert: CircletClockOff
         expr: "abs(circlet_clock_offset) > 0.1"
         for: 10m
@@ -90,19 +100,22 @@ groups:
         annotations:
           summary: "The clock of a coordinator is off."
           runbook: docs/operations/alerts.md#circletclockoff
+          runbook_url: https://git.example.org/circlet/blob/main/docs/operations/alerts.md#circletclockoff
       - alert: CircletEventLoopLate
-        expr: "nodejs_eventloop_lag_seconds{quantile=\"0.99\"} > 0.1 and on (job, instance) circlet_alarm_time"
+        expr: "nodejs_eventloop_lag_seconds{quantile=\"0.99\"} > 0.1 and on (namespace, job, instance) circlet_alarm_time"
         for: 15m
         labels:
           severity: ticket
         annotations:
           summary: "A pod comes to its work late."
           runbook: docs/operations/alerts.md#circleteventlooplate
+          runbook_url: https://git.example.org/circlet/blob/main/docs/operations/alerts.md#circleteventlooplate
       - alert: CircletPodRestarts
-        expr: "changes(process_start_time_seconds[1h]) > 3 and on (job, instance) circlet_alarm_time"
+        expr: "changes(process_start_time_seconds[1h]) > 3 and on (namespace, job, instance) circlet_alarm_time"
         for: 0m
         labels:
           severity: ticket
         annotations:
           summary: "A pod dies again and again."
           runbook: docs/operations/alerts.md#circletpodrestarts
+          runbook_url: https://git.example.org/circlet/blob/main/docs/operations/alerts.md#circletpodrestarts

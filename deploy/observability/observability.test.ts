@@ -36,9 +36,20 @@ describe('every query asks for what there is', () => {
     const asked = metrics.filter((name) => !labels.includes(name));
     expect(asked.length).toBeGreaterThan(0);
     expect(asked.filter((name) => !SERIES.has(name))).toEqual([]);
-    for (const [, label = ''] of expr.matchAll(/[{,]\s*(\w+)=~?"/g))
+    for (const [, label = ''] of expr.matchAll(/[{,]\s*(?!namespace=)(\w+)=~?"/g))
       expect(asked.some((name) => SERIES.get(name)?.includes(label))).toBe(true);
   });
+});
+
+it('every series on a dashboard is of the selected namespace', () => {
+  const lines = panels.flatMap((panel) => Object.values(panel.lines));
+  const unselected = (expr: string) =>
+    // The right side of a join takes its namespace from the left.
+    [...expr.replace(/ and on \(namespace.*/, '').matchAll(/\b(\w+)\b(?!\{namespace="\$namespace")/g)]
+      .map(([name]) => name)
+      .filter((name) => SERIES.has(name));
+  expect(unselected('sum(circlet_ready)')).toEqual(['circlet_ready']);
+  expect(lines.flatMap(unselected)).toEqual([]);
 });
 
 it('every alert has its runbook, and no other', () => {

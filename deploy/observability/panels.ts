@@ -16,9 +16,13 @@ export interface Dashboard {
   readonly panels: readonly Panel[];
 }
 
-const rate = (metric: string, more = '') => `rate(${metric}${more}[$__rate_interval])`;
-const quantile = (q: number, metric: string, by: string, of = '') =>
-  `histogram_quantile(${q}, sum by (le${by === '' ? '' : `, ${by}`}) (${rate(`${metric}_bucket`, of)}))`;
+/** A metric of the cluster that the dashboard's variable selects. */
+const series = (metric: string, ...matchers: readonly string[]) =>
+  `${metric}{${['namespace="$namespace"', ...matchers].join(',')}}`;
+const rate = (metric: string, ...matchers: readonly string[]) =>
+  `rate(${series(metric, ...matchers)}[$__rate_interval])`;
+const quantile = (q: number, metric: string, by: string) =>
+  `histogram_quantile(${q}, sum by (le${by === '' ? '' : `, ${by}`}) (${rate(`${metric}_bucket`)}))`;
 
 export const DASHBOARDS: Readonly<Record<string, Dashboard>> = {
   serving: {
@@ -37,7 +41,7 @@ export const DASHBOARDS: Readonly<Record<string, Dashboard>> = {
         description: 'Answers of 500 and above, of all. Those of 4xx are the clients’ own.',
         unit: 'percentunit',
         lines: {
-          failed: `sum(${rate('circlet_request_duration_count', '{circlet_outcome="failed"}')}) / sum(${rate('circlet_request_duration_count')})`,
+          failed: `sum(${rate('circlet_request_duration_count', 'circlet_outcome="failed"')}) / sum(${rate('circlet_request_duration_count')})`,
         },
       },
       {
@@ -61,13 +65,15 @@ export const DASHBOARDS: Readonly<Record<string, Dashboard>> = {
         title: 'Members',
         description: 'By what they are. Any that is down or suspect cannot be reached by the others.',
         unit: 'short',
-        lines: { '{{circlet_member_state}}': 'max by (circlet_member_state) (circlet_member_count)' },
+        lines: {
+          '{{circlet_member_state}}': `max by (circlet_member_state) (${series('circlet_member_count')})`,
+        },
       },
       {
         title: 'Requests that wait',
         description: 'For replicas, at this moment.',
         unit: 'short',
-        lines: { '{{instance}}': 'circlet_request_active' },
+        lines: { '{{instance}}': series('circlet_request_active') },
       },
     ],
   },
@@ -78,13 +84,13 @@ export const DASHBOARDS: Readonly<Record<string, Dashboard>> = {
         title: 'Hints',
         description: 'Writes that pods hold for others. They go within a minute once those are back.',
         unit: 'short',
-        lines: { '{{instance}}': 'circlet_hint_count' },
+        lines: { '{{instance}}': series('circlet_hint_count') },
       },
       {
         title: 'Oldest hint',
         description: 'How long somebody has lacked a write.',
         unit: 's',
-        lines: { '{{instance}}': 'circlet_hint_age' },
+        lines: { '{{instance}}': series('circlet_hint_age') },
       },
       {
         title: 'Rows repaired',
@@ -99,7 +105,7 @@ export const DASHBOARDS: Readonly<Record<string, Dashboard>> = {
         title: 'Vnodes to fetch',
         description: 'While members change, or a lost disk is filled. It falls to 0.',
         unit: 'short',
-        lines: { '{{instance}}': 'circlet_transfer_count' },
+        lines: { '{{instance}}': series('circlet_transfer_count') },
       },
       {
         title: 'Background traffic',
@@ -111,7 +117,7 @@ export const DASHBOARDS: Readonly<Record<string, Dashboard>> = {
         title: 'Waiting for a reap round',
         description: 'Rows with something deleted or replaced. Each round takes most of them.',
         unit: 'short',
-        lines: { '{{instance}}': 'circlet_reap_row_count' },
+        lines: { '{{instance}}': series('circlet_reap_row_count') },
       },
     ],
   },
@@ -122,37 +128,37 @@ export const DASHBOARDS: Readonly<Record<string, Dashboard>> = {
         title: 'Free space',
         description: 'A pod without any serves reads only.',
         unit: 'bytes',
-        lines: { '{{instance}}': 'circlet_disk_available' },
+        lines: { '{{instance}}': series('circlet_disk_available') },
       },
       {
         title: 'Free space in a week',
         description: 'If it goes on as in the last day. Below 0 it will have been full.',
         unit: 'bytes',
-        lines: { '{{instance}}': 'predict_linear(circlet_disk_available[1d], 7 * 86400)' },
+        lines: { '{{instance}}': `predict_linear(${series('circlet_disk_available')}[1d], 7 * 86400)` },
       },
       {
         title: 'Stores',
         description: 'The file of each pod.',
         unit: 'bytes',
-        lines: { '{{instance}}': 'circlet_store_size' },
+        lines: { '{{instance}}': series('circlet_store_size') },
       },
       {
         title: 'Keys',
         description: 'Pods of equal weight have about as many.',
         unit: 'short',
-        lines: { '{{instance}}': 'circlet_store_keys' },
+        lines: { '{{instance}}': series('circlet_store_keys') },
       },
       {
         title: 'Hints',
         description: 'They fill the disks of those who are up while others are down.',
         unit: 'bytes',
-        lines: { '{{instance}}': 'circlet_hint_size' },
+        lines: { '{{instance}}': series('circlet_hint_size') },
       },
       {
         title: 'Memory',
         description: 'Of each process.',
         unit: 'bytes',
-        lines: { '{{instance}}': ours('process_resident_memory_bytes') },
+        lines: { '{{instance}}': ours(series('process_resident_memory_bytes')) },
       },
     ],
   },
@@ -181,7 +187,7 @@ export const DASHBOARDS: Readonly<Record<string, Dashboard>> = {
         title: 'Event loop',
         description: 'How late timers are: something took the processor, or one turn was long.',
         unit: 's',
-        lines: { 'p99 {{instance}}': ours('nodejs_eventloop_lag_seconds{quantile="0.99"}') },
+        lines: { 'p99 {{instance}}': ours(series('nodejs_eventloop_lag_seconds', 'quantile="0.99"')) },
       },
       {
         title: 'Processors',
@@ -201,12 +207,12 @@ export const DASHBOARDS: Readonly<Record<string, Dashboard>> = {
 
 /** More than one in a thousand. */
 function failing(counter: string, failed: string): string {
-  return `sum(rate(${counter}{${failed}}[5m])) / sum(rate(${counter}[5m])) > 0.001`;
+  return `sum by (namespace) (rate(${counter}{${failed}}[5m])) / sum by (namespace) (rate(${counter}[5m])) > 0.001`;
 }
 
 /** Metrics of any process have the same names: of ours alone. */
 function ours(expr: string): string {
-  return `${expr} and on (job, instance) circlet_alarm_time`;
+  return `${expr} and on (namespace, job, instance) circlet_alarm_time`;
 }
 
 export interface Alert {
@@ -216,11 +222,17 @@ export interface Alert {
   readonly summary: string;
 }
 
-/** Each has a section in docs/operations/alerts.md that says what to do. */
+/** Clusters that had a coordinator within the last day, or have any pod now. */
+const CLUSTERS = 'group by (namespace) (last_over_time(circlet_ready[1d]) or circlet_alarm_time)';
+
+/**
+ * One Prometheus may watch several clusters, so every rule keeps the label `namespace`. Each alert has a section in
+ * docs/operations/alerts.md that says what to do, and a case in alerts.test.ts.
+ */
 export const ALERTS: Readonly<Record<string, Alert>> = {
   CircletNobodyServes: {
     // Those that cannot serve are sent no requests: nothing fails then.
-    expr: 'absent(circlet_ready == 1)',
+    expr: `(${CLUSTERS} unless on (namespace) circlet_ready == 1) or absent(${CLUSTERS})`,
     for: '2m',
     severity: 'page',
     summary: 'There is no coordinator that can serve.',
@@ -233,19 +245,19 @@ export const ALERTS: Readonly<Record<string, Alert>> = {
     summary: 'More than one request in a thousand fails.',
   },
   CircletRequestsSlow: {
-    expr: 'histogram_quantile(0.99, sum by (le) (rate(circlet_request_duration_bucket{circlet_operation=~"get|put|delete"}[5m]))) > 0.5',
+    expr: 'histogram_quantile(0.99, sum by (namespace, le) (rate(circlet_request_duration_bucket{circlet_operation=~"get|put|delete"}[5m]))) > 0.5',
     for: '10m',
     severity: 'page',
     summary: 'One request in a hundred takes more than half a second.',
   },
   CircletMemberDown: {
-    expr: 'max(circlet_member_count{circlet_member_state="down"}) > 0',
+    expr: 'max by (namespace) (circlet_member_count{circlet_member_state="down"}) > 0',
     for: '10m',
     severity: 'ticket',
     summary: 'A storage pod cannot be reached by the others.',
   },
   CircletHintsOld: {
-    expr: 'max(circlet_hint_age) > 3600 and on () max(circlet_member_count{circlet_member_state="down"}) == 0',
+    expr: 'max by (namespace) (circlet_hint_age) > 3600 and on (namespace) max by (namespace) (circlet_member_count{circlet_member_state="down"}) == 0',
     for: '10m',
     severity: 'ticket',
     summary: 'Writes wait for a pod that is there.',
@@ -263,13 +275,13 @@ export const ALERTS: Readonly<Record<string, Alert>> = {
     summary: 'A storage pod will be full within a week.',
   },
   CircletTransfersStuck: {
-    expr: 'sum(circlet_transfer_count) > 0 and sum(delta(circlet_transfer_count[30m])) >= 0',
+    expr: 'sum by (namespace) (circlet_transfer_count) > 0 and sum by (namespace) (delta(circlet_transfer_count[30m])) >= 0',
     for: '30m',
     severity: 'ticket',
     summary: 'Pods that are to be filled get no further.',
   },
   CircletReapingStuck: {
-    expr: 'max by (circlet_reap_obstacle) (circlet_reap_blocked) == 1',
+    expr: 'max by (namespace, circlet_reap_obstacle) (circlet_reap_blocked) == 1',
     for: '3d',
     severity: 'ticket',
     summary: 'What was deleted has not been forgotten for days, and takes space.',

@@ -10,11 +10,23 @@ export function files(): ReadonlyMap<string, string> {
   return new Map([...dashboards, ['alerts.yaml', rules()]]);
 }
 
+const DATASOURCE = { type: 'prometheus', uid: '$source' };
+/** Every Circlet pod has this metric. Where series have no such label the variable is empty, which selects them too. */
+const NAMESPACE = {
+  name: 'namespace',
+  label: 'Namespace',
+  type: 'query',
+  datasource: DATASOURCE,
+  query: 'label_values(circlet_alarm_time, namespace)',
+  refresh: 2,
+  sort: 1,
+};
+
 const COLUMNS = 2;
 const WIDTH = 24 / COLUMNS;
 const HEIGHT = 8;
 
-/** A dashboard as Grafana 10 and later import it; the data source is chosen at the top. */
+/** A dashboard as Grafana 10 and later import it; the data source and the cluster are chosen at the top. */
 function grafana(name: string, { title, panels }: Dashboard): object {
   return {
     uid: `circlet-${name}`,
@@ -25,20 +37,19 @@ function grafana(name: string, { title, panels }: Dashboard): object {
     refresh: '30s',
     time: { from: 'now-3h', to: 'now' },
     templating: {
-      list: [{ name: 'source', label: 'Prometheus', type: 'datasource', query: 'prometheus' }],
+      list: [{ name: 'source', label: 'Prometheus', type: 'datasource', query: 'prometheus' }, NAMESPACE],
     },
     panels: panels.map(panelOf),
   };
 }
 
 function panelOf({ title, description, unit, lines }: Panel, i: number): object {
-  const datasource = { type: 'prometheus', uid: '$source' };
   return {
     id: i + 1,
     type: 'timeseries',
     title,
     description,
-    datasource,
+    datasource: DATASOURCE,
     gridPos: { x: (i % COLUMNS) * WIDTH, y: Math.floor(i / COLUMNS) * HEIGHT, w: WIDTH, h: HEIGHT },
     fieldConfig: { defaults: { unit, min: title.includes('in a week') ? undefined : 0 }, overrides: [] },
     options: {
@@ -47,7 +58,7 @@ function panelOf({ title, description, unit, lines }: Panel, i: number): object 
     },
     targets: Object.entries(lines).map(([legendFormat, expr], line) => ({
       refId: String.fromCharCode('A'.charCodeAt(0) + line),
-      datasource,
+      datasource: DATASOURCE,
       expr,
       legendFormat,
     })),
@@ -55,6 +66,8 @@ function panelOf({ title, description, unit, lines }: Panel, i: number): object 
 }
 
 const RUNBOOKS = 'docs/operations/alerts.md';
+/** Where your copy of this repository can be read in a browser. */
+const REPOSITORY_URL = 'https://git.example.org/circlet/blob/main';
 
 /** Rules for Prometheus. Strings are written as in JSON, which YAML takes. */
 function rules(): string {
@@ -67,6 +80,7 @@ function rules(): string {
         annotations:
           summary: ${JSON.stringify(summary)}
           runbook: ${RUNBOOKS}#${name.toLowerCase()}
+          runbook_url: ${REPOSITORY_URL}/${RUNBOOKS}#${name.toLowerCase()}
 `,
   );
   return `# Made by "npm run observability" of panels.ts.

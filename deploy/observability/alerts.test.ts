@@ -1,0 +1,209 @@
+import { spawnSync } from 'node:child_process';
+import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { must } from '@circlet/shared/assert.ts';
+import { describe, expect, it, onTestFinished } from 'vitest';
+import { parse } from 'yaml';
+import { findProgram } from '../../scripts/ensure-programs.ts';
+import { ALERTS, DASHBOARDS } from './panels.ts';
+import { files } from './write.ts';
+
+const PROMTOOL = findProgram('promtool');
+if (PROMTOOL === undefined)
+  process.stderr.write('SKIPPED: the alert rules in Prometheus, as promtool is not installed\n');
+
+/** One Prometheus watches a cluster in trouble and a healthy, busier one. Each series has one sample a minute. */
+interface Case {
+  readonly alert: string;
+  readonly when: string;
+  /** By selector, the values in `production` and in `staging`, in promtool's notation. */
+  readonly series: Readonly<Record<string, readonly [production: string, staging: string]>>;
+  readonly minutes?: number;
+  /** Of the alert, beside its namespace and severity. */
+  readonly labels?: Readonly<Record<string, string>>;
+}
+
+const OF_POD = { instance: 'pod' };
+const POD = { circlet_alarm_time: ['0x90', '0x90'] } as const;
+const DOWN = 'circlet_member_count{circlet_member_state="down"}';
+
+const CASES: readonly Case[] = [
+  {
+    alert: 'CircletNobodyServes',
+    when: 'no coordinator is ready',
+    series: { circlet_ready: ['0x90', '1x90'] },
+  },
+  {
+    alert: 'CircletNobodyServes',
+    when: 'all pods are gone',
+    series: { circlet_ready: ['1x5 stale', '1x90'] },
+  },
+  {
+    alert: 'CircletNobodyServes',
+    when: 'only storage pods ever started',
+    series: { ...POD, circlet_ready: ['_', '1x90'] },
+  },
+  {
+    alert: 'CircletRequestsFail',
+    when: 'one request in a hundred fails',
+    series: {
+      'circlet_request_duration_count{circlet_outcome="failed"}': ['0+1x90', '0x90'],
+      'circlet_request_duration_count{circlet_outcome="ok"}': ['0+99x90', '0+100000x90'],
+    },
+  },
+  {
+    alert: 'CircletRequestsFail',
+    when: 'operations of batches time out',
+    series: {
+      'circlet_quorum_count_total{circlet_quorum_outcome="timeout"}': ['0+1x90', '0x90'],
+      'circlet_quorum_count_total{circlet_quorum_outcome="met"}': ['0+99x90', '0+100000x90'],
+    },
+  },
+  {
+    alert: 'CircletRequestsSlow',
+    when: 'reads take up to a second',
+    series: {
+      'circlet_request_duration_bucket{circlet_operation="get",le="0.1"}': ['0x90', '0+100000x90'],
+      'circlet_request_duration_bucket{circlet_operation="get",le="1"}': ['0+10x90', '0+100000x90'],
+      'circlet_request_duration_bucket{circlet_operation="get",le="+Inf"}': ['0+10x90', '0+100000x90'],
+    },
+  },
+  { alert: 'CircletMemberDown', when: 'a member is down', series: { [DOWN]: ['1x90', '0x90'] } },
+  {
+    alert: 'CircletHintsOld',
+    when: 'hints wait though all members are up',
+    series: { circlet_hint_age: ['4000x90', '4000x90'], [DOWN]: ['0x90', '1x90'] },
+  },
+  {
+    alert: 'CircletDiskFull',
+    when: 'a disk has 500 MB left',
+    series: { circlet_disk_available: ['500000000x90', '9000000000x90'] },
+    labels: OF_POD,
+  },
+  {
+    alert: 'CircletDiskFilling',
+    when: 'a disk loses a megabyte a minute',
+    series: { circlet_disk_available: ['5000000000-1000000x400', '5000000000x400'] },
+    minutes: 400,
+    labels: OF_POD,
+  },
+  {
+    alert: 'CircletTransfersStuck',
+    when: 'transfers make no progress',
+    series: { circlet_transfer_count: ['5x90', '200-1x90'] },
+  },
+  {
+    alert: 'CircletReapingStuck',
+    when: 'hints block reaping for three days',
+    series: { 'circlet_reap_blocked{circlet_reap_obstacle="hints"}': ['1x4400', '0x4400'] },
+    minutes: 4_400,
+    labels: { circlet_reap_obstacle: 'hints' },
+  },
+  {
+    alert: 'CircletAlarm',
+    when: 'a pod logged an error',
+    series: { circlet_alarm_time: ['5000x90', '0x90'] },
+    labels: OF_POD,
+  },
+  {
+    alert: 'CircletClockOff',
+    when: 'a clock is behind',
+    series: { circlet_clock_offset: ['-0.3x90', '0.01x90'] },
+    labels: OF_POD,
+  },
+  {
+    alert: 'CircletEventLoopLate',
+    when: "a pod's event loop lags",
+    // The process in staging lags too, and is not Circlet's.
+    series: {
+      circlet_alarm_time: ['0x90', '_'],
+      'nodejs_eventloop_lag_seconds{quantile="0.99"}': ['0.3x90', '0.3x90'],
+    },
+    labels: { ...OF_POD, quantile: '0.99' },
+  },
+  {
+    alert: 'CircletPodRestarts',
+    when: 'a pod keeps restarting',
+    series: { ...POD, process_start_time_seconds: ['0+60x90', '0x90'] },
+    labels: OF_POD,
+  },
+];
+
+const RULES = must(files().get('alerts.yaml'), 'the rules');
+const { groups } = parse(RULES) as {
+  readonly groups: readonly { rules: readonly { alert: string; labels: object; annotations: object }[] }[];
+};
+const ruleOf = (name: string) =>
+  must(
+    groups.flatMap(({ rules }) => rules).find(({ alert }) => alert === name),
+    name,
+  );
+
+/** What promtool objects to; empty if nothing. The files are written as JSON, which is YAML too. */
+function objections(args: readonly string[], documents: Readonly<Record<string, object>>): string {
+  const cwd = mkdtempSync(join(tmpdir(), 'circlet-alerts-'));
+  onTestFinished(() => rmSync(cwd, { recursive: true }));
+  writeFileSync(join(cwd, 'alerts.yaml'), RULES);
+  for (const [name, document] of Object.entries(documents))
+    writeFileSync(join(cwd, name), JSON.stringify(document));
+  const { status, stdout, stderr } = spawnSync(must(PROMTOOL, 'promtool'), args, { cwd, encoding: 'utf8' });
+  return status === 0 ? '' : `exit code ${status}: ${stdout}${stderr}`;
+}
+
+/** Has `promtool test rules` check that exactly these instances of the alert fire. */
+function tested(alert: string, input: readonly object[], minutes: number, firing: readonly object[]): string {
+  const { labels, annotations } = ruleOf(alert);
+  const expected = firing.map((own) => ({ exp_labels: { ...labels, ...own }, exp_annotations: annotations }));
+  const test = {
+    interval: '1m',
+    input_series: input,
+    alert_rule_test: [{ alertname: alert, eval_time: `${minutes}m`, exp_alerts: expected }],
+  };
+  const cases = {
+    rule_files: ['alerts.yaml'],
+    evaluation_interval: minutes > 1_000 ? '10m' : '1m',
+    tests: [test],
+  };
+  return objections(['test', 'rules', 'cases.yaml'], { 'cases.yaml': cases });
+}
+
+it('every alert has a case and a link to its runbook', () => {
+  expect(new Set(CASES.map(({ alert }) => alert))).toEqual(new Set(Object.keys(ALERTS)));
+  for (const name of Object.keys(ALERTS))
+    expect(ruleOf(name).annotations).toMatchObject({
+      runbook_url: expect.stringMatching(new RegExp(`^https://.+/alerts\\.md#${name.toLowerCase()}$`)),
+    });
+});
+
+describe.runIf(PROMTOOL)('promtool', () => {
+  it.each(CASES)(
+    '$alert fires only for the cluster where $when',
+    ({ alert, series, minutes = 90, labels }) => {
+      const input = Object.entries(series).flatMap(([selector, values]) =>
+        ['production', 'staging'].map((namespace, i) => {
+          const [name, matchers = '}'] = selector.split('{');
+          return { series: `${name}{namespace="${namespace}",instance="pod",${matchers}`, values: values[i] };
+        }),
+      );
+      expect(tested(alert, input, minutes, [{ namespace: 'production', ...labels }])).toBe('');
+    },
+  );
+
+  it.each([
+    ['fires when Prometheus finds no pod at all', [], [{}]],
+    ['fires without namespaces when no coordinator is ready', ['0x9', '0x9'], [{}]],
+    ['is silent while one coordinator is ready', ['0x9', '1x9'], []],
+  ])('CircletNobodyServes %s', (_, pods, firing) => {
+    const input = pods.map((values, i) => ({ series: `circlet_ready{instance="${i}"}`, values }));
+    expect(tested('CircletNobodyServes', input, 9, firing)).toBe('');
+  });
+
+  it('parses every query of the dashboards', () => {
+    const rules = Object.values(DASHBOARDS)
+      .flatMap(({ panels }) => panels.flatMap(({ lines }) => Object.values(lines)))
+      .map((expr, i) => ({ record: `query_${i}`, expr: expr.replaceAll('$__rate_interval', '5m') }));
+    const queries = { groups: [{ name: 'dashboards', rules }] };
+    expect(objections(['check', 'rules', 'queries.yaml'], { 'queries.yaml': queries })).toBe('');
+  });
+});
