@@ -11,6 +11,7 @@ import { storageOptions } from '@circlet/storage/options.ts';
 import { afterAll, describe, expect, it } from 'vitest';
 import {
   containersOf,
+  isSelected,
   type Labels,
   type Manifest,
   manifestsIn,
@@ -250,13 +251,6 @@ function natsConfig(manifests: readonly Manifest[]): Labels {
   return must(
     manifests.find(({ kind, data }) => kind === 'ConfigMap' && data?.['nats.conf'] !== undefined)?.data,
     'nats.conf',
-  );
-}
-
-function isSelected({ matchLabels = {}, matchExpressions = [] }: Selector, labels: Labels): boolean {
-  return (
-    Object.entries(matchLabels).every(([name, value]) => labels[name] === value) &&
-    matchExpressions.every(({ key, values }) => values.includes(labels[key] ?? ''))
   );
 }
 

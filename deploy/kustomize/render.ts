@@ -1,7 +1,8 @@
 import { execFileSync } from 'node:child_process';
-import { cpSync, mkdirSync, mkdtempSync, readdirSync, rmSync, writeFileSync } from 'node:fs';
+import { cpSync, mkdirSync, mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
+import { parseDocument } from 'yaml';
 import { SECRETS } from './new-secrets.ts';
 
 /**
@@ -11,7 +12,8 @@ import { SECRETS } from './new-secrets.ts';
 const HERE = import.meta.dirname;
 export const OVERLAYS = readdirSync(join(HERE, 'overlays'));
 
-export function render(overlay: string): string {
+/** `components`: added behind those of the overlay. */
+export function render(overlay: string, components: readonly string[] = []): string {
   // A copy, as what lies in secrets/ is not to be shown.
   const copy = mkdtempSync(join(tmpdir(), 'circlet-render-'));
   try {
@@ -22,6 +24,10 @@ export function render(overlay: string): string {
     const directory = join(copy, 'kustomize/overlays', overlay);
     mkdirSync(join(directory, 'secrets'));
     for (const file of SECRETS) writeFileSync(join(directory, 'secrets', file), '');
+    const file = join(directory, 'kustomization.yaml');
+    const kustomization = parseDocument(readFileSync(file, 'utf8'));
+    for (const name of components) kustomization.addIn(['components'], `../../components/${name}`);
+    writeFileSync(file, String(kustomization));
     return execFileSync('kubectl', ['kustomize', directory], {
       encoding: 'utf8',
       maxBuffer: 64 * 1024 * 1024,

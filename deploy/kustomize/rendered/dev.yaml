@@ -743,7 +743,7 @@ spec:
         seccompProfile:
           type: RuntimeDefault
       serviceAccountName: storage
-      terminationGracePeriodSeconds: 86400
+      terminationGracePeriodSeconds: 21600
       topologySpreadConstraints:
       - labelSelector:
           matchLabels:

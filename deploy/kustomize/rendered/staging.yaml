@@ -95,45 +95,50 @@ data:
       - name: circlet
         rules:
           - alert: CircletNobodyServes
-            expr: "absent(circlet_ready == 1)"
+            expr: "(group by (namespace) (last_over_time(circlet_ready[1d]) or circlet_alarm_time) unless on (namespace) circlet_ready == 1) or absent(group by (namespace) (last_over_time(circlet_ready[1d]) or circlet_alarm_time))"
             for: 2m
             labels:
               severity: page
             annotations:
               summary: "There is no coordinator that can serve."
               runbook: docs/operations/alerts.md#circletnobodyserves
+              runbook_url: https://git.example.org/circlet/blob/main/docs/operations/alerts.md#circletnobodyserves
           - alert: CircletRequestsFail
-            expr: "sum(rate(circlet_quorum_count_total{circlet_quorum_outcome=~\"quorum_unavailable|timeout|internal\"}[5m])) / sum(rate(circlet_quorum_count_total[5m])) > 0.001 or sum(rate(circlet_request_duration_count{circlet_outcome=\"failed\"}[5m])) / sum(rate(circlet_request_duration_count[5m])) > 0.001"
+            expr: "sum by (namespace) (rate(circlet_quorum_count_total{circlet_quorum_outcome=~\"quorum_unavailable|timeout|internal\"}[5m])) / sum by (namespace) (rate(circlet_quorum_count_total[5m])) > 0.001 or sum by (namespace) (rate(circlet_request_duration_count{circlet_outcome=\"failed\"}[5m])) / sum by (namespace) (rate(circlet_request_duration_count[5m])) > 0.001"
             for: 5m
             labels:
               severity: page
             annotations:
               summary: "More than one request in a thousand fails."
               runbook: docs/operations/alerts.md#circletrequestsfail
+              runbook_url: https://git.example.org/circlet/blob/main/docs/operations/alerts.md#circletrequestsfail
           - alert: CircletRequestsSlow
-            expr: "histogram_quantile(0.99, sum by (le) (rate(circlet_request_duration_bucket{circlet_operation=~\"get|put|delete\"}[5m]))) > 0.5"
+            expr: "histogram_quantile(0.99, sum by (namespace, le) (rate(circlet_request_duration_bucket{circlet_operation=~\"get|put|delete\"}[5m]))) > 0.5"
             for: 10m
             labels:
               severity: page
             annotations:
               summary: "One request in a hundred takes more than half a second."
               runbook: docs/operations/alerts.md#circletrequestsslow
+              runbook_url: https://git.example.org/circlet/blob/main/docs/operations/alerts.md#circletrequestsslow
           - alert: CircletMemberDown
-            expr: "max(circlet_member_count{circlet_member_state=\"down\"}) > 0"
+            expr: "max by (namespace) (circlet_member_count{circlet_member_state=\"down\"}) > 0"
             for: 10m
             labels:
               severity: ticket
             annotations:
               summary: "A storage pod cannot be reached by the others."
               runbook: docs/operations/alerts.md#circletmemberdown
+              runbook_url: https://git.example.org/circlet/blob/main/docs/operations/alerts.md#circletmemberdown
           - alert: CircletHintsOld
-            expr: "max(circlet_hint_age) > 3600 and on () max(circlet_member_count{circlet_member_state=\"down\"}) == 0"
+            expr: "max by (namespace) (circlet_hint_age) > 3600 and on (namespace) max by (namespace) (circlet_member_count{circlet_member_state=\"down\"}) == 0"
             for: 10m
             labels:
               severity: ticket
             annotations:
               summary: "Writes wait for a pod that is there."
               runbook: docs/operations/alerts.md#circlethintsold
+              runbook_url: https://git.example.org/circlet/blob/main/docs/operations/alerts.md#circlethintsold
           - alert: CircletDiskFull
             expr: "circlet_disk_available < 1e9"
             for: 1m
@@ -142,6 +147,7 @@ data:
             annotations:
               summary: "A storage pod has less than a gigabyte left, and will serve reads only."
               runbook: docs/operations/alerts.md#circletdiskfull
+              runbook_url: https://git.example.org/circlet/blob/main/docs/operations/alerts.md#circletdiskfull
           - alert: CircletDiskFilling
             expr: "predict_linear(circlet_disk_available[1d], 7 * 86400) < 0"
             for: 6h
@@ -150,22 +156,25 @@ data:
             annotations:
               summary: "A storage pod will be full within a week."
               runbook: docs/operations/alerts.md#circletdiskfilling
+              runbook_url: https://git.example.org/circlet/blob/main/docs/operations/alerts.md#circletdiskfilling
           - alert: CircletTransfersStuck
-            expr: "sum(circlet_transfer_count) > 0 and sum(delta(circlet_transfer_count[30m])) >= 0"
+            expr: "sum by (namespace) (circlet_transfer_count) > 0 and sum by (namespace) (delta(circlet_transfer_count[30m])) >= 0"
             for: 30m
             labels:
               severity: ticket
             annotations:
               summary: "Pods that are to be filled get no further."
               runbook: docs/operations/alerts.md#circlettransfersstuck
+              runbook_url: https://git.example.org/circlet/blob/main/docs/operations/alerts.md#circlettransfersstuck
           - alert: CircletReapingStuck
-            expr: "max by (circlet_reap_obstacle) (circlet_reap_blocked) == 1"
+            expr: "max by (namespace, circlet_reap_obstacle) (circlet_reap_blocked) == 1"
             for: 3d
             labels:
               severity: ticket
             annotations:
               summary: "What was deleted has not been forgotten for days, and takes space."
               runbook: docs/operations/alerts.md#circletreapingstuck
+              runbook_url: https://git.example.org/circlet/blob/main/docs/operations/alerts.md#circletreapingstuck
           - alert: CircletAlarm
             expr: "time() - circlet_alarm_time < 3600"
             for: 0m
@@ -174,6 +183,7 @@ data:
             annotations:
               summary: "A pod has met something that should not be: its log says more."
               runbook: docs/operations/alerts.md#circletalarm
+              runbook_url: https://git.example.org/circlet/blob/main/docs/operations/alerts.md#circletalarm
           - alert: CircletClockOff
             expr: "abs(circlet_clock_offset) > 0.1"
             for: 10m
@@ -182,22 +192,25 @@ data:
             annotations:
               summary: "The clock of a coordinator is off."
               runbook: docs/operations/alerts.md#circletclockoff
+              runbook_url: https://git.example.org/circlet/blob/main/docs/operations/alerts.md#circletclockoff
           - alert: CircletEventLoopLate
-            expr: "nodejs_eventloop_lag_seconds{quantile=\"0.99\"} > 0.1 and on (job, instance) circlet_alarm_time"
+            expr: "nodejs_eventloop_lag_seconds{quantile=\"0.99\"} > 0.1 and on (namespace, job, instance) circlet_alarm_time"
             for: 15m
             labels:
               severity: ticket
             annotations:
               summary: "A pod comes to its work late."
               runbook: docs/operations/alerts.md#circleteventlooplate
+              runbook_url: https://git.example.org/circlet/blob/main/docs/operations/alerts.md#circleteventlooplate
           - alert: CircletPodRestarts
-            expr: "changes(process_start_time_seconds[1h]) > 3 and on (job, instance) circlet_alarm_time"
+            expr: "changes(process_start_time_seconds[1h]) > 3 and on (namespace, job, instance) circlet_alarm_time"
             for: 0m
             labels:
               severity: ticket
             annotations:
               summary: "A pod dies again and again."
               runbook: docs/operations/alerts.md#circletpodrestarts
+              runbook_url: https://git.example.org/circlet/blob/main/docs/operations/alerts.md#circletpodrestarts
 kind: ConfigMap
 metadata:
   name: circlet-alerts
@@ -226,6 +239,18 @@ data:
             "label": "Prometheus",
             "type": "datasource",
             "query": "prometheus"
+          },
+          {
+            "name": "namespace",
+            "label": "Namespace",
+            "type": "query",
+            "datasource": {
+              "type": "prometheus",
+              "uid": "$source"
+            },
+            "query": "label_values(circlet_alarm_time, namespace)",
+            "refresh": 2,
+            "sort": 1
           }
         ]
       },
@@ -269,7 +294,7 @@ data:
                 "type": "prometheus",
                 "uid": "$source"
               },
-              "expr": "circlet_hint_count",
+              "expr": "circlet_hint_count{namespace=\"$namespace\"}",
               "legendFormat": "{{instance}}"
             }
           ]
@@ -313,7 +338,7 @@ data:
                 "type": "prometheus",
                 "uid": "$source"
               },
-              "expr": "circlet_hint_age",
+              "expr": "circlet_hint_age{namespace=\"$namespace\"}",
               "legendFormat": "{{instance}}"
             }
           ]
@@ -357,7 +382,7 @@ data:
                 "type": "prometheus",
                 "uid": "$source"
               },
-              "expr": "rate(circlet_repair_repaired_total[$__rate_interval])",
+              "expr": "rate(circlet_repair_repaired_total{namespace=\"$namespace\"}[$__rate_interval])",
               "legendFormat": "repaired {{instance}}"
             },
             {
@@ -366,7 +391,7 @@ data:
                 "type": "prometheus",
                 "uid": "$source"
               },
-              "expr": "rate(circlet_repair_compared_total[$__rate_interval])",
+              "expr": "rate(circlet_repair_compared_total{namespace=\"$namespace\"}[$__rate_interval])",
               "legendFormat": "compared {{instance}}"
             }
           ]
@@ -410,7 +435,7 @@ data:
                 "type": "prometheus",
                 "uid": "$source"
               },
-              "expr": "circlet_transfer_count",
+              "expr": "circlet_transfer_count{namespace=\"$namespace\"}",
               "legendFormat": "{{instance}}"
             }
           ]
@@ -454,7 +479,7 @@ data:
                 "type": "prometheus",
                 "uid": "$source"
               },
-              "expr": "sum by (circlet_traffic) (rate(circlet_traffic_size_total[$__rate_interval]))",
+              "expr": "sum by (circlet_traffic) (rate(circlet_traffic_size_total{namespace=\"$namespace\"}[$__rate_interval]))",
               "legendFormat": "{{circlet_traffic}}"
             }
           ]
@@ -498,7 +523,7 @@ data:
                 "type": "prometheus",
                 "uid": "$source"
               },
-              "expr": "circlet_reap_row_count",
+              "expr": "circlet_reap_row_count{namespace=\"$namespace\"}",
               "legendFormat": "{{instance}}"
             }
           ]
@@ -526,6 +551,18 @@ data:
             "label": "Prometheus",
             "type": "datasource",
             "query": "prometheus"
+          },
+          {
+            "name": "namespace",
+            "label": "Namespace",
+            "type": "query",
+            "datasource": {
+              "type": "prometheus",
+              "uid": "$source"
+            },
+            "query": "label_values(circlet_alarm_time, namespace)",
+            "refresh": 2,
+            "sort": 1
           }
         ]
       },
@@ -569,7 +606,7 @@ data:
                 "type": "prometheus",
                 "uid": "$source"
               },
-              "expr": "circlet_disk_available",
+              "expr": "circlet_disk_available{namespace=\"$namespace\"}",
               "legendFormat": "{{instance}}"
             }
           ]
@@ -612,7 +649,7 @@ data:
                 "type": "prometheus",
                 "uid": "$source"
               },
-              "expr": "predict_linear(circlet_disk_available[1d], 7 * 86400)",
+              "expr": "predict_linear(circlet_disk_available{namespace=\"$namespace\"}[1d], 7 * 86400)",
               "legendFormat": "{{instance}}"
             }
           ]
@@ -656,7 +693,7 @@ data:
                 "type": "prometheus",
                 "uid": "$source"
               },
-              "expr": "circlet_store_size",
+              "expr": "circlet_store_size{namespace=\"$namespace\"}",
               "legendFormat": "{{instance}}"
             }
           ]
@@ -700,7 +737,7 @@ data:
                 "type": "prometheus",
                 "uid": "$source"
               },
-              "expr": "circlet_store_keys",
+              "expr": "circlet_store_keys{namespace=\"$namespace\"}",
               "legendFormat": "{{instance}}"
             }
           ]
@@ -744,7 +781,7 @@ data:
                 "type": "prometheus",
                 "uid": "$source"
               },
-              "expr": "circlet_hint_size",
+              "expr": "circlet_hint_size{namespace=\"$namespace\"}",
               "legendFormat": "{{instance}}"
             }
           ]
@@ -788,7 +825,7 @@ data:
                 "type": "prometheus",
                 "uid": "$source"
               },
-              "expr": "process_resident_memory_bytes and on (job, instance) circlet_alarm_time",
+              "expr": "process_resident_memory_bytes{namespace=\"$namespace\"} and on (namespace, job, instance) circlet_alarm_time",
               "legendFormat": "{{instance}}"
             }
           ]
@@ -816,6 +853,18 @@ data:
             "label": "Prometheus",
             "type": "datasource",
             "query": "prometheus"
+          },
+          {
+            "name": "namespace",
+            "label": "Namespace",
+            "type": "query",
+            "datasource": {
+              "type": "prometheus",
+              "uid": "$source"
+            },
+            "query": "label_values(circlet_alarm_time, namespace)",
+            "refresh": 2,
+            "sort": 1
           }
         ]
       },
@@ -859,7 +908,7 @@ data:
                 "type": "prometheus",
                 "uid": "$source"
               },
-              "expr": "sum by (circlet_operation) (rate(circlet_request_duration_count[$__rate_interval]))",
+              "expr": "sum by (circlet_operation) (rate(circlet_request_duration_count{namespace=\"$namespace\"}[$__rate_interval]))",
               "legendFormat": "{{circlet_operation}}"
             }
           ]
@@ -903,7 +952,7 @@ data:
                 "type": "prometheus",
                 "uid": "$source"
               },
-              "expr": "sum(rate(circlet_request_duration_count{circlet_outcome=\"failed\"}[$__rate_interval])) / sum(rate(circlet_request_duration_count[$__rate_interval]))",
+              "expr": "sum(rate(circlet_request_duration_count{namespace=\"$namespace\",circlet_outcome=\"failed\"}[$__rate_interval])) / sum(rate(circlet_request_duration_count{namespace=\"$namespace\"}[$__rate_interval]))",
               "legendFormat": "failed"
             }
           ]
@@ -947,7 +996,7 @@ data:
                 "type": "prometheus",
                 "uid": "$source"
               },
-              "expr": "histogram_quantile(0.99, sum by (le, circlet_operation) (rate(circlet_request_duration_bucket[$__rate_interval])))",
+              "expr": "histogram_quantile(0.99, sum by (le, circlet_operation) (rate(circlet_request_duration_bucket{namespace=\"$namespace\"}[$__rate_interval])))",
               "legendFormat": "p99 {{circlet_operation}}"
             },
             {
@@ -956,7 +1005,7 @@ data:
                 "type": "prometheus",
                 "uid": "$source"
               },
-              "expr": "histogram_quantile(0.5, sum by (le, circlet_operation) (rate(circlet_request_duration_bucket[$__rate_interval])))",
+              "expr": "histogram_quantile(0.5, sum by (le, circlet_operation) (rate(circlet_request_duration_bucket{namespace=\"$namespace\"}[$__rate_interval])))",
               "legendFormat": "p50 {{circlet_operation}}"
             }
           ]
@@ -1000,7 +1049,7 @@ data:
                 "type": "prometheus",
                 "uid": "$source"
               },
-              "expr": "sum by (circlet_quorum_outcome) (rate(circlet_quorum_count_total[$__rate_interval]))",
+              "expr": "sum by (circlet_quorum_outcome) (rate(circlet_quorum_count_total{namespace=\"$namespace\"}[$__rate_interval]))",
               "legendFormat": "{{circlet_quorum_outcome}}"
             }
           ]
@@ -1044,7 +1093,7 @@ data:
                 "type": "prometheus",
                 "uid": "$source"
               },
-              "expr": "max by (circlet_member_state) (circlet_member_count)",
+              "expr": "max by (circlet_member_state) (circlet_member_count{namespace=\"$namespace\"})",
               "legendFormat": "{{circlet_member_state}}"
             }
           ]
@@ -1088,7 +1137,7 @@ data:
                 "type": "prometheus",
                 "uid": "$source"
               },
-              "expr": "circlet_request_active",
+              "expr": "circlet_request_active{namespace=\"$namespace\"}",
               "legendFormat": "{{instance}}"
             }
           ]
@@ -1116,6 +1165,18 @@ data:
             "label": "Prometheus",
             "type": "datasource",
             "query": "prometheus"
+          },
+          {
+            "name": "namespace",
+            "label": "Namespace",
+            "type": "query",
+            "datasource": {
+              "type": "prometheus",
+              "uid": "$source"
+            },
+            "query": "label_values(circlet_alarm_time, namespace)",
+            "refresh": 2,
+            "sort": 1
           }
         ]
       },
@@ -1159,7 +1220,7 @@ data:
                 "type": "prometheus",
                 "uid": "$source"
               },
-              "expr": "histogram_quantile(0.99, sum by (le, circlet_node) (rate(circlet_replica_call_duration_bucket[$__rate_interval])))",
+              "expr": "histogram_quantile(0.99, sum by (le, circlet_node) (rate(circlet_replica_call_duration_bucket{namespace=\"$namespace\"}[$__rate_interval])))",
               "legendFormat": "p99 {{circlet_node}}"
             }
           ]
@@ -1203,7 +1264,7 @@ data:
                 "type": "prometheus",
                 "uid": "$source"
               },
-              "expr": "histogram_quantile(0.99, sum by (le, instance) (rate(circlet_commit_duration_bucket[$__rate_interval])))",
+              "expr": "histogram_quantile(0.99, sum by (le, instance) (rate(circlet_commit_duration_bucket{namespace=\"$namespace\"}[$__rate_interval])))",
               "legendFormat": "p99 {{instance}}"
             }
           ]
@@ -1247,7 +1308,7 @@ data:
                 "type": "prometheus",
                 "uid": "$source"
               },
-              "expr": "histogram_quantile(0.5, sum by (le, instance) (rate(circlet_commit_events_bucket[$__rate_interval])))",
+              "expr": "histogram_quantile(0.5, sum by (le, instance) (rate(circlet_commit_events_bucket{namespace=\"$namespace\"}[$__rate_interval])))",
               "legendFormat": "p50 {{instance}}"
             }
           ]
@@ -1291,7 +1352,7 @@ data:
                 "type": "prometheus",
                 "uid": "$source"
               },
-              "expr": "nodejs_eventloop_lag_seconds{quantile=\"0.99\"} and on (job, instance) circlet_alarm_time",
+              "expr": "nodejs_eventloop_lag_seconds{namespace=\"$namespace\",quantile=\"0.99\"} and on (namespace, job, instance) circlet_alarm_time",
               "legendFormat": "p99 {{instance}}"
             }
           ]
@@ -1335,7 +1396,7 @@ data:
                 "type": "prometheus",
                 "uid": "$source"
               },
-              "expr": "rate(process_cpu_seconds_total[$__rate_interval]) and on (job, instance) circlet_alarm_time",
+              "expr": "rate(process_cpu_seconds_total{namespace=\"$namespace\"}[$__rate_interval]) and on (namespace, job, instance) circlet_alarm_time",
               "legendFormat": "{{instance}}"
             }
           ]
@@ -1379,7 +1440,7 @@ data:
                 "type": "prometheus",
                 "uid": "$source"
               },
-              "expr": "histogram_quantile(0.99, sum by (le) (rate(circlet_sibling_count_bucket[$__rate_interval])))",
+              "expr": "histogram_quantile(0.99, sum by (le) (rate(circlet_sibling_count_bucket{namespace=\"$namespace\"}[$__rate_interval])))",
               "legendFormat": "p99"
             }
           ]
@@ -1508,6 +1569,10 @@ spec:
   ports:
   - name: http
     port: 80
+    targetPort: http
+  - appProtocol: https
+    name: https
+    port: 443
     targetPort: http
   selector:
     app.kubernetes.io/component: coordinator
@@ -2128,7 +2193,7 @@ spec:
         seccompProfile:
           type: RuntimeDefault
       serviceAccountName: storage
-      terminationGracePeriodSeconds: 86400
+      terminationGracePeriodSeconds: 21600
       topologySpreadConstraints:
       - labelSelector:
           matchLabels:

@@ -44,7 +44,8 @@ spec:
           labelSelector:
             matchLabels: *labels
       # One that is scaled away hands over all that it has first. One that only restarts is gone within seconds.
-      terminationGracePeriodSeconds: 86400
+      # Keep it well below a node autoscaler's own grace period: docs/operations/kubernetes.md, "Node autoscalers".
+      terminationGracePeriodSeconds: 21600
       containers:
         - name: storage
           image: circlet-storage

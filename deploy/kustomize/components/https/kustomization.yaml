@@ -30,15 +30,28 @@ patches:
         value:
           name: CIRCLET_TLS_KEY_FILE
           value: /secrets/https/tls.key
+  # Traefik and other proxies choose TLS by the port's name, number or appProtocol. Port 80 stays for clients that use it, with TLS too.
+  - target:
+      kind: Service
+      name: circlet
+    patch: |-
+      - op: add
+        path: /spec/ports/-
+        value:
+          name: https
+          port: 443
+          targetPort: http
+          appProtocol: https
   - target:
       kind: Ingress
       name: circlet
     patch: |-
       - op: add
-        path: /metadata/annotations
-        value:
-          # Of the controller ingress-nginx; others have their own.
-          nginx.ingress.kubernetes.io/backend-protocol: HTTPS
+        path: /metadata/annotations/nginx.ingress.kubernetes.io~1backend-protocol
+        value: HTTPS
+      - op: replace
+        path: /spec/rules/0/http/paths/0/backend/service/port/name
+        value: https
   - target:
       kind: CronJob
       name: circlet-backups

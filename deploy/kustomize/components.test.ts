@@ -1,0 +1,80 @@
+import { spawnSync } from 'node:child_process';
+import { readFileSync } from 'node:fs';
+import { must } from '@circlet/shared/assert.ts';
+import { BackendTLSPolicy, HTTPRoute } from '@kubernetes-models/gateway-api/gateway.networking.k8s.io/v1';
+import { PodMonitor } from '@kubernetes-models/prometheus-operator/monitoring.coreos.com/v1';
+import { describe, expect, it } from 'vitest';
+import { isSelected, type Manifest, manifestsIn, workloadsOf } from './manifests.case.ts';
+import { render, renderedFile } from './render.ts';
+
+const hasKubectl = spawnSync('kubectl', ['version', '--client']).status === 0;
+if (!hasKubectl)
+  process.stderr.write('SKIPPED: the components that no overlay uses, as kubectl is not installed\n');
+
+const named = (manifests: readonly Manifest[], kind: string) =>
+  must(
+    manifests.find((each) => each.kind === kind && each.metadata.name === 'circlet'),
+    kind,
+  );
+const TLS_PORT = { name: 'https', port: 443, appProtocol: 'https', targetPort: 'http' };
+
+it('with "https" the Ingress leads to a port that proxies take for TLS, and keeps its nginx settings', () => {
+  const manifests = manifestsIn(readFileSync(renderedFile('production'), 'utf8'));
+  const { spec, metadata } = named(manifests, 'Ingress');
+  expect(spec.rules[0].http.paths[0].backend.service).toEqual({ name: 'circlet', port: { name: 'https' } });
+  expect(named(manifests, 'Service').spec.ports).toEqual([expect.objectContaining({ port: 80 }), TLS_PORT]);
+  expect(metadata.annotations).toMatchObject({
+    'nginx.ingress.kubernetes.io/backend-protocol': 'HTTPS',
+    'nginx.ingress.kubernetes.io/proxy-next-upstream': 'off',
+  });
+});
+
+/** These need CRDs, so an overlay that used them could not be applied to every cluster. */
+describe.runIf(hasKubectl)('components that no overlay uses', () => {
+  it('"gateway" routes /v1 alone to a port of the Service, without retries', () => {
+    const manifests = manifestsIn(render('dev', ['gateway']));
+    const route = named(manifests, 'HTTPRoute');
+    expect(() => new HTTPRoute(route).validate()).not.toThrow();
+    expect(route.spec.rules).toEqual([
+      {
+        matches: [{ path: { type: 'PathPrefix', value: '/v1' } }],
+        backendRefs: [{ name: 'circlet', port: named(manifests, 'Service').spec.ports[0].port }],
+        timeouts: { request: '75s' },
+      },
+    ]);
+  });
+
+  it('"https-gateway" moves the route to the TLS port and has a policy for that port', () => {
+    const manifests = manifestsIn(render('staging', ['gateway', 'https-gateway']));
+    const policy = named(manifests, 'BackendTLSPolicy');
+    expect(() => new BackendTLSPolicy(policy).validate()).not.toThrow();
+    expect(named(manifests, 'Service').spec.ports).toContainEqual(TLS_PORT);
+    expect(policy.spec.targetRefs).toMatchObject([{ name: 'circlet', sectionName: TLS_PORT.name }]);
+    expect(named(manifests, 'HTTPRoute').spec.rules[0].backendRefs).toEqual([
+      { name: 'circlet', port: TLS_PORT.port },
+    ]);
+  });
+
+  it('"https-traefik" names its ServersTransport as Traefik does', () => {
+    const manifests = manifestsIn(render('production', ['https-traefik']));
+    const { name: namespace } = must(
+      manifests.find(({ kind }) => kind === 'Namespace'),
+      'a namespace',
+    ).metadata;
+    const transport = named(manifests, 'ServersTransport');
+    expect(named(manifests, 'Service').metadata.annotations).toEqual({
+      'traefik.ingress.kubernetes.io/service.serverstransport': `${namespace}-${transport.metadata.name}@kubernetescrd`,
+    });
+  });
+
+  it('"pod-monitor" scrapes the metrics port of coordinators and storage pods', () => {
+    const manifests = manifestsIn(render('staging', ['pod-monitor']));
+    const monitor = named(manifests, 'PodMonitor');
+    expect(() => new PodMonitor(monitor).validate()).not.toThrow();
+    const scraped = workloadsOf(manifests)
+      .filter(({ labels }) => isSelected(monitor.spec.selector, labels))
+      .flatMap(({ pod }) => pod.containers)
+      .filter(({ ports }) => ports?.some(({ name }) => name === monitor.spec.podMetricsEndpoints[0].port));
+    expect(scraped.map(({ name }) => name)).toEqual(['coordinator', 'storage']);
+  });
+});

@@ -1,0 +1,15 @@
+apiVersion: kustomize.config.k8s.io/v1alpha1
+kind: Component
+# With "ingress" and "https" behind Traefik. By default Traefik verifies a pod's certificate against its IP address and the public
+# authorities, which fails.
+resources:
+  - servers-transport.yaml
+patches:
+  - patch: |-
+      apiVersion: v1
+      kind: Service
+      metadata:
+        name: circlet
+        annotations:
+          # NAMESPACE-circlet@kubernetescrd: in any other namespace, set it in the overlay.
+          traefik.ingress.kubernetes.io/service.serverstransport: circlet-production-circlet@kubernetescrd

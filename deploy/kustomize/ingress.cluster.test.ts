@@ -1,0 +1,156 @@
+import { once } from 'node:events';
+import { writeFileSync } from 'node:fs';
+import { type AddressInfo, connect, createServer } from 'node:net';
+import { join } from 'node:path';
+import { circlet } from '@circlet/cluster/circlet.case.ts';
+import { call, until } from '@circlet/cluster/http.case.ts';
+import { type LocalCluster, startLocalCluster } from '@circlet/cluster/local-cluster.ts';
+import { must } from '@circlet/shared/assert.ts';
+import { BATCH_BYTES_MAX } from '@circlet/shared/protocol/limits.ts';
+import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vitest';
+import { ANNOTATED, NGINX, SHIPPED, startNginx } from './nginx.case.ts';
+
+if (NGINX === undefined) process.stderr.write('SKIPPED: the API behind nginx, which is not installed\n');
+
+/** Each test also shows the fault with the defaults of ingress-nginx, so it is the shipped setting that prevents it. */
+describe.runIf(NGINX)('behind nginx with the settings of the ingress component', () => {
+  let cluster: LocalCluster;
+  let direct: string;
+  let port: number;
+  const JSON_BODY = { 'content-type': 'application/json' };
+
+  beforeAll(async () => {
+    cluster = await startLocalCluster({ storage: 3 });
+    direct = must(cluster.urls[0], 'a coordinator');
+    port = Number(new URL(direct).port);
+    await until(
+      'writes succeed',
+      async () => (await call('PUT', `${direct}/v1/kv/b/first?w=3`, '')).status === 204,
+    );
+  });
+  afterAll(() => cluster.down());
+
+  /** Adds siblings to a new key until its context is longer than `chars`. Returns the key's path. */
+  async function keyWithContextOver(chars: number, key: string): Promise<string> {
+    const path = `/v1/kv/b/${key}`;
+    for (let siblings = 0; siblings < 1_000; siblings += 20) {
+      const put = (i: number) =>
+        call('PUT', `${direct}${path}?w=3`, 'v', { 'idempotency-key': `${siblings + i}` });
+      await Promise.all(Array.from({ length: 20 }, (_, i) => put(i)));
+      if (must((await call('GET', direct + path)).context, 'a context').length > chars) return path;
+    }
+    throw new Error(`1,000 siblings have no context of ${chars} characters`);
+  }
+
+  async function resolve(url: string) {
+    const read = await call('GET', url);
+    const put = await call('PUT', url, 'merged', { 'circlet-context': read.context ?? '' });
+    return [read.status, put.status, (await call('GET', url)).status];
+  }
+
+  it('hundreds of siblings are read and resolved with the annotations alone', async () => {
+    const path = await keyWithContextOver(6_000, 'many');
+    expect((await call('GET', (await startNginx({}, [port])) + path)).status).toBe(502);
+    expect(await resolve((await startNginx(ANNOTATED, [port])) + path)).toEqual([300, 204, 200]);
+  });
+
+  it("a context near the limit is sent back with the controller's settings", async () => {
+    const path = await keyWithContextOver(11_000, 'most');
+    expect(await resolve((await startNginx(ANNOTATED, [port])) + path)).toEqual([300, 400, 300]);
+    expect(await resolve((await startNginx(SHIPPED, [port])) + path)).toEqual([300, 204, 200]);
+  });
+
+  it('a batch of 4 MiB is stored', async () => {
+    const valueBase64 = Buffer.alloc(390_000).toString('base64');
+    const operations = Array.from({ length: 8 }, (_, i) => ({
+      op: 'put',
+      bucket: 'b',
+      key: `${i}`,
+      valueBase64,
+    }));
+    const body = JSON.stringify({ operations }).padEnd(BATCH_BYTES_MAX);
+    expect((await call('POST', `${await startNginx({}, [port])}/v1/batch`, body, JSON_BODY)).status).toBe(
+      413,
+    );
+    const answer = await call('POST', `${await startNginx(ANNOTATED, [port])}/v1/batch`, body, JSON_BODY);
+    expect(JSON.parse(answer.body.toString())).toMatchObject({
+      results: operations.map(() => ({ status: 204 })),
+    });
+  });
+
+  it('an import in batches succeeds even with the default limit of 1 MiB', async () => {
+    const file = join(cluster.layout.shape.dataDir, 'records.ndjson');
+    const lines = Array.from({ length: 200 }, (_, id) => JSON.stringify({ id, text: 'x'.repeat(9_000) }));
+    writeFileSync(file, lines.join('\n'));
+    const url = await startNginx({}, [port]);
+    const report = await circlet(
+      cluster,
+      'import',
+      'in',
+      file,
+      '--key',
+      'id',
+      '--batch',
+      '100',
+      '--url',
+      url,
+    );
+    expect(report).toMatchObject({ stored: 200, failed: 0 });
+  });
+
+  it("4 KiB of metadata pass with the annotations, and any name with the controller's settings", async () => {
+    const meta = { 'a.b': '1', large: 'x'.repeat(4_000), user_id: '2' };
+    const headers = Object.fromEntries(
+      Object.entries(meta).map(([name, value]) => [`circlet-meta-${name}`, value]),
+    );
+    const kept = async (url: string) => {
+      expect((await call('PUT', url, 'v', headers)).status).toBe(204);
+      const read = await fetch(url);
+      return [read.status, Object.keys(meta).filter((name) => read.headers.has(`circlet-meta-${name}`))];
+    };
+    expect(await kept(`${await startNginx({}, [port])}/v1/kv/meta/1`)).toEqual([502, []]);
+    expect(await kept(`${await startNginx(ANNOTATED, [port])}/v1/kv/meta/2`)).toEqual([200, ['large']]);
+    expect(await kept(`${await startNginx(SHIPPED, [port])}/v1/kv/meta/3`)).toEqual([200, Object.keys(meta)]);
+  });
+
+  it('a key with dot segments does not pass in a path, and does in a batch', async () => {
+    const url = await startNginx(SHIPPED, [port]);
+    const key = '../../../x';
+    expect((await call('PUT', `${url}/v1/kv/b/${encodeURIComponent(key)}`, 'v')).status).toBe(404);
+    const operations = [{ op: 'put', bucket: 'b', key, valueBase64: 'dg==' }];
+    await call('POST', `${url}/v1/batch`, JSON.stringify({ operations }), JSON_BODY);
+    expect((await call('GET', `${direct}/v1/kv/b/${encodeURIComponent(key)}`)).body.toString()).toBe('v');
+  });
+
+  /** A coordinator as nginx sees one that dies: it carries out a write, and resets the connection in place of the response. */
+  async function dyingCoordinator(): Promise<number> {
+    const server = createServer((client) => {
+      const coordinator = connect(port, '127.0.0.1');
+      let isWrite = false;
+      client.on('data', (chunk) => (isWrite ||= /^(PUT|DELETE) /.test(chunk.toString()))).pipe(coordinator);
+      coordinator.on('data', (chunk) => (isWrite ? client.resetAndDestroy() : client.write(chunk)));
+      client.on('close', () => coordinator.destroy());
+    });
+    await once(server.listen(0, '127.0.0.1'), 'listening');
+    onTestFinished(() => void server.close());
+    return (server.address() as AddressInfo).port;
+  }
+
+  it.each([
+    ['a new', false],
+    ['a reused', true],
+  ])(
+    'a write is not repeated when its coordinator dies before it responds on %s connection',
+    async (_, isReused) => {
+      const upstreams = [await dyingCoordinator(), port];
+      const created = async (proxy: string, key: string) => {
+        const path = `/v1/kv/dying/${key}-${isReused}`;
+        if (isReused) await call('GET', proxy + path);
+        const put = await call('PUT', `${proxy}${path}?w=3`, 'v', { 'if-none-match': '*' });
+        return [put.status, (await call('GET', direct + path)).status];
+      };
+      expect(await created(await startNginx({}, upstreams), 'default')).toEqual([412, 200]);
+      expect(await created(await startNginx(ANNOTATED, upstreams), 'shipped')).toEqual([502, 200]);
+    },
+  );
+});
