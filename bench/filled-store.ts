@@ -1,4 +1,5 @@
 import { join } from 'node:path';
+import { setImmediate } from 'node:timers/promises';
 import { fullKey } from '@circlet/shared/ring/key.ts';
 import { positionOf, prefixOf } from '@circlet/shared/ring/position.ts';
 import type { Locator } from '@circlet/storage/core/store.ts';
@@ -15,7 +16,7 @@ function locatorOf(name: string): Locator {
 }
 
 /** Gives a stopped pod the keys that a day of writes would have: every one the row of the first, under a name of its own. */
-export function fillStore(dataDir: string, keys: number): number {
+export async function fillStore(dataDir: string, keys: number): Promise<number> {
   const store = new SqliteStore({ path: join(dataDir, 'store.sqlite'), cacheKiB: 64 * 1024 });
   try {
     const row = store.get('rows', locatorOf(nameOf(0)));
@@ -27,6 +28,8 @@ export function fillStore(dataDir: string, keys: number): number {
       store.begin();
       for (const at of locators.slice(n, n + 10_000)) store.put('rows', at, row.value);
       store.commit();
+      // Ctrl-C is handled only between turns of the event loop.
+      await setImmediate();
     }
     // The Merkle trees that the pod saved when it stopped do not have these rows, and would be mended leaf by leaf for hours.
     store.begin();

@@ -76,7 +76,7 @@ try {
   await until('every owner has the row to copy', everywhere);
   for (const { name, dataDir } of cluster.layout.storage) {
     await cluster.supervisor.stop(name);
-    say(`${name}: ${fillStore(dataDir, keys)} keys`);
+    say(`${name}: ${await fillStore(dataDir, keys)} keys`);
     await cluster.supervisor.start(name);
   }
   await until('every owner answers again', everywhere);

@@ -31,7 +31,7 @@ it('a storage pod with 1,000,000 keys of 256 B stays under 400 MB, a coordinator
     const [storage] = cluster.layout.storage;
     if (storage === undefined) throw new Error('there is no storage pod');
     await cluster.supervisor.stop(storage.name);
-    expect(fillStore(storage.dataDir, KEYS)).toBeGreaterThanOrEqual(KEYS);
+    expect(await fillStore(storage.dataDir, KEYS)).toBeGreaterThanOrEqual(KEYS);
     await cluster.supervisor.start(storage.name);
     await until('every owner answers again', everywhere);
 
