@@ -35,9 +35,14 @@ function start(
   command: string,
   args: readonly string[],
   cwd = ROOT,
+  env: Readonly<Record<string, string>> = {},
 ): { child: ChildProcess; output: () => string } {
   let text = '';
-  const child = spawn(command, args, { cwd, stdio: ['ignore', 'pipe', 'pipe'] });
+  const child = spawn(command, args, {
+    cwd,
+    env: { ...process.env, ...env },
+    stdio: ['ignore', 'pipe', 'pipe'],
+  });
   child.stdout?.on('data', (chunk: Buffer) => {
     text += chunk.toString();
   });
@@ -173,6 +178,41 @@ it('"cluster up" brings up a cluster again that one of its founders has left', a
   await until('it is ready again', () => Promise.resolve(again.output().includes('ready\n')), 50_000);
   expect((await call('GET', `${url}/v1/kv/b/k?r=2&pr=2`)).body.toString()).toBe('kept');
   expect((await call('GET', `${url}/v1/cluster/nodes`)).body.toString()).not.toContain('storage-1');
+});
+
+it('"cluster up" names the settings that it ignores, and warns of a cluster too small for a default write', async () => {
+  const data = folder();
+  const [port = 0] = await freePorts(1);
+  const upWith = async (...flags: readonly string[]) => {
+    const args = [CLUSTER, 'up', '--data', data, '--port', String(port), '--storage', '1', ...flags];
+    const up = start(process.execPath, args, ROOT, { CIRCLET_REPLICA: '5' });
+    await until('the cluster is ready', () => Promise.resolve(/^ready$/m.test(up.output())), 60_000);
+    const gone = new Promise((exit) => up.child.once('close', exit));
+    up.child.kill('SIGTERM');
+    await gone;
+    return up.output();
+  };
+  const first = await upWith();
+  expect(first).toContain('1 storage pod for 3 replicas: the default quorum of 2 cannot be met');
+  expect(first).toContain('CIRCLET_REPLICA is ignored');
+  expect(await upWith('--replicas', '1')).toContain(`--replicas 1 is ignored: the cluster in ${data} has 3`);
+  expect(JSON.parse(readFileSync(join(data, 'cluster.json'), 'utf8'))).toMatchObject({ replicas: 3 });
+  const log = (pod: string) => readFileSync(join(data, `logs/${pod}.log`), 'utf8');
+  expect(log('storage-0')).toMatch(
+    /"setting":"CIRCLET_REPLICAS".*founded with --replicas 3.*setting_ignored/,
+  );
+  expect(log('storage-0')).toContain('too_few_members');
+  for (const pod of ['storage-0', 'coordinator-0'])
+    expect(log(pod)).toMatch(/"setting":"CIRCLET_REPLICA".*setting_ignored/);
+});
+
+it('"npm start" names a variable that it does not read', async () => {
+  const args = [join(ROOT, 'cluster/bin/start.mjs'), '--data', folder(), '--port', '0'];
+  const started = start(process.execPath, args, ROOT, { CIRCLET_PORT: '9000', CIRCLET_URL: 'http://x' });
+  await until('it serves', () => Promise.resolve(started.output().includes('is serving')));
+  expect([...started.output().matchAll(/"setting":"(\w+)"/g)].map(([, name]) => name)).toEqual([
+    'CIRCLET_PORT',
+  ]);
 });
 
 it('"npm start" answers within 5 s and its curl lines work when pasted', async () => {

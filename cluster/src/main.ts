@@ -5,10 +5,12 @@ import { type Command as ControlCommand, isUp, sendControl, serveControl } from 
 import { planLayout, PortTaken } from './layout.ts';
 import { findNatsServer, NATS_SERVER_MISSING } from './nats-server.ts';
 import { Supervisor } from './supervisor.ts';
+import { environmentWarnings, shapeWarnings } from './up-warnings.ts';
 import { wholeNumber } from './whole-number.ts';
 
 /** `npm run cluster`: a cluster of real processes over real NATS servers on this machine. */
 const say = (text: string) => process.stdout.write(`${text}\n`);
+const warn = (text: string) => process.stderr.write(`cluster: warning: ${text}\n`);
 
 interface UpOptions {
   readonly data: string;
@@ -22,9 +24,10 @@ interface UpOptions {
   readonly reconcilers?: string;
 }
 
-async function up(options: UpOptions): Promise<void> {
+async function up(options: UpOptions, parsed: Command): Promise<void> {
   const natsServer = findNatsServer();
   if (natsServer === undefined) throw new Error(NATS_SERVER_MISSING);
+  for (const warning of environmentWarnings(process.env)) warn(warning);
   const dataDir = resolve(options.data);
   mkdirSync(dataDir, { recursive: true });
   if (await isUp(dataDir))
@@ -50,7 +53,11 @@ async function up(options: UpOptions): Promise<void> {
     // Pods that a signal stopped while they were starting did not fail.
     if (stopping === undefined) throw error;
   }
-  if (stopping === undefined) say('ready');
+  if (stopping !== undefined) return;
+  const { founded } = supervisor;
+  const isGiven = (flag: string) => parsed.getOptionValueSource(flag) === 'cli';
+  for (const warning of founded === undefined ? [] : shapeWarnings(layout, founded, isGiven)) warn(warning);
+  say('ready');
 }
 
 const program = new Command('cluster').description('Run a Circlet cluster of real processes on this machine');

@@ -11,8 +11,12 @@ export function findNatsServer(env: NodeJS.ProcessEnv = process.env): string | u
   return folders.map((folder) => join(folder, 'nats-server')).find(isExecutable);
 }
 
+const NAMED = process.env['CIRCLET_NATS_SERVER'];
+
 export const NATS_SERVER_MISSING =
-  'nats-server is not installed: on Debian run "apt-get install nats-server" as root, elsewhere download it from nats.io, or name it in CIRCLET_NATS_SERVER';
+  NAMED === undefined
+    ? 'nats-server is not installed: on Debian run "apt-get install nats-server" as root, on macOS "brew install nats-server", elsewhere download it from nats.io, or name it in CIRCLET_NATS_SERVER'
+    : `CIRCLET_NATS_SERVER names "${NAMED}", which is not an executable file: correct it, or unset it to use the nats-server on the PATH`;
 
 function isExecutable(path: string): boolean {
   try {

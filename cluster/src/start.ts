@@ -1,6 +1,7 @@
 import { resolve } from 'node:path';
 import { Command, InvalidArgumentError, Option } from 'commander';
 import { coordinatorOptions } from '@circlet/coordinator/options.ts';
+import { ignoredNotice, unknownVariables } from '@circlet/shared/ignored-settings.ts';
 import { OptionError } from '@circlet/shared/options.ts';
 import { stopOnSignal } from '@circlet/shared/adapters/signals.ts';
 import { sendLastSpans } from '@circlet/otel/tracing.ts';
@@ -55,6 +56,9 @@ async function main(): Promise<void> {
     level: logLevel,
     isForPeople: process.stdout.isTTY,
   });
+  const why = '"npm start" does not read it: see "npm start -- --help", or run pods with "npm run cluster"';
+  for (const ignored of unknownVariables(process.env, ['logLevel', 'corsOrigins'], why))
+    logNotice(logger, ignoredNotice(ignored));
   // Before there are pods: they ask only once whether anybody traces.
   const traced = traces && (await (await import('./local-traces.ts')).startLocalTraces());
   const starting = startEmbedded({

@@ -7,6 +7,7 @@ import { newSecrets } from '@circlet/shared/adapters/secrets.ts';
 import { NODE_NAME } from '@circlet/shared/causality/dot.ts';
 import type { Role } from '@circlet/shared/machine.ts';
 import { Child, type ChildSpec } from './child.ts';
+import { type Founded, foundedAt, jsonAt } from './founded.ts';
 import { freePorts } from './free-ports.ts';
 import {
   initialMembers,
@@ -34,6 +35,8 @@ export class CommandRefused extends Error {
 }
 
 export class Supervisor {
+  /** As it was when it came up. Undefined before, and where the coordinators want a token. */
+  founded: Founded | undefined;
   private readonly layout: Layout;
   private readonly specs: Map<string, ChildSpec>;
   private readonly added: StoragePlan[];
@@ -57,6 +60,7 @@ export class Supervisor {
     this.configureNats(false);
     for (const name of this.specs.keys()) this.launch(name);
     await Promise.all([...this.specs.keys()].map((name) => this.ready(name)));
+    this.founded = await this.askCoordinators();
     this.writeClusterFile();
   }
 
@@ -198,11 +202,14 @@ export class Supervisor {
 
   /** Whether the cluster has gone on without one of its founders. One whose disk is lost is named all the same. */
   private async hasLeft(name: string): Promise<boolean> {
-    const { storage, coordinators } = this.layout;
-    if (!storage.some((each) => each.name === name)) return false;
-    const told = await Promise.all(coordinators.map(({ port }) => membersAt(port)));
-    const members = told.find((each) => each !== undefined);
-    return members !== undefined && !members.includes(name);
+    if (!this.layout.storage.some((each) => each.name === name)) return false;
+    const founded = await this.askCoordinators();
+    return founded !== undefined && !founded.members.some((member) => member.name === name);
+  }
+
+  private async askCoordinators(): Promise<Founded | undefined> {
+    const told = await Promise.all(this.layout.coordinators.map(({ port }) => foundedAt(port)));
+    return told.find((each) => each !== undefined);
   }
 
   private known(name: string): ChildSpec {
@@ -248,8 +255,8 @@ export class Supervisor {
         url: `nats://127.0.0.1:${ports.client}`,
         pid: this.pid(name),
       })),
-      replicas: shape.replicas,
-      partitions: shape.vnodes,
+      replicas: (this.founded ?? shape).replicas,
+      partitions: (this.founded ?? shape).vnodes,
     };
     const temporary = `${this.clusterFile}.new`;
     writeFileSync(temporary, `${JSON.stringify(content, null, 2)}\n`);
@@ -334,23 +341,7 @@ function writeIfMissing(path: string, content: string): void {
 }
 
 async function answersOk(url: string): Promise<boolean> {
-  try {
-    return (await fetch(url)).ok;
-  } catch {
-    return false;
-  }
-}
-
-/** Undefined where nobody answers, or does not know yet. */
-async function membersAt(port: number): Promise<readonly string[] | undefined> {
-  try {
-    const answer = await fetch(`http://127.0.0.1:${port}/v1/cluster/nodes`);
-    if (!answer.ok) return undefined;
-    const { nodes } = (await answer.json()) as { readonly nodes: readonly { readonly name: string }[] };
-    return nodes.map(({ name }) => name);
-  } catch {
-    return undefined;
-  }
+  return (await jsonAt(url)) !== undefined;
 }
 
 function tail(file: string): string {

@@ -2,9 +2,16 @@ import { readFileSync } from 'node:fs';
 import { connectNats } from '@circlet/shared/adapters/nats-transport.ts';
 import { readSecrets, SecretsError } from '@circlet/shared/adapters/secrets.ts';
 import { exitOnSignal, stopOnSignal } from '@circlet/shared/adapters/signals.ts';
+import { ignoredNotice } from '@circlet/shared/ignored-settings.ts';
 import type { Notice } from '@circlet/shared/machine.ts';
 import { natsCredentials } from '@circlet/shared/cluster-options.ts';
-import { helpText, OptionError, type OptionValues, readOptions } from '@circlet/shared/options.ts';
+import {
+  givenOptions,
+  helpText,
+  OptionError,
+  type OptionValues,
+  readOptions,
+} from '@circlet/shared/options.ts';
 import { isHealthy, serveHealth } from '@circlet/otel/health-server.ts';
 import { sendLastSpans } from '@circlet/otel/tracing.ts';
 import { createLogger, logNotice } from '@circlet/otel/log.ts';
@@ -14,6 +21,7 @@ import { Gate } from './access/gate.ts';
 import { Oidc } from './access/issuer.ts';
 import { loadModules } from './buckets/modules.ts';
 import { WallClock } from './buckets/wall-clock.ts';
+import { ignoredAtStart } from './ignored-settings.ts';
 import { adminAddress, checkLoopback, coordinatorOptions } from './options.ts';
 import { CoordinatorPod } from './pod.ts';
 import type { Tls } from './http/server.ts';
@@ -50,6 +58,8 @@ async function main(): Promise<void> {
     telemetry.count(noticed);
     logNotice(logger, noticed);
   };
+  const given = givenOptions(coordinatorOptions, process.argv.slice(2), process.env);
+  for (const ignored of ignoredAtStart(options, given, process.env)) notice(ignoredNotice(ignored));
   const modules = await loadModules(options.reconcilers, notice).catch((error: unknown) => {
     throw new OptionError(`--reconcilers: ${error instanceof Error ? error.message : String(error)}`);
   });

@@ -1,6 +1,7 @@
 import { CLUSTER_ID, WEIGHT_MAX, ZONE } from './ring/topology.ts';
 import { NODE_NAME } from './causality/dot.ts';
-import { flag, integer, OptionError, type OptionValues, text, words } from './options.ts';
+import { type Ignored, ignoredOf } from './ignored-settings.ts';
+import { flag, type Given, integer, OptionError, type OptionValues, text, words } from './options.ts';
 import { REPLICAS_MAX } from './protocol/limits.ts';
 import type { FoundingConfig, FoundingMember } from './ring/founding.ts';
 import { VNODES_MAX } from './ring/position.ts';
@@ -101,12 +102,23 @@ export function natsCredentials(
       '--nats-nkey-file is needed: the bus has to know this pod. To run without credentials, on loopback only, give --insecure-dev',
     );
   }
+  if ((of.natsCertFile === '') !== (of.natsKeyFile === ''))
+    throw new OptionError('--nats-cert-file and --nats-key-file go together: give both, or none');
   return {
     nkeyFile,
     caFile: file(of.natsCaFile),
     certFile: file(of.natsCertFile),
     keyFile: file(of.natsKeyFile),
   };
+}
+
+export function ignoredNatsOptions(
+  { natsNkeyFile }: Pick<OptionValues<typeof clusterOptions>, 'natsNkeyFile'>,
+  given: Given<typeof clusterOptions>,
+): readonly Ignored[] {
+  if (natsNkeyFile !== '') return [];
+  const why = 'without --nats-nkey-file the pod connects to NATS with no credentials and no certificates';
+  return ignoredOf(given, ['natsCaFile', 'natsCertFile', 'natsKeyFile'], why);
 }
 
 /** Undefined when no initial members are configured. Throws OptionError. */

@@ -22,6 +22,10 @@ export type OptionValues<T extends OptionTable> = {
   readonly [K in keyof T]: T[K] extends Option<infer V> ? V : never;
 };
 
+export type Environment = Readonly<Record<string, string | undefined>>;
+/** The options that do not have their defaults by omission, each with the flag or variable that set it. */
+export type Given<T extends OptionTable> = Pick<ReadonlyMap<keyof T, string>, 'get'>;
+
 /** The configuration is wrong; the message says which option, what was given and what is needed. */
 export class OptionError extends Error {
   override name = 'OptionError';
@@ -79,7 +83,7 @@ function option<T>(spec: Spec<T>, kind: Option<T>['kind'], parse: (given: string
 export function readOptions<T extends OptionTable>(
   table: T,
   args: readonly string[],
-  env: Readonly<Record<string, string | undefined>>,
+  env: Environment,
 ): OptionValues<T> {
   const given = parseArgs(table, args);
   const values: Record<string, unknown> = {};
@@ -102,6 +106,20 @@ export function readOptions<T extends OptionTable>(
     }
   }
   return Object.freeze(values) as OptionValues<T>;
+}
+
+export function givenOptions<T extends OptionTable>(
+  table: T,
+  args: readonly string[],
+  env: Environment,
+): Given<T> {
+  const flagged = parseArgs(table, args);
+  const given = new Map<keyof T, string>();
+  for (const name of Object.keys(table)) {
+    if (flagged.has(name)) given.set(name, `--${flagName(name)}`);
+    else if (env[envName(name)]) given.set(name, envName(name));
+  }
+  return given;
 }
 
 export function helpText(table: OptionTable): string {
@@ -148,6 +166,6 @@ function flagName(name: string): string {
   return name.replace(/[A-Z]/g, (letter) => `-${letter.toLowerCase()}`);
 }
 
-function envName(name: string): string {
+export function envName(name: string): string {
   return `CIRCLET_${name.replace(/[A-Z]/g, (letter) => `_${letter}`).toUpperCase()}`;
 }

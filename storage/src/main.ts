@@ -4,7 +4,9 @@ import { connectNats } from '@circlet/shared/adapters/nats-transport.ts';
 import { readSecrets, SecretsError } from '@circlet/shared/adapters/secrets.ts';
 import { exitOnSignal, stopOnSignal } from '@circlet/shared/adapters/signals.ts';
 import { foundingConfig, natsCredentials } from '@circlet/shared/cluster-options.ts';
-import { helpText, OptionError, readOptions } from '@circlet/shared/options.ts';
+import { ignoredNotice } from '@circlet/shared/ignored-settings.ts';
+import type { Notice } from '@circlet/shared/machine.ts';
+import { givenOptions, helpText, OptionError, readOptions } from '@circlet/shared/options.ts';
 import { type HealthReport, OK, serveHealth } from '@circlet/otel/health-server.ts';
 import { sendLastSpans } from '@circlet/otel/tracing.ts';
 import { createLogger, logNotice } from '@circlet/otel/log.ts';
@@ -12,6 +14,7 @@ import { Telemetry } from '@circlet/otel/telemetry.ts';
 import { BackupUnusable } from './backup/manifest.ts';
 import { leftFileOf, restore, RESTORE_HELP } from './backup/restore-command.ts';
 import { depart, DEPARTED_FILE, hasDeparted } from './departure.ts';
+import { ignoredAtStart, topologyWarnings } from './ignored-settings.ts';
 import { storageOptions } from './options.ts';
 import { StoragePod } from './pod.ts';
 import { StoreUnusable } from './sqlite/errors.ts';
@@ -51,15 +54,22 @@ async function main(): Promise<void> {
   const founding = !isFormer && (isFounder || !options.joinsByItself) ? founders : undefined;
   let hasLeft = false;
   const telemetry = new Telemetry();
+  const notice = (noticed: Notice) => {
+    telemetry.count(noticed);
+    logNotice(logger, noticed);
+  };
+  const given = givenOptions(storageOptions, process.argv.slice(2), process.env);
+  for (const ignored of ignoredAtStart(options, given, process.env)) notice(ignoredNotice(ignored));
+  let hasTopology = false;
   const transport = await connectNats({
     servers: options.natsServers,
     cluster: options.cluster,
     role: 'storage',
     name: options.name,
     credentials,
-    notice: (notice) => logNotice(logger, notice),
+    notice,
   });
-  const pod = new StoragePod({
+  const pod: StoragePod = new StoragePod({
     name: options.name,
     cluster: options.cluster,
     secrets,
@@ -88,9 +98,11 @@ async function main(): Promise<void> {
           },
     version: VERSION,
     transport,
-    notice: (notice) => {
-      telemetry.count(notice);
-      logNotice(logger, notice);
+    notice: (noticed) => {
+      notice(noticed);
+      if (hasTopology || noticed.event !== 'topology_adopted' || pod.topology === undefined) return;
+      hasTopology = true;
+      for (const warning of topologyWarnings(options, given, pod.topology)) notice(warning);
     },
     fatal: (error) => {
       // Nothing after the failed commit was acknowledged; a restart finds out what the disk really holds.

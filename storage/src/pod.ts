@@ -178,6 +178,10 @@ export class StoragePod {
     return this.node.readiness;
   }
 
+  get topology(): StorageNode['topology'] {
+    return this.node.topology;
+  }
+
   get draining(): string | undefined {
     return this.node.draining;
   }

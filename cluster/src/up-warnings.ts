@@ -1,0 +1,68 @@
+import { coordinatorOptions } from '@circlet/coordinator/options.ts';
+import { unknownVariables } from '@circlet/shared/ignored-settings.ts';
+import type { Environment } from '@circlet/shared/options.ts';
+import { tooFewMembers } from '@circlet/shared/ring/too-few-members.ts';
+import { storageOptions } from '@circlet/storage/options.ts';
+import type { Founded } from './founded.ts';
+import type { Layout } from './layout.ts';
+
+/** What `cluster up` was asked for and does not do. */
+
+/** The supervisor sets these for each pod. All other options reach the pods through its environment. */
+const OVERRIDDEN = new Set([
+  'name',
+  'cluster',
+  'secretsFile',
+  'natsServers',
+  'insecureDev',
+  'port',
+  'adminListen',
+  'metricsPort',
+  'dataDir',
+  'zone',
+  'backupDir',
+  'backupEveryHours',
+  'initialMembers',
+  'vnodes',
+  'replicas',
+]);
+
+export function environmentWarnings(env: Environment): readonly string[] {
+  const options = Object.keys({ ...storageOptions, ...coordinatorOptions });
+  const passedOn = options.filter((name) => !OVERRIDDEN.has(name));
+  const why = '"cluster up" sets it itself, or no pod has such a setting; see "cluster up --help"';
+  return unknownVariables(env, passedOn, why).map(({ setting }) => `${setting} is ignored: ${why}.`);
+}
+
+/** `isGiven`: whether that flag was on the command line. */
+export function shapeWarnings(
+  { shape, storage, added }: Pick<Layout, 'shape' | 'storage' | 'added'>,
+  { replicas, vnodes, members }: Founded,
+  isGiven: (flag: string) => boolean,
+): readonly string[] {
+  const warnings: string[] = [];
+  const actual = { replicas, vnodes, zones: new Set(members.map(({ zone }) => zone)).size };
+  for (const flag of ['replicas', 'vnodes', 'zones'] as const) {
+    if (!isGiven(flag) || shape[flag] === actual[flag]) continue;
+    warnings.push(
+      `--${flag} ${shape[flag]} is ignored: the cluster in ${shape.dataDir} has ${actual[flag]}, and a restart does not change that.`,
+    );
+  }
+  const absent = members.filter(({ name }) => !isIn([...storage, ...added], name)).map(({ name }) => name);
+  if (absent.length > 0)
+    warnings.push(
+      `--storage ${shape.storage} does not start these members, which are down: ${absent.join(', ')}.`,
+    );
+  const outside = storage.filter(({ name }) => !isIn(members, name)).map(({ name }) => name);
+  if (outside.length > 0) {
+    warnings.push(
+      `--storage ${shape.storage} starts pods that are not members, and serve when "circlet cluster" has them join: ${outside.join(', ')}.`,
+    );
+  }
+  const tooFew = tooFewMembers(members.length, replicas);
+  return tooFew === undefined ? warnings : [...warnings, tooFew];
+}
+
+function isIn(pods: readonly { readonly name: string }[], name: string): boolean {
+  return pods.some((pod) => pod.name === name);
+}

@@ -1,0 +1,26 @@
+import { foundingOptions, ignoredNatsOptions } from '@circlet/shared/cluster-options.ts';
+import { type Ignored, ignoredOf, unknownVariables } from '@circlet/shared/ignored-settings.ts';
+import type { Environment, Given, OptionValues } from '@circlet/shared/options.ts';
+import { coordinatorOptions } from './options.ts';
+
+export function ignoredAtStart(
+  options: OptionValues<typeof coordinatorOptions>,
+  given: Given<typeof coordinatorOptions>,
+  env: Environment,
+): readonly Ignored[] {
+  // The manifests give the founding options to both roles, in one ConfigMap.
+  const known = Object.keys({ ...coordinatorOptions, ...foundingOptions });
+  const ignored = [
+    ...unknownVariables(env, known, 'a coordinator has no such setting: see --help'),
+    ...ignoredNatsOptions(options, given),
+  ];
+  if (options.accessFile === '') {
+    const why = 'without --access-file no token is checked, and every client may do everything';
+    ignored.push(...ignoredOf(given, ['oidcIssuer', 'oidcAudience', 'oidcRolesClaim', 'oidcJwks'], why));
+  } else if (options.oidcIssuer === '') {
+    ignored.push(
+      ...ignoredOf(given, ['oidcAudience', 'oidcRolesClaim'], 'without --oidc-issuer no JWT is accepted'),
+    );
+  }
+  return ignored;
+}

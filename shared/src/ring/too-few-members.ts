@@ -1,0 +1,16 @@
+/** The default of R and W. */
+export function majorityOf(replicas: number): number {
+  return Math.floor(replicas / 2) + 1;
+}
+
+/** What a cluster with fewer members than N cannot do, for its operator; undefined when it has enough. */
+export function tooFewMembers(members: number, replicas: number): string | undefined {
+  if (members >= replicas) return undefined;
+  const quorum = majorityOf(replicas);
+  const effect =
+    members < quorum
+      ? `the default quorum of ${quorum} cannot be met, so every write without a smaller w fails`
+      : `each key has only ${members} copies, and w=all fails`;
+  const has = members === 1 ? '1 storage pod' : `${members} storage pods`;
+  return `The cluster has ${has} for ${replicas} replicas: ${effect}. Add storage pods, or found a new cluster with --replicas ${members}.`;
+}

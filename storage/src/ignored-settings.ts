@@ -1,0 +1,66 @@
+import { ignoredNatsOptions } from '@circlet/shared/cluster-options.ts';
+import {
+  type Ignored,
+  ignoredNotice,
+  ignoredOf,
+  unknownVariables,
+} from '@circlet/shared/ignored-settings.ts';
+import type { Notice } from '@circlet/shared/machine.ts';
+import type { Environment, Given, OptionValues } from '@circlet/shared/options.ts';
+import { tooFewMembers } from '@circlet/shared/ring/too-few-members.ts';
+import type { Topology } from '@circlet/shared/ring/topology.ts';
+import { storageOptions } from './options.ts';
+
+type Options = OptionValues<typeof storageOptions>;
+type GivenOptions = Given<typeof storageOptions>;
+
+/** The manifests give these to both roles, in one ConfigMap. */
+const SHARED_WITH_COORDINATORS = ['oidcIssuer', 'oidcAudience', 'oidcRolesClaim', 'oidcJwks'];
+
+/** What can be told from the settings alone. */
+export function ignoredAtStart(options: Options, given: GivenOptions, env: Environment): readonly Ignored[] {
+  const known = [...Object.keys(storageOptions), ...SHARED_WITH_COORDINATORS];
+  const ignored = [
+    ...unknownVariables(env, known, 'a storage pod has no such setting: see --help'),
+    ...ignoredNatsOptions(options, given),
+  ];
+  if (options.backupDir === '')
+    ignored.push(
+      ...ignoredOf(given, ['backupEveryHours', 'backupKeep'], 'without --backup-dir no backup is made'),
+    );
+  if (options.antiEntropySeconds === 0) {
+    const why = '--anti-entropy-seconds 0 turns repair, scrub and reap rounds off';
+    ignored.push(...ignoredOf(given, ['repairKibPerSecond', 'scrubRowsPerSecond', 'reapSeconds'], why));
+  }
+  return ignored;
+}
+
+/** What the first topology that a process acts on overrules, or cannot do. */
+export function topologyWarnings(
+  options: Options,
+  given: GivenOptions,
+  topology: Topology,
+): readonly Notice[] {
+  const { replicas, owners, members } = topology;
+  const ignored: Ignored[] = [];
+  const overruled = (name: keyof Options, actual: string | number, why: string) => {
+    if (options[name] !== actual) ignored.push(...ignoredOf(given, [name], why));
+  };
+  overruled('replicas', replicas, `the cluster was founded with --replicas ${replicas}, and keeps that`);
+  overruled(
+    'vnodes',
+    owners.length,
+    `the cluster was founded with --vnodes ${owners.length}, and keeps that`,
+  );
+  const self = members.find(({ name }) => name === options.name);
+  if (self !== undefined) {
+    const change = 'change it with "circlet cluster"';
+    overruled('weight', self.weight, `this pod is a member with weight ${self.weight}: ${change}`);
+    // One that joins by itself has the cluster take its zone over.
+    if (!options.joinsByItself) overruled('zone', self.zone, `this pod is a member in zone ${self.zone}`);
+  }
+  const notices = ignored.map(ignoredNotice);
+  const why = tooFewMembers(members.length, replicas);
+  if (why !== undefined) notices.push({ level: 'warn', event: 'too_few_members', fields: { why } });
+  return notices;
+}
