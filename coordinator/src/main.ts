@@ -15,6 +15,7 @@ import {
 import { isHealthy, serveHealth } from '@circlet/otel/health-server.ts';
 import { sendLastSpans } from '@circlet/otel/tracing.ts';
 import { createLogger, logNotice } from '@circlet/otel/log.ts';
+import { LogFloods } from '@circlet/otel/log-floods.ts';
 import { Telemetry } from '@circlet/otel/telemetry.ts';
 import { AccessError, watchAccess } from './access/access-file.ts';
 import { Gate } from './access/gate.ts';
@@ -54,9 +55,10 @@ async function main(): Promise<void> {
   const secrets = readSecrets(options.secretsFile);
   const logger = createLogger({ role: 'coordinator', name: options.name, level: options.logLevel });
   const telemetry = new Telemetry();
+  const floods = new LogFloods(() => performance.now());
   const notice = (noticed: Parameters<typeof logNotice>[1]) => {
     telemetry.count(noticed);
-    logNotice(logger, noticed);
+    logNotice(logger, floods.thinned(noticed));
   };
   const given = givenOptions(coordinatorOptions, process.argv.slice(2), process.env);
   for (const ignored of ignoredAtStart(options, given, process.env)) notice(ignoredNotice(ignored));
