@@ -14,6 +14,7 @@ import { newTraceId } from '@circlet/otel/span.ts';
 import { assert } from '@circlet/shared/assert.ts';
 import type { Notice } from '@circlet/shared/machine.ts';
 import { TIMEOUT_MS_MAX } from '@circlet/shared/protocol/limits.ts';
+import { AcceptGate } from './accept-gate.ts';
 import type { App } from './mount.ts';
 import { problemOf, problemReply, type ProblemWithHeaders } from './problems.ts';
 import { type HeaderFields, type Reply, toResponse } from './reply.ts';
@@ -96,14 +97,18 @@ export function serveHttp(app: App, options: ServeOptions): Promise<HttpServer> 
   listenTo(server, app, options, bounds);
   return new Promise((resolve, reject) => {
     server.once('error', reject);
-    server.listen(options.port, options.host, () => {
-      server.off('error', reject);
-      resolve({
-        port: portOf(server),
-        close: (graceMs) => close(server, graceMs),
-        connections: promisify(server.getConnections.bind(server)),
-      });
-    });
+    // Beyond Node's backlog of 511 the kernel drops connection attempts, and clients repeat them after 1, 3, 7 and 15 seconds.
+    server.listen(
+      { port: options.port, host: options.host, backlog: Math.max(511, bounds.connectionsMax) },
+      () => {
+        server.off('error', reject);
+        resolve({
+          port: portOf(server),
+          close: (graceMs) => close(server, graceMs),
+          connections: promisify(server.getConnections.bind(server)),
+        });
+      },
+    );
   });
 }
 
@@ -141,6 +146,8 @@ function listenTo(server: Server, app: App, options: ServeOptions, bounds: Serve
   });
   /** What is answered on a connection at this moment. */
   const open = new WeakMap<Socket, Map<IncomingMessage, ServerResponse>>();
+  const gate = new AcceptGate();
+  server.on('connection', () => gate.accepted());
   server.on('request', (incoming, outgoing) => {
     const { socket } = incoming;
     const answers = open.get(socket) ?? new Map<IncomingMessage, ServerResponse>();
@@ -148,7 +155,7 @@ function listenTo(server: Server, app: App, options: ServeOptions, bounds: Serve
     outgoing.once('close', () => answers.delete(incoming));
     const refused = refusalOf(incoming, bounds);
     if (refused === undefined) {
-      void listener(incoming, outgoing);
+      gate.pass(() => void listener(incoming, outgoing));
     } else {
       const reply = refuse(refused.answer, refused.cause, incoming.headers['traceparent']?.toString());
       outgoing.writeHead(reply.status, measured(reply)).end(reply.body);
@@ -176,6 +183,7 @@ function listenTo(server: Server, app: App, options: ServeOptions, bounds: Serve
     }
   });
   server.on('drop', () => {
+    gate.accepted();
     const fields = { connectionsMax: bounds.connectionsMax };
     log({ level: 'warn', event: 'http_connection_dropped', fields });
   });
