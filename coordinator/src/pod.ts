@@ -8,9 +8,16 @@ import { Host } from '@circlet/shared/host/host.ts';
 import type { Transport } from '@circlet/shared/host/ports.ts';
 import type { Notice } from '@circlet/shared/machine.ts';
 import type { TopologyDigest } from '@circlet/shared/ring/topology.ts';
+import { ByteBudget } from './http/byte-budget.ts';
 import { clusterView } from './http/cluster-view.ts';
 import type { Change, ChangeAnswer, Untold } from './core/changes.ts';
-import type { Answer, ClientAnswer, ClientRequest, OperatorAnswer } from './core/client.ts';
+import {
+  type Answer,
+  type ClientAnswer,
+  type ClientRequest,
+  type OperatorAnswer,
+  overloaded,
+} from './core/client.ts';
 import {
   type AskedEvent,
   type ChangeEvent,
@@ -30,7 +37,7 @@ import { withPassedOver } from './passed-over.ts';
 import { RequestTraces } from './request-traces.ts';
 
 /** A coordinator pod without its HTTP server: the machine, the bus, and requests as promises. */
-export interface CoordinatorPodOptions extends Omit<CoordinatorOptions, 'clusterKey'> {
+export interface CoordinatorPodOptions extends Omit<CoordinatorOptions, 'clusterKey' | 'responses'> {
   readonly name: string;
   readonly secrets: Secrets;
   readonly version: string;
@@ -57,6 +64,9 @@ function isRare(answer: Exclude<Answer, Step>): answer is RareAnswer {
 export class CoordinatorPod implements CoordinatorPort, AdminPort {
   readonly cluster: ClusterView;
   readonly figures = new RequestFigures();
+  /** The HTTP server counts its responses here, and the machine admits large reads by what is left. */
+  readonly responses: ByteBudget;
+  private readonly options: CoordinatorPodOptions;
   private readonly host: Host<AskedEvent, CoordinatorTimer, Answer>;
   private machine: Coordinator;
   private readonly waiting = new InFlight<Waiting>();
@@ -64,6 +74,7 @@ export class CoordinatorPod implements CoordinatorPort, AdminPort {
   private readonly operating = new Map<number, (answer: RareAnswer) => void>();
   /** Undefined when this process traces nothing. */
   private readonly traces: RequestTraces | undefined;
+  private waitingCount = 0;
   private lastId = 0;
 
   constructor(options: CoordinatorPodOptions) {
@@ -71,7 +82,9 @@ export class CoordinatorPod implements CoordinatorPort, AdminPort {
     this.traces = tracer && new RequestTraces(tracer);
     const { clusterKey } = options.secrets;
     const identity = identityOf(options.cluster, clusterKey, 'coordinator', options.name);
-    const build = () => new Coordinator({ ...options, clusterKey });
+    this.options = options;
+    this.responses = new ByteBudget(options.bytesMax);
+    const build = () => new Coordinator({ ...options, clusterKey, responses: this.responses });
     this.machine = build();
     this.cluster = clusterView(options.cluster, options.version, () => this.machine.membership);
     this.host = new Host({
@@ -123,7 +136,9 @@ export class CoordinatorPod implements CoordinatorPort, AdminPort {
 
   submit(request: Submission): Promise<ClientAnswer> {
     const isOwn = request.isOwn === true;
+    if (!isOwn && this.waitingCount >= this.options.requestsMax) return Promise.resolve(this.refuse(request));
     const id = ++this.lastId;
+    this.waitingCount++;
     return new Promise((resolve) => {
       const begun = request.isExplained === true ? [] : undefined;
       this.waiting.set({ id, isOwn, begun, resolve });
@@ -159,6 +174,14 @@ export class CoordinatorPod implements CoordinatorPort, AdminPort {
     this.traces?.discarded();
   }
 
+  /** The machine would refuse it too, but only after all that is in its inbox. */
+  private refuse({ kind }: Submission): ClientAnswer {
+    const answer = { kind: 'failed' as const, failure: overloaded(kind === 'write' ? 'none' : undefined) };
+    this.options.notice({ level: 'debug', event: 'request_refused_overloaded' });
+    this.figures.answered(answer);
+    return answer;
+  }
+
   /** Apart from the request that brings it: turns and timers come of it that others share, and their log lines are not about this one. */
   private deliver(event: Parameters<typeof this.host.deliver>[0]): void {
     // Node copies a map to enter a context and another to leave it: what is not sampled is in none, and does neither.
@@ -186,6 +209,7 @@ export class CoordinatorPod implements CoordinatorPort, AdminPort {
       return;
     }
     const waiting = this.waiting.get(id);
+    if (waiting !== undefined) this.waitingCount--;
     this.waiting.delete(id);
     this.traces?.answered(id);
     if (waiting?.isOwn !== true) this.figures.answered(answer);

@@ -66,6 +66,7 @@ export async function serveApi({
     reconcilers,
     tracer: processTracer(),
     figures: pod.figures,
+    responses: pod.responses,
     gate,
     corsOrigins,
   });

@@ -30,8 +30,10 @@ export interface WorldOptions {
   };
   /** Requests that a coordinator has under way at the most. */
   readonly requestsMax?: number;
-  /** Bytes of values that a coordinator holds for writes under way. */
+  /** Bytes of values that a coordinator holds for reads and writes under way. */
   readonly bytesMax?: number;
+  /** Rows above this size are read in two steps, and admitted by their bytes. */
+  readonly smallBytesMax?: number;
   /** Told of all that becomes durable, and of each store that is opened anew. */
   readonly watch?: WorldWatch;
   /** The clocks of each life of a pod; by default a day apart at most, and different after each start. */

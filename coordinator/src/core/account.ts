@@ -130,8 +130,8 @@ function digestIn(outcome: Reply | Setback | undefined): string | undefined {
   return toHex(Uint8Array.from(outcome.digest.slice(0, 4), (byte) => byte.charCodeAt(0)));
 }
 
-/** `gaveWay`: a default R was not met, and what there was is shown. */
-export type Settled = 'met' | 'gaveWay' | Failure['code'];
+/** `gaveWay`: a default R was not met, and what there was is shown. `oversize`: the read begins again when there is room for its row. */
+export type Settled = 'met' | 'gaveWay' | 'oversize' | Failure['code'];
 
 /** What is told of a request while it is under way, for whoever traces it. */
 export type Step =

@@ -52,6 +52,8 @@ interface Asked {
   readonly isExplained?: boolean;
   /** Told step by step while it is under way, also after its answer. */
   readonly isTraced?: boolean;
+  /** The coordinator itself asks, about the bucket registry. A few such requests are admitted under any load. */
+  readonly isOwn?: boolean;
 }
 
 export interface GetRequest extends Asked {
@@ -116,3 +118,7 @@ export type Failure =
   | { readonly code: 'too_many_siblings' | 'history_full' | 'idempotency_mismatch' }
   | { readonly code: 'overloaded'; readonly outcome: Outcome | undefined; readonly retryAfterMs: number }
   | { readonly code: 'internal'; readonly outcome: Outcome | undefined };
+
+export function overloaded(outcome: Outcome | undefined): Failure {
+  return { code: 'overloaded', outcome, retryAfterMs: 1_000 };
+}

@@ -72,7 +72,7 @@ export class Coordinator implements Machine<CoordinatorEvent, CoordinatorEffect>
 
   constructor(options: CoordinatorOptions) {
     const { cluster, clusterKey, siblingsMax } = options;
-    this.membership = new Membership(this.turn, cluster, clusterKey);
+    this.membership = new Membership(this.turn, cluster, clusterKey, options.smallBytesMax);
     this.operations = new Operations(this.turn, this.membership, clusterKey, siblingsMax);
     this.requests = new Requests(this.turn, this.membership, this.operations, options);
     this.changes = new Changes(this.turn, this.membership);
@@ -83,6 +83,11 @@ export class Coordinator implements Machine<CoordinatorEvent, CoordinatorEffect>
   /** Requests of clients that wait for their answer. */
   get active(): number {
     return this.requests.active;
+  }
+
+  /** Bytes that are reserved for their values. */
+  get bytesHeld(): number {
+    return this.requests.bytesHeld;
   }
 
   handle(event: CoordinatorEvent, now: Now): readonly CoordinatorEffect[] {
@@ -137,6 +142,7 @@ export class Coordinator implements Machine<CoordinatorEvent, CoordinatorEffect>
         case 'led':
         case 'merged':
         case 'found':
+        case 'oversize':
         case 'listed':
           operations.replied(from, message);
           break;
@@ -180,6 +186,9 @@ export class Coordinator implements Machine<CoordinatorEvent, CoordinatorEffect>
         break;
       case 'loss':
         this.losses.expire(timer.messageId);
+        break;
+      case 'admission':
+        this.requests.admission.expire(timer.id);
         break;
       case 'operations':
         this.operations.check(timer.atMs);

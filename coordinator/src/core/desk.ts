@@ -37,7 +37,12 @@ export type Question =
   | ({ readonly kind: 'read' } & Omit<Read, 'id' | 'deadlineMs'>)
   | ({ readonly kind: 'list' } & Omit<List, 'id' | 'deadlineMs'>);
 
-export type Reply = MessageOf<'led'> | MessageOf<'merged'> | MessageOf<'found'> | MessageOf<'listed'>;
+export type Reply =
+  | MessageOf<'led'>
+  | MessageOf<'merged'>
+  | MessageOf<'found'>
+  | MessageOf<'oversize'>
+  | MessageOf<'listed'>;
 
 /** Why a question will not be answered. `unreachable`: the bus knows nobody who would take it. */
 export type Setback = RefusalReason | 'unreachable';
@@ -47,6 +52,8 @@ export interface Operation {
   readonly id: number;
   /** The request of this process that it is traced for. */
   readonly tracedFor?: number | undefined;
+  /** Of a read that was admitted as a large one: how many bytes each reply may have. */
+  readonly allowance?: number | undefined;
   begin(desk: Desk): void;
   replied(desk: Desk, node: string, requestId: number, reply: Reply): void;
   setBack(desk: Desk, node: string, requestId: number, why: Setback): void;

@@ -321,6 +321,6 @@ export class Listings {
       this.underWay--;
       turn.respond(request.id, answer);
     };
-    this.operations.begin(new ListOperation(turn.nextId(), request, deadlineMs, done), 0);
+    this.operations.begin(new ListOperation(turn.nextId(), request, deadlineMs, done));
   }
 }

@@ -3,6 +3,7 @@ import type { SipKey } from '@circlet/shared/hash/siphash.ts';
 import { EVERY_STORAGE } from '@circlet/shared/machine.ts';
 import { addressOf, type FrameHeader } from '@circlet/shared/protocol/frame.ts';
 import type { Echoed } from '@circlet/shared/protocol/echo.ts';
+import { SMALL_BYTES_MAX } from '@circlet/shared/protocol/limits.ts';
 import type { MessageOf } from '@circlet/shared/protocol/message.ts';
 import { Census } from '@circlet/shared/ring/census.ts';
 import { type PreferenceList, PreferenceLists } from '@circlet/shared/ring/preference-list.ts';
@@ -20,6 +21,7 @@ export class Membership {
   isConnected = false;
   readonly cluster: string;
   private readonly turn: Turn;
+  private readonly smallBytesMax: number;
   private readonly clusterKey: SipKey;
   private readonly nodes = new Map<string, NodeView>();
   private lists: PreferenceLists | undefined;
@@ -30,8 +32,9 @@ export class Membership {
   /** Members that the topology before did not have. */
   private newcomers: readonly string[] = [];
 
-  constructor(turn: Turn, cluster: string, clusterKey: SipKey) {
+  constructor(turn: Turn, cluster: string, clusterKey: SipKey, smallBytesMax = SMALL_BYTES_MAX) {
     this.turn = turn;
+    this.smallBytesMax = smallBytesMax;
     this.cluster = cluster;
     this.clusterKey = clusterKey;
   }
@@ -86,6 +89,11 @@ export class Membership {
       const view = this.node(name);
       if (!view.echoDue(turn.nowMs)) continue;
       view.echoSentMs = turn.nowMs;
+      // A pod is asked to read only after it has answered an echo, so it knows the allowance by then.
+      turn.send(
+        { role: 'storage', name },
+        { kind: 'allowance', readId: undefined, bytes: this.smallBytesMax },
+      );
       turn.send({ role: 'storage', name }, { kind: 'echo', id: 0, sentMs: Math.floor(turn.nowMs) });
     }
   }

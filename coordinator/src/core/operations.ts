@@ -24,7 +24,7 @@ interface Outstanding extends Asked {
 interface UnderWay {
   readonly id: number;
   readonly operation: Operation;
-  readonly bytes: number;
+  readonly finished: (() => void) | undefined;
   readonly beganMs: number;
   /** All that it has asked so far. */
   readonly asked: Asked[];
@@ -36,8 +36,6 @@ interface UnderWay {
 export class Operations implements Desk {
   readonly digestKey: SipKey;
   readonly siblingsMax: number;
-  /** Of values, for operations under way. */
-  bytesHeld = 0;
   readonly hedges = new Hedges();
   private readonly turn: Turn;
   private readonly membership: Membership;
@@ -53,12 +51,12 @@ export class Operations implements Desk {
     this.siblingsMax = siblingsMax;
   }
 
-  begin(operation: Operation, bytes: number): void {
-    this.bytesHeld += bytes;
+  /** `finished` is called when it is over, which may be long after its client was answered. */
+  begin(operation: Operation, finished?: () => void): void {
     this.underWay.set({
       id: operation.id,
       operation,
-      bytes,
+      finished,
       beganMs: this.nowMs,
       asked: [],
       wakeMs: Number.POSITIVE_INFINITY,
@@ -124,9 +122,9 @@ export class Operations implements Desk {
   finished(operation: Operation): void {
     const entry = this.underWay.get(operation.id);
     if (entry === undefined) return;
-    this.bytesHeld -= entry.bytes;
     this.underWay.delete(operation.id);
     if (operation.tracedFor !== undefined) this.tell(operation, { step: 'over', operation: operation.id });
+    entry.finished?.();
   }
 
   mayHedge(): boolean {
@@ -166,6 +164,8 @@ export class Operations implements Desk {
     this.underWay.get(operation.id)?.asked.push(asked);
     if (operation.tracedFor !== undefined)
       this.tell(operation, { step: 'asked', operation: operation.id, asked });
+    if (question.kind === 'read' && operation.allowance !== undefined)
+      this.turn.send(view.address, { kind: 'allowance', readId: id, bytes: operation.allowance });
     this.turn.send(view.address, { ...question, id, deadlineMs: view.inItsClock(deadlineMs) });
     return id;
   }

@@ -3,7 +3,7 @@ import { asOf } from '@circlet/shared/causality/expiry.ts';
 import { type KeyState, liveSiblings } from '@circlet/shared/causality/key-state.ts';
 import type { FullKey } from '@circlet/shared/ring/key.ts';
 import { positionOf, vnodeOf } from '@circlet/shared/ring/position.ts';
-import type { Failure, Quorum, Reading } from './client.ts';
+import { type Failure, overloaded, type Quorum, type Reading } from './client.ts';
 import type { Desk, Operation, Reply, Setback } from './desk.ts';
 import { readVerdict, type Shortfall } from './quorum.ts';
 import { readRepair, repairOf } from './read-repair.ts';
@@ -39,7 +39,10 @@ export interface ReadOptions {
   readonly atLeast: Context | undefined;
   readonly deadlineMs: number;
   readonly tracedFor?: number | undefined;
+  readonly allowance?: number | undefined;
   readonly done: (desk: Desk, result: ReadResult) => void;
+  /** A replica has a row of so many bytes, beyond the allowance. The operation is over, whether or not `done` was called. */
+  readonly outgrown?: (bytes: number) => void;
 }
 
 /** How long after the answer the other replies are waited for, to compare and repair. */
@@ -55,6 +58,9 @@ const NOBODY: readonly string[] = [];
 export class ReadOperation implements Operation {
   readonly id: number;
   readonly tracedFor: number | undefined;
+  readonly allowance: number | undefined;
+  /** Of the largest state that a replica has sent. */
+  stateBytes = 0;
   private readonly options: ReadOptions;
   private readonly replies = new Replies();
   private fallbacks: readonly string[] = [];
@@ -62,6 +68,8 @@ export class ReadOperation implements Operation {
   private seconds: readonly (string | undefined)[] = [];
   private readonly owedBy = new Set<string>();
   private hedged = false;
+  /** A replica refused it for overload. */
+  private isShed = false;
   /** Everybody who might know was asked; since when. */
   private escalatedMs: number | undefined;
   /** When one last answered that had been given up on. */
@@ -72,6 +80,7 @@ export class ReadOperation implements Operation {
   constructor(options: ReadOptions) {
     this.id = options.id;
     this.tracedFor = options.tracedFor;
+    this.allowance = options.allowance;
     this.options = options;
   }
 
@@ -105,7 +114,10 @@ export class ReadOperation implements Operation {
 
   replied(desk: Desk, node: string, requestId: number, reply: Reply): void {
     const contact = this.replies.of(node);
+    if (reply.kind === 'oversize') this.outgrown(desk, reply.bytes);
     if (contact === undefined || reply.kind !== 'found') return;
+    // Parts are about as large as each other.
+    this.stateBytes = Math.max(this.stateBytes, reply.state.length * reply.parts);
     if (!this.replies.isWhole(contact, requestId, reply)) return;
     if (settle(contact) === 'late') this.cameBackMs = desk.nowMs;
     this.replies.heard(contact, reply);
@@ -113,11 +125,19 @@ export class ReadOperation implements Operation {
     this.evaluate(desk);
   }
 
+  private outgrown(desk: Desk, bytes: number): void {
+    if (this.over) return;
+    this.answeredMs ??= desk.nowMs;
+    this.options.outgrown?.(bytes);
+    this.end(desk);
+  }
+
   setBack(desk: Desk, node: string, _requestId: number, why: Setback): void {
     const contact = this.replies.of(node);
     if (contact === undefined) return;
     settle(contact);
     contact.failed = true;
+    if (why === 'busy') this.isShed = true;
     if (why === 'unreachable') desk.count('read_unreachable');
     if (this.answeredMs === undefined) this.standIn(desk);
     this.evaluate(desk);
@@ -411,7 +431,8 @@ export class ReadOperation implements Operation {
 
   private fail(desk: Desk, failure: Failure): void {
     this.answeredMs = desk.nowMs;
-    this.options.done(desk, { kind: 'failed', failure });
+    const isOverload = this.isShed && failure.code === 'quorum_unavailable';
+    this.options.done(desk, { kind: 'failed', failure: isOverload ? overloaded(undefined) : failure });
     this.repairSoon(desk);
   }
 

@@ -1,7 +1,19 @@
-import { type Context, emptyContext, remembered } from '@circlet/shared/causality/context.ts';
+import { type Context, emptyContext, isCut, remembered } from '@circlet/shared/causality/context.ts';
 import { knows, type WriteId } from '@circlet/shared/causality/key-state.ts';
+import { SMALL_BYTES_MAX } from '@circlet/shared/protocol/limits.ts';
+import type { FullKey } from '@circlet/shared/ring/key.ts';
 import type { Account, Settled, Subject } from './account.ts';
-import type { ClientAnswer, ClientRequest, Failure, GetRequest, Reading, WriteRequest } from './client.ts';
+import { Admission, LargeKeys } from './admission.ts';
+import {
+  type ClientAnswer,
+  type ClientRequest,
+  type Failure,
+  type GetRequest,
+  type Outcome,
+  overloaded,
+  type Reading,
+  type WriteRequest,
+} from './client.ts';
 import type { Operation } from './desk.ts';
 import type { Membership } from './membership.ts';
 import type { Operations } from './operations.ts';
@@ -13,11 +25,25 @@ import { WriteOperation, type WriteResult } from './write.ts';
 export interface RequestLimits {
   /** Requests under way before further ones are refused with 429. */
   readonly requestsMax: number;
-  /** Bytes of values held for requests under way, answered or not, before further writes are refused. */
+  /** Bytes of values held for requests under way, answered or not, before further large reads and writes are refused. */
   readonly bytesMax: number;
+  /** Bytes of responses that clients have not taken yet. They count against `bytesMax` for reads. */
+  readonly responses?: { readonly bytes: number };
+  /** Default `SMALL_BYTES_MAX`. The simulator lowers it, so that its short values take the path of large ones. */
+  readonly smallBytesMax?: number | undefined;
 }
 
-const RETRY_AFTER_MS = 1_000;
+/** The coordinator's own requests that are admitted beyond every limit. Clients cause some too, by `/v1/buckets`. */
+const OWN_RESERVE = 8;
+
+/** One read of a request, which may take several operations when its row turns out to be larger than was thought. */
+interface Read {
+  readonly request: ClientRequest;
+  readonly atLeast: Context | undefined;
+  readonly deadlineMs: number;
+  /** Undefined when the request is answered, and the read goes on only to repair. */
+  readonly done: ((result: ReadResult) => void) | undefined;
+}
 
 /**
  * What clients ask for, as reads and writes:
@@ -28,11 +54,18 @@ const RETRY_AFTER_MS = 1_000;
  *     returning the value                       ..., then read what is as new as the write
  */
 export class Requests {
+  readonly admission: Admission;
   private readonly turn: Turn;
   private readonly membership: Membership;
   private readonly operations: Operations;
   private readonly limits: RequestLimits;
+  private readonly smallBytesMax: number;
+  private readonly largeKeys = new LargeKeys();
+  /** Of the writes under way that did not go through `admission`. */
+  private smallBytes = 0;
   private readonly answering = new Set<number>();
+  /** Those of them that are in the reserve of the coordinator's own. */
+  private readonly reserved = new Set<number>();
   /** What has been told so far of those that are explained, by request. */
   private readonly accounts = new Map<number, readonly Account[]>();
 
@@ -41,6 +74,8 @@ export class Requests {
     this.membership = membership;
     this.operations = operations;
     this.limits = limits;
+    this.smallBytesMax = limits.smallBytesMax ?? SMALL_BYTES_MAX;
+    this.admission = new Admission(turn, limits.bytesMax);
   }
 
   /** Requests that wait for their answer. */
@@ -48,9 +83,13 @@ export class Requests {
     return this.answering.size;
   }
 
+  get bytesHeld(): number {
+    return this.smallBytes + this.admission.bytes;
+  }
+
   begin(request: ClientRequest): void {
-    const bytes = request.kind === 'write' ? request.write.body.length + request.key.length : 0;
-    const refusal = this.refusal(request, bytes);
+    if (request.isOwn === true && this.reserved.size < OWN_RESERVE) this.reserved.add(request.id);
+    const refusal = this.refusal(request);
     if (refusal !== undefined) {
       this.fail(request, refusal);
       return;
@@ -73,7 +112,7 @@ export class Requests {
   }
 
   /** Why a request is not even begun. Nothing was sent, so a write refused here never appears. */
-  private refusal(request: ClientRequest, bytes: number): Failure | undefined {
+  private refusal(request: ClientRequest): Failure | undefined {
     const outcome = request.kind === 'write' ? ('none' as const) : undefined;
     if (this.membership.ring === undefined || !this.membership.isConnected) {
       const need = request.kind === 'write' ? request.quorum.w : request.quorum.r;
@@ -81,11 +120,15 @@ export class Requests {
       return { code: 'quorum_unavailable', need, got: 0, from, outcome };
     }
     const { requestsMax, bytesMax } = this.limits;
-    if (this.answering.size >= requestsMax || this.operations.bytesHeld + bytes > bytesMax) {
-      this.turn.notify('debug', 'request_refused_overloaded');
-      return { code: 'overloaded', outcome, retryAfterMs: RETRY_AFTER_MS };
-    }
-    return undefined;
+    // Large transfers do not count here: they must not crowd out small ones.
+    const bytes = request.kind === 'write' ? bytesOf(request) : 0;
+    const isFull = this.answering.size >= requestsMax || this.smallBytes + bytes > bytesMax;
+    return isFull && !this.reserved.has(request.id) ? this.overloaded(outcome) : undefined;
+  }
+
+  private overloaded(outcome: Outcome | undefined): Failure {
+    this.turn.notify('debug', 'request_refused_overloaded');
+    return overloaded(outcome);
   }
 
   private get(request: GetRequest, deadlineMs: number): void {
@@ -150,7 +193,16 @@ export class Requests {
         else this.respond(request, { kind: 'written', context: result.context, writeId: write.writeId });
       },
     });
-    this.start(operation, { does: 'write', key, quorum }, write.body.length + key.length);
+    const start = (finished: () => void) => this.start(operation, { does: 'write', key, quorum }, finished);
+    // The lead replies to a context that was cut short with the whole row.
+    const bytes = Math.max(bytesOf(request), isCut(context) ? (this.largeKeys.bytesOf(key) ?? 0) : 0);
+    if (bytes <= this.smallBytesMax || this.reserved.has(request.id)) {
+      this.smallBytes += bytes;
+      start(() => (this.smallBytes -= bytes));
+      return;
+    }
+    const refuse = () => this.fail(request, this.overloaded(found === undefined ? 'none' : 'unknown'));
+    this.admission.enter({ bytes, deadlineMs, start, refuse }, this.smallBytes);
   }
 
   private readBack(request: WriteRequest, atLeast: Context, deadlineMs: number): void {
@@ -168,36 +220,75 @@ export class Requests {
     done: (result: ReadResult) => void,
   ): void {
     this.operations.hedges.earn();
+    const read = { request, atLeast, deadlineMs, done };
+    const bytes = this.largeKeys.bytesOf(request.key);
+    if (bytes === undefined) this.startRead(read, undefined, undefined);
+    else this.admitRead(read, bytes);
+  }
+
+  private admitRead(read: Read, bytes: number): void {
+    const { request, deadlineMs, done } = read;
+    const start = (finished: (() => void) | undefined) => this.startRead(read, bytes, finished);
+    const refuse = () => done?.({ kind: 'failed', failure: this.overloaded(undefined) });
+    if (this.reserved.has(request.id) && this.turn.nowMs < deadlineMs) start(undefined);
+    else
+      this.admission.enter(
+        { bytes, deadlineMs, start, refuse },
+        this.smallBytes + (this.limits.responses?.bytes ?? 0),
+      );
+  }
+
+  /** `bytes`: what is reserved for a large row. */
+  private startRead(read: Read, bytes: number | undefined, finished: (() => void) | undefined): void {
+    const { request, atLeast, deadlineMs, done } = read;
     const { key, quorum } = request;
-    const operation = new ReadOperation({
+    const subject = { does: 'read' as const, key, quorum };
+    let isAnswered = done === undefined;
+    const operation: ReadOperation = new ReadOperation({
       id: this.turn.nextId(),
       key,
       quorum,
       atMs: request.kind === 'get' ? request.atMs : request.write.writtenAtMs,
       atLeast,
       deadlineMs,
-      tracedFor: tracedFor(request),
+      tracedFor: isAnswered ? undefined : tracedFor(request),
+      // With room to grow, or a read of a key that is being written might never catch up with it.
+      allowance: bytes === undefined ? undefined : 2 * bytes,
       done: (_, result) => {
-        this.settled(request, operation, { does: 'read', key, quorum }, settledAs(result));
+        if (done === undefined) return;
+        isAnswered = true;
+        if (bytes !== undefined && result.kind === 'read') this.correct(key, bytes, operation.stateBytes);
+        this.settled(request, operation, subject, settledAs(result));
         done(result);
       },
+      outgrown: (larger) => {
+        this.largeKeys.learn(key, larger);
+        if (!isAnswered) this.settled(request, operation, subject, 'oversize');
+        this.admitRead(isAnswered ? { ...read, done: undefined } : read, larger);
+      },
     });
-    this.start(operation, { does: 'read', key, quorum }, 0);
+    this.start(operation, subject, finished);
   }
 
-  private start(operation: Operation, subject: Subject, bytes: number): void {
+  /** A row is a little larger than the state in it, so only a clear difference counts. */
+  private correct(key: FullKey, expected: number, stateBytes: number): void {
+    if (stateBytes > expected) this.largeKeys.learn(key, stateBytes);
+    else if (stateBytes < expected / 2) this.largeKeys.forget(key);
+  }
+
+  private start(operation: Operation, subject: Subject, finished: (() => void) | undefined): void {
     if (operation.tracedFor !== undefined) {
       const account = this.operations.account(operation, subject);
       this.operations.tell(operation, { step: 'begun', operation: operation.id, account });
     }
-    this.operations.begin(operation, bytes);
+    this.operations.begin(operation, finished);
   }
 
   /** Before the client hears of it: how it came about, if anybody is to know. */
   private settled(request: ClientRequest, operation: Operation, subject: Subject, as: Settled): void {
     if (operation.tracedFor !== undefined)
       this.operations.tell(operation, { step: 'settled', operation: operation.id, as });
-    const isFailed = as !== 'met' && as !== 'gaveWay';
+    const isFailed = as !== 'met' && as !== 'gaveWay' && as !== 'oversize';
     if (!isFailed && request.isExplained !== true) return;
     const before = this.accounts.get(request.id) ?? [];
     this.accounts.set(request.id, [...before, this.operations.account(operation, subject)]);
@@ -209,6 +300,7 @@ export class Requests {
 
   private respond({ id }: ClientRequest, answer: ClientAnswer): void {
     this.answering.delete(id);
+    this.reserved.delete(id);
     const accounts = this.accounts.get(id);
     this.accounts.delete(id);
     this.turn.respond(id, accounts === undefined ? answer : { ...answer, accounts });
@@ -218,6 +310,10 @@ export class Requests {
 function settledAs(result: ReadResult | WriteResult): Settled {
   if (result.kind === 'failed') return result.failure.code;
   return result.kind === 'read' && result.gaveWay ? 'gaveWay' : 'met';
+}
+
+function bytesOf({ write, key }: WriteRequest): number {
+  return write.body.length + key.length;
 }
 
 function tracedFor({ id, isTraced }: ClientRequest): number | undefined {

@@ -5,6 +5,7 @@ import type { Answer } from './client.ts';
 
 export type CoordinatorTimer =
   | { readonly kind: 'echo' }
+  | { readonly kind: 'admission'; readonly id: number }
   | { readonly kind: 'change'; readonly turn: number }
   | { readonly kind: 'loss'; readonly messageId: number }
   | { readonly kind: 'operations'; readonly atMs: number };

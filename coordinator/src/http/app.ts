@@ -10,6 +10,7 @@ import { WallClock } from '../buckets/wall-clock.ts';
 import type { OperationName, RequestFigures } from './request-figures.ts';
 import { Batch } from './batch.ts';
 import { BucketProperties } from './bucket-properties.ts';
+import { ByteBudget } from './byte-budget.ts';
 import { Cluster } from './cluster.ts';
 import { ContextTokens } from './context-token.ts';
 import { Cors } from './cors.ts';
@@ -24,6 +25,7 @@ import type { CoordinatorPort } from './port.ts';
 import { ProblemReporter } from './problem-reporter.ts';
 import { BodyIntake } from './request-body.ts';
 import { type RouteId, ROUTES } from './routes.ts';
+import { UnsentResponses } from './unsent.ts';
 import { WriteIds } from './write-id.ts';
 
 /**
@@ -43,6 +45,8 @@ export interface AppOptions {
   readonly draining: () => boolean;
   readonly log: (notice: Notice) => void;
   readonly limits?: Partial<HttpLimits>;
+  /** Of responses that are being built or sent. Default: no limit. */
+  readonly responses?: ByteBudget;
   /** Modules that merge concurrent values, beside `siblings` and `lww`. Default none. */
   readonly reconcilers?: Reconcilers;
   /** Undefined: anybody may do anything. */
@@ -59,9 +63,11 @@ export function createApp(options: AppOptions): App {
   const limits = { ...DEFAULT_HTTP_LIMITS, ...options.limits };
   assert(limits.valueBytes <= VALUE_BYTES_MAX, 'a value fits a frame');
   const { corsOrigins = [] } = options;
+  const responses = options.responses ?? new ByteBudget(Number.POSITIVE_INFINITY);
   return mount({
     routes: ROUTES,
-    handlers: handlersOf(options, limits, reporter),
+    handlers: handlersOf({ ...options, responses }, limits, reporter),
+    unsent: new UnsentResponses(responses),
     intake: new BodyIntake(limits.bodyBytesUnderWay),
     reporter,
     draining: options.draining,
@@ -73,7 +79,7 @@ export function createApp(options: AppOptions): App {
 }
 
 function handlersOf(
-  options: AppOptions,
+  options: AppOptions & { readonly responses: ByteBudget },
   limits: HttpLimits,
   reporter: ProblemReporter,
 ): Record<RouteId, Handler> {
@@ -102,6 +108,7 @@ function handlersOf(
     limits,
     replicas,
     monotonicMs: options.monotonicMs,
+    responses: options.responses,
     problemBodies: (call, problems) => reporter.batch(call, problems),
   });
   const cluster = new Cluster(port.cluster, limits.valueBytes);

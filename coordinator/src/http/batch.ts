@@ -1,5 +1,5 @@
 import { latin1 } from '@circlet/shared/codec/bytes.ts';
-import { TIMEOUT_MS_MIN } from '@circlet/shared/protocol/limits.ts';
+import { SMALL_BYTES_MAX, TIMEOUT_MS_MIN } from '@circlet/shared/protocol/limits.ts';
 import type { FullKey } from '@circlet/shared/ring/key.ts';
 import type * as z from 'zod';
 import type { Principal } from '../access/principal.ts';
@@ -7,6 +7,7 @@ import type { BucketRules, Buckets } from '../buckets/buckets.ts';
 import type { WallClock } from '../buckets/wall-clock.ts';
 import type { Quorum } from '../core/client.ts';
 import { envelopeSchema, type Operation, operationSchema, type resultSchema } from './batch-schema.ts';
+import { type ByteBudget, NO_ROOM_FOR_RESPONSE, Share } from './byte-budget.ts';
 import type { Call } from './call.ts';
 import { dateOf } from './http-date.ts';
 import { jsonBody } from './json-body.ts';
@@ -14,6 +15,7 @@ import { bucketOf, keyOfText } from './key-path.ts';
 import {
   BATCH_ANSWER_BYTES_MAX,
   BATCH_LANES,
+  BATCH_OPERATION_BYTES,
   BATCH_SIBLINGS_BYTES_MAX,
   type HttpLimits,
   SIBLINGS_ANSWER_BYTES_MAX,
@@ -51,6 +53,7 @@ export interface BatchOptions {
   readonly limits: HttpLimits;
   readonly replicas: () => number;
   readonly monotonicMs: () => number;
+  readonly responses: ByteBudget;
   /** The problems of one batch as JSON, reported together. */
   readonly problemBodies: (call: Call, problems: readonly Problem[]) => readonly ProblemBody[];
 }
@@ -72,13 +75,19 @@ export class Batch {
     if (operations.length > limits.batchOperations) {
       throw invalidParameter('operations', `A batch may have ${limits.batchOperations} operations.`);
     }
+    const share = new Share(this.options.responses);
+    const bytes = operations.length * BATCH_OPERATION_BYTES;
+    if (bytes > SMALL_BYTES_MAX && !share.hasRoom(bytes))
+      throw new Refused({ ...NO_ROOM_FOR_RESPONSE, outcome: 'none' });
+    share.add(bytes);
     const run = new BatchRun(
       this.options,
+      share,
       call.principal,
       quorumIn,
       monotonicMs() + quorumIn(NO_PRESET).timeoutMs,
     );
-    const results = await run.all(operations);
+    const results = await run.all(operations).finally(() => share.release());
     const problems = results.flatMap(({ problem }) => problem ?? []);
     const bodies = problemBodies(call, problems).values();
     const answers = results.map(({ problem, ...rest }) => {
@@ -97,19 +106,24 @@ interface Task {
 
 class BatchRun {
   private readonly options: BatchOptions;
+  private readonly share: Share;
   private readonly principal: Principal;
   private readonly quorumIn: (preset: Preset) => Quorum;
   private readonly deadlineMs: number;
   private answerBytes = 0;
   private isExplained = false;
+  /** A get was refused though no other operation of this batch was under way: the rest are not tried. */
+  private refusal: Problem | undefined;
 
   constructor(
     options: BatchOptions,
+    share: Share,
     principal: Principal,
     quorumIn: (preset: Preset) => Quorum,
     deadlineMs: number,
   ) {
     this.options = options;
+    this.share = share;
     this.principal = principal;
     this.quorumIn = quorumIn;
     this.deadlineMs = deadlineMs;
@@ -131,12 +145,25 @@ class BatchRun {
       }
     });
     const waiting = byKey.values();
+    // A get may be refused only because the other lanes have taken the budget. It is tried again alone, with what follows it on its key.
+    const later: Task[] = [];
     const lanes = Array.from({ length: Math.min(BATCH_LANES, byKey.size) }, async () => {
       for (const tasks of waiting) {
-        for (const task of tasks) results[task.index] = await this.one(task);
+        for (const [at, task] of tasks.entries()) {
+          const result = await this.one(task);
+          results[task.index] = result;
+          if (byKey.size === 1 || !isRefusedGet(task, result)) continue;
+          later.push(...tasks.slice(at));
+          break;
+        }
       }
     });
     await Promise.all(lanes);
+    for (const task of later) {
+      const result = await this.one(task);
+      results[task.index] = result;
+      if (isRefusedGet(task, result)) this.refusal = result.problem;
+    }
     return results;
   }
 
@@ -163,6 +190,9 @@ class BatchRun {
     const head = { key, quorum, sent, bytesMax, reconcile };
     if (operation.op === 'get') {
       if (this.answerBytes > BATCH_ANSWER_BYTES_MAX) return { kind: 'failed', problem: ANSWER_TOO_LARGE };
+      if (this.refusal !== undefined) return { kind: 'failed', problem: this.refusal };
+      if (this.answerBytes > SMALL_BYTES_MAX && !this.share.hasRoom(0))
+        return { kind: 'failed', problem: NO_ROOM_FOR_RESPONSE };
       return await requests.get(head);
     }
     const idempotencyKey = checkedIdempotencyKey(operation.idempotencyKey);
@@ -203,11 +233,18 @@ class BatchRun {
 
   private resultOf(result: Exclude<Result, { kind: 'failed' }>): OperationResult {
     if (result.kind === 'done') return { status: 204, ...naming(result.token, result.etag) };
-    for (const { value } of result.representation.parts) this.answerBytes += value.length;
+    for (const { value } of result.representation.parts) {
+      this.answerBytes += value.length;
+      this.share.add(4 * Math.ceil(value.length / 3));
+    }
     const { representation } = result;
     if (representation.status !== 404) return valueJson(representation);
     return { ...naming(representation.token, undefined), problem: NOTHING_STORED };
   }
+}
+
+function isRefusedGet({ operation }: Task, { problem }: OperationResult): boolean {
+  return operation.op === 'get' && problem?.code === 'overloaded';
 }
 
 /** One value or several as JSON. */

@@ -2,6 +2,7 @@ import type { IncomingMessage } from 'node:http';
 import type { HttpBindings } from '@hono/node-server';
 import type { Context } from 'hono';
 import { ANYBODY, type Principal } from '../access/principal.ts';
+import type { Share } from './byte-budget.ts';
 import type { BodyIntake } from './request-body.ts';
 
 /** What Hono is handed by the server; a request made by `app.request()` comes without. */
@@ -28,6 +29,8 @@ export interface Call {
   headersAfter(prefix: string): [name: string, value: string][];
   /** Throws Refused when it is larger than that. */
   body(bytesMax: number): Promise<Uint8Array>;
+  /** Its handler is done, and its body no longer counts against the budget. */
+  release(): void;
 }
 
 export function callOf(c: Context<{ Bindings: Bindings }>, intake: BodyIntake): Call {
@@ -47,6 +50,7 @@ class SocketCall implements Call {
   readonly path: string;
   private readonly incoming: IncomingMessage;
   private readonly intake: BodyIntake;
+  private share: Share | undefined;
 
   constructor(incoming: IncomingMessage, intake: BodyIntake) {
     this.incoming = incoming;
@@ -83,7 +87,12 @@ class SocketCall implements Call {
   }
 
   body(bytesMax: number): Promise<Uint8Array> {
-    return this.intake.fromSocket(this.incoming, bytesMax);
+    this.share ??= this.intake.share();
+    return this.intake.fromSocket(this.incoming, bytesMax, this.share);
+  }
+
+  release(): void {
+    this.share?.release();
   }
 }
 
@@ -124,6 +133,9 @@ class FetchCall implements Call {
   body(bytesMax: number): Promise<Uint8Array> {
     return this.intake.fromStream(this.request.body, bytesMax);
   }
+
+  /** Only bodies from sockets are counted. */
+  release(): void {}
 }
 
 /** The request target of an absolute URL. */

@@ -7,6 +7,13 @@ export class Gathered {
   length = 0;
   private bytes: Buffer = NOTHING;
 
+  private readonly expected: number;
+
+  /** Where the whole length is known, the buffer is made once. */
+  constructor(expected = 0) {
+    this.expected = expected;
+  }
+
   add(piece: Uint8Array): void {
     const needed = this.length + piece.length;
     if (this.length === 0) {
@@ -23,7 +30,9 @@ export class Gathered {
   }
 
   private grow(needed: number): void {
-    const grown = Buffer.allocUnsafe(Math.max(needed, this.length * 2));
+    const grown = Buffer.allocUnsafe(
+      needed <= this.expected ? this.expected : Math.max(needed, this.length * 2),
+    );
     this.bytes.copy(grown, 0, 0, this.length);
     this.bytes = grown;
   }

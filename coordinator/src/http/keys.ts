@@ -1,6 +1,11 @@
 import { isUtf8 } from 'node:buffer';
 import { behindAll } from '@circlet/shared/protocol/listing.ts';
-import { KEY_BYTES_MAX, TIMEOUT_MS_MIN } from '@circlet/shared/protocol/limits.ts';
+import {
+  KEY_BYTES_MAX,
+  SMALL_BYTES_MAX,
+  TIMEOUT_MS_MIN,
+  VALUE_BYTES_MAX,
+} from '@circlet/shared/protocol/limits.ts';
 import { type FullKey, fullKey, splitKey } from '@circlet/shared/ring/key.ts';
 import { positionOf, vnodeOf } from '@circlet/shared/ring/position.ts';
 import type * as z from 'zod';
@@ -9,6 +14,7 @@ import type { Quorum } from '../core/client.ts';
 import type { Name } from '../core/listing.ts';
 import type { resultSchema } from './batch-schema.ts';
 import { valueJson } from './batch.ts';
+import { type ByteBudget, Share } from './byte-budget.ts';
 import type { Call } from './call.ts';
 import { bucketInPath } from './key-path.ts';
 import { BATCH_LANES, BATCH_SIBLINGS_BYTES_MAX, SIBLINGS_ANSWER_BYTES_MAX } from './limits.ts';
@@ -31,6 +37,7 @@ export interface KeysOptions {
   readonly port: CoordinatorPort;
   readonly requests: ObjectRequests;
   readonly buckets: Buckets;
+  readonly responses: ByteBudget;
   readonly replicas: () => number;
   readonly monotonicMs: () => number;
   /** Milliseconds since 1970. */
@@ -39,6 +46,9 @@ export interface KeysOptions {
 
 /** What stands in a page for each key. */
 type Item = z.infer<typeof resultSchema> & { readonly key: string };
+
+/** Undefined when nothing is there, or when it cannot be read now and is missing. */
+type Found = Item | undefined | 'overloaded';
 
 /**
  * `GET /v1/kv/{bucket}`: its live keys, a page at a time, in the order of their bytes. A cursor is where a page ended and nothing
@@ -57,14 +67,16 @@ export class Keys {
     const bucket = Buffer.from(name);
     const params = listParams(call.query, this.options.replicas());
     if (params.values) call.principal.demand('read', name);
-    const page = new Page(this.options, bucket, params);
-    await page.fill();
+    const share = new Share(this.options.responses);
+    const page = new Page(this.options, share, bucket, params);
+    await page.fill().finally(() => share.release());
     return freshReply(200, { ...page.answer, warning: prefixWarning(call.query) });
   }
 }
 
 class Page {
   private readonly options: KeysOptions;
+  private readonly share: Share;
   private readonly bucket: Uint8Array;
   private readonly params: ListParams;
   private readonly end: Uint8Array;
@@ -72,11 +84,14 @@ class Page {
   private readonly items: Item[] = [];
   private readonly missing = new Set<number>();
   private bytes = 0;
+  /** The coordinator is overloaded: the page ends with what it has. */
+  private isCutShort = false;
   /** Where the next page begins; undefined behind the last one. */
   private next: Uint8Array | undefined;
 
-  constructor(options: KeysOptions, bucket: Uint8Array, params: ListParams) {
+  constructor(options: KeysOptions, share: Share, bucket: Uint8Array, params: ListParams) {
     this.options = options;
+    this.share = share;
     this.bucket = bucket;
     this.params = params;
     const first = fullKey(bucket, keyBytes('prefix', Buffer.from(params.prefix, 'latin1')));
@@ -110,6 +125,7 @@ class Page {
       if (!isFirst && monotonicMs() >= halfMs) return;
       const from = this.next;
       await this.more(from, limit - this.items.length);
+      if (this.isCutShort && this.items.length === 0) throw new Refused(NO_ROOM_FOR_VALUES);
       if (this.next !== undefined && Buffer.compare(this.next, from) === 0) {
         if (isFirst) throw new Refused(TOO_SLOW);
         return;
@@ -119,7 +135,14 @@ class Page {
   }
 
   private get isFull(): boolean {
-    return this.bytes >= SIBLINGS_ANSWER_BYTES_MAX;
+    return this.isCutShort || this.bytes >= SIBLINGS_ANSWER_BYTES_MAX;
+  }
+
+  /** How many keys to read at once: no more than would fill the page, if they are as large as those before. */
+  private get lanes(): number {
+    if (!this.params.values) return BATCH_LANES;
+    const each = this.items.length === 0 ? VALUE_BYTES_MAX : this.bytes / this.items.length;
+    return Math.min(BATCH_LANES, Math.ceil((SIBLINGS_ANSWER_BYTES_MAX - this.bytes) / each));
   }
 
   private get leftMs(): number {
@@ -137,32 +160,38 @@ class Page {
     for (const vnode of told.missing) this.missing.add(vnode);
     this.next = told.next;
     const toRead = told.names.filter(({ isUnsure }) => isUnsure || values);
-    const read = new Map<Name, Item | undefined>();
-    let unread: Name | undefined;
-    for (let i = 0; i < toRead.length; i += BATCH_LANES) {
-      // The rest is for the next page: what could not be read in time would be missing from this one.
-      if (i > 0 && this.leftMs < quorum.timeoutMs / 4) {
-        unread = toRead[i];
-        break;
-      }
-      const some = toRead.slice(i, i + BATCH_LANES);
-      const items = await Promise.all(some.map((name) => this.read(name.key)));
-      some.forEach((name, at) => read.set(name, items[at]));
-    }
+    const read = new Map<Name, Found>();
     for (const name of told.names) {
-      if (this.isFull || name === unread) {
+      const isToRead = name === toRead[read.size];
+      // The rest is for the next page: what could not be read in time would be missing from this one.
+      const isLate = isToRead && read.size > 0 && this.leftMs < quorum.timeoutMs / 4;
+      if (this.isFull || isLate) {
         this.next = name.key;
         return;
       }
-      const item = read.has(name) ? read.get(name) : { status: 200, key: keyText(name.key) };
+      if (isToRead) {
+        const some = toRead.slice(read.size, read.size + this.lanes);
+        const found = await Promise.all(some.map((each) => this.read(each.key)));
+        some.forEach((each, at) => read.set(each, found[at]));
+      }
+      let item = read.has(name) ? read.get(name) : { status: 200, key: keyText(name.key) };
+      // The other reads of this page may have taken the budget from its first.
+      if (item === 'overloaded' && this.items.length === 0) item = await this.read(name.key);
+      if (item === 'overloaded') {
+        this.isCutShort = true;
+        this.next = name.key;
+        return;
+      }
       if (item === undefined) continue;
       this.items.push(item);
       this.bytes += name.key.length + bytesOf(item);
+      this.share.add(name.key.length);
     }
   }
 
-  /** Undefined when nothing is there; what cannot be read now is missing. */
-  private async read(key: FullKey): Promise<Item | undefined> {
+  private async read(key: FullKey): Promise<Found> {
+    if (this.params.values && this.share.bytes > SMALL_BYTES_MAX && !this.share.hasRoom(0))
+      return 'overloaded';
     const { requests, buckets, port } = this.options;
     const { reconcile } = await buckets.of(key);
     const quorum: Quorum = { ...this.params.ofReads, timeoutMs: this.leftMs };
@@ -173,8 +202,11 @@ class Page {
       if (representation.status === 404) return undefined;
       // Ten thousand keys can be in a page, and their values are not to be kept for it.
       if (!this.params.values) return { status: 200, key: keyText(key) };
-      return { key: keyText(key), ...valueJson(representation) };
+      const item = { key: keyText(key), ...valueJson(representation) };
+      this.share.add(bytesOf(item));
+      return item;
     }
+    if (result.kind === 'failed' && result.problem.code === 'overloaded') return 'overloaded';
     const { ring } = port.cluster;
     if (ring !== undefined) this.missing.add(vnodeOf(positionOf(key), ring.vnodes));
     return undefined;
@@ -188,6 +220,12 @@ const TOO_SLOW: Problem = {
 const BUSY: Problem = {
   code: 'overloaded',
   detail: 'As many listings are under way as a coordinator takes. Ask again in a moment.',
+  retryAfterMs: 1_000,
+};
+const NO_ROOM_FOR_VALUES: Problem = {
+  code: 'overloaded',
+  detail:
+    'This coordinator has no room to read the keys of a page now. Ask again after the time in Retry-After.',
   retryAfterMs: 1_000,
 };
 const WHY = {

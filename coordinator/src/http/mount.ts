@@ -1,6 +1,7 @@
 import { newTraceId } from '@circlet/otel/span.ts';
 import { serving, type Tracer } from '@circlet/otel/tracing.ts';
 import { type Context, Hono } from 'hono';
+import { NO_ROOM_FOR_RESPONSE } from './byte-budget.ts';
 import { type Bindings, type Call, callOf, routedPath } from './call.ts';
 import type { Gate } from '../access/gate.ts';
 import type { Cors } from './cors.ts';
@@ -12,6 +13,7 @@ import { isOfBucket } from './keys.ts';
 import { type AnyRoute, patternOf, ROUTES } from './routes.ts';
 import { ServerSpans } from './server-spans.ts';
 import { TRACE_HEADER, traceIdOf } from './trace-id.ts';
+import type { UnsentResponses } from './unsent.ts';
 import { unrouted } from './unrouted.ts';
 
 /**
@@ -25,6 +27,8 @@ export interface MountOptions<Id extends string> {
   readonly routes: readonly AnyRoute<Id>[];
   readonly handlers: Readonly<Record<Id, Handler>>;
   readonly intake: BodyIntake;
+  /** Undefined: responses are not counted. */
+  readonly unsent?: UnsentResponses;
   readonly reporter: ProblemReporter;
   readonly draining: () => boolean;
   /** Undefined when this process traces nothing. */
@@ -49,6 +53,7 @@ export function mount<Id extends string>({
   routes,
   handlers,
   intake,
+  unsent,
   reporter,
   draining,
   tracer,
@@ -81,6 +86,16 @@ export function mount<Id extends string>({
     } catch (error) {
       handled = { problem: problemFrom(error, call, reporter), headers: {} };
     }
+    call.release();
+    const outgoing = call.method === 'HEAD' ? undefined : (c.env as Bindings | undefined)?.outgoing;
+    // Only a GET can be refused after the fact.
+    if (
+      outgoing !== undefined &&
+      call.method === 'GET' &&
+      'body' in handled &&
+      unsent?.isTooMuch(handled, outgoing)
+    )
+      handled = { problem: NO_ROOM_FOR_RESPONSE, headers: {} };
     const problem = 'problem' in handled ? handled.problem : undefined;
     const reply =
       'problem' in handled
@@ -90,7 +105,8 @@ export function mount<Id extends string>({
     watch?.served(route?.id ?? 'none', reply.status, watch.nowMs() - beganMs);
     const own = { ...reply.headers, [TRACE_HEADER]: call.traceId };
     const headers = cors?.share(call, own) ?? own;
-    return toResponse({ ...reply, headers }, call.method === 'HEAD', draining());
+    const sent = outgoing === undefined || unsent === undefined ? reply : unsent.hold(reply, outgoing);
+    return toResponse({ ...sent, headers }, call.method === 'HEAD', draining());
   };
 
   for (const route of routes) {

@@ -1,4 +1,6 @@
 import type { IncomingMessage } from 'node:http';
+import { SMALL_BYTES_MAX } from '@circlet/shared/protocol/limits.ts';
+import { ByteBudget, Share } from './byte-budget.ts';
 import { Gathered } from './gathered.ts';
 import { Refused } from './problems.ts';
 
@@ -9,38 +11,50 @@ import { Refused } from './problems.ts';
 export const invitations = new WeakMap<IncomingMessage, () => void>();
 
 /**
- * Receives request bodies: each up to its own limit, all together up to another. Past either, what has arrived is let go
- * and what still arrives is thrown away unread, so the connection stays usable and the memory free.
+ * Receives request bodies: each up to its own limit, all large ones together up to another. Past either, what has arrived is let
+ * go and what still arrives is thrown away unread, so the connection stays usable and the memory free.
  */
 export class BodyIntake {
-  private readonly bytesMax: number;
-  private bytesUnderWay = 0;
+  private readonly budget: ByteBudget;
 
   constructor(bytesMax: number) {
-    this.bytesMax = bytesMax;
+    this.budget = new ByteBudget(bytesMax);
   }
 
-  /** Has to be called in the turn in which the request arrived: what nobody listens to is lost. */
-  fromSocket(incoming: IncomingMessage, bytesMax: number): Promise<Uint8Array> {
-    if (Number(incoming.headers['content-length'] ?? 0) > bytesMax) return Promise.reject(tooLarge(bytesMax));
+  /** For one request, which releases it when it is answered: it holds its body until then. */
+  share(): Share {
+    return new Share(this.budget);
+  }
+
+  /** A body of known length is admitted whole or refused unread: many that arrive side by side would else all stop halfway. */
+  fromSocket(incoming: IncomingMessage, bytesMax: number, share: Share): Promise<Uint8Array> {
+    const announced = Number(incoming.headers['content-length'] ?? 0);
+    if (announced > bytesMax) return Promise.reject(tooLarge(bytesMax));
+    // It was closed while the request waited, and would never say so again.
+    if (incoming.destroyed) return Promise.reject(gone());
+    const reserve = (bytes: number): boolean => {
+      const more = bytes - share.bytes;
+      if (bytes <= SMALL_BYTES_MAX || more <= 0) return true;
+      if (!share.hasRoom(more)) return false;
+      share.add(more);
+      return true;
+    };
+    if (!reserve(announced)) return Promise.reject(overloaded());
     invitations.get(incoming)?.();
     return new Promise((resolve, reject) => {
-      const gathered = new Gathered();
-      let isSettled = false;
+      let gathered: Gathered | undefined = new Gathered(announced);
       const settle = (refused: (() => Refused) | undefined) => {
         // Every message closes in the end, and an Error costs more than all the rest: made only where one is due.
-        if (isSettled) return;
-        isSettled = true;
-        this.bytesUnderWay -= gathered.length;
+        if (gathered === undefined) return;
         if (refused === undefined) resolve(gathered.whole());
         else reject(refused());
+        gathered = undefined;
       };
       incoming.on('data', (piece: Buffer) => {
-        if (isSettled) return;
+        if (gathered === undefined) return;
         gathered.add(piece);
-        this.bytesUnderWay += piece.length;
         if (gathered.length > bytesMax) settle(() => tooLarge(bytesMax));
-        else if (this.bytesUnderWay > this.bytesMax) settle(overloaded);
+        else if (!reserve(gathered.length)) settle(overloaded);
       });
       incoming.on('end', () => settle(undefined));
       incoming.on('error', () => settle(gone));

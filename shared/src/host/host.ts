@@ -63,6 +63,8 @@ export interface HostOptions<Event, Timer, Answer> {
 
 /** Events handled in one transaction: long enough to share an fsync, short enough to keep answering. */
 const TURN_EVENTS_MAX = 512;
+/** A turn takes no further event after this long: one event can load or rewrite a row of megabytes. */
+const TURN_MS_MAX = 25;
 /** Beyond this the pod says `busy` instead of falling further behind. At 20 µs each, 160 ms of work. */
 const INBOX_EVENTS_MAX = 8192;
 const INBOX_BYTES_MAX = 64 * 1024 * 1024;
@@ -194,17 +196,13 @@ export class Host<Event, Timer, Answer> {
     for (let timer = this.timers.pop(now.monoMs); timer !== undefined; timer = this.timers.pop(now.monoMs)) {
       this.inbox.push({ kind: 'timer', timer });
     }
-    const queued = this.inbox.length;
-    const batch = queued <= TURN_EVENTS_MAX ? this.inbox : this.inbox.slice(0, TURN_EVENTS_MAX);
-    this.inbox = batch === this.inbox ? [] : this.inbox.slice(TURN_EVENTS_MAX);
-    // What is left is taken to be as large as what is gone: under load there is always something left.
-    this.inboxBytes = queued === 0 ? 0 : (this.inboxBytes * this.inbox.length) / queued;
+    let batch: readonly (Event | HostEvent<Timer>)[];
     const effects: HostEffect<Timer, Answer>[] = [];
     const onlooker = this.options.onlooker?.isInterested === true ? this.options.onlooker : undefined;
     let handledMs = now.monoMs;
     try {
       this.options.transaction?.begin();
-      for (const event of batch) this.handle(event, now, effects);
+      batch = this.handleSome(now, effects);
       if (onlooker !== undefined) handledMs = this.options.clock.now().monoMs;
       this.options.transaction?.commit(batch.length);
     } catch (error) {
@@ -220,6 +218,30 @@ export class Host<Event, Timer, Answer> {
       committedMs: this.options.clock.now().monoMs,
     });
     this.perform(effects, now);
+  }
+
+  /** Takes events off the inbox until the turn is full, and returns them. */
+  private handleSome(now: Now, effects: HostEffect<Timer, Answer>[]): readonly (Event | HostEvent<Timer>)[] {
+    const batch = this.inbox;
+    const queued = batch.length;
+    this.inbox = [];
+    let handled = 0;
+    let isLate = false;
+    for (const event of batch) {
+      this.handle(event, now, effects);
+      if (++handled === queued || handled === TURN_EVENTS_MAX) break;
+      isLate = this.options.clock.now().monoMs - now.monoMs >= TURN_MS_MAX;
+      if (isLate) break;
+    }
+    if (handled < queued) {
+      const left = batch.splice(handled);
+      // A pod that is behind is still alive, and has to say so in time.
+      const ordered = isLate ? [...left.filter(isProbe), ...left.filter((event) => !isProbe(event))] : left;
+      this.inbox = [...ordered, ...this.inbox];
+    }
+    // What is left is taken to be as large as what is gone: under load there is always something left.
+    this.inboxBytes = queued === 0 ? 0 : (this.inboxBytes * (queued - handled)) / queued;
+    return batch;
   }
 
   /** A throw before any mutation costs only its event; after one, memory and store can disagree (rule 20). */
@@ -310,9 +332,16 @@ export class Host<Event, Timer, Answer> {
       this.alarmAtMs = Number.POSITIVE_INFINITY;
       if (this.stopped) return;
       this.turn();
+      if (this.inbox.length > 0) this.wake();
       this.arm(this.options.clock.now());
     });
   }
+}
+
+/** Messages by which pods judge whether another is alive. */
+function isProbe(event: unknown): boolean {
+  const kind = (event as Partial<Extract<HostEvent<never>, { kind: 'message' }>>).message?.kind;
+  return kind === 'swim' || kind === 'echo';
 }
 
 /** A coordinator whose request hit a bug is told, so that it can try another replica instead of waiting. */

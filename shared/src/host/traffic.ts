@@ -31,6 +31,8 @@ const NAMES: Readonly<Record<MessageKind, TrafficName>> = {
   list: 'requests',
   listed: 'requests',
   traced: 'requests',
+  allowance: 'membership',
+  oversize: 'requests',
   echo: 'membership',
   echoed: 'membership',
   swim: 'membership',

@@ -11,6 +11,8 @@ export const FULL_KEY_BYTES_MAX = 1 + BUCKET_BYTES_MAX + KEY_BYTES_MAX;
 
 /** One value. Half of a NATS payload, so that a value, its headers and a large history always share a frame. */
 export const VALUE_BYTES_MAX = 512 * 1024;
+/** Rows, request bodies and responses up to this size are limited by their number alone; larger ones by their bytes too. */
+export const SMALL_BYTES_MAX = 16 * 1024;
 export const META_BYTES_MAX = 4 * 1024;
 export const CONTENT_TYPE_BYTES_MAX = 256;
 /** Content type, metadata and value of one sibling, with their length fields. */

@@ -1,4 +1,5 @@
 import type { Infer, Schema } from '../codec/schema.ts';
+import { allowance, oversize } from './allowance.ts';
 import { rowsAsk, rowsTold, treeNodes, treeRoots, treeRows } from './anti-entropy.ts';
 import {
   epochAccept,
@@ -73,6 +74,8 @@ const schemas = {
   listed: [45, listed],
   traced: [46, traced],
   volunteer: [47, candidate],
+  allowance: [52, allowance],
+  oversize: [53, oversize],
 } as const satisfies Record<string, readonly [number, Schema<unknown>]>;
 
 type Schemas = typeof schemas;

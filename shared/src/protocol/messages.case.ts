@@ -283,6 +283,12 @@ export function kindsOf(of: Ingredients): Kinds {
     }),
     candidate: fc.record({ kind: fc.constant('candidate'), ...CANDIDATE }),
     volunteer: fc.record({ kind: fc.constant('volunteer'), ...CANDIDATE }),
+    allowance: fc.record({
+      kind: fc.constant('allowance'),
+      readId: fc.option(id, { nil: undefined }),
+      bytes: of.number,
+    }),
+    oversize: fc.record({ kind: fc.constant('oversize'), id, bytes: of.number }),
     backupAsk: fc.record({ kind: fc.constant('backupAsk') }),
     changeAsk: fc.record({
       kind: fc.constant('changeAsk'),

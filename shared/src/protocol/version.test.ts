@@ -164,7 +164,7 @@ describe('the wire protocol', () => {
       topologyLayout,
     ];
     expect(sha256(...layouts), WHAT_TO_DO).toBe(
-      'e2c8c51116c6705211b07469fdae345b31d78891c157260465656a217a5fc1c7',
+      'fd22ba395b77aac2e1060cc1e47ff7aaf5457da09c35519e0b3fa45423f2177c',
     );
   });
 
@@ -259,6 +259,8 @@ describe('message tags', () => {
       '45 listed',
       '46 traced',
       '47 volunteer',
+      '52 allowance',
+      '53 oversize',
     ]);
   });
 });

@@ -81,6 +81,10 @@ export class FaultyStore implements Store {
     return lookup.kind === 'found' && this.isRotten(table, at) ? CORRUPT : lookup;
   }
 
+  sizeAbove(table: Table, at: Locator, bytesMax: number): number | undefined {
+    return this.engine.sizeAbove(table, at, bytesMax);
+  }
+
   put(table: Table, at: Locator, value: Uint8Array): void {
     this.turn.push({ table, at, value });
     this.engine.put(table, at, value);

@@ -31,6 +31,7 @@ export class CoordinatorPod extends Pod {
           clusterKey,
           requestsMax: options.requestsMax ?? 100_000,
           bytesMax: options.bytesMax ?? 2 ** 32,
+          smallBytesMax: options.smallBytesMax,
           siblingsMax: options.siblingsMax ?? SIBLINGS_DEFAULT_MAX,
         });
         return this.machine;

@@ -86,7 +86,8 @@ describe('a read whose parts come from two lives of a node', () => {
 const isWrong = (outcome: string) => outcome !== 'a,b,c' && outcome !== 'failed';
 
 function readOverTwoLives(seed: number): string | undefined {
-  const story = new Story({ seed, storage: 3 });
+  // The first read brings the row, whatever its size.
+  const story = new Story({ seed, storage: 3, smallBytesMax: 2 ** 32 });
   const { world, A, B, C } = story;
   story.written(story.put('p', value('a', 512), { w: 3 }));
   story.written(story.put('p', value('c', 512), { w: 3 }));

@@ -34,6 +34,11 @@ export class MemoryStore implements Store {
     return slot.corrupt ? CORRUPT : { kind: 'found', value: slot.value };
   }
 
+  sizeAbove(table: Table, at: Locator, bytesMax: number): number | undefined {
+    const bytes = this.find(table, at).slot?.value.length ?? 0;
+    return bytes > bytesMax ? bytes : undefined;
+  }
+
   put(table: Table, at: Locator, value: Uint8Array): void {
     const { index, slot } = this.find(table, at);
     const fresh = { at: { prefix: at.prefix, key: at.key.slice() }, value: value.slice(), corrupt: false };

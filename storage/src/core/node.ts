@@ -349,6 +349,9 @@ export class StorageNode implements Machine<StorageEvent, StorageEffect>, Turn {
         if (this.topologies.isShared(this, from) && this.isMember && !this.standing.isConflicted)
           this.effects.push(send(addressOf(from), { kind: 'lossTold', ...this.loss.asked(this, message) }));
         break;
+      case 'allowance':
+        this.requests.allowances.add(from.boot, message);
+        break;
       case 'backupAsk':
         this.backUp();
         break;

@@ -12,19 +12,21 @@ import { checkFullKey, type FullKey } from '@circlet/shared/ring/key.ts';
 import { positionOf, vnodeOf } from '@circlet/shared/ring/position.ts';
 import { notice, send, type Turn } from './effects.ts';
 import { tellNames } from './listing.ts';
+import { Allowances } from './allowances.ts';
 import type { HintExchange } from './hint-exchange.ts';
 import type { Readiness } from './readiness.ts';
 import { type Before, lead, mergeInto } from './replica.ts';
 import { alarmOnDoubleDots, isRow, type Place, type Replicas, type ReplicasOptions } from './replicas.ts';
 import { type Row, stateOf } from './row.ts';
 import { soleOf } from '@circlet/shared/causality/sole-mask.ts';
-import type { Locator } from './store.ts';
+import type { Locator, Table } from './store.ts';
 import type { TopologyExchange } from './topology-exchange.ts';
 
 type Change = MessageOf<'lead'> | MessageOf<'merge'>;
 
 /** What coordinators ask of replicas: to read, to lead a write, and to merge one. Only a ready node does it. */
 export class ReplicaRequests {
+  readonly allowances = new Allowances();
   private readonly options: ReplicasOptions;
   private readonly replicas: Replicas;
   private readonly exchange: HintExchange;
@@ -88,6 +90,13 @@ export class ReplicaRequests {
     const { at, isOwner: isKeeper, isRead } = this.replicas.place(message.key);
     // What it took as a fallback, before it came to keep the key, it holds until the owners have it.
     const mayHold = isKeeper && !isRead && !this.replicas.mayLack;
+    const bytes =
+      (mayHold || !isKeeper ? this.oversize(from, message, 'hints', at) : undefined) ??
+      (isKeeper ? this.oversize(from, message, 'rows', at) : undefined);
+    if (bytes !== undefined) {
+      turn.effects.push(send(addressOf(from), { kind: 'oversize', id: message.id, bytes }));
+      return;
+    }
     const isHolder = mayHold && this.options.store.get('hints', at).kind === 'found';
     const isOwner = isKeeper && !isHolder;
     const answer = {
@@ -130,6 +139,17 @@ export class ReplicaRequests {
         reply({ what, digest: row.digest, sole: row.sole, part, parts: states.length, state, shownIn });
       });
     }
+  }
+
+  /** The size of a row that the coordinator has no room for. Reads of the digest are held to it too: they load the whole row. */
+  private oversize(
+    from: FrameHeader,
+    { id }: MessageOf<'read'>,
+    table: Table,
+    at: Locator,
+  ): number | undefined {
+    const bytesMax = this.allowances.of(from.boot, id);
+    return bytesMax === undefined ? undefined : this.options.store.sizeAbove(table, at, bytesMax);
   }
 
   /** A hint, with what has come since of a key that this node has come to keep: a delete of it may be among that. */

@@ -11,6 +11,8 @@ export interface Store {
   readonly readOnly: boolean;
 
   get(table: Table, at: Locator): Lookup;
+  /** About how many bytes `get` would load, if that is more than `bytesMax`. It does not load them. */
+  sizeAbove(table: Table, at: Locator, bytesMax: number): number | undefined;
   put(table: Table, at: Locator, value: Uint8Array): void;
   delete(table: Table, at: Locator): void;
   /** At most `limit` entries in (prefix, key) order, starting behind `after`, of prefixes below `end`. */

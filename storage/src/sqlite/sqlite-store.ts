@@ -165,6 +165,17 @@ export class SqliteStore implements Store {
     return ABSENT;
   }
 
+  /** A row that is small enough is loaded by the same statement, for the `get` that follows. */
+  sizeAbove(table: Table, { prefix }: Locator, bytesMax: number): number | undefined {
+    const row = this.statements[table].getWithin.get(bytesMax, prefix) as unknown as
+      | [number | null, unknown]
+      | undefined;
+    if (row === undefined) this.checkAround(table, prefix);
+    else if (row[0] !== null && row[0] > bytesMax) return row[0];
+    this.lookedUp = { table, prefix, chain: row === undefined ? [] : decodeChain(prefix, row[1]) };
+    return undefined;
+  }
+
   put(table: Table, at: Locator, value: Uint8Array): void {
     this.ensureTransaction();
     const chain = this.chain(table, at.prefix);
@@ -446,10 +457,16 @@ export class SqliteStore implements Store {
     const get = this.database.prepare(`SELECT d FROM ${table} WHERE h = ?`);
     // As a float: a damaged key can be beyond what a number holds, which the binding would throw for.
     const scan = this.database.prepare(`SELECT h + 0.0, d FROM ${table} WHERE h >= ? AND h < ? ORDER BY h`);
+    // SQLite has the length of a blob in the header of its record, and reads none of its overflow pages for it.
+    const getWithin = this.database.prepare(
+      `SELECT length(d), CASE WHEN length(d) <= ? THEN d END FROM ${table} WHERE h = ?`,
+    );
     get.setReturnArrays(true);
+    getWithin.setReturnArrays(true);
     scan.setReturnArrays(true);
     return {
       get,
+      getWithin,
       scan,
       neighbours: new Neighbours(this.database, table),
       put: this.database.prepare(
@@ -526,6 +543,7 @@ export class SqliteStore implements Store {
 
 interface Statements {
   readonly get: StatementSync;
+  readonly getWithin: StatementSync;
   readonly scan: StatementSync;
   readonly neighbours: Neighbours;
   readonly put: StatementSync;
