@@ -2,6 +2,7 @@ import { crc32 } from 'node:zlib';
 import { decodeBody, encodeBody } from '@circlet/coordinator/core/body.ts';
 import type {
   Answer,
+  ClientAnswer,
   Condition,
   Failure,
   NewWrite,
@@ -9,13 +10,16 @@ import type {
   Reading,
 } from '@circlet/coordinator/core/client.ts';
 import type { Untold } from '@circlet/coordinator/core/changes.ts';
+import { WriteNumbers } from '@circlet/coordinator/core/write-numbers.ts';
 import type { ListAnswer, ListRequest } from '@circlet/coordinator/core/listing.ts';
 import { must } from '@circlet/shared/assert.ts';
 import type { Context } from '@circlet/shared/causality/context.ts';
 import { asOf } from '@circlet/shared/causality/expiry.ts';
 import type { KeyState, Sibling } from '@circlet/shared/causality/key-state.ts';
+import { sequencedId } from '@circlet/shared/causality/write-id.ts';
 import { equalBytes, latin1 } from '@circlet/shared/codec/bytes.ts';
 import { siphash } from '@circlet/shared/hash/siphash.ts';
+import { Prng } from '@circlet/shared/prng.ts';
 import { CLOCK_ERROR_MS, TIMEOUT_MS_DEFAULT, TIMEOUT_MS_MAX } from '@circlet/shared/protocol/limits.ts';
 import { behindAll } from '@circlet/shared/protocol/listing.ts';
 import { type FullKey, fullKey } from '@circlet/shared/ring/key.ts';
@@ -36,6 +40,7 @@ export interface Asking extends Partial<Omit<Quorum, 'rIsFirm'>> {
   readonly condition?: Condition;
   readonly returnValue?: boolean;
   readonly idempotencyKey?: string;
+  readonly sequence?: number;
   readonly ttlSeconds?: number;
   /** Called when there is an answer. */
   readonly answered?: (call: Call) => void;
@@ -61,6 +66,8 @@ export class Story {
   private readonly replicas: number;
   private readonly ring: Ring;
   private readonly lists: PreferenceLists;
+  /** By coordinator and life. */
+  private readonly numbers = new Map<string, WriteNumbers>();
 
   constructor(options: WorldOptions, name = 'key') {
     this.world = new World(options);
@@ -255,12 +262,11 @@ export class Story {
 
   private write(via: string, deleted: boolean, body: Uint8Array, asking: Asking): Call {
     const { key = this.key, context, condition, returnValue = false, idempotencyKey, ttlSeconds } = asking;
+    const numbers = idempotencyKey === undefined ? this.numbersOf(via) : undefined;
     const write: NewWrite = {
-      writeId:
-        idempotencyKey === undefined
-          ? this.world.random.id(16)
-          : this.keyedWriteId(key, idempotencyKey, deleted, body, context),
+      writeId: numbers?.issue() ?? this.keyedWriteId(key, asking, deleted, body),
       keyed: idempotencyKey !== undefined,
+      isSequenced: asking.sequence !== undefined,
       deleted,
       writtenAtMs: this.wallMs,
       ttlSeconds,
@@ -271,25 +277,36 @@ export class Story {
     return this.world.ask(
       via,
       { kind: 'write', key, quorum, write, context, condition, returnValue },
-      asking.answered,
+      (call) => {
+        numbers?.answered(write.writeId, call.answer as ClientAnswer);
+        asking.answered?.(call);
+      },
     );
   }
 
-  /** 8 bytes that name the client's key, 8 that name the content (protocol.md, rule 2). */
+  private numbersOf(via: string): WriteNumbers {
+    const { world } = this;
+    // Drawn for every write, so that a seed's other draws do not depend on when issuers change.
+    const random = new Prng(world.random.id(16).charCodeAt(0) + 256 * this.numbers.size);
+    const life = `${via}/${world.deathsOf(via)}`;
+    const numbers = this.numbers.get(life) ?? new WriteNumbers((bytes) => random.id(bytes));
+    this.numbers.set(life, numbers);
+    return numbers;
+  }
+
+  /** One hash names the client's key, another the content (docs/rules.md, rule 2). */
   private keyedWriteId(
     key: FullKey,
-    idempotencyKey: string,
+    { idempotencyKey = '', sequence, context }: Asking,
     deleted: boolean,
     body: Uint8Array,
-    context: Context | undefined,
   ): string {
     const hash = (...parts: (string | number)[]) =>
       latin1(siphash(this.world.clusterKey, new TextEncoder().encode(parts.join('|'))), 0, 8);
-    const sent = JSON.stringify(context ?? null);
-    return (
-      hash('key', latin1(key), idempotencyKey, String(deleted)) +
-      hash('content', body.length, crc32(body), sent)
-    );
+    const content = hash('content', body.length, crc32(body), JSON.stringify(context ?? null));
+    if (sequence !== undefined)
+      return sequencedId(hash('writer', latin1(key), idempotencyKey), sequence, content);
+    return hash('key', latin1(key), idempotencyKey, String(deleted)) + content;
   }
 
   private quorum(asking: Asking): Quorum {

@@ -203,8 +203,10 @@ function keep<K, T>(map: Map<K, T>, name: K, value: T, max: number): void {
 
 function refusalOf(effects: readonly StorageEffect[], to: FrameHeader, id: number): string | undefined {
   for (const effect of effects) {
-    if (effect.kind !== 'send' || effect.message.kind !== 'refused') continue;
-    if (effect.message.id === id && effect.to.name === to.name) return effect.message.reason;
+    if (effect.kind !== 'send' || effect.to.name !== to.name) continue;
+    const { message } = effect;
+    if (message.kind === 'refused' && message.id === id) return message.reason;
+    if (message.kind === 'sequencePassed' && message.id === id) return 'sequence_passed';
   }
   return undefined;
 }

@@ -7,7 +7,7 @@ import { NO_PRESET, type Preset } from '../http/quorum-params.ts';
 import { KeptRegistry, type KeptRegistryOptions } from './kept-registry.ts';
 import type { BucketProperties } from './properties.ts';
 import { LAST_WRITE_WINS, SIBLINGS } from './properties.ts';
-import { lastWritten, type Reconcile, type Reconcilers } from './reconcile.ts';
+import type { Reconcilers, Resolution } from './reconcile.ts';
 import { EMPTY, type Entry, propertiesOf, type Registry } from './registry.ts';
 
 /** What a bucket asks of the requests about its keys. */
@@ -17,8 +17,8 @@ export interface BucketRules {
   /** Of a put that names none; undefined: its value stays. */
   readonly ttlSeconds: number | undefined;
   /** Undefined: clients get all concurrent values. */
-  readonly reconcile: Reconcile | undefined;
-  /** The wall clock of whoever takes a write decides what survives. */
+  readonly reconcile: Resolution | undefined;
+  /** The last write wins, so the coordinator's wall clock decides between concurrent writes. */
   readonly isTimed: boolean;
   /** A put may replace what nobody has seen: that is so only where it is known for sure, and now. */
   readonly isOverwritten: boolean;
@@ -164,7 +164,7 @@ export class Buckets {
       preset: presetOf(quorum),
       valueBytesMax: valueBytes,
       ttlSeconds,
-      reconcile: isTimed ? lastWritten : reconcile === SIBLINGS ? undefined : reconcilers.by(reconcile),
+      reconcile: isTimed ? LAST_WRITE_WINS : reconcile === SIBLINGS ? undefined : reconcilers.by(reconcile),
       isTimed,
       isOverwritten: isTimed,
     };

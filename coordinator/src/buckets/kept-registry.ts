@@ -65,12 +65,11 @@ export class KeptRegistry {
       ttlSeconds: undefined,
       body: { contentType: 'application/json', meta: NO_META, value },
       sent,
-      idempotencyKey: undefined,
+      idempotency: undefined,
       condition: undefined,
       returnValue: false,
       bytesMax: SIBLINGS_ANSWER_BYTES_MAX,
       reconcile: undefined,
-      replaces: 'named',
     });
     if (result.kind === 'failed') throw withoutAccounts(result.problem);
   }

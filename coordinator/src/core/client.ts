@@ -30,6 +30,8 @@ export interface NewWrite {
   readonly writeId: WriteId;
   /** The id was derived from a client's Idempotency-Key, so another coordinator may lead it too: never sole. */
   readonly keyed: boolean;
+  /** The Idempotency-Key names a writer, and the id has its sequence number. */
+  readonly isSequenced?: boolean;
   readonly deleted: boolean;
   readonly writtenAtMs: number;
   /** Undefined for a value that stays, and for a delete. */
@@ -91,6 +93,8 @@ export type OperatorAnswer = ChangeAnswer | LossAnswer;
 export type ClientAnswer = Outcomes & {
   /** Of the reads and writes that it took, in order; or of the one that failed. */
   readonly accounts?: readonly Account[];
+  /** Of a write without an Idempotency-Key: a second lead may have given it a dot too, or may yet. */
+  readonly mayHaveTwin?: true;
 };
 
 type Outcomes =
@@ -102,6 +106,9 @@ type Outcomes =
 
 /** Of a write: `none` when no replica can hold it, ever; `unknown` when one might. Undefined for a read. */
 export type Outcome = 'none' | 'unknown';
+
+/** A lead's refusal that any other lead would repeat. */
+export type FinalRefusal = 'too_many_siblings' | 'history_full' | 'idempotency_mismatch' | 'sequence_passed';
 
 export type Failure =
   | {
@@ -115,7 +122,7 @@ export type Failure =
   | { readonly code: 'stale_replicas'; readonly outcome?: 'none' }
   /** What was read does not meet the condition; the tag of what is there. */
   | { readonly code: 'precondition_failed'; readonly etag: string | undefined }
-  | { readonly code: 'too_many_siblings' | 'history_full' | 'idempotency_mismatch' }
+  | { readonly code: FinalRefusal }
   | { readonly code: 'overloaded'; readonly outcome: Outcome | undefined; readonly retryAfterMs: number }
   | { readonly code: 'internal'; readonly outcome: Outcome | undefined };
 

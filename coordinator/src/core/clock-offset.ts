@@ -24,7 +24,12 @@ export class ClockOffset {
     const jumped =
       best !== undefined &&
       Math.abs(sample.offsetMs - best.offsetMs) > JUMP_MS + sample.errorMs + best.errorMs;
-    if (jumped) this.samples = [];
+    // A sample that the newest contradicts is from before a jump, or from so long ago that the clocks have drifted.
+    this.samples = jumped
+      ? []
+      : this.samples.filter(
+          ({ offsetMs, errorMs: error }) => Math.abs(sample.offsetMs - offsetMs) <= sample.errorMs + error,
+        );
     this.samples.push(sample);
     if (this.samples.length > SAMPLES) this.samples.shift();
     this.best = this.samples.reduce((a, b) => (b.errorMs < a.errorMs ? b : a));

@@ -149,6 +149,9 @@ export class Coordinator implements Machine<CoordinatorEvent, CoordinatorEffect>
         case 'refused':
           operations.refused(from, message);
           break;
+        case 'sequencePassed':
+          operations.passed(from, message.id);
+          break;
         case 'changeTold':
           if (!this.changes.told(from.name, from.epoch, message))
             this.turn.notify('warn', 'unexpected_answer', { kind: message.kind, from: from.name });

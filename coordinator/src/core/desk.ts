@@ -45,7 +45,7 @@ export type Reply =
   | MessageOf<'listed'>;
 
 /** Why a question will not be answered. `unreachable`: the bus knows nobody who would take it. */
-export type Setback = RefusalReason | 'unreachable';
+export type Setback = RefusalReason | 'sequence_passed' | 'unreachable';
 
 /** One read or one write of one key, or the listing of many. */
 export interface Operation {

@@ -2,7 +2,6 @@ import { must } from '@circlet/shared/assert.ts';
 import type { SipKey } from '@circlet/shared/hash/siphash.ts';
 import { EVERY_STORAGE } from '@circlet/shared/machine.ts';
 import { addressOf, type FrameHeader } from '@circlet/shared/protocol/frame.ts';
-import type { Echoed } from '@circlet/shared/protocol/echo.ts';
 import { SMALL_BYTES_MAX } from '@circlet/shared/protocol/limits.ts';
 import type { MessageOf } from '@circlet/shared/protocol/message.ts';
 import { Census } from '@circlet/shared/ring/census.ts';
@@ -49,9 +48,13 @@ export class Membership {
   }
 
   /** For operators, who may ask of anybody. */
-  seen(name: string): { readonly reachable: boolean; readonly pulse: Echoed | undefined } {
+  seen(name: string): Pick<NodeView, 'pulse' | 'wallClock'> & { readonly reachable: boolean } {
     const view = this.nodes.get(name);
-    return { reachable: view?.isReachable(this.turn.nowMs) ?? false, pulse: view?.pulse };
+    return {
+      reachable: view?.isReachable(this.turn.nowMs) ?? false,
+      pulse: view?.pulse,
+      wallClock: view?.wallClock,
+    };
   }
 
   preferences(vnode: number): PreferenceList {

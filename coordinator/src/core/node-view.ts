@@ -1,7 +1,7 @@
 import type { Address } from '@circlet/shared/machine.ts';
 import type { Echoed } from '@circlet/shared/protocol/echo.ts';
 import { CLOCK_ERROR_MS } from '@circlet/shared/protocol/limits.ts';
-import { ClockOffset } from './clock-offset.ts';
+import { ClockOffset, type Offset } from './clock-offset.ts';
 import { Latencies } from './latency.ts';
 
 /**
@@ -112,6 +112,17 @@ export class NodeView {
     const best = this.clock.best;
     if (best === undefined) return 0;
     return Math.max(0, Math.ceil(ms + best.offsetMs + best.errorMs));
+  }
+
+  /**
+   * Its wall clock minus our monotonic clock. The last echo gives the distance between its two clocks, which no delay can
+   * falsify, and the quickest of the last echoes gives that between its monotonic clock and ours.
+   */
+  get wallClock(): Offset | undefined {
+    const { pulse, clock } = this;
+    if (pulse === undefined || clock.best === undefined) return undefined;
+    // Both of its readings are whole milliseconds.
+    return { offsetMs: pulse.wallMs - pulse.monoMs + clock.best.offsetMs, errorMs: clock.best.errorMs + 1 };
   }
 
   /** Whether deadlines reach it late by less than what receivers allow for. */

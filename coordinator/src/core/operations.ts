@@ -212,6 +212,14 @@ export class Operations implements Desk {
     asked.operation.setBack(this, from.name, id, reason);
   }
 
+  /** A lead knows a higher sequence number of the writer. */
+  passed(from: FrameHeader, id: number): void {
+    const asked = this.outstanding.get(id);
+    if (asked === undefined || asked.node !== from.name) return;
+    this.over(asked, 'sequence_passed');
+    asked.operation.setBack(this, from.name, id, 'sequence_passed');
+  }
+
   /** The bus knows nobody who would take what was sent to this node. */
   undelivered(node: string, ids: readonly number[]): void {
     const view = this.node(node);

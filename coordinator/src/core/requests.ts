@@ -66,6 +66,8 @@ export class Requests {
   private readonly answering = new Set<number>();
   /** Those of them that are in the reserve of the coordinator's own. */
   private readonly reserved = new Set<number>();
+  /** Those of them whose write may have a second dot. */
+  private readonly twinned = new Set<number>();
   /** What has been told so far of those that are explained, by request. */
   private readonly accounts = new Map<number, readonly Account[]>();
 
@@ -188,6 +190,7 @@ export class Requests {
       tracedFor: tracedFor(request),
       done: (_, result) => {
         this.settled(request, operation, { does: 'write', key, quorum }, settledAs(result));
+        if (operation.mayHaveTwin && !write.keyed) this.twinned.add(request.id);
         if (result.kind === 'failed') this.fail(request, result.failure);
         else if (returnValue) this.readBack(request, result.context, deadlineMs);
         else this.respond(request, { kind: 'written', context: result.context, writeId: write.writeId });
@@ -303,7 +306,8 @@ export class Requests {
     this.reserved.delete(id);
     const accounts = this.accounts.get(id);
     this.accounts.delete(id);
-    this.turn.respond(id, accounts === undefined ? answer : { ...answer, accounts });
+    const whole = accounts === undefined ? answer : { ...answer, accounts };
+    this.turn.respond(id, this.twinned.delete(id) ? { ...whole, mayHaveTwin: true } : whole);
   }
 }
 

@@ -11,7 +11,7 @@ import {
   newAttempt,
   takePart,
 } from './attempts.ts';
-import type { Failure, NewWrite, Outcome, Quorum, Reading } from './client.ts';
+import type { Failure, FinalRefusal, NewWrite, Outcome, Quorum, Reading } from './client.ts';
 import type { Copy } from './copies.ts';
 import { type Desk, mergeQuestions, type Operation, type Reply, type Setback } from './desk.ts';
 import { Minted } from './minted.ts';
@@ -82,6 +82,11 @@ export class WriteOperation implements Operation {
     this.tracedFor = options.tracedFor;
     this.options = options;
     this.minted = new Minted(options.write, options.context, options.found);
+  }
+
+  /** Whether the write may have, or get, a second dot. Final once the write is answered. */
+  get mayHaveTwin(): boolean {
+    return this.restater !== undefined || (!this.minted.isSole && this.outcome() !== 'none');
   }
 
   begin(desk: Desk): void {
@@ -220,7 +225,7 @@ export class WriteOperation implements Operation {
         key,
         owedSlots: slotsOwed(next),
         writeId: write.writeId,
-        keyed: write.keyed,
+        keyed: write.keyed && write.isSequenced !== true,
         context,
         restates: this.restater?.dots ?? [],
         deleted: write.deleted,
@@ -333,7 +338,7 @@ export class WriteOperation implements Operation {
       if (target?.status === 'open' && target.unacked.size === 0) this.sendState(desk, target);
       return;
     }
-    if (why === 'too_many_siblings' || why === 'history_full' || why === 'idempotency_mismatch') {
+    if (isFinal(why)) {
       this.refusedForGood(desk, why);
       return;
     }
@@ -425,10 +430,7 @@ export class WriteOperation implements Operation {
     this.options.done(desk, { kind: 'written', context: { ...this.minted.answer, incarnation } });
   }
 
-  private refusedForGood(
-    desk: Desk,
-    code: 'too_many_siblings' | 'history_full' | 'idempotency_mismatch',
-  ): void {
+  private refusedForGood(desk: Desk, code: FinalRefusal): void {
     if (this.outcome() === 'none') {
       this.fail(desk, { code });
     } else {
@@ -480,6 +482,15 @@ export class WriteOperation implements Operation {
     this.over = true;
     desk.finished(this);
   }
+}
+
+function isFinal(why: Setback): why is FinalRefusal {
+  return (
+    why === 'too_many_siblings' ||
+    why === 'history_full' ||
+    why === 'idempotency_mismatch' ||
+    why === 'sequence_passed'
+  );
 }
 
 /** No pod has such a name. */

@@ -1,5 +1,6 @@
 import { assert } from '@circlet/shared/assert.ts';
 import type { Tracer } from '@circlet/otel/tracing.ts';
+import { latin1 } from '@circlet/shared/codec/bytes.ts';
 import type { Notice } from '@circlet/shared/machine.ts';
 import type { SipKey } from '@circlet/shared/hash/siphash.ts';
 import { VALUE_BYTES_MAX } from '@circlet/shared/protocol/limits.ts';
@@ -7,6 +8,7 @@ import type { Gate } from '../access/gate.ts';
 import { Buckets } from '../buckets/buckets.ts';
 import { NO_RECONCILERS, type Reconcilers } from '../buckets/reconcile.ts';
 import { WallClock } from '../buckets/wall-clock.ts';
+import { WriteNumbers } from '../core/write-numbers.ts';
 import type { OperationName, RequestFigures } from './request-figures.ts';
 import { Batch } from './batch.ts';
 import { BucketProperties } from './bucket-properties.ts';
@@ -26,7 +28,6 @@ import { ProblemReporter } from './problem-reporter.ts';
 import { BodyIntake } from './request-body.ts';
 import { type RouteId, ROUTES } from './routes.ts';
 import { UnsentResponses } from './unsent.ts';
-import { WriteIds } from './write-id.ts';
 
 /**
  * The HTTP surface as one function from Request to Response. Everything that it needs from outside is handed in, so tests
@@ -90,7 +91,7 @@ function handlersOf(
     port,
     etagKey: clusterKey,
     tokens: new ContextTokens({ ...options, clusterId: port.cluster.clusterId }),
-    writeIds: new WriteIds(randomBytes),
+    writeNumbers: new WriteNumbers((bytes) => latin1(randomBytes(bytes))),
     nowMs: () => clock.nowMs,
     monotonicMs: options.monotonicMs,
     alarm: (event, error) => reporter.alarm(event, error),

@@ -6,6 +6,7 @@ import { problemSchema } from './problems.ts';
 const key = { bucket: z.string(), key: z.string() };
 const context = z.string().optional().describe('As `Circlet-Context`.');
 const idempotencyKey = z.string().optional().describe('As `Idempotency-Key`.');
+const sequence = z.int().min(0).optional().describe('As `Circlet-Sequence`.');
 
 export const operationSchema = z
   .discriminatedUnion('op', [
@@ -18,8 +19,9 @@ export const operationSchema = z
       valueBase64: z.string().meta({ contentEncoding: 'base64' }),
       ttlSeconds: z.int().min(0).max(TTL_SECONDS_MAX).optional().describe('As `Circlet-TTL`.'),
       idempotencyKey,
+      sequence,
     }),
-    z.strictObject({ op: z.literal('delete'), ...key, context, idempotencyKey }),
+    z.strictObject({ op: z.literal('delete'), ...key, context, idempotencyKey, sequence }),
   ])
   .meta({ id: 'Operation' });
 

@@ -21,7 +21,7 @@ import {
   SIBLINGS_ANSWER_BYTES_MAX,
 } from './limits.ts';
 import { checkedContentType, NO_META } from './object-headers.ts';
-import { type ObjectRequests, replacedByPut, type Result } from './object-requests.ts';
+import type { ObjectRequests, Result } from './object-requests.ts';
 import { checkCoding } from './preconditions.ts';
 import { NOTHING_STORED, type Problem, type ProblemBody, Refused } from './problems.ts';
 import { invalidParameter } from './query.ts';
@@ -29,7 +29,7 @@ import { batchQuorum, NO_PRESET, type Preset } from './quorum-params.ts';
 import { freshReply, type Reply } from './reply.ts';
 import type { Representation } from './representation.ts';
 import { base64, siblingJson } from './sibling-json.ts';
-import { checkedIdempotencyKey } from './write-id.ts';
+import { checkedIdempotency } from './write-id.ts';
 
 /**
  * POST /v1/batch: many operations, each as if it had been called alone (protocol.md, rule 19).
@@ -195,30 +195,28 @@ class BatchRun {
         return { kind: 'failed', problem: NO_ROOM_FOR_RESPONSE };
       return await requests.get(head);
     }
-    const idempotencyKey = checkedIdempotencyKey(operation.idempotencyKey);
     const write = {
       ...head,
       principal: this.principal.name,
       ttlSeconds: undefined,
-      idempotencyKey,
+      idempotency: checkedIdempotency(operation.idempotencyKey, operation.sequence),
       condition: undefined,
       returnValue: false,
     };
     if (isTimed) clock.check();
     if (operation.op === 'delete') {
-      return await requests.write({ ...write, method: 'DELETE', body: undefined, replaces: 'named' });
+      return await requests.write({ ...write, method: 'DELETE', body: undefined });
     }
     const contentType = checkedContentType(operation.contentType);
     const value = valueOf(operation.valueBase64, Math.min(limits.valueBytes, valueBytesMax));
     const body = { contentType, meta: NO_META, value };
-    const replaces = replacedByPut(rules.isOverwritten, write);
     return await requests.write({
       ...write,
       method: 'PUT',
       body,
       ttlSeconds: operation.ttlSeconds,
       presetTtlSeconds: rules.ttlSeconds,
-      replaces,
+      isOverwritten: rules.isOverwritten,
     });
   }
 
@@ -281,7 +279,7 @@ function checked(input: unknown): { readonly key: FullKey; readonly operation: O
   if (!parsed.success) {
     throw invalidParameter(
       'operation',
-      'An operation is {"op": "get" | "put" | "delete", "bucket", "key", "context"?}; a put has "valueBase64" and may have "contentType" and "ttlSeconds", a put or delete may have "idempotencyKey"; other fields are not known.',
+      'An operation is {"op": "get" | "put" | "delete", "bucket", "key", "context"?}; a put has "valueBase64" and may have "contentType" and "ttlSeconds", a put or delete may have "idempotencyKey" and "sequence"; other fields are not known.',
     );
   }
   return { key: keyOfText(parsed.data.bucket, parsed.data.key), operation: parsed.data };

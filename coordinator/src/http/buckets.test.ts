@@ -192,10 +192,12 @@ describe('where the last write wins', () => {
   }
 
   it('readers get the value with the latest time, and a context of all', async () => {
-    const test = await lastWins();
-    await put(test, 'late', beside1);
+    const test = testApp();
+    await put(test, 'late');
     test.clock.ms -= 50;
-    await put(test, 'early', beside2);
+    await put(test, 'early');
+    test.clock.ms += 50;
+    await say(test, { reconcile: 'lww' });
     const read = await get(test);
     expect([read.status, await read.text()]).toEqual([200, 'late']);
     // It may be the tag of all of them, that a client got before the bucket was like this.
@@ -204,6 +206,73 @@ describe('where the last write wins', () => {
     await say(test, {});
     expect(await (await get(test)).text()).toBe('next');
   });
+
+  it.each<[string, (stale: string) => RequestInit, string | undefined]>([
+    ['a plain put', () => ({ method: 'PUT', body: 'new' }), 'new'],
+    ['a put under an Idempotency-Key', () => ({ method: 'PUT', body: 'new', headers: beside2 }), 'new'],
+    [
+      'a sequenced put',
+      () => ({ method: 'PUT', body: 'new', headers: { ...beside2, 'circlet-sequence': '1' } }),
+      'new',
+    ],
+    [
+      'a put with an old context',
+      (stale) => ({ method: 'PUT', body: 'new', headers: { 'circlet-context': stale } }),
+      'new',
+    ],
+    [
+      'a delete with an old context',
+      (stale) => ({ method: 'DELETE', headers: { 'circlet-context': stale } }),
+      undefined,
+    ],
+    ['a delete', () => ({ method: 'DELETE' }), undefined],
+  ])('%s wins over an earlier write though the clock stood still or went back', async (_, request, value) => {
+    for (const backMs of [0, 3_600_000]) {
+      const wall = { ms: EPOCH_MS };
+      const test = testApp({ wallClockMs: () => wall.ms });
+      await say(test, { reconcile: 'lww' });
+      const stale = context(await put(test, 'first'));
+      // Of two writes with one time the greater tag wins: one of these would.
+      for (let i = 0; i < 20; i++) await put(test, 'earlier', { 'idempotency-key': `earlier-${i}` });
+      wall.ms -= backMs;
+      expect((await test.app.request('/v1/kv/b/k', request(stale))).status).toBe(204);
+      const read = await get(test);
+      expect(read.ok ? await read.text() : undefined).toBe(value);
+    }
+  });
+
+  it('a value whose time was moved ahead to win still expires when its client wanted', async () => {
+    const wall = { ms: EPOCH_MS };
+    const test = testApp({ wallClockMs: () => wall.ms });
+    await say(test, { reconcile: 'lww' });
+    await put(test, 'first');
+    wall.ms -= 30_000;
+    await put(test, 'second', { ...beside1, 'circlet-ttl': '60' });
+    wall.ms += 59_000;
+    expect(await (await get(test)).text()).toBe('second');
+    wall.ms += 1_010;
+    expect((await get(test)).status).toBe(404);
+  });
+
+  it.each([
+    [1_000, 1],
+    [20, 500_000],
+  ])(
+    'a read of %i siblings of %i bytes is one value with a short context, which a later write may use',
+    async (siblings, bytes) => {
+      const test = testApp();
+      for (let i = 1; i <= siblings; i++) {
+        test.clock.ms++;
+        await put(test, `${i}`.padEnd(bytes));
+      }
+      await say(test, { reconcile: 'lww' });
+      const read = await get(test);
+      expect([read.status, (await read.text()).trim()]).toEqual([200, `${siblings}`]);
+      expect(context(read).length).toBeLessThan(2_000);
+      expect((await put(test, 'next', { 'circlet-context': context(read) })).status).toBe(204);
+      expect(await (await get(test)).text()).toBe('next');
+    },
+  );
 
   it('a value that has expired is a delete, and brings back nothing that it has replaced', async () => {
     const test = await lastWins();
@@ -265,9 +334,10 @@ describe('where the last write wins', () => {
     const test = await deleteWon();
     test.port.hold = async () => await Promise.resolve(void (test.clock.ms += 300));
     const beganMs = test.clock.ms;
-    await put(test, 'first', { 'if-none-match': '*' }, '?timeout=1000');
-    const left = test.port.submitted.slice(-4).map(({ quorum }) => quorum.timeoutMs);
-    expect([test.clock.ms - beganMs, left]).toEqual([1_200, [1_000, 700, 400, 100]]);
+    await put(test, 'first', { 'if-none-match': '*' }, '?timeout=1300');
+    const left = test.port.submitted.slice(-5).map(({ quorum }) => quorum.timeoutMs);
+    // The read before the last write takes half of what is left.
+    expect([test.clock.ms - beganMs, left]).toEqual([1_500, [1_300, 1_000, 700, 200, 100]]);
   });
 
   it('a delete that won is "nothing there" for a put that wants to replace something, too', async () => {
@@ -343,7 +413,8 @@ describe('where the last write wins', () => {
     await put(test, 'v');
     const pulseAt = (offMs: number) => ({
       reachable: true,
-      pulse: pulse({ sentMs: test.clock.ms, wallMs: test.clock.ms + offMs }),
+      pulse: pulse({}),
+      wallClock: { offsetMs: offMs, errorMs: 0 },
     });
     // One clock that is wrong says nothing of ours.
     for (const [i, name] of NODES.entries())

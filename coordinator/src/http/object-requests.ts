@@ -1,20 +1,29 @@
 import { crc32 } from 'node:zlib';
 import { unreachable } from '@circlet/shared/assert.ts';
-import { type Context, contextOf, soleWrites } from '@circlet/shared/causality/context.ts';
+import type { Context } from '@circlet/shared/causality/context.ts';
 import { asOf } from '@circlet/shared/causality/expiry.ts';
-import { knows, liveSiblings, only } from '@circlet/shared/causality/key-state.ts';
+import { liveSiblings } from '@circlet/shared/causality/key-state.ts';
 import { TIMEOUT_MS_MIN } from '@circlet/shared/protocol/limits.ts';
 import type { FullKey } from '@circlet/shared/ring/key.ts';
-import type { Reconcile } from '../buckets/reconcile.ts';
+import { contextOfLosers, laterThan } from '../buckets/last-write.ts';
+import { LAST_WRITE_WINS } from '../buckets/properties.ts';
+import type { Reconcile, Resolution } from '../buckets/reconcile.ts';
 import type { Account } from '../core/account.ts';
 import { type Body, encodeBody } from '../core/body.ts';
-import type { ClientAnswer, Condition, NewWrite, Quorum, Reading } from '../core/client.ts';
+import type { ClientAnswer, Condition, Quorum, Reading } from '../core/client.ts';
 import { etagOf } from '../core/etag.ts';
+import type { WriteNumbers } from '../core/write-numbers.ts';
 import type { CoordinatorPort, Submission, WriteSubmission } from './port.ts';
 import { type Problem, problemOf } from './problems.ts';
 import { invalidParameter } from './query.ts';
-import { DamagedValue, type Presenter, type Representation, represent } from './representation.ts';
-import type { WriteIds } from './write-id.ts';
+import {
+  DamagedValue,
+  type Presenter,
+  type Representation,
+  represent,
+  representLast,
+} from './representation.ts';
+import { type Idempotency, keyedWriteId } from './write-id.ts';
 
 interface Explained {
   /** Takes how the answer came about, if anybody is to know. */
@@ -29,7 +38,7 @@ export interface Get extends Explained {
   /** Values shown when there are several. */
   readonly bytesMax: number;
   /** What makes one value of several; undefined leaves that to the client. */
-  readonly reconcile: Reconcile | undefined;
+  readonly reconcile: Resolution | undefined;
 }
 
 export interface Write extends Explained {
@@ -45,21 +54,14 @@ export interface Write extends Explained {
   /** Of the bucket. Not part of what the client asks for: a repeat is one, whatever the bucket says by then. */
   readonly presetTtlSeconds?: number | undefined;
   readonly sent: SentContext | undefined;
-  /** As `checkedIdempotencyKey` lets it through. */
-  readonly idempotencyKey: string | undefined;
+  readonly idempotency: Idempotency | undefined;
   readonly condition: Condition | undefined;
   readonly returnValue: boolean;
   readonly bytesMax: number;
-  readonly reconcile: Reconcile | undefined;
-  readonly replaces: Replaces;
+  readonly reconcile: Resolution | undefined;
+  /** The last write is known to win in the bucket, now: a put without context and condition may replace values unseen. */
+  readonly isOverwritten?: boolean;
 }
-
-/**
- * What a write replaces beside what its context names. Where the last write wins, nobody will read the others again, and they would
- * only pile up. `all`: whatever is there. `outdated`: what has lost to another value that stays. The latter is for writes that may be
- * repeated: were the winner replaced too, two of them, each repeated when the other had been done, would replace each other.
- */
-export type Replaces = 'named' | 'all' | 'outdated';
 
 /** A context as it was sent, and what it says. */
 export interface SentContext {
@@ -74,7 +76,7 @@ export type Result =
 
 export interface ObjectRequestsOptions extends Presenter {
   readonly port: CoordinatorPort;
-  readonly writeIds: WriteIds;
+  readonly writeNumbers: WriteNumbers;
   /** Milliseconds since 1970. */
   readonly nowMs: () => number;
   readonly monotonicMs: () => number;
@@ -130,13 +132,13 @@ export class ObjectRequests {
     if (seen.kind === 'failed') return { kind: 'failed', problem: { ...seen.problem, outcome: 'none' } };
     if (seen.kind !== 'shown' || seen.representation.status !== 404) return taken;
     const anew = { ...write, condition: undefined, quorum: this.left(write.quorum, beganMs) };
-    if (write.idempotencyKey === undefined) {
+    if (write.idempotency === undefined) {
       const sent = this.accept(write.key, seen.representation.token);
       return sent === undefined ? taken : await this.tryWrite({ ...anew, sent });
     }
     // The context of this read would be another one at each attempt, and what the client sent is the same.
     if (write.method === 'DELETE') return taken;
-    return await this.tryWrite({ ...anew, replaces: write.sent === undefined ? 'outdated' : 'named' });
+    return await this.tryWrite({ ...anew, isOverwritten: true });
   }
 
   /** One timeout is for all that a request takes. */
@@ -147,9 +149,8 @@ export class ObjectRequests {
 
   /** If-Match, where a delete has won for whoever reads, and a value that lost to it is still there. */
   private async isGoneForReaders(write: Write): Promise<boolean> {
-    const { condition, reconcile, idempotencyKey } = write;
-    if (condition?.kind !== 'matches' || reconcile === undefined || idempotencyKey !== undefined)
-      return false;
+    const { condition, reconcile, idempotency } = write;
+    if (condition?.kind !== 'matches' || reconcile === undefined || idempotency !== undefined) return false;
     const seen = await this.get({ ...write, sent: undefined });
     return seen.kind === 'shown' && seen.representation.status === 404;
   }
@@ -158,10 +159,10 @@ export class ObjectRequests {
     checkRepeatable(write);
     const { key } = write;
     const request = this.writeRequest(write);
-    const whole = write.replaces === 'named' ? request : await this.over(write, request);
-    const answer = await this.submit(whole, write);
+    const answer = await this.submit(hasToWin(write) ? await this.winning(write, request) : request, write);
+    this.options.writeNumbers.answered(request.write.writeId, answer);
     // Beside what has won so far, the tag of this write alone is that of nothing.
-    const isAlone = write.method === 'PUT' && write.replaces !== 'outdated';
+    const isAlone = write.method === 'PUT' && !(replacesUnseen(write) && request.write.keyed);
     if (answer.kind !== 'read') return this.settled(key, answer, 'write', isAlone);
     const result = await this.shown(write, answer.reading, 'write');
     if (result.kind !== 'shown' || result.representation.status !== 404) return result;
@@ -169,44 +170,46 @@ export class ObjectRequests {
     return { kind: 'done', token: result.representation.token, etag: result.representation.etag };
   }
 
-  /** With a context of what it replaces. When that cannot be read now, the write is taken all the same, and is one more sibling. */
-  private async over(of: Write, request: WriteSubmission): Promise<WriteSubmission> {
-    const { key, replaces } = of;
-    const { quorum, write } = request;
-    const beganMs = this.options.monotonicMs();
-    const timeoutMs = Math.max(TIMEOUT_MS_MIN, Math.min(OVER_MS_MAX, Math.floor(quorum.timeoutMs / 4)));
-    const read = {
-      kind: 'get' as const,
-      key,
-      // Whatever can be had: what is missed is replaced by the next.
-      quorum: { ...quorum, timeoutMs, rIsFirm: false, pr: 0 },
-      atMs: write.writtenAtMs,
-      atLeast: undefined,
-    };
-    const answer = await this.submit(read, of);
+  /**
+   * Reads the key first, so that the write wins over all that can be read. When the read fails, the write is taken all
+   * the same, and its time decides.
+   */
+  private async winning(of: Write, request: WriteSubmission): Promise<WriteSubmission> {
+    const { key, quorum, write } = request;
+    const { monotonicMs, port } = this.options;
+    const beganMs = monotonicMs();
+    const timeoutMs = Math.max(TIMEOUT_MS_MIN, Math.floor(quorum.timeoutMs / 2));
+    // A majority, also where readers ask for less; it gives way to the replicas that can be reached.
+    const r = Math.max(quorum.r, Math.floor(port.cluster.replicas / 2) + 1);
+    const reading = { ...quorum, timeoutMs, r, rIsFirm: false, pr: 0, sloppy: true };
+    const answer = await this.submit(
+      { kind: 'get', key, quorum: reading, atMs: write.writtenAtMs, atLeast: undefined },
+      of,
+    );
     const inTime = { ...request, quorum: this.left(quorum, beganMs) };
     if (answer.kind !== 'read') return inTime;
-    const { reading } = answer;
-    return { ...inTime, context: replaces === 'all' ? reading.context : contextOfOutdated(reading, write) };
+    const mayReplace = replacesUnseen(of) && monotonicMs() - beganMs <= REPLACE_WITHIN_MS;
+    const context = mayReplace ? contextOfLosers(answer.reading, write) : request.context;
+    return { ...inTime, context, write: laterThan(answer.reading, write, context) };
   }
 
   private writeRequest(write: Write): WriteSubmission {
-    const { key, quorum, method, ttlSeconds, sent, condition, returnValue, idempotencyKey } = write;
+    const { principal, key, quorum, method, ttlSeconds, sent, condition, returnValue, idempotency } = write;
     const body = write.body === undefined ? NO_BODY : encodeBody(write.body);
-    const { writeIds } = this.options;
     const livesSeconds = ttlSeconds ?? write.presetTtlSeconds ?? 0;
+    const etags = condition?.kind === 'matches' ? condition.etags : undefined;
     const writeId =
-      idempotencyKey === undefined
-        ? writeIds.random()
-        : writeIds.keyed({
-            principal: write.principal,
+      idempotency === undefined
+        ? this.options.writeNumbers.issue()
+        : keyedWriteId({
+            principal,
             key,
             method,
-            idempotencyKey,
+            idempotency,
             body,
             ttlSeconds,
             context: sent?.token,
-            etags: condition?.kind === 'matches' ? condition.etags : undefined,
+            etags,
           });
     return {
       kind: 'write',
@@ -214,7 +217,8 @@ export class ObjectRequests {
       quorum,
       write: {
         writeId,
-        keyed: idempotencyKey !== undefined,
+        keyed: idempotency !== undefined,
+        isSequenced: idempotency?.sequence !== undefined,
         deleted: method === 'DELETE',
         writtenAtMs: this.nowMs,
         ttlSeconds: livesSeconds > 0 ? livesSeconds : undefined,
@@ -253,10 +257,10 @@ export class ObjectRequests {
   private async shown(asked: Get | Write, reading: Reading, request: 'get' | 'write'): Promise<Result> {
     const { key, bytesMax, reconcile } = asked;
     try {
-      const one =
-        reconcile &&
-        (await reconciled(key, represent(this.options, key, reading, bytesMax, 'all'), reconcile));
-      return { kind: 'shown', representation: one ?? represent(this.options, key, reading, bytesMax) };
+      if (reconcile === LAST_WRITE_WINS)
+        return { kind: 'shown', representation: representLast(this.options, key, reading) };
+      const all = represent(this.options, key, reading, bytesMax);
+      return { kind: 'shown', representation: (reconcile && (await reconciled(key, all, reconcile))) ?? all };
     } catch (error) {
       this.options.alarm(error instanceof DamagedValue ? 'value_damaged' : 'value_unreadable', error);
       return { kind: 'failed', problem: problemOf({ code: 'internal', outcome: undefined }, request) };
@@ -301,22 +305,10 @@ function whyOf({ failure, accounts }: Extract<ClientAnswer, { kind: 'failed' }>)
   return isForReplicas && accounts !== undefined ? { accounts } : {};
 }
 
-/** Whatever is there is replaced by the rules of a bucket that may have others by now: they are in force within five seconds. */
-const OVER_MS_MAX = 1_000;
+/** A slower read replaces nothing: the bucket may keep siblings by now, and such a change is in force within five seconds. */
+const REPLACE_WITHIN_MS = 1_000;
 
 const NOTHING_TO_MATCH = { code: 'precondition_failed', etag: undefined } as const;
-
-/** Names those that are older than the write and than the latest of them: that one stays, and is what readers get. */
-function contextOfOutdated(
-  { state, context }: Reading,
-  { writeId, writtenAtMs }: NewWrite,
-): Context | undefined {
-  // Done before: its first attempt has replaced what there was to replace.
-  if (knows(state, writeId)) return undefined;
-  const latestMs = Math.max(...state.siblings.map((sibling) => sibling.writtenAtMs));
-  const outdated = state.siblings.filter((sibling) => sibling.writtenAtMs < Math.min(latestMs, writtenAtMs));
-  return outdated.length === 0 ? undefined : contextOf(only(outdated), new Set(soleWrites(context)));
-}
 
 /**
  * One value under the tag and the context of all that it was made of, so whoever writes next with that context resolves them; undefined
@@ -347,22 +339,24 @@ async function reconciled(
  * at each attempt: repeated where another write had been acknowledged since, it would replace that too; and two of them, each
  * repeated on the other's side of a partition, would replace each other.
  */
-function checkRepeatable({ method, condition, idempotencyKey, sent }: Write): void {
+function checkRepeatable({ method, condition, idempotency, sent }: Write): void {
   const isOverAnything = condition === undefined ? method === 'DELETE' : isAnything(condition);
-  if (!isOverAnything || idempotencyKey === undefined || sent !== undefined) return;
+  if (!isOverAnything || idempotency === undefined || sent !== undefined) return;
   throw invalidParameter(
     'circlet_context',
     'A delete, or a put with "If-Match: *", under an Idempotency-Key has to name what it replaces: get the key, and send its Circlet-Context. If it has none, nothing is there to be replaced.',
   );
 }
 
-/** What a put replaces that names nothing itself, where the last write wins. */
-export function replacedByPut(
-  isOverwritten: boolean,
-  { sent, condition, idempotencyKey }: Pick<Write, 'sent' | 'condition' | 'idempotencyKey'>,
-): Replaces {
-  if (!isOverwritten || sent !== undefined || condition !== undefined) return 'named';
-  return idempotencyKey === undefined ? 'all' : 'outdated';
+/** A delete or a conditional write without a context needs no more: it replaces all that its own read finds. */
+function hasToWin({ reconcile, method, sent, condition }: Write): boolean {
+  return (
+    reconcile === LAST_WRITE_WINS && (sent !== undefined || (method === 'PUT' && condition === undefined))
+  );
+}
+
+function replacesUnseen({ isOverwritten, method, sent, condition }: Write): boolean {
+  return isOverwritten === true && method === 'PUT' && sent === undefined && condition === undefined;
 }
 
 function isAnything(condition: Condition): boolean {

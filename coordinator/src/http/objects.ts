@@ -11,7 +11,7 @@ import { bucketOf, keyInPath } from './key-path.ts';
 import { type HttpLimits, SIBLINGS_ANSWER_BYTES_MAX } from './limits.ts';
 import { multipart } from './multipart.ts';
 import { checkedContentType, META_HEADER, metaOf, TTL_HEADER, ttlOf } from './object-headers.ts';
-import { type ObjectRequests, replacedByPut, type Result, type Write } from './object-requests.ts';
+import type { ObjectRequests, Result, Write } from './object-requests.ts';
 import {
   checkCoding,
   isMatch,
@@ -26,7 +26,7 @@ import type { HeaderFields, Reply } from './reply.ts';
 import type { Part, Representation } from './representation.ts';
 import { siblingJson } from './sibling-json.ts';
 import { metaWarning, WARNING_HEADER } from './warnings.ts';
-import { checkedIdempotencyKey } from './write-id.ts';
+import { checkedIdempotency } from './write-id.ts';
 
 /** `/v1/kv/{bucket}/{key}`: the checks in the order in which they cost, then one request, then its answer as HTTP. */
 export interface ObjectsOptions {
@@ -41,7 +41,7 @@ export interface ObjectsOptions {
 
 const OBJECTS_PREFIX = '/v1/kv/';
 
-type WriteHead = Omit<Write, 'method' | 'body' | 'ttlSeconds' | 'replaces'>;
+type WriteHead = Omit<Write, 'method' | 'body' | 'ttlSeconds'>;
 
 export class Objects {
   private readonly options: ObjectsOptions;
@@ -76,10 +76,16 @@ export class Objects {
     const value = await call.body(Math.min(this.options.limits.valueBytes, rules.valueBytesMax));
     const body = { contentType, meta, value };
     // A slow body takes longer than it takes a bucket to change.
-    const { isOverwritten, isTimed } = await this.options.buckets.of(key);
+    const { isOverwritten, isTimed, reconcile } = await this.options.buckets.of(key);
     if (isTimed) this.options.clock.check();
-    const replaces = replacedByPut(isOverwritten, head);
-    const result = await this.options.requests.write({ ...head, method: 'PUT', body, ...lives, replaces });
+    const result = await this.options.requests.write({
+      ...head,
+      method: 'PUT',
+      body,
+      ...lives,
+      reconcile,
+      isOverwritten,
+    });
     return warned(metaWarning(meta), explained(call, head.accounts, this.answer(call, result)));
   }
 
@@ -93,7 +99,6 @@ export class Objects {
       method: 'DELETE',
       body: undefined,
       ttlSeconds: undefined,
-      replaces: 'named',
     });
     return explained(call, head.accounts, this.answer(call, result));
   }
@@ -107,7 +112,7 @@ export class Objects {
     if (isExplained) demand(call, 'admin', key);
     const accounts = isExplained ? [] : undefined;
     const sent = this.options.requests.accept(key, call.header('circlet-context'));
-    const idempotencyKey = checkedIdempotencyKey(call.header('idempotency-key'));
+    const idempotency = checkedIdempotency(call.header('idempotency-key'), call.header('circlet-sequence'));
     if (isTimed) this.options.clock.check();
     const bytesMax = SIBLINGS_ANSWER_BYTES_MAX;
     const principal = call.principal.name;
@@ -116,7 +121,7 @@ export class Objects {
       quorum,
       sent,
       condition,
-      idempotencyKey,
+      idempotency,
       returnValue,
       bytesMax,
       reconcile,

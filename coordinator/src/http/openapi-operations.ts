@@ -46,6 +46,8 @@ export const HEADERS = {
     'How many concurrent values did not fit. The context does not cover them, so they survive a write that names it.',
   'Circlet-TTL':
     'Seconds: on a put how long the value is to live, and 0 for ever; on an answer how much longer it lives.',
+  'Circlet-Sequence':
+    'A whole number up to 2^48 - 1. With it, `Idempotency-Key` names a writer that has one write of this key under way at a time. A higher number is a new write, the same one a retry, and a lower one is refused.',
   'Idempotency-Key':
     '1 to 128 visible ASCII characters that make retries one write. A delete without conditions, or a put with `If-Match: *`, needs a `Circlet-Context` beside it.',
   'If-Match':
@@ -95,6 +97,7 @@ const WRITE_PROBLEMS = [
   'too_many_siblings',
   'history_full',
   'idempotency_mismatch',
+  'sequence_passed',
   'quorum_unavailable',
   'stale_replicas',
   'clock_off',
@@ -170,6 +173,7 @@ export const OPERATION_DOCS: Record<RouteId, OperationDoc> = {
       'Circlet-Context',
       'Circlet-TTL',
       'Idempotency-Key',
+      'Circlet-Sequence',
       'If-Match',
       'If-None-Match',
       'traceparent',
@@ -204,7 +208,14 @@ export const OPERATION_DOCS: Record<RouteId, OperationDoc> = {
     summary: 'Delete what was seen',
     description: 'Without a context it deletes what the coordinator reads. Concurrent writes survive.',
     query: 'object',
-    requestHeaders: ['Circlet-Context', 'Idempotency-Key', 'If-Match', 'If-None-Match', 'traceparent'],
+    requestHeaders: [
+      'Circlet-Context',
+      'Idempotency-Key',
+      'Circlet-Sequence',
+      'If-Match',
+      'If-None-Match',
+      'traceparent',
+    ],
     answers: { 204: { description: 'Deleted, or nothing was there.', headers: ['Circlet-Context'] } },
     problems: [...KEY_PROBLEMS, ...WRITE_PROBLEMS],
   },

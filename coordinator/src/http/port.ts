@@ -3,6 +3,7 @@ import type { PreferenceList } from '@circlet/shared/ring/preference-list.ts';
 import type { Ring, TopologyDigest } from '@circlet/shared/ring/topology.ts';
 import type { Change, ChangeAnswer, Untold } from '../core/changes.ts';
 import type { ClientAnswer, ClientRequest } from '../core/client.ts';
+import type { Offset } from '../core/clock-offset.ts';
 import type { ListAnswer, ListRequest } from '../core/listing.ts';
 import type { LossAnswer, LossRequest } from '../core/losses.ts';
 
@@ -57,4 +58,6 @@ export interface NodeStatus {
   readonly reachable: boolean;
   /** What it last said of itself; undefined until it was heard. */
   readonly pulse: Echoed | undefined;
+  /** Its wall clock minus the monotonic clock of this process; undefined until it was measured. */
+  readonly wallClock?: Offset | undefined;
 }

@@ -23,6 +23,7 @@ export const PROBLEMS = {
   backup_refused: { status: 409, title: 'This storage pod makes no backup now' },
   change_refused: { status: 409, title: 'The cluster refuses this change' },
   history_full: { status: 409, title: 'The key has been overwritten too often under Idempotency-Keys' },
+  sequence_passed: { status: 409, title: 'The writer has already sent a higher sequence number' },
   precondition_failed: { status: 412, title: 'The precondition does not hold' },
   value_too_large: { status: 413, title: 'The value or body is too large' },
   unsupported_media_type: { status: 415, title: 'The encoding or media type is not supported' },
@@ -194,13 +195,19 @@ function explain(failure: Failure): Problem {
       return {
         code: 'history_full',
         detail:
-          'The key remembers as many writes made under Idempotency-Keys as it can; nothing was written. Delete it, and write it without an Idempotency-Key from then on; or use another key.',
+          'The key remembers as many Idempotency-Keys as it can; nothing was written. Each is kept for one to two days, which allows one write every 11 seconds. For more, let the Idempotency-Key name a long-lived writer and add Circlet-Sequence, or send none.',
+      };
+    case 'sequence_passed':
+      return {
+        code: 'sequence_passed',
+        detail:
+          'This key has a write of this writer with a higher Circlet-Sequence; this request wrote nothing. A writer that starts counting again needs a new Idempotency-Key.',
       };
     case 'idempotency_mismatch':
       return {
         code: 'idempotency_mismatch',
         detail:
-          'This Idempotency-Key was used on this key with another body, type, metadata or context; nothing was written. Use a fresh one for every new write.',
+          'This Idempotency-Key, with this Circlet-Sequence if there is one, was used on this key with another body, type, metadata or context; nothing was written. Give every new write a fresh key or a higher number.',
       };
     case 'overloaded': {
       // 4xx promises that nothing happened; a write that might have is a 503.

@@ -1,9 +1,10 @@
 import { crc32 } from 'node:zlib';
-import { contextOf, soleWrites } from '@circlet/shared/causality/context.ts';
-import { asOf, secondsLeft } from '@circlet/shared/causality/expiry.ts';
-import { only, type Sibling } from '@circlet/shared/causality/key-state.ts';
+import { contextOfSome } from '@circlet/shared/causality/context.ts';
+import { asOf, isExpired, secondsLeft } from '@circlet/shared/causality/expiry.ts';
+import type { Sibling } from '@circlet/shared/causality/key-state.ts';
 import type { SipKey } from '@circlet/shared/hash/siphash.ts';
 import type { FullKey } from '@circlet/shared/ring/key.ts';
+import { lastWritten } from '../buckets/last-write.ts';
 import { type Body, decodeBody } from '../core/body.ts';
 import type { Reading } from '../core/client.ts';
 import { etagOf } from '../core/etag.ts';
@@ -49,26 +50,19 @@ export interface Presenter {
   readonly etagKey: SipKey;
 }
 
-/** `all`: with deletions that nobody made but time. Where one value is made of several, they count like others. */
 export function represent(
   presenter: Presenter,
   key: FullKey,
   reading: Reading,
   bytesMax: number,
-  which: 'all' | 'visible' = 'visible',
 ): Representation {
   const all = asOf(reading.state, reading.atMs).siblings;
-  const siblings = which === 'all' ? all : visible(all);
+  const siblings = visible(all, reading.atMs);
   const isOfNow = siblings.length < all.length;
   const { tokens, etagKey } = presenter;
   const [first] = siblings;
   if (first === undefined) return NOTHING;
-  const { shown, token } = choose(
-    tokens,
-    key,
-    { ...reading, state: { ...reading.state, siblings } },
-    bytesMax,
-  );
+  const { shown, token } = choose(tokens, key, reading, siblings, bytesMax);
   const etag = etagOf(
     etagKey,
     reading.state.siblings.map(({ writeId }) => writeId),
@@ -88,10 +82,40 @@ export function represent(
   };
 }
 
-/** What has expired is gone, and beside others nothing is said of it. */
-function visible(siblings: readonly Sibling[]): readonly Sibling[] {
-  const others = siblings.filter(({ deleted, ttlSeconds }) => !deleted || ttlSeconds === undefined);
-  return others.length > 0 ? others : siblings;
+/** The same where the last write wins: one value or none, however many siblings there are. One that has expired counts as a deletion. */
+export function representLast(
+  { tokens, etagKey }: Presenter,
+  key: FullKey,
+  reading: Reading,
+): Representation {
+  const { siblings } = asOf(reading.state, reading.atMs);
+  const last = lastWritten(etagKey, siblings);
+  if (last === undefined) return NOTHING;
+  // A write with this context wins over the siblings that it does not name, too.
+  const named = [last, ...siblings.filter((each) => each !== last).slice(0, NAMED_LOSERS_MAX)];
+  const context = named.length === siblings.length ? reading.context : contextOfSome(named, reading.context);
+  const etag = etagOf(
+    etagKey,
+    siblings.map(({ writeId }) => writeId),
+  );
+  return {
+    status: last.deleted ? 404 : 200,
+    etag,
+    token: tokens.issue(key, context),
+    parts: [{ ...partOf(etagKey, last, reading.atMs), etag }],
+    omitted: 0,
+    isOfNow: siblings.length > 1,
+  };
+}
+
+const NAMED_LOSERS_MAX = 63;
+/** A context need not name expired values, because the next write removes them anyway. */
+const NAMED_EXPIRED_MAX = 4;
+
+/** Expired values are left out beside others. */
+function visible(siblings: readonly Sibling[], atMs: number): readonly Sibling[] {
+  const others = siblings.filter((sibling) => !isExpired(sibling, atMs));
+  return others.length > 0 ? others : siblings.slice(0, NAMED_EXPIRED_MAX);
 }
 
 const NOTHING: Representation = { status: 404, etag: undefined, token: undefined, parts: [], omitted: 0 };
@@ -100,24 +124,23 @@ const NOTHING: Representation = { status: 404, etag: undefined, token: undefined
  * As many siblings as fit the answer, live ones first, and the context of just these: a context that also covered the
  * others would destroy them with the next put (protocol.md, rule 3). Whoever resolves what was shown sees the rest next.
  */
-function choose(tokens: ContextTokens, key: FullKey, { state, context }: Reading, bytesMax: number): Choice {
-  const { siblings } = state;
-  const fitting = howManyFit(siblings, bytesMax);
-  if (fitting === siblings.length) {
+function choose(
+  tokens: ContextTokens,
+  key: FullKey,
+  { state, context }: Reading,
+  siblings: readonly Sibling[],
+  bytesMax: number,
+): Choice {
+  const expired = state.siblings.length - siblings.length;
+  if (expired <= NAMED_EXPIRED_MAX && howManyFit(siblings, bytesMax) === siblings.length) {
     const token = tokens.issue(key, context);
     if (token !== undefined) return { shown: siblings, token };
   }
-  const sole = new Set(soleWrites(context));
   const inOrder = [...siblings.filter((each) => !each.deleted), ...siblings.filter((each) => each.deleted)];
   // A quarter fewer at each step: a context that is too large is rare, and each try costs its encoding.
   for (let n = howManyFit(inOrder, bytesMax); n >= 1; n = Math.floor(n * 0.75)) {
     const shown = inOrder.slice(0, n).toSorted((a, b) => (a.writeId < b.writeId ? -1 : 1));
-    // Not even what a hidden sibling superseded may be covered: `causality/parts.ts` says why.
-    const token = tokens.issue(key, {
-      ...contextOf(only(shown), sole),
-      epoch: context.epoch,
-      incarnation: context.incarnation,
-    });
+    const token = tokens.issue(key, contextOfSome(shown, context));
     if (token !== undefined) return { shown, token };
   }
   return { shown: inOrder.slice(0, 1), token: undefined };

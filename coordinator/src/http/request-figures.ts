@@ -91,4 +91,5 @@ const OUTCOMES: Readonly<Record<Failure['code'], QuorumOutcome>> = {
   too_many_siblings: 'refused',
   history_full: 'refused',
   idempotency_mismatch: 'refused',
+  sequence_passed: 'refused',
 };

@@ -117,7 +117,8 @@ describe('a value with a Circlet-TTL', () => {
     for (const name of NODES)
       test.port.cluster.status.set(name, {
         reachable: true,
-        pulse: pulse({ sentMs: test.clock.ms, wallMs: test.clock.ms + aheadMs }),
+        pulse: pulse({}),
+        wallClock: { offsetMs: aheadMs, errorMs: 1 },
       });
     test.clock.ms += 1_000;
     expect((await get(test)).status).toBe(404);

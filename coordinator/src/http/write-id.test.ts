@@ -1,6 +1,7 @@
+import { SEQUENCE_MAX, sequenceOf, sourceOf } from '@circlet/shared/causality/write-id.ts';
 import { fullKey } from '@circlet/shared/ring/key.ts';
 import { describe, expect, it } from 'vitest';
-import { checkedIdempotencyKey, type KeyedWrite, WriteIds } from './write-id.ts';
+import { checkedIdempotency, type KeyedWrite, keyedWriteId } from './write-id.ts';
 
 const keyOf = (bucket: string, key: string) => fullKey(Buffer.from(bucket), Buffer.from(key));
 
@@ -8,29 +9,45 @@ const WRITE: KeyedWrite = {
   principal: 'anonymous',
   key: keyOf('b', 'k'),
   method: 'PUT',
-  idempotencyKey: 'order-17',
+  idempotency: { key: 'order-17', sequence: undefined },
   body: Buffer.from('body'),
   ttlSeconds: undefined,
   context: 'token',
   etags: undefined,
 };
 
-const ids = () => new WriteIds((n) => new Uint8Array(n));
-const keyed = (change: Partial<KeyedWrite> = {}) => ids().keyed({ ...WRITE, ...change });
+const keyed = (change: Partial<KeyedWrite> = {}) => keyedWriteId({ ...WRITE, ...change });
 
-describe('a random write-id', () => {
-  it('has 16 bytes and uses each random byte once', () => {
-    let drawn = 0;
-    const source = new WriteIds((n) => Uint8Array.from({ length: n }, () => drawn++ % 251));
-    const seen = Array.from({ length: 1_000 }, () => source.random());
-    expect(seen.every((id) => id.length === 16)).toBe(true);
-    expect(seen.join('')).toBe(
-      Array.from({ length: 16_000 }, (_, i) => String.fromCharCode(i % 251)).join(''),
-    );
+describe('a write-id with a sequence number', () => {
+  const numbered = (sequence: number, change: Partial<KeyedWrite> = {}) =>
+    keyed({ idempotency: { key: 'worker-7', sequence }, ...change });
+
+  it('names one writer for its puts and deletes, and another for another principal', () => {
+    const writer = sourceOf(numbered(1));
+    expect(sourceOf(numbered(2, { method: 'DELETE' }))).toBe(writer);
+    expect(sourceOf(numbered(1, { principal: 'other' }))).not.toBe(writer);
+    expect(sequenceOf(numbered(SEQUENCE_MAX))).toBe(SEQUENCE_MAX);
+  });
+
+  it('differs with the content and the method of the write', () => {
+    const ids = [numbered(1), numbered(1, { body: Buffer.from('other') }), numbered(1, { method: 'DELETE' })];
+    expect(new Set(ids).size).toBe(3);
+  });
+
+  it('needs a whole number in range, and a writer', () => {
+    expect(checkedIdempotency('w', '0')).toEqual({ key: 'w', sequence: 0 });
+    expect(checkedIdempotency('w', SEQUENCE_MAX)).toEqual({ key: 'w', sequence: SEQUENCE_MAX });
+    for (const bad of ['', '-1', '1.5', '1e3', '1, 2', SEQUENCE_MAX + 1])
+      expect(() => checkedIdempotency('w', bad)).toThrow('invalid_parameter');
+    expect(() => checkedIdempotency(undefined, '1')).toThrow('invalid_parameter');
   });
 });
 
 describe('a write-id under an Idempotency-Key', () => {
+  it('is the one that release 0.1 gives it, so that a retry across an upgrade is one write', () => {
+    expect(Buffer.from(keyed(), 'latin1').toString('hex')).toBe('33e06940496a8f549f58bbfa57d8a552');
+  });
+
   it('is the same for the same write', () => {
     expect(keyed()).toBe(keyed());
     expect(keyed()).toHaveLength(16);
@@ -51,7 +68,7 @@ describe('a write-id under an Idempotency-Key', () => {
     ['key', keyed({ key: keyOf('b', 'k2') })],
     ['bucket', keyed({ key: keyOf('bk', '') })],
     ['method', keyed({ method: 'DELETE' })],
-    ['Idempotency-Key', keyed({ idempotencyKey: 'order-18' })],
+    ['Idempotency-Key', keyed({ idempotency: { key: 'order-18', sequence: undefined } })],
     ['principal', keyed({ principal: 'somebody' })],
   ])('with another %s is another write', (_, other) => {
     expect(other.slice(0, 8)).not.toBe(keyed().slice(0, 8));
@@ -65,8 +82,9 @@ describe('a write-id under an Idempotency-Key', () => {
 });
 
 it('an Idempotency-Key is 1 to 128 visible ASCII characters', () => {
-  for (const good of ['a', '!~', 'x'.repeat(128), undefined]) expect(checkedIdempotencyKey(good)).toBe(good);
+  for (const good of ['a', '!~', 'x'.repeat(128), undefined])
+    expect(checkedIdempotency(good, undefined)?.key).toBe(good);
   for (const bad of ['', ' ', 'a b', 'x'.repeat(129), 'é', 'a\n', '\t']) {
-    expect(() => checkedIdempotencyKey(bad)).toThrow('invalid_parameter');
+    expect(() => checkedIdempotency(bad, undefined)).toThrow('invalid_parameter');
   }
 });

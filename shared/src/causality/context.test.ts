@@ -4,18 +4,20 @@ import { must } from '../assert.ts';
 import { DecodeError, Reader, toHex, Writer } from '../codec/bytes.ts';
 import { bitFlips, cuts, readOrRefusal } from '../codec/damage.case.ts';
 import {
-  CLOSED_IN_CONTEXT_MAX,
   type Context,
   contextOf,
   contextSchema,
   contextWith,
   delta,
   emptyContext,
+  isCut,
+  PAST_BYTES_MAX,
+  remembered,
   soleWrites,
 } from './context.ts';
 import { type Dot, makeActor } from './dot.ts';
 import { everyMerge, type Execution, execute, plans, writeIdOf } from './executions.case.ts';
-import { covers, hasDot } from './history.ts';
+import { covers, hasDot, historyOf } from './history.ts';
 import { emptyState, type KeyState, merge, only, type Sibling, type WriteId } from './key-state.ts';
 import { completed, partsOf } from './parts.ts';
 import { encodeState } from './state-codec.ts';
@@ -68,7 +70,9 @@ describe('the context of a put (law 4)', () => {
         }
         expect(next.dots.every((dot) => hasDot(returned.history, dot))).toBe(true);
         expect(returned.writes).toEqual([
-          ...sent.writes.filter(({ sole: isSole }) => !isSole),
+          ...sent.writes
+            .filter(({ sole: isSole }) => !isSole)
+            .toSorted((a, b) => (a.writeId < b.writeId ? -1 : 1)),
           { writeId: next.writeId, sole: true },
         ]);
       }),
@@ -156,7 +160,8 @@ const keyed = (n: number, lead: string, counter: number): Sibling => ({
   writeId: String(n).padStart(16, '0'),
 });
 
-const MAX = CLOSED_IN_CONTEXT_MAX;
+/** As many closed ids as fit beside the history of one actor. */
+const MAX = 36;
 
 describe('the closed ids of a context', () => {
   it('are all there are, up to so many', () => {
@@ -170,17 +175,16 @@ describe('the closed ids of a context', () => {
     expect(soleWrites(context)).toEqual([]);
   });
 
-  it('are so many when there are more, and take about 4 KiB', () => {
-    const state = overwritten(1000);
+  it('are left out when there are more, and the context is cut', () => {
+    const state = overwritten(MAX + 2);
     const context = contextOf(state, NONE);
-    expect(context.writes.map(({ writeId }) => writeId)).toEqual([
-      ...state.closed.slice(0, MAX),
-      ...ids(state),
-    ]);
-    expect(context.history).toBe(state.history);
-    const without = encode({ ...context, writes: context.writes.slice(-1) });
-    // Their number takes two bytes.
-    expect(encode(context).length - without.length).toBe(MAX * 17 + 1);
+    expect(context).toEqual({
+      history: state.history,
+      writes: [{ writeId: ids(state)[0], sole: false }],
+      cut: true,
+    });
+    expect(isCut(contextSchema.read(new Reader(encode(context))))).toBe(true);
+    expect(isCut(contextOf(overwritten(MAX + 1), NONE))).toBe(false);
   });
 
   it('close second attempts before anything else of what closed them has arrived', () => {
@@ -200,8 +204,7 @@ describe('the closed ids of a context', () => {
       // A replica that has only the second attempt at a write closed since, and then the put.
       const attempt = keyed(n, 'b', 1);
       const twin = delta(emptyContext, attempt);
-      const isLeftOut = state.closed.indexOf(attempt.writeId) >= MAX;
-      expect(isLeftOut).toBe(n >= MAX && n < MAX + 5);
+      const isLeftOut = state.closed.includes(attempt.writeId);
       const behind = join(twin, put);
       expect(ids(behind)).toEqual([...(isLeftOut ? [attempt.writeId] : []), next.writeId].toSorted());
       // Whatever it merges next from a replica that knows of the closing ends it: whole, in parts, or as a later put.
@@ -221,32 +224,15 @@ describe('the closed ids of a context', () => {
     }
   });
 
-  it('of a put are the newest that it was sent with, of those that need closing', () => {
-    const got = contextOf(overwritten(MAX + 6), NONE);
-    const put = contextWith(got, next.writeId, next.dots, true);
-    expect(put.writes).toEqual([...got.writes.slice(1), { writeId: next.writeId, sole: true }]);
-    expect(put.writes.map(({ writeId }) => writeId)).toContain(keyed(MAX + 5, 'a', MAX + 6).writeId);
-    const after = contextWith(put, writeIdOf(201), write(201, 'next', 2).dots, false);
-    expect(after.writes).toEqual([...got.writes.slice(1), { writeId: writeIdOf(201), sole: false }]);
-  });
-
-  it('do not grow with a client that puts with the context of its last put, and cost it no more than that', () => {
-    let context = emptyContext;
-    let state = emptyState;
-    for (let n = 0; n < MAX + 6; n++) {
+  it('do not grow with a client that puts with the context of its last put, which stays cut until a reap round', () => {
+    let context: Context = emptyContext;
+    for (let n = 0; n < 200; n++) {
       const attempt = keyed(n, 'a', n + 1);
-      state = join(state, delta(context, attempt));
       context = contextWith(context, attempt.writeId, attempt.dots, false);
+      expect([isCut(context), context.writes.length]).toEqual(n <= MAX ? [false, n + 1] : [true, 1]);
     }
-    expect(context.writes.map(({ writeId }) => writeId)).toEqual(
-      Array.from({ length: MAX + 1 }, (_, i) => keyed(5 + i, 'a', 1).writeId),
-    );
-    for (let n = 0; n < MAX + 6; n++) {
-      const twin = delta(emptyContext, keyed(n, 'b', 1));
-      const behind = join(twin, delta(context, next));
-      expect(ids(behind)).toEqual([...(n < 5 ? ids(twin) : []), next.writeId].toSorted());
-      expect(ids(join(behind, state))).toEqual([next.writeId]);
-    }
+    const folded = { ...overwritten(200), folded: { at: 5, closed: [] } };
+    expect([4, 5].map((epoch) => isCut(remembered({ ...context, epoch }, folded)))).toEqual([false, true]);
   });
 
   it('beyond that never take a write with them that the context did not cover', () => {
@@ -254,6 +240,31 @@ describe('the closed ids of a context', () => {
     const put = delta(contextOf(state, NONE), next);
     const unseen = delta(emptyContext, write(1, 'c', 1));
     expect(ids(join(state, unseen, put))).toEqual([writeIdOf(1), next.writeId].toSorted());
+  });
+});
+
+describe('the history of a context', () => {
+  it('is cut to the dots of its siblings when the key has had many leads', () => {
+    let state = emptyState;
+    for (let n = 0; n < 100; n++)
+      state = merge(state, delta({ history: state.history, writes: [] }, keyed(n, `lead-${n}`, 1)), {
+        has: () => true,
+      }).state;
+    expect(contextOf(state, NONE)).toMatchObject({
+      history: historyOf(keyed(99, 'lead-99', 1).dots),
+      cut: true,
+    });
+  });
+
+  it('does not grow with a client that puts with the context of its last put between the puts of others', () => {
+    let context: Context = emptyContext;
+    for (let n = 0; n < 1_000; n++) {
+      const attempt = keyed(n, 'a', 2 * n + 1);
+      context = contextWith(context, attempt.writeId, attempt.dots, true);
+      expect(attempt.dots.every((dot) => hasDot(context.history, dot))).toBe(true);
+      expect(encode(context).length).toBeLessThan(PAST_BYTES_MAX);
+    }
+    expect(isCut(context)).toBe(true);
   });
 });
 

@@ -2,11 +2,16 @@ import type { KeyState, Sibling } from './key-state.ts';
 
 /**
  * A value with a time to live is one that deletes itself (protocol.md, rule 21). Its expiry is part of it from the first coordinator
- * on, so it comes at the same instant everywhere and changes no replica: whoever shows the key reads it as a deletion, and a reap
- * round makes it one.
+ * on, so it comes at the same instant everywhere and changes no replica: a coordinator reads it as a deletion, until the next write
+ * of the key or a reap round removes it.
  */
 export function hasExpired({ deleted, writtenAtMs, ttlSeconds }: Sibling, nowMs: number): boolean {
   return !deleted && ttlSeconds !== undefined && writtenAtMs + ttlSeconds * 1000 <= nowMs;
+}
+
+/** Whether the sibling has expired, or is what a reap round left of one that had. */
+export function isExpired(sibling: Sibling, nowMs: number): boolean {
+  return sibling.deleted ? sibling.ttlSeconds !== undefined : hasExpired(sibling, nowMs);
 }
 
 /** For how much longer it lives, rounded up; undefined for a value that stays. */

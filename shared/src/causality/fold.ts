@@ -1,6 +1,7 @@
+import { type Closed, compact, isAmong } from './closed.ts';
 import { deletionOf, hasExpired } from './expiry.ts';
 import { historyOf, sameHistory } from './history.ts';
-import { isAmong, type KeyState, type Sibling } from './key-state.ts';
+import { type KeyState, type Sibling } from './key-state.ts';
 
 /**
  * What a reap round leaves of a state that all owners had when epoch `at` began, while nobody held anything else of the key
@@ -20,7 +21,7 @@ export function fold(state: KeyState, at: number, expiredMs: number): KeyState |
   const history = historyOf(siblings.flatMap(({ dots }) => dots));
   const dead = all.filter((each) => !siblings.includes(each)).map(({ writeId }) => writeId);
   const known = state.closed.filter((writeId) => folded === undefined || !isAmong(folded.closed, writeId));
-  const closed = dead.length === 0 ? known : [...known, ...dead].toSorted();
+  const closed = dead.length === 0 ? known : compact([...known, ...dead].toSorted());
   const isStill =
     folded !== undefined &&
     closed.length === 0 &&
@@ -28,6 +29,25 @@ export function fold(state: KeyState, at: number, expiredMs: number): KeyState |
     all.every((each, i) => each === state.siblings[i]);
   if (isStill && siblings.every(({ deleted }) => deleted)) return undefined;
   return { siblings, history, closed, folded: { at, closed } };
+}
+
+/** The closed ids of a state when a round began. */
+export interface ClosedAtCut {
+  readonly all: Closed;
+  /** Those that were closed when the round before began, too. */
+  readonly old: Closed;
+}
+
+/**
+ * What a round leaves of a state that was written while the round ran. Closed ids age as in {@link fold}, so a key that
+ * never rests forgets its writers too. The history stays, because the owners may have differed in it; for the same reason
+ * `folded.at`, which says that they did not, stays as it was.
+ */
+export function foldBusy(state: KeyState, { all, old }: ClosedAtCut): KeyState {
+  const closed = state.closed.filter((id) => !isAmong(old, id));
+  const aged = closed.filter((id) => isAmong(all, id));
+  if (closed.length === state.closed.length && aged.length === 0) return state;
+  return { ...state, closed, folded: { at: state.folded?.at ?? 0, closed: aged } };
 }
 
 /**

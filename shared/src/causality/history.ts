@@ -109,6 +109,11 @@ export function sameHistory(a: History, b: History): boolean {
   );
 }
 
+/** About what {@link writeHistory} takes, without encoding it: an upper bound for counters below 2^21. */
+export function historyBytes({ actors, ranges }: History): number {
+  return actors.reduce((sum, actor, i) => sum + actor.length + 2 + 3 * (ranges[i]?.length ?? 0), 1);
+}
+
 export function writeHistory(writer: Writer, history: History): void {
   writer.varint(history.actors.length);
   for (let i = 0; i < history.actors.length; i++) {

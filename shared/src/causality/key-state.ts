@@ -1,5 +1,10 @@
+import { type Closed, compact, isAmong, isClosed, unionOfSorted } from './closed.ts';
 import { type Dot, compareDots } from './dot.ts';
 import { emptyHistory, hasDot, type History, historyOf, union } from './history.ts';
+import type { WriteId } from './write-id.ts';
+
+export { isAmong, sortedIds } from './closed.ts';
+export { WRITE_ID_BYTES, type WriteId } from './write-id.ts';
 
 /**
  * What a replica knows of one key: its siblings, the exact history of dots it has seen, and the ids of closed writes.
@@ -16,7 +21,7 @@ export interface KeyState {
   readonly siblings: readonly Sibling[];
   readonly history: History;
   /** Writes known to be dead, sorted: a twin attempt's dot that turns up later stays dead too. */
-  readonly closed: readonly WriteId[];
+  readonly closed: Closed;
   /** What the last reap round left of it (`fold.ts`); undefined for a state that none has touched. */
   readonly folded?: Folded | undefined;
 }
@@ -28,10 +33,6 @@ export interface Folded {
   readonly closed: readonly WriteId[];
 }
 
-/** 16 bytes as a binary string: a logical write, however many attempts at it were made (law 5). */
-export type WriteId = string;
-export const WRITE_ID_BYTES = 16;
-
 /** One logical write that nothing seen so far supersedes. All but the dots is fixed by its first coordinator. */
 export interface Sibling {
   readonly writeId: WriteId;
@@ -39,7 +40,7 @@ export interface Sibling {
   readonly dots: readonly Dot[];
   /** A tombstone: the write was a delete, and its body is empty. */
   readonly deleted: boolean;
-  /** The coordinator's wall clock, milliseconds since 1970. Shown to users; decides nothing but a tie below. */
+  /** The coordinator's wall clock, milliseconds since 1970. Expiry and `lww` reads go by it; a merge only breaks a tie with it. */
   readonly writtenAtMs: number;
   /** After which it reads like a deletion (`expiry.ts`); undefined for a value that stays. At least 1. */
   readonly ttlSeconds?: number | undefined;
@@ -97,16 +98,32 @@ export function merge(a: KeyState, b: KeyState, sole: WriteIds): Merged {
     const verdictA = sawDie(a, left, sibling);
     const verdictB = sawDie(b, right, sibling);
     doubleDots += verdictA.doubleDots + verdictB.doubleDots + differingBodies(left, right);
-    const isClosed = isAmong(alreadyClosed, sibling.writeId);
-    if (isClosed || verdictA.died || verdictB.died) {
-      if (!isClosed && !sole.has(sibling.writeId)) closing.push(sibling.writeId);
+    const wasClosed = isClosed(alreadyClosed, sibling.writeId);
+    if (wasClosed || verdictA.died || verdictB.died) {
+      if (!wasClosed && !sole.has(sibling.writeId)) closing.push(sibling.writeId);
     } else {
       siblings.push(sibling);
     }
   }
   // Siblings come in the order of their ids, so what died did too.
-  const folded = lastFold(a.folded, b.folded);
-  return { state: { siblings, history, closed: unionOfSorted(alreadyClosed, closing), folded }, doubleDots };
+  const closed = unionOfSorted(alreadyClosed, closing);
+  return {
+    state: compacted({ siblings, history, closed, folded: lastFold(a.folded, b.folded) }),
+    doubleDots,
+  };
+}
+
+function compacted(state: KeyState): KeyState {
+  const closed = compact(state.closed);
+  if (closed === state.closed) return state;
+  const { siblings, history, folded } = state;
+  return {
+    // A new run covers a sibling only if its writer used one sequence number for two writes.
+    siblings: siblings.filter(({ writeId }) => !isClosed(closed, writeId)),
+    history,
+    closed,
+    folded: folded && { at: folded.at, closed: folded.closed.filter((id) => isAmong(closed, id)) },
+  };
 }
 
 /** Of two replicas one may not have been folded yet: what the other forgot comes back with it, until the next round. */
@@ -174,53 +191,11 @@ function joinDots(a: readonly Dot[], b: readonly Dot[]): readonly Dot[] {
   return dots.length === a.length ? a : dots.toSorted(compareDots);
 }
 
-/**
- * Of two lists in order. A key that is overwritten under Idempotency-Keys has thousands of closed ids, nearly all of them
- * on both sides of every merge: nothing is copied that need not be.
- */
-function unionOfSorted(a: readonly WriteId[], b: readonly WriteId[]): readonly WriteId[] {
-  if (b.length === 0) return a;
-  if (a.length === 0) return b;
-  const both: WriteId[] = [];
-  let i = 0;
-  let j = 0;
-  while (i < a.length || j < b.length) {
-    const left = a[i];
-    const right = b[j];
-    if (right === undefined || (left !== undefined && left <= right)) {
-      both.push(left as WriteId);
-      i++;
-      if (left === right) j++;
-    } else {
-      both.push(right);
-      j++;
-    }
-  }
-  return both;
-}
-
-/** Whether a list in order has the id. */
-export function isAmong(sorted: readonly WriteId[], id: WriteId): boolean {
-  let low = 0;
-  let high = sorted.length;
-  while (low < high) {
-    const middle = (low + high) >> 1;
-    if ((sorted[middle] as WriteId) < id) low = middle + 1;
-    else high = middle;
-  }
-  return sorted[low] === id;
-}
-
-export function sortedIds(ids: readonly WriteId[]): readonly WriteId[] {
-  if (ids.length <= 1) return ids;
-  return [...new Set(ids)].toSorted();
-}
-
 export function findWrite(state: KeyState, writeId: WriteId): Sibling | undefined {
   return state.siblings.find((sibling) => sibling.writeId === writeId);
 }
 
-/** Whether the write is there, or was and has been superseded. */
+/** Whether this very write is there, or was and has been superseded. A run does not say which content it closed. */
 export function knows(state: KeyState, writeId: WriteId): boolean {
   return findWrite(state, writeId) !== undefined || isAmong(state.closed, writeId);
 }

@@ -4,7 +4,7 @@ import { must } from '../assert.ts';
 import { toHex, Writer } from '../codec/bytes.ts';
 import { FRAME_BYTES_MAX, FULL_KEY_BYTES_MAX, STATE_PART_BYTES_MAX } from '../protocol/limits.ts';
 import { merge as mergeMessage } from '../protocol/replica.ts';
-import { CLOSED_IN_CONTEXT_MAX, contextOf, delta, emptyContext } from './context.ts';
+import { contextOf, delta, emptyContext } from './context.ts';
 import { type Dot, makeActor } from './dot.ts';
 import {
   bothOf,
@@ -197,7 +197,7 @@ describe('the last part', () => {
     // id; a put with it leaves K alive beside it where only the first dot is, but knowing that the second is dead.
     const first = blind('y-k', 'a', 1);
     const second = blind('y-k', 'b', 1);
-    const overwritten = Array.from({ length: CLOSED_IN_CONTEXT_MAX + 6 }).reduce<KeyState>(
+    const overwritten = Array.from({ length: 100 }).reduce<KeyState>(
       (state, _, i) => join(state, delta(read(state), write(`x${1000 + i}`, 'b', i + 2))),
       second,
     );

@@ -45,7 +45,7 @@ export const FRAME_MESSAGES_MAX = 4096;
 /** What a part has for the history of its key beside a value of the largest size; a larger one has parts of its own. */
 export const HISTORY_BYTES_MAX = STATE_PART_BYTES_MAX - BODY_BYTES_MAX - 4096;
 /**
- * Closed write-ids of one key. Every overwrite under an Idempotency-Key closes one, and only reap rounds will remove them:
+ * Closed write-ids of one key. Every overwrite under a plain Idempotency-Key closes one, a sequenced writer has two, and only reap rounds remove them:
  * a put that would close more than this is refused. Two sides of a partition can come to more, and all of it still travels.
  */
 export const CLOSED_MAX = 16_384;

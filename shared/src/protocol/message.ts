@@ -17,9 +17,9 @@ import { hintAck, hintOffer, hintPage, hintPull, hintRefused } from './hint.ts';
 import { list, listed } from './listing.ts';
 import { lossAsk, lossTold } from './loss.ts';
 import { swim } from './membership.ts';
-import { reapCall, reapReady, reapTold } from './reaping.ts';
+import { reapBusy, reapCall, reapReady, reapTold } from './reaping.ts';
 import { refillAsk, refillTold, replace } from './refill.ts';
-import { found, lead, led, merge, merged, read, refused } from './replica.ts';
+import { found, lead, led, merge, merged, read, refused, sequencePassed } from './replica.ts';
 import { traced } from './traced.ts';
 
 /**
@@ -74,6 +74,8 @@ const schemas = {
   listed: [45, listed],
   traced: [46, traced],
   volunteer: [47, candidate],
+  sequencePassed: [48, sequencePassed],
+  reapBusy: [49, reapBusy],
   allowance: [52, allowance],
   oversize: [53, oversize],
 } as const satisfies Record<string, readonly [number, Schema<unknown>]>;

@@ -343,6 +343,13 @@ export function kindsOf(of: Ingredients): Kinds {
       roots: fc.array(fc.record({ vnode: of.number, hash: of.digest }), { maxLength: 4 }),
       hinted: fc.array(of.number, { maxLength: 4 }),
     }),
+    reapBusy: fc.record({
+      kind: fc.constant('reapBusy'),
+      rows: fc.array(fc.record({ vnode: of.number, key: of.digest, hash: of.digest, old: of.digest }), {
+        maxLength: 4,
+      }),
+    }),
+    sequencePassed: fc.record({ kind: fc.constant('sequencePassed'), id }),
     hintRefused: fc.record({ kind: fc.constant('hintRefused'), why: fc.constantFrom('full', 'unmerged') }),
     lossAsk: fc.record({
       kind: fc.constant('lossAsk'),

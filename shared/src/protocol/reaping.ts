@@ -8,6 +8,7 @@ import { VNODES_MAX } from '../ring/position.ts';
  *     member -> caller   reapReady   yes, or what I wait for
  *               an epoch is chosen, and whoever is called notes what it has when it adopts it
  *     member -> caller   reapTold    what I had
+ *     member -> caller   reapBusy    which rows I have written since
  *               an epoch is chosen that names the vnodes which all owners had alike
  */
 export const reapCall = struct({
@@ -33,6 +34,26 @@ export const reapTold = struct({
   hinted: list(varint, VNODES_MAX),
 });
 
+/** A key that never rests is written within milliseconds of the cut, so the first rows are enough. */
+export const BUSY_ROWS_MAX = 1_024;
+
+/** Sent with `reapTold`: rows that the member has written since the round began, and so will not fold. */
+export const reapBusy = struct({
+  rows: list(
+    struct({
+      vnode: varint,
+      /** A keyed hash of the key. */
+      key: id(16),
+      /** What the row added to the Merkle root when the round began. */
+      hash: id(16),
+      /** A keyed hash of the closed ids that this round may remove from it. */
+      old: id(16),
+    }),
+    BUSY_ROWS_MAX,
+  ),
+});
+
+export type BusyRow = Infer<typeof reapBusy>['rows'][number];
 export type Obstacle = Infer<typeof obstacle>;
 export type ReapReady = Infer<typeof reapReady>;
 export type ReapTold = Infer<typeof reapTold>;

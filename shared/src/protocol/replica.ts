@@ -47,7 +47,7 @@ export const lead = struct({
   key,
   owedSlots,
   writeId,
-  /** The write-id came from a client's Idempotency-Key: its first 8 bytes name the key, the others the content. */
+  /** The write-id came from a client's Idempotency-Key: its first 8 bytes name the key, the others the content. False for a sequenced id. */
   keyed: bool,
   context: contextSchema,
   /**
@@ -84,8 +84,8 @@ export const led = struct({
   ttlSeconds: optional(varint),
   shownIn,
   /**
-   * The lead's whole state in parts: when the write is closed, so that W copies of that can still be proven (rule 22), and when its context
-   * does not name all that it closes.
+   * The lead's whole state in parts: when the write is closed, so that W copies of that can still be proven (rule 22), when its context
+   * is cut, and when it removed expired siblings.
    */
   part: varint,
   parts: varint,
@@ -159,6 +159,9 @@ export const refused = struct({
   ),
   monoMs: varint,
 });
+
+/** A refusal of a `lead`: the key knows a higher sequence number of the same writer. Nothing was done. */
+export const sequencePassed = struct({ id: varint });
 
 export type Lead = Infer<typeof lead>;
 export type Led = Infer<typeof led>;

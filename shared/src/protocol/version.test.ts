@@ -164,7 +164,7 @@ describe('the wire protocol', () => {
       topologyLayout,
     ];
     expect(sha256(...layouts), WHAT_TO_DO).toBe(
-      'fd22ba395b77aac2e1060cc1e47ff7aaf5457da09c35519e0b3fa45423f2177c',
+      'f1811e90f12f0c991efedbc1806b12a4d24fd5ec6131ba2b1b78d1bf4c70e875',
     );
   });
 
@@ -259,6 +259,8 @@ describe('message tags', () => {
       '45 listed',
       '46 traced',
       '47 volunteer',
+      '48 sequencePassed',
+      '49 reapBusy',
       '52 allowance',
       '53 oversize',
     ]);

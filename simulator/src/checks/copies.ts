@@ -143,8 +143,11 @@ function dotsOf({ siblings }: KeyState): string {
   return siblings.map(({ writeId, dots }) => writeId + dots.length).join();
 }
 
-export function closureOf(ledger: KeyLedger, { siblings }: KeyState): Bits {
-  return ledger.closure(siblings.flatMap(({ writeId }) => ledger.find(writeId) ?? []));
+export function closureOf(ledger: KeyLedger, { siblings, history }: KeyState): Bits {
+  return ledger.closure(
+    siblings.flatMap(({ writeId }) => ledger.find(writeId) ?? []),
+    history,
+  );
 }
 
 /** Two disks for one slot are one copy, and so is one disk for two slots. */

@@ -1,3 +1,4 @@
+import { compact, isAmong, unionOfSorted } from '@circlet/shared/causality/closed.ts';
 import type { Dot } from '@circlet/shared/causality/dot.ts';
 import { fold } from '@circlet/shared/causality/fold.ts';
 import { covers, hasDot } from '@circlet/shared/causality/history.ts';
@@ -55,7 +56,8 @@ export class Histories {
   /** What the last round leaves of an entry that was not written since it began; the very state when there is nothing to fold. */
   private folded(pod: string, at: Locator, { state, changedIn }: Held): KeyState | undefined {
     const cut = this.cutAt(pod, at);
-    if (changedIn >= cut) return state;
+    if (changedIn > cut) return state;
+    if (changedIn === cut) return withoutOldIds(state);
     const { expiredMs = 0 } = this.copies.topologies.of(pod)?.topology.reaped ?? {};
     const rest = fold(state, cut, expiredMs);
     if (rest !== state) this.checkRest(pod, state, rest, expiredMs);
@@ -100,12 +102,14 @@ function hasAll(before: KeyState, after: KeyState): boolean {
   return covers(after.history, before.history) && isWithin(before.closed, after.closed);
 }
 
-/** Of two lists in order, whether the second has all of the first. */
+/** Whether the second list of closed ids says all that the first does, in whatever form. */
 function isWithin(small: readonly string[], large: readonly string[]): boolean {
-  let at = 0;
-  for (const id of small) {
-    while (at < large.length && (large[at] ?? '') < id) at++;
-    if (large[at] !== id) return false;
-  }
-  return true;
+  if (small.every((id) => isAmong(large, id))) return true;
+  return compact(unionOfSorted(small, large)).join('') === large.join('');
+}
+
+/** All that a round may take from a row that was written while it ran: the ids that the round before had found closed. */
+function withoutOldIds(state: KeyState): KeyState {
+  const old = state.folded?.closed ?? [];
+  return old.length === 0 ? state : { ...state, closed: state.closed.filter((id) => !isAmong(old, id)) };
 }

@@ -1,6 +1,6 @@
 import { must } from '@circlet/shared/assert.ts';
-import { covers } from '@circlet/shared/causality/history.ts';
-import type { WriteId } from '@circlet/shared/causality/key-state.ts';
+import { covers, emptyHistory, type History } from '@circlet/shared/causality/history.ts';
+import { isRun, runOf, sequenceOf, sourceOf, type WriteId } from '@circlet/shared/causality/write-id.ts';
 import { fromLatin1, toHex } from '@circlet/shared/codec/bytes.ts';
 import type { Context } from '@circlet/shared/causality/context.ts';
 import { ActorDots } from './actor-dots.ts';
@@ -81,6 +81,8 @@ export class KeyLedger {
   private readonly everRead = new Bits();
   /** Deletions that reap rounds took away whole, and all that they had seen. */
   readonly forgotten = new Bits();
+  /** Values that a lead has removed because they had expired. No context had to see them. */
+  readonly purged = new Bits();
   /** Writes that have a dot. */
   private readonly born = new Bits();
   /** Writes that were led a second time with another context: who has seen one has seen what that replaced. */
@@ -300,9 +302,15 @@ export class KeyLedger {
   }
 
   /** Checks the siblings that a get returned; the context it gave, as the client may use it. */
-  afterGet(returned: readonly WriteId[], context: Context, claim: ReadClaim, who: string): HeldContext {
+  afterGet(
+    returned: readonly WriteId[],
+    context: Context,
+    claim: ReadClaim,
+    who: string,
+    history = context.history,
+  ): HeldContext {
     const records = this.recordsOf(returned, who);
-    const seen = this.closure(records);
+    const seen = this.closure(records, history);
     for (const record of records) {
       const { index, name, outcome, deleted } = record;
       // Whoever has not heard of the round's end may still show the deletion itself, or that it has expired.
@@ -335,10 +343,13 @@ export class KeyLedger {
     return lost.length === 0 ? atLeast.seen : atLeast.seen.copy().removeAll(this.closure(lost));
   }
 
-  /** The writes of these siblings and all that they had seen. */
-  closure(records: readonly WriteRecord[]): Bits {
+  /** The writes of these siblings and all that they had seen; and the expired values that `history` knows to be removed. */
+  closure(records: readonly WriteRecord[], history: History = emptyHistory): Bits {
     const seen = this.forgotten.copy();
     for (const { index, supersedes } of records) seen.add(index).addAll(supersedes);
+    if (this.purged.last() === undefined) return seen;
+    for (const index of this.dots.coverOf(history).writes.keepAll(this.purged).members())
+      seen.add(index).addAll(must(this.writes[index], 'a write of this key').supersedes);
     return seen;
   }
 
@@ -353,9 +364,9 @@ export class KeyLedger {
   // ---- the end ----
 
   /** What is on all disks when all faults are over. */
-  conclusion(siblings: readonly WriteId[]): void {
+  conclusion(siblings: readonly WriteId[], history: History = emptyHistory): void {
     const records = this.recordsOf(siblings, 'the end');
-    const covered = this.closure(records);
+    const covered = this.closure(records, history);
     this.checkSiblings(records, 'the end');
     this.checkDead(records);
     this.excusedByUnknown = this.countExcused(records, covered);
@@ -386,7 +397,8 @@ export class KeyLedger {
     for (const { supersedes } of acknowledged) explained.addAll(supersedes);
     // Nothing has to replace a deletion or what has expired: a reap round takes it away.
     const isReaped = (write: WriteRecord) =>
-      this.forgotten.has(write.index) && (write.deleted || mayExpire(write));
+      this.purged.has(write.index) ||
+      (this.forgotten.has(write.index) && (write.deleted || mayExpire(write)));
     return acknowledged.filter((write) => !explained.has(write.index) && !isReaped(write)).length;
   }
 
@@ -411,16 +423,21 @@ export class KeyLedger {
         `${who} closes ${this.byId.get(unshown)?.name ?? shortId(unshown)}, which was not shown`,
       );
     if (unissued > 0) this.blame('I4', `${who} covers ${unissued} dots that nobody issued`);
-    // What is forgotten since is not named any more.
-    const isSameEpoch = sent?.context.epoch === context.epoch;
-    if (sent !== undefined && isSameEpoch && !covers(context.history, sent.context.history)) {
+    // What is forgotten since is not named any more, and a cut context may name the dots of live writes only.
+    const namesAll = sent?.context.epoch === context.epoch && context.cut !== true;
+    if (sent !== undefined && namesAll && !covers(context.history, sent.context.history)) {
       this.blame('I5', `${who} covers less than the context it was sent with`);
     }
   }
 
   private isShown(id: WriteId, seen: Bits): boolean {
     const record = this.byId.get(id);
-    return record !== undefined && seen.has(record.index);
+    if (record !== undefined || !isRun(id)) return record !== undefined && seen.has(record.index);
+    const { first, last } = runOf(id);
+    const writer = sourceOf(id);
+    const isInRun = ({ writeId }: WriteRecord): boolean =>
+      writeId.startsWith(writer) && sequenceOf(writeId) >= first && sequenceOf(writeId) <= last;
+    return this.writes.filter((write) => isInRun(write) && seen.has(write.index)).length === last - first + 1;
   }
 
   private rebuild(): void {

@@ -14,6 +14,8 @@ export type Invariant =
   | 'I12'
   | 'I13'
   | 'I14'
+  /** A promise of a bucket's properties: `lww`, a TTL, or that a change is in force in time. */
+  | 'bucket'
   /** A client that was never answered, a cluster that did not come back. */
   | 'liveness'
   /** A machine met its own bug, or raised an alarm without a cause. */

@@ -56,6 +56,12 @@ const QUORUM = 'coordinator/src/core/quorum.ts';
 const LISTING = 'coordinator/src/core/listing.ts';
 const REQUESTS = 'coordinator/src/core/requests.ts';
 const PRECONDITION = 'coordinator/src/core/precondition.ts';
+const CLOSED = 'shared/src/causality/closed.ts';
+const COMPARISON = 'storage/src/core/reaping/comparison.ts';
+const NODE_VIEW = 'coordinator/src/core/node-view.ts';
+const BUCKETS = 'coordinator/src/buckets/buckets.ts';
+const LAST_WRITE = 'coordinator/src/buckets/last-write.ts';
+const OBJECT_REQUESTS = 'coordinator/src/http/object-requests.ts';
 
 export const MUTANTS: readonly Mutant[] = [
   // ---- the host ----
@@ -102,29 +108,23 @@ export const MUTANTS: readonly Mutant[] = [
     name: 'concurrent-tombstone-dropped',
     breaks: 'rule 1: merging drops a tombstone beside a value',
     file: KEY_STATE,
-    from: '  return { state: { siblings, history, closed: unionOfSorted(alreadyClosed, closing), folded }, doubleDots };',
-    to: `  const living = siblings.some((s) => !s.deleted) ? siblings.filter((s) => !s.deleted) : siblings;
-  return { state: { siblings: living, history, closed: unionOfSorted(alreadyClosed, closing), folded }, doubleDots };`,
+    from: '  const closed = unionOfSorted(alreadyClosed, closing);',
+    to: '  const closed = unionOfSorted(alreadyClosed, closing);\n  if (siblings.some((s) => !s.deleted)) siblings.splice(0, Infinity, ...siblings.filter((s) => !s.deleted));',
   },
   {
     name: 'last-writer-wins',
     breaks: 'law 2: one of two concurrent writes is dropped',
     file: KEY_STATE,
-    from: '  return { state: { siblings, history, closed: unionOfSorted(alreadyClosed, closing), folded }, doubleDots };',
-    to: `  const latest = siblings.toSorted((x, y) => y.writtenAtMs - x.writtenAtMs).slice(0, 1);
-  return { state: { siblings: latest, history, closed: unionOfSorted(alreadyClosed, closing), folded }, doubleDots };`,
+    from: '  const closed = unionOfSorted(alreadyClosed, closing);',
+    to: '  const closed = unionOfSorted(alreadyClosed, closing);\n  siblings.sort((x, y) => y.writtenAtMs - x.writtenAtMs).splice(1);',
   },
   {
     name: 'closed-writes-forgotten',
     breaks: 'rule 2: the twin of a dead write comes back',
     file: KEY_STATE,
-    from: '      if (!isClosed && !sole.has(sibling.writeId)) closing.push(sibling.writeId);',
+    from: '      if (!wasClosed && !sole.has(sibling.writeId)) closing.push(sibling.writeId);',
     to: '',
-    and: {
-      file: CONTEXT,
-      from: '    closed: sortedIds(closed.map((seen) => seen.writeId)),',
-      to: '    closed: sortedIds(closed.flatMap(() => [])),',
-    },
+    and: { file: CONTEXT, from: '    closed: closedBy(context, sibling.writeId),', to: '    closed: [],' },
   },
   {
     name: 'one-dot-of-a-twin-kept',
@@ -474,8 +474,8 @@ export const MUTANTS: readonly Mutant[] = [
     name: 'context-covers-its-future',
     breaks: 'law 4: a context covers dots that nobody has issued',
     file: CONTEXT,
-    from: '    history: union(sent.history, historyOf(dots)),\n    writes: [...closed',
-    to: '    history: union(sent.history, historyOf(dots.flatMap((dot) => [dot, { ...dot, counter: dot.counter + 1 }]))),\n    writes: [...closed',
+    from: '  const own = historyOf(dots);',
+    to: '  const own = historyOf(dots.flatMap((dot) => [dot, { ...dot, counter: dot.counter + 1 }]));',
   },
   // ---- anti-entropy ----
   {
@@ -735,36 +735,35 @@ export const MUTANTS: readonly Mutant[] = [
   {
     name: 'reaped-beside-hints',
     breaks: 'rule 8: what was replaced is forgotten while a hint still has it',
-    file: REAPER,
-    from: "if (hints > 0) return 'hints';",
-    to: 'void hints;',
-    and: { file: REAPER, from: ' || hinted.has(vnode)', to: '' },
+    file: COMPARISON,
+    from: 'hinted.has(vnode) || ',
+    to: '',
   },
   {
     name: 'reaped-unequal',
     breaks: 'rule 8: what is dead on one owner is forgotten, whatever the others have',
-    file: REAPER,
-    from: '(owners.includes(name) ? root : NOTHING_WHOLE)',
-    to: '(owners.includes(name) ? rootOf(name, vnode) : NOTHING_WHOLE)',
+    file: COMPARISON,
+    from: "new Set(roots).size === 1 ? 'equal' : 'differ'",
+    to: "'equal'",
   },
   {
     name: 'reaped-before-all-have-told',
     breaks: 'rule 8: a round ends without those who are away',
     file: REAPER,
-    from: '  if (members.some(({ had }) => had === undefined)) return undefined;',
+    from: '    if (topology.members.some(({ name }) => !this.told.has(name))) return undefined;',
     to: '',
-    and: {
-      file: REAPER,
-      from: '(owners.includes(name) ? root : NOTHING_WHOLE)',
-      to: '(owners.includes(name) && told.has(name) ? root : NOTHING_WHOLE)',
-    },
   },
   {
     name: 'reaped-while-written',
     breaks: 'rule 8: a row is folded though it was written since the round began',
     file: FOLDS,
-    from: 'cut !== this.ring.lastCut || changedIn >= cut',
-    to: 'cut !== this.ring.lastCut || changedIn === 0',
+    from: 'if (changedIn < cut) return',
+    to: 'if (changedIn <= cut) return',
+    and: {
+      file: FOLDS,
+      from: ' || changedIn > cut) return undefined;',
+      to: ') return undefined;\n    changedIn = Math.min(changedIn, cut);',
+    },
   },
   {
     name: 'sent-on-behind-a-round',
@@ -821,8 +820,8 @@ export const MUTANTS: readonly Mutant[] = [
     name: 'reaped-before-it-expires',
     breaks: 'rule 21: a reap round takes away what is to expire some day',
     file: REAPER,
-    from: '  const expiredMs = Math.max(0, ',
-    to: '  const expiredMs = Math.max(Number.MAX_SAFE_INTEGER, ',
+    from: 'reaped: { atMs, expiredMs, cuts }',
+    to: 'reaped: { atMs, expiredMs: Number.MAX_SAFE_INTEGER, cuts }',
   },
   {
     name: 'expired-stay',
@@ -891,5 +890,117 @@ export const MUTANTS: readonly Mutant[] = [
     file: READ,
     from: 'if (this.replies.isRepairAwaited && desk.nowMs < this.options.deadlineMs) {',
     to: 'if (desk.nowMs < 0) {',
+  },
+  {
+    name: 'busy-key-forgets-at-once',
+    breaks: 'rule 8: a row that was written during a round loses all its closed ids',
+    file: FOLD,
+    from: 'state.closed.filter((id) => !isAmong(old, id))',
+    to: 'state.closed.filter((id) => !isAmong(all, id))',
+  },
+  {
+    name: 'busy-on-one-owner-is-enough',
+    breaks: 'rule 8: a round leaves out a row that only some owners have written since it began',
+    file: COMPARISON,
+    from: '    return new Set(roots).size === 1 ?',
+    to: '    return new Set(roots).size === 1 || owners.some(({ rows }) => rows.size > 0) ?',
+  },
+  {
+    name: 'run-spans-a-gap',
+    breaks: "rule 2: a writer's higher number closes a lower one that is alive",
+    file: CLOSED,
+    from: 'run.last < above.first - 1',
+    to: 'run.last < 0',
+  },
+  {
+    name: 'runs-close-nothing',
+    breaks: "rule 2: the twin of a writer's older write comes back",
+    file: CLOSED,
+    from: '(isRun(other) && covers(runOf(other)))',
+    to: 'false',
+  },
+  {
+    name: 'passed-sequence-is-led',
+    breaks: 'rule 2: a retry with a lower sequence number is written again',
+    file: REPLICA,
+    from: '  if (highest < sequenceOf(writeId)) return undefined;',
+    to: '  if (highest !== sequenceOf(writeId)) return undefined;',
+    and: { file: CLOSED, from: '(isRun(other) && covers(runOf(other)))', to: 'false' },
+  },
+  {
+    name: 'twinned-write-is-settled',
+    breaks: 'rule 1: the id of a write that two leads took is forgotten',
+    file: REQUESTS,
+    from: 'operation.mayHaveTwin && !write.keyed',
+    to: 'false',
+  },
+  {
+    name: 'cut-context-is-not-marked',
+    breaks: 'rule 1: a context leaves out closed ids, and any replica leads a put with it',
+    file: CONTEXT,
+    from: '  return cut === true || writes.length',
+    to: '  return writes.length',
+    and: {
+      file: CONTEXT,
+      from: 'export const PAST_BYTES_MAX = 640;',
+      to: 'export const PAST_BYTES_MAX = 0;',
+    },
+  },
+  {
+    name: 'purges-what-will-expire',
+    breaks: 'rule 21: a write removes values that have not expired yet',
+    file: REPLICA,
+    from: 'Math.min(writtenAtMs, hinting.wallMs)',
+    to: 'writtenAtMs + 60_000',
+  },
+  {
+    name: 'expired-values-count',
+    breaks: 'rule 21: expired values count against the limit on siblings',
+    file: REPLICA,
+    from: '  if (expired.length === 0) return state;',
+    to: '  return state;',
+  },
+  {
+    name: 'delay-is-skew',
+    breaks: 'rule 21: a slow echo is taken for a clock that is off',
+    file: NODE_VIEW,
+    from: 'pulse.wallMs - pulse.monoMs + clock.best.offsetMs',
+    to: 'pulse.wallMs - pulse.sentMs',
+  },
+  {
+    name: 'lww-trusts-its-clock',
+    breaks: 'lww: a write with an earlier time loses to one that was acknowledged before it',
+    file: LAST_WRITE,
+    from: '  if (aheadMs <= 0) return write;',
+    to: '  return write;',
+  },
+  {
+    name: 'lww-context-needs-no-read',
+    breaks: 'lww: a write with an old context does not read first',
+    file: OBJECT_REQUESTS,
+    from: "(sent !== undefined || (method === 'PUT' && condition === undefined))",
+    to: "sent === undefined && method === 'PUT' && condition === undefined",
+  },
+  {
+    name: 'lww-first-write-wins',
+    breaks: 'lww: readers get any sibling but the latest',
+    file: LAST_WRITE,
+    from: 'siblings.filter(({ writtenAtMs }) => writtenAtMs === latestMs)',
+    to: 'siblings.filter(({ writtenAtMs }) => writtenAtMs <= latestMs)',
+  },
+  {
+    name: 'bucket-ttl-ignored',
+    breaks: 'rule 23: a put does not get the TTL of its bucket',
+    file: OBJECT_REQUESTS,
+    from: 'ttlSeconds ?? write.presetTtlSeconds ?? 0',
+    to: 'ttlSeconds ?? 0',
+  },
+  {
+    name: 'old-properties-replace',
+    breaks: 'rule 23: a coordinator goes on replacing values unseen after its bucket has changed',
+    file: BUCKETS,
+    from: 'const REFRESH_MS = 2_000;',
+    to: 'const REFRESH_MS = 60_000;',
+    and: { file: BUCKETS, from: 'monotonicMs() - this.sureMs > STALE_MS', to: 'false' },
   },
 ];

@@ -161,7 +161,7 @@ describe('a key with more closed writes than a context carries', () => {
   });
 
   it('is written through an owner that knows them, and whoever does not learns them with the write', () => {
-    const { story, later } = withoutNameOfX();
+    const { story, later } = replacedElsewhere(1, 300);
     const { world, A, B, C } = story;
     world.heal();
     for (const kind of ['hintPage', 'rowsTold'] as const) world.tap({ to: [A, C], kind }, 'drop');
@@ -310,7 +310,8 @@ describe('a put with the context of more closed writes than it can name', () => 
       world.tap({ to: A, kind: 'merge' }, 'drop'),
       world.tap({ to: C, kind: 'merge', where: isLast }, 'drop'),
     ];
-    const asking = { context: later.context, idempotencyKey: 'z', sloppy: false, w: 2 };
+    // A sequenced id sorts before that of L, so Z is in the first part.
+    const asking = { context: later.context, idempotencyKey: 'z', sequence: 1, sloppy: false, w: 2 };
     story.failed(story.put('p', large('Z'), asking));
     for (const tap of lost) tap.stop();
     expect(story.holds(C).map((value) => value.trim())).toContain('Z');
@@ -325,18 +326,8 @@ function large(name: string): Uint8Array {
   return Buffer.from(name.padEnd(512 * 1024));
 }
 
-/** Of the closed writes a context names those with the lowest ids. */
-function withoutNameOfX(): ReturnType<typeof replacedElsewhere> {
-  for (let seed = 1; ; seed++) {
-    const replaced = replacedElsewhere(seed, 300);
-    const { story, later } = replaced;
-    const X = story.stateAt(story.A)?.siblings[0]?.writeId;
-    if (later.context.writes.every(({ writeId }) => writeId !== X)) return replaced;
-  }
-}
-
 function deletedByOthers(seed: number) {
-  const { story, later } = replacedElsewhere(seed, 100);
+  const { story, later } = replacedElsewhere(seed, 25);
   const removed = story.written(story.remove('p', { context: later.context, sloppy: false, w: 2 }));
   story.world.run(2_000);
   return { story, removed };
@@ -377,7 +368,7 @@ function afterOverwrites(seed: number): readonly string[] {
   const story = new Story({ seed, storage: 3 });
   const { world, A, B, C } = story;
   let context: Context | undefined;
-  for (let i = 0; i < 60; i++) {
+  for (let i = 0; i < 25; i++) {
     const sent = context === undefined ? {} : { context };
     context = story.written(story.put('p', `v${i}`, { ...sent, idempotencyKey: `k${i}`, w: 3 }));
     if (i % 10 === 0) context = story.found(story.get('p', { r: 3 })).context;

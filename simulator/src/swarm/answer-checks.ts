@@ -60,7 +60,7 @@ export class AnswerChecks {
         );
     }
     const ids = state.siblings.map(({ writeId }) => writeId);
-    return ledger.afterGet(ids, context, claim, who);
+    return ledger.afterGet(ids, context, claim, who, state.history);
   }
 
   /** A value is there until it expires, and then for nobody (rule 21). */

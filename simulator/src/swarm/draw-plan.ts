@@ -1,7 +1,7 @@
 import { DAY_MS } from '../world.ts';
 import { Draw } from './draw.ts';
 import { felt, oldBackups, strandedHints, themeAt } from './draw-faults.ts';
-import type { ClientStep, FaultStep, Network, Plan, Shape, Verb } from './plan.ts';
+import type { BucketWorkload, ClientStep, FaultStep, Network, Plan, Shape, Verb } from './plan.ts';
 
 /**
  * A seed's plan, swarm style (Groce et al., ISSTA 2012): every seed draws which faults there are at all and how often each
@@ -22,7 +22,7 @@ export function drawPlan(seed: number): Plan {
   const clients = drawClients(draw, shape, habits);
   const encore = drawEncore(new Draw(seed ^ 0xe2c02e), shape, habits, clients.length);
   const lasting = withListings(new Draw(seed ^ 0x1157), [...clients, ...encore]);
-  const operations = withTtls(new Draw(seed ^ 0x771), shape, lasting);
+  const operations = withSequences(new Draw(seed ^ 0x5e9), withTtls(new Draw(seed ^ 0x771), shape, lasting));
   const replays = oldFrames(new Draw(seed ^ 0x01d), habits.busyMs);
   const stranded = strandedHints(new Draw(seed ^ 0x57a9d), shape, habits.busyMs);
   const backups = oldBackups(new Draw(seed ^ 0xbac4), shape, habits.busyMs);
@@ -30,7 +30,20 @@ export function drawPlan(seed: number): Plan {
     (a, b) => a.atMs - b.atMs,
   );
   const network = { ...drawNetwork(draw), ...theme.network?.(draw) };
-  return { seed, shape, network, steps, busyMs: habits.busyMs };
+  const buckets = drawBuckets(new Draw(seed ^ 0xb0c4e7), habits.busyMs);
+  return { seed, shape, network, steps, busyMs: habits.busyMs, ...(buckets && { buckets }) };
+}
+
+function drawBuckets(draw: Draw, busyMs: number): BucketWorkload | undefined {
+  if (busyMs >= HOUR_MS || !draw.chance(0.3)) return undefined;
+  return { ttlSeconds: Math.ceil(draw.scale(1, 30)), wallSkewMsMax: draw.pick([1, 200, 200, 90 * DAY_MS]) };
+}
+
+function withSequences(draw: Draw, steps: readonly ClientStep[]): readonly ClientStep[] {
+  const share = draw.pick([0, 0.5, 1]);
+  return steps.map((step) =>
+    step.retries > 0 && draw.chance(share) ? { ...step, isSequenced: true } : step,
+  );
 }
 
 /** Draws of its own, so that seeds from before it are what they were. */

@@ -317,7 +317,7 @@ export class Finale {
     }
     const whole = watch.copies.merged(key);
     const siblings = whole?.siblings ?? [];
-    ledger.conclusion(siblings.map(({ writeId }) => writeId));
+    ledger.conclusion(idsOf(siblings), whole?.history);
     this.keepsElements(
       ledger,
       siblings.flatMap((s) => (s.deleted ? [] : [valueOf(s, SET_BYTES_MAX)])),

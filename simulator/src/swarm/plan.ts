@@ -15,6 +15,15 @@ export interface Plan {
   readonly steps: readonly Step[];
   /** When the last fault is over, virtual milliseconds; clients go on a little longer. */
   readonly busyMs: number;
+  /** The plan is played a second time, through the HTTP layer (`buckets/run.ts`). */
+  readonly buckets?: BucketWorkload;
+}
+
+export interface BucketWorkload {
+  /** Of the bucket that has one. */
+  readonly ttlSeconds: number;
+  /** In most runs clocks are close, because only then must every write be taken and every value expire on time. */
+  readonly wallSkewMsMax: number;
 }
 
 export interface Shape {
@@ -107,6 +116,8 @@ export interface ClientStep {
   readonly session: boolean;
   /** Under an Idempotency-Key, repeated up to so many times when its outcome is not known. */
   readonly retries: number;
+  /** Its Idempotency-Key, if it has one, names the client as a writer, and it has a sequence number. */
+  readonly isSequenced?: boolean;
   /** The same again after so long, as if its answer had been lost; undefined when it is not. Needs `retries`. */
   readonly repeatMs: number | undefined;
   readonly condition: 'absent' | 'exists' | undefined;

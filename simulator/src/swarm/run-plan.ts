@@ -1,3 +1,4 @@
+import { hash } from 'node:crypto';
 import { latin1 } from '@circlet/shared/codec/bytes.ts';
 import type { Message } from '@circlet/shared/protocol/message.ts';
 import type { FullKey } from '@circlet/shared/ring/key.ts';
@@ -10,10 +11,11 @@ import type { Invariant, Violation } from '../checks/violation.ts';
 import { SqliteDisk } from '../disks/sqlite-disk.ts';
 import type { Disk } from '../disk.ts';
 import { keyNamed, Story } from '../story.ts';
-import type { ClockSkew } from '../process.ts';
 import type { Frame, Match } from '../tap.ts';
-import { DAY_MS, type World } from '../world.ts';
+import type { World } from '../world.ts';
+import { runBucketsInThread } from './buckets/in-thread.ts';
 import { Clients } from './clients.ts';
+import { hopIn, skewIn } from './conditions.ts';
 import type { DiskFaults } from './disk-faults.ts';
 import { Faults } from './faults.ts';
 import { Finale, type FinaleOptions } from './finale.ts';
@@ -45,10 +47,31 @@ const WRITES_MIN = 20;
 export function runPlan(plan: Plan, options: RunOptions = {}): Outcome {
   const disks: SqliteDisk[] = [];
   try {
-    return new Run(plan, options, disks).outcome();
+    const outcome = new Run(plan, options, disks).outcome();
+    return plan.buckets === undefined ? outcome : withBuckets(outcome, plan, options);
   } finally {
     for (const disk of disks) disk.remove();
   }
+}
+
+/** The bucket workload follows the first run in time, so that a story and its violations stay in order. */
+function withBuckets(outcome: Outcome, plan: Plan, { story }: RunOptions): Outcome {
+  const { violations, answered, trace, story: lines } = runBucketsInThread(plan);
+  story?.(lineOf(outcome.virtualMs, 'the plan is played again, over HTTP'));
+  for (const { atMs, line } of lines) story?.(lineOf(outcome.virtualMs + atMs, line));
+  const later = violations
+    .slice(0, VIOLATIONS_MAX)
+    .map((each) => ({ ...each, atMs: outcome.virtualMs + each.atMs }));
+  return {
+    ...outcome,
+    trace: hash('sha256', outcome.trace + trace).slice(0, outcome.trace.length),
+    violations: [...outcome.violations, ...later],
+    answered: { ...outcome.answered, ...answered },
+  };
+}
+
+function lineOf(atMs: number, line: string): string {
+  return `${(atMs / 1000).toFixed(3).padStart(10)} s  ${line}`;
 }
 
 class Run {
@@ -254,7 +277,7 @@ class Run {
   }
 
   private tell(line: string): void {
-    this.tellStory?.(`${(this.nowMs() / 1000).toFixed(3).padStart(10)} s  ${line}`);
+    this.tellStory?.(lineOf(this.nowMs(), line));
   }
 }
 
@@ -283,17 +306,4 @@ function isExpected(alarm: string, disks: DiskFaults, { replicas }: Plan['shape'
   // Disks are lost one at a time, and refilled in between.
   if (alarm === 'all_copies_lost') return wiped.size > 0 && replicas === 1;
   return alarm === 'clock_jump';
-}
-
-function hopIn({ network }: Plan, random: () => number): number {
-  return network.hopMs * (0.5 + random());
-}
-
-/** A monotonic clock begins with the process, so what was meant for one life may be in time for the next (rule 15). */
-function skewIn({ shape }: Plan, random: () => number, nowMs: number): ClockSkew {
-  return {
-    monoMs: random() < 0.5 ? random() * 1_000 - nowMs : Math.floor(random() * DAY_MS),
-    wallMs: Math.floor(1.8e12 + (random() - 0.5) * 2 * shape.wallSkewMs),
-    drift: (random() - 0.5) * 2 * shape.drift,
-  };
 }

@@ -12,7 +12,10 @@ import type { ClientsOptions, Operation } from './operation.ts';
 import type { ClientStep } from './plan.ts';
 import type { Tally } from './tally.ts';
 
+type Writer = Required<Pick<Asking, 'idempotencyKey' | 'sequence'>>;
+
 interface WriteUnderWay extends ClaimingWrite {
+  readonly asking: Asking;
   /** The first is 0: its condition is checked, and it is the client's own. */
   readonly attempt: number;
   /** Of its coordinator, when it was asked. */
@@ -39,6 +42,9 @@ export class Writes {
    */
   private readonly open = new Map<string, { readonly record: WriteRecord; readonly ledger: KeyLedger }>();
 
+  /** By client and key: the last sequenced write that succeeded. */
+  private readonly writers = new Map<string, Writer>();
+
   constructor(options: ClientsOptions, calls: Calls, checks: AnswerChecks, tally: Tally) {
     this.options = options;
     this.calls = calls;
@@ -62,6 +68,7 @@ export class Writes {
       ...this.calls.asking(operation),
       ...(sent && { context: sent.context }),
       ...((step.retries > 0 || step.batch?.isKeyed === true) && { idempotencyKey: `i${step.id}` }),
+      ...(step.retries > 0 && step.isSequenced === true && this.nextOf(operation)),
       ...(step.condition === 'absent' && { condition: { kind: 'absent' } }),
       ...(step.condition === 'exists' && { condition: { kind: 'matches', etags: ['*'] } }),
       ...(step.ttlSeconds !== undefined && !isDelete && { ttlSeconds: step.ttlSeconds }),
@@ -109,10 +116,23 @@ export class Writes {
       };
       this.calls.patiently(operation, via, ask, (call) => {
         const mine = must(record, 'it was begun');
-        this.took({ ...operation, attempt: n, record: mine, sent, claims, ring, again: attempt }, call);
+        this.took(
+          { ...operation, asking, attempt: n, record: mine, sent, claims, ring, again: attempt },
+          call,
+        );
       });
     };
     attempt(0);
+  }
+
+  /**
+   * The next number of the client's writer for this key. As a client library does, it keeps the writer only when the write
+   * succeeds, so that the numbers have no gaps.
+   */
+  private nextOf({ client, key, step }: Operation): Writer {
+    const last = this.writers.get(`${client.name} ${key.name}`);
+    this.writers.delete(`${client.name} ${key.name}`);
+    return { idempotencyKey: last?.idempotencyKey ?? `i${step.id}`, sequence: (last?.sequence ?? 0) + 1 };
   }
 
   private took(write: WriteUnderWay, call: Call): void {
@@ -138,6 +158,11 @@ export class Writes {
       this.options.blame(
         'I12',
         `${record.name} is asked for again as it was, and is said to be another write`,
+      );
+    if (answer?.kind === 'failed' && answer.failure.code === 'sequence_passed' && !isRepeat)
+      this.options.blame(
+        'I12',
+        `${record.name} has the highest number of its writer, and is said to be passed`,
       );
     // What it has seen is out of reach, for now or for ever: half of the clients begin anew.
     if (answer?.kind === 'failed' && answer.failure.code === 'stale_replicas' && step.id % 2 === 0)
@@ -166,6 +191,8 @@ export class Writes {
         : this.readBack(write, answer.reading);
     if (isRepeat) return;
     client.held.set(key, held);
+    const { idempotencyKey = '', sequence } = write.asking;
+    if (sequence !== undefined) this.writers.set(`${client.name} ${key.name}`, { idempotencyKey, sequence });
     const { repeatMs } = step;
     if (repeatMs !== undefined) this.calls.later(repeatMs, () => write.again(REPEAT));
     write.ended();

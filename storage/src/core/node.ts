@@ -116,7 +116,7 @@ export class StorageNode implements Machine<StorageEvent, StorageEffect>, Turn {
     this.topologies = new TopologyExchange(options, standing, succession, readiness, adopt);
     this.requests = new ReplicaRequests(options, this.replicas, this.exchange, this.topologies, readiness);
     this.drain = new Drain(options.name);
-    this.reaper = new Reaper({ ...options, everyMs: options.repair?.reapEveryMs });
+    this.reaper = new Reaper({ ...options, folds: this.folds, everyMs: options.repair?.reapEveryMs });
   }
 
   handle(event: StorageEvent, now: Now): readonly StorageEffect[] {

@@ -185,7 +185,9 @@ export class ReplicaRequests {
     const owed = isOwner ? 0 : this.slotsOwed(message, before);
     const result = lead(before, message, this.replicas.minter(turn), { owed, wallMs: turn.now.wallMs });
     if (result.kind === 'refused') {
-      refuse(turn, from, message, result.reason);
+      if (result.reason === 'sequence_passed')
+        turn.effects.push(send(addressOf(from), { kind: 'sequencePassed', id: message.id }));
+      else refuse(turn, from, message, result.reason);
       return;
     }
     if (this.isTooMuch(isOwner, message.key, before, result.row)) {
@@ -208,7 +210,7 @@ export class ReplicaRequests {
       ttlSeconds: result.ttlSeconds,
       shownIn: this.replicas.shownIn(after),
     };
-    const isTold = result.outcome === 'closed' || isCut(message.context);
+    const isTold = result.outcome === 'closed' || result.hasPurged === true || isCut(message.context);
     const states = isTold && isRow(after) ? inParts(after.state) : [NO_STATE];
     states.forEach((state, part) => {
       turn.effects.push(send(addressOf(from), { ...led, part, parts: states.length, state }));
@@ -250,8 +252,8 @@ export class ReplicaRequests {
   }
 
   /**
-   * The context of the write closes more than it can name, and what it does not name may not be known here either. What a cluster before
-   * this one had shown, or is forgotten since, nobody has to know.
+   * The context of the write is cut, and this replica has not seen all its dots, so it may not know what the context leaves out.
+   * A context from an earlier cluster, or from before the last reap round, may name dots that no replica has any more.
    */
   private isBehind({ key, context, writeId, restates }: MessageOf<'lead'>, before: Before): boolean {
     const { ring } = this.replicas;

@@ -1,5 +1,7 @@
+import { idsOfSource, idsStartingWith } from '@circlet/shared/causality/closed.ts';
 import { type Context, delta, remembered, soleWrites } from '@circlet/shared/causality/context.ts';
 import { type Dot, isActorOf, makeActor } from '@circlet/shared/causality/dot.ts';
+import { isExpired } from '@circlet/shared/causality/expiry.ts';
 import { hasDot, type History, lastCounter } from '@circlet/shared/causality/history.ts';
 import {
   emptyState,
@@ -9,10 +11,13 @@ import {
   isEmptyState,
   type KeyState,
   merge,
+  only,
   type Sibling,
   type WriteId,
+  type WriteIds,
 } from '@circlet/shared/causality/key-state.ts';
 import { completed, type StatePart } from '@circlet/shared/causality/parts.ts';
+import { SEQUENCED, sequenceOf, sourceOf } from '@circlet/shared/causality/write-id.ts';
 import { type SipKey, siphash } from '@circlet/shared/hash/siphash.ts';
 import {
   CLOSED_MAX,
@@ -61,11 +66,13 @@ export type LeadResult =
       readonly context?: Context | undefined;
       /** The row to store; undefined when nothing changed. */
       readonly row?: Row;
+      /** Expired siblings were removed with the write: the other replicas need the whole state to do the same. */
+      readonly hasPurged?: boolean;
       /** The serial to remember as issued. */
       readonly serial: number;
       readonly doubleDots: number;
     }
-  | { readonly kind: 'refused'; readonly reason: RefusalReason };
+  | { readonly kind: 'refused'; readonly reason: RefusalReason | 'sequence_passed' };
 
 /**
  * Step 1 of a write: give it a dot and merge it (law 3; protocol.md, rules 1, 2, 4, 19, 22). A lead that already holds
@@ -81,13 +88,15 @@ export function lead(before: Before, request: Lead, minter: Minter, hinting: Hin
   if (request.restates.length > 0) return restate(row, state, request, minter, hinting, left);
 
   const { dot, serial } =
-    request.keyed && hinting.owed !== 0 && repeatsIn(state.history) < REPEATS_MAX
+    isRetriable(request) && hinting.owed !== 0 && repeatsIn(state.history) < REPEATS_MAX
       ? { dot: dotOfRepeat(request.writeId, minter), serial: minter.serial }
       : mint(row, state, request.context.history, minter);
   const { writeId, deleted, writtenAtMs, ttlSeconds, check, body } = request;
   const sibling: Sibling = { writeId, dots: [dot], deleted, writtenAtMs, ttlSeconds, check, body };
   const sole = idsOf([...soleWrites(context), ...soleOf(state, row?.sole ?? '')]);
-  const { state: next, doubleDots } = merge(state, delta(context, sibling), sole);
+  const { state: written, doubleDots } = merge(state, delta(context, sibling), sole);
+  // Both the coordinator's clock and this one must say so: one wrong clock removes nothing.
+  const next = withoutExpired(written, Math.min(writtenAtMs, hinting.wallMs), sole);
   if (next.siblings.length > Math.max(state.siblings.length, request.siblingsMax)) {
     return { kind: 'refused', reason: 'too_many_siblings' };
   }
@@ -107,6 +116,7 @@ export function lead(before: Before, request: Lead, minter: Minter, hinting: Hin
     writtenAtMs,
     ttlSeconds,
     context: left,
+    hasPurged: next !== written,
     row: {
       ...seal(minter.digestKey, next, sole),
       own: { actor: dot.actor, last: dot.counter },
@@ -117,6 +127,18 @@ export function lead(before: Before, request: Lead, minter: Minter, hinting: Hin
     serial,
     doubleDots,
   };
+}
+
+/** Expired values count against no limit, and a key that is put with a TTL again and again does not grow. */
+function withoutExpired(state: KeyState, nowMs: number, sole: WriteIds): KeyState {
+  const expired = state.siblings.filter((sibling) => isExpired(sibling, nowMs));
+  if (expired.length === 0) return state;
+  return merge(state, { ...emptyState, history: only(expired).history }, sole).state;
+}
+
+/** Whether a client may send the write again. */
+function isRetriable({ keyed, writeId }: Lead): boolean {
+  return keyed || writeId.startsWith(SEQUENCED);
 }
 
 const bytesOf = ({ siblings }: KeyState) => siblings.reduce((sum, { body }) => sum + body.length, 0);
@@ -152,9 +174,12 @@ function restate(
   };
 }
 
-/** What is to be said of a write that this replica has met before, or under the same client key with other content. */
+/** The reply to a write that this replica has met before, or whose Idempotency-Key or sequence number is used up. */
 function knownWrite(state: KeyState, request: Lead, serial: number): LeadResult | undefined {
-  const { writeId } = request;
+  const { writeId, keyed, restates } = request;
+  const used =
+    restates.length === 0 && !keyed && isRetriable(request) ? usedSequence(state, request) : undefined;
+  if (used === 'sequence_passed') return { kind: 'refused', reason: used };
   const held = findWrite(state, writeId);
   if (held !== undefined) {
     const { dots, writtenAtMs, ttlSeconds } = held;
@@ -164,13 +189,33 @@ function knownWrite(state: KeyState, request: Lead, serial: number): LeadResult 
     const { writtenAtMs } = request;
     return { kind: 'led', outcome: 'closed', dots: [], writtenAtMs, serial, doubleDots: 0 };
   }
-  if (!request.keyed || request.restates.length > 0) return undefined;
+  const reason = keyed && restates.length === 0 ? reusedKey(state, writeId) : used;
+  return reason && { kind: 'refused', reason };
+}
+
+/** The first half of the id names the Idempotency-Key, and the second the content. */
+function reusedKey({ siblings, closed }: KeyState, writeId: WriteId): 'idempotency_mismatch' | undefined {
   const clientKey = writeId.slice(0, 8);
-  const misused = (other: WriteId) => other.startsWith(clientKey);
-  if (state.closed.some(misused) || state.siblings.some((sibling) => misused(sibling.writeId))) {
-    return { kind: 'refused', reason: 'idempotency_mismatch' };
-  }
-  return undefined;
+  const isReused =
+    idsStartingWith(closed, clientKey).length > 0 ||
+    siblings.some((each) => each.writeId.startsWith(clientKey));
+  return isReused ? 'idempotency_mismatch' : undefined;
+}
+
+/** The context counts too: its holder may have seen writes of this writer that this replica has missed. */
+function usedSequence(
+  { siblings, closed }: KeyState,
+  { writeId, context }: Lead,
+): 'sequence_passed' | 'idempotency_mismatch' | undefined {
+  const writer = sourceOf(writeId);
+  const named = [...siblings, ...context.writes].map((each) => each.writeId);
+  const others = [
+    ...idsOfSource(closed, writeId),
+    ...named.filter((id) => id !== writeId && id.startsWith(writer)),
+  ];
+  const highest = others.reduce((most, id) => Math.max(most, sequenceOf(id)), -1);
+  if (highest < sequenceOf(writeId)) return undefined;
+  return highest > sequenceOf(writeId) ? 'sequence_passed' : 'idempotency_mismatch';
 }
 
 /**

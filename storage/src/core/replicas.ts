@@ -1,5 +1,4 @@
 import { assert } from '@circlet/shared/assert.ts';
-import { fold } from '@circlet/shared/causality/fold.ts';
 import { emptyState, idsOf } from '@circlet/shared/causality/key-state.ts';
 import { decodeState, digestOf } from '@circlet/shared/causality/state-codec.ts';
 import { DecodeError, latin1 } from '@circlet/shared/codec/bytes.ts';
@@ -20,7 +19,7 @@ import {
   type MergeResult,
   type Minter,
 } from './replica.ts';
-import type { Cut, Folds } from './reaping/folds.ts';
+import type { Fold, Folds } from './reaping/folds.ts';
 import { decodeRow, encodeRow, type Row, seal, stateOf } from './row.ts';
 import { soleOf } from '@circlet/shared/causality/sole-mask.ts';
 import type { Entry, Locator, Lookup, Store, Table } from './store.ts';
@@ -227,6 +226,7 @@ export class Replicas {
   write({ now }: Turn, isOwner: boolean, at: Locator, before: Before, row: Row): void {
     if (isOwner) {
       this.store.put('rows', at, encodeRow(row));
+      this.folds.busy?.written(at, before, this.epoch);
       if (before === 'corrupt') this.rows?.replaced(at);
       else this.rows?.changed(at, before, row);
       if (row.suspectSince !== undefined) this.rows?.suspect(at, now);
@@ -239,8 +239,8 @@ export class Replicas {
   /** What is here of a key. A row that the last reap round has to fold is met as it leaves it. */
   find(table: Table, at: Locator): Before {
     const row = this.before(this.store.get(table, at));
-    const cut = table === 'hints' || !isRow(row) ? undefined : this.folds.cutFor(at, row);
-    return cut === undefined || !isRow(row) ? row : this.fold(at, row, cut);
+    const fold = table === 'hints' || !isRow(row) ? undefined : this.folds.foldOf(at, row);
+    return fold === undefined || !isRow(row) ? row : this.fold(at, row, fold);
   }
 
   private before(lookup: Lookup): Before {
@@ -248,9 +248,9 @@ export class Replicas {
     return lookup.kind === 'corrupt' ? 'corrupt' : decodeRow(lookup.value);
   }
 
-  private fold(at: Locator, row: Row, { epoch, expiredMs }: Cut): Row | undefined {
+  private fold(at: Locator, row: Row, fold: Fold): Row | undefined {
     const state = stateOf(row);
-    const rest = fold(state, epoch, expiredMs);
+    const rest = fold(state);
     if (rest === state) return row;
     const sole = idsOf(soleOf(state, row.sole));
     const folded = rest && { ...row, ...seal(this.options.clusterKey, rest, sole), changedIn: this.epoch };

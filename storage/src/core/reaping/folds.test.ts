@@ -15,12 +15,12 @@ it('only what the last round has cut is folded: who joined since the one before 
   const at = locate(must(key, 'a key'));
   const state = seal(DIGEST_KEY, emptyState, new Set());
   const row = { ...state, own: undefined, suspectSince: undefined, changedIn: 2, ...OWES_NOTHING };
-  const cutFor = (cut: number) => {
+  const isFolded = (cut: number) => {
     const topology = topologyOf(['a', 'b', 'c'], 10);
     const cuts = [9, ...topology.owners.slice(1).map(() => cut)];
     const folds = new Folds(new MemoryStore());
     folds.adopt(new Ring({ ...topology, reaped: { atMs: 0, expiredMs: 5, cuts } }, DIGEST_KEY), true);
-    return folds.cutFor(at, row);
+    return folds.foldOf(at, row) !== undefined;
   };
-  expect([cutFor(9), cutFor(5)]).toEqual([{ epoch: 9, expiredMs: 5 }, undefined]);
+  expect([isFolded(9), isFolded(5)]).toEqual([true, false]);
 });

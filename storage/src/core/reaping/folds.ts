@@ -1,8 +1,11 @@
+import { fold, foldBusy } from '@circlet/shared/causality/fold.ts';
+import type { KeyState } from '@circlet/shared/causality/key-state.ts';
 import { Reader, Writer } from '@circlet/shared/codec/bytes.ts';
 import { rangeOf } from '@circlet/shared/merkle/range.ts';
 import type { Ring } from '@circlet/shared/ring/topology.ts';
 import type { Row } from '../row.ts';
 import type { Entry, Locator, Store } from '../store.ts';
+import { BusyRows } from './busy-rows.ts';
 
 /**
  * What the last reap rounds have still to take from the rows of this node. A row that was not written since a round began is as
@@ -15,6 +18,8 @@ export class Folds {
   /** Everything up to here is folded. */
   private cursor: Locator | undefined;
   isDone = true;
+  /** Of the round that is under way, or whose pass is. */
+  busy: BusyRows | undefined;
 
   constructor(store: Store) {
     this.store = store;
@@ -24,19 +29,25 @@ export class Folds {
   adopt(ring: Ring, isMember: boolean): void {
     const isNew = ring.lastCut !== (this.ring?.lastCut ?? 0);
     this.ring = ring;
+    const { reaping, epoch } = ring.topology;
+    if (reaping !== undefined) this.busy = new BusyRows(epoch, ring.vnodes);
+    else if (this.busy?.epoch !== ring.lastCut) this.busy = undefined;
     if (!isNew) return;
     this.cursor = undefined;
     this.isDone = !isMember || ring.lastCut === lastPass(this.store);
   }
 
-  /** The round that has to fold the row; undefined when none has. */
-  cutFor({ prefix }: Locator, { changedIn, suspectSince }: Row): Cut | undefined {
+  /** What the last round does to the row; undefined when it does nothing. */
+  foldOf(at: Locator, { changedIn, suspectSince }: Row): Fold | undefined {
     // What replaced a damaged row may lack something that all others had then.
     if (this.isDone || this.ring === undefined || suspectSince !== undefined) return undefined;
-    const cut = this.ring.cutOf(rangeOf(prefix, 0, this.ring.vnodes).vnode);
+    const cut = this.ring.cutOf(rangeOf(at.prefix, 0, this.ring.vnodes).vnode);
     // What an earlier one has cut is folded, but for rows that have come from a backup since.
-    if (cut !== this.ring.lastCut || changedIn >= cut) return undefined;
-    return { epoch: cut, expiredMs: this.ring.topology.reaped?.expiredMs ?? 0 };
+    if (cut !== this.ring.lastCut || changedIn > cut) return undefined;
+    const expiredMs = this.ring.topology.reaped?.expiredMs ?? 0;
+    if (changedIn < cut) return (state) => fold(state, cut, expiredMs);
+    const closed = this.busy?.epoch === cut ? this.busy.closedAtCut(at) : undefined;
+    return closed && ((state) => foldBusy(state, closed));
   }
 
   /** Some of what is here others have forgotten already: told to anybody, it would come back. On a full disk it stays. */
@@ -56,18 +67,15 @@ export class Folds {
     for (const entry of entries) if (entry.kind === 'found') settle(entry.at);
     if (isAll) {
       this.isDone = true;
+      if (this.busy?.epoch === this.ring?.lastCut) this.busy = undefined;
       passed(this.store, this.ring?.lastCut ?? 0);
     }
     return entries;
   }
 }
 
-export interface Cut {
-  /** With which the round began. */
-  readonly epoch: number;
-  /** What had expired by then is dead. */
-  readonly expiredMs: number;
-}
+/** Returns the same state when there is nothing to remove, and undefined when nothing is left. */
+export type Fold = (state: KeyState) => KeyState | undefined;
 
 /** Nothing is left to fold of the round that began with this epoch. */
 export function passed(store: Store, cut: number): void {

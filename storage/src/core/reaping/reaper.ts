@@ -1,28 +1,34 @@
-import { wholeHash, isNothing, NOTHING_WHOLE } from '@circlet/shared/merkle/hash.ts';
+import { wholeHash, isNothing } from '@circlet/shared/merkle/hash.ts';
 import { rangeOf, wholeVnode } from '@circlet/shared/merkle/range.ts';
 import { Writer } from '@circlet/shared/codec/bytes.ts';
+import type { SipKey } from '@circlet/shared/hash/siphash.ts';
 import type { Liveness } from '@circlet/shared/membership/member.ts';
 import type { FrameHeader } from '@circlet/shared/protocol/frame.ts';
 import { CLOCK_ERROR_MS } from '@circlet/shared/protocol/limits.ts';
-import type { Message, MessageOf } from '@circlet/shared/protocol/message.ts';
-import type { Obstacle, ReapReady, ReapTold } from '@circlet/shared/protocol/reaping.ts';
+import type { Message } from '@circlet/shared/protocol/message.ts';
+import type { BusyRow, Obstacle, ReapReady, ReapTold } from '@circlet/shared/protocol/reaping.ts';
 import { type Ring, successorOf, type Topology } from '@circlet/shared/ring/topology.ts';
 import type { Trees } from '../anti-entropy/trees.ts';
 import { toPeer, type Turn } from '../effects.ts';
 import { HEALABLE_MS } from '../replica.ts';
 import type { Store } from '../store.ts';
+import { compareOwners } from './comparison.ts';
+import type { Folds } from './folds.ts';
 import { ReapMemory } from './memory.ts';
 
-export type ReapMessage = MessageOf<'reapCall'> | MessageOf<'reapReady'> | MessageOf<'reapTold'>;
+export type ReapMessage = Extract<Message, { readonly kind: `reap${string}` }>;
 
 export function isReapMessage(message: Message): message is ReapMessage {
-  return message.kind === 'reapCall' || message.kind === 'reapReady' || message.kind === 'reapTold';
+  const { kind } = message;
+  return kind === 'reapCall' || kind === 'reapReady' || kind === 'reapTold' || kind === 'reapBusy';
 }
 
 export interface ReaperOptions {
   readonly name: string;
   readonly boot: string;
+  readonly clusterKey: SipKey;
   readonly store: Store;
+  readonly folds: Folds;
   /** How far apart rounds are, milliseconds, and so how long a closed write is remembered at least; undefined: none is called for. */
   readonly everyMs: number | undefined;
 }
@@ -70,6 +76,8 @@ export class Reaper {
   private had: Had | undefined;
   /** What the others had. */
   private readonly told = new Map<string, ReapTold>();
+  /** The rows that each member has written since. */
+  private readonly busy = new Map<string, readonly BusyRow[]>();
   /** Our own call: who is ready, and how many rows there are to fold. */
   private call: { readonly sinceMs: number; readonly ready: Map<string, number> } | undefined;
   private nextCallMs = Number.NEGATIVE_INFINITY;
@@ -95,6 +103,7 @@ export class Reaper {
     this.call = undefined;
     this.had = undefined;
     this.told.clear();
+    this.busy.clear();
     const { reaping, epoch } = ring.topology;
     if (reaping === undefined) return;
     this.lastCutMs = nowMs;
@@ -120,13 +129,18 @@ export class Reaper {
     const { had } = this;
     const { reaping } = ring.topology;
     const atMs = Math.max(0, Math.floor(turn.now.wallMs));
-    if (reaping !== undefined && had !== undefined && reaping.by !== name)
+    const rows = had && this.options.folds.busy?.report(this.options.clusterKey);
+    if (reaping !== undefined && had !== undefined && reaping.by !== name) {
+      if (rows !== undefined && rows.length > 0)
+        turn.effects.push(toPeer(reaping.by, { kind: 'reapBusy', rows }));
       turn.effects.push(toPeer(reaping.by, { kind: 'reapTold', atMs, ...had }));
+    }
     if (everyMs === undefined) return undefined;
     const isOurs = reaping !== undefined && reaping.by === name && reaping.boot === this.options.boot;
     if (isOurs && had !== undefined) {
       this.told.set(name, { atMs, ...had });
-      const next = ended(ring, this.told, atMs);
+      this.busy.set(name, rows ?? []);
+      const next = this.ended(ring, atMs, turn.now.monoMs - this.lastCutMs);
       if (next !== undefined) return next;
     }
     return this.callOthers(turn, ring, everyMs, condition, status);
@@ -150,6 +164,9 @@ export class Reaper {
         return;
       case 'reapTold':
         this.told.set(from.name, message);
+        return;
+      case 'reapBusy':
+        this.busy.set(from.name, message.rows);
     }
   }
 
@@ -241,33 +258,26 @@ export class Reaper {
     const hinted = new Set(hints.map(({ at }) => rangeOf(at.prefix, 0, ring.vnodes).vnode));
     return { roots, hinted: [...hinted] };
   }
-}
 
-/** The topology that ends a round, when all have told what they had and something of it was equal. */
-function ended(ring: Ring, told: ReadonlyMap<string, ReapTold>, atMs: number): Topology | undefined {
-  const { topology } = ring;
-  const members = topology.members.map(({ name }) => ({ name, had: told.get(name) }));
-  if (members.some(({ had }) => had === undefined)) return undefined;
-  const hinted = new Set(members.flatMap(({ had }) => had?.hinted ?? []));
-  const roots = new Map(
-    members.map(({ name, had }) => [name, new Map(had?.roots.map(({ vnode, hash }) => [vnode, hash]))]),
-  );
-  const rootOf = (name: string, vnode: number) => roots.get(name)?.get(vnode) ?? NOTHING_WHOLE;
-  const isEqual = (vnode: number) => {
-    const owners = ring.owners(vnode);
-    const root = rootOf(owners[0] ?? '', vnode);
-    if (root === NOTHING_WHOLE || hinted.has(vnode)) return false;
-    return members.every(
-      ({ name }) => rootOf(name, vnode) === (owners.includes(name) ? root : NOTHING_WHOLE),
+  /** The topology that ends the round, once all members have reported and the owners of some vnode were equal. */
+  private ended(ring: Ring, atMs: number, sinceCutMs: number): Topology | undefined {
+    const { topology } = ring;
+    if (topology.members.some(({ name }) => !this.told.has(name))) return undefined;
+    const verdicts = compareOwners(ring, this.told, this.busy);
+    if (!verdicts.includes('equal') || (verdicts.includes('differ') && sinceCutMs < BUSY_WAIT_MS))
+      return undefined;
+    const cuts = verdicts.map((verdict, vnode) => (verdict === 'equal' ? topology.epoch : ring.cutOf(vnode)));
+    // No coordinator whose clock may be believed still shows what had expired by then, be all members' clocks ahead of its own.
+    const expiredMs = Math.max(
+      0,
+      Math.min(...Array.from(this.told.values(), (had) => had.atMs)) - CLOCK_ERROR_MS,
     );
-  };
-  const cuts = topology.owners.map((_, vnode) => (isEqual(vnode) ? topology.epoch : ring.cutOf(vnode)));
-  if (!cuts.includes(topology.epoch)) return undefined;
-  // No coordinator whose clock may be believed still shows what had expired by then, be all members' clocks ahead of its own.
-  const expiredMs = Math.max(0, Math.min(...members.map(({ had }) => had?.atMs ?? 0)) - CLOCK_ERROR_MS);
-  return { ...successorOf(topology), reaped: { atMs, expiredMs, cuts } };
+    return { ...successorOf(topology), reaped: { atMs, expiredMs, cuts } };
+  }
 }
 
+/** How long the caller waits for owners that differ to report their busy rows. Members report once a second. */
+const BUSY_WAIT_MS = 3_000;
 const READY_MS = 5_000;
 const RETRY_MS = 10_000;
 const HINTS_MAX = 1_000;

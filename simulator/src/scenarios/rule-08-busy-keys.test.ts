@@ -1,0 +1,69 @@
+import type { Context } from '@circlet/shared/causality/context.ts';
+import { describe, expect, it } from 'vitest';
+import { type Asking, Story } from '../story.ts';
+
+/** One round, with all that it waits for. */
+const ROUND_MS = 200_000;
+
+/** One client rewrites the story's key all the time, and one owner is always two writes behind. */
+function busyCluster(named: (n: number) => Asking) {
+  const repair = { everyMs: 3_000, bytesPerSecond: 8_000_000, scrubRowsPerSecond: 100, reapEveryMs: 100_000 };
+  const story = new Story({ seed: 1, storage: 4, repair, skew: () => ({ monoMs: 0, wallMs: 1.8e12 }) });
+  const { world } = story;
+  const lagging = story.owners.filter((owner) => owner !== story.preferences(story.key).lead).slice(0, 1);
+  world.tap({ to: lagging, kind: 'merge' }, { delayMs: 900 });
+  const writer = { writes: 0, failed: 0, context: undefined as Context | undefined };
+  const write = () =>
+    story.put('p', `${++writer.writes}`, {
+      ...named(writer.writes),
+      ...(writer.context && { context: writer.context }),
+      answered: ({ answer }) => {
+        if (answer?.kind === 'written') writer.context = answer.context;
+        else writer.failed++;
+        world.time.after(400, write);
+      },
+    });
+  const rounds = (count: number) => {
+    for (let round = 0; round < count; round++) {
+      const before = world.newest?.reaped?.atMs;
+      expect(world.until(() => world.newest?.reaped?.atMs !== before, 2 * ROUND_MS)).toBeDefined();
+    }
+    world.run(5_000);
+  };
+  return { story, world, writer, write, rounds };
+}
+
+describe('a key that never rests (rule 8)', () => {
+  it('does not keep reap rounds from a deleted key of its vnode', () => {
+    const { story, writer, write, rounds } = busyCluster(() => ({}));
+    const key = story.anotherKey();
+    const context = story.written(story.put('p', 'X', { key, w: 3 }));
+    story.written(story.remove('p', { key, context, w: 3 }));
+    write();
+    rounds(2);
+    expect(story.owners.map((owner) => story.row(owner, 'rows', key))).toEqual([
+      undefined,
+      undefined,
+      undefined,
+    ]);
+    expect(writer.failed).toBe(0);
+    expect(story.found(story.get('q')).values).toHaveLength(1);
+  });
+
+  it('forgets an Idempotency-Key in the second round after it was superseded, and not in the first', () => {
+    const { story, writer, write, rounds } = busyCluster((n) => ({ idempotencyKey: 'writer', sequence: n }));
+    const first = story.put('p', 'first', { idempotencyKey: 'once', w: 3 });
+    const context = story.written(first);
+    const id = first.request.kind === 'write' ? first.request.write.writeId : '';
+    // Without the id in its context, so that the writer does not bring it back.
+    story.written(story.put('p', 'second', { context, w: 3 }));
+    writer.context = { ...story.found(story.get('p')).context, writes: [] };
+    const remembering = () =>
+      story.owners.filter((owner) => story.stateAt(owner)?.closed.includes(id)).length;
+    write();
+    rounds(1);
+    expect(remembering()).toBe(3);
+    rounds(1);
+    expect(remembering()).toBe(0);
+  });
+});

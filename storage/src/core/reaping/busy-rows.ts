@@ -1,0 +1,66 @@
+import type { ClosedAtCut } from '@circlet/shared/causality/fold.ts';
+import { fromLatin1, latin1 } from '@circlet/shared/codec/bytes.ts';
+import { type SipKey, siphash } from '@circlet/shared/hash/siphash.ts';
+import { NOTHING_WHOLE, rowHash, wholeHash } from '@circlet/shared/merkle/hash.ts';
+import { rangeOf } from '@circlet/shared/merkle/range.ts';
+import { BUSY_ROWS_MAX, type BusyRow } from '@circlet/shared/protocol/reaping.ts';
+import type { Before } from '../replica.ts';
+import { stateOf } from '../row.ts';
+import type { Locator } from '../store.ts';
+
+interface AtCut {
+  readonly vnode: number;
+  readonly hash: string;
+  readonly closed: ClosedAtCut;
+}
+
+/**
+ * The rows that this pod writes during a reap round, as they were when the round began. The caller of the round leaves
+ * them out when it compares owners (`comparison.ts`), and the pod ages their closed ids afterwards (`foldBusy`).
+ *
+ * The record is in memory and bounded. Omitting a row is safe: it only keeps what it has until the next round.
+ */
+export class BusyRows {
+  /** The epoch with which the round began. */
+  readonly epoch: number;
+  private readonly vnodes: number;
+  /** By key, in the order of their first write. */
+  private readonly rows = new Map<string, AtCut>();
+  private ids = 0;
+
+  constructor(epoch: number, vnodes: number) {
+    this.epoch = epoch;
+    this.vnodes = vnodes;
+  }
+
+  /** The row is written in `epoch`, over `before`. */
+  written({ prefix, key }: Locator, before: Before, epoch: number): void {
+    if (epoch !== this.epoch || this.rows.size >= ROWS_MAX || this.ids >= IDS_MAX || before === 'corrupt')
+      return;
+    if (before !== undefined && (before.changedIn >= epoch || before.suspectSince !== undefined)) return;
+    const state = before && stateOf(before);
+    const closed = { all: state?.closed ?? [], old: state?.folded?.closed ?? [] };
+    if (closed.all.length === 0 && this.rows.size >= BUSY_ROWS_MAX) return;
+    const hash = before === undefined ? NOTHING_WHOLE : wholeHash(rowHash(prefix, before.digest));
+    this.rows.set(latin1(key), { vnode: rangeOf(prefix, 0, this.vnodes).vnode, hash, closed });
+    this.ids += closed.all.length;
+  }
+
+  closedAtCut({ key }: Locator): ClosedAtCut | undefined {
+    return this.rows.get(latin1(key))?.closed;
+  }
+
+  report(clusterKey: SipKey): readonly BusyRow[] {
+    const digest = (text: string): string => latin1(siphash(clusterKey, fromLatin1(text)));
+    return [...this.rows].slice(0, BUSY_ROWS_MAX).map(([key, { vnode, hash, closed }]) => ({
+      vnode,
+      key: digest(key),
+      hash,
+      old: digest(closed.old.join('')),
+    }));
+  }
+}
+
+/** Together at most some 20 MB, for the seconds of a round and the pass after it. */
+const ROWS_MAX = 8_192;
+const IDS_MAX = 200_000;
