@@ -61,6 +61,8 @@ export interface PutOptions {
   readonly context?: string | undefined;
   /** Makes repeating the call safe: the cluster takes all its attempts for one write. */
   readonly idempotencyKey?: string | undefined;
+  /** Numbers the writes of the writer that `idempotencyKey` then names. */
+  readonly sequence?: number | undefined;
   /** Write only where the coordinator's read finds no live value. A check, no compare-and-set. */
   readonly ifAbsent?: boolean;
   readonly ifMatch?: string | undefined;
@@ -71,6 +73,7 @@ export interface PutOptions {
 export interface DeleteOptions {
   readonly context?: string | undefined;
   readonly idempotencyKey?: string | undefined;
+  readonly sequence?: number | undefined;
 }
 
 export interface BatchPut {
@@ -167,6 +170,7 @@ export class CircletClient {
         ...Object.fromEntries(meta),
         ...given('circlet-context', options.context),
         ...given('idempotency-key', options.idempotencyKey),
+        ...given('circlet-sequence', options.sequence?.toString()),
         ...given('if-match', options.ifMatch),
         ...given('circlet-ttl', options.ttlSeconds?.toString()),
         ...(options.ifAbsent === true ? { 'if-none-match': '*' } : {}),
@@ -192,6 +196,7 @@ export class CircletClient {
       headers: {
         ...given('circlet-context', options.context),
         ...given('idempotency-key', options.idempotencyKey),
+        ...given('circlet-sequence', options.sequence?.toString()),
       },
       isWrite: true,
       // Without either it deletes what is there each time.

@@ -1,11 +1,9 @@
-import { randomUUID } from 'node:crypto';
 import type { Command } from 'commander';
 import { EXIT, type ExitCode } from '../exit-codes.ts';
 import { explaining, usageFailure } from '../failure.ts';
 import {
   type GlobalOptions,
   type QuorumOptions,
-  addIdempotencyOption,
   addQuorumOptions,
   addRetryOption,
   clientFrom,
@@ -15,11 +13,11 @@ import { onSignalSay } from '../signals.ts';
 import { sayError } from '../terminal.ts';
 import { checkedName } from './names.ts';
 import { patiently } from './patience.ts';
+import { addWriteNameOptions, repeatHintOf, type WriteNameOptions, writeNameOf } from './write-name.ts';
 import { writeWritten } from './written.ts';
 
-interface Options extends GlobalOptions, QuorumOptions {
+interface Options extends GlobalOptions, QuorumOptions, WriteNameOptions {
   readonly context?: string;
-  readonly idempotencyKey?: string;
   readonly retryFor: number;
 }
 
@@ -34,7 +32,7 @@ export function addDelete(program: Command): void {
     .argument('<bucket>')
     .argument('<key>')
     .option('--context <token>', 'delete exactly what this context has seen', parseHeaderText);
-  addIdempotencyOption(command);
+  addWriteNameOptions(command);
   addQuorumOptions(command);
   addRetryOption(command, '0s');
   command.action(async (bucket: string, key: string) => {
@@ -44,23 +42,25 @@ export function addDelete(program: Command): void {
 
 async function remove(bucket: string, key: string, options: Options): Promise<ExitCode> {
   const name = checkedName(bucket, key);
-  if (options.idempotencyKey !== undefined && options.context === undefined) {
+  if (typeof options.idempotencyKey === 'string' && options.context === undefined) {
     throw usageFailure(
       '--idempotency-key needs --context: a delete that may be repeated has to name what it deletes. Read the key first.',
     );
   }
   // One that names nothing deletes what is there each time.
-  const idempotencyKey = options.context === undefined ? undefined : (options.idempotencyKey ?? randomUUID());
+  const writeName = writeNameOf(
+    options.context === undefined ? { ...options, idempotencyKey: false } : options,
+  );
   const client = clientFrom(options);
   const repeatHint =
-    idempotencyKey === undefined
+    options.context === undefined
       ? 'Run it again: it deletes what is there then.'
-      : `Run it again with --idempotency-key ${idempotencyKey}: however often that is, it stays one delete.`;
+      : repeatHintOf(writeName, 'delete');
   onSignalSay(() => sayError(`interrupted. The delete may have happened, or appear later. ${repeatHint}`));
-  const attempt = async () => await client.delete(bucket, key, { context: options.context, idempotencyKey });
+  const attempt = async () => await client.delete(bucket, key, { context: options.context, ...writeName });
   try {
     const deleted = await explaining(`delete ${name}`, patiently(attempt, options.retryFor), repeatHint);
-    if (options.o === 'json') await writeWritten(bucket, key, deleted, idempotencyKey);
+    if (options.o === 'json') await writeWritten(bucket, key, deleted, writeName.idempotencyKey);
     return EXIT.ok;
   } finally {
     client.close();

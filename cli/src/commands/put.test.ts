@@ -126,6 +126,24 @@ test('an unknown outcome says so, and the command it offers makes it one write',
   expect([fake.puts().length, fake.writes]).toEqual([4, 2]);
 });
 
+test('--no-idempotency-key sends none, and a write whose outcome is unknown is not repeated', async () => {
+  fake.trick = () => ({
+    kind: 'doThenAnswer',
+    status: 504,
+    body: problemBody(504, 'timeout', { outcome: 'unknown' }),
+  });
+  const ran = await put(['b', 'k', 'v', '--no-idempotency-key', '--retry-for', '5s']);
+  expect([ran.code, fake.puts().map(({ headers }) => headers['idempotency-key'])]).toEqual([5, [undefined]]);
+  expect(ran.stderr).toContain('running it again is a second write');
+});
+
+test('--sequence is sent with the name of its writer, and refused without one', async () => {
+  expect((await put(['b', 'k', 'v', '--idempotency-key', 'job', '--sequence', '7'])).code).toBe(0);
+  const ran = await put(['b', 'k', 'v', '--sequence', '8']);
+  expect([ran.code, ran.stderr]).toEqual([2, expect.stringContaining('--sequence needs --idempotency-key')]);
+  expect(fake.puts()).toMatchObject([{ headers: { 'idempotency-key': 'job', 'circlet-sequence': '7' } }]);
+});
+
 test('Ctrl-C while the write is under way does not pretend that nothing happened', async () => {
   fake.trick = () => ({ kind: 'wait', until: new Promise(() => undefined) });
   const running = startCli(['put', '--url', fake.url, 'b', 'k', 'v']);

@@ -1,4 +1,3 @@
-import { randomUUID } from 'node:crypto';
 import type { Command } from 'commander';
 import type { PutOptions } from '../client/client.ts';
 import { CircletError } from '../client/errors.ts';
@@ -9,7 +8,6 @@ import { readValue } from '../input.ts';
 import {
   type GlobalOptions,
   type QuorumOptions,
-  addIdempotencyOption,
   addQuorumOptions,
   addRetryOption,
   clientFrom,
@@ -21,9 +19,16 @@ import { onSignalSay } from '../signals.ts';
 import { sayError } from '../terminal.ts';
 import { checkedName } from './names.ts';
 import { patiently } from './patience.ts';
+import {
+  addWriteNameOptions,
+  repeatHintOf,
+  type WriteName,
+  type WriteNameOptions,
+  writeNameOf,
+} from './write-name.ts';
 import { writeWritten } from './written.ts';
 
-interface Options extends GlobalOptions, QuorumOptions {
+interface Options extends GlobalOptions, QuorumOptions, WriteNameOptions {
   readonly file?: string;
   readonly contentType?: string;
   readonly meta?: Readonly<Record<string, string>>;
@@ -31,7 +36,6 @@ interface Options extends GlobalOptions, QuorumOptions {
   readonly ifAbsent?: boolean;
   readonly ifMatch?: string;
   readonly ttl?: number;
-  readonly idempotencyKey?: string;
   readonly retryFor: number;
 }
 
@@ -61,7 +65,7 @@ export function addPut(program: Command): void {
     )
     .option('--if-absent', 'only if a read finds no live value (a check, not a lock)')
     .option('--if-match <etag>', 'only if a read finds this ETag (a check, not a lock)', parseHeaderText);
-  addIdempotencyOption(command);
+  addWriteNameOptions(command);
   addQuorumOptions(command);
   addRetryOption(command, '0s');
   command.action(async (bucket: string, key: string, value: string | undefined) => {
@@ -79,17 +83,18 @@ async function put(
   if (options.ifAbsent === true && options.ifMatch !== undefined) {
     throw usageFailure('--if-absent and --if-match exclude each other. Give one.');
   }
-  if (options.ifMatch?.trim() === '*' && options.context === undefined) {
+  const writeName = writeNameOf(options);
+  const { idempotencyKey } = writeName;
+  if (options.ifMatch?.trim() === '*' && options.context === undefined && idempotencyKey !== undefined) {
     throw usageFailure(
       "--if-match '*' needs --context: a write that may be repeated has to name what it replaces. Read the key first.",
     );
   }
   const value = await valueOf(argument, options.file);
-  const idempotencyKey = options.idempotencyKey ?? randomUUID();
   const client = clientFrom(options);
-  const repeatHint = `Run it again with --idempotency-key ${idempotencyKey}: however often that is, it stays one write.`;
+  const repeatHint = repeatHintOf(writeName, 'write');
   onSignalSay(() => sayError(`interrupted. The write may have happened, or appear later. ${repeatHint}`));
-  const putOptions = putOptionsFrom(options, idempotencyKey);
+  const putOptions = putOptionsFrom(options, writeName);
   let doubt: CircletError | undefined;
   const attempt = async (): Promise<WriteResult> => {
     try {
@@ -100,6 +105,9 @@ async function put(
       if (error.code === 'precondition_failed' && doubt !== undefined) {
         throw explain(`write ${name}`, doubt, 'Read the key to find out.');
       }
+      // Without an idempotency key, another attempt could be a second write.
+      if (error.outcome === 'unknown' && idempotencyKey === undefined)
+        throw explain(`write ${name}`, error, repeatHint);
       if (error.outcome === 'unknown') doubt = error;
       throw error;
     }
@@ -113,11 +121,11 @@ async function put(
   }
 }
 
-function putOptionsFrom(options: Options, idempotencyKey: string): PutOptions {
+function putOptionsFrom(options: Options, writeName: WriteName): PutOptions {
   return {
     contentType: options.contentType,
     context: options.context,
-    idempotencyKey,
+    ...writeName,
     ifMatch: options.ifMatch,
     ttlSeconds: options.ttl,
     ...(options.meta === undefined ? {} : { meta: options.meta }),
