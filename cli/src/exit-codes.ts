@@ -22,7 +22,7 @@ Exit codes:
   3    get: no such key
   4    get: several concurrent values (siblings)
   5    no answer, no quorum or overloaded; a write's outcome may be unknown (the message says)
-  6    status: a node is down, or not ready
+  6    status: writes fail, or a node is down, not ready or has a full disk
   7    put: --if-absent or --if-match did not hold; nothing was written
   130  interrupted (SIGINT)
   143  terminated (SIGTERM)`;

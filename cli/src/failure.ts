@@ -93,6 +93,9 @@ const ADVICE: Readonly<Record<string, string>> = {
 
 function adviceOf(error: CircletError): string {
   const advised = error instanceof ProblemError && error.problem.detail !== undefined;
+  const reason = error instanceof ProblemError ? error.problem.reason : undefined;
+  // The detail names the cause, and neither a list of nodes nor a longer timeout helps with it.
+  if (reason !== undefined && /^(?:bus_|too_few_members|no_topology|disk_full)/.test(reason)) return '';
   return OPTIONS[error.code] ?? (advised ? '' : ADVICE[error.code]) ?? '';
 }
 

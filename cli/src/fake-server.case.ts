@@ -59,6 +59,7 @@ export class FakeServer {
   nodes: Record<string, unknown>[] = [node('storage-0', 'a'), node('storage-1', 'b'), node('storage-2', 'c')];
   reapedAt: string | null = null;
   reapingWaitsFor = 'nothing';
+  outage: { reason: string; detail: string } | undefined;
   readonly #keys = new Map<string, KeyState>();
   readonly #server: http.Server;
   #writes = 0;
@@ -317,6 +318,7 @@ export class FakeServer {
         limits: { valueBytes: VALUE_BYTES_MAX, keyBytes: 1024, bucketBytes: 128 },
         nodes: { up: 3, down: 0, joining: 0, leaving: 0 },
         reaping: { lastAt: this.reapedAt, waitsFor: this.reapingWaitsFor },
+        outage: this.outage,
         version: '0.1.0',
       });
     }

@@ -123,7 +123,7 @@ it('a pod whose subjects NATS refuses names the cluster id, stays down, and come
       },
     });
   }, 5_000);
-  expect(transport.isRefused).toBe(true);
+  expect(transport.fault).toBe('refused');
   expect(connected).not.toHaveBeenCalled();
   allow('shop');
   server.kill('SIGHUP');

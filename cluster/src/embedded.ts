@@ -116,7 +116,12 @@ export async function startEmbedded({
     notice: (noticed) => notice(coordinator, noticed),
   });
   const deadline = Date.now() + READY_WITHIN_MS;
-  const allReady = () => storage.every(({ readiness }) => readiness.ready) && isHealthy(api.health.ready());
+  const allReady = () => {
+    const report = api.health.ready();
+    return (
+      storage.every(({ readiness }) => readiness.ready) && isHealthy(report) && report.unusable === undefined
+    );
+  };
   while (!allReady()) {
     if (Date.now() > deadline)
       throw new Error(`the cluster was not ready in ${READY_WITHIN_MS / 1000} s: see the log above`);

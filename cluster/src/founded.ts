@@ -20,12 +20,12 @@ export async function foundedAt(port: number): Promise<Founded | undefined> {
 /** A pod that is frozen never answers. */
 const ANSWER_MS = 2_000;
 
-/** The body of a 2xx answer. Undefined for any other, and for none: callers poll pods that are starting or dead. */
-export async function jsonAt<T>(url: string): Promise<T | undefined> {
+/** The body of an answer with such a status. Undefined for any other, and for none: callers poll pods that are starting or dead. */
+export async function jsonAt<T>(url: string, status: 'ok' | 'any' = 'ok'): Promise<T | undefined> {
   try {
     const answer = await fetch(url, { signal: AbortSignal.timeout(ANSWER_MS) });
     const body = (await answer.json()) as T;
-    return answer.ok ? body : undefined;
+    return answer.ok || status === 'any' ? body : undefined;
   } catch {
     return undefined;
   }

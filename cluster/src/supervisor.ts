@@ -3,6 +3,7 @@ import { existsSync, mkdirSync, readFileSync, renameSync, writeFileSync } from '
 import { dirname, join, resolve } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { promisify } from 'node:util';
+import type { HealthReport } from '@circlet/otel/health-server.ts';
 import { newSecrets } from '@circlet/shared/adapters/secrets.ts';
 import { NODE_NAME } from '@circlet/shared/causality/dot.ts';
 import type { Role } from '@circlet/shared/machine.ts';
@@ -10,6 +11,7 @@ import { Child, type ChildSpec } from './child.ts';
 import { type Founded, foundedAt, jsonAt } from './founded.ts';
 import { freePorts } from './free-ports.ts';
 import {
+  type CoordinatorPlan,
   initialMembers,
   type Layout,
   natsUrls,
@@ -27,6 +29,8 @@ const ROOT = resolve(dirname(fileURLToPath(import.meta.url)), '../..');
 const CLUSTER_ID = 'local';
 const STOP_WITHIN_MS = 15_000;
 const READY_WITHIN_MS = 60_000;
+/** Coordinators ask a missing pod five times a second. One that is frozen or cut off does not hold up a start for longer. */
+const USABLE_WITHIN_MS = 2_000;
 const POLL_MS = 25;
 
 /** A command named a pod that is not there, or that is in the wrong state for it. */
@@ -60,6 +64,8 @@ export class Supervisor {
     this.configureNats(false);
     for (const name of this.specs.keys()) this.launch(name);
     await Promise.all([...this.specs.keys()].map((name) => this.ready(name)));
+    if (!(await this.usable(this.storageNames, READY_WITHIN_MS)))
+      throw new Error(`the coordinators did not reach every storage pod in ${READY_WITHIN_MS / 1000} s`);
     this.founded = await this.askCoordinators();
     this.writeClusterFile();
   }
@@ -70,6 +76,7 @@ export class Supervisor {
     if (this.isRunning(name)) throw new CommandRefused(`${name} is running already`);
     this.launch(name);
     await this.ready(name);
+    await this.usable(this.storageNames.includes(name) ? [name] : [], USABLE_WITHIN_MS);
     this.writeClusterFile();
   }
 
@@ -187,6 +194,28 @@ export class Supervisor {
         throw new Error(`${name} was not ready in ${READY_WITHIN_MS / 1000} s:\n${tail(child.spec.logFile)}`);
       await new Promise((wake) => setTimeout(wake, POLL_MS));
     }
+  }
+
+  private get storageNames(): readonly string[] {
+    return [...this.layout.storage, ...this.added].map(({ name }) => name);
+  }
+
+  /** A storage pod is ready a moment before the coordinators know. False when they do not all know of these in time. */
+  private async usable(names: readonly string[], withinMs: number): Promise<boolean> {
+    const deadline = Date.now() + withinMs;
+    const uses = async ({ name, metricsPort }: CoordinatorPlan) => {
+      if (!this.isRunning(name)) return true;
+      const url = `http://127.0.0.1:${metricsPort}/healthz/ready`;
+      const report = await jsonAt<HealthReport>(url, 'any');
+      return (
+        report !== undefined && !names.some((pod) => this.isRunning(pod) && report.unusable?.includes(pod))
+      );
+    };
+    while (names.length > 0 && !(await Promise.all(this.layout.coordinators.map(uses))).every(Boolean)) {
+      if (Date.now() > deadline) return false;
+      await new Promise((wake) => setTimeout(wake, POLL_MS));
+    }
+    return true;
   }
 
   /** A storage pod that is no member is never ready, and need only be alive. */

@@ -86,7 +86,12 @@ export class CoordinatorPod implements CoordinatorPort, AdminPort {
     this.responses = new ByteBudget(options.bytesMax);
     const build = () => new Coordinator({ ...options, clusterKey, responses: this.responses });
     this.machine = build();
-    this.cluster = clusterView(options.cluster, options.version, () => this.machine.membership);
+    this.cluster = clusterView(
+      options.cluster,
+      options.version,
+      () => this.machine.membership,
+      options.transport,
+    );
     this.host = new Host({
       identity,
       build: (boot) => {

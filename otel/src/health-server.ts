@@ -11,6 +11,8 @@ export interface HealthReport {
   readonly checks: Readonly<Record<string, string>>;
   /** Of a pod that is to go for good: how far it is. It serves meanwhile. */
   readonly draining?: string;
+  /** Of a coordinator: the members that it cannot send work to. It serves without them. */
+  readonly unusable?: readonly string[];
 }
 
 export interface Health {

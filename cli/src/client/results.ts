@@ -44,6 +44,8 @@ export interface ClusterInfo {
   readonly replicas: number;
   /** ISO 8601; undefined when there was no reap round yet. */
   readonly reaping: { readonly lastAt: string | undefined; readonly waitsFor: string | undefined };
+  /** What fails every write with the default quorum, if anything does. */
+  readonly outage?: { readonly reason: string; readonly detail: string };
   readonly version: string | undefined;
 }
 
@@ -54,6 +56,8 @@ export interface NodeInfo {
   readonly state: string;
   /** As the cluster says it, or `unready`: it answers, and serves nothing. */
   readonly status: string;
+  /** Present while it serves reads only. */
+  readonly diskFull?: true;
   readonly weight: number | undefined;
   readonly vnodes: number | undefined;
   readonly keys: number | undefined;
@@ -103,7 +107,9 @@ function fromBase64(encoded: string): Buffer {
 export function readCluster(answer: unknown): ClusterInfo {
   const fields = fieldsOf(answer, 'the answer');
   const reaping = partOf(fields, 'reaping');
+  const { outage } = fields;
   return {
+    ...(isFields(outage) && { outage: { reason: text(outage, 'reason'), detail: text(outage, 'detail') } }),
     clusterId: text(fields, 'clusterId'),
     epoch: amount(fields, 'epoch'),
     partitions: amount(fields, 'partitions'),
@@ -124,6 +130,7 @@ export function readNodes(answer: unknown): NodeInfo[] {
       state: text(fields, 'state'),
       status:
         fields['ready'] === false && fields['status'] === 'suspect' ? 'unready' : text(fields, 'status'),
+      ...(fields['diskFull'] === true && { diskFull: true as const }),
       weight: optionalAmount(fields, 'weight'),
       vnodes: optionalAmount(fields, 'vnodes'),
       keys: optionalAmount(fields, 'keys'),

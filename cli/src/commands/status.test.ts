@@ -143,3 +143,32 @@ test('colours are for terminals only, and FORCE_COLOR asks for them elsewhere', 
   const never = await runCli(['status', '--url', fake.url], { env: { NO_COLOR: '1' } });
   expect(never.stdout.includes('\u001b')).toBe(false);
 });
+
+test('status: a coordinator without NATS is reported as that, and its nodes as unknown rather than down', async () => {
+  fake.nodes = ['s0', 's1', 's2'].map((name) => node(name, 'a', { status: 'down' }));
+  fake.outage = { reason: 'bus_down', detail: 'No NATS.' };
+  const ran = await run('status');
+  expect([ran.code, ran.stderr]).toEqual([6, 'circlet: Writes fail (bus_down). No NATS.\n']);
+  expect(ran.stdout.toString().match(/^\?N /gm)).toHaveLength(3);
+  expect(ran.stdout.toString()).not.toContain('down');
+  expect(jsonOf(await run('status', '-o', 'json'))).toMatchObject({ cluster: { outage: fake.outage } });
+});
+
+test('status: exits with 6 when writes fail though every node is up', async () => {
+  fake.nodes = [node('s0', 'a')];
+  fake.outage = { reason: 'too_few_members', detail: 'One pod.' };
+  const ran = await run('status');
+  expect([ran.code, ran.stderr]).toEqual([6, 'circlet: Writes fail (too_few_members). One pod.\n']);
+});
+
+test('status: names a node whose disk is full and exits with 6', async () => {
+  fake.nodes = ['s0', 's1', 's2'].map((name) => node(name, 'a', name === 's1' ? { diskFull: true } : {}));
+  const ran = await run('status');
+  expect([ran.code, ran.stderr]).toEqual([6, expect.stringContaining('1 node is out of disk space: s1.')]);
+});
+
+test('status: warns of fewer nodes than replicas, and exits with 0 while default writes succeed', async () => {
+  fake.nodes = [node('s0', 'a'), node('s1', 'a')];
+  const ran = await run('status');
+  expect([ran.code, ran.stderr]).toEqual([0, expect.stringContaining('fewer nodes than its 3 replicas')]);
+});

@@ -14,9 +14,9 @@ export function addStatus(program: Command): void {
     .command('status')
     .summary('show the nodes of the cluster')
     .description(
-      'Show the nodes of the cluster. STATE is two letters: U up, W waiting to be ready, S suspect or D down, and ' +
+      'Show the nodes of the cluster. STATE is two letters: U up, W waiting to be ready, S suspect, D down or ? unknown, and ' +
         'N normal, J joining, L leaving or R refilling a lost disk. The last line tells what waits to be reaped, and for whom. ' +
-        'Ends with exit code 6 when a node is down or not ready.',
+        'Ends with exit code 6 when writes fail, or a node is down, not ready or has a full disk; standard error says why.',
     );
   command.action(async () => {
     process.exitCode = await showStatus(command.optsWithGlobals<GlobalOptions>());
@@ -26,38 +26,54 @@ export function addStatus(program: Command): void {
 async function showStatus(options: GlobalOptions): Promise<ExitCode> {
   const client = clientFrom(options);
   try {
-    const [cluster, nodes] = await explaining(
+    const [cluster, listed] = await explaining(
       'read the status',
       Promise.all([client.cluster(), client.nodes()]),
     );
+    // A coordinator without its bus takes every node for down, and knows nothing of any.
+    const isBlind = cluster.outage?.reason.startsWith('bus_') === true;
+    const nodes = isBlind ? listed.map((node) => ({ ...node, status: 'unknown' })) : listed;
     if (options.o === 'json') await writeJson(documentOf(cluster, nodes));
     else {
       const table = headerOf(cluster, nodes.length) + formatTable(columnsFor(nodes), nodes);
-      await writeData(table + reapLine(cluster, nodes, Date.now()));
+      await writeData(isBlind ? table : table + reapLine(cluster, nodes, Date.now()));
     }
-    const troubles = troublesOf(nodes);
+    const troubles = [...outageOf(cluster), ...(isBlind ? [] : troublesOf(nodes))];
     for (const line of troubles) sayWarning(line);
+    if (troubles.length === 0 && nodes.length < cluster.replicas)
+      sayWarning(`The cluster has fewer nodes than its ${cluster.replicas} replicas: w=all fails.`);
     return troubles.length === 0 ? EXIT.ok : EXIT.degraded;
   } finally {
     client.close();
   }
 }
 
-/** Why a node serves nothing, and what there is to know of it. */
+function outageOf({ outage }: ClusterInfo): string[] {
+  return outage === undefined
+    ? []
+    : [`Writes fail (${printable(outage.reason)}). ${printable(outage.detail)}`];
+}
+
+/** Why a node does not serve all that it should, and what there is to know of it. */
 const TROUBLES = [
-  { status: 'down', is: 'down', advice: '' },
+  { holds: ({ status }: NodeInfo) => status === 'down', is: 'down', advice: '' },
   {
-    status: 'unready',
+    holds: ({ status }: NodeInfo) => status === 'unready',
     is: 'up but not ready',
     advice:
       ' One that has not just started has a disk that the cluster does not know. A majority of the members takes a new disk ' +
       'in by itself; where so many are gone, restore the cluster (docs/operations/backup.md).',
   },
+  {
+    holds: ({ diskFull }: NodeInfo) => diskFull === true,
+    is: 'out of disk space',
+    advice: ' Reads go on; writes resume when the volume or its quota has room.',
+  },
 ];
 
 function troublesOf(nodes: readonly NodeInfo[]): string[] {
-  return TROUBLES.flatMap(({ status, is, advice }) => {
-    const names = nodes.filter((node) => node.status === status).map(({ name }) => printable(name));
+  return TROUBLES.flatMap(({ holds, is, advice }) => {
+    const names = nodes.filter(holds).map(({ name }) => printable(name));
     if (names.length === 0) return [];
     return [`${plural(names.length, 'node is', 'nodes are')} ${is}: ${names.join(', ')}.${advice}`];
   });
@@ -132,6 +148,7 @@ function documentOf(cluster: ClusterInfo, nodes: readonly NodeInfo[]): unknown {
       replicas: cluster.replicas,
       partitions: cluster.partitions,
       reaping: { lastAt: cluster.reaping.lastAt ?? null, waitsFor: cluster.reaping.waitsFor ?? null },
+      outage: cluster.outage ?? null,
       version: cluster.version ?? null,
     },
     nodes: nodes.map((node) => ({
@@ -141,6 +158,7 @@ function documentOf(cluster: ClusterInfo, nodes: readonly NodeInfo[]): unknown {
       zone: node.zone ?? null,
       state: node.state,
       status: node.status,
+      diskFull: node.diskFull === true,
       weight: node.weight ?? null,
       vnodes: node.vnodes ?? null,
       keys: node.keys ?? null,

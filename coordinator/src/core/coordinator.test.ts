@@ -620,6 +620,97 @@ describe('a node that the bus does not know any more', () => {
   });
 });
 
+describe('a coordinator that has just connected', () => {
+  function hearing(names: readonly string[], forMs: number): Rig {
+    const rig = new Rig();
+    rig.handle({ kind: 'bus', up: true });
+    rig.hear('a', { kind: 'topologyTold', document: encodeTopology(TOPOLOGY) });
+    for (let ms = 0; ms <= forMs; ms += 500) {
+      if (ms > 0) rig.pass(500);
+      for (const name of names) rig.pulse(name);
+    }
+    return rig;
+  }
+
+  it.each([
+    ['abcde', 0, true],
+    ['abcd', 1_500, false],
+    ['ab', 2_000, true],
+    ['a', 9_500, false],
+    ['a', 10_000, true],
+    ['', 20_000, false],
+  ])('and has heard the pods "%s" for %i ms is settled: %s', (names, forMs, isSettled) => {
+    expect(hearing(names.split(''), forMs).coordinator.membership.isSettled).toBe(isSettled);
+  });
+
+  it('stays settled when pods go away, and meets them anew after a reconnection', () => {
+    const rig = Rig.up();
+    rig.handle({ kind: 'undelivered', to: { role: 'storage', name: 'a' }, ids: [] });
+    rig.pass(300);
+    expect(rig.coordinator.membership.isSettled).toBe(true);
+    rig.pulse('a');
+    rig.handle({ kind: 'bus', up: false });
+    rig.pass(100);
+    rig.handle({ kind: 'bus', up: true });
+    expect(rig.coordinator.membership.isSettled).toBe(false);
+    for (const { name } of TOPOLOGY.members) rig.pulse(name);
+    expect(rig.coordinator.membership.isSettled).toBe(true);
+  });
+});
+
+describe('a pod that leaves a read with a short timeout unanswered', () => {
+  it.each([
+    ['is skipped while other pods answer', false, true, false],
+    ['is still used when the read was the coordinator’s own', true, true, true],
+    ['is still used when no other pod answers either, as in a pause of the bus', false, false, true],
+  ])('%s', (_, isOwn, isOtherHeard, isUsed) => {
+    const rig = Rig.up();
+    rig.pass(10);
+    rig.request({ ...get, isOwn, quorum: { ...QUORUM, timeoutMs: 1_000 } });
+    rig.pass(600);
+    if (isOtherHeard) rig.pulse('e');
+    expect(rig.coordinator.membership.isUsable('a')).toBe(isUsed);
+  });
+});
+
+it('a pod that answers from a new process is asked for its pulse at once', () => {
+  const rig = Rig.up();
+  rig.request(get);
+  rig.refuse('a', rig.lastTo('a', 'read').id, 'wrong_boot', { boot: 'boot-a2' });
+  expect(rig.to('a', 'echo')).toHaveLength(1);
+});
+
+describe('a request that was lost with a stalled NATS server', () => {
+  it('is sent again under a new id if it is a read, to the pod that was rerouted and no other', () => {
+    const rig = Rig.up();
+    const id = rig.request(get);
+    rig.hear('c', { kind: 'rerouted' });
+    expect(['a', 'b', 'c'].map((name) => new Set(rig.to(name, 'read').map((read) => read.id)).size)).toEqual([
+      1, 1, 2,
+    ]);
+    rig.absent('a');
+    rig.absent('c');
+    expect(rig.answers.get(id)).toMatchObject({ kind: 'read' });
+  });
+
+  it('is sent again if it is a merge, and the answer to that acknowledges the write', () => {
+    const rig = Rig.up();
+    const id = rig.request(put);
+    rig.led('a');
+    rig.handle({ kind: 'rerouted' });
+    expect([rig.to('b', 'merge').length, rig.to('c', 'merge').length]).toEqual([2, 2]);
+    rig.hear('b', { kind: 'merged', id: rig.lastTo('b', 'merge').id });
+    expect(rig.answers.get(id)).toMatchObject({ kind: 'written' });
+  });
+
+  it('is not sent again if it is a lead (rule 14)', () => {
+    const rig = Rig.up();
+    rig.request(put);
+    rig.handle({ kind: 'rerouted' });
+    expect(rig.to('a', 'lead')).toHaveLength(1);
+  });
+});
+
 describe('a write that reads first and is sent again, because the reply to it was lost', () => {
   const keyed = { ...put, write: { ...put.write, keyed: true } };
   const absent = { ...keyed, condition: { kind: 'absent' as const } };

@@ -123,8 +123,10 @@ export class Coordinator implements Machine<CoordinatorEvent, CoordinatorEffect>
         this.undelivered(event.to, event.ids);
         break;
       case 'bus':
-        this.membership.isConnected = event.up;
-        if (event.up) this.membership.echoAll();
+        this.membership.connected(event.up);
+        break;
+      case 'rerouted':
+        this.operations.askAgain(undefined);
         break;
       case 'stop':
         break;
@@ -135,8 +137,7 @@ export class Coordinator implements Machine<CoordinatorEvent, CoordinatorEffect>
   private receive(from: FrameHeader, message: Message): void {
     if (from.role !== 'storage') return;
     const { membership, operations } = this;
-    const view = membership.ring?.member(from.name) === undefined ? undefined : membership.node(from.name);
-    view?.heard(from.boot, this.turn.nowMs);
+    const view = membership.heard(from, message.kind === 'echoed');
     try {
       switch (message.kind) {
         case 'led':
@@ -161,6 +162,9 @@ export class Coordinator implements Machine<CoordinatorEvent, CoordinatorEffect>
           break;
         case 'echoed':
           if (view !== undefined) membership.echoed(from, view, message);
+          break;
+        case 'rerouted':
+          operations.askAgain(from.name);
           break;
         case 'topologyTold':
           if (!membership.told(from, message.document)) break;

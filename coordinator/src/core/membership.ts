@@ -8,6 +8,7 @@ import { Census } from '@circlet/shared/ring/census.ts';
 import { type PreferenceList, PreferenceLists } from '@circlet/shared/ring/preference-list.ts';
 import { decodeTopology, type Member, Ring, type Topology } from '@circlet/shared/ring/topology.ts';
 import { NodeView } from './node-view.ts';
+import { Settling } from './settling.ts';
 import type { Turn } from './turn.ts';
 
 /**
@@ -24,6 +25,10 @@ export class Membership {
   private readonly clusterKey: SipKey;
   private readonly nodes = new Map<string, NodeView>();
   private lists: PreferenceLists | undefined;
+  /** When any member was last heard. */
+  private readonly bus = { heardMs: Number.NEGATIVE_INFINITY };
+  private settling = new Settling();
+  private connectedMs = Number.NEGATIVE_INFINITY;
   private readonly census = new Census();
   /** When all storage pods were last asked for their topology. */
   private askedAllMs = Number.NEGATIVE_INFINITY;
@@ -41,7 +46,7 @@ export class Membership {
   node(name: string): NodeView {
     let view = this.nodes.get(name);
     if (view === undefined) {
-      view = new NodeView(name);
+      view = new NodeView(name, this.bus);
       this.nodes.set(name, view);
     }
     return view;
@@ -79,7 +84,31 @@ export class Membership {
     return this.ring?.topology.members.filter(canPropose).map(({ name }) => name);
   }
 
+  /** See {@link Settling}. */
+  get isSettled(): boolean {
+    return this.settling.isSettled;
+  }
+
   // ---- pulse ----
+
+  connected(isUp: boolean): void {
+    this.isConnected = isUp;
+    this.connectedMs = this.turn.nowMs;
+    this.settling = new Settling();
+    if (isUp) this.echoAll();
+  }
+
+  /** Of every message from a storage pod. Undefined when that is no member. */
+  heard({ name, boot }: FrameHeader, isEcho: boolean): NodeView | undefined {
+    if (this.ring?.member(name) === undefined) return undefined;
+    const view = this.node(name);
+    const isRestarted = view.boot !== undefined && view.boot !== boot;
+    this.bus.heardMs = this.turn.nowMs;
+    view.heard(boot, this.turn.nowMs);
+    // It is of no use until its new process has answered an echo.
+    if (isRestarted && !isEcho) this.echo(view);
+    return view;
+  }
 
   echoAll(): void {
     const { turn, ring } = this;
@@ -88,23 +117,36 @@ export class Membership {
       turn.send(EVERY_STORAGE, { kind: 'topologyAsk' });
     }
     if (ring === undefined) return;
-    for (const { name } of ring.topology.members) {
-      const view = this.node(name);
-      if (!view.echoDue(turn.nowMs)) continue;
-      view.echoSentMs = turn.nowMs;
-      // A pod is asked to read only after it has answered an echo, so it knows the allowance by then.
-      turn.send(
-        { role: 'storage', name },
-        { kind: 'allowance', readId: undefined, bytes: this.smallBytesMax },
-      );
-      turn.send({ role: 'storage', name }, { kind: 'echo', id: 0, sentMs: Math.floor(turn.nowMs) });
-    }
+    const views = ring.topology.members.map(({ name }) => this.node(name));
+    // The answer of any other pod ends the doubt.
+    const isInDoubt = views.some((view) => view.isInDoubt);
+    for (const view of views) if (isInDoubt || view.echoDue(turn.nowMs)) this.echo(view);
+    this.settle();
+  }
+
+  private echo(view: NodeView): void {
+    const { turn } = this;
+    const { name } = view;
+    view.echoSentMs = turn.nowMs;
+    // A pod is asked to read only after it has answered an echo, so it knows the allowance by then.
+    turn.send({ role: 'storage', name }, { kind: 'allowance', readId: undefined, bytes: this.smallBytesMax });
+    turn.send({ role: 'storage', name }, { kind: 'echo', id: 0, sentMs: Math.floor(turn.nowMs) });
+  }
+
+  private settle(): void {
+    if (this.isSettled || this.ring === undefined) return;
+    const { members, replicas } = this.ring.topology;
+    const met = members.filter(
+      ({ name }) => this.isUsable(name) && this.node(name).heardMs >= this.connectedMs,
+    );
+    this.settling.observe(met.length, members.length, replicas, this.turn.nowMs);
   }
 
   echoed(from: FrameHeader, view: NodeView, message: MessageOf<'echoed'>): void {
     const { ring: ours, turn } = this;
     if (message.sentMs > turn.nowMs) return;
     if (view.echoed(message, turn.nowMs)) turn.notify('alarm', 'clock_jump', { node: from.name });
+    this.settle();
     if (from.topology === ours?.digest) {
       // Only a disk that its topology names is ready.
       if (message.ready) this.census.heard(from.name, ours.topology.incarnation, ours.digest, turn.nowMs);

@@ -108,6 +108,12 @@ describe('a node', () => {
     expect([view.echoDue(1_100), view.echoDue(1_200)]).toEqual([false, true]);
   });
 
+  it('is asked for its pulse again after 200 ms when the last echo was not answered', () => {
+    const view = heard(1_000);
+    view.echoSentMs = 2_000;
+    expect([view.echoDue(2_100), view.echoDue(2_200)]).toEqual([false, true]);
+  });
+
   it('tells when its clock jumped', () => {
     const view = heard(1_000);
     expect(answer(view, 2_000)).toBe(false);

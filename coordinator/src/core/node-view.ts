@@ -25,9 +25,12 @@ export class NodeView {
   private silent = false;
   /** When the first of the requests was sent that were given up since it was heard. */
   private unansweredMs = Number.POSITIVE_INFINITY;
+  private readonly bus: { readonly heardMs: number };
 
-  constructor(name: string) {
+  /** `bus`: when any storage pod was last heard. */
+  constructor(name: string, bus = { heardMs: Number.POSITIVE_INFINITY }) {
     this.name = name;
+    this.bus = bus;
   }
 
   get address(): Address {
@@ -42,11 +45,16 @@ export class NodeView {
   isReachable(nowMs: number): boolean {
     return (
       !this.missing &&
-      !this.silent &&
+      (!this.silent || this.isInDoubt) &&
       this.boot !== undefined &&
       this.clock.best !== undefined &&
       nowMs - this.heardMs < SILENCE_MS
     );
+  }
+
+  /** It left a request unanswered, and no other pod was heard since: the bus may have paused, and then no pod is a better choice. */
+  get isInDoubt(): boolean {
+    return Number.isFinite(this.unansweredMs) && this.bus.heardMs < this.unansweredMs + UNANSWERED_MS / 2;
   }
 
   isWritable(nowMs: number): boolean {
@@ -132,7 +140,7 @@ export class NodeView {
   }
 
   echoDue(nowMs: number): boolean {
-    const every = this.isReachable(nowMs) && this.pulse?.ready === true ? ECHO_MS : ECHO_RETRY_MS;
+    const every = this.isUsable(nowMs) && this.heardMs >= this.echoSentMs ? ECHO_MS : ECHO_RETRY_MS;
     return nowMs - this.echoSentMs >= every - 1;
   }
 }
@@ -142,7 +150,7 @@ export type WhyNot = 'missing' | 'silent' | 'not_ready' | 'read_only';
 
 /** The pulse of the cluster: cheap enough to be idle, quick enough that a hung pod is noticed within three. */
 const ECHO_MS = 1_000;
-/** A pod that is missing is asked more often, so that it serves again soon after it is back. */
+/** A pod that is missing, or has not answered the last echo, is asked more often, so that it serves again soon after it is back. */
 export const ECHO_RETRY_MS = 200;
 const SILENCE_MS = 2_500;
 /** A quarter of the shortest timeout that programs use; round trips in one region take a few milliseconds. */

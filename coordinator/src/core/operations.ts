@@ -15,6 +15,8 @@ import type { Turn } from './turn.ts';
 /** A question that was asked and not answered. */
 interface Outstanding extends Asked {
   readonly operation: Operation;
+  /** The id that its operation knows it by: its own, or that of the lost question whose place it takes. */
+  readonly knownAs: number;
   /** It was refused for a clock or boot that we had wrong, and asked again with the right one. */
   readonly again: boolean;
   /** Whose first part of an answer has come. */
@@ -145,6 +147,7 @@ export class Operations implements Desk {
     deadlineMs: number,
     again: boolean,
     id = this.turn.nextId(),
+    knownAs = id,
   ): number {
     const view = this.node(node);
     const sentMs = this.nowMs;
@@ -156,6 +159,7 @@ export class Operations implements Desk {
       deadlineMs,
       sentMs,
       again,
+      knownAs,
       life: undefined,
       heardMs: undefined,
       outcome: undefined,
@@ -185,7 +189,7 @@ export class Operations implements Desk {
     const view = this.node(from.name);
     const { kind } = asked.question;
     if (kind !== 'list') (kind === 'read' ? view.reads : view.writes).add(this.nowMs - asked.sentMs);
-    asked.operation.replied(this, from.name, message.id, message);
+    asked.operation.replied(this, from.name, asked.knownAs, message);
   }
 
   refused(from: FrameHeader, { id, reason, monoMs }: MessageOf<'refused'>): void {
@@ -194,22 +198,22 @@ export class Operations implements Desk {
     this.over(asked, reason);
     this.turn.notify('debug', 'request_refused', { reason, from: from.name });
     // Whatever comes of asking again: the life that was meant may have done it before it ended.
-    if (reason === 'wrong_boot') asked.operation.mayBeDone(id);
+    if (reason === 'wrong_boot') asked.operation.mayBeDone(asked.knownAs);
     const isOurView = reason === 'wrong_boot' || reason === 'expired';
     if (isOurView && !asked.again && this.nowMs < asked.deadlineMs) {
       // Its clock or its life is not what we thought; its answer says what they are (protocol.md, rule 15).
       if (this.node(from.name).clock.add(asked.sentMs, monoMs, this.nowMs))
         this.turn.notify('alarm', 'clock_jump', { node: from.name });
-      this.send(asked.operation, asked.node, asked.question, asked.deadlineMs, true, id);
+      this.send(asked.operation, asked.node, asked.question, asked.deadlineMs, true, id, asked.knownAs);
       return;
     }
     if (reason === 'wrong_epoch' && from.epoch < this.ring.topology.epoch && !asked.again) {
       // Epochs follow each other without anybody's doing, and some hear of one later: it does now, and then of this.
       this.membership.tell(from);
-      this.send(asked.operation, asked.node, asked.question, asked.deadlineMs, true, id);
+      this.send(asked.operation, asked.node, asked.question, asked.deadlineMs, true, id, asked.knownAs);
       return;
     }
-    asked.operation.setBack(this, from.name, id, reason);
+    asked.operation.setBack(this, from.name, asked.knownAs, reason);
   }
 
   /** A lead knows a higher sequence number of the writer. */
@@ -229,9 +233,24 @@ export class Operations implements Desk {
       const asked = this.outstanding.get(id);
       if (asked === undefined) continue;
       this.over(asked, 'unreachable');
-      asked.operation.setBack(this, node, id, 'unreachable');
+      asked.operation.setBack(this, node, asked.knownAs, 'unreachable');
     }
     if (isNews) this.gone(node);
+  }
+
+  /**
+   * Frames to and from this pod, or all pods, were lost with a stalled NATS server. Reads and merges can be done twice, so those
+   * that are still open are sent again. A lead cannot (rule 14): its write goes on to the next one when it has waited long enough.
+   */
+  askAgain(name: string | undefined): void {
+    for (const { id, knownAs, operation, node, question, deadlineMs } of this.outstanding.values()) {
+      if (node !== (name ?? node) || (question.kind !== 'read' && question.kind !== 'merge')) continue;
+      if (this.nowMs >= deadlineMs || this.underWay.get(operation.id) === undefined) continue;
+      this.count('request_repeated');
+      // Under a new id: if the first answer comes after all, its parts must not mix with those of the second (rule 3).
+      this.outstanding.delete(id);
+      this.send(operation, node, question, deadlineMs, false, this.turn.nextId(), knownAs);
+    }
   }
 
   private over(asked: Outstanding, outcome: Reply | Setback): void {

@@ -38,6 +38,8 @@ export interface ReadOptions {
   readonly atMs: number;
   readonly atLeast: Context | undefined;
   readonly deadlineMs: number;
+  /** The coordinator's own, with a short timeout of its own choice: giving up on a pod says nothing about it to clients. */
+  readonly isOwn?: boolean | undefined;
   readonly tracedFor?: number | undefined;
   readonly allowance?: number | undefined;
   readonly done: (desk: Desk, result: ReadResult) => void;
@@ -228,7 +230,7 @@ export class ReadOperation implements Operation {
     contact.failed = true;
     contact.late += contact.open;
     contact.open = 0;
-    desk.node(contact.node).unanswered(contact.askedMs, desk.nowMs);
+    if (this.options.isOwn !== true) desk.node(contact.node).unanswered(contact.askedMs, desk.nowMs);
     desk.count('read_unanswered');
     this.standIn(desk);
     this.askAgain(desk, contact);

@@ -254,6 +254,7 @@ export class Requests {
       atMs: request.kind === 'get' ? request.atMs : request.write.writtenAtMs,
       atLeast,
       deadlineMs,
+      isOwn: request.isOwn,
       tracedFor: isAnswered ? undefined : tracedFor(request),
       // With room to grow, or a read of a key that is being written might never catch up with it.
       allowance: bytes === undefined ? undefined : 2 * bytes,

@@ -1,4 +1,5 @@
 import * as z from 'zod';
+import { OUTAGE_REASONS } from './outage.ts';
 
 /** The JSON of `/v1/cluster` and below. Figures that a coordinator does not have are null, not zero. */
 export const liveness = z.enum(['alive', 'suspect', 'down']);
@@ -24,6 +25,12 @@ export const clusterSchema = z
         .enum(['nothing', 'change'])
         .describe('`change`: none begins while members or their weights are being changed.'),
     }),
+    outage: z
+      .object({ reason: z.enum(OUTAGE_REASONS), detail: z.string() })
+      .optional()
+      .describe(
+        'What fails every write with the default quorum through this coordinator. Absent when nothing does.',
+      ),
     version: z.string().describe('Of the coordinator that answers.'),
   })
   .meta({ id: 'Cluster' });
@@ -43,6 +50,10 @@ export const nodesSchema = z
           .describe(
             'False when it answers and can serve nothing: it has just started, or has a disk that the topology does not name. It is `suspect` then.',
           ),
+        diskFull: z
+          .literal(true)
+          .optional()
+          .describe('Present while its disk is full: it serves reads only.'),
         weight: z.int().describe('How much it is to have beside the others.'),
         vnodes: z.int(),
         keys: z.int().nullable(),

@@ -1,3 +1,4 @@
+import type { Transport } from '@circlet/shared/host/ports.ts';
 import type { Membership } from '../core/membership.ts';
 import type { ClusterView } from './port.ts';
 
@@ -5,7 +6,12 @@ import type { ClusterView } from './port.ts';
 const REPLICAS_UNKNOWN = 3;
 
 /** The cluster as a coordinator's machine sees it at each moment; the machine may be another one by then. */
-export function clusterView(clusterId: string, version: string, membership: () => Membership): ClusterView {
+export function clusterView(
+  clusterId: string,
+  version: string,
+  membership: () => Membership,
+  bus: Pick<Transport, 'fault'> = {},
+): ClusterView {
   return {
     clusterId,
     version,
@@ -17,6 +23,12 @@ export function clusterView(clusterId: string, version: string, membership: () =
     },
     get connected() {
       return membership().isConnected;
+    },
+    get busFault() {
+      return bus.fault;
+    },
+    get isSettled() {
+      return membership().isSettled;
     },
     node: (name) => membership().seen(name),
     preferences: (vnode) => membership().preferences(vnode),

@@ -7,6 +7,7 @@ import type { clusterSchema, locationSchema, nodesSchema, ringSchema } from './c
 import { timeOf } from './http-date.ts';
 import { bucketOf, keyInPath } from './key-path.ts';
 import { livenessOf, nodeFigures } from './node-figures.ts';
+import { writeOutage } from './outage.ts';
 import type { ClusterView } from './port.ts';
 import { NOT_READY, Refused } from './problems.ts';
 import { FRESH, freshReply, type Reply } from './reply.ts';
@@ -44,6 +45,7 @@ export class Cluster {
         leaving: members.filter(({ state }) => state === 'leaving').length,
       },
       reaping: { lastAt: timeOf(reaped?.atMs), waitsFor: ring.isMoving ? 'change' : 'nothing' },
+      outage: writeOutage(view),
       version: view.version,
     } satisfies z.infer<typeof clusterSchema>);
   }

@@ -16,6 +16,15 @@ describe('ready', () => {
   it.each<[string, (test: TestApp) => void, string]>([
     ['no topology is known', ({ port }) => void (port.cluster.ring = undefined), 'topology'],
     ['the bus is gone', ({ port }) => void (port.cluster.connected = false), 'bus'],
+    [
+      'NATS refuses what it publishes',
+      ({ port }) => {
+        port.cluster.busFault = 'refused';
+        port.cluster.status.clear();
+      },
+      'bus',
+    ],
+    ['it still waits for some storage pods', ({ port }) => void (port.cluster.isSettled = false), 'storage'],
     ['no storage pod is reached', ({ port }) => port.cluster.status.clear(), 'storage'],
     [
       'no storage pod that is reached is ready itself',

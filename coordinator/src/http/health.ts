@@ -36,15 +36,21 @@ export class Health implements PodHealth {
   }
 
   ready(): HealthReport {
-    const { ring, connected } = this.view;
-    const usable = ring?.topology.members.some(({ name }) => this.isUsable(name)) ?? false;
+    const { ring, connected, busFault, isSettled } = this.view;
+    const members = ring?.topology.members.map(({ name }) => name) ?? [];
+    const unusable = members.filter((name) => !this.isUsable(name));
+    const isAnyUsable = unusable.length < members.length;
+    const isRefused = busFault === 'refused' && !(connected && isAnyUsable);
+    const bus = connected ? OK : 'not connected to NATS';
+    const storage = isSettled ? OK : 'waiting for the other storage pods';
     return {
       checks: {
         topology: ring === undefined ? NO_TOPOLOGY : OK,
-        bus: connected ? OK : 'not connected to NATS',
-        storage: usable ? OK : 'no storage pod can be used',
+        bus: isRefused ? 'refused by NATS: see the log' : bus,
+        storage: isAnyUsable ? storage : 'no storage pod can be used',
         draining: this.draining() ? 'shutting down' : OK,
       },
+      ...(unusable.length > 0 && { unusable }),
     };
   }
 

@@ -19,6 +19,7 @@ import {
 } from '@circlet/shared/causality/key-state.ts';
 import { latin1 } from '@circlet/shared/codec/bytes.ts';
 import { sipKey } from '@circlet/shared/hash/siphash.ts';
+import type { BusFault } from '@circlet/shared/host/ports.ts';
 import type { Echoed } from '@circlet/shared/protocol/echo.ts';
 import { behind } from '@circlet/shared/protocol/listing.ts';
 import { PreferenceLists } from '@circlet/shared/ring/preference-list.ts';
@@ -199,6 +200,8 @@ export class MemoryCluster {
   readonly replicas = 3;
   ring: Ring | undefined = new Ring(TOPOLOGY, CLUSTER_KEY);
   connected = true;
+  busFault: BusFault | undefined;
+  isSettled = true;
   readonly status = new Map<string, NodeStatus>(
     NODES.map((name) => [name, { reachable: true, pulse: pulse({}) }]),
   );

@@ -22,6 +22,7 @@ export function nodeFigures(view: ClusterView, ring: Ring): NodeFigures[] {
       status: livenessOf(view, ring, name),
       // What it said before it was gone is over.
       ready: reachable ? (pulse?.ready ?? null) : null,
+      ...(reachable && pulse?.writable === false && { diskFull: true as const }),
       weight,
       vnodes: vnodes[index] ?? 0,
       keys: pulse?.keys ?? null,

@@ -1,3 +1,4 @@
+import type { BusFault } from '@circlet/shared/host/ports.ts';
 import type { Echoed } from '@circlet/shared/protocol/echo.ts';
 import type { PreferenceList } from '@circlet/shared/ring/preference-list.ts';
 import type { Ring, TopologyDigest } from '@circlet/shared/ring/topology.ts';
@@ -49,6 +50,9 @@ export interface ClusterView {
   readonly ring: Ring | undefined;
   /** Whether the bus is there. */
   readonly connected: boolean;
+  readonly busFault: BusFault | undefined;
+  /** Since it connected, it has met all storage pods or waited long enough for the rest. */
+  readonly isSettled: boolean;
   node(name: string): NodeStatus;
   preferences(vnode: number): PreferenceList;
 }

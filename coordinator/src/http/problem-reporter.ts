@@ -1,5 +1,7 @@
 import type { Notice } from '@circlet/shared/machine.ts';
 import type { Call } from './call.ts';
+import { withCause } from './outage.ts';
+import type { ClusterView } from './port.ts';
 import { type Problem, type ProblemBody, problemBody, problemReply, statusOf } from './problems.ts';
 import type { HeaderFields, Reply } from './reply.ts';
 
@@ -9,6 +11,8 @@ import type { HeaderFields, Reply } from './reply.ts';
  */
 export interface ProblemReporterOptions {
   readonly log: (notice: Notice) => void;
+  /** Asked for the cause when replicas were missing. */
+  readonly port: { readonly cluster: ClusterView };
 }
 
 export class ProblemReporter {
@@ -18,7 +22,8 @@ export class ProblemReporter {
     this.options = options;
   }
 
-  reply(call: Call, route: string, problem: Problem, headers?: HeaderFields): Reply {
+  reply(call: Call, route: string, met: Problem, headers?: HeaderFields): Reply {
+    const problem = withCause(met, this.options.port.cluster);
     const { traceId } = call;
     const { code, reason } = problem;
     const fields = { code, status: statusOf(problem), route, method: call.method, traceId };
@@ -39,7 +44,7 @@ export class ProblemReporter {
     const level =
       problems.map(levelOf).toSorted((a, b) => SEVERITY.indexOf(b) - SEVERITY.indexOf(a))[0] ?? 'info';
     this.options.log({ level, event: 'http_batch_problems', fields: { ...counts, traceId } });
-    return problems.map((problem) => problemBody(problem, traceId));
+    return problems.map((problem) => problemBody(withCause(problem, this.options.port.cluster), traceId));
   }
 
   /** Something that must not happen did. The stack goes here, and nowhere else. */

@@ -1,6 +1,6 @@
 import { setTimeout as delay } from 'node:timers/promises';
 import { must } from '../assert.ts';
-import type { Transport, TransportListener } from '../host/ports.ts';
+import type { BusFault, Transport, TransportListener } from '../host/ports.ts';
 import { checkOptions, dial, DIAL_MS, type Dialled, fromRandom, type NatsOptions } from './nats-dial.ts';
 import { Link } from './nats-link.ts';
 
@@ -62,8 +62,9 @@ class Connected implements NatsTransport {
     this.payloadBytesMax = first.connection.info?.max_payload ?? 0;
   }
 
-  get isRefused(): boolean {
-    return performance.now() - this.refusedMs < REFUSED_MS;
+  get fault(): BusFault | undefined {
+    if (performance.now() - this.refusedMs < REFUSED_MS) return 'refused';
+    return this.current?.trouble === 'stalled' ? 'stalled' : undefined;
   }
 
   listen(listener: TransportListener): void {
@@ -156,6 +157,7 @@ class Connected implements NatsTransport {
     }
     const fields = { reason: before.trouble ?? 'stalled' };
     this.options.notice?.({ level: 'info', event: 'nats_server_changed', fields });
+    if (fields.reason === 'stalled') listener.rerouted?.();
     setTimeout(() => void before.leave(), OVERLAP_MS).unref();
   }
 

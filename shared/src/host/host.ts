@@ -28,6 +28,8 @@ export type HostEvent<Timer> =
   /** The bus found no subscriber for messages with these ids. */
   | { readonly kind: 'undelivered'; readonly to: Address; readonly ids: readonly number[] }
   | { readonly kind: 'bus'; readonly up: boolean }
+  /** The pod has left a stalled server of the bus, and frames were lost with that. */
+  | { readonly kind: 'rerouted' }
   /** The last event of a clean stop: what it writes is committed, what it sends may go nowhere. */
   | { readonly kind: 'stop' };
 
@@ -96,6 +98,7 @@ export class Host<Event, Timer, Answer> {
     options.transport.listen({
       frame: (bytes, conversation) => this.receive(bytes, conversation),
       undelivered: (token) => this.undelivered(token),
+      rerouted: () => this.deliver({ kind: 'rerouted' }),
       connected: (up) => {
         this.busUp = up;
         this.deliver({ kind: 'bus', up });

@@ -13,12 +13,15 @@ export interface Scheduler {
   alarm(ms: number, run: () => void): void;
 }
 
+/** `refused`: the bus has just refused the pod's credentials, or one of its subjects. `stalled`: the pod's server is silent. */
+export type BusFault = 'refused' | 'stalled';
+
 /** A bus that carries frames at most once, in order for each pair, or not at all. */
 export interface Transport {
   /** Largest frame that the bus takes, bytes. */
   readonly payloadBytesMax: number;
-  /** The bus has just refused this pod's credentials, or a subject that it needs. */
-  readonly isRefused?: boolean;
+  /** For error messages and health; machines go by `connected` alone. */
+  readonly fault?: BusFault | undefined;
   listen(listener: TransportListener): void;
   /** `token` comes back through `undelivered` if the bus knows that nobody listens. */
   send(subject: string, frame: Uint8Array, token: number): void;
@@ -31,6 +34,8 @@ export interface TransportListener {
   undelivered(token: number): void;
   /** Whether the connection to the bus stands. What is sent while it does not is lost without a word. */
   connected(up: boolean): void;
+  /** The pod has left a stalled server for another, and was never down. Frames to and from it were lost meanwhile. */
+  rerouted?(): void;
 }
 
 /** The store's transaction around one turn. */

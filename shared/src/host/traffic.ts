@@ -36,6 +36,7 @@ const NAMES: Readonly<Record<MessageKind, TrafficName>> = {
   oversize: 'requests',
   echo: 'membership',
   echoed: 'membership',
+  rerouted: 'membership',
   swim: 'membership',
   topologyAsk: 'membership',
   topologyTold: 'membership',

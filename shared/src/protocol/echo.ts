@@ -48,5 +48,8 @@ export const echoed = struct({
   reaping: reapReady,
 });
 
+/** A storage pod tells its coordinators that it has left a stalled NATS server: what they asked lately may be lost. */
+export const rerouted = struct({});
+
 export type Echo = Infer<typeof echo>;
 export type Echoed = Infer<typeof echoed>;

@@ -12,7 +12,7 @@ import {
 import { backupAsk } from './backup.ts';
 import { candidate, changeAsk, changeTold, moved } from './change.ts';
 import { foundingCall, foundingAnswer, topologyAsk, topologyTold } from './cluster.ts';
-import { echo, echoed } from './echo.ts';
+import { echo, echoed, rerouted } from './echo.ts';
 import { hintAck, hintOffer, hintPage, hintPull, hintRefused } from './hint.ts';
 import { list, listed } from './listing.ts';
 import { lossAsk, lossTold } from './loss.ts';
@@ -78,6 +78,7 @@ const schemas = {
   reapBusy: [49, reapBusy],
   allowance: [52, allowance],
   oversize: [53, oversize],
+  rerouted: [54, rerouted],
 } as const satisfies Record<string, readonly [number, Schema<unknown>]>;
 
 type Schemas = typeof schemas;

@@ -289,6 +289,7 @@ export function kindsOf(of: Ingredients): Kinds {
       bytes: of.number,
     }),
     oversize: fc.record({ kind: fc.constant('oversize'), id, bytes: of.number }),
+    rerouted: fc.record({ kind: fc.constant('rerouted') }),
     backupAsk: fc.record({ kind: fc.constant('backupAsk') }),
     changeAsk: fc.record({
       kind: fc.constant('changeAsk'),

@@ -164,7 +164,7 @@ describe('the wire protocol', () => {
       topologyLayout,
     ];
     expect(sha256(...layouts), WHAT_TO_DO).toBe(
-      'f1811e90f12f0c991efedbc1806b12a4d24fd5ec6131ba2b1b78d1bf4c70e875',
+      '2f9145c10773bd662f0df32d7a52485a988415a9a758e52bced6d2843cf8e8bc',
     );
   });
 
@@ -263,6 +263,7 @@ describe('message tags', () => {
       '49 reapBusy',
       '52 allowance',
       '53 oversize',
+      '54 rerouted',
     ]);
   });
 });

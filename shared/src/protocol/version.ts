@@ -16,6 +16,6 @@
  *    refuse every frame of it
  * 6  the topology says when all copies of a vnode were lost, and a lead how long a write lives that it has (led.ttlSeconds); answers say of all
  *    siblings whether they are sole. Pods of version 5 refuse every frame of it, and their stores are not read
- *    Added since, and skipped by who does not know them: traced, volunteer, sequencePassed, reapBusy, allowance, oversize
+ *    Added since, and skipped by who does not know them: traced, volunteer, sequencePassed, reapBusy, allowance, oversize, rerouted
  */
 export const PROTOCOL_VERSION = 6;

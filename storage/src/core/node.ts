@@ -20,6 +20,7 @@ import {
 } from './effects.ts';
 import type { Backups } from './backup/backups.ts';
 import { Bootstrap, type BootstrapOptions } from './bootstrap.ts';
+import { Coordinators } from './coordinators.ts';
 import { Gossip } from './gossip.ts';
 import { HintExchange, isHintMessage } from './hint-exchange.ts';
 import { HintLedger } from './hint-ledger.ts';
@@ -77,6 +78,7 @@ export class StorageNode implements Machine<StorageEvent, StorageEffect>, Turn {
   private changes = 0;
   private readonly options: NodeOptions;
   private readonly store: Store;
+  private readonly coordinators = new Coordinators();
   private readonly gossip: Gossip;
   private readonly replicas: Replicas;
   private readonly requests: ReplicaRequests;
@@ -141,6 +143,9 @@ export class StorageNode implements Machine<StorageEvent, StorageEffect>, Turn {
         break;
       case 'bus':
         this.bus(event.up);
+        break;
+      case 'rerouted':
+        this.coordinators.tellRerouted(this);
         break;
       case 'drain':
         this.changes++;
@@ -442,6 +447,7 @@ export class StorageNode implements Machine<StorageEvent, StorageEffect>, Turn {
   }
 
   private echo(from: FrameHeader, { id, sentMs }: MessageOf<'echo'>): void {
+    if (from.role === 'coordinator') this.coordinators.heard(from.name, this.now.monoMs);
     this.effects.push(send(addressOf(from), { kind: 'echoed', id, sentMs, ...this.pulse }));
   }
 

@@ -1,0 +1,97 @@
+import { majorityOf, tooFewMembers } from '@circlet/shared/ring/too-few-members.ts';
+import type { ClusterView } from './port.ts';
+import type { Problem } from './problems.ts';
+
+/** Why a coordinator lacks replicas. Every client may be told, so it counts pods and names none. */
+export interface Outage {
+  readonly reason: (typeof OUTAGE_REASONS)[number];
+  readonly detail: string;
+}
+
+export const OUTAGE_REASONS = [
+  'bus_refused',
+  'bus_down',
+  'no_topology',
+  'too_few_members',
+  'nodes_down',
+  'nodes_not_ready',
+  'disk_full',
+] as const;
+
+/** What fails every write with the default quorum, whatever its key; undefined when such writes can succeed. */
+export function writeOutage(view: ClusterView): Outage | undefined {
+  const need = majorityOf(view.replicas);
+  const members = view.ring?.topology.members ?? [];
+  const writable = members.filter(({ name }) => obstacleOf(view, name, true) === undefined).length;
+  return writable >= need ? busOutage(view) : outageOf(view, need, true);
+}
+
+/** A problem that is for want of replicas, with its cause where the coordinator knows one. */
+export function withCause(problem: Problem, view: ClusterView): Problem {
+  const { code, reason, need = 0, outcome } = problem;
+  if (reason !== undefined || (code !== 'quorum_unavailable' && code !== 'timeout' && code !== 'not_ready'))
+    return problem;
+  // Only a write has an outcome.
+  const outage = outageOf(view, need, outcome !== undefined);
+  if (outage === undefined) return problem;
+  const rest = code === 'not_ready' ? 'Ask again shortly, or ask another coordinator.' : problem.detail;
+  return { ...problem, reason: outage.reason, detail: `${outage.detail} ${rest}` };
+}
+
+function outageOf(view: ClusterView, need: number, isWrite: boolean): Outage | undefined {
+  const bus = busOutage(view);
+  if (bus !== undefined) return bus;
+  // A coordinator that may subscribe and not publish is connected, and hears nothing.
+  const members = view.ring?.topology.members ?? [];
+  if (view.busFault === 'refused' && !members.some(({ name }) => view.node(name).reachable))
+    return BUS_REFUSED;
+  if (view.ring === undefined) return NO_TOPOLOGY;
+  const tooFew = members.length < need ? tooFewMembers(members.length, view.replicas) : undefined;
+  if (tooFew !== undefined) return { reason: 'too_few_members', detail: tooFew };
+  const obstacles = members.map(({ name }) => obstacleOf(view, name, isWrite));
+  const counted = OBSTACLES.map((each) => ({
+    ...each,
+    count: obstacles.filter((of) => of === each.reason).length,
+  }))
+    .filter(({ count }) => count > 0)
+    .toSorted((a, b) => b.count - a.count);
+  const [commonest] = counted;
+  if (commonest === undefined) return undefined;
+  const parts = counted.map(({ count, one, many }) => `${count} ${count === 1 ? one : many}`);
+  return { reason: commonest.reason, detail: `Of ${members.length} storage pods, ${parts.join(' and ')}.` };
+}
+
+function busOutage({ connected, busFault }: ClusterView): Outage | undefined {
+  if (!connected) return busFault === 'refused' ? BUS_REFUSED : BUS_DOWN;
+  return busFault === 'stalled' ? BUS_DOWN : undefined;
+}
+
+const OBSTACLES = [
+  { reason: 'nodes_down', one: 'does not answer', many: 'do not answer' },
+  { reason: 'nodes_not_ready', one: 'is not ready', many: 'are not ready' },
+  { reason: 'disk_full', one: 'has a full disk', many: 'have full disks' },
+] as const;
+
+function obstacleOf(view: ClusterView, name: string, isWrite: boolean): Outage['reason'] | undefined {
+  const { reachable, pulse } = view.node(name);
+  if (!reachable) return 'nodes_down';
+  if (pulse?.ready !== true) return 'nodes_not_ready';
+  return isWrite && !pulse.writable ? 'disk_full' : undefined;
+}
+
+const BUS_DOWN: Outage = {
+  reason: 'bus_down',
+  detail: 'The coordinator reaches no NATS server, so the state of the storage pods is unknown.',
+};
+
+const BUS_REFUSED: Outage = {
+  reason: 'bus_refused',
+  detail:
+    'NATS refuses the coordinator: its --cluster or --nats-nkey-file does not fit the configuration of the servers. Its log has the details.',
+};
+
+const NO_TOPOLOGY: Outage = {
+  reason: 'no_topology',
+  detail:
+    'No storage pod has told the coordinator of a cluster: they are not running, wait for one of --initial-members, or have another --cluster or --secrets-file.',
+};
