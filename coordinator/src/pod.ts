@@ -32,6 +32,7 @@ import type { ListAnswer, ListRequest } from './core/listing.ts';
 import type { LossAnswer, LossRequest } from './core/losses.ts';
 import type { CoordinatorTimer } from './core/turn.ts';
 import type { AdminPort, ClusterView, CoordinatorPort, Submission } from './http/port.ts';
+import { RequestCount } from './http/request-count.ts';
 import { RequestFigures } from './http/request-figures.ts';
 import { withPassedOver } from './passed-over.ts';
 import { RequestTraces } from './request-traces.ts';
@@ -66,6 +67,7 @@ export class CoordinatorPod implements CoordinatorPort, AdminPort {
   readonly figures = new RequestFigures();
   /** The HTTP server counts its responses here, and the machine admits large reads by what is left. */
   readonly responses: ByteBudget;
+  readonly requests: RequestCount;
   private readonly options: CoordinatorPodOptions;
   private readonly host: Host<AskedEvent, CoordinatorTimer, Answer>;
   private machine: Coordinator;
@@ -74,7 +76,6 @@ export class CoordinatorPod implements CoordinatorPort, AdminPort {
   private readonly operating = new Map<number, (answer: RareAnswer) => void>();
   /** Undefined when this process traces nothing. */
   private readonly traces: RequestTraces | undefined;
-  private waitingCount = 0;
   private lastId = 0;
 
   constructor(options: CoordinatorPodOptions) {
@@ -83,6 +84,7 @@ export class CoordinatorPod implements CoordinatorPort, AdminPort {
     const { clusterKey } = options.secrets;
     const identity = identityOf(options.cluster, clusterKey, 'coordinator', options.name);
     this.options = options;
+    this.requests = new RequestCount(options.requestsMax);
     this.responses = new ByteBudget(options.bytesMax);
     const build = () => new Coordinator({ ...options, clusterKey, responses: this.responses });
     this.machine = build();
@@ -127,6 +129,16 @@ export class CoordinatorPod implements CoordinatorPort, AdminPort {
     return [
       ...this.figures.readings(),
       { name: 'circlet.request.active', value: active },
+      {
+        name: 'circlet.request.memory',
+        value: this.machine.bytesHeld,
+        attributes: { 'circlet.held': 'values' },
+      },
+      {
+        name: 'circlet.request.memory',
+        value: this.responses.bytes,
+        attributes: { 'circlet.held': 'responses' },
+      },
       ...members.flatMap(({ name }) => {
         const { reads, writes } = membership.node(name);
         return Object.entries({ read: reads, write: writes }).map(([call, { histogram }]) => ({
@@ -141,9 +153,9 @@ export class CoordinatorPod implements CoordinatorPort, AdminPort {
 
   submit(request: Submission): Promise<ClientAnswer> {
     const isOwn = request.isOwn === true;
-    if (!isOwn && this.waitingCount >= this.options.requestsMax) return Promise.resolve(this.refuse(request));
+    if (!isOwn && this.requests.isFull) return Promise.resolve(this.refuse(request));
     const id = ++this.lastId;
-    this.waitingCount++;
+    this.requests.active++;
     return new Promise((resolve) => {
       const begun = request.isExplained === true ? [] : undefined;
       this.waiting.set({ id, isOwn, begun, resolve });
@@ -214,7 +226,7 @@ export class CoordinatorPod implements CoordinatorPort, AdminPort {
       return;
     }
     const waiting = this.waiting.get(id);
-    if (waiting !== undefined) this.waitingCount--;
+    if (waiting !== undefined) this.requests.active--;
     this.waiting.delete(id);
     this.traces?.answered(id);
     if (waiting?.isOwn !== true) this.figures.answered(answer);

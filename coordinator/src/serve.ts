@@ -73,7 +73,7 @@ export async function serveApi({
   for (const [path, page] of Object.entries(pages))
     app.get(path, (c) => c.html(page(), 200, { ...PAGE_GUARDS, [TRACE_HEADER]: newTraceId() }));
   const bounds = { connectionsMax };
-  const server = await serveHttp(app, { host, port, log: notice, bounds, tls });
+  const server = await serveHttp(app, { host, port, log: notice, bounds, tls, requests: pod.requests });
   return {
     port: server.port,
     health: new Health(pod.cluster, draining),

@@ -42,6 +42,14 @@ export const INSTRUMENTS = {
     worry: 'it stays near `--requests-max`: further ones are answered 429',
     of: 'coordinators',
   },
+  'circlet.request.memory': {
+    kind: 'gauge',
+    unit: 'By',
+    description: 'Values of reads and writes under way, and responses that are being built or sent.',
+    attributes: { 'circlet.held': ['values', 'responses'] },
+    worry: 'their sum stays near `--bytes-max`: further large requests are answered 429',
+    of: 'coordinators',
+  },
   'circlet.quorum.count': {
     kind: 'counter',
     unit: '{request}',

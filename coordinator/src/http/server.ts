@@ -13,12 +13,13 @@ import { getRequestListener, RequestError } from '@hono/node-server';
 import { newTraceId } from '@circlet/otel/span.ts';
 import { assert } from '@circlet/shared/assert.ts';
 import type { Notice } from '@circlet/shared/machine.ts';
-import { TIMEOUT_MS_MAX } from '@circlet/shared/protocol/limits.ts';
-import { AcceptGate } from './accept-gate.ts';
+import { BATCH_BYTES_MAX, TIMEOUT_MS_MAX } from '@circlet/shared/protocol/limits.ts';
 import type { App } from './mount.ts';
 import { problemOf, problemReply, type ProblemWithHeaders } from './problems.ts';
 import { type HeaderFields, type Reply, toResponse } from './reply.ts';
 import { invitations } from './request-body.ts';
+import { RequestCount } from './request-count.ts';
+import { RequestPacer } from './request-pacer.ts';
 import { TRACE_HEADER, traceIdOf } from './trace-id.ts';
 import { HEAD_TOO_LARGE, type ParserError, unparsed } from './unparsed.ts';
 
@@ -32,6 +33,8 @@ export interface ServeOptions {
   readonly port: number;
   readonly log: (notice: Notice) => void;
   readonly bounds?: Partial<ServerBounds>;
+  /** Of the pod behind the application. */
+  readonly requests?: RequestCount;
   /** Undefined: what is said is not encrypted. */
   readonly tls?: Tls | undefined;
 }
@@ -139,15 +142,20 @@ function listenTo(server: Server, app: App, options: ServeOptions, bounds: Serve
     log({ level: 'info', event: 'http_malformed', fields: { code: problem.code, cause, traceId } });
     return problemReply(problem, traceId, { ...headers, [TRACE_HEADER]: traceId, Connection: 'close' });
   };
-  const listener = getRequestListener(app.fetch, {
-    // What HTTP/1.0 does not say.
-    hostname: 'localhost',
-    errorHandler: (error) => toResponse(refuse(unserved(error, log), 'target'), false, true),
-  });
+  const listenerOf = (autoCleanupIncoming: boolean) =>
+    getRequestListener(app.fetch, {
+      // What HTTP/1.0 does not say.
+      hostname: 'localhost',
+      errorHandler: (error) => toResponse(refuse(unserved(error, log), 'target'), false, true),
+      autoCleanupIncoming,
+    });
+  // Hono's cleanup closes a connection whose body has not ended 500 ms after the response. That is right for a body without bound. A
+  // client that sends a permitted body before it reads would get a reset in place of its 429, so Node drains that one.
+  const [forBounded, forUnbounded] = [listenerOf(false), listenerOf(true)];
   /** What is answered on a connection at this moment. */
   const open = new WeakMap<Socket, Map<IncomingMessage, ServerResponse>>();
-  const gate = new AcceptGate();
-  server.on('connection', () => gate.accepted());
+  const pacer = new RequestPacer(options.requests ?? new RequestCount(Number.POSITIVE_INFINITY));
+  server.on('connection', () => pacer.accepted());
   server.on('request', (incoming, outgoing) => {
     const { socket } = incoming;
     const answers = open.get(socket) ?? new Map<IncomingMessage, ServerResponse>();
@@ -155,7 +163,9 @@ function listenTo(server: Server, app: App, options: ServeOptions, bounds: Serve
     outgoing.once('close', () => answers.delete(incoming));
     const refused = refusalOf(incoming, bounds);
     if (refused === undefined) {
-      gate.pass(() => void listener(incoming, outgoing));
+      const listener =
+        Number(incoming.headers['content-length']) <= BATCH_BYTES_MAX ? forBounded : forUnbounded;
+      pacer.pass(() => void listener(incoming, outgoing));
     } else {
       const reply = refuse(refused.answer, refused.cause, incoming.headers['traceparent']?.toString());
       outgoing.writeHead(reply.status, measured(reply)).end(reply.body);
@@ -183,7 +193,7 @@ function listenTo(server: Server, app: App, options: ServeOptions, bounds: Serve
     }
   });
   server.on('drop', () => {
-    gate.accepted();
+    pacer.accepted();
     const fields = { connectionsMax: bounds.connectionsMax };
     log({ level: 'warn', event: 'http_connection_dropped', fields });
   });

@@ -1,0 +1,72 @@
+import { MemoryBus } from '@circlet/shared/adapters/memory-bus.ts';
+import { addressOf } from '@circlet/shared/protocol/frame.ts';
+import type { Message } from '@circlet/shared/protocol/message.ts';
+import { encodeTopology } from '@circlet/shared/ring/topology.ts';
+import { expect, it, onTestFinished, vi } from 'vitest';
+import { pulse } from './core/pulse.case.ts';
+import { KEY, OWNERS, QUORUM, TOPOLOGY } from './core/scripted-desk.case.ts';
+import { hostStandIn, podOn } from './pod.case.ts';
+
+/** A coordinator that takes 10 requests and 1,000 bytes, and owners that reply to each read as `reply` says. */
+async function rig(reply: (id: number) => Message | undefined) {
+  const bus = new MemoryBus();
+  const received: Message[] = [];
+  const answer = (message: Message, monoMs: number): Message | undefined => {
+    received.push(message);
+    if (message.kind === 'topologyAsk') return { kind: 'topologyTold', document: encodeTopology(TOPOLOGY) };
+    if (message.kind === 'echo') return { kind: 'echoed', ...pulse({ sentMs: message.sentMs, monoMs }) };
+    return message.kind === 'read' ? reply(message.id) : undefined;
+  };
+  const hosts = OWNERS.map((name) =>
+    hostStandIn(bus, name, {
+      mutations: 0,
+      handle: (event, now) => {
+        if (event.kind !== 'message') return [];
+        const message = answer(event.message, Math.floor(now.monoMs));
+        return message === undefined ? [] : [{ kind: 'send', to: addressOf(event.from), message }];
+      },
+    }),
+  );
+  const pod = podOn(bus);
+  onTestFinished(() => [pod, ...hosts].forEach((each) => each.stop()));
+  await vi.waitFor(() => expect(OWNERS.every((name) => pod.cluster.node(name).reachable)).toBe(true), 5_000);
+  const get = (own: { readonly isOwn?: true } = {}) =>
+    pod.submit({ kind: 'get', key: KEY, quorum: QUORUM, atMs: 0, atLeast: undefined, ...own });
+  return { pod, get, received };
+}
+
+const OVERLOADED = { failure: { code: 'overloaded', retryAfterMs: 1_000 } };
+
+it('a request beyond --requests-max is refused without waiting for a turn of the machine', async () => {
+  const { pod, get } = await rig(() => undefined);
+  for (let i = 0; i < 10; i++) void get();
+  expect(await get()).toMatchObject(OVERLOADED);
+  const active = pod.readings.find(({ name }) => name === 'circlet.request.active');
+  expect(active?.value).toBe(0);
+});
+
+it('eight reads of the bucket registry are admitted beyond --requests-max, and no more', async () => {
+  const { get, received } = await rig(() => undefined);
+  for (let i = 0; i < 10; i++) void get();
+  for (let i = 0; i < 8; i++) void get({ isOwn: true });
+  expect(await get({ isOwn: true })).toMatchObject(OVERLOADED);
+  const reads = () => received.filter(({ kind }) => kind === 'read').length;
+  await vi.waitFor(() => expect(reads()).toBeGreaterThanOrEqual(18 * OWNERS.length), 1_000);
+});
+
+it('unsent responses that fill the budget keep out a large read of a client, but not one of the bucket registry', async () => {
+  let isLarge = true;
+  const { pod, get, received } = await rig((id) =>
+    isLarge ? { kind: 'oversize', id, bytes: 100_000 } : undefined,
+  );
+  pod.responses.bytes = 1_000;
+  expect(await get()).toMatchObject(OVERLOADED);
+  isLarge = false;
+  void get({ isOwn: true });
+  await vi.waitFor(() => expect(received).toContainEqual(expect.objectContaining({ bytes: 200_000 })), 5_000);
+});
+
+it('a read that its replicas shed is overloaded, not without a quorum', async () => {
+  const { get } = await rig((id) => ({ kind: 'refused', id, reason: 'busy', monoMs: 0 }));
+  expect(await get()).toMatchObject(OVERLOADED);
+});
