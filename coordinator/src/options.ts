@@ -72,7 +72,7 @@ export const coordinatorOptions = {
     min: MEBIBYTE,
     max: 16_384 * MEBIBYTE,
     fallback: 64 * MEBIBYTE,
-    help: 'Bytes of values held for writes under way before further ones are answered 429.',
+    help: 'Bytes of values held for reads, writes and unsent responses before further large requests are answered 429.',
   }),
   connectionsMax: integer({
     min: 1,

@@ -48,8 +48,8 @@ export class Admission {
     const patienceMs = (transfer.deadlineMs - nowMs) / 2;
     const held = this.bytes + otherBytes;
     const hasRoom = held === 0 || held + transfer.bytes <= this.bytesMax;
-    // Behind one that has waited so long already it would only be refused later.
-    const isSlow = nowMs - (this.queue.values().next().value?.sinceMs ?? nowMs) > patienceMs / 2;
+    // Behind one that has waited nearly that long already, it would only be refused later.
+    const isSlow = nowMs - (this.queue.values().next().value?.sinceMs ?? nowMs) > 0.8 * patienceMs;
     if (!hasRoom || isSlow || patienceMs <= 0) {
       transfer.refuse();
       return;

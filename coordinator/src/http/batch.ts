@@ -11,6 +11,7 @@ import { type ByteBudget, NO_ROOM_FOR_RESPONSE, Share } from './byte-budget.ts';
 import type { Call } from './call.ts';
 import { dateOf } from './http-date.ts';
 import { jsonBody } from './json-body.ts';
+import { Encoded, listReply } from './json-list.ts';
 import { bucketOf, keyOfText } from './key-path.ts';
 import {
   BATCH_ANSWER_BYTES_MAX,
@@ -26,7 +27,7 @@ import { checkCoding } from './preconditions.ts';
 import { NOTHING_STORED, type Problem, type ProblemBody, Refused } from './problems.ts';
 import { invalidParameter } from './query.ts';
 import { batchQuorum, NO_PRESET, type Preset } from './quorum-params.ts';
-import { freshReply, type Reply } from './reply.ts';
+import type { Reply } from './reply.ts';
 import type { Representation } from './representation.ts';
 import { base64, siblingJson } from './sibling-json.ts';
 import { checkedIdempotency } from './write-id.ts';
@@ -44,6 +45,8 @@ import { checkedIdempotency } from './write-id.ts';
 type OperationResult = Omit<z.infer<typeof resultSchema>, 'problem' | 'status'> & {
   readonly status?: number;
   readonly problem?: Problem;
+  /** The whole result, where it has large values. */
+  readonly encoded?: Encoded;
 };
 
 export interface BatchOptions {
@@ -77,7 +80,8 @@ export class Batch {
     }
     const share = new Share(this.options.responses);
     const bytes = operations.length * BATCH_OPERATION_BYTES;
-    if (bytes > SMALL_BYTES_MAX && !share.hasRoom(bytes))
+    // Half of the budget is kept for the values of the batches that were admitted.
+    if (bytes > SMALL_BYTES_MAX && !share.hasRoom(bytes + this.options.responses.bytesMax / 2))
       throw new Refused({ ...NO_ROOM_FOR_RESPONSE, outcome: 'none' });
     share.add(bytes);
     const run = new BatchRun(
@@ -90,11 +94,14 @@ export class Batch {
     const results = await run.all(operations).finally(() => share.release());
     const problems = results.flatMap(({ problem }) => problem ?? []);
     const bodies = problemBodies(call, problems).values();
-    const answers = results.map(({ problem, ...rest }) => {
+    const answers = results.map(({ problem, encoded, ...rest }) => {
+      if (encoded !== undefined) return encoded;
       const body = problem === undefined ? undefined : bodies.next().value;
       return body === undefined ? rest : { status: body.status, ...rest, problem: body };
     });
-    return freshReply(200, { results: answers });
+    const reply = listReply('results', answers);
+    const isRefused = problems.some(({ code }) => code === 'overloaded');
+    return isRefused ? { ...reply, headers: { ...reply.headers, 'Retry-After': '1' } } : reply;
   }
 }
 
@@ -231,13 +238,18 @@ class BatchRun {
 
   private resultOf(result: Exclude<Result, { kind: 'failed' }>): OperationResult {
     if (result.kind === 'done') return { status: 204, ...naming(result.token, result.etag) };
-    for (const { value } of result.representation.parts) {
-      this.answerBytes += value.length;
-      this.share.add(4 * Math.ceil(value.length / 3));
-    }
     const { representation } = result;
-    if (representation.status !== 404) return valueJson(representation);
-    return { ...naming(representation.token, undefined), problem: NOTHING_STORED };
+    const bytes = representation.parts.reduce((sum, { value }) => sum + value.length, 0);
+    this.answerBytes += bytes;
+    if (representation.status === 404)
+      return { ...naming(representation.token, undefined), problem: NOTHING_STORED };
+    if (bytes <= BATCH_OPERATION_BYTES / 4 && representation.status === 200) {
+      this.share.add(bytes + (representation.token?.length ?? 0));
+      return valueJson(representation);
+    }
+    const encoded = new Encoded(valueJson(representation));
+    this.share.add(encoded.json.length);
+    return { encoded };
   }
 }
 

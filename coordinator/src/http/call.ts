@@ -27,8 +27,8 @@ export interface Call {
   header(name: string): string | undefined;
   /** The fields whose names begin with the prefix, without it. */
   headersAfter(prefix: string): [name: string, value: string][];
-  /** Throws Refused when it is larger than that. */
-  body(bytesMax: number): Promise<Uint8Array>;
+  /** Throws Refused when it is larger than that, or there is no room for it. `copies`: how often the handler will hold it. */
+  body(bytesMax: number, copies?: number): Promise<Uint8Array>;
   /** Its handler is done, and its body no longer counts against the budget. */
   release(): void;
 }
@@ -86,9 +86,9 @@ class SocketCall implements Call {
     return found;
   }
 
-  body(bytesMax: number): Promise<Uint8Array> {
+  body(bytesMax: number, copies = 1): Promise<Uint8Array> {
     this.share ??= this.intake.share();
-    return this.intake.fromSocket(this.incoming, bytesMax, this.share);
+    return this.intake.fromSocket(this.incoming, bytesMax, this.share, copies);
   }
 
   release(): void {

@@ -5,7 +5,8 @@ import { invalidParameter } from './query.ts';
 /** A JSON request body as untrusted data; its shape is for a schema to check. Throws Refused. */
 export async function jsonBody(call: Call, bytesMax: number): Promise<unknown> {
   checkMediaType(call);
-  const bytes = await call.body(bytesMax);
+  // As parsed text, and as what is decoded from that.
+  const bytes = await call.body(bytesMax, 2);
   if (isDeeperThan(bytes, DEPTH_MAX)) throw invalidParameter('body', `JSON may be nested ${DEPTH_MAX} deep.`);
   try {
     return JSON.parse(utf8.decode(bytes));

@@ -16,6 +16,7 @@ import type { resultSchema } from './batch-schema.ts';
 import { valueJson } from './batch.ts';
 import { type ByteBudget, Share } from './byte-budget.ts';
 import type { Call } from './call.ts';
+import { Encoded, listReply } from './json-list.ts';
 import { bucketInPath } from './key-path.ts';
 import { BATCH_LANES, BATCH_SIBLINGS_BYTES_MAX, SIBLINGS_ANSWER_BYTES_MAX } from './limits.ts';
 import type { ObjectRequests } from './object-requests.ts';
@@ -45,7 +46,13 @@ export interface KeysOptions {
 }
 
 /** What stands in a page for each key. */
-type Item = z.infer<typeof resultSchema> & { readonly key: string };
+interface Item {
+  readonly key: string;
+  /** In a page with values. */
+  readonly object?: object;
+  /** Of its values, as they are sent. */
+  readonly bytes: number;
+}
 
 /** Undefined when nothing is there, or when it cannot be read now and is missing. */
 type Found = Item | undefined | 'overloaded';
@@ -56,6 +63,9 @@ type Found = Item | undefined | 'overloaded';
  */
 export class Keys {
   private readonly options: KeysOptions;
+  private pagesOfValues = 0;
+  /** When a page was last cut short by overload. */
+  private cutShortMs = Number.NEGATIVE_INFINITY;
 
   constructor(options: KeysOptions) {
     this.options = options;
@@ -69,8 +79,20 @@ export class Keys {
     if (params.values) call.principal.demand('read', name);
     const share = new Share(this.options.responses);
     const page = new Page(this.options, share, bucket, params);
-    await page.fill().finally(() => share.release());
-    return freshReply(200, { ...page.answer, warning: prefixWarning(call.query) });
+    const count = params.values ? 1 : 0;
+    // Storage pods load rows to name them: a page that is refused only when it reads its values has cost them megabytes.
+    const isOverloaded = this.options.monotonicMs() - this.cutShortMs < OVERLOADED_MS;
+    if (params.values && isOverloaded && this.pagesOfValues >= PAGES_UNDER_OVERLOAD)
+      throw new Refused(NO_ROOM_FOR_VALUES);
+    this.pagesOfValues += count;
+    try {
+      await page.fill();
+    } finally {
+      this.pagesOfValues -= count;
+      share.release();
+      if (page.isCutShort) this.cutShortMs = this.options.monotonicMs();
+    }
+    return page.reply(prefixWarning(call.query));
   }
 }
 
@@ -85,7 +107,7 @@ class Page {
   private readonly missing = new Set<number>();
   private bytes = 0;
   /** The coordinator is overloaded: the page ends with what it has. */
-  private isCutShort = false;
+  isCutShort = false;
   /** Where the next page begins; undefined behind the last one. */
   private next: Uint8Array | undefined;
 
@@ -104,15 +126,22 @@ class Page {
     this.deadlineMs = options.monotonicMs() + params.quorum.timeoutMs;
   }
 
-  get answer() {
+  reply(warning: string | undefined): Reply {
     const { items, missing, next, params } = this;
-    return {
-      bucket: textOf(this.bucket),
-      ...(params.values ? { objects: items } : { keys: items.map(({ key }) => key) }),
+    const bucket = textOf(this.bucket);
+    const rest = {
       cursor: next === undefined ? null : Buffer.from(splitKey(next).key).toString('base64url'),
       complete: missing.size === 0,
       missing: [...missing].toSorted((a, b) => a - b),
+      warning,
     };
+    if (!params.values) return freshReply(200, { bucket, keys: items.map(({ key }) => key), ...rest });
+    return listReply(
+      'objects',
+      items.flatMap(({ object }) => object ?? []),
+      { bucket },
+      rest,
+    );
   }
 
   /** Keys that turn out to be deleted leave room for others, as long as there is time. */
@@ -152,7 +181,7 @@ class Page {
   private async more(from: Uint8Array, limit: number): Promise<void> {
     const { port, nowMs } = this.options;
     const { quorum, values } = this.params;
-    const asked = { from, end: this.end, limit: values ? Math.min(limit, BATCH_LANES) : limit };
+    const asked = { from, end: this.end, limit: values ? Math.min(limit, this.lanes) : limit };
     // Reads of what is not sure have as long again.
     const timeoutMs = Math.max(TIMEOUT_MS_MIN, Math.floor(this.leftMs / 2));
     const told = await port.list({ ...asked, r: quorum.r, atMs: nowMs(), timeoutMs });
@@ -174,7 +203,7 @@ class Page {
         const found = await Promise.all(some.map((each) => this.read(each.key)));
         some.forEach((each, at) => read.set(each, found[at]));
       }
-      let item = read.has(name) ? read.get(name) : { status: 200, key: keyText(name.key) };
+      let item = read.has(name) ? read.get(name) : { key: keyText(name.key), bytes: 0 };
       // The other reads of this page may have taken the budget from its first.
       if (item === 'overloaded' && this.items.length === 0) item = await this.read(name.key);
       if (item === 'overloaded') {
@@ -184,7 +213,7 @@ class Page {
       }
       if (item === undefined) continue;
       this.items.push(item);
-      this.bytes += name.key.length + bytesOf(item);
+      this.bytes += name.key.length + item.bytes;
       this.share.add(name.key.length);
     }
   }
@@ -201,10 +230,11 @@ class Page {
       const { representation } = result;
       if (representation.status === 404) return undefined;
       // Ten thousand keys can be in a page, and their values are not to be kept for it.
-      if (!this.params.values) return { status: 200, key: keyText(key) };
-      const item = { key: keyText(key), ...valueJson(representation) };
-      this.share.add(bytesOf(item));
-      return item;
+      if (!this.params.values) return { key: keyText(key), bytes: 0 };
+      const object = { key: keyText(key), ...valueJson(representation) };
+      const bytes = bytesOf(object);
+      this.share.add(bytes);
+      return { key: object.key, bytes, object: bytes > SMALL_BYTES_MAX ? new Encoded(object) : object };
     }
     if (result.kind === 'failed' && result.problem.code === 'overloaded') return 'overloaded';
     const { ring } = port.cluster;
@@ -212,6 +242,10 @@ class Page {
     return undefined;
   }
 }
+
+/** For so long after a page was cut short, only so many pages with values are filled at once. */
+const OVERLOADED_MS = 5_000;
+const PAGES_UNDER_OVERLOAD = 4;
 
 const TOO_SLOW: Problem = {
   code: 'timeout',
@@ -236,8 +270,7 @@ const WHY = {
   internal: TOO_SLOW,
 };
 
-/** Of its values, as they are sent. */
-function bytesOf({ valueBase64 = '', siblings = [] }: Item): number {
+function bytesOf({ valueBase64 = '', siblings = [] }: z.infer<typeof resultSchema>): number {
   return siblings.reduce((sum, sibling) => sum + sibling.valueBase64.length, valueBase64.length);
 }
 

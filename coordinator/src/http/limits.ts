@@ -23,7 +23,7 @@ export const SIBLINGS_ANSWER_BYTES_MAX = 8 * 1024 * 1024;
 export const BATCH_SIBLINGS_BYTES_MAX = 1024 * 1024;
 /** Bytes of values in all answers of a batch: 256 of 64 KiB. A get past it is refused with its own problem. */
 export const BATCH_ANSWER_BYTES_MAX = 16 * 1024 * 1024;
-/** About what an operation of a batch takes in memory beside its value: its task, its result and its JSON. */
-export const BATCH_OPERATION_BYTES = 2 * 1024;
+/** About what an operation of a batch takes in memory beside its value: its task, its read or write, its result and its JSON. */
+export const BATCH_OPERATION_BYTES = 4 * 1024;
 /** Keys of one batch asked about at once: enough to fill frames, and what bounds the overshoot of the line above. */
 export const BATCH_LANES = 64;

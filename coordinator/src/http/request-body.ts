@@ -16,6 +16,8 @@ export const invitations = new WeakMap<IncomingMessage, () => void>();
  */
 export class BodyIntake {
   private readonly budget: ByteBudget;
+  /** When all bodies that were refused so far may have come back. */
+  private returnedMs = 0;
 
   constructor(bytesMax: number) {
     this.budget = new ByteBudget(bytesMax);
@@ -27,19 +29,19 @@ export class BodyIntake {
   }
 
   /** A body of known length is admitted whole or refused unread: many that arrive side by side would else all stop halfway. */
-  fromSocket(incoming: IncomingMessage, bytesMax: number, share: Share): Promise<Uint8Array> {
+  fromSocket(incoming: IncomingMessage, bytesMax: number, share: Share, copies: number): Promise<Uint8Array> {
     const announced = Number(incoming.headers['content-length'] ?? 0);
     if (announced > bytesMax) return Promise.reject(tooLarge(bytesMax));
     // It was closed while the request waited, and would never say so again.
     if (incoming.destroyed) return Promise.reject(gone());
     const reserve = (bytes: number): boolean => {
-      const more = bytes - share.bytes;
+      const more = copies * bytes - share.bytes;
       if (bytes <= SMALL_BYTES_MAX || more <= 0) return true;
       if (!share.hasRoom(more)) return false;
       share.add(more);
       return true;
     };
-    if (!reserve(announced)) return Promise.reject(overloaded());
+    if (!reserve(announced)) return Promise.reject(this.overloaded(announced));
     invitations.get(incoming)?.();
     return new Promise((resolve, reject) => {
       let gathered: Gathered | undefined = new Gathered(announced);
@@ -54,11 +56,29 @@ export class BodyIntake {
         if (gathered === undefined) return;
         gathered.add(piece);
         if (gathered.length > bytesMax) settle(() => tooLarge(bytesMax));
-        else if (!reserve(gathered.length)) settle(overloaded);
+        else if (!reserve(gathered.length)) settle(() => this.overloaded(bytesMax));
       });
       incoming.on('end', () => settle(undefined));
       incoming.on('error', () => settle(gone));
       incoming.on('close', () => settle(gone));
+    });
+  }
+
+  /**
+   * A refused body still has to be read off its connection. Retry-After spreads the retries, or a thousand clients would send
+   * half a gigabyte a second only to be refused, and leave no time for the writes that were admitted.
+   */
+  private overloaded(bytes: number): Refused {
+    const nowMs = performance.now();
+    const waitMs = Math.max(0, this.returnedMs - nowMs) + bytes / RETRIED_BYTES_PER_MS;
+    const retryAfterMs = Math.min(RETRY_AFTER_MS_MAX, waitMs);
+    this.returnedMs = nowMs + retryAfterMs;
+    return new Refused({
+      code: 'overloaded',
+      detail:
+        'Too many bodies are being received; nothing was written. Ask again after the time in Retry-After.',
+      outcome: 'none',
+      retryAfterMs,
     });
   }
 
@@ -83,15 +103,8 @@ function tooLarge(bytesMax: number): Refused {
   });
 }
 
-function overloaded(): Refused {
-  return new Refused({
-    code: 'overloaded',
-    detail:
-      'Too many bodies are being received; nothing was written. Ask again after the time in Retry-After.',
-    outcome: 'none',
-    retryAfterMs: 1_000,
-  });
-}
+const RETRIED_BYTES_PER_MS = (16 * 1024 * 1024) / 1_000;
+const RETRY_AFTER_MS_MAX = 10_000;
 
 /** Nobody will read it; it ends the handler. */
 function gone(): Refused {

@@ -19,6 +19,7 @@ export function tellNames(
 ): MessageOf<'listed'> {
   const found = store.names(from, end, NAMES_MAX);
   const names: ListedName[] = [];
+  let bytes = 0;
   for (const { key, prefix } of found) {
     const { vnode } = rangeOf(prefix, 0, vnodes);
     if (((wanted[vnode >> 3] ?? 0) & (1 << (vnode & 7))) === 0) continue;
@@ -26,6 +27,8 @@ export function tellNames(
     if (row === undefined) continue;
     const name = isRow(row) && row.suspectSince === undefined ? nameOf(key, row) : unsure(key);
     if (withDead || name.lives !== 'no') names.push(name);
+    if (isRow(row)) bytes += row.state.length;
+    if (bytes >= BYTES_MAX) return { kind: 'listed', id, names, reached: behind(key) };
   }
   const last = found.at(-1);
   const reached = last === undefined || found.length < NAMES_MAX ? end : behind(last.key);
@@ -47,3 +50,5 @@ const unsure = (key: Uint8Array): ListedName => ({ key, digest: NO_DIGEST, lives
 
 /** Half a millisecond to one of the thread that answers requests. */
 const NAMES_MAX = 100;
+/** Each row is loaded whole, and a hundred can have 800 MiB. */
+const BYTES_MAX = 4 * 1024 * 1024;

@@ -90,6 +90,18 @@ export function conforms(engine: Engine): void {
       expect(store.count(table)).toBe(0);
     });
 
+    it('tells the size of an entry that is above a limit, and of no other', () => {
+      const store = create();
+      turn(store, () => store.put(table, at(1), BIG));
+      put(store, table, at(2), 'small');
+      expect(store.sizeAbove(table, at(1), 1_000)).toBeGreaterThanOrEqual(BIG.length);
+      expect(store.sizeAbove(table, at(1), 1_000)).toBeLessThan(BIG.length + 1_000);
+      expect(store.sizeAbove(table, at(1), 2 * BIG.length)).toBeUndefined();
+      expect(store.sizeAbove(table, at(3), 1_000)).toBeUndefined();
+      expect(store.sizeAbove(table, at(2), 1_000)).toBeUndefined();
+      expect(got(store, table, at(2))).toBe('small');
+    });
+
     it('deleting what is not there does nothing', () => {
       const store = create();
       put(store, table, at(5, 'a'), 'kept');

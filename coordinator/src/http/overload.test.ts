@@ -1,0 +1,201 @@
+import { connect } from 'node:net';
+import { describe, expect, it, onTestFinished } from 'vitest';
+import { overloaded } from '../core/client.ts';
+import { problemOfResponse, testApp } from './app.case.ts';
+import { ByteBudget } from './byte-budget.ts';
+import { RawClient } from './raw-client.case.ts';
+import { serveHttp } from './server.ts';
+
+const MIB = 1024 * 1024;
+const LARGE = 'x'.repeat(500_000);
+
+function rig(bytesMax = 64 * MIB, bodyBytesUnderWay = 64 * MIB) {
+  const responses = new ByteBudget(bytesMax);
+  const test = testApp({ responses, limits: { bodyBytesUnderWay } });
+  const put = async (keys: Iterable<string>, body = 'v') => {
+    for (const key of keys) await test.app.request(`/v1/kv/b/${key}`, { method: 'PUT', body });
+  };
+  const batch = (operations: readonly object[]) =>
+    test.app.request('/v1/batch', { method: 'POST', body: JSON.stringify({ operations }) });
+  const listen = async () => {
+    const server = await serveHttp(test.app, { host: '127.0.0.1', port: 0, log: test.options.log });
+    onTestFinished(() => server.close(0));
+    return server.port;
+  };
+  return { ...test, responses, put, batch, listen };
+}
+
+const head = (line: string, length?: number) =>
+  `${line} HTTP/1.1\r\nHost: x\r\n${length === undefined ? '' : `Content-Length: ${length}\r\n`}\r\n`;
+
+async function opened(port: number, bytes: string): Promise<RawClient> {
+  const raw = await RawClient.open(port);
+  onTestFinished(() => raw.end());
+  raw.send(bytes);
+  return raw;
+}
+
+const exchange = async (port: number, bytes: string) => (await opened(port, bytes)).answer();
+
+function neverReading(port: number, bytes: string) {
+  const socket = connect(port, '127.0.0.1').pause();
+  onTestFinished(() => void socket.destroy());
+  socket.write(bytes);
+  return socket;
+}
+
+describe('responses that a client does not read', () => {
+  it('count against the budget, keep out large responses but not small ones, and are freed when it goes away', async () => {
+    const { responses, put, listen } = rig(4 * MIB);
+    await put('k'.repeat(15), LARGE);
+    await put('s');
+    const port = await listen();
+    const stalled = neverReading(port, head('GET /v1/kv/b/k').repeat(3));
+    await expect.poll(() => responses.bytes).toBeGreaterThan(7_500_000);
+    const refused = await exchange(port, head('GET /v1/kv/b/k'));
+    expect([refused.status, refused.headers['retry-after']]).toEqual([429, '1']);
+    expect((await exchange(port, head('GET /v1/kv/b/s'))).status).toBe(200);
+    stalled.destroy();
+    await expect.poll(() => responses.bytes).toBe(0);
+    expect((await exchange(port, head('GET /v1/kv/b/k'))).status).toBe(300);
+    await expect.poll(() => responses.bytes).toBe(0);
+  });
+
+  it('count when they are small too, if they pile up in a pipeline', async () => {
+    const { responses, put, listen } = rig();
+    await put('k', 'x'.repeat(16_000));
+    const stalled = neverReading(await listen(), head('GET /v1/kv/b/k').repeat(1_000));
+    await expect.poll(() => responses.bytes).toBeGreaterThan(MIB);
+    stalled.destroy();
+    await expect.poll(() => responses.bytes).toBe(0);
+  });
+});
+
+describe('a large request body', () => {
+  it('holds its share until it is answered; others are refused before they are sent, and small ones are not', async () => {
+    const { port: store, listen } = rig(64 * MIB, 600_000);
+    const port = await listen();
+    const { promise, resolve } = Promise.withResolvers<void>();
+    store.hold = () => promise;
+    const first = await opened(port, head('PUT /v1/kv/b/a', LARGE.length) + LARGE);
+    await expect.poll(() => store.submitted.length).toBe(1);
+    store.hold = undefined;
+    expect((await exchange(port, head('PUT /v1/kv/b/b', LARGE.length))).status).toBe(429);
+    expect((await exchange(port, `${head('PUT /v1/kv/b/c', 1)}v`)).status).toBe(204);
+    resolve();
+    expect((await first.answer()).status).toBe(204);
+    expect((await exchange(port, head('PUT /v1/kv/b/b', LARGE.length) + LARGE)).status).toBe(204);
+  });
+
+  it('that was refused may take its time to arrive, and its connection serves on', async () => {
+    const { port: store, listen } = rig(64 * MIB, 600_000);
+    const port = await listen();
+    store.hold = () => new Promise(() => undefined);
+    await opened(port, head('PUT /v1/kv/b/a', LARGE.length) + LARGE);
+    await expect.poll(() => store.submitted.length).toBe(1);
+    store.hold = undefined;
+    const slow = await opened(port, head('PUT /v1/kv/b/b', LARGE.length));
+    expect((await slow.answer()).status).toBe(429);
+    await expect(slow.closed(800)).rejects.toThrow('');
+    slow.send(LARGE + head('GET /v1/kv/b/b'));
+    expect((await slow.answer()).status).toBe(404);
+  });
+
+  it('is told a longer Retry-After, up to 10 s, the more bytes have just been refused', async () => {
+    const { port: store, listen } = rig(64 * MIB, 600_000);
+    const port = await listen();
+    store.hold = () => new Promise(() => undefined);
+    await opened(port, head('PUT /v1/kv/b/a', LARGE.length) + LARGE);
+    await expect.poll(() => store.submitted.length).toBe(1);
+    const refused = async () =>
+      (await exchange(port, head('POST /v1/batch', 4 * MIB))).headers['retry-after'];
+    expect(await refused()).toBe('1');
+    const later = await Promise.all(Array.from({ length: 300 }, refused));
+    expect(Math.max(...later.map(Number))).toBe(10);
+  });
+});
+
+const get = (key: string) => ({ op: 'get', bucket: 'b', key });
+const statusesOf = async (response: Response) =>
+  JSON.parse(await response.text()).results.map(({ status }: { status: number }) => status);
+
+describe('a batch under overload', () => {
+  it('repeats a get that was refused beside its others, before what follows it on the same key', async () => {
+    const { port, responses, put, batch } = rig();
+    await put('ab');
+    port.failures.push(overloaded(undefined));
+    const response = await batch([get('a'), { ...get('a'), op: 'delete' }, get('b')]);
+    expect(await statusesOf(response)).toEqual([200, 204, 200]);
+    expect([response.headers.get('retry-after'), responses.bytes]).toEqual([null, 0]);
+  });
+
+  it('gives up its gets when one is refused alone, and says when to ask again', async () => {
+    const { port, put, batch } = rig();
+    await put('abc');
+    port.failures.push(...Array.from({ length: 4 }, () => overloaded(undefined)));
+    const response = await batch([get('a'), get('b'), get('c')]);
+    expect([await statusesOf(response), response.headers.get('retry-after')]).toEqual([[429, 429, 429], '1']);
+  });
+
+  it('is refused whole when there is no room for its operations, unless it has few', async () => {
+    const { port, responses, batch } = rig(MIB);
+    responses.bytes = MIB;
+    const refused = await batch(Array.from({ length: 100 }, () => get('a')));
+    expect(await problemOfResponse(refused)).toMatchObject({ status: 429, outcome: 'none' });
+    expect(port.submitted).toEqual([]);
+    expect(await statusesOf(await batch([get('a')]))).toEqual([404]);
+  });
+
+  it('collects no more values once they have filled the budget that it shares with others', async () => {
+    const { responses, put, batch } = rig(MIB);
+    await put('a', LARGE);
+    const gets = [get('a'), get('a'), get('a')];
+    expect(await statusesOf(await batch(gets))).toEqual([200, 200, 200]);
+    responses.bytes = 1;
+    expect(await statusesOf(await batch(gets))).toEqual([200, 200, 429]);
+  });
+});
+
+describe('a listing with values under overload', () => {
+  it('ends its page before the first key that it has no room to read, and misses none', async () => {
+    const { app, port, responses, put } = rig();
+    await put('abc');
+    const submit = port.submit.bind(port);
+    port.submit = (request) =>
+      request.key.at(-1) === 'b'.charCodeAt(0)
+        ? Promise.resolve({ kind: 'failed', failure: overloaded(undefined) })
+        : submit(request);
+    const first = JSON.parse(await (await app.request('/v1/kv/b?values=1')).text());
+    expect(first).toMatchObject({ objects: [{ key: 'a' }], complete: true });
+    const refused = await app.request(`/v1/kv/b?values=1&cursor=${first.cursor}`);
+    expect([refused.status, refused.headers.get('retry-after')]).toEqual([429, '1']);
+    port.submit = submit;
+    const rest = JSON.parse(await (await app.request(`/v1/kv/b?values=1&cursor=${first.cursor}`)).text());
+    expect(rest).toMatchObject({ objects: [{ key: 'b' }, { key: 'c' }], cursor: null });
+    expect(responses.bytes).toBe(0);
+  });
+
+  it('fills only four pages at once after one was cut short, and refuses more before it reads', async () => {
+    const { app, port, put } = rig();
+    await put('a');
+    const page = async () => (await app.request('/v1/kv/b?values=1')).status;
+    const six = () => Promise.all(Array.from({ length: 6 }, page));
+    expect(await six()).toEqual([200, 200, 200, 200, 200, 200]);
+    port.failures.push(overloaded(undefined), overloaded(undefined));
+    expect(await page()).toBe(429);
+    expect(await six()).toEqual([200, 200, 200, 200, 429, 429]);
+  });
+
+  it('reads no more large values than fill its page', async () => {
+    const { app, port, put } = rig();
+    await put(
+      Array.from({ length: 40 }, (_, n) => `${n}`),
+      LARGE,
+    );
+    port.submitted.length = 0;
+    const page = JSON.parse(await (await app.request('/v1/kv/b?values=1')).text());
+    expect(page).toMatchObject({ bucket: 'b', cursor: expect.any(String), complete: true, missing: [] });
+    expect(page.objects[12]).toMatchObject({ status: 200, valueBase64: btoa(LARGE) });
+    expect([page.objects.length, port.submitted.length]).toEqual([13, 16]);
+  });
+});
