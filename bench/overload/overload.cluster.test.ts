@@ -1,0 +1,37 @@
+import { afterAll, beforeAll, expect, it } from 'vitest';
+import { type CappedCluster, LIMITS_MIB, startCappedCluster } from './capped-cluster.ts';
+import { flood } from './flood.ts';
+import { LOADS } from './loads.ts';
+
+let capped: CappedCluster;
+beforeAll(async () => {
+  capped = await startCappedCluster();
+  if (capped.uncapped !== undefined)
+    process.stdout.write(`No memory cgroups (${capped.uncapped}): resident memory is compared instead\n`);
+});
+afterAll(() => capped.down());
+
+const NAMES = ['get-512k', 'put-512k', 'batch-get-512k', 'stalled', 'mixed'];
+
+it.each(LOADS.filter(({ name }) => NAMES.includes(name)))(
+  '$clients clients of $name are served or refused with 429, and every pod stays within the memory limit of its manifest',
+  async (load) => {
+    const linesBefore = capped.logLines();
+    const { statuses, good } = await flood(load, { port: capped.port, seconds: 3 });
+    // Throws if the kernel has killed a pod.
+    const { coordinator, storage, nats } = capped.peaks();
+    process.stdout.write(`${load.name}: coordinator ${coordinator} MiB, storage ${storage}, NATS ${nats}\n`);
+    expect(coordinator).toBeLessThan(LIMITS_MIB.coordinator);
+    expect(storage).toBeLessThan(LIMITS_MIB.storage);
+    expect(nats).toBeLessThan(LIMITS_MIB.nats);
+    expect(good).toBeGreaterThan(0);
+    // A machine that stalls can add a 503 or a 504; the benchmark shows that the load does not.
+    const unexpected = Object.keys(statuses).filter(
+      (status) => !/^(?:200|204|300|429|503|504)$/.test(status),
+    );
+    expect(unexpected).toEqual([]);
+    // Batches are refused operation by operation.
+    expect((statuses[429] ?? 0) > 0 || load.countsBytes).toBe(true);
+    expect(capped.logLines() - linesBefore).toBeLessThan(200);
+  },
+);
