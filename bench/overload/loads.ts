@@ -85,6 +85,11 @@ export const LOADS: readonly Load[] = [
   { name: 'get-15k', clients: 2_000, request: gets('modest', KEYS) },
   { name: 'get-siblings', clients: 1_000, request: gets('siblings', SIBLING_KEYS) },
   { name: 'put-512k', clients: 1_000, request: puts(LARGEST) },
+  {
+    name: 'put-siblings',
+    clients: 1_000,
+    request: (n) => requestOf('PUT', `/v1/kv/siblings/${n % SIBLING_KEYS}`, SMALL),
+  },
   { name: 'put-15k', clients: 2_000, request: puts(MODEST) },
   { name: 'batch-get-512k', clients: 256, request: batchGets('largest', 32), countsBytes: true },
   { name: 'batch-get-15k', clients: 1_000, request: batchGets('modest', 256), countsBytes: true },

@@ -1,5 +1,6 @@
 import { existsSync, mkdirSync, readFileSync, rmdirSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
+import { atExit } from '@circlet/shared/adapters/at-exit.ts';
 
 /** One memory cgroup for each pod, below the cgroup of this process. The kernel kills a pod that needs more than its limit. */
 export interface MemoryCap {
@@ -17,8 +18,10 @@ export function capMemory(limitsMiB: Readonly<Record<string, number>>): MemoryCa
     made.unshift(directory);
   };
   const remove = () => {
-    for (const directory of made.splice(0)) rmdirSync(directory);
+    cancel();
+    for (const directory of made.splice(0)) removeWhenEmpty(directory);
   };
+  const cancel = atExit(remove);
   try {
     const { own, isV2 } = ownCgroup();
     const parent = join(own, `circlet-${process.pid}`);
@@ -36,6 +39,20 @@ export function capMemory(limitsMiB: Readonly<Record<string, number>>): MemoryCa
   } catch (error) {
     remove();
     return error instanceof Error ? error.message : String(error);
+  }
+}
+
+/** A pod that was just killed takes a moment to leave its cgroup. */
+function removeWhenEmpty(directory: string): void {
+  const untilMs = performance.now() + 5_000;
+  for (;;) {
+    try {
+      rmdirSync(directory);
+      return;
+    } catch (error) {
+      if (performance.now() > untilMs) throw error;
+      Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, 10);
+    }
   }
 }
 
