@@ -1,4 +1,5 @@
 import { latin1 } from '@circlet/shared/codec/bytes.ts';
+import { HEAVY_ROW_BYTES } from '@circlet/shared/protocol/allowance.ts';
 import type { FullKey } from '@circlet/shared/ring/key.ts';
 import type { Turn } from './turn.ts';
 
@@ -98,7 +99,7 @@ export class Admission {
 export const WINDOW_BYTES = 4 * 1024 * 1024;
 
 /**
- * The sizes of the large keys that were read lately. A read of such a key is admitted or refused without asking a storage pod
+ * The sizes of the large keys that were used lately. A read of such a key is admitted or refused without asking a storage pod
  * first. An entry is only an estimate: storage pods hold each read to its allowance, and each read corrects the entry.
  */
 export class LargeKeys {
@@ -107,6 +108,10 @@ export class LargeKeys {
 
   bytesOf(key: FullKey): number | undefined {
     return this.sizes.size === 0 ? undefined : this.sizes.get(latin1(key));
+  }
+
+  isHeavy(key: FullKey): boolean {
+    return (this.bytesOf(key) ?? 0) > HEAVY_ROW_BYTES;
   }
 
   learn(key: FullKey, bytes: number): void {

@@ -5,6 +5,7 @@ import type { MessageOf } from '@circlet/shared/protocol/message.ts';
 import type { PreferenceList } from '@circlet/shared/ring/preference-list.ts';
 import type { Ring } from '@circlet/shared/ring/topology.ts';
 import { type Account, accountOf, type Asked, type Step, type Subject } from './account.ts';
+import { LargeKeys } from './admission.ts';
 import type { Desk, Operation, Question, Reply, Setback } from './desk.ts';
 import { Hedges } from './hedges.ts';
 import { InFlight } from './in-flight.ts';
@@ -21,6 +22,8 @@ interface Outstanding extends Asked {
   readonly again: boolean;
   /** Whose first part of an answer has come. */
   life: string | undefined;
+  /** The lead has said that the row is heavy (`protocol/allowance.ts`). */
+  isHeavy: boolean;
 }
 
 interface UnderWay {
@@ -39,6 +42,7 @@ export class Operations implements Desk {
   readonly digestKey: SipKey;
   readonly siblingsMax: number;
   readonly hedges = new Hedges();
+  readonly largeKeys = new LargeKeys();
   private readonly turn: Turn;
   private readonly membership: Membership;
   private readonly underWay = new InFlight<UnderWay>();
@@ -161,6 +165,7 @@ export class Operations implements Desk {
       again,
       knownAs,
       life: undefined,
+      isHeavy: false,
       heardMs: undefined,
       outcome: undefined,
     };
@@ -178,6 +183,15 @@ export class Operations implements Desk {
     const asked = this.outstanding.get(message.id);
     // Only the node that was asked can answer: two pods with one request id must not count as two replicas.
     if (asked === undefined || asked.node !== from.name) return;
+    if (asked.question.kind === 'lead') {
+      const { key } = asked.question;
+      if (message.kind === 'oversize') {
+        asked.isHeavy = true;
+        this.largeKeys.learn(key, message.bytes);
+        return;
+      }
+      if (!asked.isHeavy && this.largeKeys.isHeavy(key)) this.largeKeys.forget(key);
+    }
     const hasParts = message.kind === 'led' || message.kind === 'found';
     if (hasParts && message.parts > 1) {
       // A copy of the request may have met two lives of the node: their parts are parts of two states.

@@ -3,7 +3,7 @@ import { knows, type WriteId } from '@circlet/shared/causality/key-state.ts';
 import { SMALL_BYTES_MAX } from '@circlet/shared/protocol/limits.ts';
 import type { FullKey } from '@circlet/shared/ring/key.ts';
 import type { Account, Settled, Subject } from './account.ts';
-import { Admission, LargeKeys } from './admission.ts';
+import { Admission } from './admission.ts';
 import {
   type ClientAnswer,
   type ClientRequest,
@@ -60,7 +60,6 @@ export class Requests {
   private readonly operations: Operations;
   private readonly limits: RequestLimits;
   private readonly smallBytesMax: number;
-  private readonly largeKeys = new LargeKeys();
   /** Of the writes under way that did not go through `admission`. */
   private smallBytes = 0;
   private readonly answering = new Set<number>();
@@ -197,8 +196,10 @@ export class Requests {
       },
     });
     const start = (finished: () => void) => this.start(operation, { does: 'write', key, quorum }, finished);
-    // The lead replies to a context that was cut short with the whole row.
-    const bytes = Math.max(bytesOf(request), isCut(context) ? (this.largeKeys.bytesOf(key) ?? 0) : 0);
+    // Replicas rewrite a heavy row for any write, and the lead replies to a context that was cut short with the whole row.
+    const { largeKeys } = this.operations;
+    const rowBytes = largeKeys.isHeavy(key) || isCut(context) ? (largeKeys.bytesOf(key) ?? 0) : 0;
+    const bytes = Math.max(bytesOf(request), rowBytes);
     if (bytes <= this.smallBytesMax || this.reserved.has(request.id)) {
       this.smallBytes += bytes;
       start(() => (this.smallBytes -= bytes));
@@ -224,7 +225,7 @@ export class Requests {
   ): void {
     this.operations.hedges.earn();
     const read = { request, atLeast, deadlineMs, done };
-    const bytes = this.largeKeys.bytesOf(request.key);
+    const bytes = this.operations.largeKeys.bytesOf(request.key);
     if (bytes === undefined) this.startRead(read, undefined, undefined);
     else this.admitRead(read, bytes);
   }
@@ -266,7 +267,7 @@ export class Requests {
         done(result);
       },
       outgrown: (larger) => {
-        this.largeKeys.learn(key, larger);
+        this.operations.largeKeys.learn(key, larger);
         if (!isAnswered) this.settled(request, operation, subject, 'oversize');
         this.admitRead(isAnswered ? { ...read, done: undefined } : read, larger);
       },
@@ -276,8 +277,8 @@ export class Requests {
 
   /** A row is a little larger than the state in it, so only a clear difference counts. */
   private correct(key: FullKey, expected: number, stateBytes: number): void {
-    if (stateBytes > expected) this.largeKeys.learn(key, stateBytes);
-    else if (stateBytes < expected / 2) this.largeKeys.forget(key);
+    if (stateBytes > expected) this.operations.largeKeys.learn(key, stateBytes);
+    else if (stateBytes < expected / 2) this.operations.largeKeys.forget(key);
   }
 
   private start(operation: Operation, subject: Subject, finished: (() => void) | undefined): void {

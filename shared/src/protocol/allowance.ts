@@ -7,6 +7,9 @@ import { type Infer, optional, struct, varint } from '../codec/schema.ts';
  *     read                       -> found, or oversize {id, bytes} when the row is larger
  *     allowance {readId, bytes}  right before the read with this id, once the coordinator has reserved the memory
  *
+ * A write rewrites the whole row on every replica, however small its value. So a lead that finds a row above `HEAVY_ROW_BYTES` sends
+ * `oversize` before its usual reply, and the coordinator admits further writes of that key by the size of the row.
+ *
  * A storage pod that has no allowance from a coordinator, or does not know the message, answers reads of any size.
  */
 export const allowance = struct({
@@ -14,10 +17,13 @@ export const allowance = struct({
   bytes: varint,
 });
 
-/** The row was not loaded. `bytes` is its size in the store. */
+/** `bytes` is the size of the row. */
 export const oversize = struct({
   id: varint,
   bytes: varint,
 });
+
+/** More than any single value takes, and than a thousand small siblings do. */
+export const HEAVY_ROW_BYTES = 640 * 1024;
 
 export type Allowance = Infer<typeof allowance>;

@@ -42,6 +42,21 @@ describe('large values', () => {
     expect(isStored).toEqual(puts.map((put) => story.answer(put).kind === 'written'));
   });
 
+  it('make small writes of their key count as large, until the row is found small again', () => {
+    const story = new Story({ seed: 1, storage: 3, bytesMax: 3_100 * KIB });
+    for (const letter of 'ab') story.written(story.put('q', value(letter, 500), { w: 3 }));
+    const crowd = () =>
+      outcomes(
+        story,
+        times(20, (n) => story.put('p', `${n}`, { w: 3 })),
+      );
+    story.written(story.put('p', 'first', { w: 3 }));
+    expect(crowd()).toEqual({ written: 3, overloaded: 17 });
+    story.written(story.put('q', 'small', { context: story.found(story.get('q', { r: 3 })).context, w: 3 }));
+    story.written(story.put('p', 'next', { w: 3 }));
+    expect(crowd()).toEqual({ written: 20 });
+  });
+
   it('are read after they have grown beyond the size that the coordinator remembers', () => {
     const story = new Story({ seed: 1, storage: 3 });
     story.written(story.put('q', value('a', 20), { w: 3 }));

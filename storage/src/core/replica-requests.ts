@@ -4,6 +4,7 @@ import { emptyState, isAmong } from '@circlet/shared/causality/key-state.ts';
 import { partsOf } from '@circlet/shared/causality/parts.ts';
 import { decodeState, encodeState } from '@circlet/shared/causality/state-codec.ts';
 import { DecodeError } from '@circlet/shared/codec/bytes.ts';
+import { HEAVY_ROW_BYTES } from '@circlet/shared/protocol/allowance.ts';
 import { addressOf, type FrameHeader } from '@circlet/shared/protocol/frame.ts';
 import { CLOCK_ERROR_MS, STATE_PART_BYTES_MAX, TIMEOUT_MS_MAX } from '@circlet/shared/protocol/limits.ts';
 import type { MessageOf, ReplicaRequest } from '@circlet/shared/protocol/message.ts';
@@ -178,6 +179,9 @@ export class ReplicaRequests {
     { at, isOwner }: Place,
     before: Before,
   ): void {
+    const bytes = isRow(before) ? before.state.length : 0;
+    if (bytes > HEAVY_ROW_BYTES && this.allowances.of(from.boot, message.id) !== undefined)
+      turn.effects.push(send(addressOf(from), { kind: 'oversize', id: message.id, bytes }));
     if (this.isBehind(message, before)) {
       refuse(turn, from, message, 'incomplete');
       return;
