@@ -72,18 +72,18 @@ export class Batch {
     const { limits, replicas, monotonicMs, problemBodies } = this.options;
     const quorumIn = batchQuorum(call.query, replicas());
     checkCoding(call);
+    // Judged by the length first: parsing is most of what a refusal would cost.
+    const length = Number(call.header('content-length') ?? 0);
+    if (length > UNPARSED_BYTES) this.admit(Math.min(limits.batchOperations, length / OPERATION_CHARS));
     const parsed = envelopeSchema.safeParse(await jsonBody(call, limits.batchBytes));
     if (!parsed.success) throw invalidParameter('body', 'A batch is {"operations": [...]} and nothing else.');
     const { operations } = parsed.data;
     if (operations.length > limits.batchOperations) {
       throw invalidParameter('operations', `A batch may have ${limits.batchOperations} operations.`);
     }
+    this.admit(operations.length);
     const share = new Share(this.options.responses);
-    const bytes = operations.length * BATCH_OPERATION_BYTES;
-    // Half of the budget is kept for the values of the batches that were admitted.
-    if (bytes > SMALL_BYTES_MAX && !share.hasRoom(bytes + this.options.responses.bytesMax / 2))
-      throw new Refused({ ...NO_ROOM_FOR_RESPONSE, outcome: 'none' });
-    share.add(bytes);
+    share.add(operations.length * BATCH_OPERATION_BYTES);
     const run = new BatchRun(
       this.options,
       share,
@@ -103,7 +103,19 @@ export class Batch {
     const isRefused = problems.some(({ code }) => code === 'overloaded');
     return isRefused ? { ...reply, headers: { ...reply.headers, 'Retry-After': '1' } } : reply;
   }
+
+  /** Half of the budget is kept for the values of the batches that were admitted. */
+  private admit(operations: number): void {
+    const { responses } = this.options;
+    const bytes = operations * BATCH_OPERATION_BYTES;
+    if (bytes > SMALL_BYTES_MAX && !responses.hasRoom(bytes + responses.bytesMax / 2))
+      throw new Refused({ ...NO_ROOM_FOR_RESPONSE, outcome: 'none' });
+  }
 }
+
+const UNPARSED_BYTES = 4 * 1024;
+/** About the JSON of a get with a short key. */
+const OPERATION_CHARS = 40;
 
 interface Task {
   readonly index: number;

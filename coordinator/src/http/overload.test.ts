@@ -146,6 +146,12 @@ describe('a batch under overload', () => {
     expect(await statusesOf(await batch([get('a')]))).toEqual([404]);
   });
 
+  it('is refused by its Content-Length before its body is read', async () => {
+    const { responses, listen } = rig(MIB);
+    responses.bytes = MIB;
+    expect((await exchange(await listen(), head('POST /v1/batch', 10_000))).status).toBe(429);
+  });
+
   it('collects no more values once they have filled the budget that it shares with others', async () => {
     const { responses, put, batch } = rig(MIB);
     await put('a', LARGE);
