@@ -262,9 +262,9 @@ export class Story {
 
   private write(via: string, deleted: boolean, body: Uint8Array, asking: Asking): Call {
     const { key = this.key, context, condition, returnValue = false, idempotencyKey, ttlSeconds } = asking;
-    const numbers = idempotencyKey === undefined ? this.numbersOf(via) : undefined;
+    const ticket = idempotencyKey === undefined ? this.numbersOf(via).issue(key) : undefined;
     const write: NewWrite = {
-      writeId: numbers?.issue() ?? this.keyedWriteId(key, asking, deleted, body),
+      writeId: ticket?.writeId ?? this.keyedWriteId(key, asking, deleted, body),
       keyed: idempotencyKey !== undefined,
       isSequenced: asking.sequence !== undefined,
       deleted,
@@ -278,7 +278,7 @@ export class Story {
       via,
       { kind: 'write', key, quorum, write, context, condition, returnValue },
       (call) => {
-        numbers?.answered(write.writeId, call.answer as ClientAnswer);
+        ticket?.answered(call.answer as ClientAnswer);
         asking.answered?.(call);
       },
     );

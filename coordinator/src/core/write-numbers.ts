@@ -1,10 +1,6 @@
-import {
-  ISSUER_BYTES,
-  NUMBER_MAX,
-  numberedId,
-  numberOf,
-  type WriteId,
-} from '@circlet/shared/causality/write-id.ts';
+import { ISSUER_BYTES, NUMBER_MAX, numberedId, type WriteId } from '@circlet/shared/causality/write-id.ts';
+import type { FullKey } from '@circlet/shared/ring/key.ts';
+import { positionOf, vnodeOf } from '@circlet/shared/ring/position.ts';
 import type { ClientAnswer } from './client.ts';
 
 /**
@@ -17,39 +13,66 @@ import type { ClientAnswer } from './client.ts';
  */
 export class WriteNumbers {
   private readonly random: (bytes: number) => string;
-  private issuer = '';
-  private next = 0;
-  /** The lowest number that is not settled. */
-  private lowest = 0;
-  /** Settled numbers above it. */
-  private readonly early = new Set<number>();
+  /** By stretch of the ring, so that a slow storage pod holds back the promises about its own keys only. */
+  private readonly issuers = new Map<number, Issuer>();
 
   /** `random` returns random bytes as a binary string. */
   constructor(random: (bytes: number) => string) {
     this.random = random;
   }
 
-  issue(): WriteId {
-    if (this.issuer === '' || this.next > NUMBER_MAX || this.early.size > EARLY_MAX) {
-      this.issuer = this.random(ISSUER_BYTES);
-      this.next = this.lowest = 0;
-      this.early.clear();
+  issue(key: FullKey): Ticket {
+    const stretch = vnodeOf(positionOf(key), STRETCHES);
+    let issuer = this.issuers.get(stretch);
+    if (issuer === undefined || issuer.isSpent) {
+      issuer = new Issuer(this.random(ISSUER_BYTES));
+      this.issuers.set(stretch, issuer);
     }
-    return numberedId(this.issuer, this.next++, this.lowest);
+    return issuer.issue();
+  }
+}
+
+export interface Ticket {
+  readonly writeId: WriteId;
+  /** Takes the answer to the write, once. */
+  readonly answered: (answer: ClientAnswer) => void;
+}
+
+class Issuer {
+  private readonly name: string;
+  private next = 0;
+  /** The lowest number that is not settled. */
+  private lowest = 0;
+  /** Settled numbers above it. */
+  private readonly early = new Set<number>();
+  private hasTwin = false;
+
+  constructor(name: string) {
+    this.name = name;
   }
 
-  /** Takes the answer to the write with this id. */
-  answered(id: WriteId, answer: ClientAnswer): void {
-    if (this.issuer === '' || !id.startsWith(this.issuer, 1)) return;
+  get isSpent(): boolean {
+    return this.hasTwin || this.next > NUMBER_MAX || this.early.size > EARLY_MAX;
+  }
+
+  issue(): Ticket {
+    const number = this.next++;
+    return {
+      writeId: numberedId(this.name, number, this.lowest),
+      answered: (answer) => this.answered(number, answer),
+    };
+  }
+
+  private answered(number: number, answer: ClientAnswer): void {
     // After an internal error nothing is known of the write.
-    if (answer.mayHaveTwin === true || (answer.kind === 'failed' && answer.failure.code === 'internal')) {
-      this.issuer = '';
-      return;
-    }
-    if (numberOf(id) > this.lowest) this.early.add(numberOf(id));
+    if (answer.mayHaveTwin === true || (answer.kind === 'failed' && answer.failure.code === 'internal'))
+      this.hasTwin = true;
+    else if (number > this.lowest) this.early.add(number);
     else for (this.lowest++; this.early.delete(this.lowest); ) this.lowest++;
   }
 }
 
+/** As many as a cluster has vnodes by default. */
+const STRETCHES = 256;
 /** One write that takes long holds the promise back, and busy keys collect ids meanwhile. A new issuer ends that. */
-const EARLY_MAX = 8_192;
+const EARLY_MAX = 1_024;

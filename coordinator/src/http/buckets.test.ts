@@ -400,6 +400,20 @@ describe('where the last write wins', () => {
     expect((await get(test)).status).toBe(300);
   });
 
+  it('a put is refused when its coordinator is too busy to read what it has to win over', async () => {
+    const test = await lastWins();
+    test.port.failures.push({ code: 'overloaded', outcome: undefined, retryAfterMs: 1_000 });
+    expect(await problemOfResponse(await put(test, 'a'))).toMatchObject({ status: 429, outcome: 'none' });
+    expect((await get(test)).status).toBe(404);
+  });
+
+  it('more concurrent puts than a key has room for siblings are all taken', async () => {
+    const test = await lastWins();
+    test.port.siblingsMax = 4;
+    const puts = await Promise.all(Array.from({ length: 12 }, async (_, i) => await put(test, `${i}`)));
+    expect(puts.map(({ status }) => status)).toEqual(puts.map(() => 204));
+  });
+
   it('a put is taken also when what is there cannot be read', async () => {
     const test = await lastWins();
     await put(test, 'a');

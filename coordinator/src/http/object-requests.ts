@@ -3,6 +3,7 @@ import { unreachable } from '@circlet/shared/assert.ts';
 import type { Context } from '@circlet/shared/causality/context.ts';
 import { asOf } from '@circlet/shared/causality/expiry.ts';
 import { liveSiblings } from '@circlet/shared/causality/key-state.ts';
+import type { WriteId } from '@circlet/shared/causality/write-id.ts';
 import { TIMEOUT_MS_MIN } from '@circlet/shared/protocol/limits.ts';
 import type { FullKey } from '@circlet/shared/ring/key.ts';
 import { contextOfLosers, laterThan } from '../buckets/last-write.ts';
@@ -10,9 +11,9 @@ import { LAST_WRITE_WINS } from '../buckets/properties.ts';
 import type { Reconcile, Resolution } from '../buckets/reconcile.ts';
 import type { Account } from '../core/account.ts';
 import { type Body, encodeBody } from '../core/body.ts';
-import type { ClientAnswer, Condition, Quorum, Reading } from '../core/client.ts';
+import { type ClientAnswer, type Condition, overloaded, type Quorum, type Reading } from '../core/client.ts';
 import { etagOf } from '../core/etag.ts';
-import type { WriteNumbers } from '../core/write-numbers.ts';
+import type { Ticket, WriteNumbers } from '../core/write-numbers.ts';
 import type { CoordinatorPort, Submission, WriteSubmission } from './port.ts';
 import { type Problem, problemOf } from './problems.ts';
 import { invalidParameter } from './query.ts';
@@ -158,9 +159,11 @@ export class ObjectRequests {
   private async tryWrite(write: Write): Promise<Result> {
     checkRepeatable(write);
     const { key } = write;
-    const request = this.writeRequest(write);
-    const answer = await this.submit(hasToWin(write) ? await this.winning(write, request) : request, write);
-    this.options.writeNumbers.answered(request.write.writeId, answer);
+    const body = write.body === undefined ? NO_BODY : encodeBody(write.body);
+    const { writeId, answered } = this.ticketFor(write, body);
+    const request = this.writeRequest(write, body, writeId);
+    const answer = hasToWin(write) ? await this.win(write, request) : await this.submit(request, write);
+    answered(answer);
     // Beside what has won so far, the tag of this write alone is that of nothing.
     const isAlone = write.method === 'PUT' && !(replacesUnseen(write) && request.write.keyed);
     if (answer.kind !== 'read') return this.settled(key, answer, 'write', isAlone);
@@ -171,46 +174,71 @@ export class ObjectRequests {
   }
 
   /**
-   * Reads the key first, so that the write wins over all that can be read. When the read fails, the write is taken all
-   * the same, and its time decides.
+   * A write of an `lww` bucket. Concurrent puts are siblings until a later one replaces them, so a crowd can fill the key.
+   * That refusal wrote nothing, and the next attempt reads the crowd and replaces it.
    */
-  private async winning(of: Write, request: WriteSubmission): Promise<WriteSubmission> {
+  private async win(of: Write, request: WriteSubmission): Promise<ClientAnswer> {
+    const beganMs = this.options.monotonicMs();
+    for (let attempt = 1; ; attempt++) {
+      const answer = await this.readThenWin(
+        of,
+        { ...request, quorum: this.left(request.quorum, beganMs) },
+        beganMs,
+      );
+      const isCrowded = answer.kind === 'failed' && answer.failure.code === 'too_many_siblings';
+      if (!isCrowded || !this.mayReplace(of, beganMs) || attempt === CROWDED_ATTEMPTS_MAX) return answer;
+    }
+  }
+
+  /**
+   * Reads the key first, so that the write wins over all that can be read. When replicas fail that read, the write is taken
+   * all the same and its time decides. When this coordinator is too busy for it, the write is refused.
+   */
+  private async readThenWin(of: Write, request: WriteSubmission, beganMs: number): Promise<ClientAnswer> {
     const { key, quorum, write } = request;
-    const { monotonicMs, port } = this.options;
-    const beganMs = monotonicMs();
+    const readMs = this.options.monotonicMs();
     const timeoutMs = Math.max(TIMEOUT_MS_MIN, Math.floor(quorum.timeoutMs / 2));
     // A majority, also where readers ask for less; it gives way to the replicas that can be reached.
-    const r = Math.max(quorum.r, Math.floor(port.cluster.replicas / 2) + 1);
+    const r = Math.max(quorum.r, Math.floor(this.options.port.cluster.replicas / 2) + 1);
     const reading = { ...quorum, timeoutMs, r, rIsFirm: false, pr: 0, sloppy: true };
-    const answer = await this.submit(
+    const read = await this.submit(
       { kind: 'get', key, quorum: reading, atMs: write.writtenAtMs, atLeast: undefined },
       of,
     );
-    const inTime = { ...request, quorum: this.left(quorum, beganMs) };
-    if (answer.kind !== 'read') return inTime;
-    const mayReplace = replacesUnseen(of) && monotonicMs() - beganMs <= REPLACE_WITHIN_MS;
-    const context = mayReplace ? contextOfLosers(answer.reading, write) : request.context;
-    return { ...inTime, context, write: laterThan(answer.reading, write, context) };
+    if (read.kind === 'failed' && read.failure.code === 'overloaded')
+      return { kind: 'failed', failure: overloaded('none') };
+    const inTime = { ...request, quorum: this.left(quorum, readMs) };
+    if (read.kind !== 'read') return await this.submit(inTime, of);
+    const context = this.mayReplace(of, beganMs) ? contextOfLosers(read.reading, write) : request.context;
+    return await this.submit({ ...inTime, context, write: laterThan(read.reading, write, context) }, of);
   }
 
-  private writeRequest(write: Write): WriteSubmission {
-    const { principal, key, quorum, method, ttlSeconds, sent, condition, returnValue, idempotency } = write;
-    const body = write.body === undefined ? NO_BODY : encodeBody(write.body);
-    const livesSeconds = ttlSeconds ?? write.presetTtlSeconds ?? 0;
+  private mayReplace(write: Write, beganMs: number): boolean {
+    return replacesUnseen(write) && this.options.monotonicMs() - beganMs <= REPLACE_WITHIN_MS;
+  }
+
+  private ticketFor(
+    { principal, key, method, ttlSeconds, sent, condition, idempotency }: Write,
+    body: Uint8Array,
+  ): Ticket {
+    if (idempotency === undefined) return this.options.writeNumbers.issue(key);
     const etags = condition?.kind === 'matches' ? condition.etags : undefined;
-    const writeId =
-      idempotency === undefined
-        ? this.options.writeNumbers.issue()
-        : keyedWriteId({
-            principal,
-            key,
-            method,
-            idempotency,
-            body,
-            ttlSeconds,
-            context: sent?.token,
-            etags,
-          });
+    const writeId = keyedWriteId({
+      principal,
+      key,
+      method,
+      idempotency,
+      body,
+      ttlSeconds,
+      context: sent?.token,
+      etags,
+    });
+    return { writeId, answered: () => undefined };
+  }
+
+  private writeRequest(write: Write, body: Uint8Array, writeId: WriteId): WriteSubmission {
+    const { key, quorum, method, ttlSeconds, sent, condition, returnValue, idempotency } = write;
+    const livesSeconds = ttlSeconds ?? write.presetTtlSeconds ?? 0;
     return {
       kind: 'write',
       key,
@@ -307,6 +335,7 @@ function whyOf({ failure, accounts }: Extract<ClientAnswer, { kind: 'failed' }>)
 
 /** A slower read replaces nothing: the bucket may keep siblings by now, and such a change is in force within five seconds. */
 const REPLACE_WITHIN_MS = 1_000;
+const CROWDED_ATTEMPTS_MAX = 8;
 
 const NOTHING_TO_MATCH = { code: 'precondition_failed', etag: undefined } as const;
 

@@ -41,12 +41,13 @@ export interface ClosedAtCut {
 /**
  * What a round leaves of a state that was written while the round ran. Closed ids age as in {@link fold}, so a key that
  * never rests forgets its writers too. The history stays, because the owners may have differed in it; for the same reason
- * `folded.at`, which says that they did not, stays as it was.
+ * `folded.at`, which says that they did not, stays as it was. Folding twice changes nothing more.
  */
 export function foldBusy(state: KeyState, { all, old }: ClosedAtCut): KeyState {
   const closed = state.closed.filter((id) => !isAmong(old, id));
-  const aged = closed.filter((id) => isAmong(all, id));
-  if (closed.length === state.closed.length && aged.length === 0) return state;
+  const marked = state.folded?.closed ?? [];
+  const aged = closed.filter((id) => isAmong(all, id) || isAmong(marked, id));
+  if (closed.length === state.closed.length && aged.length === marked.length) return state;
   return { ...state, closed, folded: { at: state.folded?.at ?? 0, closed: aged } };
 }
 

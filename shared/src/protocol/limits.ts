@@ -49,7 +49,7 @@ export const HISTORY_BYTES_MAX = STATE_PART_BYTES_MAX - BODY_BYTES_MAX - 4096;
  * a put that would close more than this is refused. Two sides of a partition can come to more, and all of it still travels.
  */
 export const CLOSED_MAX = 16_384;
-/** How many more a delete may close: a value that can be neither replaced nor deleted would be there for good. */
+/** How many more a delete may close, and half of that a put that has no plain Idempotency-Key: a value that can be neither replaced nor deleted would be there for good. */
 export const CLOSED_RESERVE = 1_024;
 
 export const NODES_MAX = 255;

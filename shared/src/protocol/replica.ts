@@ -84,8 +84,8 @@ export const led = struct({
   ttlSeconds: optional(varint),
   shownIn,
   /**
-   * The lead's whole state in parts: when the write is closed, so that W copies of that can still be proven (rule 22), when its context
-   * is cut, and when it removed expired siblings.
+   * The lead's whole state in parts: when the write is closed, so that W copies of that can still be proven (rule 22), and when its context
+   * is cut.
    */
   part: varint,
   parts: varint,

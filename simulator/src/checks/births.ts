@@ -1,5 +1,5 @@
 import { crc32 } from 'node:zlib';
-import { findWrite, type KeyState } from '@circlet/shared/causality/key-state.ts';
+import type { KeyState } from '@circlet/shared/causality/key-state.ts';
 import { type KeyLedger, mayExpire, type WriteRecord } from './key-ledger.ts';
 import type { WatchOptions } from './watch-options.ts';
 
@@ -37,7 +37,7 @@ export class Births {
         if (keyOfActor !== ledger) blame('I9', `${actor} has given dots of two keys`);
         if (actor.startsWith(`${pod}.`)) this.checkMinted(pod, record, isHeld);
       }
-      if (!isHeld && before !== undefined) notePurged(ledger, before, state, writtenAtMs);
+      ledger.writtenAt(writtenAtMs);
     }
   }
 
@@ -47,14 +47,5 @@ export class Births {
     if (isHeld) blame('I9', `${pod} gave ${name} another dot, and had it already`);
     const lateMs = monoMs(pod) - (leadsUntilMs(pod, writeId) ?? Number.NEGATIVE_INFINITY);
     if (lateMs > 1) blame('I11', `${pod} led ${name} ${lateMs.toFixed(0)} ms after what it was asked by`);
-  }
-}
-
-/** Values that are gone with the arrival of a write, and had expired by its time. */
-function notePurged(ledger: KeyLedger, before: KeyState, after: KeyState, writtenAtMs: number): void {
-  for (const { writeId, ttlSeconds } of before.siblings) {
-    if (ttlSeconds === undefined || findWrite(after, writeId) !== undefined) continue;
-    const record = ledger.find(writeId);
-    if (record !== undefined && record.expiresMs.first <= writtenAtMs) ledger.purged.add(record.index);
   }
 }

@@ -15,6 +15,8 @@ export class Histories {
   /** Whether a pod's disk was put back, and what it has is still to be sorted. */
   private readonly isOfThePast: (pod: string) => boolean;
   private readonly options: WatchOptions;
+  /** Closed ids that rounds were free to take from rows that were written while they ran. */
+  private readonly oldIds = new Set<string>();
 
   constructor(copies: Copies, isOfThePast: (pod: string) => boolean, options: WatchOptions) {
     this.copies = copies;
@@ -56,12 +58,18 @@ export class Histories {
   /** What the last round leaves of an entry that was not written since it began; the very state when there is nothing to fold. */
   private folded(pod: string, at: Locator, { state, changedIn }: Held): KeyState | undefined {
     const cut = this.cutAt(pod, at);
-    if (changedIn > cut) return state;
-    if (changedIn === cut) return withoutOldIds(state);
+    if (changedIn >= cut) return this.withoutOldIds(state, changedIn === cut);
     const { expiredMs = 0 } = this.copies.topologies.of(pod)?.topology.reaped ?? {};
     const rest = fold(state, cut, expiredMs);
     if (rest !== state) this.checkRest(pod, state, rest, expiredMs);
     return rest;
+  }
+
+  /** All that a round may take from a row that was written while it ran: the ids that the round before had found closed, also when they come back. */
+  private withoutOldIds(state: KeyState, isFirst: boolean): KeyState {
+    if (isFirst) for (const id of state.folded?.closed ?? []) this.oldIds.add(id);
+    const closed = state.closed.filter((id) => !this.oldIds.has(id));
+    return closed.length === state.closed.length ? state : { ...state, closed };
   }
 
   /** Rule 8 in words of our own: nothing goes whole but deletions and what has expired, and that a write is closed is known for one more round. */
@@ -106,10 +114,4 @@ function hasAll(before: KeyState, after: KeyState): boolean {
 function isWithin(small: readonly string[], large: readonly string[]): boolean {
   if (small.every((id) => isAmong(large, id))) return true;
   return compact(unionOfSorted(small, large)).join('') === large.join('');
-}
-
-/** All that a round may take from a row that was written while it ran: the ids that the round before had found closed. */
-function withoutOldIds(state: KeyState): KeyState {
-  const old = state.folded?.closed ?? [];
-  return old.length === 0 ? state : { ...state, closed: state.closed.filter((id) => !isAmong(old, id)) };
 }

@@ -81,8 +81,10 @@ export class KeyLedger {
   private readonly everRead = new Bits();
   /** Deletions that reap rounds took away whole, and all that they had seen. */
   readonly forgotten = new Bits();
-  /** Values that a lead has removed because they had expired. No context had to see them. */
-  readonly purged = new Bits();
+  /** Values that had expired by the time of a write on some disk. Replicas may remove them, though no context has seen them. */
+  private readonly purged = new Bits();
+  /** Values with a TTL that are not among those yet. */
+  private expiring: WriteRecord[] = [];
   /** Writes that have a dot. */
   private readonly born = new Bits();
   /** Writes that were led a second time with another context: who has seen one has seen what that replaced. */
@@ -156,6 +158,7 @@ export class KeyLedger {
       isLost: false,
     };
     this.writes.push(record);
+    if (mayExpire(record)) this.expiring.push(record);
     this.byId.set(writeId, record);
     for (const other of this.grown) inherit(record, other);
     return record;
@@ -259,6 +262,13 @@ export class KeyLedger {
       this.blame('I11', `${record.name} got a dot ${lateMs} ms after its deadline`);
     }
     return true;
+  }
+
+  /** A write with this time is on a disk. */
+  writtenAt(ms: number): void {
+    if (!this.expiring.some(({ expiresMs }) => expiresMs.first <= ms)) return;
+    for (const { index, expiresMs } of this.expiring) if (expiresMs.first <= ms) this.purged.add(index);
+    this.expiring = this.expiring.filter(({ index }) => !this.purged.has(index));
   }
 
   private isBorn({ index }: WriteRecord): boolean {

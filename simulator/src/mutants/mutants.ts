@@ -758,12 +758,7 @@ export const MUTANTS: readonly Mutant[] = [
     breaks: 'rule 8: a row is folded though it was written since the round began',
     file: FOLDS,
     from: 'if (changedIn < cut) return',
-    to: 'if (changedIn <= cut) return',
-    and: {
-      file: FOLDS,
-      from: ' || changedIn > cut) return undefined;',
-      to: ') return undefined;\n    changedIn = Math.min(changedIn, cut);',
-    },
+    to: 'if (changedIn > 0) return',
   },
   {
     name: 'sent-on-behind-a-round',
@@ -950,15 +945,20 @@ export const MUTANTS: readonly Mutant[] = [
     name: 'purges-what-will-expire',
     breaks: 'rule 21: a write removes values that have not expired yet',
     file: REPLICA,
-    from: 'Math.min(writtenAtMs, hinting.wallMs)',
-    to: 'writtenAtMs + 60_000',
+    from: '  const nowMs = expiryTime(state, hinting);',
+    to: '  const nowMs = expiryTime(state, hinting) + 60_000;',
   },
   {
     name: 'expired-values-count',
     breaks: 'rule 21: expired values count against the limit on siblings',
     file: REPLICA,
-    from: '  if (expired.length === 0) return state;',
-    to: '  return state;',
+    from: 'expiryTime(written, hinting));',
+    to: '0);',
+    and: {
+      file: REPLICA,
+      from: 'if (oldest === undefined || expired.length === 0) return state;',
+      to: 'return state;',
+    },
   },
   {
     name: 'delay-is-skew',

@@ -82,7 +82,7 @@ describe('a key that is rewritten without a pause', () => {
       await play(async () => {
         if (bucket === 'lww') await lastWins();
         await Promise.all(Array.from({ length: writers }, writer));
-        await call('PUT', (await call('GET')).context, 'last');
+        await call('PUT', bucket === 'lww' ? {} : (await call('GET')).context, 'last');
         await gateways.wait(100);
       });
       for (const { closed } of states()) expect(closed.length).toBeLessThanOrEqual(closedMax);
@@ -213,7 +213,12 @@ describe.each([
     world.crashOn(lead, { kind: 'lead' }, 'afterCommit');
     let context = story.written(story.put('p', 'twice', named(0)));
     expect(story.holds(lead)).toEqual(['twice']);
-    for (let n = 1; n <= 100; n++) context = story.written(story.put('p', `${n}`, { context, ...named(n) }));
+    for (let n = 1; n <= 100; n++) {
+      // As on a busy key, where a write is read before it is known to be sole.
+      const writes = context.writes.map((seen) => ({ ...seen, sole: false }));
+      context = story.written(story.put('p', `${n}`, { context: { ...context, writes }, ...named(n) }));
+    }
+    expect(context.writes.length).toBeLessThan(5);
     world.start(lead);
     story.untilDrained();
     expect(story.found(story.get('p', { r: 3 })).values).toEqual(['100']);
@@ -237,6 +242,21 @@ describe('expired values', () => {
     story.world.run(1_000);
     story.written(put());
     expect(story.owners.map((owner) => story.stateAt(owner)?.siblings.length)).toEqual([1, 1, 1]);
+  });
+
+  it('leave the latest one beside an older value, which it hides where the last write wins', () => {
+    const story = new Story({
+      seed: 1,
+      storage: 3,
+      siblingsMax: 3,
+      skew: () => ({ monoMs: 0, wallMs: 1.8e12 }),
+    });
+    story.written(story.put('p', 'older'));
+    for (const value of ['1', '2', '3', '4']) {
+      story.written(story.put('p', value, { ttlSeconds: 1, w: 3 }));
+      story.world.run(2_000);
+    }
+    for (const owner of story.owners) expect(story.holds(owner)).toEqual(['3', '4', 'older']);
   });
 
   it('are not removed by a lead whose clock alone is ahead, nor by a write whose time alone is', () => {

@@ -6,7 +6,7 @@ import { type Asking, Story } from '../story.ts';
 const ROUND_MS = 200_000;
 
 /** One client rewrites the story's key all the time, and one owner is always two writes behind. */
-function busyCluster(named: (n: number) => Asking) {
+function busyCluster(named: (n: number) => Asking, pauseMs = 400) {
   const repair = { everyMs: 3_000, bytesPerSecond: 8_000_000, scrubRowsPerSecond: 100, reapEveryMs: 100_000 };
   const story = new Story({ seed: 1, storage: 4, repair, skew: () => ({ monoMs: 0, wallMs: 1.8e12 }) });
   const { world } = story;
@@ -20,7 +20,7 @@ function busyCluster(named: (n: number) => Asking) {
       answered: ({ answer }) => {
         if (answer?.kind === 'written') writer.context = answer.context;
         else writer.failed++;
-        world.time.after(400, write);
+        world.time.after(pauseMs, write);
       },
     });
   const rounds = (count: number) => {
@@ -51,19 +51,26 @@ describe('a key that never rests (rule 8)', () => {
   });
 
   it('forgets an Idempotency-Key in the second round after it was superseded, and not in the first', () => {
-    const { story, writer, write, rounds } = busyCluster((n) => ({ idempotencyKey: 'writer', sequence: n }));
-    const first = story.put('p', 'first', { idempotencyKey: 'once', w: 3 });
-    const context = story.written(first);
-    const id = first.request.kind === 'write' ? first.request.write.writeId : '';
-    // Without the id in its context, so that the writer does not bring it back.
-    story.written(story.put('p', 'second', { context, w: 3 }));
-    writer.context = { ...story.found(story.get('p')).context, writes: [] };
-    const remembering = () =>
-      story.owners.filter((owner) => story.stateAt(owner)?.closed.includes(id)).length;
+    const { story, writer, write, rounds } = busyCluster(
+      (n) => ({ idempotencyKey: 'writer', sequence: n }),
+      1,
+    );
+    // So many that contexts are cut: the writes that are in flight when a round ends carry the whole row.
+    writer.context = story.written(story.put('p', 'first'));
+    for (let n = 0; n < 50; n++)
+      writer.context = story.written(
+        story.put('p', `${n}`, { idempotencyKey: `once-${n}`, context: writer.context, w: 3 }),
+      );
+    const ids = story.stateAt(story.A)?.closed ?? [];
+    expect(ids).toHaveLength(49);
+    const remembered = () =>
+      story.owners.map((owner) => story.stateAt(owner)?.closed.filter((id) => ids.includes(id)).length);
     write();
+    const late = story.world.tap({ from: 'p', kind: 'merge' }, { delayMs: 350 });
     rounds(1);
-    expect(remembering()).toBe(3);
+    expect(remembered()).toEqual([49, 49, 49]);
     rounds(1);
-    expect(remembering()).toBe(0);
+    expect(remembered()).toEqual([0, 0, 0]);
+    expect(late.seen).toBeGreaterThan(100);
   });
 });

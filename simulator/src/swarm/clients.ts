@@ -113,9 +113,12 @@ export class Clients {
   /** What a client sends with a write: what it holds, now and then through the token that it really holds. */
   private contextFor({ step, key, held }: Operation): HeldContext | undefined {
     if (step.verb === 'blindPut' || step.verb === 'blindDelete') return undefined;
-    return held === undefined || step.id % 4 !== 0
-      ? held
-      : { ...held, context: this.tokens.throughToken(key, held.context) };
+    if (held === undefined) return undefined;
+    if (step.id % 4 === 0) return { ...held, context: this.tokens.throughToken(key, held.context) };
+    if (step.id % 4 !== 1) return held;
+    // As on a busy key, where writes are read before they are known to be sole.
+    const writes = held.context.writes.map((seen) => ({ ...seen, sole: false }));
+    return { ...held, context: { ...held.context, writes } };
   }
 
   private get(operation: Operation, atLeast: HeldContext | undefined): void {

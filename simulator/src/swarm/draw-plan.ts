@@ -36,7 +36,12 @@ export function drawPlan(seed: number): Plan {
 
 function drawBuckets(draw: Draw, busyMs: number): BucketWorkload | undefined {
   if (busyMs >= HOUR_MS || !draw.chance(0.3)) return undefined;
-  return { ttlSeconds: Math.ceil(draw.scale(1, 30)), wallSkewMsMax: draw.pick([1, 200, 200, 90 * DAY_MS]) };
+  const pause = () => ({ atMs: draw.share() * (busyMs - 2_000), forMs: draw.between(600, 2_000) });
+  return {
+    ttlSeconds: Math.ceil(draw.scale(1, 30)),
+    wallSkewMsMax: draw.pick([1, 150, 150, 90 * DAY_MS]),
+    pauses: Array.from({ length: draw.between(0, 3) }, pause),
+  };
 }
 
 function withSequences(draw: Draw, steps: readonly ClientStep[]): readonly ClientStep[] {

@@ -24,6 +24,8 @@ export interface BucketWorkload {
   readonly ttlSeconds: number;
   /** In most runs clocks are close, because only then must every write be taken and every value expire on time. */
   readonly wallSkewMsMax: number;
+  /** When the bus stands still for a second or two, beside the plan's faults. Clients write right afterwards. */
+  readonly pauses: readonly { readonly atMs: number; readonly forMs: number }[];
 }
 
 export interface Shape {
@@ -53,7 +55,7 @@ export interface Shape {
 
 /** How far from the true time a wall clock may come to be, milliseconds. */
 export function clocksErrMs({ shape, steps }: Plan): number {
-  const lastMs = steps.at(-1)?.atMs ?? 0;
+  const lastMs = steps.reduce((most, { atMs }) => Math.max(most, atMs), 0);
   return steps.reduce(
     (ms, step) => ms + (step.kind === 'fault' && step.fault === 'clockStep' ? Math.abs(step.ms) : 0),
     shape.wallSkewMs + shape.drift * lastMs,

@@ -277,7 +277,7 @@ describe('a key with a full history and a value of the largest size', () => {
     const { made, a } = five();
     made.ask(a, merge(made, state));
     const context = contextOf(stored(a), new Set());
-    expect(refusals(made.ask(a, lead(made, copyOf(2), { context })))).toEqual(['history_full']);
+    expect(refusals(made.ask(a, lead(made, copyOf(2), { context, keyed: true })))).toEqual(['history_full']);
     expect(writes(stored(a))).toEqual([1]);
     expect(made.ask(a, lead(made, copyOf(2)))).toMatchObject([{ outcome: 'minted' }]);
     expect(found(made, a)).toMatchObject([{ what: 'state' }]);

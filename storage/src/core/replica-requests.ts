@@ -214,7 +214,7 @@ export class ReplicaRequests {
       ttlSeconds: result.ttlSeconds,
       shownIn: this.replicas.shownIn(after),
     };
-    const isTold = result.outcome === 'closed' || result.hasPurged === true || isCut(message.context);
+    const isTold = result.outcome === 'closed' || isCut(message.context);
     const states = isTold && isRow(after) ? inParts(after.state) : [NO_STATE];
     states.forEach((state, part) => {
       turn.effects.push(send(addressOf(from), { ...led, part, parts: states.length, state }));

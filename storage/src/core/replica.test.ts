@@ -393,13 +393,24 @@ describe('the cap on closed writes', () => {
     return a;
   };
 
-  it('refuses a put that would close one more, and mints nothing for it', () => {
+  const keyed = { keyed: true };
+
+  it('refuses a put under a plain key that would close one more, and mints nothing for it', () => {
     const a = full();
     put(a, X);
     const [before, serial] = [a.bytes, a.serial];
-    expect(a.lead(leadOf(Y, seen(a)))).toEqual({ kind: 'refused', reason: 'history_full' });
+    expect(a.lead(leadOf(Y, seen(a), keyed))).toEqual({ kind: 'refused', reason: 'history_full' });
     expect([a.bytes, a.serial]).toEqual([before, serial]);
     expect(put(a, Z).dots[0]?.counter).toBe(2);
+  });
+
+  it('lets any other put pass up to half the reserve, so that a writer can give up its plain keys', () => {
+    const a = full();
+    put(a, X);
+    expect(a.lead(leadOf(Y, seen(a)))).toMatchObject({ outcome: 'minted' });
+    a.merge(closing(CLOSED_RESERVE / 2 - 1, CLOSED_MAX));
+    expect(a.lead(leadOf(Z, seen(a)))).toEqual({ kind: 'refused', reason: 'history_full' });
+    expect(a.lead(leadOf(tombstone(4), seen(a)))).toMatchObject({ outcome: 'minted' });
   });
 
   it('lets a delete pass, up to a reserve: a value must not be there for good', () => {
@@ -422,8 +433,8 @@ describe('the cap on closed writes', () => {
     const one = seen(a);
     put(a, Y);
     const both = seen(a);
-    expect(a.lead(leadOf(Z, both))).toEqual({ kind: 'refused', reason: 'history_full' });
-    expect(a.lead(leadOf(Z, one))).toMatchObject({ outcome: 'minted' });
+    expect(a.lead(leadOf(Z, both, keyed))).toEqual({ kind: 'refused', reason: 'history_full' });
+    expect(a.lead(leadOf(Z, one, keyed))).toMatchObject({ outcome: 'minted' });
     expect([writes(a.state), a.state.closed.length]).toEqual([[2, 3], CLOSED_MAX]);
   });
 

@@ -52,6 +52,7 @@ export interface Minter {
 export interface Hinting {
   /** Slots this replica stands in for, 0 as an owner. */
   readonly owed: number;
+  /** This pod's wall clock; 0 in background repair, which removes no expired values. */
   readonly wallMs: number;
 }
 
@@ -66,8 +67,6 @@ export type LeadResult =
       readonly context?: Context | undefined;
       /** The row to store; undefined when nothing changed. */
       readonly row?: Row;
-      /** Expired siblings were removed with the write: the other replicas need the whole state to do the same. */
-      readonly hasPurged?: boolean;
       /** The serial to remember as issued. */
       readonly serial: number;
       readonly doubleDots: number;
@@ -95,20 +94,9 @@ export function lead(before: Before, request: Lead, minter: Minter, hinting: Hin
   const sibling: Sibling = { writeId, dots: [dot], deleted, writtenAtMs, ttlSeconds, check, body };
   const sole = idsOf([...soleWrites(context), ...soleOf(state, row?.sole ?? '')]);
   const { state: written, doubleDots } = merge(state, delta(context, sibling), sole);
-  // Both the coordinator's clock and this one must say so: one wrong clock removes nothing.
-  const next = withoutExpired(written, Math.min(writtenAtMs, hinting.wallMs), sole);
-  if (next.siblings.length > Math.max(state.siblings.length, request.siblingsMax)) {
-    return { kind: 'refused', reason: 'too_many_siblings' };
-  }
-  // Each copy, repair and hint of the key carries all of them, and each part of that writes the row anew.
-  const isOneMore = next.siblings.length > state.siblings.length;
-  if (isOneMore && bytesOf(next) > Math.max(bytesOf(state), SIBLINGS_BYTES_MAX)) {
-    return { kind: 'refused', reason: 'too_many_siblings' };
-  }
-  const closedMax = CLOSED_MAX + (deleted ? CLOSED_RESERVE : 0);
-  if (next.closed.length > Math.max(state.closed.length, closedMax)) {
-    return { kind: 'refused', reason: 'history_full' };
-  }
+  const reason = exceededLimit(state, written, request, expiryTime(written, hinting));
+  if (reason !== undefined) return { kind: 'refused', reason };
+  const next = withoutExpired(written, hinting, sole);
   return {
     kind: 'led',
     outcome: 'minted',
@@ -116,7 +104,6 @@ export function lead(before: Before, request: Lead, minter: Minter, hinting: Hin
     writtenAtMs,
     ttlSeconds,
     context: left,
-    hasPurged: next !== written,
     row: {
       ...seal(minter.digestKey, next, sole),
       own: { actor: dot.actor, last: dot.counter },
@@ -129,11 +116,49 @@ export function lead(before: Before, request: Lead, minter: Minter, hinting: Hin
   };
 }
 
-/** Expired values count against no limit, and a key that is put with a TTL again and again does not grow. */
-function withoutExpired(state: KeyState, nowMs: number, sole: WriteIds): KeyState {
-  const expired = state.siblings.filter((sibling) => isExpired(sibling, nowMs));
-  if (expired.length === 0) return state;
-  return merge(state, { ...emptyState, history: only(expired).history }, sole).state;
+/** A write may not take a key further past a limit. Expired values count against none. */
+function exceededLimit(
+  before: KeyState,
+  after: KeyState,
+  request: Lead,
+  nowMs: number,
+): RefusalReason | undefined {
+  const live = ({ siblings }: KeyState): readonly Sibling[] =>
+    siblings.filter((sibling) => !isExpired(sibling, nowMs));
+  const [was, is] = [live(before), live(after)];
+  // Each copy, repair and hint of the key carries all of them, and each part of that writes the row anew.
+  const isTooLarge = (): boolean => bytesOf(is) > Math.max(bytesOf(was), SIBLINGS_BYTES_MAX);
+  if (is.length > was.length && (is.length > request.siblingsMax || isTooLarge())) return 'too_many_siblings';
+  // The ways out of a full history close one more id themselves: a write that is not under a plain key, and a delete.
+  const reserve = request.deleted ? CLOSED_RESERVE : request.keyed ? 0 : CLOSED_RESERVE / 2;
+  return after.closed.length > Math.max(before.closed.length, CLOSED_MAX + reserve)
+    ? 'history_full'
+    : undefined;
+}
+
+/** Both this pod's clock and the time of a later write must say that a value has expired: one wrong clock removes nothing. */
+function expiryTime({ siblings }: KeyState, { wallMs }: Hinting): number {
+  return Math.min(
+    wallMs,
+    siblings.reduce((latestMs, { writtenAtMs }) => Math.max(latestMs, writtenAtMs), 0),
+  );
+}
+
+/**
+ * Every replica that takes a write removes the expired values beside it, so a key that is put with a TTL again and again
+ * does not grow. The latest of them stays while an older value does: where the last write wins, it hides that value.
+ */
+function withoutExpired(state: KeyState, hinting: Hinting, sole: WriteIds): KeyState {
+  if (hinting.wallMs === 0 || state.siblings.every(({ ttlSeconds }) => ttlSeconds === undefined))
+    return state;
+  const nowMs = expiryTime(state, hinting);
+  const byTime = state.siblings.toSorted((a, b) => a.writtenAtMs - b.writtenAtMs);
+  const expired = byTime.filter((sibling) => isExpired(sibling, nowMs));
+  const oldest = byTime.find((sibling) => !isExpired(sibling, nowMs));
+  if (oldest === undefined || expired.length === 0) return state;
+  const hides = oldest.writtenAtMs <= (expired.at(-1)?.writtenAtMs ?? 0);
+  return merge(state, { ...emptyState, history: only(hides ? expired.slice(0, -1) : expired).history }, sole)
+    .state;
 }
 
 /** Whether a client may send the write again. */
@@ -141,7 +166,8 @@ function isRetriable({ keyed, writeId }: Lead): boolean {
   return keyed || writeId.startsWith(SEQUENCED);
 }
 
-const bytesOf = ({ siblings }: KeyState) => siblings.reduce((sum, { body }) => sum + body.length, 0);
+const bytesOf = (siblings: readonly Sibling[]): number =>
+  siblings.reduce((sum, { body }) => sum + body.length, 0);
 
 /**
  * An owner that held the write once and does not any more has seen it superseded, though nothing may be left of its name: that is
@@ -301,7 +327,7 @@ export function mergeInto(
   const suspectSince = suspicion(before, othersReadMs, minter);
   if (isEmptyState(merged.state) && suspectSince === undefined) return { kind: 'vacant' };
   const next: Row = {
-    ...seal(minter.digestKey, merged.state, allSole),
+    ...seal(minter.digestKey, withoutExpired(merged.state, hinting, allSole), allSole),
     own: row?.own,
     suspectSince,
     changedIn: minter.epoch,

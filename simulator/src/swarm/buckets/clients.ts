@@ -83,6 +83,7 @@ export class BucketClients {
   async act(step: ClientStep): Promise<void> {
     const key = must(this.keys[step.key], 'a key of the plan');
     if (step.verb === 'get' || step.verb === 'list') await this.get(key, step);
+    else if (key.bucket === 'last' && step.session) await this.handOver(key, step);
     else await this.write(key, step);
   }
 
@@ -94,6 +95,19 @@ export class BucketClients {
       if (read === undefined) this.options.blame('liveness', `${key.name}: the last read over HTTP failed`);
       else if (key.bucket === 'switched') key.history.keepsAll(read, this.switchedMs + IN_FORCE_MS);
     }
+  }
+
+  /** Two clients write right after each other through two coordinators, sooner than their clocks differ, and one reads. */
+  private async handOver(key: Key, step: ClientStep): Promise<void> {
+    await this.write(key, {
+      ...step,
+      id: step.id + 0.5,
+      client: step.client + 1,
+      via: step.via + 1,
+      verb: 'blindPut',
+    });
+    await this.write(key, step);
+    await this.get(key, step);
   }
 
   private async setProperties(bucket: string, properties: object, first: number): Promise<void> {

@@ -44,12 +44,12 @@ export class KeyHistory {
     if (read.values.length > 1)
       this.blame('bucket', `${read.name} has several values where the last write wins`);
     if (!read.isSure) return;
-    const done = this.writes.filter(({ outcome, endedMs }) => outcome === 'ok' && endedMs < read.beganMs);
+    const done = this.writes.filter(({ outcome, endedMs }) => outcome === 'ok' && endedMs <= read.beganMs);
     // A write that could not read goes by its clock alone, and may replace a winner without beating what that had beaten.
     const blindUntilMs = Math.max(0, ...this.writes.filter(isBlind).map(({ endedMs }) => endedMs));
     const winners = done.filter(({ beganMs }) => beganMs > blindUntilMs);
     const isBeaten = ({ outcome, endedMs }: HttpWrite): boolean =>
-      outcome === 'ok' && winners.some(({ beganMs }) => endedMs < beganMs);
+      outcome === 'ok' && winners.some(({ beganMs }) => endedMs <= beganMs);
     const possible = this.writes.filter((write) => write.outcome !== 'none' && !isBeaten(write));
     const [value] = read.values;
     if (value !== undefined && !possible.some(({ name }) => name === value))

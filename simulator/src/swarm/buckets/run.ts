@@ -6,7 +6,7 @@ import type { Violation } from '../../checks/violation.ts';
 import { Story } from '../../story.ts';
 import { hopIn, skewIn } from '../conditions.ts';
 import { Faults } from '../faults.ts';
-import type { Plan, Step } from '../plan.ts';
+import type { BucketWorkload, Plan, Step } from '../plan.ts';
 import { BucketClients } from './clients.ts';
 import { Gateways } from './gateways.ts';
 
@@ -29,8 +29,11 @@ const CALM_MS = 8_000;
  */
 export async function runBuckets(whole: Plan): Promise<BucketOutcome> {
   const workload = must(whole.buckets, 'the plan has a bucket workload');
-  const shape = { ...whole.shape, wallSkewMs: Math.min(whole.shape.wallSkewMs, workload.wallSkewMsMax) };
-  const plan = { ...whole, shape, steps: whole.steps.filter(keepsData) };
+  const shape = {
+    ...whole.shape,
+    wallSkewMs: Math.min(Math.max(whole.shape.wallSkewMs, 200), workload.wallSkewMsMax),
+  };
+  const plan = { ...whole, shape, steps: [...whole.steps.filter(keepsData), ...pausesOf(whole, workload)] };
   const violations: Violation[] = [];
   const lines: BucketOutcome['story'][number][] = [];
   let story: Story | undefined;
@@ -129,6 +132,21 @@ function topologyWatch(nowMs: () => number): ReplicaWatch {
     gaveUpDisk: nothing,
   });
 }
+
+/** Each pause, and behind it copies of the plan's first client steps: the echoes that they meet are late. */
+function pausesOf({ steps }: Plan, { pauses }: BucketWorkload): readonly Step[] {
+  const after = steps.filter((step) => step.kind === 'client').slice(0, STEPS_AFTER_PAUSE);
+  return pauses.flatMap(({ atMs, forMs }, pause) => [
+    { kind: 'fault' as const, fault: 'busFreeze' as const, atMs, forMs },
+    ...after.map((step, i) => ({
+      ...step,
+      id: 1_000_000 * (pause + 1) + i,
+      atMs: atMs + forMs + 30 * (i + 1),
+    })),
+  ]);
+}
+
+const STEPS_AFTER_PAUSE = 8;
 
 function keepsData(step: Step): boolean {
   if (step.kind === 'client') return true;

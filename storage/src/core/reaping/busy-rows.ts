@@ -47,7 +47,8 @@ export class BusyRows {
   }
 
   closedAtCut({ key }: Locator): ClosedAtCut | undefined {
-    return this.rows.get(latin1(key))?.closed;
+    const closed = this.rows.get(latin1(key))?.closed;
+    return closed?.all.length === 0 ? undefined : closed;
   }
 
   report(clusterKey: SipKey): readonly BusyRow[] {
@@ -61,6 +62,6 @@ export class BusyRows {
   }
 }
 
-/** Together at most some 20 MB, for the seconds of a round and the pass after it. */
+/** Together at most some 20 MB, for a minute after a round began. */
 const ROWS_MAX = 8_192;
 const IDS_MAX = 200_000;

@@ -18,7 +18,7 @@ export class Folds {
   /** Everything up to here is folded. */
   private cursor: Locator | undefined;
   isDone = true;
-  /** Of the round that is under way, or whose pass is. */
+  /** Of the last round, until every write that was in flight during it has ended (`reaper.ts`). */
   busy: BusyRows | undefined;
 
   constructor(store: Store) {
@@ -40,12 +40,14 @@ export class Folds {
   /** What the last round does to the row; undefined when it does nothing. */
   foldOf(at: Locator, { changedIn, suspectSince }: Row): Fold | undefined {
     // What replaced a damaged row may lack something that all others had then.
-    if (this.isDone || this.ring === undefined || suspectSince !== undefined) return undefined;
+    if ((this.isDone && this.busy === undefined) || this.ring === undefined || suspectSince !== undefined)
+      return undefined;
     const cut = this.ring.cutOf(rangeOf(at.prefix, 0, this.ring.vnodes).vnode);
     // What an earlier one has cut is folded, but for rows that have come from a backup since.
-    if (cut !== this.ring.lastCut || changedIn > cut) return undefined;
+    if (cut !== this.ring.lastCut) return undefined;
     const expiredMs = this.ring.topology.reaped?.expiredMs ?? 0;
-    if (changedIn < cut) return (state) => fold(state, cut, expiredMs);
+    if (changedIn < cut) return this.isDone ? undefined : (state) => fold(state, cut, expiredMs);
+    // Each time that it is met: a write that was in flight when the round ended brings the old ids back.
     const closed = this.busy?.epoch === cut ? this.busy.closedAtCut(at) : undefined;
     return closed && ((state) => foldBusy(state, closed));
   }
@@ -67,7 +69,6 @@ export class Folds {
     for (const entry of entries) if (entry.kind === 'found') settle(entry.at);
     if (isAll) {
       this.isDone = true;
-      if (this.busy?.epoch === this.ring?.lastCut) this.busy = undefined;
       passed(this.store, this.ring?.lastCut ?? 0);
     }
     return entries;

@@ -125,7 +125,7 @@ export class Reaper {
     if (ring === undefined) return undefined;
     this.startedMs ??= turn.now.monoMs;
     // So long after it the next one can be called for.
-    if (turn.now.monoMs - this.lastCutMs > HEALABLE_MS) this.had = undefined;
+    if (turn.now.monoMs - this.lastCutMs > HEALABLE_MS) this.had = this.options.folds.busy = undefined;
     const { had } = this;
     const { reaping } = ring.topology;
     const atMs = Math.max(0, Math.floor(turn.now.wallMs));
