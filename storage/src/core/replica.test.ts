@@ -393,13 +393,13 @@ describe('the cap on closed writes', () => {
     return a;
   };
 
-  const keyed = { keyed: true };
+  const plainKey = { keyed: true };
 
   it('refuses a put under a plain key that would close one more, and mints nothing for it', () => {
     const a = full();
     put(a, X);
     const [before, serial] = [a.bytes, a.serial];
-    expect(a.lead(leadOf(Y, seen(a), keyed))).toEqual({ kind: 'refused', reason: 'history_full' });
+    expect(a.lead(leadOf(Y, seen(a), plainKey))).toEqual({ kind: 'refused', reason: 'history_full' });
     expect([a.bytes, a.serial]).toEqual([before, serial]);
     expect(put(a, Z).dots[0]?.counter).toBe(2);
   });
@@ -433,8 +433,8 @@ describe('the cap on closed writes', () => {
     const one = seen(a);
     put(a, Y);
     const both = seen(a);
-    expect(a.lead(leadOf(Z, both, keyed))).toEqual({ kind: 'refused', reason: 'history_full' });
-    expect(a.lead(leadOf(Z, one, keyed))).toMatchObject({ outcome: 'minted' });
+    expect(a.lead(leadOf(Z, both, plainKey))).toEqual({ kind: 'refused', reason: 'history_full' });
+    expect(a.lead(leadOf(Z, one, plainKey))).toMatchObject({ outcome: 'minted' });
     expect([writes(a.state), a.state.closed.length]).toEqual([[2, 3], CLOSED_MAX]);
   });
 
