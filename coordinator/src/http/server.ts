@@ -13,7 +13,7 @@ import { getRequestListener, RequestError } from '@hono/node-server';
 import { newTraceId } from '@circlet/otel/span.ts';
 import { assert } from '@circlet/shared/assert.ts';
 import type { Notice } from '@circlet/shared/machine.ts';
-import { BATCH_BYTES_MAX, TIMEOUT_MS_MAX } from '@circlet/shared/protocol/limits.ts';
+import { BATCH_BYTES_MAX, TIMEOUT_MS_MAX, VALUE_BYTES_MAX } from '@circlet/shared/protocol/limits.ts';
 import type { App } from './mount.ts';
 import { problemOf, problemReply, type ProblemWithHeaders } from './problems.ts';
 import { type HeaderFields, type Reply, toResponse } from './reply.ts';
@@ -149,7 +149,7 @@ function listenTo(server: Server, app: App, options: ServeOptions, bounds: Serve
       errorHandler: (error) => toResponse(refuse(unserved(error, log), 'target'), false, true),
       autoCleanupIncoming,
     });
-  // Hono's cleanup closes a connection whose body has not ended 500 ms after the response. That is right for a body without bound. A
+  // Hono's cleanup closes a connection whose body has not ended 500 ms after the response. That is right for a body over its limit. A
   // client that sends a permitted body before it reads would get a reset in place of its 429, so Node drains that one.
   const [forBounded, forUnbounded] = [listenerOf(false), listenerOf(true)];
   /** What is answered on a connection at this moment. */
@@ -163,8 +163,8 @@ function listenTo(server: Server, app: App, options: ServeOptions, bounds: Serve
     outgoing.once('close', () => answers.delete(incoming));
     const refused = refusalOf(incoming, bounds);
     if (refused === undefined) {
-      const listener =
-        Number(incoming.headers['content-length']) <= BATCH_BYTES_MAX ? forBounded : forUnbounded;
+      const bytesMax = incoming.method === 'POST' ? BATCH_BYTES_MAX : VALUE_BYTES_MAX;
+      const listener = Number(incoming.headers['content-length']) <= bytesMax ? forBounded : forUnbounded;
       pacer.pass(() => void listener(incoming, outgoing));
     } else {
       const reply = refuse(refused.answer, refused.cause, incoming.headers['traceparent']?.toString());
