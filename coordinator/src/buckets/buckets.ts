@@ -37,6 +37,8 @@ const NO_RULES: BucketRules = {
 const REFRESH_MS = 2_000;
 /** unless it is as old as this: a change is in force everywhere within five seconds, one of which is for what a put does by it. */
 const STALE_MS = 4_000;
+/** After a failed read, the next one comes this soon. */
+const RETRY_MS = 250;
 /** A request waits no longer for it. */
 const READ_TIMEOUT_MS = 250;
 /** An entry without properties goes when no coordinator can still have what was before it. */
@@ -65,6 +67,7 @@ export class Buckets {
   private sureMs = Number.NEGATIVE_INFINITY;
   /** When the last one began that has ended, well or not. */
   private askedMs = Number.NEGATIVE_INFINITY;
+  private hasFailed = false;
   private refreshing: Promise<void> | undefined;
 
   constructor(options: BucketsOptions) {
@@ -76,7 +79,7 @@ export class Buckets {
     const { monotonicMs } = this.options;
     const ageMs = monotonicMs() - this.askedMs;
     // Where nothing is known yet, each request asks; only the first one waits.
-    if (ageMs > REFRESH_MS || !this.isKnown) {
+    if (ageMs > (this.hasFailed ? RETRY_MS : REFRESH_MS) || !this.isKnown) {
       this.refreshing ??= this.refresh();
       if (ageMs > STALE_MS) await this.refreshing;
     }
@@ -122,9 +125,12 @@ export class Buckets {
     const beganMs = this.options.monotonicMs();
     try {
       await this.read(READ_TIMEOUT_MS, true);
+      this.hasFailed = false;
     } catch (error) {
       const code = error instanceof Refused ? error.problem.code : 'unreadable';
-      this.options.log({ level: 'warn', event: 'bucket_properties_unread', fields: { code } });
+      if (!this.hasFailed)
+        this.options.log({ level: 'warn', event: 'bucket_properties_unread', fields: { code } });
+      this.hasFailed = true;
       // What fewer know may be older than what is known here; where that is nothing, it is better.
       if (!this.isKnown) await this.read(READ_TIMEOUT_MS, false).catch(() => undefined);
     }

@@ -114,6 +114,24 @@ describe('the properties of a bucket', () => {
     expect((await problemOfResponse(await test.app.request('/v1/buckets'))).code).toBe('quorum_unavailable');
   });
 
+  it('are read again a quarter of a second after a failed read, and an outage is logged once', async () => {
+    const test = testApp();
+    const other = beside(test);
+    await get(other);
+    await say(test, { r: 1 });
+    test.port.up = 1;
+    for (const ms of [60_000, 300]) {
+      test.clock.ms += ms;
+      await get(other);
+    }
+    test.port.up = 3;
+    test.clock.ms += 300;
+    await get(other);
+    await get(other);
+    expect(test.port.submitted.at(-1)?.quorum.r).toBe(1);
+    expect(other.log.filter(({ event }) => event === 'bucket_properties_unread')).toHaveLength(1);
+  });
+
   it.each<[string, unknown, string]>([
     ['what is no object', 7, 'body'],
     ['one that is not known', { colour: 'red' }, 'body'],

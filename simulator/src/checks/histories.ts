@@ -6,7 +6,8 @@ import { emptyState, type KeyState, type Sibling } from '@circlet/shared/causali
 import { latin1 } from '@circlet/shared/codec/bytes.ts';
 import { rangeOf } from '@circlet/shared/merkle/range.ts';
 import type { Locator } from '@circlet/storage/core/store.ts';
-import { closureOf, type Copies, type Held } from './copies.ts';
+import type { Copies, Held } from './copies.ts';
+import type { WriteRecord } from './key-ledger.ts';
 import type { WatchOptions } from './watch-options.ts';
 
 /** Law 6: what was seen stays seen, but for what a reap round takes away when nobody can bring it back (I8). */
@@ -30,23 +31,26 @@ export class Histories {
     const rest = this.folded(pod, at, before) ?? emptyState;
     if (rest === before.state || !hasAll(rest, after)) this.options.blame('I8', `a history shrank at ${pod}`);
     else this.checkForgotten(pod, at.key, before.state, rest);
-    const left = new Set(rest.siblings.map(({ writeId }) => writeId));
-    const dead = before.state.siblings.filter(({ writeId }) => !left.has(writeId));
-    this.forget(at.key, { ...before.state, siblings: dead, closed: [] });
+    if (!covers(rest.history, before.state.history)) this.forget(at.key, before.state, rest);
   }
 
   /** A row is gone; whether a reap round left nothing of it. */
   isReaped(pod: string, key: Uint8Array, at: Locator, before: Held): boolean {
     if (this.folded(pod, at, before) !== undefined) return false;
     this.checkForgotten(pod, key, before.state, emptyState);
-    this.forget(key, before.state);
+    this.forget(key, before.state, emptyState);
     return true;
   }
 
-  /** Deletions that a round took away, and what they had deleted. */
-  private forget(key: Uint8Array, dead: KeyState): void {
+  /** Deletions and expired values that a round took away, and what they had replaced. */
+  private forget(key: Uint8Array, before: KeyState, rest: KeyState): void {
     const ledger = this.options.ledgerOf(key);
-    ledger?.forgotten.addAll(closureOf(ledger, dead));
+    if (ledger === undefined) return;
+    const left = new Set(rest.siblings.map(({ writeId }) => writeId));
+    const dead = before.siblings.filter(({ writeId }) => !left.has(writeId));
+    const records = (siblings: readonly Sibling[]): readonly WriteRecord[] =>
+      siblings.flatMap(({ writeId }) => ledger.find(writeId) ?? []);
+    ledger.forget(records(dead), before.history, records(rest.siblings));
   }
 
   /** The epoch with which the last round began that the pod knows of; 0 when there was none. */

@@ -363,6 +363,12 @@ export class KeyLedger {
     return seen;
   }
 
+  /** A reap round took `dead` out of a row with this history, and left the siblings `kept`, expired or not. */
+  forget(dead: readonly WriteRecord[], history: History, kept: readonly WriteRecord[]): void {
+    const gone = this.closure(dead, history).removeAll(Bits.of(...kept.map(({ index }) => index)));
+    this.forgotten.addAll(gone).addAll(this.closure(dead));
+  }
+
   recordsOf(ids: readonly WriteId[], who: string): readonly WriteRecord[] {
     return ids.flatMap((id) => {
       const record = this.byId.get(id);

@@ -1,3 +1,4 @@
+import { assert } from '@circlet/shared/assert.ts';
 import { contextWith, emptyContext } from '@circlet/shared/causality/context.ts';
 import { type Dot, makeActor } from '@circlet/shared/causality/dot.ts';
 import { historyOf, lastCounter } from '@circlet/shared/causality/history.ts';
@@ -12,6 +13,7 @@ import {
 } from '@circlet/shared/protocol/limits.ts';
 import { describe, expect, it } from 'vitest';
 import {
+  type Copy,
   copyOf,
   DIGEST_KEY,
   exchange,
@@ -23,7 +25,7 @@ import {
   writeIdOf,
   writes,
 } from './one-key.case.ts';
-import { mergeInto } from './replica.ts';
+import { lead, mergeInto } from './replica.ts';
 import { decodeRow, encodeRow, seal, stateOf } from './row.ts';
 
 const [X, Y, Z] = [copyOf(1), copyOf(2), copyOf(3)];
@@ -385,6 +387,19 @@ function closing(count: number, first = 0): KeyState {
   const closed = Array.from({ length: count }, (_, i) => String(first + i).padStart(16, '#'));
   return { ...emptyState, closed };
 }
+
+it('a lead stores a write that was delayed past its own TTL, and the next write removes it', () => {
+  const a = new Replica('a');
+  const leads = (copy: Copy, more: object) => {
+    const result = lead(a.before, leadOf(copy, emptyContext, more), a.minter, { owed: 0, wallMs: 60_000 });
+    assert(result.kind === 'led' && result.row !== undefined, 'it is led');
+    [a.bytes, a.serial] = [encodeRow(result.row), result.serial];
+    return writes(a.state);
+  };
+  leads(X, { writtenAtMs: 50_000 });
+  expect(leads(Y, { writtenAtMs: 40_000, ttlSeconds: 1 })).toEqual([1, 2]);
+  expect(leads(Z, { writtenAtMs: 60_000 })).toEqual([1, 3]);
+});
 
 describe('the cap on closed writes', () => {
   const full = () => {

@@ -96,7 +96,10 @@ export function lead(before: Before, request: Lead, minter: Minter, hinting: Hin
   const { state: written, doubleDots } = merge(state, delta(context, sibling), sole);
   const reason = exceededLimit(state, written, request, expiryTime(written, hinting));
   if (reason !== undefined) return { kind: 'refused', reason };
-  const next = withoutExpired(written, hinting, sole);
+  // A write that was delayed past its own TTL is stored all the same: a lead holds what it mints.
+  const next = isExpired(sibling, expiryTime(written, hinting))
+    ? written
+    : withoutExpired(written, hinting, sole);
   return {
     kind: 'led',
     outcome: 'minted',

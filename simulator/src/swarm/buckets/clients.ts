@@ -73,6 +73,7 @@ export class BucketClients {
       this.setProperties('timed', { ttlSeconds: this.options.workload.ttlSeconds }, 1),
       this.setProperties('switched', { reconcile: 'lww' }, 2),
     ]);
+    this.options.gateways.outdateBuckets();
   }
 
   async switchBucket(): Promise<void> {

@@ -55,6 +55,11 @@ export class Gateways {
     } while (!isOver() && time.step(untilMs));
   }
 
+  /** What coordinators have read of the bucket properties so far may be incomplete. */
+  outdateBuckets(): void {
+    for (const gateway of this.lives.values()) gateway.knowsBuckets = false;
+  }
+
   /** Resolves after so much virtual time. */
   wait(ms: number): Promise<undefined> {
     return new Promise((resolve) =>
