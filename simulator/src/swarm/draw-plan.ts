@@ -31,7 +31,15 @@ export function drawPlan(seed: number): Plan {
   );
   const network = { ...drawNetwork(draw), ...theme.network?.(draw) };
   const buckets = drawBuckets(new Draw(seed ^ 0xb0c4e7), habits.busyMs);
-  return { seed, shape, network, steps, busyMs: habits.busyMs, ...(buckets && { buckets }) };
+  const admission = new Draw(seed ^ 0xad317).chance(0.2) && { smallBytesMax: 150 };
+  return {
+    seed,
+    shape: { ...shape, ...admission },
+    network,
+    steps,
+    busyMs: habits.busyMs,
+    ...(buckets && { buckets }),
+  };
 }
 
 function drawBuckets(draw: Draw, busyMs: number): BucketWorkload | undefined {

@@ -47,6 +47,8 @@ export interface Shape {
   readonly siblingsMax: number;
   /** Requests that a coordinator has under way before it refuses more. */
   readonly requestsMax: number;
+  /** Rows above this size are read in two steps. A low one makes ordinary rows take that path. */
+  readonly smallBytesMax?: number;
   /** How far apart wall clocks are, milliseconds. */
   readonly wallSkewMs: number;
   /** How much faster or slower than the world's a pod's clock may run: 0.0002 is 200 ppm. */
