@@ -1,10 +1,11 @@
+import { WINDOW_BYTES } from '@circlet/coordinator/core/admission.ts';
 import { must } from '@circlet/shared/assert.ts';
 import type { Call } from '../call.ts';
 import type { Asking } from '../story.ts';
 import { nameOf } from './in-words.ts';
 import { mustSucceed } from './must-succeed.ts';
 import type { ClientsOptions, Operation } from './operation.ts';
-import { type ClientStep, hasRoomForHints } from './plan.ts';
+import { type ClientStep, hasRoomForHints, type Plan } from './plan.ts';
 import type { Tally } from './tally.ts';
 
 /** A client gives up when there can be no answer any more. */
@@ -92,7 +93,12 @@ export class Calls {
     const said = nameOf(call.answer);
     this.tally.answer(said);
     const { shape } = plan;
-    if (said.startsWith('overloaded') && shape.requestsMax > MANY_REQUESTS && hasRoomForHints(shape))
+    if (
+      said.startsWith('overloaded') &&
+      shape.requestsMax > MANY_REQUESTS &&
+      hasRoomForHints(shape) &&
+      !canFillWindow(plan)
+    )
       blame('liveness', `${call.coordinator} is overloaded by ${this.underWay + 1} requests`);
     if (NEVER_SAID.test(said)) blame('sound', `${key.name}: ${step.verb} ${step.id}: "${said}"`);
     if (mustSucceed({ ...this.options, key, step, call }))
@@ -102,4 +108,9 @@ export class Calls {
       );
     this.tell(operation, `${step.verb} ${step.id}: ${said}`);
   }
+}
+
+/** Large transfers whose messages are lost stay in the coordinator's window until they time out, and those behind them get a 429. */
+function canFillWindow({ steps }: Plan): boolean {
+  return steps.reduce((sum, step) => sum + (step.kind === 'client' ? step.bytes : 0), 0) > WINDOW_BYTES;
 }
