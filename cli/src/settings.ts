@@ -82,7 +82,7 @@ function countOption(flags: string, description: string): Option {
 export function addIdempotencyOption(command: Command): void {
   command.option(
     '--idempotency-key <key>',
-    'name of this write, to repeat it safely (default: a random one)',
+    'name of this write, to repeat it safely (default: a random one, but none for a delete without --context)',
     parseIdempotencyKey,
   );
 }

@@ -1,6 +1,8 @@
+import { existsSync } from 'node:fs';
 import { foundingOptions, ignoredNatsOptions } from '@circlet/shared/cluster-options.ts';
 import { type Ignored, ignoredOf, unknownVariables } from '@circlet/shared/ignored-settings.ts';
 import type { Environment, Given, OptionValues } from '@circlet/shared/options.ts';
+import { URL_START } from './access/provider-keys.ts';
 import { coordinatorOptions } from './options.ts';
 
 export function ignoredAtStart(
@@ -21,6 +23,8 @@ export function ignoredAtStart(
     ignored.push(
       ...ignoredOf(given, ['oidcAudience', 'oidcRolesClaim'], 'without --oidc-issuer no JWT is accepted'),
     );
+  } else if (!URL_START.test(options.oidcJwks) && !existsSync(options.oidcJwks)) {
+    ignored.push(...ignoredOf(given, ['oidcJwks'], 'there is no such file: JWTs get 503 until there is'));
   }
   return ignored;
 }

@@ -324,6 +324,13 @@ test('a batch that answers fewer results than it was asked is not guessed at', a
   });
 });
 
+test('a put in a batch is sent with its sequence number and its TTL', async () => {
+  await client.putBatch([
+    { bucket: 'b', key: 'k', value: bytes('1'), idempotencyKey: 'w', sequence: 0, ttlSeconds: 5 },
+  ]);
+  expect(JSON.parse(String(fake.seen[0]?.body)).operations).toMatchObject([{ sequence: 0, ttlSeconds: 5 }]);
+});
+
 test('a view into a larger buffer is sent as the view', async () => {
   const whole = bytes('abcdef');
   await client.putBatch([{ bucket: 'b', key: 'k', value: whole.subarray(2, 4) }]);

@@ -33,6 +33,14 @@ import {
   nodeTransport,
 } from './transport.ts';
 
+export {
+  CircletError,
+  LostAnswerError,
+  ProblemError,
+  UnexpectedAnswerError,
+  UnreachableError,
+} from './errors.ts';
+
 /**
  * The HTTP contract as typed calls, several coordinators behind one face. A call answers with what was found or done;
  * everything else is one of the classes of errors.ts. It never waits and tries again: that is retry.ts, whose user
@@ -83,6 +91,8 @@ export interface BatchPut {
   readonly contentType?: string;
   readonly context?: string;
   readonly idempotencyKey?: string;
+  readonly sequence?: number;
+  readonly ttlSeconds?: number;
 }
 
 /** What came of a request, and how. */
@@ -146,10 +156,12 @@ export class CircletClient {
     const found = answer.headers['circlet-context'];
     if (answer.status === 200) return { kind: 'value', context: found, sibling: onlySibling(answer) };
     if (answer.status === 300) {
+      const omitted = Number(answer.headers['circlet-siblings-omitted']);
       return this.#read(answer, undefined, (json) => ({
         kind: 'siblings',
         context: found ?? (isFields(json) ? optionalText(json, 'context') : undefined),
         siblings: readSiblings(json),
+        ...(omitted > 0 && { omitted }),
       }));
     }
     if (answer.status === 404) {
@@ -401,7 +413,7 @@ function onlySibling(answer: HttpAnswer) {
   };
 }
 
-function operationOf(put: BatchPut): Record<string, string> {
+function operationOf(put: BatchPut): Record<string, string | number | undefined> {
   const value = Buffer.from(put.value.buffer, put.value.byteOffset, put.value.byteLength);
   return {
     op: 'put',
@@ -410,6 +422,8 @@ function operationOf(put: BatchPut): Record<string, string> {
     ...given('contentType', put.contentType),
     ...given('context', put.context),
     ...given('idempotencyKey', put.idempotencyKey),
+    sequence: put.sequence,
+    ttlSeconds: put.ttlSeconds,
     valueBase64: value.toString('base64'),
   };
 }

@@ -27,7 +27,13 @@ export interface Sibling {
 
 export type GetResult =
   | { readonly kind: 'value'; readonly context: string | undefined; readonly sibling: Sibling }
-  | { readonly kind: 'siblings'; readonly context: string | undefined; readonly siblings: readonly Sibling[] }
+  | {
+      readonly kind: 'siblings';
+      readonly context: string | undefined;
+      readonly siblings: readonly Sibling[];
+      /** How many more did not fit the response, if any. The context does not cover them. */
+      readonly omitted?: number;
+    }
   /** The context is there when the key was deleted, so that a re-create can name the delete. */
   | { readonly kind: 'missing'; readonly context: string | undefined };
 

@@ -33,6 +33,21 @@ test('values that did not fit the page are fetched, and all are written', async 
   expect(siblings.map(({ value }) => value).toSorted()).toEqual(['one', 'three', 'two']);
 });
 
+test('a key with more values than any response holds is marked, and export and get say so', async () => {
+  const one = { etag: '"1"', contentType: 'text/plain', meta: {}, deleted: false, valueBase64: 'b25l' };
+  pageOf({ key: 'k', status: 300, siblings: [one], siblingsOmitted: 4 });
+  const page = fake.trick;
+  const headers = { 'circlet-siblings-omitted': '3' };
+  fake.trick = (seen) =>
+    page?.(seen) ?? { kind: 'answer', status: 300, headers, body: { siblings: [one, one] } };
+  const ran = await run();
+  expect([ran.code, ran.stderr]).toEqual([1, expect.stringContaining('the export is incomplete: 1 key had')]);
+  expect(JSON.parse(ran.stdout.toString())).toMatchObject({ siblingsOmitted: 3, siblings: [{}, {}] });
+  const got = await runCli(['get', '--url', fake.url, 'b', 'k', '-o', 'json']);
+  expect(got.stderr).toContain('has 5 concurrent values');
+  expect(JSON.parse(got.stdout.toString())).toMatchObject({ siblingsOmitted: 3 });
+});
+
 test.each([
   ['/dev/full', 'no space left on the device'],
   ['/nowhere/b.ndjson', 'no such file or directory'],

@@ -3,12 +3,12 @@ import type { Command } from 'commander';
 import type { CircletClient } from '../client/client.ts';
 import type { KeyedObject } from '../client/keys.ts';
 import type { Sibling } from '../client/results.ts';
-import type { ExitCode } from '../exit-codes.ts';
+import { EXIT, type ExitCode } from '../exit-codes.ts';
 import { explaining, fileFailure } from '../failure.ts';
 import { plural } from '../human.ts';
 import { type Display, showProgress } from '../import/display.ts';
 import { clientFrom } from '../settings.ts';
-import { say, sayWarning, writeData } from '../terminal.ts';
+import { say, sayError, sayWarning, writeData } from '../terminal.ts';
 import { checkedBucket } from './names.ts';
 import { patiently } from './patience.ts';
 import { addPagesOptions, eachPage, exitFor, type PagesOptions } from './pages.ts';
@@ -40,6 +40,7 @@ async function exportAll(bucket: string, options: Options): Promise<ExitCode> {
   let settled = 0;
   let position = 0;
   let concurrent = 0;
+  let partial = 0;
   // On stdout the data is what shows that it goes on.
   const display: Display | undefined =
     out && showProgress(() => ({ settled, failed: 0, position, totalBytes: undefined, trouble: undefined }));
@@ -51,13 +52,20 @@ async function exportAll(bucket: string, options: Options): Promise<ExitCode> {
       settled += objects.length;
       position += Buffer.byteLength(lines);
       concurrent += objects.filter(({ siblings }) => siblings.length > 1).length;
+      partial += objects.filter(({ omitted }) => omitted > 0).length;
     });
     await out?.flush();
     display?.stop();
     if (out !== undefined) say(`exported ${plural(settled, 'key')}`);
     if (concurrent > 0)
       sayWarning(`${plural(concurrent, 'key')} had several concurrent values: they are under "siblings"`);
-    return exitFor(missing);
+    const code = exitFor(missing);
+    if (partial === 0) return code;
+    sayError(
+      `the export is incomplete: ${plural(partial, 'key')} had more concurrent values than one response holds, and "siblingsOmitted" counts the rest. ` +
+        'Resolve the values that were written, and export again.',
+    );
+    return code === EXIT.ok ? EXIT.failure : code;
   } finally {
     display?.stop();
     await out?.close();
@@ -100,13 +108,13 @@ async function whole(
     `read ${bucket}/${object.key}`,
     patiently(() => client.get(bucket, object.key), retryFor),
   );
-  if (got.kind === 'siblings') return { ...object, siblings: got.siblings };
-  return got.kind === 'value' ? { ...object, siblings: [got.sibling] } : object;
+  if (got.kind === 'siblings') return { ...object, siblings: got.siblings, omitted: got.omitted ?? 0 };
+  return got.kind === 'value' ? { ...object, siblings: [got.sibling], omitted: 0 } : object;
 }
 
-function recordOf({ key, ttlSeconds, siblings }: KeyedObject): unknown {
+function recordOf({ key, ttlSeconds, siblings, omitted }: KeyedObject): unknown {
   const [first, ...others] = siblings;
-  const rest = ttlSeconds === undefined ? {} : { ttlSeconds };
+  const rest = { ttlSeconds, siblingsOmitted: omitted > 0 ? omitted : undefined };
   if (first === undefined || others.length > 0) return { key, ...rest, siblings: siblings.map(valueOf) };
   return { key, ...rest, ...valueOf(first) };
 }

@@ -73,12 +73,15 @@ async function tell(name: string, result: GetResult, { o, output }: Options): Pr
     sayError(`${name} not found${result.context === undefined ? '' : ': it was deleted'}.`);
     return EXIT.notFound;
   }
-  sayError(`${name} has ${result.siblings.length} concurrent values, and none was chosen.`);
+  const { siblings, omitted = 0 } = result;
+  sayError(`${name} has ${siblings.length + omitted} concurrent values, and none was chosen.`);
+  if (omitted > 0)
+    say(`Only ${siblings.length} fit one response. Resolve these, and the next read shows the others.`);
   say(
     'Read them with -o json, decide, and write one with "circlet put ... --context TOKEN" (the token is in the JSON).',
   );
   if (output !== undefined) say(`${output} was not written.`);
-  if (o !== 'json') await writeData(formatTable(SIBLING_COLUMNS, result.siblings));
+  if (o !== 'json') await writeData(formatTable(SIBLING_COLUMNS, siblings));
   return EXIT.siblings;
 }
 
@@ -103,6 +106,7 @@ function documentOf(bucket: string, key: string, result: GetResult): unknown {
     key,
     status: result.kind,
     context: result.context ?? null,
+    siblingsOmitted: result.kind === 'siblings' ? result.omitted : undefined,
     siblings: siblings.map((sibling) => ({
       etag: sibling.etag ?? null,
       contentType: sibling.contentType,

@@ -86,7 +86,7 @@ interface Location {
   readonly issuers: readonly string[];
 }
 
-const URL_START = /^https?:\/\//;
+export const URL_START = /^https?:\/\//;
 const withoutSlash = (url: string) => url.replace(/\/$/, '');
 
 async function locate({ issuer, jwks = '', log }: ProviderOptions): Promise<Location> {

@@ -205,6 +205,12 @@ describe('a bad operation', () => {
     expect(JSON.stringify(results[1])).not.toMatch(/increment|a b|surrogate\\u/);
   });
 
+  it('with a field of the wrong type is refused by the name of that field', async () => {
+    const text = '{"operations":[{"op":"delete","bucket":"b","key":"k","sequence":"3"}]}';
+    const { results } = JSON.parse(await (await post(testApp(), text)).text());
+    expect(results[0].problem.detail).toMatch(/^"sequence" is missing or not valid/);
+  });
+
   it('with a field that would pollute every object is refused and pollutes none', async () => {
     const test = testApp();
     const text = '{"operations":[{"op":"get","bucket":"b","key":"k","__proto__":{"polluted":1}}]}';

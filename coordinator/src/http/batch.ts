@@ -301,9 +301,12 @@ function naming(token: string | undefined, etag: string | undefined): { context?
 function checked(input: unknown): { readonly key: FullKey; readonly operation: Operation } {
   const parsed = operationSchema.safeParse(input);
   if (!parsed.success) {
+    // A path holds names of the schema only: an unknown field has none.
+    const field = parsed.error.issues[0]?.path[0];
+    const wrong = typeof field === 'string' ? `"${field}" is missing or not valid. ` : '';
     throw invalidParameter(
       'operation',
-      'An operation is {"op": "get" | "put" | "delete", "bucket", "key", "context"?}; a put has "valueBase64" and may have "contentType" and "ttlSeconds", a put or delete may have "idempotencyKey" and "sequence"; other fields are not known.',
+      `${wrong}An operation is {"op": "get" | "put" | "delete", "bucket", "key", "context"?}; a put has "valueBase64" and may have "contentType" and "ttlSeconds", a put or delete may have "idempotencyKey" and "sequence"; other fields are not known.`,
     );
   }
   return { key: keyOfText(parsed.data.bucket, parsed.data.key), operation: parsed.data };

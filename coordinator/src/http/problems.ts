@@ -207,7 +207,7 @@ function explain(failure: Failure): Problem {
       return {
         code: 'idempotency_mismatch',
         detail:
-          'This Idempotency-Key, with this Circlet-Sequence if there is one, was used on this key with another body, type, metadata or context; nothing was written. Give every new write a fresh key or a higher number.',
+          'This Idempotency-Key, with this Circlet-Sequence if there is one, was used on this key with another body, type, metadata, TTL or context; nothing was written. Give every new write a fresh key or a higher number.',
       };
     case 'overloaded': {
       // 4xx promises that nothing happened; a write that might have is a 503.
