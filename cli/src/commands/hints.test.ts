@@ -86,12 +86,17 @@ test('-o json is what the coordinator says', async () => {
   expect(jsonOf(await run(['-o', 'json']))).toEqual(HELD);
 });
 
-test('nothing is held, as far as anybody has heard', async () => {
+test('says that no node holds hints when every node has reported', async () => {
+  answers = [answer({ hints: [], omitted: 0, unheard: [] })];
+  expect(await run([])).toEqual({ code: 0, stdout: Buffer.from('no node holds hints\n'), stderr: '' });
+});
+
+test('does not say that no node holds hints when a node has not reported', async () => {
   answers = [answer({ hints: [], omitted: 2, unheard: ['n7'] })];
   const ran = await run([]);
-  expect([ran.code, ran.stdout.toString()]).toEqual([0, 'no node holds hints\n']);
+  expect([ran.code, ran.stdout.toString()]).toEqual([0, 'unknown whether any node holds hints\n']);
   expect(ran.stderr).toContain('2 younger ones did not fit.');
-  expect(ran.stderr).toContain('nobody has heard what these hold: n7.');
+  expect(ran.stderr).toContain('The coordinator has no current report from n7.');
 });
 
 const PAIR = { holder: 'n3', target: 'n1' };

@@ -103,9 +103,13 @@ function lossText({ holder, target }: HintPair, shown: ShownLoss, lost: Loss): s
 }
 
 async function show({ hints, omitted, unheard }: HintsHeld): Promise<void> {
-  await writeData(hints.length === 0 ? 'no node holds hints\n' : formatTable(COLUMNS, hints));
+  const none = unheard.length === 0 ? 'no node holds hints\n' : 'unknown whether any node holds hints\n';
+  await writeData(hints.length === 0 ? none : formatTable(COLUMNS, hints));
   if (omitted > 0) sayWarning(`${plural(omitted, 'younger one')} did not fit.`);
-  if (unheard.length > 0) sayWarning(`nobody has heard what these hold: ${unheard.join(', ')}.`);
+  if (unheard.length > 0)
+    sayWarning(
+      `The coordinator has no current report from ${unheard.join(', ')}. "circlet status" says why.`,
+    );
 }
 
 const COLUMNS: readonly Column<Held>[] = [

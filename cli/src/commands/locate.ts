@@ -5,7 +5,8 @@ import { explaining } from '../failure.ts';
 import { printable } from '../human.ts';
 import { type GlobalOptions, clientFrom } from '../settings.ts';
 import { type Column, formatTable } from '../table.ts';
-import { paint, writeData, writeJson } from '../terminal.ts';
+import { paint, sayWarning, writeData, writeJson } from '../terminal.ts';
+import { busOutageOf } from './bus-outage.ts';
 import { checkedName } from './names.ts';
 
 export function addLocate(program: Command): void {
@@ -26,13 +27,21 @@ async function locate(bucket: string, key: string, options: GlobalOptions): Prom
   const name = checkedName(bucket, key);
   const client = clientFrom(options);
   try {
-    const location = await explaining(`locate ${name}`, client.locate(bucket, key));
+    const located = await explaining(`locate ${name}`, client.locate(bucket, key));
+    const outage = busOutageOf(await explaining(`locate ${name}`, client.cluster()));
+    const location = outage === undefined ? located : withUnknownStatus(located);
     if (options.o === 'json') await writeJson({ bucket, key, ...location });
     else await writeData(headerOf(location) + formatTable(COLUMNS, rowsOf(location)));
+    if (outage !== undefined) sayWarning(printable(outage.detail));
     return EXIT.ok;
   } finally {
     client.close();
   }
+}
+
+function withUnknownStatus(location: Location): Location {
+  const preferenceList = location.preferenceList.map((entry) => ({ ...entry, status: 'unknown' }));
+  return { ...location, preferenceList };
 }
 
 function headerOf({ position, vnode }: Location): string {

@@ -172,3 +172,14 @@ test('status: warns of fewer nodes than replicas, and exits with 0 while default
   const ran = await run('status');
   expect([ran.code, ran.stderr]).toEqual([0, expect.stringContaining('fewer nodes than its 3 replicas')]);
 });
+
+test('locate: a coordinator without NATS shows its nodes as unknown, and says why', async () => {
+  fake.nodes = ['s0', 's1', 's2'].map((name) => node(name, 'a', { status: 'down' }));
+  fake.outage = { reason: 'bus_down', detail: 'No NATS.' };
+  const ran = await run('locate', 'b', 'k');
+  expect([ran.code, ran.stderr]).toEqual([0, 'circlet: No NATS.\n']);
+  expect(ran.stdout.toString().match(/ unknown$/gm)).toHaveLength(3);
+  expect(jsonOf(await run('locate', 'b', 'k', '-o', 'json'))).toMatchObject({
+    preferenceList: fake.nodes.map(() => ({ status: 'unknown' })),
+  });
+});

@@ -7,6 +7,7 @@ import { formatBytes, formatCount, plural, printable } from '../human.ts';
 import { type GlobalOptions, clientFrom } from '../settings.ts';
 import { type Column, formatTable } from '../table.ts';
 import { paint, sayWarning, writeData, writeJson } from '../terminal.ts';
+import { busOutageOf } from './bus-outage.ts';
 import { reapLine } from './reap-line.ts';
 
 export function addStatus(program: Command): void {
@@ -16,7 +17,8 @@ export function addStatus(program: Command): void {
     .description(
       'Show the nodes of the cluster. STATE is two letters: U up, W waiting to be ready, S suspect, D down or ? unknown, and ' +
         'N normal, J joining, L leaving or R refilling a lost disk. The last line tells what waits to be reaped, and for whom. ' +
-        'Ends with exit code 6 when writes fail, or a node is down, not ready or has a full disk; standard error says why.',
+        'Ends with exit code 6 when writes fail, or a node is down, not ready or has a full disk; standard error says why. ' +
+        'Ends with 5 when the coordinator does not answer, or has not learnt the members since it started.',
     );
   command.action(async () => {
     process.exitCode = await showStatus(command.optsWithGlobals<GlobalOptions>());
@@ -30,8 +32,7 @@ async function showStatus(options: GlobalOptions): Promise<ExitCode> {
       'read the status',
       Promise.all([client.cluster(), client.nodes()]),
     );
-    // A coordinator without its bus takes every node for down, and knows nothing of any.
-    const isBlind = cluster.outage?.reason.startsWith('bus_') === true;
+    const isBlind = busOutageOf(cluster) !== undefined;
     const nodes = isBlind ? listed.map((node) => ({ ...node, status: 'unknown' })) : listed;
     if (options.o === 'json') await writeJson(documentOf(cluster, nodes));
     else {

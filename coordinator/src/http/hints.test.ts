@@ -61,6 +61,11 @@ describe('GET /v1/hints', () => {
     expect([omitted, unheard]).toEqual([0, ['node-3']]);
   });
 
+  it('lists every member as unheard while the coordinator has no NATS', async () => {
+    test.cluster.connected = false;
+    expect((await list()).unheard).toEqual(['node-1', 'node-2', 'node-3', 'node-4']);
+  });
+
   it('is bounded, however much is held', async () => {
     const held = Array.from({ length: 1_500 }, (_, i) => hintsFor('node-2', { oldestAgeMs: i }));
     test.cluster.status.set('node-1', { reachable: true, pulse: pulse({ hintsHeld: held }) });

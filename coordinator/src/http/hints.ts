@@ -9,6 +9,7 @@ import { ringOf } from './cluster.ts';
 import { type hintsSchema, type lossSchema, pairSchema } from './hint-schema.ts';
 import { jsonBody } from './json-body.ts';
 import { livenessOf } from './node-figures.ts';
+import { busOutage } from './outage.ts';
 import type { AdminPort } from './port.ts';
 import { type Handled, NOT_READY, type Problem } from './problems.ts';
 import { invalidParameter } from './query.ts';
@@ -50,7 +51,8 @@ export class HintRequests {
       })
       .toSorted((a, b) => b.oldestAgeMs - a.oldestAgeMs);
     const hints = all.slice(0, HINTS_SHOWN_MAX);
-    const unheard = members.filter(({ pulse }) => pulse === undefined).map(({ name }) => name);
+    const isCutOff = busOutage(cluster) !== undefined;
+    const unheard = members.filter(({ pulse }) => isCutOff || pulse === undefined).map(({ name }) => name);
     return freshReply(200, { hints, omitted: all.length - hints.length, unheard } satisfies Hints);
   }
 
