@@ -41,6 +41,7 @@ async function joined(ports: readonly number[]) {
   const notices: Notice[] = [];
   const notice = (noticed: Notice) => void notices.push(noticed);
   const transport = await connectNats({ servers, cluster: 'c', role: 'storage', name: 'a', notice });
+  await transport.reached;
   const frame = vi.fn<(bytes: Uint8Array) => void>();
   transport.listen({ frame, undelivered: () => undefined, connected });
   const changed = async () =>
@@ -185,6 +186,7 @@ it('a pod that finds its server gone when it begins to listen comes back to the 
     role: 'storage',
     name: 'a',
   });
+  await transport.reached;
   const gone = once(first, 'exit');
   first.kill('SIGKILL');
   await gone;
@@ -206,7 +208,37 @@ it('a pod that is told of no server that can be says so when it starts', async (
 it('a pod that the servers do not want says so when it starts', async () => {
   const [port = 0] = await freePorts(1);
   serve(port, '--user', 'somebody', '--pass', 'else');
-  await expect(joined([port])).rejects.toThrow(/Authorization Violation/i);
+  await expect(joined([port])).rejects.toThrow(
+    /^the NATS server 127\.0\.0\.1:\d+ refused .*Authorization Violation.*--nats-nkey-file/,
+  );
+});
+
+it('a pod can stop before it has reached any NATS server', async () => {
+  const [port = 0] = await freePorts(1);
+  const transport = await connectNats({
+    servers: [`127.0.0.1:${port}`],
+    cluster: 'c',
+    role: 'storage',
+    name: 'a',
+  });
+  const connected = vi.fn<Connected>();
+  transport.listen({ frame: () => undefined, undelivered: () => undefined, connected });
+  await transport.quiesce();
+  await transport.close();
+  expect(connected).not.toHaveBeenCalled();
+}, 10_000);
+
+it('a pod reports a stall of its only NATS server, then that it is recovering, then no fault', async () => {
+  const [port = 0] = await freePorts(1);
+  const server = serve(port);
+  const { transport } = await joined([port]);
+  expect(transport.fault).toBeUndefined();
+  server.kill('SIGSTOP');
+  await vi.waitFor(() => expect(transport.fault).toBe('stalled'), 5_000);
+  server.kill('SIGCONT');
+  await vi.waitFor(() => expect(transport.fault).toBe('recovering'), 5_000);
+  await vi.waitFor(() => expect(transport.fault).toBeUndefined(), 10_000);
+  await transport.close();
 });
 
 it('a pod stops though there is no NATS server any more', async () => {

@@ -1,4 +1,4 @@
-import { expect, it, onTestFinished } from 'vitest';
+import { expect, it, onTestFinished, vi } from 'vitest';
 import { circletSays } from './circlet.case.ts';
 import { call, until } from './http.case.ts';
 import { startLocalCluster } from './local-cluster.ts';
@@ -59,4 +59,38 @@ it('one storage pod for three replicas is named as the cause by a write and by "
     stderr: expect.stringContaining('1 storage pod for 3 replicas'),
   });
   expect((await put('?w=1')).status).toBe(204);
+});
+
+it('requests with a timeout of 5 s outlast a pause of 3 s of the only NATS server', async () => {
+  const { cluster, put } = await started({});
+  expect((await put()).status).toBe(204);
+  const nats = cluster.pid('nats-0');
+  process.kill(nats, 'SIGSTOP');
+  setTimeout(() => process.kill(nats, 'SIGCONT'), 3_100);
+  const answers = await Promise.all([put(), put('?w=all'), call('GET', `${cluster.urls[0]}/v1/kv/b/k0`)]);
+  expect(answers.map(({ problem }) => problem)).toEqual([{}, {}, {}]);
+});
+
+it('pods that start while NATS is down answer their probes, name NATS, and serve once it is there', async () => {
+  const { cluster, put } = await started({});
+  const { supervisor, layout } = cluster;
+  const pods = [layout.coordinators[0]!, layout.storage[0]!];
+  for (const name of ['nats-0', ...pods.map((pod) => pod.name)]) await supervisor.kill(name);
+  const starts = Promise.allSettled(pods.map(({ name }) => supervisor.start(name)));
+  for (const { name, metricsPort } of pods) {
+    const get = (path: string) => call('GET', `http://127.0.0.1:${metricsPort}${path}`);
+    await vi.waitFor(async () => expect((await get('/healthz/live')).status, name).toBe(200), 15_000);
+    expect((await get('/metrics')).status).toBe(200);
+    const ready = await get('/healthz/ready');
+    expect(ready.status).toBe(503);
+    expect(JSON.parse(ready.body.toString()).checks.bus).toBe('not connected to NATS');
+  }
+  expect((await put()).problem).toMatchObject({ status: 503, reason: 'bus_down' });
+  await expect(circletSays(cluster, 'status')).rejects.toMatchObject({
+    code: 5,
+    stderr: expect.stringContaining('reaches no NATS server'),
+  });
+  await supervisor.start('nats-0');
+  expect(await starts).toEqual(pods.map(() => ({ status: 'fulfilled' })));
+  await until('a write reaches every replica', async () => (await put('?w=all')).status === 204);
 });

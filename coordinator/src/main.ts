@@ -122,6 +122,8 @@ async function main(): Promise<void> {
     guard?.close();
     logger.info('stopped');
   }, STOP_WITHIN_MS);
+  // A NATS server that comes up later and refuses the pod ends it too.
+  await transport.reached;
 }
 
 const NO_ACCESS_FILE =

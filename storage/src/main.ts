@@ -120,7 +120,7 @@ async function main(): Promise<void> {
   const ready = () => ({
     ...(pod.draining !== undefined && { draining: pod.draining }),
     checks: Object.fromEntries(
-      Object.entries(pod.readiness.checks).map(([check, holds]) => [check, holds ? OK : 'not yet']),
+      Object.entries(pod.readiness.checks).map(([check, holds]) => [check, holds ? OK : failureOf(check)]),
     ),
   });
   const health = await serveHealth(
@@ -143,6 +143,12 @@ async function main(): Promise<void> {
   }, STOP_WITHIN_MS);
   drain = () => pod.drain();
   if (isToGo) drain();
+  // A NATS server that comes up later and refuses the pod ends it too.
+  await transport.reached;
+}
+
+function failureOf(check: string): string {
+  return check === 'bus' ? 'not connected to NATS' : 'not yet';
 }
 
 /** That it answers is the check. */

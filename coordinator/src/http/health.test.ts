@@ -24,6 +24,14 @@ describe('ready', () => {
       },
       'bus',
     ],
+    [
+      'its only NATS server is frozen',
+      ({ port }) => {
+        port.cluster.busFault = 'stalled';
+        port.cluster.status.clear();
+      },
+      'bus',
+    ],
     ['it still waits for some storage pods', ({ port }) => void (port.cluster.isSettled = false), 'storage'],
     ['no storage pod is reached', ({ port }) => port.cluster.status.clear(), 'storage'],
     [

@@ -41,7 +41,9 @@ export class Health implements PodHealth {
     const unusable = members.filter((name) => !this.isUsable(name));
     const isAnyUsable = unusable.length < members.length;
     const isRefused = busFault === 'refused' && !(connected && isAnyUsable);
-    const bus = connected ? OK : 'not connected to NATS';
+    const isFrozen = busFault === 'stalled' && !isAnyUsable;
+    const link = isFrozen ? 'NATS does not answer' : OK;
+    const bus = connected ? link : 'not connected to NATS';
     const storage = isSettled ? OK : 'waiting for the other storage pods';
     return {
       checks: {

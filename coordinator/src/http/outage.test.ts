@@ -81,3 +81,24 @@ it('a failed operation of a batch has the reason too', async () => {
   });
   expect(await answer.json()).toMatchObject({ results: [{ problem: { reason: 'bus_down' } }] });
 });
+
+it.each<[string, (cluster: MemoryCluster) => unknown]>([
+  ['bus_down', () => undefined],
+  ['bus_down', ({ status }) => status.clear()],
+  ['bus_down', ({ status }) => NODES.map((name) => status.set(name, STARTING))],
+  ['disk_full', ({ status }) => NODES.map((name) => status.set(name, FULL))],
+])(
+  'just after an outage of NATS, only a full disk is blamed on the storage pods (%#: %s)',
+  async (reason, breakIt) => {
+    const { put } = broken((cluster) => {
+      cluster.busFault = 'recovering';
+      breakIt(cluster);
+    });
+    expect(await put()).toMatchObject({ reason });
+  },
+);
+
+it('a cluster that has its write quorum back after an outage of NATS has no outage', async () => {
+  const { summary } = broken((cluster) => (cluster.busFault = 'recovering'));
+  expect((await summary()).outage).toBeUndefined();
+});

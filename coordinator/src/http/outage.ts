@@ -56,12 +56,14 @@ function outageOf(view: ClusterView, need: number, isWrite: boolean): Outage | u
     .filter(({ count }) => count > 0)
     .toSorted((a, b) => b.count - a.count);
   const [commonest] = counted;
+  if (view.busFault === 'recovering' && commonest?.reason !== 'disk_full') return BUS_RECOVERING;
   if (commonest === undefined) return undefined;
   const parts = counted.map(({ count, one, many }) => `${count} ${count === 1 ? one : many}`);
   return { reason: commonest.reason, detail: `Of ${members.length} storage pods, ${parts.join(' and ')}.` };
 }
 
-function busOutage({ connected, busFault }: ClusterView): Outage | undefined {
+/** Defined while the coordinator can hear no storage pod because of NATS. */
+export function busOutage({ connected, busFault }: ClusterView): Outage | undefined {
   if (!connected) return busFault === 'refused' ? BUS_REFUSED : BUS_DOWN;
   return busFault === 'stalled' ? BUS_DOWN : undefined;
 }
@@ -82,6 +84,11 @@ function obstacleOf(view: ClusterView, name: string, isWrite: boolean): Outage['
 const BUS_DOWN: Outage = {
   reason: 'bus_down',
   detail: 'The coordinator reaches no NATS server, so the state of the storage pods is unknown.',
+};
+
+const BUS_RECOVERING: Outage = {
+  reason: 'bus_down',
+  detail: 'NATS was unreachable until a moment ago, and the storage pods may not have reconnected yet.',
 };
 
 const BUS_REFUSED: Outage = {

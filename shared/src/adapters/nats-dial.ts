@@ -38,14 +38,23 @@ export interface Dialling {
   readonly isOver: () => boolean;
   /** A server was reached, and its configuration does not fit this pod's. May throw, which ends the dialling. */
   readonly refused: (error: Error) => void;
+  /** Every address was tried in vain, and the next round follows. */
+  readonly missed?: () => void;
 }
 
 export const DIAL_MS = 2_000;
 const NATS_PORT = 4_222;
 const RETRY_MS = 100;
 
-class PayloadTooSmall extends Error {
-  override name = 'PayloadTooSmall';
+/**
+ * A silent server is given up after this many pings, one a second. Closing the connection loses the frames that wait in it, so
+ * this is longer than the default timeout of a request. A pod that has another server moves much sooner (see `Link`).
+ */
+const PINGS_UNANSWERED_MAX = 10;
+
+/** The configuration of a server does not fit this pod's. */
+class Refused extends Error {
+  override name = 'Refused';
 }
 
 /** Throws on an address that can be no server, and on a seed file that cannot be read. */
@@ -66,14 +75,14 @@ export async function dial(options: NatsOptions, dialling: Dialling): Promise<Di
         const connection = await connectTo(server, options);
         if (!connection.isClosed()) return { server, connection };
       } catch (error) {
-        if (error instanceof errors.AuthorizationError || error instanceof PayloadTooSmall)
-          dialling.refused(error);
+        if (error instanceof Refused) dialling.refused(error);
         const reason = error instanceof Error ? error.message : String(error);
         if (!told.has(reason))
           options.notice?.({ level: 'warn', event: 'nats_unreachable', fields: { reason } });
         told.add(reason);
       }
     }
+    dialling.missed?.();
     await delay(RETRY_MS * (1 + Math.random() / 2));
   }
 }
@@ -96,15 +105,26 @@ async function connectTo(server: string, { role, name, credentials }: NatsOption
     name: `circlet ${role} ${name}`,
     reconnect: false,
     pingInterval: 1_000,
-    maxPingOut: 2,
+    maxPingOut: PINGS_UNANSWERED_MAX,
     timeout: DIAL_MS,
     noAsyncTraces: true,
     ...(credentials === undefined ? {} : secured(credentials)),
+  }).catch((error: unknown) => {
+    if (!(error instanceof errors.AuthorizationError)) throw error;
+    const { host, port } = placeOf(server);
+    const advice =
+      credentials === undefined
+        ? 'it needs credentials, and --nats-nkey-file (CIRCLET_NATS_NKEY_FILE) is not set'
+        : `--nats-nkey-file (CIRCLET_NATS_NKEY_FILE) must hold the seed of its ${role} user`;
+    throw new Refused(
+      `the NATS server ${host}:${port} refused this pod (${error.message}): ${advice}. Check --nats-servers too`,
+      { cause: error },
+    );
   });
   const bytesMax = connection.info?.max_payload;
   if (bytesMax === undefined || bytesMax >= PAYLOAD_BYTES_MAX) return connection;
   await connection.close();
-  throw new PayloadTooSmall(
+  throw new Refused(
     `the NATS server takes messages of at most ${bytesMax} bytes; Circlet needs max_payload: ${PAYLOAD_BYTES_MAX} or more`,
   );
 }

@@ -18,6 +18,8 @@ export interface LinkListener extends Pick<TransportListener, 'frame' | 'undeliv
 const PROBE_MS = 150;
 /** Checks are counted, not time: a pause of this process is then one check, and no stall of the server. */
 const STALLED_AFTER_PROBES = 3;
+/** A server that freezes before it has confirmed the subscriptions has no frames to lose, and is given up after 2 s. */
+const UNCONFIRMED_PROBES_MAX = 14;
 /** For a server to take leave of. */
 const LEAVE_MS = 2_000;
 const LOST = new Set<Status['type']>(['disconnect', 'staleConnection', 'close']);
@@ -26,6 +28,8 @@ const LOST = new Set<Status['type']>(['disconnect', 'staleConnection', 'close'])
 export class Link {
   readonly server: string;
   isLost = false;
+  /** When its server was last found stalled, by `performance.now()`. */
+  stalledMs = Number.NEGATIVE_INFINITY;
   /** The other servers of its cluster, as it last advertised them. */
   others: readonly string[];
   private readonly connection: NatsConnection;
@@ -36,6 +40,7 @@ export class Link {
   private readonly prober: NodeJS.Timeout;
   private isLameDuck: boolean;
   private isSubscriptionDenied = false;
+  private isConfirmed = false;
   private isPinging = false;
   private received = 0;
   private silentProbes = 0;
@@ -62,6 +67,7 @@ export class Link {
   /** The round trip proves that the server has handled the subscriptions. */
   async confirm(): Promise<'subscribed' | 'denied' | 'lost'> {
     const isAnswered = await Promise.race([this.roundTrip(), this.lost.promise]);
+    this.isConfirmed = isAnswered === true;
     if (this.isSubscriptionDenied) return 'denied';
     return isAnswered === true && !this.isLost ? 'subscribed' : 'lost';
   }
@@ -143,7 +149,9 @@ export class Link {
     this.silentProbes = inMsgs === this.received ? this.silentProbes + 1 : 0;
     this.received = inMsgs;
     if (this.silentProbes > 0 && !this.isPinging) void this.ping();
+    if (this.silentProbes >= STALLED_AFTER_PROBES) this.stalledMs = performance.now();
     if (this.silentProbes === STALLED_AFTER_PROBES) this.listener.changed(this);
+    if (!this.isConfirmed && this.silentProbes >= UNCONFIRMED_PROBES_MAX) void this.close();
   }
 
   private async ping(): Promise<void> {

@@ -1,29 +1,29 @@
 import { setTimeout as delay } from 'node:timers/promises';
-import { must } from '../assert.ts';
 import type { BusFault, Transport, TransportListener } from '../host/ports.ts';
+import { PAYLOAD_BYTES_MAX } from '../protocol/limits.ts';
 import { checkOptions, dial, DIAL_MS, type Dialled, fromRandom, type NatsOptions } from './nats-dial.ts';
 import { Link } from './nats-link.ts';
 
 /** Carries frames over core NATS. While a pod changes servers a frame may arrive twice; the host drops the copy. */
 export interface NatsTransport extends Transport {
+  /** Resolves at the first connection, or when the transport is closed before it. Rejects when that server refuses the pod. */
+  readonly reached: Promise<void>;
   /** Listens no more; what has arrived is still handed over, and answers still go out. */
   quiesce(): Promise<void>;
   /** Sends what is queued, then disconnects. */
   close(): Promise<void>;
 }
 
-/** Waits for a first server as long as it takes. Throws when a setting cannot work, or a server refuses the credentials. */
+/**
+ * Tries each server once, and throws when a setting cannot work or a server refuses the pod. If no server answers, the transport
+ * starts disconnected and keeps trying, so that the pod can answer its probes meanwhile.
+ */
 export async function connectNats(options: NatsOptions): Promise<NatsTransport> {
   checkOptions(options);
-  const first = await dial(options, {
-    servers: () => fromRandom(options.servers),
-    greetingMs: () => DIAL_MS,
-    isOver: () => false,
-    refused: (error) => {
-      throw error;
-    },
-  });
-  return new Connected(options, must(first, 'it is never over'));
+  const missed = Promise.withResolvers<void>();
+  const transport = new Connected(options, missed.resolve);
+  await Promise.race([transport.reached, missed.promise]);
+  return transport;
 }
 
 /** An advertised address may be the frozen server under another name: a pod that is in a hurry soon tries the next. */
@@ -34,18 +34,24 @@ const OVERLAP_MS = 1_000;
 const DENIED_RETRY_MS = 1_000;
 /** A refusal is current for this long: longer than the pauses between attempts, and between echoes. */
 const REFUSED_MS = 3_000;
+/** After an outage of the bus, the other pods need about this long to reconnect and answer an echo. */
+const RECOVERING_MS = 2_000;
 const ALARM_AGAIN_MS = 60_000;
 
 /**
  * Keeps a pod on a working server.
  *
- *     connection lost                 down; dial any server; subscribe; up
+ *     no connection yet, or lost      down; dial any server; subscribe; up
  *     lame duck, or server stalled    dial another; subscribe; send there; leave the old one. The pod is never down.
+ *     stalled, and no other server    keep the connection and its frames until the server answers, or the client gives it up
  */
 class Connected implements NatsTransport {
-  readonly payloadBytesMax: number;
+  /** A server that takes less is not used. */
+  readonly payloadBytesMax = PAYLOAD_BYTES_MAX;
+  readonly reached: Promise<void>;
   private readonly options: NatsOptions;
-  private readonly first: Dialled;
+  /** Undefined when the pod was refused, or closed first. */
+  private readonly first: Promise<Dialled | undefined>;
   /** The one that frames are sent on; undefined while the pod is down. */
   private current: Link | undefined;
   /** All that are open: also one that is not confirmed yet, and those that are being left. */
@@ -53,18 +59,35 @@ class Connected implements NatsTransport {
   private wake: () => void = () => undefined;
   private isClosing = false;
   private refusedMs = Number.NEGATIVE_INFINITY;
+  /** When the pod last got a server after it had lost one, or left a stalled one. */
+  private regainedMs = Number.NEGATIVE_INFINITY;
+  private wasDown = false;
   /** When each denied operation was last logged. */
   private readonly alarmedMs = new Map<string, number>();
 
-  constructor(options: NatsOptions, first: Dialled) {
+  constructor(options: NatsOptions, missed: () => void) {
     this.options = options;
-    this.first = first;
-    this.payloadBytesMax = first.connection.info?.max_payload ?? 0;
+    const first = dial(options, {
+      servers: () => fromRandom(options.servers),
+      greetingMs: () => DIAL_MS,
+      isOver: () => this.isClosing,
+      refused: (error) => {
+        throw error;
+      },
+      missed,
+    });
+    this.reached = first.then(() => undefined);
+    // The owner of the transport gets the refusal from `reached`.
+    this.first = first.catch(() => undefined);
   }
 
   get fault(): BusFault | undefined {
-    if (performance.now() - this.refusedMs < REFUSED_MS) return 'refused';
-    return this.current?.trouble === 'stalled' ? 'stalled' : undefined;
+    const { current } = this;
+    const nowMs = performance.now();
+    if (nowMs - this.refusedMs < REFUSED_MS) return 'refused';
+    if (current === undefined) return undefined;
+    if (current.trouble === 'stalled') return 'stalled';
+    return nowMs - Math.max(this.regainedMs, current.stalledMs) < RECOVERING_MS ? 'recovering' : undefined;
   }
 
   listen(listener: TransportListener): void {
@@ -86,7 +109,7 @@ class Connected implements NatsTransport {
     this.current = undefined;
     this.wake();
     await Promise.all([...this.links].map((link) => link.leave()));
-    await this.first.connection.close();
+    await (await this.first)?.connection.close();
   }
 
   private get needsServer(): boolean {
@@ -94,7 +117,9 @@ class Connected implements NatsTransport {
   }
 
   private async stay(listener: TransportListener): Promise<void> {
-    let last = this.open(this.first, listener);
+    const first = await this.first;
+    if (first === undefined || this.isClosing) return;
+    let last = this.open(first, listener);
     await this.adopt(last, listener);
     while (!this.isClosing) {
       if (!this.needsServer) {
@@ -132,6 +157,7 @@ class Connected implements NatsTransport {
         if (changed.isLost) this.links.delete(changed);
         if (changed.isLost && changed === this.current) {
           this.current = undefined;
+          this.wasDown = true;
           listener.connected(false);
         }
         this.wake();
@@ -151,6 +177,8 @@ class Connected implements NatsTransport {
     }
     const before = this.current;
     this.current = link;
+    if (before === undefined ? this.wasDown : before.trouble !== 'lame_duck')
+      this.regainedMs = performance.now();
     if (before === undefined) {
       listener.connected(true);
       return;

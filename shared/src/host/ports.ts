@@ -13,8 +13,11 @@ export interface Scheduler {
   alarm(ms: number, run: () => void): void;
 }
 
-/** `refused`: the bus has just refused the pod's credentials, or one of its subjects. `stalled`: the pod's server is silent. */
-export type BusFault = 'refused' | 'stalled';
+/**
+ * `refused`: the bus has just refused the pod's credentials, or one of its subjects. `stalled`: the pod's server is silent.
+ * `recovering`: a stall or a disconnection has just ended, and the other pods may not have been heard again yet.
+ */
+export type BusFault = 'refused' | 'stalled' | 'recovering';
 
 /** A bus that carries frames at most once, in order for each pair, or not at all. */
 export interface Transport {
