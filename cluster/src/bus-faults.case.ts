@@ -58,7 +58,9 @@ async function underLoad(
   const requests: Promise<Request>[] = [];
   const beganMs = performance.now();
   const ticker = setInterval(() => {
-    while (requests.length < ((performance.now() - beganMs) * perSecond) / 1000) {
+    // Computed once a tick: on a machine too slow for the rate, the loop would never catch up with the clock.
+    const due = ((performance.now() - beganMs) * perSecond) / 1000;
+    while (requests.length < due) {
       const url = urls[Math.floor(requests.length / 2) % urls.length] ?? '';
       requests.push(requests.length % 2 === 0 ? send('PUT', url, ++lastKey) : send('GET', url, lastKey - 20));
     }
