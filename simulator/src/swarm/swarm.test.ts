@@ -60,8 +60,11 @@ describe('whatever happens, no acknowledged write is lost, none comes back, and 
     expect(runPlan(plan).violations).toEqual([]);
   });
 
-  it('and the time to converge is not how long equal owners are watched afterwards (seed 925011)', () => {
-    expect(runPlan(drawPlan(925_011)).convergedMs).toBeLessThan(10_000);
+  it('and the time to converge is not how long equal owners are watched afterwards (seed 925014)', () => {
+    const plan = drawPlan(925_014);
+    const { convergedMs, virtualMs } = runPlan(plan);
+    expect(virtualMs - plan.busyMs).toBeGreaterThan(50_000);
+    expect(convergedMs).toBeLessThan(10_000);
   });
 
   it('and what a reap round took away is not counted as replaced by writes of unknown outcome (seed 925012)', () => {
