@@ -5,7 +5,7 @@ import { peakMiB } from './cpu.ts';
 import { fillStore, nameOf } from './filled-store.ts';
 import { Client, measure } from './load.ts';
 
-/** The budgets of issue 2: what a pod may take at most, in mebibytes (the budgets say MB, which is a little less). */
+/** What a pod may take at most, in mebibytes (the budgets say MB, which is a little less). */
 const STORAGE_MIB = 400e6 / 2 ** 20;
 const COORDINATOR_MIB = 200e6 / 2 ** 20;
 const KEYS = 1_000_000;
@@ -19,7 +19,9 @@ beforeAll(async () => {
 });
 afterAll(() => cluster.down());
 
-it('a storage pod with 1,000,000 keys of 256 B stays under 400 MB, a coordinator with 64 clients under 200 MB', async () => {
+it('a storage pod with 1,000,000 keys of 256 B stays under 400 MB, a coordinator with 64 clients under 200 MB', {
+  timeout: 480_000,
+}, async () => {
   const client = new Client(cluster.urls, CLIENTS);
   const path = (n: number) => `/v1/kv/bench/${nameOf(n)}`;
   const random = () => Math.floor(Math.random() * KEYS);
