@@ -25,7 +25,7 @@ export function ignoredOf<T extends OptionTable>(
 }
 
 /** Read by the command line, or by the tools that start pods: a shell that has them passes them on to every process. */
-const OF_TOOLS = /^CIRCLET_(?:URL|ADMIN|TOKEN|TOKEN_FILE|DEBUG|NATS_SERVER|CHAOS_INSIDE|MUTANT)$/;
+const OF_TOOLS = /^CIRCLET_(?:URL|ADMIN|TOKEN|TOKEN_FILE|DEBUG|NODE|NATS_SERVER|CHAOS_INSIDE|MUTANT)$/;
 
 /** The CIRCLET_* variables that are set and belong to none of these options: misspelt, or meant for another program. */
 export function unknownVariables(

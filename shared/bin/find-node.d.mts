@@ -1,0 +1,2 @@
+export const PINNED: string;
+export function findNode(report?: (line: string) => void): Promise<string>;
