@@ -1,10 +1,19 @@
+import { join } from 'node:path';
 import { defineConfig } from 'vitest/config';
 
-const exclude = ['**/node_modules/**', '**/dist/**'];
+const exclude = ['**/node_modules/**', '**/dist/**', '.tools/**'];
+
+/** The examples import the package by its name, as an application does. In a checkout that means the sources. */
+const resolve = {
+  alias: {
+    'circlet/client': join(import.meta.dirname, 'client/src/index.ts'),
+    'circlet/testing': join(import.meta.dirname, 'cluster/src/testing.ts'),
+  },
+};
 
 /**
- * `name.test.ts` needs nothing; `name.cluster.test.ts` needs nats-server and real processes, one file at a time; and so does
- * `name.waiting.test.ts`, which hardly does anything but wait, beside the others.
+ * `npm test` runs `name.test.ts`, which needs no other program, and `name.cluster.test.ts`, which needs nats-server.
+ * `npm run test:long` runs `name.long.test.ts`, and beside those `name.waiting.test.ts`, which takes long but little CPU.
  */
 export default defineConfig({
   test: {
@@ -12,14 +21,16 @@ export default defineConfig({
     maxWorkers: '100%',
     projects: [
       {
+        resolve,
         test: {
           name: 'unit',
           include: ['**/*.test.ts'],
-          exclude: [...exclude, '**/*.{cluster,waiting}.test.ts'],
+          exclude: [...exclude, '**/*.{cluster,long,waiting}.test.ts'],
           testTimeout: 60_000,
         },
       },
-      ...['cluster', 'waiting'].map((name) => ({
+      ...['cluster', 'long', 'waiting'].map((name) => ({
+        resolve,
         test: {
           name,
           include: [`**/*.${name}.test.ts`],

@@ -1,41 +1,51 @@
 import { spawnSync } from 'node:child_process';
 import { accessSync, constants } from 'node:fs';
 import { delimiter, join } from 'node:path';
-import { findNatsServer, NATS_SERVER_MISSING } from '../cluster/src/nats-server.ts';
 
-/** Programs that a few tests need, with their Debian packages. Without one, its tests say that they are skipped. */
-const OPTIONAL = { nginx: 'nginx', promtool: 'prometheus' } as const;
+/** Programs that some tests need, with their Debian packages. Without one, its tests say that they are skipped. */
+const DEBIAN = {
+  'nats-server': 'nats-server',
+  nginx: 'nginx',
+  promtool: 'prometheus',
+  chromium: 'chromium',
+} as const;
+/** Debian has neither; conda-forge has both. */
+const CONDA = ['deno', 'bun'] as const;
+const CONDA_PREFIX = join(import.meta.dirname, '../.tools');
 
-/** The first one on the PATH, or in /usr/sbin, where Debian puts servers. */
-export function findProgram(name: keyof typeof OPTIONAL): string | undefined {
-  const folders = [...(process.env['PATH'] ?? '').split(delimiter), '/usr/sbin'];
+type Program = keyof typeof DEBIAN | (typeof CONDA)[number];
+
+/** The first one on the PATH, in /usr/sbin, where Debian puts servers, or among those that this script installed. */
+export function findProgram(name: Program): string | undefined {
+  const folders = [...(process.env['PATH'] ?? '').split(delimiter), '/usr/sbin', join(CONDA_PREFIX, 'bin')];
   return folders.map((folder) => join(folder, name)).find(isExecutable);
 }
 
-/** Installs what the tests need and is missing, where that is possible (Debian, root). Throws if nats-server cannot be had. */
-export function ensurePrograms(): void {
-  const lacksNats = findNatsServer() === undefined;
-  const names = Object.keys(OPTIONAL) as (keyof typeof OPTIONAL)[];
-  const packages = [
-    ...(lacksNats ? ['nats-server'] : []),
-    ...names.filter((name) => findProgram(name) === undefined).map((name) => OPTIONAL[name]),
-  ];
-  if (packages.length === 0) return;
-  const mayInstall = process.getuid?.() === 0 && spawnSync('apt-get', ['--version']).status === 0;
-  if (mayInstall) install(packages);
-  else if (lacksNats) throw new Error(NATS_SERVER_MISSING);
+/** For CI: installs what is missing, with apt-get (as root) and with micromamba, where the machine has them. */
+function ensurePrograms(): void {
+  const isMissing = (name: string) => findProgram(name as Program) === undefined;
+  const packages = Object.entries(DEBIAN).flatMap(([name, from]) => (isMissing(name) ? [from] : []));
+  if (packages.length > 0 && process.getuid?.() === 0 && has('apt-get')) {
+    install('apt-get', 'update', '-qq');
+    install('apt-get', 'install', '-y', '-qq', '--no-install-recommends', ...packages);
+  }
+  if (CONDA.some(isMissing) && has('micromamba'))
+    install('micromamba', 'create', '-y', '-q', '-p', CONDA_PREFIX, '-c', 'conda-forge', ...CONDA);
+  const missing = [...Object.keys(DEBIAN), ...CONDA].filter(isMissing);
+  if (missing.length > 0)
+    process.stdout.write(`Not installed, so their tests are skipped: ${missing.join(', ')}\n`);
+  if (missing.includes('nats-server')) throw new Error('nats-server could not be installed');
 }
 
-function install(packages: readonly string[]): void {
-  process.stdout.write(`Installing what the tests need with apt-get: ${packages.join(', ')}\n`);
+function has(command: string): boolean {
+  return spawnSync(command, ['--version']).status === 0;
+}
+
+function install(command: string, ...args: readonly string[]): void {
+  process.stdout.write(`${command} ${args.join(' ')}\n`);
   const env = { ...process.env, DEBIAN_FRONTEND: 'noninteractive' };
-  for (const args of [
-    ['update', '-qq'],
-    ['install', '-y', '-qq', '--no-install-recommends', ...packages],
-  ]) {
-    const { status } = spawnSync('apt-get', args, { env, stdio: ['ignore', 'ignore', 'inherit'] });
-    if (status !== 0) throw new Error(`apt-get ${args[0]} failed: install ${packages.join(', ')} yourself`);
-  }
+  const { status } = spawnSync(command, args, { env, stdio: ['ignore', 'ignore', 'inherit'] });
+  if (status !== 0) throw new Error(`${command} ${args[0]} failed`);
 }
 
 function isExecutable(path: string): boolean {
@@ -46,3 +56,5 @@ function isExecutable(path: string): boolean {
     return false;
   }
 }
+
+if (import.meta.main) ensurePrograms();

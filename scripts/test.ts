@@ -1,38 +1,44 @@
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { existsSync } from 'node:fs';
+import { findNatsServer, NATS_SERVER_MISSING } from '@circlet/cluster/nats-server.ts';
 import { atExit } from '@circlet/shared/adapters/at-exit.ts';
-import { ensurePrograms } from './ensure-programs.ts';
 
-/**
- * `npm test`: everything. Unit tests in parallel, then those with real processes one after the other, and beside them those that
- * hardly do anything but wait: what they say comes at the end.
- */
-try {
-  ensurePrograms();
-} catch (error) {
-  process.stderr.write(`${error instanceof Error ? error.message : String(error)}\n`);
-  process.exit(1);
-}
-if (await passes('unit')) {
-  const said: Buffer[] = [];
-  const both = await Promise.all([passes('cluster'), passes('waiting', said)]);
-  process.stdout.write(Buffer.concat(said));
-  process.exitCode = both.includes(false) ? 1 : 0;
-} else {
-  process.exitCode = 1;
+/** `npm test` and `npm run test:long`. The projects are described in vitest.config.ts. */
+const isLong = process.argv[2] === '--long';
+const filters = process.argv.slice(isLong ? 3 : 2);
+const hasNats = findNatsServer() !== undefined;
+
+process.exitCode = (await (isLong ? longTests() : usualTests())) ? 0 : 1;
+
+async function usualTests(): Promise<boolean> {
+  if (!(await passes('unit'))) return false;
+  if (hasNats) return passes('cluster');
+  process.stdout.write(`SKIPPED: the tests with real processes. ${NATS_SERVER_MISSING}\n`);
+  return true;
 }
 
-/** Whether the tests of a project pass. What they say goes to `said`, or out at once. */
-async function passes(project: string, said?: Buffer[]): Promise<boolean> {
-  const output = said === undefined ? 'inherit' : 'pipe';
-  const given = process.argv.slice(2);
+/** The tests that mostly wait run beside the others, and their output comes last. */
+async function longTests(): Promise<boolean> {
+  if (!hasNats) {
+    process.stderr.write(`${NATS_SERVER_MISSING}\n`);
+    return false;
+  }
+  const held: Buffer[] = [];
+  const results = await Promise.all([passes('long'), passes('waiting', held)]);
+  process.stdout.write(Buffer.concat(held));
+  return !results.includes(false);
+}
+
+/** Runs one project. Its output is collected in `held` if that is given. */
+async function passes(project: string, held?: Buffer[]): Promise<boolean> {
+  const output = held === undefined ? 'inherit' : 'pipe';
   // A file that is named is in one of the projects only. One that is misspelt is not there, and fails.
-  const mayBeEmpty = given.some((path) => existsSync(path)) ? ['--passWithNoTests'] : [];
-  const args = ['run', '--project', project, ...given, ...mayBeEmpty];
+  const mayBeEmpty = filters.some((path) => existsSync(path)) ? ['--passWithNoTests'] : [];
+  const args = ['run', '--project', project, ...filters, ...mayBeEmpty];
   const tests = spawn('vitest', args, { stdio: ['inherit', output, output] });
   atExit(() => tests.kill('SIGINT'));
-  for (const stream of [tests.stdout, tests.stderr]) stream?.on('data', (chunk: Buffer) => said?.push(chunk));
+  for (const stream of [tests.stdout, tests.stderr]) stream?.on('data', (chunk: Buffer) => held?.push(chunk));
   const [status] = await once(tests, 'close');
   return status === 0;
 }
