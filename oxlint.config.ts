@@ -8,13 +8,14 @@ import { type DummyRuleMap, defineConfig } from 'oxlint';
 /** Law 2, the import ladder: what the sources of each workspace may import of the others. */
 const LADDER = {
   shared: [],
+  api: ['shared'],
   otel: [],
   reconcile: ['shared'],
-  cli: ['reconcile'],
+  cli: ['api', 'reconcile'],
   storage: ['shared', 'otel'],
-  coordinator: ['shared', 'otel', 'reconcile'],
+  coordinator: ['shared', 'api', 'otel', 'reconcile'],
   simulator: ['shared', 'storage', 'coordinator'],
-  cluster: ['shared', 'otel', 'storage', 'coordinator'],
+  cluster: ['shared', 'api', 'otel', 'storage', 'coordinator'],
 } as const satisfies Record<string, readonly string[]>;
 
 /** Folders beside the workspaces, which are tools around the product. */
@@ -81,7 +82,7 @@ function coreRules(workspace: 'storage' | 'coordinator', above: string): DummyRu
     ...PURE,
     ...forbidImports(
       { regex: '^[^.@]|^@[^c]|^@c[^i]', message: 'law 1: a core reaches nothing outside itself and shared' },
-      { regex: '^@circlet/(otel|reconcile)', message: 'law 2: a core imports itself and shared' },
+      { regex: '^@circlet/(api|otel|reconcile)', message: 'law 2: a core imports itself and shared' },
       { regex: above, message: 'law 2: a core does not import the layers above it' },
       NO_ADAPTERS,
       ...ladder(workspace),

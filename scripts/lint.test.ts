@@ -65,6 +65,8 @@ it.each([
   ['storage/src/core/lint-probe.ts', '../sqlite/sqlite-store.ts'],
   ['shared/src/lint-probe.ts', '@circlet/otel/log.ts'],
   ['otel/src/lint-probe.ts', '@circlet/shared/machine.ts'],
+  ['api/src/lint-probe.ts', '@circlet/coordinator/pod.ts'],
+  ['coordinator/src/core/lint-probe.ts', '@circlet/api/codes.ts'],
   ['cli/src/lint-probe.ts', '@circlet/storage/pod.ts'],
   ['reconcile/src/lint-probe.ts', '@circlet/otel/log.ts'],
   ['coordinator/src/core/lint-probe.ts', '@circlet/reconcile/reconcilers.ts'],

@@ -1,3 +1,5 @@
+import type { BucketProperties } from '@circlet/api/buckets.ts';
+import { LAST_WRITE_WINS, SIBLINGS } from '@circlet/api/codes.ts';
 import { latin1 } from '@circlet/shared/codec/bytes.ts';
 import type { Notice } from '@circlet/shared/machine.ts';
 import { TIMEOUT_MS_DEFAULT, VALUE_BYTES_MAX } from '@circlet/shared/protocol/limits.ts';
@@ -5,8 +7,6 @@ import { type FullKey, splitKey } from '@circlet/shared/ring/key.ts';
 import { Refused } from '../http/problems.ts';
 import { NO_PRESET, type Preset } from '../http/quorum-params.ts';
 import { KeptRegistry, type KeptRegistryOptions } from './kept-registry.ts';
-import type { BucketProperties } from './properties.ts';
-import { LAST_WRITE_WINS, SIBLINGS } from './properties.ts';
 import type { Reconcilers, Resolution } from './reconcile.ts';
 import { EMPTY, type Entry, propertiesOf, type Registry } from './registry.ts';
 

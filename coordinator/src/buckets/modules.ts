@@ -1,9 +1,9 @@
+import { LAST_WRITE_WINS, SIBLINGS } from '@circlet/api/codes.ts';
 import type { Notice } from '@circlet/shared/machine.ts';
 import { type FullKey, splitKey } from '@circlet/shared/ring/key.ts';
 import { Reconcilers as Loaded } from '@circlet/reconcile/reconcilers.ts';
 import { mergedType } from '@circlet/reconcile/stored.ts';
 import type { Part } from '../http/representation.ts';
-import { LAST_WRITE_WINS, SIBLINGS } from './properties.ts';
 import { NO_RECONCILERS, type Reconcile, type Reconcilers } from './reconcile.ts';
 
 /** The modules of `--reconcilers`, which merge the live values of a key. */

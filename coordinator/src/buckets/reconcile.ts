@@ -1,6 +1,6 @@
+import type { LAST_WRITE_WINS } from '@circlet/api/codes.ts';
 import type { FullKey } from '@circlet/shared/ring/key.ts';
 import type { Part } from '../http/representation.ts';
-import type { LAST_WRITE_WINS } from './properties.ts';
 
 /** Makes one value of several concurrent ones, or leaves them as they are. */
 export type Reconcile = (

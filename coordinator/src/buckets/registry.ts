@@ -1,5 +1,5 @@
+import { type BucketProperties, propertiesSchema } from '@circlet/api/buckets.ts';
 import * as z from 'zod';
-import { type BucketProperties, propertiesSchema } from './properties.ts';
 
 /**
  * The properties of all buckets as one value of the store. Two that were changed at once through two coordinators are

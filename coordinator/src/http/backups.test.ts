@@ -1,9 +1,9 @@
+import { backupsSchema } from '@circlet/api/backups.ts';
 import { begun } from '@circlet/shared/ring/change.ts';
 import type { Topology } from '@circlet/shared/ring/topology.ts';
 import { describe, expect, it } from 'vitest';
 import { AdminTest } from './admin-app.case.ts';
 import { problemOfResponse } from './app.case.ts';
-import { backupsSchema } from './backups.ts';
 import { pulse, TOPOLOGY } from './memory-port.case.ts';
 
 const BEGUN_MS = Date.parse('2026-12-17T06:00:00Z');

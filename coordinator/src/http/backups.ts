@@ -1,5 +1,5 @@
+import type { Backup, BackupList } from '@circlet/api/backups.ts';
 import type { Ring } from '@circlet/shared/ring/topology.ts';
-import * as z from 'zod';
 import type { Call } from './call.ts';
 import { ringOf } from './cluster.ts';
 import { timeOf } from './http-date.ts';
@@ -13,21 +13,6 @@ import { freshReply, type Reply } from './reply.ts';
 /** `/v1/backups` of the admin listener. Each storage pod backs itself up; here it is asked to, and what it says is shown. */
 const PREFIX = '/v1/backups/';
 
-const time = z.string().nullable();
-const backupSchema = z.object({
-  name: z.string(),
-  /** `off`: the pod has no place for backups. `unknown`: it cannot be heard now. The others are of the last backup. */
-  status: z.enum(['off', 'none', 'running', 'done', 'failed', 'unknown']),
-  begun: time,
-  copied: z.int(),
-  of: z.int(),
-  reason: z.string().nullable(),
-  /** When the newest whole one was begun. */
-  whole: time,
-});
-
-export const backupsSchema = z.object({ nodes: z.array(backupSchema) });
-
 export class BackupRequests {
   private readonly port: AdminPort;
 
@@ -38,7 +23,7 @@ export class BackupRequests {
   list(): Reply {
     const { topology } = ringOf(this.port.cluster);
     const nodes = topology.members.map(({ name }) => this.stateOf(name));
-    return freshReply(200, { nodes } satisfies z.infer<typeof backupsSchema>);
+    return freshReply(200, { nodes } satisfies BackupList);
   }
 
   begin(call: Call): Handled {
@@ -62,7 +47,7 @@ export class BackupRequests {
     return undefined;
   }
 
-  private stateOf(name: string): z.infer<typeof backupSchema> {
+  private stateOf(name: string): Backup {
     const { reachable, pulse } = this.port.cluster.node(name);
     // What it said last says nothing of what has become of it.
     const backup = reachable ? pulse?.backup : undefined;

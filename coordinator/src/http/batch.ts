@@ -1,12 +1,17 @@
+import {
+  envelopeSchema,
+  type BatchOperation,
+  operationSchema,
+  type BatchResult,
+} from '@circlet/api/objects.ts';
+import type { ProblemBody } from '@circlet/api/problems.ts';
 import { latin1 } from '@circlet/shared/codec/bytes.ts';
 import { SMALL_BYTES_MAX, TIMEOUT_MS_MIN } from '@circlet/shared/protocol/limits.ts';
 import type { FullKey } from '@circlet/shared/ring/key.ts';
-import type * as z from 'zod';
 import type { Principal } from '../access/principal.ts';
 import type { BucketRules, Buckets } from '../buckets/buckets.ts';
 import type { WallClock } from '../buckets/wall-clock.ts';
 import type { Quorum } from '../core/client.ts';
-import { envelopeSchema, type Operation, operationSchema, type resultSchema } from './batch-schema.ts';
 import { type ByteBudget, NO_ROOM_FOR_RESPONSE, Share } from './byte-budget.ts';
 import type { Call } from './call.ts';
 import { dateOf } from './http-date.ts';
@@ -24,7 +29,7 @@ import {
 import { checkedContentType, NO_META } from './object-headers.ts';
 import type { ObjectRequests, Result } from './object-requests.ts';
 import { checkCoding } from './preconditions.ts';
-import { NOTHING_STORED, type Problem, type ProblemBody, Refused } from './problems.ts';
+import { NOTHING_STORED, type Problem, Refused } from './problems.ts';
 import { invalidParameter } from './query.ts';
 import { batchQuorum, NO_PRESET, type Preset } from './quorum-params.ts';
 import type { Reply } from './reply.ts';
@@ -42,7 +47,7 @@ import { checkedIdempotency } from './write-id.ts';
  * Nothing is atomic: every operation has its own write-id and outcome. All of them share one deadline, so that the answer
  * comes within the timeout that was asked for.
  */
-type OperationResult = Omit<z.infer<typeof resultSchema>, 'problem' | 'status'> & {
+type OperationResult = Omit<BatchResult, 'problem' | 'status'> & {
   readonly status?: number;
   readonly problem?: Problem;
   /** The whole result, where it has large values. */
@@ -120,7 +125,7 @@ const OPERATION_CHARS = 40;
 interface Task {
   readonly index: number;
   readonly key: FullKey;
-  readonly operation: Operation;
+  readonly operation: BatchOperation;
 }
 
 class BatchRun {
@@ -276,7 +281,7 @@ export function valueJson({
   etag,
   parts,
   omitted,
-}: Representation): Omit<z.infer<typeof resultSchema>, 'problem'> {
+}: Representation): Omit<BatchResult, 'problem'> {
   const [part] = parts;
   if (status === 300 || part === undefined) {
     const siblings = parts.map(siblingJson);
@@ -298,7 +303,7 @@ function naming(token: string | undefined, etag: string | undefined): { context?
   return { ...(token === undefined ? {} : { context: token }), ...(etag === undefined ? {} : { etag }) };
 }
 
-function checked(input: unknown): { readonly key: FullKey; readonly operation: Operation } {
+function checked(input: unknown): { readonly key: FullKey; readonly operation: BatchOperation } {
   const parsed = operationSchema.safeParse(input);
   if (!parsed.success) {
     // A path holds names of the schema only: an unknown field has none.
@@ -334,7 +339,7 @@ const ANSWER_TOO_LARGE: Problem = {
 };
 
 const NOT_ASKED = 'The timeout of the batch had passed before this operation was begun, so nothing was sent.';
-const OUT_OF_TIME: Record<Operation['op'], Problem> = {
+const OUT_OF_TIME: Record<BatchOperation['op'], Problem> = {
   get: { code: 'timeout', detail: NOT_ASKED },
   put: { code: 'timeout', outcome: 'none', detail: NOT_ASKED },
   delete: { code: 'timeout', outcome: 'none', detail: NOT_ASKED },

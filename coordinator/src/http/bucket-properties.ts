@@ -1,14 +1,13 @@
+import {
+  type BucketProperties as Properties,
+  type BucketDocument,
+  type BucketList,
+  propertiesSchema,
+} from '@circlet/api/buckets.ts';
+import { LAST_WRITE_WINS, SIBLINGS } from '@circlet/api/codes.ts';
 import type * as z from 'zod';
 import { RIGHTS } from '../access/principal.ts';
 import type { Buckets } from '../buckets/buckets.ts';
-import {
-  type BucketProperties as Properties,
-  type bucketSchema,
-  type bucketsSchema,
-  LAST_WRITE_WINS,
-  propertiesSchema,
-  SIBLINGS,
-} from '../buckets/properties.ts';
 import type { Reconcilers } from '../buckets/reconcile.ts';
 import { type Entry, propertiesOf } from '../buckets/registry.ts';
 import type { Call } from './call.ts';
@@ -42,7 +41,7 @@ export class BucketProperties {
   async all({ principal }: Call): Promise<Reply> {
     const isSeen = ({ bucket }: Entry) => RIGHTS.some((right) => principal.may(right, bucket));
     const entries = (await this.options.buckets.all()).filter(isSeen);
-    return freshReply(200, { buckets: entries.map(documentOf) } satisfies z.infer<typeof bucketsSchema>);
+    return freshReply(200, { buckets: entries.map(documentOf) } satisfies BucketList);
   }
 
   async get(call: Call): Promise<Reply> {
@@ -85,7 +84,7 @@ export class BucketProperties {
   }
 }
 
-function documentOf(entry: Entry): z.infer<typeof bucketSchema> {
+function documentOf(entry: Entry): BucketDocument {
   const { bucket, version, changedAtMs } = entry;
   return { bucket, version, changedAt: timeOf(changedAtMs), properties: propertiesOf(entry) };
 }

@@ -1,4 +1,5 @@
 import { connect } from 'node:net';
+import { moveSchema, planSchema, progressSchema } from '@circlet/api/changes.ts';
 import { latin1 } from '@circlet/shared/codec/bytes.ts';
 import { begun, finished, switched, transfersOf } from '@circlet/shared/ring/change.ts';
 import type { Topology } from '@circlet/shared/ring/topology.ts';
@@ -6,7 +7,6 @@ import { describe, expect, it } from 'vitest';
 import { hintsFor } from '../core/pulse.case.ts';
 import { AdminTest, told } from './admin-app.case.ts';
 import { problemOfResponse, testApp } from './app.case.ts';
-import { moveSchema, planSchema, progressSchema } from './change-schema.ts';
 import { pulse, TOPOLOGY } from './memory-port.case.ts';
 import { ADMIN_ROUTES, patternOf } from './routes.ts';
 import { serveHttp } from './server.ts';

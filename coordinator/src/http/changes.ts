@@ -1,10 +1,14 @@
+import {
+  changeSchema,
+  type ChangeStatus,
+  type ChangePlan,
+  type ChangeProgress,
+} from '@circlet/api/changes.ts';
 import { assert, unreachable } from '@circlet/shared/assert.ts';
 import { latin1 } from '@circlet/shared/codec/bytes.ts';
 import { NOBODY, type Topology, type TopologyDigest } from '@circlet/shared/ring/topology.ts';
-import type * as z from 'zod';
 import type { Change, ChangeAnswer } from '../core/changes.ts';
 import type { Call } from './call.ts';
-import { changeSchema, type moveSchema, type planSchema, type progressSchema } from './change-schema.ts';
 import { ringOf } from './cluster.ts';
 import { jsonBody } from './json-body.ts';
 import { livenessOf } from './node-figures.ts';
@@ -80,7 +84,7 @@ export class ChangeRequests {
           bytes: filling?.bytes ?? null,
         };
       }),
-    } satisfies z.infer<typeof moveSchema>);
+    } satisfies ChangeStatus);
   }
 
   private readonly bytesOf = (name: string): number | undefined => this.port.cluster.node(name).pulse?.bytes;
@@ -93,7 +97,7 @@ export class ChangeRequests {
   }
 
   /** One that is alive hands over its hints before it goes; one that is dead is out with the first epoch of the change. */
-  private givenUp({ members }: Topology): z.infer<typeof planSchema>['givenUp'] {
+  private givenUp({ members }: Topology): ChangePlan['givenUp'] {
     const { cluster } = this.port;
     return ringOf(cluster)
       .topology.members.filter(({ name }) => members.every((of) => of.name !== name))
@@ -122,18 +126,20 @@ export class ChangeRequests {
           givenUp: this.givenUp(document),
           // Newcomers are no members yet, so we hear nothing of them; the members do, or there would be no plan.
           waitsFor: this.away(document.members.filter(({ name }) => ring.member(name) !== undefined)),
-        } satisfies z.infer<typeof planSchema>);
+        } satisfies ChangePlan);
       case 'proposed':
-        return freshReply(202, { status, digest: hexOf(commits ?? answer.digest) } satisfies Progress);
+        return freshReply(202, { status, digest: hexOf(commits ?? answer.digest) } satisfies ChangeProgress);
       case 'chosen':
-        return freshReply(200, { status, digest: hexOf(commits ?? answer.digest), epoch } satisfies Progress);
+        return freshReply(200, {
+          status,
+          digest: hexOf(commits ?? answer.digest),
+          epoch,
+        } satisfies ChangeProgress);
       default:
         return unreachable(status);
     }
   }
 }
-
-type Progress = z.infer<typeof progressSchema>;
 
 async function changeIn(call: Call): Promise<{ readonly change: Change; readonly losesData: boolean }> {
   checkOrigin(call);
@@ -167,7 +173,7 @@ function hexOf(digest: TopologyDigest): string {
 }
 
 /** An acknowledged hint is discarded by nobody but an operator who says so (protocol.md, rule 6). */
-function wouldLose(givenUp: z.infer<typeof planSchema>['givenUp']): Problem {
+function wouldLose(givenUp: ChangePlan['givenUp']): Problem {
   const held = givenUp.map(({ node, keys }) =>
     keys === null ? `nobody has heard how many hints ${node} holds` : `${node} holds ${keys} hints`,
   );

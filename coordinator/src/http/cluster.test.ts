@@ -1,10 +1,10 @@
+import { clusterSchema, locationSchema, nodesSchema, ringSchema } from '@circlet/api/cluster.ts';
 import { switched } from '@circlet/shared/ring/change.ts';
 import { positionHex, positionOf, vnodeOf } from '@circlet/shared/ring/position.ts';
 import { NOBODY, Ring, type Topology } from '@circlet/shared/ring/topology.ts';
 import { describe, expect, it } from 'vitest';
 import { hintsFor } from '../core/pulse.case.ts';
 import { problemOfResponse, type TestApp, testApp } from './app.case.ts';
-import { clusterSchema, locationSchema, nodesSchema, ringSchema } from './cluster-schema.ts';
 import { keyOfText } from './key-path.ts';
 import { CLUSTER_KEY, pulse, TOPOLOGY } from './memory-port.case.ts';
 

@@ -1,9 +1,8 @@
+import type { ClusterSummary, KeyLocation, NodeList, RingLayout } from '@circlet/api/cluster.ts';
 import { BUCKET_BYTES_MAX, KEY_BYTES_MAX } from '@circlet/shared/protocol/limits.ts';
 import { positionHex, positionOf, vnodeOf } from '@circlet/shared/ring/position.ts';
 import type { Ring } from '@circlet/shared/ring/topology.ts';
-import type * as z from 'zod';
 import type { Call } from './call.ts';
-import type { clusterSchema, locationSchema, nodesSchema, ringSchema } from './cluster-schema.ts';
 import { timeOf } from './http-date.ts';
 import { bucketOf, keyInPath } from './key-path.ts';
 import { livenessOf, nodeFigures } from './node-figures.ts';
@@ -12,7 +11,7 @@ import type { ClusterView } from './port.ts';
 import { NOT_READY, Refused } from './problems.ts';
 import { FRESH, freshReply, type Reply } from './reply.ts';
 
-type Role = z.infer<typeof locationSchema>['preferenceList'][number]['role'];
+type Role = KeyLocation['preferenceList'][number]['role'];
 
 /** `/v1/cluster` and below: what operators ask, as this coordinator sees it. */
 const LOCATE_PREFIX = '/v1/cluster/locate/';
@@ -47,14 +46,12 @@ export class Cluster {
       reaping: { lastAt: timeOf(reaped?.atMs), waitsFor: ring.isMoving ? 'change' : 'nothing' },
       outage: writeOutage(view),
       version: view.version,
-    } satisfies z.infer<typeof clusterSchema>);
+    } satisfies ClusterSummary);
   }
 
   nodes({ principal }: Call): Reply {
     principal.demandOperator();
-    return freshReply(200, { nodes: nodeFigures(this.view, ringOf(this.view)) } satisfies z.infer<
-      typeof nodesSchema
-    >);
+    return freshReply(200, { nodes: nodeFigures(this.view, ringOf(this.view)) } satisfies NodeList);
   }
 
   /** Thousands of vnodes that change with the topology only: encoded once for each. */
@@ -84,13 +81,11 @@ export class Cluster {
       ...inRole('pending', pendingOf(ring, vnode)),
       ...inRole('fallback', fallbacks),
     ];
-    return freshReply(200, { vnode, position: positionHex(position), preferenceList } satisfies z.infer<
-      typeof locationSchema
-    >);
+    return freshReply(200, { vnode, position: positionHex(position), preferenceList } satisfies KeyLocation);
   }
 }
 
-function ringJson(ring: Ring): z.infer<typeof ringSchema> {
+function ringJson(ring: Ring): RingLayout {
   const width = 2 ** 32 / ring.vnodes;
   const vnodes = Array.from({ length: ring.vnodes }, (_, id) => ({
     id,

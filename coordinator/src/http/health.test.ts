@@ -1,6 +1,6 @@
+import { healthSchema } from '@circlet/api/health.ts';
 import { describe, expect, it } from 'vitest';
 import { type TestApp, testApp } from './app.case.ts';
-import { healthSchema } from './health.ts';
 import { NODES, pulse } from './memory-port.case.ts';
 
 async function check({ app }: Pick<TestApp, 'app'>, which: string) {

@@ -1,4 +1,4 @@
-import * as z from 'zod';
+import type { HealthBody } from '@circlet/api/health.ts';
 import { type Health as PodHealth, type HealthReport, isHealthy, OK } from '@circlet/otel/health-server.ts';
 import type { ClusterView } from './port.ts';
 import { freshReply, type Reply } from './reply.ts';
@@ -7,13 +7,6 @@ import { freshReply, type Reply } from './reply.ts';
  * Three questions of a supervisor, which it must not mix up: has it started, is it stuck, may it have traffic. Only the
  * last depends on others: were `live` to fail with the bus, a supervisor would restart every coordinator in turn.
  */
-export const healthSchema = z
-  .object({
-    status: z.enum(['ok', 'failing']),
-    checks: z.record(z.string(), z.string()).describe('`ok`, or what is missing.'),
-  })
-  .meta({ id: 'Health' });
-
 export class Health implements PodHealth {
   private readonly view: ClusterView;
   private readonly draining: () => boolean;
@@ -67,7 +60,7 @@ const NO_TOPOLOGY = 'no topology learnt yet';
 /** The answer on the public port; the pod's own port gives the same. */
 export function healthReply(report: HealthReport): Reply {
   const healthy = isHealthy(report);
-  const body: z.infer<typeof healthSchema> = {
+  const body: HealthBody = {
     status: healthy ? OK : 'failing',
     checks: { ...report.checks },
   };

@@ -1,9 +1,9 @@
+import { hintsSchema, lossSchema } from '@circlet/api/hints.ts';
 import { beforeEach, describe, expect, it } from 'vitest';
 import type { LossAnswer } from '../core/losses.ts';
 import { hintsFor } from '../core/pulse.case.ts';
 import { AdminTest } from './admin-app.case.ts';
 import { problemOfResponse } from './app.case.ts';
-import { hintsSchema, lossSchema } from './hint-schema.ts';
 import { pulse } from './memory-port.case.ts';
 
 let test: AdminTest;

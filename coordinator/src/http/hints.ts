@@ -1,12 +1,11 @@
+import { type HintList, type HintLoss, pairSchema } from '@circlet/api/hints.ts';
 import { unreachable } from '@circlet/shared/assert.ts';
 import type { Ring } from '@circlet/shared/ring/topology.ts';
-import type * as z from 'zod';
 import type { Untold } from '../core/changes.ts';
 import type { LossAnswer, LossRequest } from '../core/losses.ts';
 import type { Call } from './call.ts';
 import { CHANGE_BYTES_MAX, checkOrigin } from './changes.ts';
 import { ringOf } from './cluster.ts';
-import { type hintsSchema, type lossSchema, pairSchema } from './hint-schema.ts';
 import { jsonBody } from './json-body.ts';
 import { livenessOf } from './node-figures.ts';
 import { busOutage } from './outage.ts';
@@ -22,8 +21,6 @@ import { freshReply, type Reply } from './reply.ts';
 const LOOK_PREFIX = '/v1/hints/losses/';
 /** Of a cluster that is in deep trouble; the oldest say most. */
 const HINTS_SHOWN_MAX = 1_000;
-
-type Hints = z.infer<typeof hintsSchema>;
 
 export class HintRequests {
   private readonly port: AdminPort;
@@ -53,7 +50,7 @@ export class HintRequests {
     const hints = all.slice(0, HINTS_SHOWN_MAX);
     const isCutOff = busOutage(cluster) !== undefined;
     const unheard = members.filter(({ pulse }) => isCutOff || pulse === undefined).map(({ name }) => name);
-    return freshReply(200, { hints, omitted: all.length - hints.length, unheard } satisfies Hints);
+    return freshReply(200, { hints, omitted: all.length - hints.length, unheard } satisfies HintList);
   }
 
   async show(call: Call): Promise<Handled> {
@@ -94,10 +91,10 @@ function answerOf(answer: LossAnswer): Handled {
   const { status, look, keys, bytes, oldestAgeMs } = answer;
   switch (status) {
     case 'shown':
-      return freshReply(200, { status, look, keys, bytes, oldestAgeMs } satisfies z.infer<typeof lossSchema>);
+      return freshReply(200, { status, look, keys, bytes, oldestAgeMs } satisfies HintLoss);
     case 'losing':
     case 'lost':
-      return freshReply(200, { status, look, keys, bytes } satisfies z.infer<typeof lossSchema>);
+      return freshReply(200, { status, look, keys, bytes } satisfies HintLoss);
     case 'outdated':
       return refused(
         status,

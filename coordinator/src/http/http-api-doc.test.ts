@@ -1,7 +1,8 @@
 import { readFileSync } from 'node:fs';
+import { type ProblemCode, PROBLEMS } from '@circlet/api/codes.ts';
 import { describe, expect, it } from 'vitest';
 import { HEADERS } from './openapi-operations.ts';
-import { type ProblemCode, PROBLEMS, statusOf } from './problems.ts';
+import { statusOf } from './problems.ts';
 import { rulesOf } from './quorum-params.ts';
 import { ADMIN_ROUTES, type AnyRoute, ROUTES } from './routes.ts';
 

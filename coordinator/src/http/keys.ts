@@ -1,4 +1,5 @@
 import { isUtf8 } from 'node:buffer';
+import type { BatchResult } from '@circlet/api/objects.ts';
 import { behindAll } from '@circlet/shared/protocol/listing.ts';
 import {
   KEY_BYTES_MAX,
@@ -8,11 +9,9 @@ import {
 } from '@circlet/shared/protocol/limits.ts';
 import { type FullKey, fullKey, splitKey } from '@circlet/shared/ring/key.ts';
 import { positionOf, vnodeOf } from '@circlet/shared/ring/position.ts';
-import type * as z from 'zod';
 import type { Buckets } from '../buckets/buckets.ts';
 import type { Quorum } from '../core/client.ts';
 import type { Name } from '../core/listing.ts';
-import type { resultSchema } from './batch-schema.ts';
 import { valueJson } from './batch.ts';
 import { type ByteBudget, Share } from './byte-budget.ts';
 import type { Call } from './call.ts';
@@ -270,7 +269,7 @@ const WHY = {
   internal: TOO_SLOW,
 };
 
-function bytesOf({ valueBase64 = '', siblings = [] }: z.infer<typeof resultSchema>): number {
+function bytesOf({ valueBase64 = '', siblings = [] }: BatchResult): number {
   return siblings.reduce((sum, sibling) => sum + sibling.valueBase64.length, valueBase64.length);
 }
 

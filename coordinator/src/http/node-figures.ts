@@ -1,12 +1,10 @@
+import type { Liveness, NodeList } from '@circlet/api/cluster.ts';
 import type { Echoed } from '@circlet/shared/protocol/echo.ts';
 import type { Ring } from '@circlet/shared/ring/topology.ts';
-import type * as z from 'zod';
-import type { nodesSchema } from './cluster-schema.ts';
 import type { ClusterView } from './port.ts';
 
 /** What is known of each storage node: from the topology, from its own pulse, and from what others say of it. */
-export type NodeFigures = z.infer<typeof nodesSchema>['nodes'][number];
-export type Liveness = NodeFigures['status'];
+export type NodeFigures = NodeList['nodes'][number];
 
 export function nodeFigures(view: ClusterView, ring: Ring): NodeFigures[] {
   const { members, owners } = ring.topology;

@@ -1,4 +1,5 @@
 import { crc32 } from 'node:zlib';
+import { LAST_WRITE_WINS } from '@circlet/api/codes.ts';
 import { unreachable } from '@circlet/shared/assert.ts';
 import type { Context } from '@circlet/shared/causality/context.ts';
 import { asOf } from '@circlet/shared/causality/expiry.ts';
@@ -7,7 +8,6 @@ import type { WriteId } from '@circlet/shared/causality/write-id.ts';
 import { TIMEOUT_MS_MIN } from '@circlet/shared/protocol/limits.ts';
 import type { FullKey } from '@circlet/shared/ring/key.ts';
 import { contextOfLosers, laterThan } from '../buckets/last-write.ts';
-import { LAST_WRITE_WINS } from '../buckets/properties.ts';
 import type { Reconcile, Resolution } from '../buckets/reconcile.ts';
 import type { Account } from '../core/account.ts';
 import { type Body, encodeBody } from '../core/body.ts';

@@ -1,4 +1,8 @@
-import * as z from 'zod';
+import { bucketSchema, bucketsSchema, propertiesSchema } from '@circlet/api/buckets.ts';
+import { clusterSchema, locationSchema, nodesSchema, ringSchema } from '@circlet/api/cluster.ts';
+import type { ProblemCode } from '@circlet/api/codes.ts';
+import { explanationSchema } from '@circlet/api/explanation.ts';
+import { healthSchema } from '@circlet/api/health.ts';
 import {
   batchAnswerSchema,
   batchSchema,
@@ -6,12 +10,10 @@ import {
   operationSchema,
   resultSchema,
   siblingSchema,
-} from './batch-schema.ts';
-import { bucketSchema, bucketsSchema, propertiesSchema } from '../buckets/properties.ts';
-import { clusterSchema, locationSchema, nodesSchema, ringSchema } from './cluster-schema.ts';
-import { explanationSchema } from './explanation.ts';
-import { healthSchema } from './health.ts';
-import { type ProblemCode, problemSchema } from './problems.ts';
+  siblingsSchema,
+} from '@circlet/api/objects.ts';
+import { problemSchema } from '@circlet/api/problems.ts';
+import * as z from 'zod';
 import type { RouteId } from './routes.ts';
 
 /** What `/openapi.json` says of each route beside its path: the words here, the shapes from the schemas that validate. */
@@ -64,10 +66,6 @@ export const HEADERS = {
 } as const;
 
 export type HeaderName = keyof typeof HEADERS;
-
-const siblingsSchema = z
-  .object({ context: z.string().optional(), siblings: z.array(siblingSchema) })
-  .meta({ id: 'Siblings' });
 
 /** The schemas that have names in the document. */
 export const NAMED_SCHEMAS = [

@@ -1,9 +1,9 @@
+import { PROBLEMS } from '@circlet/api/codes.ts';
 import { describe, expect, it } from 'vitest';
 import * as z from 'zod';
 import { testApp } from './app.case.ts';
 import { OPERATION_DOCS } from './openapi-operations.ts';
 import { openApiDocument } from './openapi.ts';
-import { PROBLEMS } from './problems.ts';
 import { objectParams, rulesOf } from './quorum-params.ts';
 import { patternOf, type RouteId, ROUTES } from './routes.ts';
 

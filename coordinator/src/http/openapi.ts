@@ -1,3 +1,5 @@
+import { type ProblemCode, PROBLEMS } from '@circlet/api/codes.ts';
+import { problemSchema } from '@circlet/api/problems.ts';
 import { BUCKET_BYTES_MAX, KEY_BYTES_MAX } from '@circlet/shared/protocol/limits.ts';
 import * as z from 'zod';
 import {
@@ -10,7 +12,6 @@ import {
   type OperationDoc,
 } from './openapi-operations.ts';
 import type { ClusterView } from './port.ts';
-import { type ProblemCode, PROBLEMS, problemSchema } from './problems.ts';
 import { rulesOf } from './quorum-params.ts';
 import { jsonReply, type Reply } from './reply.ts';
 import { type Route, ROUTES } from './routes.ts';

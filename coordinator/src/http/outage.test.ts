@@ -1,7 +1,7 @@
+import { clusterSchema, nodesSchema } from '@circlet/api/cluster.ts';
 import { Ring } from '@circlet/shared/ring/topology.ts';
 import { expect, it } from 'vitest';
 import { problemOfResponse, testApp } from './app.case.ts';
-import { clusterSchema, nodesSchema } from './cluster-schema.ts';
 import { CLUSTER_KEY, type MemoryCluster, NODES, pulse, TOPOLOGY } from './memory-port.case.ts';
 
 const FULL = { reachable: true, pulse: pulse({ writable: false }) };

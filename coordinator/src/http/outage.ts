@@ -1,3 +1,4 @@
+import type { OUTAGE_REASONS } from '@circlet/api/codes.ts';
 import { majorityOf, tooFewMembers } from '@circlet/shared/ring/too-few-members.ts';
 import type { ClusterView } from './port.ts';
 import type { Problem } from './problems.ts';
@@ -7,16 +8,6 @@ export interface Outage {
   readonly reason: (typeof OUTAGE_REASONS)[number];
   readonly detail: string;
 }
-
-export const OUTAGE_REASONS = [
-  'bus_refused',
-  'bus_down',
-  'no_topology',
-  'too_few_members',
-  'nodes_down',
-  'nodes_not_ready',
-  'disk_full',
-] as const;
 
 /** What fails every write with the default quorum, whatever its key; undefined when such writes can succeed. */
 export function writeOutage(view: ClusterView): Outage | undefined {

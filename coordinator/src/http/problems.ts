@@ -1,45 +1,10 @@
+import { type ProblemCode, PROBLEMS } from '@circlet/api/codes.ts';
+import type { ProblemBody } from '@circlet/api/problems.ts';
 import { unreachable } from '@circlet/shared/assert.ts';
-import * as z from 'zod';
 import type { Account } from '../core/account.ts';
 import type { Failure, Outcome } from '../core/client.ts';
-import { explanationOf, explanationSchema } from './explanation.ts';
+import { explanationOf } from './explanation.ts';
 import type { HeaderFields, Reply } from './reply.ts';
-
-/**
- * Everything that is not a success, as RFC 9457 problem details. The codes are stable and what programs branch on; the
- * details say to a person what happened, what was needed and what to do, and never repeat what the client sent.
- */
-export const PROBLEMS = {
-  bad_request: { status: 400, title: 'The request is not valid HTTP' },
-  invalid_parameter: { status: 400, title: 'A parameter, header or field is not valid' },
-  invalid_key: { status: 400, title: 'The bucket or key is not valid' },
-  invalid_context: { status: 400, title: 'The causal context is not valid' },
-  unauthorized: { status: 401, title: 'Credentials are missing or not valid' },
-  forbidden: { status: 403, title: 'The credentials do not allow this' },
-  not_found: { status: 404, title: 'Nothing is here' },
-  method_not_allowed: { status: 405, title: 'The method is not allowed here' },
-  request_timeout: { status: 408, title: 'The request took too long to arrive' },
-  too_many_siblings: { status: 409, title: 'The key has too many concurrent values' },
-  backup_refused: { status: 409, title: 'This storage pod makes no backup now' },
-  change_refused: { status: 409, title: 'The cluster refuses this change' },
-  history_full: { status: 409, title: 'The key has been overwritten too often under Idempotency-Keys' },
-  sequence_passed: { status: 409, title: 'The writer has already sent a higher sequence number' },
-  precondition_failed: { status: 412, title: 'The precondition does not hold' },
-  value_too_large: { status: 413, title: 'The value or body is too large' },
-  unsupported_media_type: { status: 415, title: 'The encoding or media type is not supported' },
-  idempotency_mismatch: { status: 422, title: 'The Idempotency-Key was used for another request' },
-  overloaded: { status: 429, title: 'The cluster is busy' },
-  headers_too_large: { status: 431, title: 'The request head is too large' },
-  internal: { status: 500, title: 'Something is broken in Circlet' },
-  quorum_unavailable: { status: 503, title: 'Too few replicas can be reached' },
-  stale_replicas: { status: 503, title: 'The replicas that answered are older than the context' },
-  not_ready: { status: 503, title: 'This coordinator does not know the cluster yet' },
-  issuer_unavailable: { status: 503, title: 'The identity provider cannot be reached' },
-  clock_off: { status: 503, title: 'The clock of this coordinator is off' },
-  timeout: { status: 504, title: 'The replicas did not answer in time' },
-} as const;
-
-export type ProblemCode = keyof typeof PROBLEMS;
 
 export interface Problem {
   readonly code: ProblemCode;
@@ -90,31 +55,6 @@ export const NOT_READY: Problem = {
     'This coordinator has not heard from any storage pod yet. Ask again shortly, or ask another coordinator.',
   retryAfterMs: 1_000,
 };
-
-export const problemSchema = z
-  .object({
-    type: z.string().describe('`urn:circlet:problem:` and the code.'),
-    title: z.string(),
-    status: z.int(),
-    code: z.string().meta({ enum: Object.keys(PROBLEMS) }),
-    detail: z.string().describe('For people; its wording may change.'),
-    traceId: z.string().describe('Of the `traceparent` that was sent, else of this answer alone.'),
-    reason: z.string().optional().describe('A finer code.'),
-    need: z.int().optional().describe('Replicas that were needed.'),
-    got: z.int().optional().describe('Replicas that could be had.'),
-    from: z.enum(['any', 'owners']).optional().describe('Whether only owners of the key count.'),
-    outcome: z
-      .enum(['none', 'unknown'])
-      .optional()
-      .describe(
-        'Of a write. `none`: it can never appear. `unknown`: some replica may hold it, and it may appear later.',
-      ),
-    etag: z.string().optional().describe('The tag of what is there, when a precondition failed.'),
-    explain: explanationSchema.optional().describe('Of a request that failed for want of replicas.'),
-  })
-  .meta({ id: 'Problem', description: 'RFC 9457 problem details.' });
-
-export type ProblemBody = z.infer<typeof problemSchema>;
 
 export function statusOf({ code, status }: Problem): number {
   return status ?? PROBLEMS[code].status;

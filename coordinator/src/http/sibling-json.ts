@@ -1,10 +1,9 @@
-import type * as z from 'zod';
-import type { siblingSchema } from './batch-schema.ts';
+import type { Sibling } from '@circlet/api/objects.ts';
 import { dateOf } from './http-date.ts';
 import type { Part } from './representation.ts';
 
 /** One of several values as JSON, in a 300 and in the result of a batch. */
-export function siblingJson(part: Part): z.infer<typeof siblingSchema> {
+export function siblingJson(part: Part): Sibling {
   const { etag, contentType, meta, deleted, value, writtenAtMs, ttlSeconds } = part;
   return {
     etag,

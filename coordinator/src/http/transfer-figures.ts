@@ -1,6 +1,6 @@
+import type { TransferFigures } from '@circlet/api/changes.ts';
 import { transfersOf } from '@circlet/shared/ring/change.ts';
 import { NOBODY, type Topology } from '@circlet/shared/ring/topology.ts';
-import type { TransferFigures } from './change-schema.ts';
 
 /**
  * What goes from whom to whom, and about how much: a vnode is taken for as large as all the others of its source. Where

@@ -2,7 +2,7 @@ import { NODE_NAME } from '@circlet/shared/causality/dot.ts';
 import { CHANGED_MAX } from '@circlet/shared/protocol/change.ts';
 import { WEIGHT_MAX } from '@circlet/shared/ring/topology.ts';
 import * as z from 'zod';
-import { liveness } from './cluster-schema.ts';
+import { liveness } from './cluster.ts';
 
 /** The JSON of the admin listener. */
 const name = z.string().regex(NODE_NAME);
@@ -76,3 +76,8 @@ export const moveSchema = z.object({
 });
 
 export type TransferFigures = z.infer<typeof transferSchema>;
+
+export type ChangeRequest = z.infer<typeof changeSchema>;
+export type ChangePlan = z.infer<typeof planSchema>;
+export type ChangeProgress = z.infer<typeof progressSchema>;
+export type ChangeStatus = z.infer<typeof moveSchema>;

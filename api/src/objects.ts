@@ -2,7 +2,7 @@ import { BATCH_OPERATIONS_MAX, TTL_SECONDS_MAX } from '@circlet/shared/protocol/
 import * as z from 'zod';
 import { problemSchema } from './problems.ts';
 
-/** The JSON of `POST /v1/batch`: what validates it, and what `/openapi.json` shows. */
+/** The JSON of siblings, of key listings and of `POST /v1/batch`. */
 const key = { bucket: z.string(), key: z.string() };
 const context = z.string().optional().describe('As `Circlet-Context`.');
 const idempotencyKey = z.string().optional().describe('As `Idempotency-Key`.');
@@ -25,8 +25,6 @@ export const operationSchema = z
   ])
   .meta({ id: 'Operation' });
 
-export type Operation = z.infer<typeof operationSchema>;
-
 export const batchSchema = z
   .strictObject({ operations: z.array(operationSchema).max(BATCH_OPERATIONS_MAX) })
   .meta({ id: 'Batch' });
@@ -47,6 +45,11 @@ export const siblingSchema = z
     valueBase64: z.string(),
   })
   .meta({ id: 'Sibling' });
+
+/** The body of a 300 with `Accept: application/json`. */
+export const siblingsSchema = z
+  .object({ context: z.string().optional(), siblings: z.array(siblingSchema) })
+  .meta({ id: 'Siblings' });
 
 export const resultSchema = z
   .object({
@@ -80,3 +83,11 @@ export const keysSchema = z
   .meta({ id: 'Keys' });
 
 export const batchAnswerSchema = z.object({ results: z.array(resultSchema) }).meta({ id: 'BatchAnswer' });
+
+export type BatchOperation = z.infer<typeof operationSchema>;
+export type Batch = z.infer<typeof batchSchema>;
+export type Sibling = z.infer<typeof siblingSchema>;
+export type Siblings = z.infer<typeof siblingsSchema>;
+export type BatchResult = z.infer<typeof resultSchema>;
+export type BatchAnswer = z.infer<typeof batchAnswerSchema>;
+export type KeyPage = z.infer<typeof keysSchema>;

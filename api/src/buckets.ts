@@ -61,7 +61,5 @@ export const bucketSchema = z
 
 export const bucketsSchema = z.object({ buckets: z.array(bucketSchema) }).meta({ id: 'Buckets' });
 
-/** Concurrent values stay as they are: whoever reads resolves them. */
-export const SIBLINGS = 'siblings';
-/** The last write wins, by the clocks of coordinators. */
-export const LAST_WRITE_WINS = 'lww';
+export type BucketDocument = z.infer<typeof bucketSchema>;
+export type BucketList = z.infer<typeof bucketsSchema>;

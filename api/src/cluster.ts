@@ -1,5 +1,5 @@
 import * as z from 'zod';
-import { OUTAGE_REASONS } from './outage.ts';
+import { OUTAGE_REASONS } from './codes.ts';
 
 /** The JSON of `/v1/cluster` and below. Figures that a coordinator does not have are null, not zero. */
 export const liveness = z.enum(['alive', 'suspect', 'down']);
@@ -99,3 +99,9 @@ export const locationSchema = z
     ),
   })
   .meta({ id: 'Location' });
+
+export type Liveness = z.infer<typeof liveness>;
+export type ClusterSummary = z.infer<typeof clusterSchema>;
+export type NodeList = z.infer<typeof nodesSchema>;
+export type RingLayout = z.infer<typeof ringSchema>;
+export type KeyLocation = z.infer<typeof locationSchema>;

@@ -1,6 +1,6 @@
 import { NODE_NAME } from '@circlet/shared/causality/dot.ts';
 import * as z from 'zod';
-import { liveness } from './cluster-schema.ts';
+import { liveness } from './cluster.ts';
 
 /** The JSON of `/v1/hints` of the admin listener. */
 const name = z.string().regex(NODE_NAME);
@@ -39,3 +39,7 @@ export const lossSchema = z.object({
   /** Of what was shown. */
   oldestAgeMs: z.int().optional(),
 });
+
+export type HintPair = z.infer<typeof pairSchema>;
+export type HintList = z.infer<typeof hintsSchema>;
+export type HintLoss = z.infer<typeof lossSchema>;
