@@ -1,6 +1,6 @@
 import { existsSync, readdirSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { STORE_FILE } from './sqlite/sqlite-store.ts';
+import { STORE_FILE } from './sqlite/store-file.ts';
 import { syncDirectory } from './sync-directory.ts';
 
 /**

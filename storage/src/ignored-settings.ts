@@ -24,6 +24,8 @@ export function ignoredAtStart(options: Options, given: GivenOptions, env: Envir
     ...unknownVariables(env, known, 'a storage pod has no such setting: see --help'),
     ...ignoredNatsOptions(options, given),
   ];
+  if (options.engine === 'memory')
+    ignored.push(...ignoredOf(given, ['dataDir', 'cacheKib'], 'the memory engine writes nothing to disk'));
   if (options.backupDir === '')
     ignored.push(
       ...ignoredOf(given, ['backupEveryHours', 'backupKeep'], 'without --backup-dir no backup is made'),

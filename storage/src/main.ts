@@ -13,6 +13,7 @@ import { createLogger, logNotice } from '@circlet/otel/log.ts';
 import { Telemetry } from '@circlet/otel/telemetry.ts';
 import { BackupUnusable } from './backup/manifest.ts';
 import { leftFileOf, restore, RESTORE_HELP } from './backup/restore-command.ts';
+import { chosenEngine } from './chosen-engine.ts';
 import { depart, DEPARTED_FILE, hasDeparted } from './departure.ts';
 import { ignoredAtStart, topologyWarnings } from './ignored-settings.ts';
 import { storageOptions } from './options.ts';
@@ -43,12 +44,15 @@ async function main(): Promise<void> {
   };
   process.on('SIGUSR2', () => drain());
   const options = readOptions(storageOptions, process.argv.slice(2), process.env);
+  const given = givenOptions(storageOptions, process.argv.slice(2), process.env);
+  const engine = await chosenEngine(options, given);
+  const hasDisk = options.engine !== 'memory';
   const credentials = natsCredentials(options);
   const secrets = readSecrets(options.secretsFile);
   const founders = foundingConfig(options.cluster, options.initialMembers, options.vnodes, options.replicas);
   const isFounder = founders?.members.some(({ name }) => name === options.name) === true;
   const logger = createLogger({ role: 'storage', name: options.name, level: options.logLevel });
-  const isFormer = isFounder && hasDeparted(options.dataDir);
+  const isFormer = isFounder && hasDisk && hasDeparted(options.dataDir);
   if (isFormer) logger.info({ toFoundAnewRemove: join(options.dataDir, DEPARTED_FILE) }, 'founder_has_left');
   // The pods of a StatefulSet all have the same list, and those that came later are not on it.
   const founding = !isFormer && (isFounder || !options.joinsByItself) ? founders : undefined;
@@ -58,7 +62,6 @@ async function main(): Promise<void> {
     telemetry.count(noticed);
     logNotice(logger, noticed);
   };
-  const given = givenOptions(storageOptions, process.argv.slice(2), process.env);
   for (const ignored of ignoredAtStart(options, given, process.env)) notice(ignoredNotice(ignored));
   let hasTopology = false;
   const transport = await connectNats({
@@ -74,8 +77,7 @@ async function main(): Promise<void> {
     cluster: options.cluster,
     secrets,
     founding,
-    dataDir: options.dataDir,
-    cacheKiB: options.cacheKib,
+    engine,
     hintKeysMax: options.hintKeysMax,
     hintBytesMax: options.hintMibMax * 1024 * 1024,
     joins: { zone: options.zone, weight: options.weight, isEager: options.joinsByItself },
@@ -115,7 +117,7 @@ async function main(): Promise<void> {
     },
   });
   const leftFile = leftFileOf(options.backupDir, options.name);
-  if (existsSync(leftFile)) rmSync(leftFile);
+  if (hasDisk && existsSync(leftFile)) rmSync(leftFile);
   telemetry.observe(() => pod.readings);
   const ready = () => ({
     ...(pod.draining !== undefined && { draining: pod.draining }),
@@ -134,7 +136,7 @@ async function main(): Promise<void> {
     await transport.quiesce();
     pod.stop();
     // Others have what it had, and it can only come back with an empty disk.
-    if (hasLeft) depart(options.dataDir);
+    if (hasLeft && hasDisk) depart(options.dataDir);
     if (hasLeft && existsSync(options.backupDir)) writeFileSync(leftFile, '');
     await transport.close();
     await sendLastSpans(LAST_SPANS_MS);

@@ -2,6 +2,8 @@ import { clusterOptions, foundingOptions, metricsHost, podName } from '@circlet/
 import { flag, integer, text } from '@circlet/shared/options.ts';
 import { WEIGHT_MAX, ZONE } from '@circlet/shared/ring/topology.ts';
 
+export const DATA_DIR_HELP = 'Directory of this pod alone; it is created, and must survive restarts.';
+
 export const storageOptions = {
   name: podName,
   ...clusterOptions,
@@ -21,7 +23,13 @@ export const storageOptions = {
   joinsByItself: flag({
     help: 'Whether members take this pod in when it comes with an empty disk, and believe it when it stands in another zone, without "circlet cluster": where something else decides how many there are, and where.',
   }),
-  dataDir: text({ help: 'Directory of this pod alone; it is created, and must survive restarts.' }),
+  engine: text({
+    pattern: /^(?:sqlite|memory)$/,
+    expected: 'sqlite or memory',
+    fallback: 'sqlite',
+    help: 'Storage engine: sqlite, or memory. The memory engine writes nothing to disk: a restarted pod is empty, and the other replicas refill it.',
+  }),
+  dataDir: text({ fallback: '', help: `${DATA_DIR_HELP} The sqlite engine needs it.` }),
   cacheKib: integer({
     min: 1024,
     max: 64 * 1024 * 1024,
@@ -94,5 +102,5 @@ export const restoreOptions = {
   name: podName,
   cluster: clusterOptions.cluster,
   secretsFile: clusterOptions.secretsFile,
-  dataDir: storageOptions.dataDir,
+  dataDir: text({ help: DATA_DIR_HELP }),
 } as const;

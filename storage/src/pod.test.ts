@@ -16,6 +16,7 @@ import type { Message } from '@circlet/shared/protocol/message.ts';
 import { afterAll, afterEach, describe, expect, it, vi } from 'vitest';
 import { copyOf, KEY, leadOf, writes } from './core/one-key.case.ts';
 import { configOf } from './core/pods.case.ts';
+import { sqliteEngine } from './engines/sqlite.ts';
 import { StoragePod, type StoragePodOptions } from './pod.ts';
 import { scratch, works } from './sqlite/scratch.case.ts';
 
@@ -46,8 +47,7 @@ async function started(dataDir: string, options: Partial<StoragePodOptions> = {}
     cluster: 'test',
     secrets: SECRETS,
     founding: configOf('a'),
-    dataDir,
-    cacheKiB: 1024,
+    engine: sqliteEngine({ dataDir, cacheKiB: 1024 }),
     hintKeysMax: 10,
     hintBytesMax: 1024 * 1024,
     joins: { zone: 'default', weight: 1 },

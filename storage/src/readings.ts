@@ -9,7 +9,8 @@ export interface Watched {
   readonly pulse: Pulse;
   readonly topology: Topology | undefined;
   readonly figures: Figures;
-  readonly diskAvailable: number;
+  /** Undefined with an engine that uses no disk. */
+  readonly diskAvailable: number | undefined;
 }
 
 export function readingsOf({ pulse, topology, figures, diskAvailable }: Watched): readonly Reading[] {
@@ -33,7 +34,9 @@ export function readingsOf({ pulse, topology, figures, diskAvailable }: Watched)
       value: Number(obstacle === 'change' ? topology?.move !== undefined : obstacle === reaping.waitsFor),
       attributes: { 'circlet.reap.obstacle': obstacle },
     })),
-    { name: 'circlet.disk.available', value: diskAvailable },
+    ...(diskAvailable === undefined
+      ? []
+      : [{ name: 'circlet.disk.available' as const, value: diskAvailable }]),
     ...(topology === undefined ? [] : readingsOfCluster(topology, pulse)),
   ];
 }

@@ -4,10 +4,9 @@ import { identityOf } from '@circlet/shared/adapters/identity.ts';
 import { readSecrets } from '@circlet/shared/adapters/secrets.ts';
 import { OptionError, readOptions } from '@circlet/shared/options.ts';
 import { restoreOptions } from '../options.ts';
-import { STORE_FILE } from '../sqlite/sqlite-store.ts';
+import { STORE_FILE } from '../sqlite/store-file.ts';
 import { fullerOf, newestIn } from './backup-directory.ts';
 import { BackupUnusable, MANIFEST_FILE, markOf } from './manifest.ts';
-import { restoreBackup } from './restore-backup.ts';
 
 /** `storage.mjs restore DIR`, run before the pod starts, with the pod's own environment. */
 export const RESTORE_HELP = `restore DIR [--if-any] [options]
@@ -39,6 +38,8 @@ export async function restore(args: readonly string[]): Promise<void> {
     return;
   }
   const clusterMark = markOf(identityOf(cluster, clusterKey, 'storage', name));
+  // Imported here because it loads node:sqlite, which a pod with the memory engine does without.
+  const { restoreBackup } = await import('./restore-backup.ts');
   const manifest = await restoreBackup({ from, dataDir, clusterMark, clusterKey });
   const { rows, hints, begun, node } = manifest;
   const of = node === name ? '' : ` of ${node}`;

@@ -1,4 +1,5 @@
-import { compareBytes, latin1 } from '@circlet/shared/codec/bytes.ts';
+import { compareBytes } from '@circlet/shared/codec/bytes.ts';
+import { SortedList } from './sorted-list.ts';
 import {
   ABSENT,
   CORRUPT,
@@ -12,42 +13,59 @@ import {
   type Table,
 } from './store.ts';
 
-/**
- * The reference engine: what the port means, in the fewest lines. It keeps entries sorted, undoes a turn that is rolled
- * back, and can be told to damage an entry. Nothing survives it, so it holds tests and nothing else.
- */
+/** The store of the memory engine, and of most tests and simulations. A transaction is undone from a log of its changes. */
 export class MemoryStore implements Store {
   readonly disk: string;
   readOnly = false;
   mayLack = false;
-  private readonly tables: Record<Table, Slot[]> = { rows: [], hints: [] };
+  private readonly tables: Record<Table, SortedList<Locator, Slot>> = {
+    rows: new SortedList(inRingOrder),
+    hints: new SortedList(inRingOrder),
+  };
+  /** The rows again, for listings. */
+  private readonly byKey = new SortedList<Locator, Slot>(inKeyOrder);
   private readonly meta = new Map<string, Uint8Array>();
+  private valueBytes = 0;
   private undo: (() => void)[] = [];
 
   constructor(disk = '0'.repeat(32)) {
     this.disk = disk;
   }
 
+  /** Whether the open transaction has written anything. */
+  get isWriting(): boolean {
+    return this.undo.length > 0;
+  }
+
   get(table: Table, at: Locator): Lookup {
-    const { slot } = this.find(table, at);
+    const slot = this.tables[table].get(at);
     if (slot === undefined) return ABSENT;
     return slot.corrupt ? CORRUPT : { kind: 'found', value: slot.value };
   }
 
   sizeAbove(table: Table, at: Locator, bytesMax: number): number | undefined {
-    const bytes = this.find(table, at).slot?.value.length ?? 0;
+    const bytes = this.tables[table].get(at)?.value.length ?? 0;
     return bytes > bytesMax ? bytes : undefined;
   }
 
   put(table: Table, at: Locator, value: Uint8Array): void {
-    const { index, slot } = this.find(table, at);
-    const fresh = { at: { prefix: at.prefix, key: at.key.slice() }, value: value.slice(), corrupt: false };
-    this.replace(table, index, slot, fresh);
+    const slot = this.tables[table].get(at);
+    if (slot === undefined) {
+      const added = { prefix: at.prefix, key: copyOf(at.key), value: copyOf(value), corrupt: false };
+      this.add(table, added);
+      this.undo.push(() => this.remove(table, added));
+    } else {
+      const before = { ...slot };
+      this.fill(slot, copyOf(value), false);
+      this.undo.push(() => this.fill(slot, before.value, before.corrupt));
+    }
   }
 
   delete(table: Table, at: Locator): void {
-    const { index, slot } = this.find(table, at);
-    if (slot !== undefined) this.replace(table, index, slot, undefined);
+    const slot = this.tables[table].get(at);
+    if (slot === undefined) return;
+    this.remove(table, slot);
+    this.undo.push(() => this.add(table, slot));
   }
 
   scan(table: Table, after: Locator | undefined, limit: number, end = RING_END): readonly Entry[] {
@@ -59,12 +77,12 @@ export class MemoryStore implements Store {
     after: Locator | undefined,
     { entries: limit, bytes, end = RING_END }: Limits,
   ): Part {
-    const { index, slot } = after === undefined ? { index: 0, slot: undefined } : this.find(table, after);
-    const first = slot === undefined ? index : index + 1;
     const entries: Entry[] = [];
     let size = 0;
-    for (const { at, value, corrupt } of this.tables[table].slice(first, first + limit)) {
-      if (at.prefix >= end) break;
+    for (const { prefix, key, value, corrupt } of this.tables[table].from(after)) {
+      if (prefix >= end || entries.length >= limit) break;
+      const at = { prefix, key };
+      if (after !== undefined && inRingOrder(at, after) === 0) continue;
       entries.push(corrupt ? { kind: 'corrupt', at } : { kind: 'found', at, value });
       size += corrupt ? 0 : value.length;
       if (size >= bytes) return { entries, isAll: false };
@@ -73,26 +91,27 @@ export class MemoryStore implements Store {
   }
 
   names(from: Uint8Array, end: Uint8Array, limit: number): readonly Locator[] {
-    return this.tables.rows
-      .map(({ at }) => at)
-      .filter(({ key }) => compareBytes(key, from) >= 0 && compareBytes(key, end) < 0)
-      .toSorted((a, b) => compareBytes(a.key, b.key))
-      .slice(0, limit);
+    const found: Locator[] = [];
+    for (const { prefix, key } of this.byKey.from({ prefix: 0, key: from })) {
+      if (found.length >= limit || compareBytes(key, end) >= 0) break;
+      found.push({ prefix, key });
+    }
+    return found;
   }
 
   isNamed(at: Locator): boolean {
-    return this.find('rows', at).slot !== undefined;
+    return this.tables.rows.get(at) !== undefined;
   }
 
-  /** They are the rows themselves. */
+  /** Every row is always listed, so there is nothing to restore. */
   name(): void {}
 
   count(table: Table): number {
-    return this.tables[table].length;
+    return this.tables[table].size;
   }
 
   bytes(): number {
-    return [...this.tables.rows, ...this.tables.hints].reduce((sum, slot) => sum + slot.value.length, 0);
+    return this.valueBytes;
   }
 
   readMeta(name: string): Uint8Array | undefined {
@@ -105,7 +124,7 @@ export class MemoryStore implements Store {
 
   writeMeta(name: string, value: Uint8Array): void {
     const before = this.meta.get(name);
-    this.meta.set(name, value.slice());
+    this.meta.set(name, copyOf(value));
     this.undo.push(() => (before === undefined ? this.meta.delete(name) : this.meta.set(name, before)));
   }
 
@@ -131,44 +150,45 @@ export class MemoryStore implements Store {
     this.undo = [];
   }
 
-  /** Flips a bit of an entry, as a failing disk does. */
+  /** For tests and simulations: makes an entry fail its checksum. */
   damage(table: Table, at: Locator): void {
-    const { slot } = this.find(table, at);
+    const slot = this.tables[table].get(at);
     if (slot !== undefined) slot.corrupt = true;
   }
 
-  private replace(table: Table, index: number, before: Slot | undefined, next: Slot | undefined): void {
-    const slots = this.tables[table];
-    slots.splice(index, before === undefined ? 0 : 1, ...(next === undefined ? [] : [next]));
-    this.undo.push(() =>
-      slots.splice(index, next === undefined ? 0 : 1, ...(before === undefined ? [] : [before])),
-    );
+  private add(table: Table, slot: Slot): void {
+    this.tables[table].add(slot);
+    if (table === 'rows') this.byKey.add(slot);
+    this.valueBytes += slot.value.length;
   }
 
-  /** Where the entry is, or would be. */
-  private find(table: Table, at: Locator): { readonly index: number; readonly slot: Slot | undefined } {
-    const slots = this.tables[table];
-    let low = 0;
-    let high = slots.length;
-    while (low < high) {
-      const middle = (low + high) >> 1;
-      if (compare((slots[middle] as Slot).at, at) < 0) low = middle + 1;
-      else high = middle;
-    }
-    const slot = slots[low];
-    return { index: low, slot: slot !== undefined && compare(slot.at, at) === 0 ? slot : undefined };
+  private remove(table: Table, slot: Slot): void {
+    this.tables[table].remove(slot);
+    if (table === 'rows') this.byKey.remove(slot);
+    this.valueBytes -= slot.value.length;
+  }
+
+  private fill(slot: Slot, value: Uint8Array, corrupt: boolean): void {
+    this.valueBytes += value.length - slot.value.length;
+    slot.value = value;
+    slot.corrupt = corrupt;
   }
 }
 
-interface Slot {
-  readonly at: Locator;
-  readonly value: Uint8Array;
+interface Slot extends Locator {
+  value: Uint8Array;
   corrupt: boolean;
 }
 
-function compare(a: Locator, b: Locator): number {
-  if (a.prefix !== b.prefix) return a.prefix - b.prefix;
-  const left = latin1(a.key);
-  const right = latin1(b.key);
-  return left < right ? -1 : left > right ? 1 : 0;
+/** Not `slice`: that of a Buffer is a view, which would keep the whole received frame in memory. */
+function copyOf(bytes: Uint8Array): Uint8Array {
+  return new Uint8Array(bytes);
+}
+
+function inRingOrder(a: Locator, b: Locator): number {
+  return a.prefix - b.prefix || compareBytes(a.key, b.key);
+}
+
+function inKeyOrder(a: Locator, b: Locator): number {
+  return compareBytes(a.key, b.key) || a.prefix - b.prefix;
 }

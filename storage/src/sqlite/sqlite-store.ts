@@ -32,9 +32,6 @@ import { StoreLock } from './store-lock.ts';
  *
  * A transaction is opened by a turn's first write and not before, so a turn of reads costs no commit.
  */
-/** In the data directory of a pod. */
-export const STORE_FILE = 'store.sqlite';
-
 export interface SqliteOptions {
   /** The database file, or `:memory:`. Its directory is created. */
   readonly path: string;

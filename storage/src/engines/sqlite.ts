@@ -1,0 +1,104 @@
+import { statfsSync } from 'node:fs';
+import { join } from 'node:path';
+import type { Notice } from '@circlet/shared/machine.ts';
+import { isDiskFull, isFatalStoreError, quotaAsFull } from '../sqlite/errors.ts';
+import { availableBytes } from '../sqlite/no-room.ts';
+import { openOrSetAside, remember } from '../sqlite/set-aside.ts';
+import { SqliteStore } from '../sqlite/sqlite-store.ts';
+import { STORE_FILE } from '../sqlite/store-file.ts';
+import type { Engine, OpenEngine } from './engine.ts';
+
+export interface SqliteEngineOptions {
+  readonly dataDir: string;
+  readonly cacheKiB: number;
+}
+
+/** How often an engine whose disk was full checks for free space. */
+const FULL_RETRY_MS = 5_000;
+/** How often some of the space of deleted rows goes back to the file system: 1 MiB, as much as the scrub reads. */
+const SHRINK_MS = 1_000;
+/** The share of time spent on counting the rows of a large store after a start. */
+const COUNT_SHARE = 0.05;
+
+/** The default engine: one SQLite file in `dataDir`. Opening it throws StoreUnusable if that file is not a Circlet store, or is in use. */
+export function sqliteEngine(options: SqliteEngineOptions): OpenEngine {
+  return (notice) => new SqliteEngine(options, notice);
+}
+
+class SqliteEngine implements Engine {
+  readonly store: SqliteStore;
+  private readonly dataDir: string;
+  private readonly path: string;
+  private readonly notice: (notice: Notice) => void;
+  private intervals: readonly NodeJS.Timeout[] = [];
+  private counting: NodeJS.Timeout | undefined;
+
+  constructor({ dataDir, cacheKiB }: SqliteEngineOptions, notice: (notice: Notice) => void) {
+    const path = join(dataDir, STORE_FILE);
+    this.dataDir = dataDir;
+    this.path = path;
+    this.notice = notice;
+    this.store = openOrSetAside(
+      path,
+      () => new SqliteStore({ path, cacheKiB }),
+      (to, reason) => notice({ level: 'alarm', event: 'store_set_aside', fields: { to, reason } }),
+    );
+  }
+
+  get isWriting(): boolean {
+    return this.store.isWriting;
+  }
+
+  availableBytes(): number {
+    return availableBytes(statfsSync(this.dataDir));
+  }
+
+  isFatal(thrown: unknown): boolean {
+    // A large turn writes before its commit.
+    const error = quotaAsFull(thrown, this.path);
+    if (isDiskFull(error)) this.store.readOnly = true;
+    return isFatalStoreError(error);
+  }
+
+  failed(error: unknown): void {
+    remember(this.path, error);
+  }
+
+  maintain(fatal: (error: unknown) => void): void {
+    const every = (ms: number, task: () => void) =>
+      setInterval(() => {
+        try {
+          task();
+        } catch (error) {
+          fatal(error);
+        }
+      }, ms).unref();
+    this.intervals = [
+      every(FULL_RETRY_MS, () => this.probeSpace()),
+      every(SHRINK_MS, () => this.store.shrink()),
+    ];
+    const countOn = () => {
+      const beganMs = performance.now();
+      try {
+        if (!this.store.countOn()) return;
+      } catch (error) {
+        fatal(error);
+      }
+      this.counting = setTimeout(countOn, (performance.now() - beganMs) / COUNT_SHARE).unref();
+    };
+    countOn();
+  }
+
+  /** Closing the store empties its log. */
+  close(): void {
+    for (const timer of this.intervals) clearInterval(timer);
+    clearTimeout(this.counting);
+    this.store.close();
+  }
+
+  private probeSpace(): void {
+    if (!this.store.readOnly || !this.store.hasRoom()) return;
+    this.store.readOnly = false;
+    this.notice({ level: 'info', event: 'disk_has_room' });
+  }
+}
