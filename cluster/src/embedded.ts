@@ -1,32 +1,37 @@
 import { mkdirSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
+import { setTimeout as sleep } from 'node:timers/promises';
 import { MemoryBus } from '@circlet/shared/adapters/memory-bus.ts';
-import { newSecrets, readSecrets } from '@circlet/shared/adapters/secrets.ts';
+import { newSecrets, parseSecrets, readSecrets, type Secrets } from '@circlet/shared/adapters/secrets.ts';
 import { foundingConfig } from '@circlet/shared/cluster-options.ts';
 import type { Notice } from '@circlet/shared/machine.ts';
 import { loadModules } from '@circlet/coordinator/buckets/modules.ts';
 import { CoordinatorPod } from '@circlet/coordinator/pod.ts';
 import { type ApiOptions, serveAdmin, serveApi } from '@circlet/coordinator/serve.ts';
-import { StoragePod } from '@circlet/storage/pod.ts';
+import type { OpenEngine } from '@circlet/storage/engines/engine.ts';
+import { memoryEngine } from '@circlet/storage/engines/memory.ts';
 import { isHealthy } from '@circlet/otel/health-server.ts';
+import { EmbeddedReplica } from './embedded-replica.ts';
 
-/**
- * A whole cluster in one process: three storage pods and a coordinator over the in-process bus, each storage pod with
- * its own SQLite file. The pods are the ones that run in production; only the bus is another.
- */
+/** A whole cluster in one process: the storage pods and the coordinator that run in production, over an in-process bus instead of NATS. */
 export interface EmbeddedOptions {
-  readonly dataDir: string;
-  /** 0 for any free one. */
-  readonly port: number;
-  /** Of membership changes; 0 for any free one. */
-  readonly adminPort: number;
+  /** Each storage pod has a SQLite file below it. Without it, they use the memory engine and nothing is written to disk. */
+  readonly dataDir?: string | undefined;
+  /** 0, the default, for any free one. */
+  readonly port?: number;
+  /** Of membership changes; 0, the default, for any free one. */
+  readonly adminPort?: number;
+  /** Storage pods that found the cluster: 3 by default. Each key is stored on three of them, or on all if there are fewer. */
+  readonly members?: number | undefined;
+  /** Further storage pods, which wait to be joined. */
+  readonly spares?: number;
   readonly version: string;
   /** Directory of the modules that merge concurrent values. */
-  readonly reconcilers?: string;
+  readonly reconcilers?: string | undefined;
   readonly corsOrigins?: ApiOptions['corsOrigins'];
   /** Pages in HTML beside the API, by path. */
   readonly pages?: ApiOptions['pages'];
-  /** That others listen and talk on too. */
+  /** For callers that want to listen and send on the cluster's bus. */
   readonly bus?: MemoryBus;
   readonly notice: (pod: string, notice: Notice) => void;
   readonly fatal: (error: unknown) => void;
@@ -35,114 +40,151 @@ export interface EmbeddedOptions {
 export interface EmbeddedCluster {
   readonly url: string;
   readonly adminUrl: string;
+  /** The names of the storage pods: the members, then the spares. */
+  readonly replicas: readonly string[];
+  /** Resolves when the coordinator has found the pod unreachable. The pod keeps its data. */
+  stopReplica(name: string): Promise<void>;
+  /** Resolves when the coordinator sends requests to the pod again. */
+  startReplica(name: string): Promise<void>;
   stop(): Promise<void>;
 }
 
 const CLUSTER_ID = 'local';
-const STORAGE = ['storage-0', 'storage-1', 'storage-2'];
-const READY_WITHIN_MS = 20_000;
-const POLL_MS = 10;
+const COORDINATOR = 'coordinator-0';
+const COPIES = 3;
+const VNODES = 256;
+const WAIT_MS = 20_000;
+const POLL_MS = 5;
 const DRAIN_MS = 5_000;
 
-export async function startEmbedded({
-  dataDir,
-  port,
-  adminPort,
-  version,
-  reconcilers = '',
-  corsOrigins,
-  pages,
-  bus = new MemoryBus(),
-  notice,
-  fatal,
-}: EmbeddedOptions): Promise<EmbeddedCluster> {
-  mkdirSync(dataDir, { recursive: true });
-  const secretsFile = join(dataDir, 'secrets');
-  createOnce(secretsFile, newSecrets());
-  const secrets = readSecrets(secretsFile);
-  const founding = foundingConfig(CLUSTER_ID, STORAGE, 256, STORAGE.length);
-  const storage = STORAGE.map((name) => {
-    const transport = bus.connect(CLUSTER_ID, 'storage', name);
-    return new StoragePod({
+/** If it rejects, it leaves nothing running. */
+export async function startEmbedded(options: EmbeddedOptions): Promise<EmbeddedCluster> {
+  const cleanups: (() => void | Promise<void>)[] = [];
+  let stopping: Promise<void> | undefined;
+  const cleanUp = async () => {
+    for (const cleanup of cleanups.toReversed()) await cleanup();
+  };
+  try {
+    const cluster = await start(options, (cleanup) => cleanups.push(cleanup));
+    return { ...cluster, stop: () => (stopping ??= cleanUp()) };
+  } catch (error) {
+    await cleanUp();
+    throw error;
+  }
+}
+
+async function start(
+  options: EmbeddedOptions,
+  onStop: (cleanup: () => void | Promise<void>) => void,
+): Promise<Omit<EmbeddedCluster, 'stop'>> {
+  const { dataDir, port = 0, adminPort = 0, members = COPIES, spares = 0, version, fatal } = options;
+  const { reconcilers = '', corsOrigins, pages, bus = new MemoryBus() } = options;
+  const notice = (noticed: Notice) => options.notice(COORDINATOR, noticed);
+  const secrets = secretsIn(dataDir);
+  const engineOf = await enginesIn(dataDir);
+  const names = Array.from({ length: members + spares }, (_, i) => `storage-${i}`);
+  const founders = names.slice(0, members);
+  const founding = foundingConfig(CLUSTER_ID, founders, VNODES, Math.min(COPIES, members));
+  const replicas = names.map((name) => {
+    const replica = new EmbeddedReplica(bus, {
       name,
       cluster: CLUSTER_ID,
       secrets,
-      founding,
-      dataDir: join(dataDir, name),
-      cacheKiB: 32 * 1024,
-      hintKeysMax: 1_000_000,
-      hintBytesMax: 10 * 1024 ** 3,
-      joins: { zone: 'default', weight: 1 },
-      repair: {
-        everyMs: 5_000,
-        bytesPerSecond: 8 * 1024 * 1024,
-        scrubRowsPerSecond: 500,
-        reapEveryMs: 86_400_000,
-      },
+      founding: founders.includes(name) ? founding : undefined,
+      engine: engineOf(name),
       version,
-      transport,
-      notice: (noticed) => notice(name, noticed),
+      notice: (noticed) => options.notice(name, noticed),
       fatal,
     });
+    replica.start();
+    onStop(() => replica.stop());
+    return replica;
   });
-  const coordinator = 'coordinator-0';
+  const modules = await loadModules(reconcilers, notice);
+  onStop(() => modules.close());
+  // A coordinator that finds a pod not ready asks again only 200 ms later, so it starts last.
+  await until('the storage pods to be ready', () => replicas.every(({ isUp }) => isUp));
   const pod = new CoordinatorPod({
-    name: coordinator,
+    name: COORDINATOR,
     cluster: CLUSTER_ID,
     secrets,
     version,
-    transport: bus.connect(CLUSTER_ID, 'coordinator', coordinator),
-    notice: (noticed) => notice(coordinator, noticed),
+    transport: bus.connect(CLUSTER_ID, 'coordinator', COORDINATOR),
+    notice,
     requestsMax: 2_000,
     bytesMax: 64 * 1024 * 1024,
     siblingsMax: 1_000,
   });
-  const modules = await loadModules(reconcilers, (noticed) => notice(coordinator, noticed));
+  onStop(() => pod.stop());
+  const listener = { pod, host: '127.0.0.1', notice };
   const api = await serveApi({
-    pod,
+    ...listener,
     secrets,
-    host: '127.0.0.1',
     port,
     connectionsMax: 4_096,
     reconcilers: modules,
     corsOrigins,
     pages,
-    notice: (noticed) => notice(coordinator, noticed),
   });
-  const admin = await serveAdmin({
-    pod,
-    host: '127.0.0.1',
-    port: adminPort,
-    notice: (noticed) => notice(coordinator, noticed),
-  });
-  const deadline = Date.now() + READY_WITHIN_MS;
-  const allReady = () => {
+  onStop(() => api.close(DRAIN_MS));
+  const admin = await serveAdmin({ ...listener, port: adminPort });
+  onStop(() => admin.close(DRAIN_MS));
+  await until('the coordinator to be ready', () => {
     const report = api.health.ready();
-    return (
-      storage.every(({ readiness }) => readiness.ready) && isHealthy(report) && report.unusable === undefined
-    );
+    return isHealthy(report) && report.unusable === undefined;
+  });
+
+  const named = (name: string) => {
+    const replica = replicas[names.indexOf(name)];
+    if (replica === undefined)
+      throw new Error(`there is no replica "${name}": the replicas are ${names.join(', ')}`);
+    return replica;
   };
-  while (!allReady()) {
-    if (Date.now() > deadline)
-      throw new Error(`the cluster was not ready in ${READY_WITHIN_MS / 1000} s: see the log above`);
-    await new Promise((wake) => setTimeout(wake, POLL_MS));
-  }
   return {
     url: `http://127.0.0.1:${api.port}`,
     adminUrl: `http://127.0.0.1:${admin.port}`,
-    stop: async () => {
-      await Promise.all([api.close(DRAIN_MS), admin.close(DRAIN_MS)]);
-      pod.stop();
-      for (const each of storage) each.stop();
-      await modules.close();
+    replicas: names,
+    stopReplica: async (name) => {
+      named(name).stop();
+      // Any message that the bus cannot deliver tells the coordinator. Its next heartbeat would take up to a second.
+      pod.backUp(name);
+      await until(`the coordinator to miss ${name}`, () => !pod.cluster.node(name).reachable);
+    },
+    startReplica: async (name) => {
+      const replica = named(name);
+      replica.start();
+      await until(`${name} to be ready`, () => {
+        const { reachable, pulse } = pod.cluster.node(name);
+        return replica.isUp && (!replica.isMember || (reachable && pulse?.ready === true));
+      });
     },
   };
 }
 
-function createOnce(path: string, content: string): void {
+async function until(what: string, isDone: () => boolean): Promise<void> {
+  const deadline = performance.now() + WAIT_MS;
+  while (!isDone()) {
+    if (performance.now() > deadline)
+      throw new Error(`timed out after ${WAIT_MS / 1000} s waiting for ${what}`);
+    await sleep(POLL_MS);
+  }
+}
+
+/** Loads `node:sqlite` only if it is needed. */
+async function enginesIn(dataDir: string | undefined): Promise<(name: string) => OpenEngine> {
+  if (dataDir === undefined) return memoryEngine;
+  const { sqliteEngine } = await import('@circlet/storage/engines/sqlite.ts');
+  return (name) => sqliteEngine({ dataDir: join(dataDir, name), cacheKiB: 32 * 1024 });
+}
+
+function secretsIn(dataDir: string | undefined): Secrets {
+  if (dataDir === undefined) return parseSecrets(newSecrets(), 'new secrets');
+  mkdirSync(dataDir, { recursive: true });
+  const path = join(dataDir, 'secrets');
   try {
-    writeFileSync(path, content, { flag: 'wx', mode: 0o600 });
+    writeFileSync(path, newSecrets(), { flag: 'wx', mode: 0o600 });
   } catch (error) {
     if (!(error instanceof Error && 'code' in error && error.code === 'EEXIST')) throw error;
   }
+  return readSecrets(path);
 }

@@ -13,13 +13,14 @@ import { ADMIN_PORT_AFTER } from './layout.ts';
 import { wholeNumber } from './whole-number.ts';
 import { VERSION } from './version.ts';
 
-/** `npm start`: a cluster in one process, for trying things out. */
+/** `circlet dev` and `npm start`: a cluster in one process, for trying things out. */
 const STOP_WITHIN_MS = 15_000;
 const LAST_SPANS_MS = 1_000;
 
-const program = new Command('start')
+const program = new Command('circlet dev')
   .description('Run a Circlet cluster in this process: three storage pods and a coordinator')
   .option('--data <dir>', 'directory for the data', '.circlet')
+  .addOption(new Option('--memory', 'keep the data in memory and write nothing to disk').conflicts('data'))
   .option('--port <n>', 'port of the HTTP API on 127.0.0.1', wholeNumber(0, 65_535), 8080)
   .option('--reconcilers <dir>', 'modules that merge concurrent values (docs/reconciliation.md)')
   .option('--traces', 'trace every request, and show the last ones at /traces')
@@ -36,6 +37,7 @@ const program = new Command('start')
 
 interface StartOptions {
   readonly data: string;
+  readonly memory?: true;
   readonly port: number;
   readonly logLevel: string;
   readonly reconcilers?: string;
@@ -44,19 +46,19 @@ interface StartOptions {
 }
 
 async function main(): Promise<void> {
-  const { data, port, logLevel, reconcilers, traces, corsOrigins } = program.parse().opts<StartOptions>();
-  const dataDir = resolve(data);
+  const { data, memory, port, logLevel, reconcilers, traces, corsOrigins } = program
+    .parse()
+    .opts<StartOptions>();
+  const dataDir = memory ? undefined : resolve(data);
   if (port !== 0 && !(await isFree(port))) {
-    throw new Error(
-      `port ${port} on 127.0.0.1 is in use: stop what uses it, or choose another with "npm start -- --port N"`,
-    );
+    throw new Error(`port ${port} on 127.0.0.1 is in use: stop what uses it, or choose another with --port`);
   }
   const logger = createLogger({
     role: 'local',
     level: logLevel,
     isForPeople: process.stdout.isTTY,
   });
-  const why = '"npm start" does not read it: see "npm start -- --help", or run pods with "npm run cluster"';
+  const why = 'a development cluster does not read it: see --help';
   for (const ignored of unknownVariables(process.env, ['logLevel', 'corsOrigins'], why))
     logNotice(logger, ignoredNotice(ignored));
   // Before there are pods: they ask only once whether anybody traces.

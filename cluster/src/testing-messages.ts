@@ -1,0 +1,12 @@
+/** What `startCluster` (testing.ts) sends to its child process (testing-main.ts). */
+export type Command =
+  | {
+      readonly kind: 'start';
+      readonly replicaCount: number;
+      /** An absolute path, or empty. */
+      readonly reconcilers: string;
+      readonly corsOrigins: readonly string[];
+    }
+  | { readonly kind: 'stopReplica' | 'startReplica'; readonly name: string };
+
+export type Reply = { readonly result?: unknown } | { readonly error: string };
