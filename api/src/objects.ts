@@ -46,9 +46,16 @@ export const siblingSchema = z
   })
   .meta({ id: 'Sibling' });
 
+export const conflictSchema = z
+  .object({
+    reason: z.enum(['concurrent_writes', 'reconciler_failed', 'reconciler_missing']),
+    detail: z.string().describe('For people; its wording may change.'),
+  })
+  .meta({ id: 'Conflict', description: 'Why a key has several values, and what to do.' });
+
 /** The body of a 300 with `Accept: application/json`. */
 export const siblingsSchema = z
-  .object({ context: z.string().optional(), siblings: z.array(siblingSchema) })
+  .object({ conflict: conflictSchema, context: z.string().optional(), siblings: z.array(siblingSchema) })
   .meta({ id: 'Siblings' });
 
 export const resultSchema = z
@@ -61,6 +68,7 @@ export const resultSchema = z
     meta: z.record(z.string(), z.string()).optional(),
     ttlSeconds,
     valueBase64: z.string().optional(),
+    conflict: conflictSchema.optional(),
     siblings: z.array(siblingSchema).optional(),
     siblingsOmitted: z.int().optional(),
     problem: problemSchema.optional(),
@@ -87,6 +95,7 @@ export const batchAnswerSchema = z.object({ results: z.array(resultSchema) }).me
 export type BatchOperation = z.infer<typeof operationSchema>;
 export type Batch = z.infer<typeof batchSchema>;
 export type Sibling = z.infer<typeof siblingSchema>;
+export type Conflict = z.infer<typeof conflictSchema>;
 export type Siblings = z.infer<typeof siblingsSchema>;
 export type BatchResult = z.infer<typeof resultSchema>;
 export type BatchAnswer = z.infer<typeof batchAnswerSchema>;

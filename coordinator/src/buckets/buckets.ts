@@ -7,7 +7,7 @@ import { type FullKey, splitKey } from '@circlet/shared/ring/key.ts';
 import { Refused } from '../http/problems.ts';
 import { NO_PRESET, type Preset } from '../http/quorum-params.ts';
 import { KeptRegistry, type KeptRegistryOptions } from './kept-registry.ts';
-import type { Reconcilers, Resolution } from './reconcile.ts';
+import { MISSING_RECONCILER, type Reconcilers, type Resolution } from './reconcile.ts';
 import { EMPTY, type Entry, propertiesOf, type Registry } from './registry.ts';
 
 /** What a bucket asks of the requests about its keys. */
@@ -166,11 +166,12 @@ export class Buckets {
   }: BucketProperties): BucketRules {
     const isTimed = reconcile === LAST_WRITE_WINS;
     const { reconcilers } = this.options;
+    const module = reconcile === SIBLINGS ? undefined : (reconcilers.by(reconcile) ?? MISSING_RECONCILER);
     return {
       preset: presetOf(quorum),
       valueBytesMax: valueBytes,
       ttlSeconds,
-      reconcile: isTimed ? LAST_WRITE_WINS : reconcile === SIBLINGS ? undefined : reconcilers.by(reconcile),
+      reconcile: isTimed ? LAST_WRITE_WINS : module,
       isTimed,
       isOverwritten: isTimed,
     };

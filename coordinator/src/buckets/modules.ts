@@ -4,7 +4,7 @@ import { type FullKey, splitKey } from '@circlet/shared/ring/key.ts';
 import { Reconcilers as Loaded } from '@circlet/reconcile/reconcilers.ts';
 import { mergedType } from '@circlet/reconcile/stored.ts';
 import type { Part } from '../http/representation.ts';
-import { NO_RECONCILERS, type Reconcile, type Reconcilers } from './reconcile.ts';
+import { NO_RECONCILERS, type Reconcile, type Reconcilers, type Unmerged } from './reconcile.ts';
 
 /** The modules of `--reconcilers`, which merge the live values of a key. */
 export interface Modules extends Reconcilers {
@@ -32,22 +32,23 @@ export async function loadModules(directory: string, log: (notice: Notice) => vo
 const GIVEN_UP_MAX = 1_000;
 
 function mergingBy(loaded: Loaded, name: string, log: (notice: Notice) => void): Reconcile {
-  const givenUp = new Set<string>();
+  const givenUp = new Map<string, Unmerged>();
   return async (key, parts) => {
     const [first, ...others] = parts.filter(({ deleted }) => !deleted);
     // A write that a delete had not seen is there, as without the module.
     if (first === undefined || others.length === 0) return first;
     const tags = parts.map(({ etag }) => etag).join();
-    if (givenUp.has(tags)) return undefined;
+    const earlier = givenUp.get(tags);
+    if (earlier !== undefined) return earlier;
     const merged = await loaded.merge(name, [first, ...others], placeOf(key));
     if (typeof merged !== 'string') return whole([first, ...others], merged);
     if (merged === 'timed_out' || merged === 'died') {
-      const [oldest = ''] = givenUp;
+      const [oldest = ''] = givenUp.keys();
       if (givenUp.size === GIVEN_UP_MAX) givenUp.delete(oldest);
-      givenUp.add(tags);
+      givenUp.set(tags, merged);
     }
     log({ level: 'warn', event: 'reconciler_failed', fields: { name, why: merged } });
-    return undefined;
+    return merged;
   };
 }
 

@@ -14,6 +14,7 @@ import type { WallClock } from '../buckets/wall-clock.ts';
 import type { Quorum } from '../core/client.ts';
 import { type ByteBudget, NO_ROOM_FOR_RESPONSE, Share } from './byte-budget.ts';
 import type { Call } from './call.ts';
+import { conflictOf } from './conflict.ts';
 import { dateOf } from './http-date.ts';
 import { jsonBody } from './json-body.ts';
 import { Encoded, listReply } from './json-list.ts';
@@ -281,11 +282,18 @@ export function valueJson({
   etag,
   parts,
   omitted,
+  unmerged,
 }: Representation): Omit<BatchResult, 'problem'> {
   const [part] = parts;
   if (status === 300 || part === undefined) {
     const siblings = parts.map(siblingJson);
-    return { status, ...naming(token, etag), siblings, ...(omitted > 0 ? { siblingsOmitted: omitted } : {}) };
+    return {
+      status,
+      ...naming(token, etag),
+      conflict: conflictOf(unmerged),
+      siblings,
+      ...(omitted > 0 ? { siblingsOmitted: omitted } : {}),
+    };
   }
   const { contentType, meta, value, writtenAtMs, ttlSeconds } = part;
   return {

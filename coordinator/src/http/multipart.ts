@@ -11,10 +11,19 @@ export interface Multipart {
   readonly body: Uint8Array;
 }
 
-export function multipart(parts: readonly Part[], randomBytes: (n: number) => Uint8Array): Multipart {
+/**
+ * `advice` is for a person who sees the body alone, as with `curl`. It goes into a header of the first part and not into a
+ * preamble, which some parsers take for a malformed part.
+ */
+export function multipart(
+  parts: readonly Part[],
+  randomBytes: (n: number) => Uint8Array,
+  advice = '',
+): Multipart {
   const boundary = boundaryFor(parts, randomBytes);
-  const chunks = parts.flatMap((part) => [
-    Buffer.from(`--${boundary}\r\n${headOf(part)}\r\n`, 'latin1'),
+  const description = advice && `Content-Description: ${parts.length} concurrent values. ${advice}\r\n`;
+  const chunks = parts.flatMap((part, index) => [
+    Buffer.from(`--${boundary}\r\n${index === 0 ? description : ''}${headOf(part)}\r\n`, 'latin1'),
     part.value,
     CRLF,
   ]);

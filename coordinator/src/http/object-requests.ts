@@ -288,7 +288,7 @@ export class ObjectRequests {
       if (reconcile === LAST_WRITE_WINS)
         return { kind: 'shown', representation: representLast(this.options, key, reading) };
       const all = represent(this.options, key, reading, bytesMax);
-      return { kind: 'shown', representation: (reconcile && (await reconciled(key, all, reconcile))) ?? all };
+      return { kind: 'shown', representation: reconcile ? await reconciled(key, all, reconcile) : all };
     } catch (error) {
       this.options.alarm(error instanceof DamagedValue ? 'value_damaged' : 'value_unreadable', error);
       return { kind: 'failed', problem: problemOf({ code: 'internal', outcome: undefined }, request) };
@@ -340,21 +340,21 @@ const CROWDED_ATTEMPTS_MAX = 8;
 const NOTHING_TO_MATCH = { code: 'precondition_failed', etag: undefined } as const;
 
 /**
- * One value under the tag and the context of all that it was made of, so whoever writes next with that context resolves them; undefined
- * when clients are to get the siblings. It is
- * not written back: that could undo a removal that a client made of these very siblings (protocol.md, rule 16).
+ * One value under the tag and the context of all that it was made of, so whoever writes next with that context resolves them;
+ * or the siblings, with the reason why they were not merged.
+ * The value is not written back: that could undo a removal that a client made of these very siblings (protocol.md, rule 16).
  */
 async function reconciled(
   key: FullKey,
   representation: Representation,
   reconcile: Reconcile,
-): Promise<Representation | undefined> {
+): Promise<Representation> {
   const { status, parts, etag, token } = representation;
   if (status !== 300) return representation;
   // Without tag or token not all siblings are here, or nobody could name them in the next write.
-  if (etag === undefined || token === undefined) return undefined;
-  const one = await reconcile(key, parts);
-  if (one === undefined) return undefined;
+  if (etag === undefined || token === undefined) return { ...representation, unmerged: 'too_large' };
+  const one = (await reconcile(key, parts)) ?? 'threw';
+  if (typeof one === 'string') return { ...representation, unmerged: one };
   return {
     ...representation,
     status: one.deleted ? 404 : 200,

@@ -1,3 +1,4 @@
+import type { Siblings } from '@circlet/api/objects.ts';
 import type { FullKey } from '@circlet/shared/ring/key.ts';
 import type { Right } from '../access/principal.ts';
 import type { BucketRules, Buckets } from '../buckets/buckets.ts';
@@ -5,6 +6,7 @@ import type { WallClock } from '../buckets/wall-clock.ts';
 import { prefersJson } from './accept.ts';
 import type { Call } from './call.ts';
 import type { Account } from '../core/account.ts';
+import { CONFLICT_HEADER, conflictOf } from './conflict.ts';
 import { EXPLAIN_HEADER, explanationOf } from './explanation.ts';
 import { httpDate } from './http-date.ts';
 import { bucketOf, keyInPath } from './key-path.ts';
@@ -163,7 +165,8 @@ export class Objects {
   }
 
   private siblingsAsParts(representation: Representation): Reply {
-    const { contentType, body } = multipart(representation.parts, this.options.randomBytes);
+    const { parts, unmerged } = representation;
+    const { contentType, body } = multipart(parts, this.options.randomBytes, conflictOf(unmerged).detail);
     return { status: 300, headers: siblingsHeaders(contentType, representation), body };
   }
 }
@@ -217,9 +220,14 @@ function valueHeaders(part: Part, token: string | undefined): HeaderFields {
   return withToken(headers, token);
 }
 
-function siblingsHeaders(contentType: string, { etag, token, omitted }: Representation): HeaderFields {
+function siblingsHeaders(
+  contentType: string,
+  { etag, token, omitted, unmerged }: Representation,
+): HeaderFields {
+  const { reason, detail } = conflictOf(unmerged);
   const headers: HeaderFields = {
     'Content-Type': contentType,
+    [CONFLICT_HEADER]: `${reason}: ${detail}`,
     ...tagged(etag),
     Vary: 'Accept',
     ...VALUE_GUARDS,
@@ -229,8 +237,12 @@ function siblingsHeaders(contentType: string, { etag, token, omitted }: Represen
 }
 
 function siblingsAsJson(representation: Representation): Reply {
-  const { token, parts } = representation;
-  const body = JSON.stringify({ context: token, siblings: parts.map(siblingJson) });
+  const { token, parts, unmerged } = representation;
+  const body = JSON.stringify({
+    conflict: conflictOf(unmerged),
+    context: token,
+    siblings: parts.map(siblingJson),
+  } satisfies Siblings);
   return { status: 300, headers: siblingsHeaders('application/json', representation), body };
 }
 

@@ -6,6 +6,7 @@ import { healthSchema } from '@circlet/api/health.ts';
 import {
   batchAnswerSchema,
   batchSchema,
+  conflictSchema,
   keysSchema,
   operationSchema,
   resultSchema,
@@ -41,6 +42,8 @@ export type Content = 'bytes' | 'siblings' | z.ZodType;
 export const HEADERS = {
   'Circlet-Context':
     'The causal context: opaque, and good for this key only. Send back what you were given with what you write.',
+  'Circlet-Conflict':
+    'Why there are several values and what to do: the `reason` of a `Conflict`, a colon, and its `detail`.',
   'Circlet-Explain': 'With `explain=1`: how the answer came about, an `Explanation` in JSON.',
   'Circlet-Trace-Id': 'Names the request in logs and traces. On every answer.',
   'Circlet-Warning': 'The metadata of this put may not pass common proxies or clients. It says why.',
@@ -72,6 +75,7 @@ export const NAMED_SCHEMAS = [
   problemSchema,
   explanationSchema,
   siblingSchema,
+  conflictSchema,
   siblingsSchema,
   operationSchema,
   batchSchema,
@@ -128,7 +132,7 @@ const getDoc: OperationDoc = {
     300: {
       description:
         'Several concurrent values, one part each; `Circlet-Deleted: true` marks a concurrent delete.',
-      headers: ['Circlet-Context', 'Circlet-Siblings-Omitted', 'ETag'],
+      headers: ['Circlet-Conflict', 'Circlet-Context', 'Circlet-Siblings-Omitted', 'ETag'],
       content: 'siblings',
     },
     304: { description: 'Unchanged since the tag in If-None-Match.', headers: ['Circlet-Context', 'ETag'] },
@@ -189,7 +193,7 @@ export const OPERATION_DOCS: Record<RouteId, OperationDoc> = {
       },
       300: {
         description: 'With `returnvalue=1`: as a get.',
-        headers: ['Circlet-Context', 'ETag'],
+        headers: ['Circlet-Conflict', 'Circlet-Context', 'ETag'],
         content: 'siblings',
       },
     },

@@ -5,6 +5,7 @@ import type { Sibling } from '@circlet/shared/causality/key-state.ts';
 import type { SipKey } from '@circlet/shared/hash/siphash.ts';
 import type { FullKey } from '@circlet/shared/ring/key.ts';
 import { lastWritten } from '../buckets/last-write.ts';
+import type { Unmerged } from '../buckets/reconcile.ts';
 import { type Body, decodeBody } from '../core/body.ts';
 import type { Reading } from '../core/client.ts';
 import { etagOf } from '../core/etag.ts';
@@ -30,6 +31,8 @@ export interface Representation {
   readonly omitted: number;
   /** A client may have got something else under this tag: a value that has expired since, or one that was made of several by what the bucket said then. */
   readonly isOfNow?: boolean;
+  /** Of a 300 in a bucket that has a reconciler. */
+  readonly unmerged?: Unmerged;
 }
 
 export interface Part extends Body {
