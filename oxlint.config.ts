@@ -11,11 +11,12 @@ const LADDER = {
   api: ['shared'],
   otel: [],
   reconcile: ['shared'],
-  cli: ['api', 'reconcile'],
+  client: [],
+  cli: ['api', 'client', 'reconcile'],
   storage: ['shared', 'otel'],
   coordinator: ['shared', 'api', 'otel', 'reconcile'],
   simulator: ['shared', 'storage', 'coordinator'],
-  cluster: ['shared', 'api', 'otel', 'storage', 'coordinator'],
+  cluster: ['shared', 'api', 'client', 'otel', 'storage', 'coordinator'],
 } as const satisfies Record<string, readonly string[]>;
 
 /** Folders beside the workspaces, which are tools around the product. */

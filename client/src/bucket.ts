@@ -1,0 +1,326 @@
+import { BATCH_OPERATIONS_MAX } from './batch.ts';
+import { Codec, type StandardSchema } from './codec.ts';
+import { BatchError, CircletError, ConflictError, invalidParameter, withOutcome } from './errors.ts';
+import type { KeyQueue } from './key-queue.ts';
+import { checkName, keyPath } from './names.ts';
+import { withDefaults } from './query.ts';
+import { beforeWrite, type RawClient } from './raw.ts';
+import { pause, type RetryPolicy } from './retry.ts';
+import { asCircletError, type Session, type Write } from './session.ts';
+import type { CallOptions, QuorumOptions, ReadResult, Replicas, RequestOptions } from './types.ts';
+
+/**
+ * Makes one value of concurrent ones. `values` holds at least one, in no meaningful order. `deleted` says that a delete was
+ * concurrent with them; return undefined to let it win.
+ */
+export type Merge<T> = (
+  values: T[],
+  conflict: { readonly key: string; readonly deleted: boolean },
+) => T | undefined | Promise<T | undefined>;
+
+export interface BucketOptions<T> extends QuorumOptions {
+  /** How values are stored: `json` by default. */
+  readonly format?: 'json' | 'text' | 'bytes' | undefined;
+  /** Checks every value that is read or written. */
+  readonly schema?: StandardSchema<T> | undefined;
+  /** Without it, reading a key with concurrent values throws a ConflictError. */
+  readonly merge?: Merge<T> | undefined;
+  /** The TTL of writes that name none. */
+  readonly ttlSeconds?: number | undefined;
+  readonly timeoutMs?: number | undefined;
+}
+
+export interface WriteOptions extends CallOptions {
+  /** The value expires this long after the write. 0 keeps it for ever, even if the bucket has a TTL. */
+  readonly ttlSeconds?: number | undefined;
+}
+
+export interface KeysOptions extends RequestOptions {
+  readonly prefix?: string | undefined;
+  /** The replicas to ask for each key: `quorum` by default, so that acknowledged writes are listed. */
+  readonly r?: Replicas | undefined;
+}
+
+/** The values of one bucket. A client runs its writes of one key in the order of their calls. */
+export interface Bucket<T> {
+  readonly name: string;
+  /** Undefined when the key is missing, deleted or expired. */
+  get(key: string, options?: CallOptions): Promise<T | undefined>;
+  /** Replaces what is there, including concurrent values and values that cannot be decoded. */
+  set(key: string, value: T, options?: WriteOptions): Promise<void>;
+  /**
+   * Reads the value, calls `change` once, and stores and returns its result. This is not compare-and-set: when two clients
+   * update a key at once, both results are kept and go to `merge`. `change` must not wait for a write of the same key.
+   */
+  update(key: string, change: (current: T | undefined) => T | Promise<T>, options?: WriteOptions): Promise<T>;
+  /** Succeeds also when the key is missing. */
+  delete(key: string, options?: CallOptions): Promise<void>;
+  /** The live keys, in the order of their UTF-8 bytes. It throws rather than skip keys whose replicas are down. */
+  keys(options?: KeysOptions): AsyncGenerator<string, void, undefined>;
+  /** The values of the keys that exist. Throws a BatchError if any key fails. */
+  getMany(keys: Iterable<string>, options?: CallOptions): Promise<Map<string, T>>;
+  /** Not atomic. Throws a BatchError if any key fails. */
+  setMany(entries: Iterable<readonly [string, T]>, options?: WriteOptions): Promise<void>;
+  /** Not atomic. Throws a BatchError if any key fails. */
+  deleteMany(keys: Iterable<string>, options?: CallOptions): Promise<void>;
+}
+
+/** What all buckets of a client share. */
+export interface ClientParts {
+  readonly raw: RawClient;
+  readonly session: Session;
+  readonly queue: KeyQueue;
+  readonly retry: RetryPolicy;
+}
+
+/** The bytes to store, or undefined to delete the key. */
+type Content = Uint8Array | undefined;
+
+/** A key holds at most 1,280 siblings and a response shows hundreds, so more rounds mean that writers keep adding some. */
+const ROUNDS_MAX = 16;
+
+export class BucketHandle<T> implements Bucket<T> {
+  readonly name: string;
+  readonly #client: ClientParts;
+  readonly #options: BucketOptions<T>;
+  readonly #codec: Codec<T>;
+
+  constructor(client: ClientParts, name: string, options: BucketOptions<T>) {
+    checkName('bucket', name);
+    if (options.merge !== undefined && typeof options.merge !== 'function')
+      throw invalidParameter('merge must be a function.');
+    this.name = name;
+    this.#client = client;
+    this.#options = options;
+    this.#codec = new Codec(options.format, options.schema);
+  }
+
+  async get(key: string, options: CallOptions = {}): Promise<T | undefined> {
+    const read = await this.#client.session.read(this.name, key, withDefaults(this.#options, options));
+    return await this.#resolveWhole(key, read);
+  }
+
+  async set(key: string, value: T, given: WriteOptions = {}): Promise<void> {
+    const options = withDefaults(this.#options, given);
+    const bytes = beforeWrite(() => this.#encode(key, value));
+    await this.#inTurn([key], options, async () => {
+      await this.#codec.verify(bytes, { bucket: this.name, key });
+      await this.#replace(key, options, () => bytes);
+    });
+  }
+
+  async update(
+    key: string,
+    change: (current: T | undefined) => T | Promise<T>,
+    given: WriteOptions = {},
+  ): Promise<T> {
+    const options = withDefaults(this.#options, given);
+    let updated: T | undefined;
+    const contentFor = async (read: ReadResult): Promise<Content> => {
+      if (read.omitted > 0 && this.#options.merge === undefined) throw this.#incomplete(read);
+      const current = await this.#resolve(key, read);
+      // Some siblings are not shown yet: store the merge of these to make room, and call `change` in a later round.
+      if (read.omitted > 0)
+        return current === undefined ? undefined : await this.#encodeVerified(key, current);
+      updated = await change(current);
+      return await this.#encodeVerified(key, updated);
+    };
+    await this.#inTurn([key], options, () => this.#replace(key, options, contentFor));
+    return updated as T;
+  }
+
+  async delete(key: string, given: CallOptions = {}): Promise<void> {
+    const options = withDefaults(this.#options, given);
+    await this.#inTurn([key], options, () => this.#replace(key, options, () => undefined));
+  }
+
+  async *keys(given: KeysOptions = {}): AsyncGenerator<string, void, undefined> {
+    const { raw, retry } = this.#client;
+    const options = { ...withDefaults(this.#options, given), r: given.r ?? 'quorum' };
+    let cursor: string | undefined;
+    for (let failures = 0; ; ) {
+      const page = await raw.keyPage(this.name, { ...options, cursor });
+      if (page.complete) {
+        yield* page.keys;
+        if (page.cursor === undefined) return;
+        cursor = page.cursor;
+        failures = 0;
+        continue;
+      }
+      const delayMs = retry.delayMs(++failures);
+      if (delayMs === undefined) {
+        throw new CircletError(
+          `The listing of bucket ${JSON.stringify(this.name)} is incomplete: too few replicas of ${page.missing.length} vnodes answered. ` +
+            'Try again later, or pass r: 1 to accept the keys that one replica knows.',
+          { code: 'incomplete_listing', traceId: page.traceId, retryable: true },
+        );
+      }
+      await pause(delayMs, options.signal);
+    }
+  }
+
+  async getMany(keys: Iterable<string>, options: CallOptions = {}): Promise<Map<string, T>> {
+    const unique = distinct(keys);
+    const reads = await this.#client.session.readMany(
+      this.name,
+      unique,
+      withDefaults(this.#options, options),
+    );
+    const values = new Map<string, T>();
+    const errors = new Map<string, CircletError>();
+    for (const [at, key] of unique.entries()) {
+      const read = reads[at] as ReadResult | CircletError;
+      const value =
+        read instanceof CircletError ? read : await this.#resolveWhole(key, read).catch(asCircletError);
+      if (value instanceof CircletError) errors.set(key, value);
+      else if (value !== undefined) values.set(key, value);
+    }
+    if (errors.size > 0) throw new BatchError(this.name, unique.length, errors, values);
+    return values;
+  }
+
+  async setMany(entries: Iterable<readonly [string, T]>, given: WriteOptions = {}): Promise<void> {
+    const options = withDefaults(this.#options, given);
+    const contents = beforeWrite(() => {
+      if (typeof entries?.[Symbol.iterator] !== 'function')
+        throw invalidParameter(
+          'setMany takes a Map or [key, value] pairs. For an object, use Object.entries().',
+        );
+      return new Map(Array.from(entries, ([key, value]) => [key, this.#encode(key, value)]));
+    });
+    await this.#inTurn([...contents.keys()], options, async () => {
+      for (const [key, bytes] of contents) await this.#codec.verify(bytes, { bucket: this.name, key });
+      await this.#replaceMany(contents, options);
+    });
+  }
+
+  async deleteMany(keys: Iterable<string>, given: CallOptions = {}): Promise<void> {
+    const options = withDefaults(this.#options, given);
+    const unique = beforeWrite(() => distinct(keys));
+    const contents = new Map(unique.map((key) => [key, undefined]));
+    await this.#inTurn(unique, options, () => this.#replaceMany(contents, options));
+  }
+
+  /** Runs a write after the client's earlier writes of these keys. An error without an outcome came before any write. */
+  async #inTurn(keys: readonly string[], { signal }: CallOptions, write: () => Promise<void>): Promise<void> {
+    try {
+      const paths = keys.map((key) => keyPath(this.name, key));
+      await this.#client.queue.run(paths, signal, write);
+    } catch (error) {
+      throw error instanceof CircletError ? withOutcome(error, error.outcome ?? 'none') : error;
+    }
+  }
+
+  /** Reads the key and writes over what the read showed. It repeats this until a read has shown all siblings. */
+  async #replace(
+    key: string,
+    options: WriteOptions,
+    contentFor: (read: ReadResult) => Content | Promise<Content>,
+  ): Promise<void> {
+    const { session } = this.#client;
+    for (let round = 1; ; round++) {
+      try {
+        const read = await session.read(this.name, key, options);
+        if (round === ROUNDS_MAX && read.omitted > 0) throw this.#incomplete(read);
+        const write = this.#writeOver(key, read, await contentFor(read), options);
+        if (write !== undefined) await session.write(write, options);
+        if (read.omitted === 0) return;
+      } catch (error) {
+        throw round > 1 ? withOutcome(error, 'unknown') : error;
+      }
+    }
+  }
+
+  async #replaceMany(contents: ReadonlyMap<string, Content>, options: WriteOptions): Promise<void> {
+    const { session } = this.#client;
+    const all = [...contents.keys()];
+    const errors = new Map<string, CircletError>();
+    // One request's worth at a time keeps each read close to its write, and few old values in memory.
+    for (let start = 0; start < all.length; start += BATCH_OPERATIONS_MAX) {
+      const keys = all.slice(start, start + BATCH_OPERATIONS_MAX);
+      const reads = await session.readMany(this.name, keys, options);
+      const writes: Write[] = [];
+      for (const [at, key] of keys.entries()) {
+        const read = reads[at] as ReadResult | CircletError;
+        try {
+          if (read instanceof CircletError) throw read;
+          if (read.omitted > 0) {
+            await this.#replace(key, options, () => contents.get(key));
+            continue;
+          }
+          const write = this.#writeOver(key, read, contents.get(key), options);
+          if (write !== undefined) writes.push(write);
+        } catch (thrown) {
+          const error = asCircletError(thrown);
+          errors.set(key, withOutcome(error, error.outcome ?? 'none'));
+        }
+      }
+      for (const [key, error] of await session.writeMany(writes, options)) errors.set(key, error);
+    }
+    if (errors.size > 0) throw new BatchError(this.name, all.length, errors, new Map());
+  }
+
+  /** The write that replaces what was read. Undefined when there is nothing to delete. */
+  #writeOver(key: string, read: ReadResult, content: Content, options: WriteOptions): Write | undefined {
+    const { context, traceId } = read;
+    if (context === undefined && read.siblings.length > 0) {
+      throw new CircletError(
+        `A value in bucket ${JSON.stringify(this.name)} came without a Circlet-Context header, so it cannot be replaced. Check that no proxy removes the header.`,
+        { code: 'unexpected_response', traceId },
+      );
+    }
+    const target = { bucket: this.name, key, context };
+    // A key that reads as missing but has a context may hide values, behind a reconciler for example.
+    if (content === undefined) return context === undefined ? undefined : { op: 'delete', ...target };
+    const ttlSeconds = options.ttlSeconds ?? this.#options.ttlSeconds;
+    return { op: 'put', ...target, value: content, contentType: this.#codec.contentType, ttlSeconds };
+  }
+
+  async #resolveWhole(key: string, read: ReadResult): Promise<T | undefined> {
+    if (read.omitted > 0) throw this.#incomplete(read);
+    return await this.#resolve(key, read);
+  }
+
+  /** The one value that the siblings stand for. */
+  async #resolve(key: string, { siblings, traceId }: ReadResult): Promise<T | undefined> {
+    const at = { bucket: this.name, key, traceId };
+    const values: T[] = [];
+    for (const { value, deleted } of siblings) if (!deleted) values.push(await this.#codec.decode(value, at));
+    if (siblings.length === 1 || values.length === 0) return values[0];
+    const deleted = values.length < siblings.length;
+    const { merge } = this.#options;
+    if (merge === undefined) throw new ConflictError(at, values, deleted);
+    const merged = await merge(values, { key, deleted });
+    // A forgotten `return` must not make a key look missing, and then be overwritten.
+    if (merged === undefined && !deleted)
+      throw invalidParameter(
+        `The merge function of bucket ${JSON.stringify(this.name)} returned undefined, but no delete was among the writes.`,
+      );
+    return merged;
+  }
+
+  #incomplete({ siblings, omitted, traceId }: ReadResult): CircletError {
+    return new CircletError(
+      `A key in bucket ${JSON.stringify(this.name)} has ${siblings.length + omitted} concurrent values, and a response holds only ${siblings.length}. ` +
+        'Combine them with update() and a merge function, or replace them with set().',
+      { code: 'incomplete_siblings', traceId },
+    );
+  }
+
+  #encode(key: string, value: T): Uint8Array {
+    return this.#codec.encode(value, { bucket: this.name, key });
+  }
+
+  async #encodeVerified(key: string, value: T): Promise<Uint8Array> {
+    const bytes = this.#encode(key, value);
+    await this.#codec.verify(bytes, { bucket: this.name, key });
+    return bytes;
+  }
+}
+
+function distinct(keys: Iterable<string>): string[] {
+  // A string is iterable too, and would name one key for each of its characters.
+  if (typeof keys === 'string' || typeof keys?.[Symbol.iterator] !== 'function')
+    throw invalidParameter('The keys must be an array or another iterable of strings.');
+  return [...new Set(keys)];
+}

@@ -1,0 +1,68 @@
+import { type Bucket, BucketHandle, type BucketOptions } from './bucket.ts';
+import { invalidParameter } from './errors.ts';
+import { fetchTransport } from './fetch-transport.ts';
+import { Http } from './http.ts';
+import { KeyQueue } from './key-queue.ts';
+import { nodeTransport } from './node-transport.ts';
+import { type RawClient, rawClient } from './raw.ts';
+import { type RetryOptions, RetryPolicy } from './retry.ts';
+import { Session } from './session.ts';
+import type { Fetch, Transport } from './transport.ts';
+import type { QuorumOptions } from './types.ts';
+
+export interface ConnectOptions extends QuorumOptions {
+  /** One coordinator, or several of the same cluster. Calls rotate over them and fail over. */
+  readonly url: string | URL | readonly (string | URL)[];
+  /** A bearer token, or a function that returns the current one. The function runs before every attempt. */
+  readonly token?: string | (() => string | undefined | Promise<string | undefined>) | undefined;
+  /** The coordinator's deadline for one attempt, 5,000 by default. */
+  readonly timeoutMs?: number | undefined;
+  /** With `false`, a call still fails over to another URL where that is safe, but never waits to try again. */
+  readonly retry?: RetryOptions | false | undefined;
+  /** Returns the current W3C trace context, for calls that are given none. */
+  readonly traceparent?: (() => string | undefined) | undefined;
+  /** Sends requests with this function. The default is `node:http` on Node and the global `fetch` elsewhere. */
+  readonly fetch?: Fetch | undefined;
+  /** Replaces the HTTP layer altogether. */
+  readonly transport?: Transport | undefined;
+}
+
+export interface Circlet {
+  /** A handle for the values of a bucket. Buckets need not be created, and this sends no request. */
+  bucket(name: string, options: BucketOptions<string> & { readonly format: 'text' }): Bucket<string>;
+  bucket(name: string, options: BucketOptions<Uint8Array> & { readonly format: 'bytes' }): Bucket<Uint8Array>;
+  bucket<T = unknown>(name: string, options?: BucketOptions<T>): Bucket<T>;
+  /** The lower level: bytes, contexts, siblings, metadata, conditions and the cluster's state. */
+  readonly raw: RawClient;
+}
+
+/** Creates a client. It opens connections when it needs them, and does not have to be closed. */
+export function connect(options: ConnectOptions): Circlet {
+  const urls = [options?.url].flat().map(baseUrl);
+  if (urls.length === 0) throw invalidParameter(URL_EXPECTED);
+  const { token, traceparent, fetch } = options;
+  if (traceparent !== undefined && typeof traceparent !== 'function')
+    throw invalidParameter('traceparent must be a function here. Pass a string to a single call instead.');
+  const transport = options.transport ?? (fetch ? undefined : nodeTransport()) ?? fetchTransport(fetch);
+  const retry = new RetryPolicy(options.retry);
+  const { r, w, pr, pw, sloppy, timeoutMs } = options;
+  const http = new Http({ urls, transport, retry, token, traceparent });
+  const raw = rawClient(http, { r, w, pr, pw, sloppy, timeoutMs });
+  const parts = { raw, retry, session: new Session(raw), queue: new KeyQueue() };
+  return {
+    raw,
+    bucket: <T>(name: string, bucketOptions?: BucketOptions<T>) =>
+      new BucketHandle(parts, name, bucketOptions ?? {}),
+  };
+}
+
+const URL_EXPECTED = 'url must be an http or https URL such as http://127.0.0.1:8080, or a list of them.';
+
+/** The messages do not quote the URL, which may contain a password. */
+function baseUrl(given: string | URL): string {
+  const url = URL.canParse(String(given)) ? new URL(given) : undefined;
+  if (url?.protocol !== 'http:' && url?.protocol !== 'https:') throw invalidParameter(URL_EXPECTED);
+  if (url.username || url.password || url.search || url.hash)
+    throw invalidParameter('url must have no credentials, query or fragment. Pass credentials as token.');
+  return url.origin + url.pathname.replace(/\/+$/, '');
+}

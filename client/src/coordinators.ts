@@ -1,0 +1,44 @@
+/**
+ * Chooses the order in which to try the coordinators. Calls rotate over them. One that could not be reached moves to the end
+ * of the order for a time that doubles with each failure; it is still tried when all others fail.
+ */
+export class Coordinators {
+  readonly #all: readonly Coordinator[];
+  #next = 0;
+
+  constructor(urls: readonly string[]) {
+    this.#all = urls.map((url) => new Coordinator(url));
+  }
+
+  order(nowMs: number): Coordinator[] {
+    const start = this.#next;
+    this.#next = (start + 1) % this.#all.length;
+    const rotated = [...this.#all.slice(start), ...this.#all.slice(0, start)];
+    return rotated.toSorted((a, b) => Math.max(a.avoidUntilMs, nowMs) - Math.max(b.avoidUntilMs, nowMs));
+  }
+}
+
+/** A pod that restarts is back within seconds. One that is gone costs one attempt every half minute. */
+const AVOID_MS_FIRST = 500;
+const AVOID_MS_MAX = 30_000;
+
+export class Coordinator {
+  readonly url: string;
+  avoidUntilMs = 0;
+  #failures = 0;
+
+  constructor(url: string) {
+    this.url = url;
+  }
+
+  responded(): void {
+    this.#failures = 0;
+    this.avoidUntilMs = 0;
+  }
+
+  failed(nowMs: number): void {
+    // All requests in flight fail when a coordinator dies. They count as one failure.
+    if (this.avoidUntilMs > nowMs) return;
+    this.avoidUntilMs = nowMs + Math.min(AVOID_MS_MAX, AVOID_MS_FIRST * 2 ** this.#failures++);
+  }
+}

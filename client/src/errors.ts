@@ -1,0 +1,195 @@
+import type { Explanation } from './types.ts';
+
+/**
+ * Errors end up in logs, so keys and values are in no message and no enumerable property. The errors that carry them do so
+ * behind getters, which `console.log` and `JSON.stringify` pass over.
+ */
+
+/** `none`: the write was not applied and never will be. `unknown`: it may have been applied, or may appear later. */
+export type Outcome = 'none' | 'unknown';
+
+/** The client's own codes, a problem code of the HTTP API, or `http_502` and the like for a response from a proxy. */
+export type ErrorCode =
+  | 'aborted'
+  | 'batch_failed'
+  | 'conflict'
+  | 'incomplete_listing'
+  | 'incomplete_siblings'
+  | 'invalid_key'
+  | 'invalid_parameter'
+  | 'invalid_value'
+  | 'no_response'
+  | 'token_failed'
+  | 'unexpected_response'
+  | 'unreachable'
+  | (string & {});
+
+/** The details of a coordinator's error response. */
+export interface Problem {
+  readonly detail?: string | undefined;
+  readonly reason?: string | undefined;
+  /** How many replicas were needed, how many answered, and whether any node or only owners counted. */
+  readonly need?: number | undefined;
+  readonly got?: number | undefined;
+  readonly from?: string | undefined;
+  /** The current ETag, when a condition failed. */
+  readonly etag?: string | undefined;
+}
+
+export interface ErrorDetails {
+  readonly code: ErrorCode;
+  readonly outcome?: Outcome | undefined;
+  readonly status?: number | undefined;
+  readonly traceId?: string | undefined;
+  readonly retryable?: boolean | undefined;
+  readonly retryAfterMs?: number | undefined;
+  readonly problem?: Problem | undefined;
+  readonly explanation?: Explanation | undefined;
+  readonly cause?: unknown;
+}
+
+export class CircletError extends Error {
+  override name = 'CircletError';
+  readonly code: ErrorCode;
+  /** What became of a write, over all its attempts. Undefined for a read. */
+  readonly outcome: Outcome | undefined;
+  /** The HTTP status, if there was a response. */
+  readonly status: number | undefined;
+  readonly traceId: string | undefined;
+  /** The cause may pass. Check `outcome` before you repeat a write. */
+  readonly retryable: boolean;
+  readonly retryAfterMs: number | undefined;
+  readonly problem: Problem | undefined;
+  readonly explanation: Explanation | undefined;
+
+  constructor(message: string, details: ErrorDetails) {
+    super(message, details.cause === undefined ? undefined : { cause: details.cause });
+    this.code = details.code;
+    this.outcome = details.outcome;
+    this.status = details.status;
+    this.traceId = details.traceId;
+    this.retryable = details.retryable ?? false;
+    this.retryAfterMs = details.retryAfterMs;
+    this.problem = details.problem;
+    this.explanation = details.explanation;
+  }
+}
+
+/** A key has concurrent versions, and its bucket handle has no `merge`. */
+export class ConflictError<T = unknown> extends CircletError {
+  override name = 'ConflictError';
+  /** Whether one of the concurrent writes was a delete. */
+  readonly deleted: boolean;
+  readonly #key: string;
+  readonly #values: readonly T[];
+
+  constructor(at: Place, values: readonly T[], deleted: boolean) {
+    const count = values.length === 1 ? 'a value' : `${values.length} concurrent values`;
+    super(
+      `A key in bucket ${JSON.stringify(at.bucket)} has ${count}${deleted ? ' and a concurrent delete' : ''} (see error.values). ` +
+        'Pass a merge function to bucket(), replace the values with set(), or give the bucket the property reconcile=lww.',
+      { code: 'conflict', traceId: at.traceId },
+    );
+    this.deleted = deleted;
+    this.#key = at.key;
+    this.#values = values;
+  }
+
+  get key(): string {
+    return this.#key;
+  }
+
+  get values(): readonly T[] {
+    return this.#values;
+  }
+}
+
+export interface SchemaIssue {
+  readonly message: string;
+  readonly path?: readonly (PropertyKey | { readonly key: PropertyKey })[] | undefined;
+}
+
+/** A value cannot be encoded or decoded, or does not match the schema. */
+export class ValueError extends CircletError {
+  override name = 'ValueError';
+  readonly #key: string;
+  readonly #issues: readonly SchemaIssue[];
+
+  constructor(message: string, at: Place, issues: readonly SchemaIssue[] = []) {
+    super(message, { code: 'invalid_value', traceId: at.traceId });
+    this.#key = at.key;
+    this.#issues = issues;
+  }
+
+  get key(): string {
+    return this.#key;
+  }
+
+  /** What the schema reported. */
+  get issues(): readonly SchemaIssue[] {
+    return this.#issues;
+  }
+}
+
+/** A call for many keys failed for some of them. It succeeded for all others. */
+export class BatchError<T = unknown> extends CircletError {
+  override name = 'BatchError';
+  readonly #errors: ReadonlyMap<string, CircletError>;
+  readonly #values: ReadonlyMap<string, T>;
+
+  constructor(
+    bucket: string,
+    total: number,
+    errors: ReadonlyMap<string, CircletError>,
+    values: ReadonlyMap<string, T>,
+  ) {
+    const all = [...errors.values()];
+    const [first] = all;
+    const nothingApplied = errors.size === total && all.every(({ outcome }) => outcome === 'none');
+    super(
+      `${errors.size} of ${total} keys in bucket ${JSON.stringify(bucket)} failed (see error.errors). The first error: ${first?.message}`,
+      {
+        code: 'batch_failed',
+        outcome: first?.outcome && (nothingApplied ? 'none' : 'unknown'),
+        traceId: first?.traceId,
+        retryable: all.every(({ retryable }) => retryable),
+      },
+    );
+    this.#errors = errors;
+    this.#values = values;
+  }
+
+  /** The error of each key that failed, with its own `outcome`. */
+  get errors(): ReadonlyMap<string, CircletError> {
+    return this.#errors;
+  }
+
+  /** The values that `getMany` could read. */
+  get values(): ReadonlyMap<string, T> {
+    return this.#values;
+  }
+}
+
+/** The key that an error is about, and the request that read it. */
+export interface Place {
+  readonly bucket: string;
+  readonly key: string;
+  readonly traceId?: string | undefined;
+}
+
+/** Sets the outcome of a CircletError. The code that raises one does not know what earlier attempts and steps did. */
+export function withOutcome<E>(error: E, outcome: Outcome | undefined): E {
+  return error instanceof CircletError ? Object.assign(error, { outcome }) : error;
+}
+
+export function abortError(signal: AbortSignal): CircletError {
+  const timedOut = signal.reason instanceof Error && signal.reason.name === 'TimeoutError';
+  return new CircletError(timedOut ? "The call's signal timed out." : 'The call was aborted.', {
+    code: 'aborted',
+    cause: signal.reason,
+  });
+}
+
+export function invalidParameter(message: string): CircletError {
+  return new CircletError(message, { code: 'invalid_parameter' });
+}

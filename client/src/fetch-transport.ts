@@ -1,0 +1,89 @@
+import {
+  concat,
+  type Fetch,
+  RESPONSE_BYTES_MAX,
+  reasonOf,
+  TOO_LARGE,
+  type Transport,
+  TransportError,
+  type TransportRequest,
+  type TransportResponse,
+} from './transport.ts';
+
+export function fetchTransport(fetcher: Fetch = (url, init) => fetch(url, init)): Transport {
+  // A redirect would repeat a write at another address.
+  const fixed: RequestInit = { redirect: 'manual', ...noStore() };
+  return { send: (request) => send(fetcher, fixed, request) };
+}
+
+/** No cache may answer for the cluster. Workers with a compatibility date before 2024-11-11 throw on this option. */
+function noStore(): RequestInit {
+  const init = { method: 'GET', cache: 'no-store' } as const;
+  try {
+    return new Request('http://localhost/', init).cache === 'no-store' ? init : {};
+  } catch {
+    return {};
+  }
+}
+
+async function send(
+  fetcher: Fetch,
+  fixed: RequestInit,
+  { method, base, path, headers, body, timeoutMs, signal }: TransportRequest,
+): Promise<TransportResponse> {
+  const controller = new AbortController();
+  let failure: string | undefined;
+  const fail = (reason: string): void => {
+    failure = reason;
+    controller.abort();
+  };
+  const onAbort = (): void => fail('aborted');
+  const onTimeout = (): void => fail(`no response within ${timeoutMs} ms`);
+  let timer = setTimeout(onTimeout, timeoutMs);
+  signal?.addEventListener('abort', onAbort);
+  try {
+    const response = await fetcher(base + path, {
+      ...fixed,
+      method,
+      headers,
+      body: (body as Uint8Array<ArrayBuffer> | undefined) ?? null,
+      signal: controller.signal,
+    });
+    const chunks: Uint8Array[] = [];
+    const reader: ReadableStreamDefaultReader<Uint8Array> | undefined = response.body?.getReader();
+    let bytes = 0;
+    for (let next = await reader?.read(); next?.done === false; next = await reader?.read()) {
+      chunks.push(next.value);
+      bytes += next.value.length;
+      if (bytes > RESPONSE_BYTES_MAX) fail(TOO_LARGE);
+      clearTimeout(timer);
+      timer = setTimeout(onTimeout, timeoutMs);
+    }
+    return { status: response.status, headers: Object.fromEntries(response.headers), body: concat(chunks) };
+  } catch (error) {
+    throw failure === undefined ? transportError(error) : new TransportError(failure, true);
+  } finally {
+    clearTimeout(timer);
+    signal?.removeEventListener('abort', onAbort);
+  }
+}
+
+const NOT_CONNECTED = new Set(['ECONNREFUSED', 'ENOTFOUND', 'EAI_AGAIN', 'UND_ERR_CONNECT_TIMEOUT']);
+
+/** Browsers and Workers do not say how far a request got, so there every failure counts as sent. */
+function transportError(error: unknown): TransportError {
+  const cause = error instanceof Error ? error.cause : undefined;
+  const code = codeOf(cause) ?? codeOf(error);
+  if (code !== undefined) return new TransportError(reasonOf(code) ?? code, !NOT_CONNECTED.has(code));
+  const inner = cause instanceof Error ? cause : error;
+  // Deno quotes the URL, which contains the key.
+  const message = (inner instanceof Error ? inner.message : String(inner)).replace(/https?:\/\/\S+/g, '…');
+  const hint = 'document' in globalThis ? " (is this page's origin in --cors-origins?)" : '';
+  return new TransportError(message + hint, !message.includes('client error (Connect)'));
+}
+
+function codeOf(error: unknown): string | undefined {
+  const code = typeof error === 'object' && error !== null && 'code' in error ? error.code : undefined;
+  if (code === 'ConnectionRefused') return 'ECONNREFUSED'; // Bun
+  return typeof code === 'string' ? code : undefined;
+}

@@ -1,0 +1,23 @@
+export type { Bucket, BucketOptions, KeysOptions, Merge, WriteOptions } from './bucket.ts';
+export type { StandardSchema } from './codec.ts';
+export { type Circlet, connect, type ConnectOptions } from './connect.ts';
+export {
+  BatchError,
+  CircletError,
+  ConflictError,
+  type ErrorCode,
+  type Outcome,
+  type Problem,
+  type SchemaIssue,
+  ValueError,
+} from './errors.ts';
+export type { RawClient } from './raw.ts';
+export type { RetryOptions } from './retry.ts';
+export {
+  type Fetch,
+  type Transport,
+  TransportError,
+  type TransportRequest,
+  type TransportResponse,
+} from './transport.ts';
+export type * from './types.ts';

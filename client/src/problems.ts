@@ -1,0 +1,88 @@
+import { fromUtf8, parseJson } from './bytes.ts';
+import { CircletError, type Outcome } from './errors.ts';
+import { isObject, mismatch, type Shape } from './shape.ts';
+import type { TransportResponse } from './transport.ts';
+import type { Explanation } from './types.ts';
+
+/** 502 comes from a proxy while the coordinator behind it restarts. */
+const RETRYABLE_STATUS = new Set([408, 429, 502, 503, 504]);
+
+/** The error for a response with a status of 400 or more. */
+export function responseError(response: TransportResponse, isWrite: boolean): CircletError {
+  return problemError(parseJson(fromUtf8(response.body)), response.status, response.headers, isWrite);
+}
+
+/** The same for one result of a batch. The body may be anything, because a proxy may have sent it. */
+export function problemError(
+  body: unknown,
+  status: number,
+  headers: TransportResponse['headers'],
+  isWrite: boolean,
+): CircletError {
+  const fields = isObject(body) ? body : {};
+  const text = (name: string) => (typeof fields[name] === 'string' ? fields[name] : undefined);
+  const count = (name: string) => (typeof fields[name] === 'number' ? fields[name] : undefined);
+  const code = text('code') ?? `http_${status}`;
+  const detail = text('detail');
+  const outcome = isWrite ? outcomeOf(fields['outcome'], status) : undefined;
+  return new CircletError(`${code} (${status})${detail === undefined ? '' : `: ${detail}`}`, {
+    code,
+    status,
+    outcome,
+    traceId: text('traceId') ?? headers['circlet-trace-id'],
+    retryable: RETRYABLE_STATUS.has(status) || outcome === 'unknown',
+    retryAfterMs: retryAfterMs(headers['retry-after']),
+    problem: {
+      detail,
+      reason: text('reason'),
+      need: count('need'),
+      got: count('got'),
+      from: text('from'),
+      etag: text('etag'),
+    },
+    explanation: asExplanation(parseJson(headers['circlet-explain']) ?? fields['explain']),
+  });
+}
+
+/** A 4xx means that the write was not applied. A 5xx without an outcome may come from a proxy, which cannot know. */
+function outcomeOf(stated: unknown, status: number): Outcome {
+  if (stated === 'none' || stated === 'unknown') return stated;
+  return status < 500 ? 'none' : 'unknown';
+}
+
+/** The header holds seconds or a date (RFC 9110, 10.2.3). */
+function retryAfterMs(header: string | undefined): number | undefined {
+  if (header === undefined) return undefined;
+  if (/^\d{1,9}$/.test(header)) return Number(header) * 1000;
+  const atMs = Date.parse(header);
+  return Number.isNaN(atMs) ? undefined : Math.max(0, atMs - Date.now());
+}
+
+const EXPLANATION: Shape = {
+  traceId: 'string',
+  operations: [
+    {
+      does: 'string',
+      epoch: 'number',
+      vnode: 'number',
+      replicas: 'number',
+      need: 'number',
+      nodes: [{ node: 'string', role: 'string', 'skipped?': 'string' }],
+      calls: [
+        {
+          node: 'string',
+          asked: 'string',
+          afterMs: 'number',
+          'tookMs?': 'number',
+          'outcome?': 'string',
+          'digest?': 'string',
+        },
+      ],
+      repairs: ['string'],
+    },
+  ],
+};
+
+export function asExplanation(json: unknown): Explanation | undefined {
+  return mismatch(json, EXPLANATION) === undefined ? (json as Explanation) : undefined;
+}

@@ -1,0 +1,199 @@
+import { runBatch } from './batch.ts';
+import { bodyBytes, toUtf8 } from './bytes.ts';
+import { type CircletError, invalidParameter, withOutcome } from './errors.ts';
+import type { Call, Http } from './http.ts';
+import { bucketPath, keyPath } from './names.ts';
+import { queryOf, quorumQuery, withDefaults } from './query.ts';
+import { jsonOf, keyPage, readResult, writeResult } from './responses.ts';
+import type { Shape } from './shape.ts';
+import type { TransportResponse } from './transport.ts';
+import type {
+  BatchOperation,
+  BucketInfo,
+  BucketProperties,
+  CallOptions,
+  ClusterInfo,
+  KeyLocation,
+  KeyPage,
+  KeyPageOptions,
+  NodeInfo,
+  RawDeleteOptions,
+  RawGetOptions,
+  RawPutOptions,
+  RawRequest,
+  ReadResult,
+  RequestOptions,
+  WriteResult,
+} from './types.ts';
+import { identifyWrite } from './writes.ts';
+
+/** The HTTP API as typed calls, with failover and retries. Values are bytes, and contexts are the caller's business. */
+export interface RawClient {
+  get(bucket: string, key: string, options?: RawGetOptions): Promise<ReadResult>;
+  /** Without `context`, the value is stored beside the existing ones. A string is stored as UTF-8. */
+  put(bucket: string, key: string, value: Uint8Array | string, options?: RawPutOptions): Promise<WriteResult>;
+  /** Without `context`, it deletes what the coordinator reads, and is not retried once it may have been applied. */
+  delete(bucket: string, key: string, options?: RawDeleteOptions): Promise<WriteResult>;
+  /**
+   * Runs any number of operations and returns a result or an error for each, in order. The result of a write has no siblings.
+   * Operations on one key run in order. Nothing is atomic.
+   */
+  batch(operations: readonly BatchOperation[], options?: CallOptions): Promise<(ReadResult | CircletError)[]>;
+  /** One page of a bucket's keys. Check `complete`. */
+  keyPage(bucket: string, options?: KeyPageOptions): Promise<KeyPage>;
+  /** The buckets that have properties. */
+  buckets(options?: RequestOptions): Promise<BucketInfo[]>;
+  getBucket(bucket: string, options?: RequestOptions): Promise<BucketInfo>;
+  /** Replaces all properties of the bucket. */
+  setBucket(bucket: string, properties: BucketProperties, options?: RequestOptions): Promise<BucketInfo>;
+  cluster(options?: RequestOptions): Promise<ClusterInfo>;
+  nodes(options?: RequestOptions): Promise<NodeInfo[]>;
+  locate(bucket: string, key: string, options?: RequestOptions): Promise<KeyLocation>;
+  /** Any other route, with the token, failover and retries. A status of 400 or more is thrown as a CircletError. */
+  request(request: RawRequest): Promise<TransportResponse>;
+}
+
+const BUCKET: Shape = { bucket: 'string', version: 'number', 'changedAt?': 'string', properties: {} };
+const CLUSTER: Shape = { clusterId: 'string', epoch: 'number', partitions: 'number', replicas: 'number' };
+const NODE: Shape = { name: 'string', state: 'string', status: 'string' };
+const LOCATION: Shape = {
+  vnode: 'number',
+  position: 'string',
+  preferenceList: [{ node: 'string', role: 'string', status: 'string' }],
+};
+
+export function rawClient(http: Http, defaults: CallOptions): RawClient {
+  const read = (path: string, options: RequestOptions = {}, extra?: Partial<Call>) =>
+    http.send(
+      { method: 'GET', path, isWrite: false, idempotent: true, ...extra },
+      withDefaults(defaults, options),
+    );
+
+  const readJson = async <T>(path: string, shape: Shape, options?: RequestOptions): Promise<T> =>
+    jsonOf(await read(path, options), shape) as T;
+
+  const write = async (
+    op: 'put' | 'delete',
+    path: string,
+    body: Uint8Array | undefined,
+    given: RawPutOptions,
+  ): Promise<WriteResult> => {
+    const options = withDefaults(defaults, given);
+    const meta = Object.entries(options.meta ?? {}).map(([name, text]) => [`circlet-meta-${name}`, text]);
+    const identity = identifyWrite(op, path, options, http.retry);
+    try {
+      const call: Call = {
+        method: op === 'put' ? 'PUT' : 'DELETE',
+        path: `/v1/kv/${path}${quorumQuery(options, options.explain)}`,
+        headers: {
+          ...Object.fromEntries(meta),
+          'content-type': body && (options.contentType ?? 'application/octet-stream'),
+          'circlet-context': options.context,
+          'circlet-ttl': options.ttlSeconds,
+          'idempotency-key': identity.idempotencyKey,
+          'circlet-sequence': identity.sequence,
+          'if-match': options.ifMatch,
+          'if-none-match': options.ifAbsent ? '*' : undefined,
+        },
+        body,
+        isWrite: true,
+        idempotent: identity.idempotent,
+      };
+      return writeResult(await http.send(call, options));
+    } finally {
+      identity.release();
+    }
+  };
+
+  return {
+    async get(bucket, key, given = {}) {
+      const options = withDefaults(defaults, given);
+      const path = `/v1/kv/${keyPath(bucket, key)}${quorumQuery(options, options.explain)}`;
+      const headers = { accept: 'application/json', 'circlet-context': options.context };
+      return readResult(await read(path, options, { headers, mayBeMissing: true }));
+    },
+
+    async put(bucket, key, value, options = {}) {
+      const [path, body] = beforeWrite(() => [keyPath(bucket, key), bodyBytes(value)] as const);
+      return await write('put', path, body, options);
+    },
+
+    async delete(bucket, key, options = {}) {
+      const path = beforeWrite(() => keyPath(bucket, key));
+      return await write('delete', path, undefined, options);
+    },
+
+    batch: (operations, options = {}) => runBatch(http, operations, withDefaults(defaults, options)),
+
+    async keyPage(bucket, given = {}) {
+      const { prefix, cursor, limit, values, r, timeoutMs } = withDefaults(defaults, given);
+      if (prefix !== undefined && !(typeof prefix === 'string' && prefix.isWellFormed()))
+        throw invalidParameter('The prefix must be a string without lone surrogates.');
+      const query = queryOf({
+        prefix: prefix || undefined,
+        cursor,
+        limit,
+        values: values ? 1 : undefined,
+        r,
+        timeout: timeoutMs,
+      });
+      return keyPage(await read(`/v1/kv/${bucketPath(bucket)}${query}`, given));
+    },
+
+    buckets: async (options) =>
+      (await readJson<{ buckets: BucketInfo[] }>('/v1/buckets', { buckets: [BUCKET] }, options)).buckets,
+
+    getBucket: async (bucket, options) =>
+      await readJson(`/v1/buckets/${bucketPath(bucket)}`, BUCKET, options),
+
+    async setBucket(bucket, properties, options = {}) {
+      const call: Call = {
+        method: 'PUT',
+        path: `/v1/buckets/${beforeWrite(() => bucketPath(bucket))}`,
+        headers: { 'content-type': 'application/json' },
+        body: toUtf8(JSON.stringify(properties)),
+        isWrite: true,
+        idempotent: true,
+      };
+      return jsonOf(await http.send(call, withDefaults(defaults, options)), BUCKET, 'unknown') as BucketInfo;
+    },
+
+    cluster: (options) => readJson('/v1/cluster', CLUSTER, options),
+
+    nodes: async (options) =>
+      (await readJson<{ nodes: NodeInfo[] }>('/v1/cluster/nodes', { nodes: [NODE] }, options)).nodes,
+
+    locate: async (bucket, key, options) =>
+      await readJson(`/v1/cluster/locate/${keyPath(bucket, key)}`, LOCATION, options),
+
+    async request(request) {
+      const { method = 'GET', path } = request;
+      const isWrite = method !== 'GET';
+      const checkedBody = (): Uint8Array | undefined => {
+        // Without the slash, the path could extend the host name and take the token elsewhere.
+        if (!/^\/[\x21-\x7e]*$/.test(path))
+          throw invalidParameter('The path must begin with a slash and be percent-encoded.');
+        return request.body === undefined ? undefined : bodyBytes(request.body);
+      };
+      const call: Call = {
+        method,
+        path,
+        headers: request.headers,
+        body: isWrite ? beforeWrite(checkedBody) : checkedBody(),
+        isWrite,
+        idempotent: request.idempotent ?? !isWrite,
+      };
+      const { status, headers, body } = await http.send(call, withDefaults(defaults, request));
+      return { status, headers, body };
+    },
+  };
+}
+
+/** Runs the checks that precede a write. When they fail, nothing was sent. */
+export function beforeWrite<T>(check: () => T): T {
+  try {
+    return check();
+  } catch (error) {
+    throw withOutcome(error, 'none');
+  }
+}

@@ -1,0 +1,175 @@
+import { fromBase64, fromUtf8, parseJson } from './bytes.ts';
+import { CircletError, type Outcome } from './errors.ts';
+import { asExplanation, responseError } from './problems.ts';
+import { mismatch, type Shape } from './shape.ts';
+import type { TransportResponse } from './transport.ts';
+import type { KeyPage, ReadResult, Sibling, WriteResult } from './types.ts';
+
+/** Turns responses into results. Another program may be listening at the URL, so nothing is taken on trust. */
+
+export interface WireValue {
+  readonly etag?: string | undefined;
+  readonly contentType?: string | undefined;
+  readonly lastModified?: string | undefined;
+  readonly meta?: Readonly<Record<string, string>> | undefined;
+  readonly deleted?: boolean | undefined;
+  readonly ttlSeconds?: number | undefined;
+  readonly valueBase64?: string | undefined;
+}
+
+export interface WireResult extends WireValue {
+  readonly context?: string | undefined;
+  readonly siblings?: readonly WireValue[] | undefined;
+  readonly siblingsOmitted?: number | undefined;
+}
+
+export interface WirePage {
+  readonly keys?: readonly string[] | undefined;
+  readonly objects?: readonly (WireResult & { readonly key: string })[] | undefined;
+  readonly cursor: string | null;
+  readonly complete: boolean;
+  readonly missing: readonly number[];
+}
+
+const VALUE = {
+  'etag?': 'string',
+  'contentType?': 'string',
+  'lastModified?': 'string',
+  'meta?': {},
+  'deleted?': 'boolean',
+  'ttlSeconds?': 'number',
+  'valueBase64?': 'string',
+} as const;
+
+export const RESULT = {
+  ...VALUE,
+  'context?': 'string',
+  'siblings?': [VALUE],
+  'siblingsOmitted?': 'number',
+} as const;
+
+const PAGE: Shape = {
+  'keys?': ['string'],
+  'objects?': [{ ...RESULT, key: 'string' }],
+  'cursor?': 'string',
+  complete: 'boolean',
+  missing: ['number'],
+};
+
+export function unexpected(response: TransportResponse, why: string, outcome?: Outcome): CircletError {
+  return new CircletError(`Unexpected response (${response.status}): ${why}.`, {
+    code: 'unexpected_response',
+    status: response.status,
+    traceId: response.headers['circlet-trace-id'],
+    outcome,
+  });
+}
+
+const NOT_A_COORDINATOR = 'check that the URL is that of a Circlet coordinator';
+
+export function jsonOf(response: TransportResponse, shape: Shape, outcome?: Outcome): unknown {
+  const json = parseJson(fromUtf8(response.body));
+  const why = json === undefined ? `the body is not JSON; ${NOT_A_COORDINATOR}` : mismatch(json, shape);
+  if (why !== undefined) throw unexpected(response, why, outcome);
+  return json;
+}
+
+function headOf({ headers }: TransportResponse): WriteResult {
+  const explanation = asExplanation(parseJson(headers['circlet-explain']));
+  return {
+    context: headers['circlet-context'],
+    etag: headers['etag'],
+    traceId: headers['circlet-trace-id'],
+    ...(explanation && { explanation }),
+  };
+}
+
+/** Many servers respond 200 or 204 to anything. A coordinator adds at least one of these headers. */
+function isFromCoordinator({ context, traceId }: WriteResult): boolean {
+  return context !== undefined || traceId !== undefined;
+}
+
+export function writeResult(response: TransportResponse): WriteResult {
+  const head = headOf(response);
+  if (response.status === 204 && isFromCoordinator(head)) return head;
+  throw unexpected(response, NOT_A_COORDINATOR, 'unknown');
+}
+
+export function readResult(response: TransportResponse): ReadResult {
+  const head = headOf(response);
+  if (response.status === 404) {
+    const problem = parseJson(fromUtf8(response.body));
+    const isMissing = (problem as { code?: unknown } | null | undefined)?.code === 'not_found';
+    if (!isMissing) throw responseError(response, false);
+    return { ...head, siblings: [], omitted: 0 };
+  }
+  if (response.status === 300) {
+    const { siblings } = jsonOf(response, { siblings: [VALUE] }) as { siblings: WireValue[] };
+    const omitted = Number(response.headers['circlet-siblings-omitted'] ?? 0);
+    return { ...head, siblings: siblings.map((each) => siblingOf(response, each)), omitted };
+  }
+  if (response.status !== 200 || !isFromCoordinator(head)) throw unexpected(response, NOT_A_COORDINATOR);
+  return { ...head, siblings: [onlySibling(response)], omitted: 0 };
+}
+
+const META_PREFIX = 'circlet-meta-';
+const CONTENT_TYPE_DEFAULT = 'application/octet-stream';
+
+function onlySibling({ headers, body }: TransportResponse): Sibling {
+  const meta = Object.entries(headers)
+    .filter(([name]) => name.startsWith(META_PREFIX))
+    .map(([name, text]) => [name.slice(META_PREFIX.length), text] as const);
+  const modifiedMs = Date.parse(headers['last-modified'] ?? '');
+  const ttl = headers['circlet-ttl'];
+  return {
+    value: body,
+    deleted: false,
+    contentType: headers['content-type'] ?? CONTENT_TYPE_DEFAULT,
+    meta: Object.fromEntries(meta),
+    etag: headers['etag'],
+    lastModified: Number.isNaN(modifiedMs) ? undefined : new Date(modifiedMs).toISOString(),
+    ttlSeconds: ttl === undefined ? undefined : Number(ttl),
+  };
+}
+
+function siblingOf(response: TransportResponse, wire: WireValue): Sibling {
+  const {
+    deleted = false,
+    contentType = CONTENT_TYPE_DEFAULT,
+    meta = {},
+    etag,
+    lastModified,
+    ttlSeconds,
+  } = wire;
+  const base64 = deleted ? '' : wire.valueBase64;
+  const value = typeof base64 === 'string' ? fromBase64(base64) : undefined;
+  if (value === undefined) throw unexpected(response, 'valueBase64 is not base64');
+  return { value, deleted, contentType, meta, etag, lastModified, ttlSeconds };
+}
+
+/** One result of a batch or one object of a page. */
+export function embeddedResult(response: TransportResponse, wire: WireResult, hasValue: boolean): ReadResult {
+  return {
+    context: wire.context,
+    etag: wire.etag,
+    traceId: response.headers['circlet-trace-id'],
+    siblings: hasValue ? (wire.siblings ?? [wire]).map((each) => siblingOf(response, each)) : [],
+    omitted: wire.siblingsOmitted ?? 0,
+  };
+}
+
+export function keyPage(response: TransportResponse): KeyPage {
+  const page = jsonOf(response, PAGE) as WirePage;
+  const objects = (page.objects ?? []).map((wire) => ({
+    key: wire.key,
+    ...embeddedResult(response, wire, true),
+  }));
+  return {
+    keys: page.keys ?? objects.map(({ key }) => key),
+    objects,
+    cursor: page.cursor ?? undefined,
+    complete: page.complete,
+    missing: page.missing,
+    traceId: response.headers['circlet-trace-id'],
+  };
+}

@@ -1,0 +1,109 @@
+import { CircletError } from './errors.ts';
+import { keyPath } from './names.ts';
+import type { RawClient } from './raw.ts';
+import { RecentMap } from './recent.ts';
+import type { BatchDelete, BatchPut, CallOptions, ReadResult } from './types.ts';
+
+const KEYS_MAX = 1_000;
+
+/** Replicas converge long before this. An old context only adds ways for a read to fail. */
+const REMEMBER_MS = 5 * 60_000;
+
+export type Write = BatchPut | BatchDelete;
+
+/**
+ * Read-your-writes for one client. It remembers the contexts of its latest writes and sends them with its reads, so a replica
+ * that missed a write cannot hide it, whatever the quorums are.
+ */
+export class Session {
+  readonly #raw: RawClient;
+  readonly #written = new RecentMap<{ readonly context: string; readonly atMs: number }>(KEYS_MAX);
+
+  constructor(raw: RawClient) {
+    this.#raw = raw;
+  }
+
+  async read(bucket: string, key: string, options: CallOptions): Promise<ReadResult> {
+    const context = this.#contextOf(bucket, key);
+    try {
+      return await this.#raw.get(bucket, key, { ...options, context });
+    } catch (error) {
+      if (context === undefined || !this.#recover(bucket, key, error)) throw error;
+      return await this.#raw.get(bucket, key, options);
+    }
+  }
+
+  async readMany(
+    bucket: string,
+    keys: readonly string[],
+    options: CallOptions,
+  ): Promise<(ReadResult | CircletError)[]> {
+    const gets = keys.map((key) => ({
+      op: 'get' as const,
+      bucket,
+      key,
+      context: this.#contextOf(bucket, key),
+    }));
+    const results = await this.#raw.batch(gets, options);
+    for (const [at, { key, context }] of gets.entries()) {
+      const result = results[at] as ReadResult | CircletError;
+      // A single get has room for more siblings than a batch has.
+      const again =
+        result instanceof CircletError
+          ? context !== undefined && this.#recover(bucket, key, result)
+          : result.omitted > 0;
+      if (again) results[at] = await this.read(bucket, key, options).catch(asCircletError);
+    }
+    return results;
+  }
+
+  async write(write: Write, options: CallOptions): Promise<void> {
+    const { bucket, key, context } = write;
+    const result =
+      write.op === 'put'
+        ? await this.#raw.put(bucket, key, write.value, {
+            ...options,
+            context,
+            contentType: write.contentType,
+            ttlSeconds: write.ttlSeconds,
+          })
+        : await this.#raw.delete(bucket, key, { ...options, context });
+    this.#remember(write, result.context);
+  }
+
+  /** Returns the error of each write that failed, by key. */
+  async writeMany(writes: readonly Write[], options: CallOptions): Promise<Map<string, CircletError>> {
+    const errors = new Map<string, CircletError>();
+    for (const [at, result] of (await this.#raw.batch(writes, options)).entries()) {
+      const write = writes[at] as Write;
+      if (result instanceof CircletError) errors.set(write.key, result);
+      else this.#remember(write, result.context);
+    }
+    return errors;
+  }
+
+  #remember({ bucket, key }: Write, context: string | undefined): void {
+    if (context !== undefined) this.#written.set(keyPath(bucket, key), { context, atMs: Date.now() });
+  }
+
+  #contextOf(bucket: string, key: string): string | undefined {
+    const written = this.#written.get(keyPath(bucket, key));
+    return written !== undefined && Date.now() - written.atMs < REMEMBER_MS ? written.context : undefined;
+  }
+
+  /**
+   * Drops a context that made a read fail, and says whether to read again at once. An invalid context means that the cluster
+   * or its signing key was replaced. Stale replicas are reported once; after that the key is readable again.
+   */
+  #recover(bucket: string, key: string, error: unknown): boolean {
+    const code = error instanceof CircletError ? error.code : undefined;
+    if (code === 'invalid_context' || code === 'stale_replicas') this.#written.delete(keyPath(bucket, key));
+    return code === 'invalid_context';
+  }
+}
+
+/** For `catch`, where a CircletError belongs to one key and any other error ends the whole call. */
+export function asCircletError(error: unknown): CircletError {
+  if (error instanceof CircletError) return error;
+  throw error;
+}

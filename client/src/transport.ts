@@ -1,0 +1,69 @@
+/** One HTTP exchange. Failover, retries and authentication happen above it. */
+export interface Transport {
+  /** Resolves with a response of any status. Rejects with a TransportError when there is no whole response. */
+  send(request: TransportRequest): Promise<TransportResponse>;
+}
+
+export interface TransportRequest {
+  readonly method: 'GET' | 'PUT' | 'POST' | 'DELETE';
+  /** The coordinator's URL, without a trailing slash. */
+  readonly base: string;
+  /** The path and query, percent-encoded. */
+  readonly path: string;
+  readonly headers: Readonly<Record<string, string>>;
+  readonly body: Uint8Array | undefined;
+  /** How long to wait for the response to begin, or to continue. */
+  readonly timeoutMs: number;
+  readonly signal: AbortSignal | undefined;
+}
+
+export interface TransportResponse {
+  readonly status: number;
+  /** Names are in lower case. */
+  readonly headers: Readonly<Record<string, string>>;
+  readonly body: Uint8Array;
+}
+
+export type Fetch = (url: string, init: RequestInit) => Promise<Response>;
+
+export class TransportError extends Error {
+  override name = 'TransportError';
+  /** False only if the request certainly did not reach the server. */
+  readonly sent: boolean;
+
+  constructor(message: string, sent: boolean) {
+    super(message);
+    this.sent = sent;
+  }
+}
+
+const REASONS: Readonly<Record<string, string>> = {
+  ECONNREFUSED: 'connection refused',
+  ECONNRESET: 'the connection was reset',
+  ENOTFOUND: 'no such host',
+  EAI_AGAIN: 'the host name could not be looked up',
+  EHOSTUNREACH: 'no route to host',
+  ENETUNREACH: 'no route to network',
+  ETIMEDOUT: 'the connection timed out',
+  EPIPE: 'the connection was closed',
+  UND_ERR_CONNECT_TIMEOUT: 'the connection timed out',
+  UND_ERR_SOCKET: 'the connection was closed',
+};
+
+export function reasonOf(code: string): string | undefined {
+  return REASONS[code];
+}
+
+export function concat(chunks: readonly Uint8Array[]): Uint8Array {
+  const whole = new Uint8Array(chunks.reduce((sum, chunk) => sum + chunk.length, 0));
+  let at = 0;
+  for (const chunk of chunks) {
+    whole.set(chunk, at);
+    at += chunk.length;
+  }
+  return whole;
+}
+
+/** Far above the largest response of a coordinator. It keeps another server at that address from exhausting memory. */
+export const RESPONSE_BYTES_MAX = 256 * 1024 * 1024;
+export const TOO_LARGE = `the response is larger than ${RESPONSE_BYTES_MAX} bytes`;

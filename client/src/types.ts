@@ -1,0 +1,237 @@
+/** The options and results of the client's calls. `types.test.ts` ties them to the schemas that the server uses. */
+
+/** A number of replicas, or `quorum` for more than half of them. */
+export type Replicas = number | 'one' | 'quorum' | 'all';
+
+export interface QuorumOptions {
+  /** Replicas that must answer a read. */
+  readonly r?: Replicas | undefined;
+  /** Replicas that must store a write. */
+  readonly w?: Replicas | undefined;
+  /** How many of the `r` must be owners of the key. */
+  readonly pr?: Replicas | undefined;
+  /** How many of the `w` must be owners of the key. */
+  readonly pw?: Replicas | undefined;
+  /** Whether another node may stand in for an owner that is down. */
+  readonly sloppy?: boolean | undefined;
+}
+
+export interface RequestOptions {
+  /** The coordinator's deadline for one attempt, 5,000 by default. The client waits two seconds longer. */
+  readonly timeoutMs?: number | undefined;
+  /** Ends the call, including its retries. */
+  readonly signal?: AbortSignal | undefined;
+  /** The W3C trace context that the cluster continues. */
+  readonly traceparent?: string | undefined;
+}
+
+export interface CallOptions extends QuorumOptions, RequestOptions {}
+
+export interface RawGetOptions extends CallOptions {
+  /** Asks for a result at least as new as this context. */
+  readonly context?: string | undefined;
+  /** Adds `explanation` to the result or the error. It needs the right `admin` of the bucket. */
+  readonly explain?: boolean | undefined;
+}
+
+export interface RawDeleteOptions extends CallOptions {
+  /** The write replaces exactly what this context covers. */
+  readonly context?: string | undefined;
+  /** Makes all attempts one write. While retries are on, the client numbers a write that has none. */
+  readonly idempotencyKey?: string | undefined;
+  /** Numbers the writes of the writer that `idempotencyKey` then names. */
+  readonly sequence?: number | undefined;
+  /** An ETag or `*`. This is a check of what the coordinator reads, not compare-and-set. */
+  readonly ifMatch?: string | undefined;
+  /** Adds `explanation` to the result or the error. It needs the right `admin` of the bucket. */
+  readonly explain?: boolean | undefined;
+}
+
+export interface RawPutOptions extends RawDeleteOptions {
+  readonly contentType?: string | undefined;
+  readonly meta?: Readonly<Record<string, string>> | undefined;
+  /** 0 keeps the value for ever, even if its bucket has a TTL. */
+  readonly ttlSeconds?: number | undefined;
+  /** Writes only if the coordinator reads no live value. Two concurrent writers can both pass. */
+  readonly ifAbsent?: boolean | undefined;
+}
+
+/** One version of a key. */
+export interface Sibling {
+  /** Empty for a delete. */
+  readonly value: Uint8Array;
+  /** True for a delete that was concurrent with a write. */
+  readonly deleted: boolean;
+  readonly contentType: string;
+  readonly meta: Readonly<Record<string, string>>;
+  readonly etag: string | undefined;
+  /** ISO 8601. It is accurate to the second when a get finds one value. */
+  readonly lastModified: string | undefined;
+  /** The time left, if the value expires. */
+  readonly ttlSeconds: number | undefined;
+}
+
+export interface WriteResult {
+  /** Send it with the next write of the key. */
+  readonly context: string | undefined;
+  readonly etag: string | undefined;
+  readonly traceId: string | undefined;
+  readonly explanation?: Explanation;
+}
+
+export interface ReadResult extends WriteResult {
+  /** None when the key is missing, one as a rule, several after concurrent writes. */
+  readonly siblings: readonly Sibling[];
+  /** The number of siblings that did not fit the response. The context does not cover them. */
+  readonly omitted: number;
+}
+
+export interface BatchGet {
+  readonly op: 'get';
+  readonly bucket: string;
+  readonly key: string;
+  readonly context?: string | undefined;
+}
+
+export interface BatchDelete extends Omit<BatchGet, 'op'> {
+  readonly op: 'delete';
+  readonly idempotencyKey?: string | undefined;
+  readonly sequence?: number | undefined;
+}
+
+export interface BatchPut extends Omit<BatchDelete, 'op'> {
+  readonly op: 'put';
+  /** A string is stored as UTF-8. */
+  readonly value: Uint8Array | string;
+  readonly contentType?: string | undefined;
+  readonly ttlSeconds?: number | undefined;
+}
+
+export type BatchOperation = BatchGet | BatchPut | BatchDelete;
+
+export interface KeyPageOptions extends RequestOptions {
+  readonly prefix?: string | undefined;
+  /** From the previous page. */
+  readonly cursor?: string | undefined;
+  readonly limit?: number | undefined;
+  /** Fills `objects`. */
+  readonly values?: boolean | undefined;
+  readonly r?: Replicas | undefined;
+}
+
+export interface KeyPage {
+  readonly keys: readonly string[];
+  /** Empty unless `values` was set. */
+  readonly objects: readonly (ReadResult & { readonly key: string })[];
+  /** Undefined on the last page. A page can be empty and still have a cursor. */
+  readonly cursor: string | undefined;
+  /** False when keys may be missing because too few replicas of the vnodes in `missing` answered. */
+  readonly complete: boolean;
+  readonly missing: readonly number[];
+  readonly traceId: string | undefined;
+}
+
+export interface RawRequest extends RequestOptions {
+  /** GET by default. */
+  readonly method?: 'GET' | 'PUT' | 'POST' | 'DELETE' | undefined;
+  /** The path and query, percent-encoded and beginning with a slash. */
+  readonly path: string;
+  readonly headers?: Readonly<Record<string, string | undefined>> | undefined;
+  readonly body?: Uint8Array | string | undefined;
+  /** Whether the request may be repeated after it may have been applied. By default only a GET may. */
+  readonly idempotent?: boolean | undefined;
+}
+
+export interface BucketProperties extends QuorumOptions {
+  /** `siblings`, `lww` or the name of a reconciler. */
+  readonly reconcile?: string | undefined;
+  readonly ttlSeconds?: number | undefined;
+  readonly valueBytes?: number | undefined;
+}
+
+export interface BucketInfo {
+  readonly bucket: string;
+  readonly version: number;
+  readonly changedAt: string | null;
+  readonly properties: BucketProperties;
+}
+
+export interface ClusterInfo {
+  readonly clusterId: string;
+  readonly epoch: number;
+  readonly partitions: number;
+  readonly replicas: number;
+  readonly limits: { readonly valueBytes: number; readonly keyBytes: number; readonly bucketBytes: number };
+  readonly nodes: {
+    readonly up: number;
+    readonly down: number;
+    readonly joining: number;
+    readonly leaving: number;
+  };
+  readonly reaping: { readonly lastAt: string | null; readonly waitsFor: string };
+  /** Present while every write with the default quorum fails. */
+  readonly outage?: { readonly reason: string; readonly detail: string } | undefined;
+  readonly version: string;
+}
+
+/** A figure that the coordinator does not have is null. */
+export interface NodeInfo {
+  readonly name: string;
+  readonly id: string;
+  readonly zone: string;
+  readonly state: string;
+  readonly status: string;
+  readonly ready: boolean | null;
+  readonly diskFull?: true | undefined;
+  readonly weight: number;
+  readonly vnodes: number;
+  readonly keys: number | null;
+  readonly bytes: number | null;
+  readonly hints: {
+    readonly held: number | null;
+    readonly owed: number | null;
+    readonly oldestAgeMs: number | null;
+  };
+  readonly reaping: { readonly rows: number | null; readonly waitsFor: string | null };
+  readonly version: string | null;
+}
+
+export interface KeyLocation {
+  readonly vnode: number;
+  readonly position: string;
+  readonly preferenceList: readonly {
+    readonly node: string;
+    readonly role: string;
+    readonly status: string;
+  }[];
+}
+
+/** The replicas that a request called, and what they answered. */
+export interface Explanation {
+  readonly traceId: string;
+  readonly operations: readonly {
+    readonly does: string;
+    readonly epoch: number;
+    readonly vnode: number;
+    readonly replicas: number;
+    readonly need: number;
+    readonly needOwners: number;
+    readonly sloppy: boolean;
+    readonly nodes: readonly {
+      readonly node: string;
+      readonly role: string;
+      readonly skipped?: string | undefined;
+    }[];
+    readonly calls: readonly {
+      readonly node: string;
+      readonly asked: string;
+      readonly hint?: boolean | undefined;
+      readonly afterMs: number;
+      readonly tookMs?: number | undefined;
+      readonly outcome?: string | undefined;
+      readonly digest?: string | undefined;
+    }[];
+    readonly callsOmitted?: number | undefined;
+    readonly repairs: readonly string[];
+  }[];
+}
