@@ -45,6 +45,13 @@ test('a value comes back as it was put, with its type and metadata', async () =>
   });
 });
 
+test('a string is stored as its UTF-8, by put and by putBatch', async () => {
+  const json = JSON.stringify({ city: 'Zürich' });
+  await client.put('b', 'k', json);
+  await client.putBatch([{ bucket: 'b', key: 'l', value: json }]);
+  expect([fake.values('b', 'k'), fake.values('b', 'l')]).toEqual([[bytes(json)], [bytes(json)]]);
+});
+
 test.each(['a/b', 'ü ?#%&+', '%2e%2e', '..%2f', '東京', ' ', '+', ';='])(
   'the key %j arrives byte by byte',
   async (key) => {

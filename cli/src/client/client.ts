@@ -87,7 +87,7 @@ export interface DeleteOptions {
 export interface BatchPut {
   readonly bucket: string;
   readonly key: string;
-  readonly value: Uint8Array;
+  readonly value: Uint8Array | string;
   readonly contentType?: string;
   readonly context?: string;
   readonly idempotencyKey?: string;
@@ -172,7 +172,12 @@ export class CircletClient {
     throw this.#failure(answer, false);
   }
 
-  async put(bucket: string, key: string, value: Uint8Array, options: PutOptions = {}): Promise<WriteResult> {
+  async put(
+    bucket: string,
+    key: string,
+    value: Uint8Array | string,
+    options: PutOptions = {},
+  ): Promise<WriteResult> {
     const meta = Object.entries(options.meta ?? {}).map(([name, text]) => [`circlet-meta-${name}`, text]);
     const answer = await this.#call({
       method: 'PUT',
@@ -187,7 +192,7 @@ export class CircletClient {
         ...given('circlet-ttl', options.ttlSeconds?.toString()),
         ...(options.ifAbsent === true ? { 'if-none-match': '*' } : {}),
       },
-      body: value,
+      body: bytesOf(value),
       isWrite: true,
       // A condition is checked each time, and a second try might be refused because of the first.
       repeatable:
@@ -222,7 +227,7 @@ export class CircletClient {
   async explain(
     bucket: string,
     key: string,
-    value: Uint8Array | undefined,
+    value: Uint8Array | string | undefined,
     { context }: { readonly context?: string | undefined },
   ): Promise<Explained> {
     const isWrite = value !== undefined;
@@ -231,7 +236,7 @@ export class CircletClient {
       path: `/v1/kv/${encodePath(bucket, key)}`,
       query: 'explain=1',
       headers: { accept: 'application/json', ...given('circlet-context', context) },
-      ...(isWrite ? { body: value } : {}),
+      ...(isWrite ? { body: bytesOf(value) } : {}),
       isWrite,
       repeatable: !isWrite,
       parameters: true,
@@ -413,8 +418,15 @@ function onlySibling(answer: HttpAnswer) {
   };
 }
 
+/** A string is sent as UTF-8. Bytes are not copied. */
+function bytesOf(value: Uint8Array | string): Buffer {
+  return typeof value === 'string'
+    ? Buffer.from(value)
+    : Buffer.from(value.buffer, value.byteOffset, value.byteLength);
+}
+
 function operationOf(put: BatchPut): Record<string, string | number | undefined> {
-  const value = Buffer.from(put.value.buffer, put.value.byteOffset, put.value.byteLength);
+  const value = bytesOf(put.value);
   return {
     op: 'put',
     bucket: put.bucket,
