@@ -14,6 +14,8 @@ export function formatBytes(bytes: number): string {
 
 /** Thousands apart, in the same way everywhere: output must not depend on the locale. */
 export function formatCount(count: number): string {
+  // The first toLocaleString takes 17 ms to load its data.
+  if (Number.isSafeInteger(count)) return String(count).replace(/\B(?=(\d{3})+$)/g, ',');
   return count.toLocaleString('en-US', { maximumFractionDigits: 0 });
 }
 

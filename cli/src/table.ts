@@ -32,9 +32,12 @@ export function formatTable<Row>(columns: readonly Column<Row>[], rows: readonly
   return lines.map((cells) => `${cells.join(GAP).trimEnd()}\n`).join('');
 }
 
-const graphemes = new Intl.Segmenter('en');
+let graphemes: Intl.Segmenter | undefined;
 
 /** What a reader takes for one character; that some are two cells wide would need a table of Unicode. */
 function widthOf(text: string): number {
+  // Creating a segmenter takes 13 ms, a tenth of a short command.
+  if (/^[\x20-\x7e]*$/.test(text)) return text.length;
+  graphemes ??= new Intl.Segmenter('en');
   return Array.from(graphemes.segment(text)).length;
 }
