@@ -25,7 +25,15 @@ export function catchSignals(): void {
   process.on('SIGTERM', () => stop(EXIT.terminated));
 }
 
+/** A terminal sends Ctrl-C to every process of the group, and npx and the launcher forward it too. */
+const SAME_SIGNAL_WITHIN_MS = 250;
+
+let first: { readonly exit: ExitCode; readonly atMs: number } | undefined;
+
 function stop(exit: ExitCode): void {
+  const atMs = performance.now();
+  if (first?.exit === exit && atMs - first.atMs < SAME_SIGNAL_WITHIN_MS) return;
+  first ??= { exit, atMs };
   const take = handler;
   handler = undefined;
   if (take === undefined) process.exit(exit);

@@ -372,8 +372,9 @@ test('a second Ctrl-C does not wait', async () => {
   await expect.poll(() => fake.puts().length, { timeout: 20_000 }).toBe(2);
   hanging.child.kill('SIGINT');
   await expect.poll(() => hanging.said(), { timeout: 20_000 }).toContain('Stopping');
-  hanging.child.kill('SIGINT');
-  expect((await hanging.done).code).toBe(130);
+  // One that follows within 250 ms counts as the same Ctrl-C.
+  await expect.poll(() => hanging.child.kill('SIGINT'), { timeout: 5_000 }).toBe(false);
+  expect(await hanging.done).toMatchObject({ code: 130, stdout: Buffer.alloc(0) });
 });
 
 test('Ctrl-C while nothing comes through the pipe stops at once', async () => {
