@@ -2,63 +2,60 @@ import { readFileSync } from 'node:fs';
 import { afterEach, beforeEach, expect, test } from 'vitest';
 import { type Ran, jsonOf, runCli, startCli, temporaryFolder } from '../cli.case.ts';
 import { CircletClient } from '../client/client.ts';
-import { FakeServer, problemBody } from '../fake-server.case.ts';
+import { bucket, cluster, problem, proxy, useCluster } from '../cluster.case.ts';
 
-let fake: FakeServer;
+useCluster();
+
 let client: CircletClient;
 
-beforeEach(async () => {
-  fake = await FakeServer.start();
-  client = new CircletClient({ urls: [fake.url] });
+beforeEach(() => {
+  client = new CircletClient({ urls: [cluster.url] });
 });
 
-afterEach(async () => {
-  client.close();
-  await fake.stop();
-});
+afterEach(() => client.close());
 
 async function get(...args: string[]): Promise<Ran> {
-  return await runCli(['get', '--url', fake.url, ...args]);
+  return await runCli(['get', '--url', proxy.url, ...args]);
 }
 
 async function twoSiblings(): Promise<void> {
-  await client.put('b', 'k', Buffer.from('one'), { contentType: 'text/plain' });
-  await client.put('b', 'k', Buffer.from([0, 1, 2]));
+  await client.put(bucket, 'k', Buffer.from('one'), { contentType: 'text/plain' });
+  await client.put(bucket, 'k', Buffer.from([0, 1, 2]));
 }
 
 const everyByte = Buffer.from(Array.from({ length: 4 * 256 }, (_, i) => i % 256));
 
 test('the value goes to stdout untouched, and nothing else goes anywhere', async () => {
-  await client.put('b', 'k', everyByte);
-  expect(await get('b', 'k')).toEqual({ code: 0, stdout: everyByte, stderr: '' });
+  await client.put(bucket, 'k', everyByte);
+  expect(await get(bucket, 'k')).toEqual({ code: 0, stdout: everyByte, stderr: '' });
 });
 
 test('an empty value is a value', async () => {
-  await client.put('b', 'k', Buffer.alloc(0));
-  expect(await get('b', 'k')).toEqual({ code: 0, stdout: Buffer.alloc(0), stderr: '' });
+  await client.put(bucket, 'k', Buffer.alloc(0));
+  expect(await get(bucket, 'k')).toEqual({ code: 0, stdout: Buffer.alloc(0), stderr: '' });
 });
 
 test('a large value through a pipe arrives whole', async () => {
   const value = Buffer.alloc(500_000, everyByte);
-  await client.put('b', 'k', value);
-  expect((await get('b', 'k')).stdout.equals(value)).toBe(true);
+  await client.put(bucket, 'k', value);
+  expect((await get(bucket, 'k')).stdout.equals(value)).toBe(true);
 });
 
 test('a key that is not there: exit code 3, one line on stderr, nothing on stdout', async () => {
-  expect(await get('b', 'k')).toEqual({
+  expect(await get(bucket, 'k')).toEqual({
     code: 3,
     stdout: Buffer.alloc(0),
-    stderr: 'circlet: b/k not found.\n',
+    stderr: `circlet: ${bucket}/k not found.\n`,
   });
 });
 
 test('a deleted key is not found either, and JSON has the context to write it again', async () => {
-  await client.put('b', 'k', Buffer.from('v'));
-  await client.delete('b', 'k');
-  const ran = await get('b', 'k', '-o', 'json');
-  expect([ran.code, ran.stderr]).toEqual([3, 'circlet: b/k not found: it was deleted.\n']);
+  await client.put(bucket, 'k', Buffer.from('v'));
+  await client.delete(bucket, 'k');
+  const ran = await get(bucket, 'k', '-o', 'json');
+  expect([ran.code, ran.stderr]).toEqual([3, `circlet: ${bucket}/k not found: it was deleted.\n`]);
   expect(jsonOf(ran)).toEqual({
-    bucket: 'b',
+    bucket,
     key: 'k',
     status: 'missing',
     context: expect.any(String),
@@ -67,14 +64,14 @@ test('a deleted key is not found either, and JSON has the context to write it ag
 });
 
 test('JSON has one shape for one value', async () => {
-  const { context, etag } = await client.put('b', 'k', Buffer.from('v'), {
+  const { context, etag } = await client.put(bucket, 'k', Buffer.from('v'), {
     contentType: 'text/plain',
     meta: { a: 'b' },
   });
-  const ran = await get('b', 'k', '-o', 'json');
+  const ran = await get(bucket, 'k', '-o', 'json');
   expect(ran.code).toBe(0);
   expect(jsonOf(ran)).toEqual({
-    bucket: 'b',
+    bucket,
     key: 'k',
     status: 'value',
     context,
@@ -92,59 +89,89 @@ test('JSON has one shape for one value', async () => {
   });
 });
 
-test('siblings: exit code 4, a table, and an explanation on stderr', async () => {
+test('siblings: exit code 4, a table with the values, and the ways out on stderr', async () => {
   await twoSiblings();
-  const ran = await get('b', 'k');
+  const ran = await get(bucket, 'k');
   expect(ran.code).toBe(4);
-  const [titles, first, second, ...rest] = ran.stdout.toString().split('\n');
-  expect(titles).toMatch(/^ETAG +SIZE +TYPE +TIME +DELETED$/);
-  expect(first).toMatch(/^"\w+" +3 B +text\/plain +\d{4}-\S+Z +no$/);
-  expect(second).toMatch(/^"\w+" +3 B +application\/octet-stream +\d{4}-\S+Z +no$/);
-  expect(rest).toEqual(['']);
-  expect(ran.stderr).toContain('circlet: b/k has 2 concurrent values, and none was chosen.\n');
+  const [titles, ...rows] = ran.stdout.toString().trimEnd().split('\n');
+  expect(titles).toMatch(/^ETAG +SIZE +TYPE +TIME +DELETED +VALUE$/);
+  expect(rows).toHaveLength(2);
+  expect(rows).toContainEqual(expect.stringMatching(/^"[\w-]+" +3 B +text\/plain +\d{4}-\S+Z +no +one$/));
+  expect(rows).toContainEqual(
+    expect.stringMatching(/^"[\w-]+" +3 B +application\/octet-stream +\d{4}-\S+Z +no +\(binary\)$/),
+  );
+  expect(ran.stderr).toContain(`circlet: ${bucket}/k has 2 concurrent values, and none was chosen.\n`);
+  expect(ran.stderr).toContain(`circlet put ${bucket} k VALUE --replace\n`);
+  expect(ran.stderr).toContain(`circlet put ${bucket} k MERGED --context TOKEN`);
+  expect(ran.stderr).toContain(`circlet buckets set ${bucket} reconcile=lww\n`);
+});
+
+test('the table of siblings cuts long values, escapes control characters and names binary and empty ones', async () => {
+  const previews = new Map<string | Buffer, string>([
+    ['a'.repeat(60), 'a'.repeat(60)],
+    ['😀'.repeat(61), `${'😀'.repeat(60)}...`],
+    ['x\u001b[2J\nZürich', String.raw`x\u{1b}[2J\u{a}Zürich`],
+    [Buffer.from([0x41, 0xff]), '(binary)'],
+    ['', '(empty)'],
+  ]);
+  for (const value of previews.keys()) await client.put(bucket, "it's", value);
+  const ran = await get(bucket, "it's");
+  const [, ...rows] = ran.stdout.toString().trimEnd().split('\n');
+  expect(rows.map((row) => row.split(/ no +/)[1] ?? '').toSorted()).toEqual(
+    [...previews.values()].toSorted(),
+  );
+  expect(ran.stderr).toContain(String.raw`circlet put ${bucket} 'it'\''s' VALUE --replace`);
+});
+
+test('reconcile=lww, as get suggests it, leaves one value', async () => {
+  await twoSiblings();
+  expect((await runCli(['buckets', 'set', bucket, 'reconcile=lww', '--url', proxy.url])).code).toBe(0);
+  expect((await get(bucket, 'k')).code).toBe(0);
 });
 
 test('siblings as JSON hold every value and one context that resolves them', async () => {
   await twoSiblings();
-  const ran = await get('b', 'k', '-o', 'json');
+  const ran = await get(bucket, 'k', '-o', 'json');
   expect(ran.code).toBe(4);
-  const document: { context: string } = JSON.parse(ran.stdout.toString());
+  const document: { context: string; siblings: { valueBase64: string }[] } = JSON.parse(
+    ran.stdout.toString(),
+  );
   expect(document).toMatchObject({
     status: 'siblings',
-    siblings: [{ valueBase64: 'b25l', deleted: false }, { valueBase64: 'AAEC' }],
   });
+  expect(document.siblings.map(({ valueBase64 }) => valueBase64).toSorted()).toEqual(['AAEC', 'b25l']);
   expect(
-    (await runCli(['put', '--url', fake.url, 'b', 'k', 'merged', '--context', document.context])).code,
+    (await runCli(['put', '--url', proxy.url, bucket, 'k', 'merged', '--context', document.context])).code,
   ).toBe(0);
-  expect((await get('b', 'k')).stdout.toString()).toBe('merged');
+  expect((await get(bucket, 'k')).stdout.toString()).toBe('merged');
 });
 
 test('a live value beside a concurrent delete is two siblings', async () => {
-  const { context } = await client.put('b', 'k', Buffer.from('one'));
-  await client.put('b', 'k', Buffer.from('two'));
-  await client.delete('b', 'k', { context });
-  const ran = await get('b', 'k');
+  const { context } = await client.put(bucket, 'k', Buffer.from('one'));
+  await client.put(bucket, 'k', Buffer.from('two'));
+  await client.delete(bucket, 'k', { context });
+  const ran = await get(bucket, 'k');
   expect(ran.code).toBe(4);
-  expect(ran.stdout.toString()).toMatch(/- +- +\S+ +yes\n/);
+  expect(ran.stdout.toString()).toMatch(/- +- +\S+ +yes +-\n/);
 });
 
 test('--output writes the value to a file, and leaves it alone when there are siblings', async () => {
   using folder = temporaryFolder();
   const file = folder.file('value');
-  await client.put('b', 'k', everyByte);
-  expect(await get('b', 'k', '--output', file)).toEqual({ code: 0, stdout: Buffer.alloc(0), stderr: '' });
+  await client.put(bucket, 'k', everyByte);
+  expect(await get(bucket, 'k', '--output', file)).toEqual({ code: 0, stdout: Buffer.alloc(0), stderr: '' });
   expect(readFileSync(file).equals(everyByte)).toBe(true);
 
-  await client.put('b', 'k', Buffer.from('two'));
-  const ran = await get('b', 'k', '--output', file);
+  await client.put(bucket, 'k', Buffer.from('two'));
+  const ran = await get(bucket, 'k', '--output', file);
   expect(ran.code).toBe(4);
   expect(ran.stderr).toContain(`${file} was not written.`);
   expect(readFileSync(file).equals(everyByte)).toBe(true);
 });
 
 test('--output to a place that does not exist says so', async () => {
-  await client.put('b', 'k', everyByte);
-  const ran = await get('b', 'k', '--output', '/no/such/folder/x');
+  await client.put(bucket, 'k', everyByte);
+  const ran = await get(bucket, 'k', '--output', '/no/such/folder/x');
   expect([ran.code, ran.stderr]).toEqual([
     1,
     'circlet: cannot write /no/such/folder/x: no such file or directory.\n',
@@ -152,9 +179,9 @@ test('--output to a place that does not exist says so', async () => {
 });
 
 test('options travel to the coordinator', async () => {
-  const { context = '' } = await client.put('b', 'k', everyByte);
+  const { context = '' } = await client.put(bucket, 'k', everyByte);
   await get(
-    'b',
+    bucket,
     'k',
     '--r',
     'one',
@@ -171,7 +198,7 @@ test('options travel to the coordinator', async () => {
     '--context',
     context,
   );
-  const last = fake.seen.at(-1);
+  const last = proxy.seen.at(-1);
   expect(Object.fromEntries(last?.query ?? [])).toEqual({
     r: 'one',
     w: '2',
@@ -184,32 +211,25 @@ test('options travel to the coordinator', async () => {
 });
 
 test('a quorum that was missed: what was needed, what was there, and what to do', async () => {
-  fake.trick = () => ({
-    kind: 'answer',
-    status: 503,
-    body: problemBody(503, 'quorum_unavailable', { need: 2, got: 1, from: 'owners' }),
-  });
-  const ran = await get('b', 'k', '--pr', '2');
+  proxy.next(problem('quorum_unavailable', { need: 2, got: 1, from: 'owners', detail: undefined as never }));
+  const ran = await get(bucket, 'k', '--pr', '2');
   expect(ran).toEqual({
     code: 5,
     stdout: Buffer.alloc(0),
-    stderr:
-      'circlet: cannot read b/k: quorum_unavailable (503): needed 2 replicas among the owners, got 1. "circlet status" shows which nodes are down. [trace feed]\n',
+    stderr: `circlet: cannot read ${bucket}/k: quorum_unavailable (503): needed 2 replicas among the owners, got 1. "circlet status" shows which nodes are down. [trace feed]\n`,
   });
 });
 
 test('--retry-for reads again until it works', async () => {
-  await client.put('b', 'k', everyByte);
-  let reads = 0;
-  fake.trick = () =>
-    ++reads < 4 ? { kind: 'answer', status: 503, body: problemBody(503, 'stale_replicas') } : undefined;
-  expect(await get('b', 'k', '--retry-for', '30s')).toMatchObject({ code: 0, stderr: '' });
-  expect(reads).toBe(4);
+  await client.put(bucket, 'k', everyByte);
+  proxy.next(...Array.from({ length: 3 }, () => problem('stale_replicas')));
+  expect(await get(bucket, 'k', '--retry-for', '30s')).toMatchObject({ code: 0, stderr: '' });
+  expect(proxy.seen).toHaveLength(4);
 });
 
 test('a reader that closes the pipe early causes no noise', async () => {
-  await client.put('b', 'k', Buffer.alloc(500_000));
-  const running = startCli(['get', '--url', fake.url, 'b', 'k']);
+  await client.put(bucket, 'k', Buffer.alloc(500_000));
+  const running = startCli(['get', '--url', proxy.url, bucket, 'k']);
   running.child.stdout?.destroy();
   expect(await running.done).toMatchObject({ code: 0, stderr: '' });
 });

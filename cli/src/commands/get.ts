@@ -1,9 +1,9 @@
 import { writeFile } from 'node:fs/promises';
 import type { Command } from 'commander';
-import type { GetResult, Sibling } from '../client/results.ts';
+import type { GetResult } from '../client/results.ts';
 import { EXIT, type ExitCode } from '../exit-codes.ts';
 import { explaining, fileFailure } from '../failure.ts';
-import { formatBytes } from '../human.ts';
+import { quoted } from '../import/resume.ts';
 import {
   type GlobalOptions,
   type QuorumOptions,
@@ -12,10 +12,10 @@ import {
   clientFrom,
   parseHeaderText,
 } from '../settings.ts';
-import { formatTable } from '../table.ts';
 import { say, sayError, writeData, writeJson } from '../terminal.ts';
 import { checkedName } from './names.ts';
 import { patiently } from './patience.ts';
+import { siblingTable, timeOf } from './sibling-table.ts';
 
 interface Options extends GlobalOptions, QuorumOptions {
   readonly output?: string;
@@ -50,7 +50,7 @@ async function get(bucket: string, key: string, options: Options): Promise<ExitC
     if (options.output !== undefined && result.kind === 'value')
       await save(options.output, result.sibling.value);
     if (options.o === 'json') await writeJson(documentOf(bucket, key, result));
-    return await tell(name, result, options);
+    return await tell(bucket, key, result, options);
   } finally {
     client.close();
   }
@@ -64,7 +64,13 @@ async function save(file: string, value: Buffer): Promise<void> {
   }
 }
 
-async function tell(name: string, result: GetResult, { o, output }: Options): Promise<ExitCode> {
+async function tell(
+  bucket: string,
+  key: string,
+  result: GetResult,
+  { o, output }: Options,
+): Promise<ExitCode> {
+  const name = `${bucket}/${key}`;
   if (result.kind === 'value') {
     if (o !== 'json' && output === undefined) await writeData(result.sibling.value);
     return EXIT.ok;
@@ -77,25 +83,20 @@ async function tell(name: string, result: GetResult, { o, output }: Options): Pr
   sayError(`${name} has ${siblings.length + omitted} concurrent values, and none was chosen.`);
   if (omitted > 0)
     say(`Only ${siblings.length} fit one response. Resolve these, and the next read shows the others.`);
-  say(
-    'Read them with -o json, decide, and write one with "circlet put ... --context TOKEN" (the token is in the JSON).',
-  );
   if (output !== undefined) say(`${output} was not written.`);
-  if (o !== 'json') await writeData(formatTable(SIBLING_COLUMNS, siblings));
+  if (o !== 'json') await writeData(siblingTable(siblings));
+  sayWaysOut(quoted(bucket), quoted(key));
   return EXIT.siblings;
 }
 
-const SIBLING_COLUMNS = [
-  { title: 'ETAG', value: (sibling: Sibling) => sibling.etag ?? '-' },
-  {
-    title: 'SIZE',
-    value: (sibling: Sibling) => (sibling.deleted ? '-' : formatBytes(sibling.value.length)),
-    align: 'right',
-  },
-  { title: 'TYPE', value: (sibling: Sibling) => (sibling.deleted ? '-' : sibling.contentType) },
-  { title: 'TIME', value: (sibling: Sibling) => timeOf(sibling) ?? '-' },
-  { title: 'DELETED', value: (sibling: Sibling) => (sibling.deleted ? 'yes' : 'no') },
-] as const;
+function sayWaysOut(bucket: string, key: string): void {
+  say('A put without a context adds a value and replaces none. To get back to one value:');
+  say(`  replace them all:     circlet put ${bucket} ${key} VALUE --replace`);
+  say(
+    `  merge them yourself:  circlet put ${bucket} ${key} MERGED --context TOKEN  (-o json has the values and the token)`,
+  );
+  say(`  let the last write win, for every key of the bucket:  circlet buckets set ${bucket} reconcile=lww`);
+}
 
 /** One shape for one value, for none and for several: a script always looks at `siblings`. */
 function documentOf(bucket: string, key: string, result: GetResult): unknown {
@@ -117,11 +118,4 @@ function documentOf(bucket: string, key: string, result: GetResult): unknown {
       valueBase64: sibling.value.toString('base64'),
     })),
   };
-}
-
-/** ISO 8601, whether the coordinator wrote that or the date of a header. */
-function timeOf({ lastModified }: Sibling): string | undefined {
-  if (lastModified === undefined) return undefined;
-  const ms = Date.parse(lastModified);
-  return Number.isNaN(ms) ? lastModified : new Date(ms).toISOString();
 }

@@ -1,0 +1,146 @@
+import { once } from 'node:events';
+import http from 'node:http';
+import type { AddressInfo, Server } from 'node:net';
+import { buffer } from 'node:stream/consumers';
+
+/** A request as the proxy received it. */
+export interface Seen {
+  readonly method: string;
+  readonly path: string;
+  readonly query: URLSearchParams;
+  readonly headers: http.IncomingHttpHeaders;
+  readonly body: Buffer;
+}
+
+export interface Reply {
+  readonly status: number;
+  readonly headers: http.OutgoingHttpHeaders;
+  readonly body: Buffer;
+}
+
+/** Decides what the client gets. `forward` asks the cluster. `'drop'` closes the connection without a response. */
+export type Fault = (forward: () => Promise<Reply>) => Promise<Reply | 'drop'>;
+
+/** Forwards requests to a real listener, records them, and lets a test drop, delay or replace a response. */
+export class FaultProxy {
+  readonly seen: Seen[] = [];
+  /** Asked for each request. Without a fault the request is forwarded. */
+  fault: (request: Seen) => Fault | undefined = () => undefined;
+  /** How many requests the cluster has answered. */
+  forwarded = 0;
+  url = '';
+  readonly #target: URL;
+  readonly #agent = new http.Agent({ keepAlive: true });
+  readonly #pending = new Set<Promise<unknown>>();
+  readonly #server = http.createServer((request, response) => void this.#serve(request, response));
+
+  private constructor(target: string) {
+    this.#target = new URL(target);
+  }
+
+  static async start(target: string): Promise<FaultProxy> {
+    const proxy = new FaultProxy(target);
+    proxy.url = await listen(proxy.#server);
+    return proxy;
+  }
+
+  /** Gives the next requests one fault each, in order. Later requests are forwarded. */
+  next(...faults: readonly (Fault | undefined)[]): void {
+    const queue = [...faults];
+    this.fault = () => queue.shift();
+  }
+
+  puts(): Seen[] {
+    return this.seen.filter(({ method }) => method === 'PUT');
+  }
+
+  /** Each request as `METHOD path` and its JSON body. */
+  calls(): [string, unknown][] {
+    return this.seen.map(({ method, path, body }) => [
+      `${method} ${path}`,
+      body.length === 0 ? undefined : JSON.parse(body.toString()),
+    ]);
+  }
+
+  async [Symbol.asyncDispose](): Promise<void> {
+    this.#server.closeAllConnections();
+    await this.#server[Symbol.asyncDispose]();
+    await Promise.all(this.#pending);
+    this.#agent.destroy();
+  }
+
+  async #serve(request: http.IncomingMessage, response: http.ServerResponse): Promise<void> {
+    const { method = '', url = '', headers } = request;
+    const [path = '', query = ''] = url.split('?');
+    const chunks: Buffer[] = [];
+    request.on('data', (chunk: Buffer) => chunks.push(chunk));
+    // A request that its sender abandons never ends, and is not forwarded.
+    await new Promise((resolve) => request.on('end', resolve));
+    const seen = { method, path, query: new URLSearchParams(query), headers, body: Buffer.concat(chunks) };
+    this.seen.push(seen);
+    const forward = async (): Promise<Reply> => {
+      const pending = this.#forward(url, seen);
+      this.#pending.add(pending);
+      return await pending.finally(() => this.#pending.delete(pending));
+    };
+    const reply = await (this.fault(seen)?.(forward) ?? forward());
+    if (reply === 'drop') request.socket.destroy();
+    else response.writeHead(reply.status, reply.headers).end(reply.body);
+  }
+
+  async #forward(path: string, { method, headers, body }: Seen): Promise<Reply> {
+    const { hostname, port } = this.#target;
+    const incoming = await new Promise<http.IncomingMessage>((resolve, reject) => {
+      const options = { hostname, port, path, method, headers, agent: this.#agent };
+      http.request(options, resolve).on('error', reject).end(body);
+    });
+    const { 'content-length': _length, 'transfer-encoding': _encoding, ...kept } = incoming.headers;
+    const reply = { status: incoming.statusCode ?? 0, headers: kept, body: await buffer(incoming) };
+    this.forwarded++;
+    return reply;
+  }
+}
+
+/** The request never reaches the cluster. */
+export const drop: Fault = async () => 'drop';
+
+/** The request gets no response, and its connection stays open. */
+export const silence: Fault = async () => await new Promise(() => undefined);
+
+/** Responds in place of the cluster: with JSON, or with a string as an HTML page. */
+export function respond(status: number, body: unknown, headers: http.OutgoingHttpHeaders = {}): Fault {
+  const isPage = typeof body === 'string';
+  return async () => ({
+    status,
+    headers: { 'content-type': isPage ? 'text/html' : 'application/json', ...headers },
+    body: Buffer.from(isPage ? body : JSON.stringify(body)),
+  });
+}
+
+/** Lets the cluster carry the request out, and only then applies the fault. */
+export function afterForwarding(fault: Fault): Fault {
+  return async (forward) => {
+    await forward();
+    return await fault(forward);
+  };
+}
+
+/** Changes the JSON that the cluster responded with. */
+export function edit<T>(change: (document: T) => T): Fault {
+  return async (forward) => {
+    const reply = await forward();
+    return { ...reply, body: Buffer.from(JSON.stringify(change(JSON.parse(reply.body.toString())))) };
+  };
+}
+
+/** Listens on a free port of the loopback interface, and returns the URL. */
+export async function listen(server: Server): Promise<string> {
+  await once(server.listen(0, '127.0.0.1'), 'listening');
+  return `http://127.0.0.1:${(server.address() as AddressInfo).port}`;
+}
+
+/** A URL at which nothing listens. */
+export async function deadUrl(): Promise<string> {
+  await using server = http.createServer();
+  return await listen(server);
+}
