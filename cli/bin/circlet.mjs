@@ -1,16 +1,62 @@
 #!/usr/bin/env node
-import module from 'node:module';
+// The launcher: finds a Node that can run Circlet, then starts a server or a client command. Node 20 must be able to run this file.
+import { readFileSync } from 'node:fs';
+import { fileURLToPath } from 'node:url';
+import { findNode } from '../../shared/bin/find-node.mjs';
+import { endWithParent, relaunch } from '../../shared/bin/relaunch.mjs';
+import { IS_NODE, requireNode } from '../../shared/bin/require-node.mjs';
 
-// Stays parseable by old versions of Node: they cannot even read ../src, and would answer with a syntax error.
-const major = Number(process.versions.node.split('.')[0]);
+const SERVERS = new Map([
+  ['dev', new URL('../../cluster/bin/start.mjs', import.meta.url)],
+  ['storage', new URL('../../storage/bin/storage.mjs', import.meta.url)],
+  ['coordinator', new URL('../../coordinator/bin/coordinator.mjs', import.meta.url)],
+]);
 
-if (major < 24) {
-  process.stderr.write(
-    `circlet: needs Node.js 24 or newer, and this is ${process.versions.node}. Install one from https://nodejs.org or choose it with your version manager.\n`,
-  );
-  process.exitCode = 1;
+const given = process.argv.slice(2);
+const args = given[0] === 'help' && SERVERS.has(given[1]) ? [given[1], '--help'] : given;
+const [command] = args;
+const server = SERVERS.get(command);
+
+const node = await chooseNode();
+const flags = server === undefined ? [] : flagsOf(server);
+const isReady = node === process.execPath && flags.every((flag) => process.execArgv.includes(flag));
+if (node !== undefined && !isReady) {
+  const inherited = node === process.execPath ? process.execArgv : [];
+  relaunch(node, [...flags, ...inherited, fileURLToPath(import.meta.url), ...args]);
 } else {
-  // Keeps what Node makes of the TypeScript: a command starts in 90 ms instead of 220.
-  module.enableCompileCache();
-  await import('../src/main.ts');
+  endWithParent();
+  requireNode();
+  await start();
+}
+
+/** Undefined when Deno or Bun runs the command itself. The storage engine needs Node. */
+async function chooseNode() {
+  if (!IS_NODE && command !== 'dev' && command !== 'storage') return undefined;
+  try {
+    return await findNode(say);
+  } catch (error) {
+    say(error.message);
+    return process.exit(1);
+  }
+}
+
+function say(line) {
+  process.stderr.write(`circlet: ${line}\n`);
+}
+
+/** The V8 flags in an entry point's first line. They can only be given when Node starts. */
+function flagsOf(entry) {
+  const [shebang] = readFileSync(entry, 'utf8').split('\n', 1);
+  return shebang.split(' ').filter((word) => word.startsWith('--'));
+}
+
+async function start() {
+  if (server === undefined) {
+    await import('../src/main.ts');
+    return;
+  }
+  process.argv = [process.execPath, fileURLToPath(server), ...args.slice(1)];
+  // `dev` has --traces instead.
+  if (command !== 'dev') await import('../../otel/register.mjs');
+  await import(server.href);
 }

@@ -164,13 +164,3 @@ test.each([
   running.child.kill(signal);
   expect((await running.done).code).toBe(code);
 });
-
-test('an old Node gets one clear line', async () => {
-  // The version is all that the entry looks at; that old ones can parse it at all, its few lines must see to.
-  const pretend = "Object.defineProperty(process,'versions',{value:{...process.versions,node:'20.11.0'}})";
-  const ran = await runCli(['--version'], {
-    nodeArgs: ['--import', `data:text/javascript,${encodeURIComponent(pretend)}`],
-  });
-  expect([ran.code, ran.stdout.length]).toEqual([1, 0]);
-  expect(ran.stderr).toMatch(/^circlet: needs Node\.js 24 or newer, and this is 20\.11\.0\. [^\n]+\n$/);
-});

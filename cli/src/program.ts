@@ -13,6 +13,7 @@ import { addLocate } from './commands/locate.ts';
 import { addLs } from './commands/ls.ts';
 import { addPut } from './commands/put.ts';
 import { addReconcile } from './commands/reconcile.ts';
+import { addServers } from './commands/servers.ts';
 import { addStatus } from './commands/status.ts';
 import { addToken } from './commands/token.ts';
 import { EXIT_CODES_HELP } from './exit-codes.ts';
@@ -22,7 +23,9 @@ import { sayError } from './terminal.ts';
 /** The command line as a whole. It throws CommanderError instead of exiting. */
 export function createProgram(): Command {
   const program = new Command('circlet')
-    .description('Read, write, inspect and fill a Circlet cluster. Data goes to stdout, messages to stderr.')
+    .description(
+      'Run, read, write, inspect and fill a Circlet cluster. Data goes to stdout, messages to stderr.',
+    )
     .version(manifest.version)
     .configureHelp({ showGlobalOptions: true })
     .configureOutput({
@@ -39,6 +42,7 @@ export function createProgram(): Command {
     .exitOverride();
   addGlobalOptions(program);
   for (const add of [
+    addServers,
     addGet,
     addPut,
     addDelete,

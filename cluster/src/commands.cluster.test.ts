@@ -297,7 +297,6 @@ it('an entry point started on a Node that is too old says so in one line', async
     'coordinator/bin/coordinator.mjs',
     'cluster/bin/cluster.mjs',
     'cluster/bin/start.mjs',
-    'cli/bin/circlet.mjs',
   ]) {
     await expect(run(old, [join(ROOT, bin)])).rejects.toMatchObject({
       stderr: expect.stringMatching(/^[^\n]*needs Node(?:\.js)? 24[^\n]*\n$/i),

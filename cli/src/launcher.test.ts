@@ -1,0 +1,112 @@
+import { spawn, spawnSync } from 'node:child_process';
+import { once } from 'node:events';
+import { chmodSync, existsSync, mkdirSync, mkdtempSync, readdirSync, rmSync, writeFileSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { delimiter, join } from 'node:path';
+import { PINNED } from '@circlet/shared/find-node';
+import { afterEach, beforeEach, expect, onTestFinished, test } from 'vitest';
+import root from '../../package.json' with { type: 'json' };
+
+const LAUNCHER = join(import.meta.dirname, '../../bin/circlet.mjs');
+/** This Node, made to look like Node 20, which has no execve. The package's own test uses a real Node 20. */
+const AS_NODE_20 = [
+  '--import',
+  `data:text/javascript,${encodeURIComponent(`
+    Object.defineProperty(process, 'versions', { value: { ...process.versions, node: '20.11.0' } });
+    Object.defineProperty(process, 'execPath', { value: '/old/node' });
+    process.execve = undefined;`)}`,
+];
+
+let scratch: string;
+beforeEach(() => {
+  scratch = mkdtempSync(join(tmpdir(), 'circlet-launcher-'));
+});
+afterEach(() => rmSync(scratch, { recursive: true, force: true }));
+
+function environment(more = {}) {
+  const PATH = `${join(scratch, 'bin')}${delimiter}${process.env['PATH']}`;
+  return { ...process.env, PATH, CIRCLET_NODE: '', XDG_CACHE_HOME: join(scratch, 'cache'), ...more };
+}
+
+function launch(args: string[], env = {}, nodeArgs = AS_NODE_20) {
+  return spawnSync(process.execPath, [...nodeArgs, LAUNCHER, ...args], {
+    env: environment(env),
+    encoding: 'utf8',
+    cwd: scratch,
+  });
+}
+
+function useAsNpm(script: string) {
+  mkdirSync(join(scratch, 'bin'), { recursive: true });
+  writeFileSync(join(scratch, 'bin/npm'), `#!/bin/sh\n${script}\n`);
+  chmodSync(join(scratch, 'bin/npm'), 0o755);
+}
+
+test('the launcher installs the Node version that the repository pins', () => {
+  expect(PINNED).toBe(root.devDependencies.node);
+});
+
+test('CIRCLET_NODE=none on an old Node ends with one line that names the version needed', () => {
+  expect(launch(['--version'], { CIRCLET_NODE: 'none' })).toMatchObject({
+    status: 1,
+    stdout: '',
+    stderr: expect.stringMatching(
+      /^circlet: needs Node\.js 24\.7 or newer, and this is 20\.11\.0\. [^\n]+\n$/,
+    ),
+  });
+});
+
+test('CIRCLET_NODE names the Node to use, and the exit code is that of the command', () => {
+  const env = { CIRCLET_NODE: process.execPath };
+  expect(launch(['--version'], env)).toMatchObject({ status: 0, stdout: `${root.version}\n` });
+  expect(launch(['no-such-command'], env).status).toBe(2);
+  expect(existsSync(join(scratch, 'cache'))).toBe(false);
+});
+
+test('a CIRCLET_NODE that does not run is named in the error', () => {
+  expect(launch(['--version'], { CIRCLET_NODE: '/no/such/node' })).toMatchObject({
+    status: 1,
+    stderr: expect.stringMatching(/^circlet: CIRCLET_NODE names "\/no\/such\/node", [^\n]+\n$/),
+  });
+});
+
+test("a failed install of Node gives npm's reason and leaves nothing in the cache", () => {
+  useAsNpm('echo "npm error code ENOTFOUND" >&2; exit 1');
+  const { status, stderr } = launch(['--version']);
+  expect(status).toBe(1);
+  expect(stderr).toMatch(/failed \(npm error code ENOTFOUND\).*CIRCLET_NODE/);
+  expect(readdirSync(join(scratch, 'cache/circlet'))).toEqual([]);
+});
+
+test.each(['dev', 'storage', 'coordinator'])(
+  '"circlet %s" has its own help, and is listed in the general one',
+  (server) => {
+    const own = launch([server, '--help'], {}, []);
+    expect(own).toMatchObject({ status: 0, stdout: expect.stringContaining('--log-level') });
+    expect(launch(['help', server], {}, []).stdout).toBe(own.stdout);
+    expect(launch(['--help'], {}, []).stdout).toMatch(new RegExp(`^  ${server} `, 'm'));
+  },
+);
+
+test('a server named after an option is a usage error that says where it goes', () => {
+  const { status, stderr } = launch(['--url', 'http://127.0.0.1:1', 'dev'], {}, []);
+  expect([status, stderr]).toEqual([2, expect.stringContaining('"dev" comes first')]);
+});
+
+test.each([
+  ['SIGTERM', 0],
+  ['SIGINT', 0],
+  ['SIGKILL', null],
+] as const)('%s to the launcher on an old Node stops the server that it started', async (signal, code) => {
+  const args = [...AS_NODE_20, LAUNCHER, 'dev', '--port', '0', '--data', join(scratch, 'data')];
+  const launcher = spawn(process.execPath, args, { env: environment({ CIRCLET_NODE: process.execPath }) });
+  onTestFinished(() => void launcher.kill());
+  let printed = '';
+  launcher.stdout.on('data', (chunk) => (printed += chunk));
+  await expect.poll(() => printed, { timeout: 30_000 }).toContain('serving at');
+  const [url] = /http:\S+/.exec(printed)!;
+  launcher.kill(signal);
+  // "close" waits for the server too: it holds the same pipes.
+  expect((await once(launcher, 'close'))[0]).toBe(code);
+  await expect(fetch(url)).rejects.toThrow('fetch failed');
+});

@@ -1,0 +1,35 @@
+// Plain JavaScript that Node 20 runs.
+import { spawn } from 'node:child_process';
+
+const FORWARDED = ['SIGINT', 'SIGTERM', 'SIGHUP', 'SIGQUIT', 'SIGUSR2'];
+/** Tells the child that its IPC channel leads to a launcher. Not CIRCLET_*: pods warn about those that they do not know. */
+const MARK = '_CIRCLET_RELAUNCHED';
+
+/** Continues in another Node process, with the same standard streams, signals and exit status. */
+export function relaunch(node, args) {
+  // The process id stays. An IPC channel would not survive it.
+  if (process.execve !== undefined && process.channel === undefined) process.execve(node, [node, ...args]);
+  const env = { ...process.env, [MARK]: '1' };
+  const child = spawn(node, args, { env, stdio: ['inherit', 'inherit', 'inherit', 'ipc'] });
+  const forward = (signal) => child.kill(signal);
+  for (const signal of FORWARDED) process.on(signal, forward);
+  endWithParent();
+  child.once('error', (error) => {
+    process.stderr.write(`circlet: cannot run ${node}: ${error.message}\n`);
+    process.exit(1);
+  });
+  child.once('exit', (code, signal) => {
+    if (signal === null) process.exit(code);
+    for (const each of FORWARDED) process.off(each, forward);
+    process.exitCode = 1;
+    process.kill(process.pid, signal);
+  });
+}
+
+/** SIGKILL cannot be forwarded, so a relaunched process stops when its launcher is gone. */
+export function endWithParent() {
+  if (process.env[MARK] === undefined || process.channel === undefined) return;
+  delete process.env[MARK];
+  process.once('disconnect', () => process.kill(process.pid, 'SIGTERM'));
+  process.channel.unref();
+}
