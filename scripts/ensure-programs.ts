@@ -23,7 +23,6 @@ export function findProgram(name: Program): string | undefined {
 
 /** For CI: installs what is missing, with apt-get (as root) and with micromamba, where the machine has them. */
 function ensurePrograms(): void {
-  const isMissing = (name: string) => findProgram(name as Program) === undefined;
   const packages = Object.entries(DEBIAN).flatMap(([name, from]) => (isMissing(name) ? [from] : []));
   if (packages.length > 0 && process.getuid?.() === 0 && has('apt-get')) {
     install('apt-get', 'update', '-qq');
@@ -35,6 +34,10 @@ function ensurePrograms(): void {
   if (missing.length > 0)
     process.stdout.write(`Not installed, so their tests are skipped: ${missing.join(', ')}\n`);
   if (missing.includes('nats-server')) throw new Error('nats-server could not be installed');
+}
+
+function isMissing(name: string): boolean {
+  return findProgram(name as Program) === undefined;
 }
 
 function has(command: string): boolean {
