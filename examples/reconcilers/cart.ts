@@ -1,4 +1,4 @@
-import type { Merge, Samples } from '@circlet/reconcile/contract.ts';
+import type { Merge, Samples } from 'circlet/reconcile';
 
 /**
  * The shopping cart of the Dynamo paper, where an "add to cart" is never lost. There, "deleted items can resurface" (section 4.4): a cart

@@ -1,4 +1,4 @@
-import type { Merge, Samples } from '@circlet/reconcile/contract.ts';
+import type { Merge, Samples } from 'circlet/reconcile';
 
 /**
  * Keeps what any sibling has: objects are united key by key, and arrays as sets. Where two have different plain values, the greater

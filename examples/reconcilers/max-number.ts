@@ -1,4 +1,4 @@
-import type { Merge, Samples, Sibling } from '@circlet/reconcile/contract.ts';
+import type { Merge, Samples, Sibling } from 'circlet/reconcile';
 
 /**
  * The largest number wins: a high score, or the last page read on any device. It is no counter: when two clients add one at the same

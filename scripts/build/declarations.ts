@@ -1,35 +1,43 @@
 import { execFileSync } from 'node:child_process';
 import { mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
-import { dirname, join } from 'node:path';
+import { basename, dirname, join } from 'node:path';
 import { ROOT } from './bundle.ts';
 
-const IMPORT = /(from |import\()(['"])([^'"]+)\2/g;
+/** An import or a re-export, outside comments. */
+const IMPORT = /(?<!^\s*\/?\*.*)(from |import\()['"]([^'"]+)['"]/gm;
 
-/** The declaration files that the entries reach, by their path in the repository. They may import no package: none is installed with ours. */
-export function declarationsOf(entries: readonly string[]): ReadonlyMap<string, string> {
+/**
+ * Writes the declarations of each entry (output folder to source) with those that it imports. They may import nothing from outside
+ * the entry's folder, since neither the other workspaces' types nor any library are installed with the package.
+ */
+export function writeDeclarations(entries: Readonly<Record<string, string>>, outDir: string): void {
   const emitted = mkdtempSync(join(tmpdir(), 'circlet-types-'));
   try {
-    emit(entries, emitted);
-    const files = new Map<string, string>();
-    const sources = new Set(entries);
-    for (const source of sources) {
-      const path = source.replace(/\.ts$/, '.d.ts');
-      const text = readFileSync(join(emitted, path), 'utf8').replace(/^.*$/gm, (line) =>
-        /^\s*(\/\*|\*)/.test(line)
-          ? line
-          : line.replace(IMPORT, (_, keyword: string, __, imported: string) => {
-              if (!imported.startsWith('.'))
-                throw new Error(`the public types of ${source} import ${imported}`);
-              sources.add(join(dirname(source), imported));
-              return `${keyword}'${imported.replace(/\.ts$/, '.js')}'`;
-            }),
-      );
-      files.set(path, text);
-    }
-    return files;
+    emit(Object.values(entries), emitted);
+    for (const [folder, entry] of Object.entries(entries))
+      copyReachable(join(emitted, dirname(entry)), basename(entry), join(outDir, folder));
   } finally {
     rmSync(emitted, { recursive: true, force: true });
+  }
+}
+
+function copyReachable(from: string, entry: string, to: string): void {
+  const sources = new Set([entry]);
+  for (const source of sources) {
+    const path = source.replace(/\.ts$/, '.d.ts');
+    const text = readFileSync(join(from, path), 'utf8').replace(
+      IMPORT,
+      (_, before: string, imported: string) => {
+        const next = join(dirname(source), imported);
+        if (!imported.startsWith('.') || next.startsWith('..'))
+          throw new Error(`the public types of ${source} import ${imported}`);
+        sources.add(next);
+        return `${before}'${imported.replace(/\.ts$/, '.js')}'`;
+      },
+    );
+    mkdirSync(dirname(join(to, path)), { recursive: true });
+    writeFileSync(join(to, path), text);
   }
 }
 
@@ -51,11 +59,4 @@ function emit(entries: readonly string[], outDir: string): void {
   execFileSync(process.execPath, [join(ROOT, 'node_modules/typescript/bin/tsc'), '-p', outDir], {
     stdio: ['ignore', 2, 2],
   });
-}
-
-export function writeAll(files: Iterable<readonly [string, string]>, directory: string): void {
-  for (const [path, text] of files) {
-    mkdirSync(dirname(join(directory, path)), { recursive: true });
-    writeFileSync(join(directory, path), text);
-  }
 }

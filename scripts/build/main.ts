@@ -1,9 +1,12 @@
-import { rmSync, writeFileSync } from 'node:fs';
+import { cpSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { bundle, ROOT } from './bundle.ts';
+import { writeDeclarations } from './declarations.ts';
 import { noticesOf } from './notices.ts';
 
-/** `npm run build`: dist/, for the package and the images. Entry points keep the paths that they have in the repository. */
+/** `npm run build`: dist/ for the `circlet` package and the images, and client/dist/ for `@circlet/client`. */
+
+/** These keep the paths that they have in the repository: manifests and scripts name them. */
 const PROGRAMS = [
   'cli/bin/circlet.mjs',
   'cluster/bin/start.mjs',
@@ -12,10 +15,25 @@ const PROGRAMS = [
   'storage/bin/before-stop.mjs',
   'storage/bin/storage.mjs',
 ];
+const MODULES = {
+  client: 'client/src/index.ts',
+  reconcile: 'reconcile/src/contract.ts',
+  testing: 'cluster/src/testing.ts',
+};
 
 const dist = join(ROOT, 'dist');
-rmSync(dist, { recursive: true, force: true });
-const chunks = await bundle(Object.fromEntries(PROGRAMS.map((path) => [path, path])), dist, 'node');
+const clientDist = join(ROOT, 'client/dist');
+for (const directory of [dist, clientDist]) rmSync(directory, { recursive: true, force: true });
+
+const forNode = {
+  ...Object.fromEntries(PROGRAMS.map((path) => [path, path])),
+  'reconcile/contract.js': MODULES.reconcile,
+  'testing/testing.js': MODULES.testing,
+};
+const chunks = await bundle(forNode, dist, 'node');
+await bundle({ 'index.js': MODULES.client }, join(dist, 'client'), 'neutral');
+writeDeclarations(MODULES, dist);
 writeFileSync(join(dist, 'THIRD-PARTY-NOTICES.txt'), noticesOf(chunks.flatMap(({ moduleIds }) => moduleIds)));
 // An image holds dist/ alone, without the package's manifest.
 writeFileSync(join(dist, 'package.json'), '{ "type": "module" }\n');
+cpSync(join(dist, 'client'), clientDist, { recursive: true });
