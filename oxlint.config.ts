@@ -11,7 +11,7 @@ const LADDER = {
   api: ['shared'],
   otel: [],
   reconcile: ['shared'],
-  client: [],
+  client: ['api'],
   cli: ['api', 'client', 'reconcile'],
   storage: ['shared', 'otel'],
   coordinator: ['shared', 'api', 'otel', 'reconcile'],
