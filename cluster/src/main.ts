@@ -57,6 +57,9 @@ async function up(options: UpOptions, parsed: Command): Promise<void> {
   const { founded } = supervisor;
   const isGiven = (flag: string) => parsed.getOptionValueSource(flag) === 'cli';
   for (const warning of founded === undefined ? [] : shapeWarnings(layout, founded, isGiven)) warn(warning);
+  const urls = layout.coordinators.map(({ port }) => `http://127.0.0.1:${port}`).join(' and ');
+  // Scripts wait for "ready" on stdout, so the line for people goes to stderr.
+  process.stderr.write(`Circlet is serving at ${urls}, with logs in ${dataDir}/logs. Ctrl-C stops it.\n`);
   say('ready');
 }
 
