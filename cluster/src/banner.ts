@@ -1,4 +1,4 @@
-/** What a person sees who has just started a cluster: that it serves, and three commands that work when pasted. */
+/** What a development cluster prints when it is ready. Every command in it works when pasted. `dataDir` is undefined with `--memory`. */
 export function banner(
   { url, adminUrl }: { readonly url: string; readonly adminUrl: string },
   dataDir: string | undefined,
@@ -11,14 +11,19 @@ export function banner(
     curl -i -X PUT ${key} -H 'Content-Type: text/plain' -d 'hello, world'
     curl -i ${key}
     curl -s ${url}/v1/cluster/nodes
+
+  A second PUT without the Circlet-Context header of a GET keeps both values as siblings, and a GET
+  then answers 300. To let the last write win instead, set reconcile=lww on the bucket:
+
+    curl -X PUT ${url}/v1/buckets/demo -H 'Content-Type: application/json' -d '{"reconcile":"lww"}'
 ${
   hasTraces
     ? `
-  What became of each request, hop by hop: ${url}/traces
+  Traces of recent requests: ${url}/traces
 `
     : ''
 }
-  Membership changes ("circlet cluster --help") are asked for at ${adminUrl}.
+  The admin API for membership changes ("circlet cluster --help") is at ${adminUrl}.
   This is a development cluster: no credentials, one process, loopback only.
   Ctrl-C stops it; the data ${dataDir === undefined ? 'is lost' : 'stays'}.
 `;

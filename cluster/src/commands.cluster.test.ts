@@ -225,7 +225,7 @@ it('"npm start" answers within 5 s and its curl lines work when pasted', async (
   process.stdout.write(`npm start answered after ${tookMs.toFixed(0)} ms\n`);
   expect(tookMs).toBeLessThan(5_000);
   const lines = npm.output().match(/curl .*/g) ?? [];
-  expect(lines).toHaveLength(3);
+  expect(lines).toHaveLength(4);
   const outputs: string[] = [];
   for (const line of lines) outputs.push((await run('sh', ['-c', line])).stdout);
   expect(outputs[0]).toContain('204 No Content');

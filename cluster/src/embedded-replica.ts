@@ -4,6 +4,8 @@ import { StoragePod, type StoragePodOptions } from '@circlet/storage/pod.ts';
 type Options = Omit<StoragePodOptions, keyof typeof SETTINGS | 'transport'>;
 
 const SETTINGS = {
+  // Hearing a peer proves that other NATS servers route to the pod, and takes up to a second. An in-process bus has no routes.
+  peerWaitMs: 0,
   hintKeysMax: 1_000_000,
   hintBytesMax: 10 * 1024 ** 3,
   joins: { zone: 'default', weight: 1 },
@@ -34,6 +36,10 @@ export class EmbeddedReplica {
   get isUp(): boolean {
     const pod = this.running?.pod;
     return pod?.topology !== undefined && (pod.readiness.ready || !this.isMember);
+  }
+
+  holdsHintsFor(name: string): boolean {
+    return this.running?.pod.holdsHintsFor(name) === true;
   }
 
   /** Does nothing if the pod is running. */

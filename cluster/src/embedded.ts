@@ -44,7 +44,7 @@ export interface EmbeddedCluster {
   readonly replicas: readonly string[];
   /** Resolves when the coordinator has found the pod unreachable. The pod keeps its data. */
   stopReplica(name: string): Promise<void>;
-  /** Resolves when the coordinator sends requests to the pod again. */
+  /** Resolves when the coordinator sends requests to the pod again, and the running pods have handed it their hints. */
   startReplica(name: string): Promise<void>;
   stop(): Promise<void>;
 }
@@ -157,6 +157,7 @@ async function start(
         const { reachable, pulse } = pod.cluster.node(name);
         return replica.isUp && (!replica.isMember || (reachable && pulse?.ready === true));
       });
+      await until(`${name} to receive its hints`, () => !replicas.some((other) => other.holdsHintsFor(name)));
     },
   };
 }

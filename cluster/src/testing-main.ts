@@ -1,6 +1,7 @@
 import { createInterface } from 'node:readline';
 import { coordinatorOptions } from '@circlet/coordinator/options.ts';
 import { must } from '@circlet/shared/assert.ts';
+import { OptionError } from '@circlet/shared/options.ts';
 import { type EmbeddedCluster, startEmbedded } from './embedded.ts';
 import type { Command, Reply } from './testing-messages.ts';
 import { VERSION } from './version.ts';
@@ -16,7 +17,7 @@ async function run(command: Command): Promise<unknown> {
     members: command.replicaCount,
     version: VERSION,
     reconcilers: command.reconcilers,
-    corsOrigins: coordinatorOptions.corsOrigins.parse(command.corsOrigins.join(',')),
+    corsOrigins: command.corsOrigins.flatMap(checkedOrigin),
     notice: (_pod, { event, fields }) => {
       if (event === 'reconciler_refused')
         refused.push(`the reconciler "${fields?.['name']}" was refused: ${fields?.['why']}`);
@@ -29,6 +30,14 @@ async function run(command: Command): Promise<unknown> {
   if (refused.length > 0) throw new Error(refused.join('\n'));
   const { url, adminUrl, replicas } = cluster;
   return { url, adminUrl, replicas };
+}
+
+function checkedOrigin(origin: string): readonly string[] {
+  try {
+    return coordinatorOptions.corsOrigins.parse(origin);
+  } catch (error) {
+    throw error instanceof OptionError ? new Error(`corsOrigins: ${error.message}, not "${origin}"`) : error;
+  }
 }
 
 // The pipe closes when the parent ends, however it ends.

@@ -25,7 +25,7 @@ export interface TestCluster {
   readonly replicas: readonly [string, string, string, ...string[]];
   /** Stops a replica, which keeps its data. Resolves when the cluster has noticed that the replica is down. */
   stopReplica(name: string): Promise<void>;
-  /** Starts a stopped replica. Resolves when it serves requests again. */
+  /** Starts a stopped replica. Resolves when it serves requests again and has received the hints that other replicas held for it. */
   startReplica(name: string): Promise<void>;
   /** Ends the cluster and discards its data. It may be called more than once. */
   stop(): Promise<void>;

@@ -1,21 +1,15 @@
-import { type Given, OptionError, type OptionValues } from '@circlet/shared/options.ts';
+import { OptionError, type OptionValues } from '@circlet/shared/options.ts';
 import type { OpenEngine } from './engines/engine.ts';
 import { memoryEngine } from './engines/memory.ts';
 import { DATA_DIR_HELP, type storageOptions } from './options.ts';
 
 /** The engine that the options name. Throws {@link OptionError} if they do not suit it. Loads `node:sqlite` only if it is needed. */
-export async function chosenEngine(
-  { engine, dataDir, cacheKib, backupDir }: OptionValues<typeof storageOptions>,
-  given: Given<typeof storageOptions>,
-): Promise<OpenEngine> {
-  if (engine === 'memory') {
-    // Refused and not ignored: the operator would rely on backups that are never made.
-    if (backupDir !== '')
-      throw new OptionError(
-        `${given.get('backupDir')} cannot be used with the memory engine, which makes no backups: remove it, or use --engine sqlite`,
-      );
-    return memoryEngine();
-  }
+export async function chosenEngine({
+  engine,
+  dataDir,
+  cacheKib,
+}: OptionValues<typeof storageOptions>): Promise<OpenEngine> {
+  if (engine === 'memory') return memoryEngine();
   if (dataDir === '') throw new OptionError(`--data-dir or CIRCLET_DATA_DIR is needed: ${DATA_DIR_HELP}`);
   const { sqliteEngine } = await import('./engines/sqlite.ts');
   return sqliteEngine({ dataDir, cacheKiB: cacheKib });

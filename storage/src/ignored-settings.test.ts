@@ -24,6 +24,7 @@ it.each([
   ['--backup-keep 3', { CIRCLET_BACKUP_EVERY_HOURS: '1' }, ['CIRCLET_BACKUP_EVERY_HOURS', '--backup-keep']],
   ['--backup-keep 3 --backup-dir b', {}, []],
   ['--anti-entropy-seconds 0 --reap-seconds 60', {}, ['--reap-seconds']],
+  ['--engine memory', { CIRCLET_BACKUP_DIR: 'b' }, ['--data-dir', 'CIRCLET_BACKUP_DIR']],
   ['--nats-ca-file ca', {}, ['--nats-ca-file']],
   ['--nats-ca-file ca --nats-nkey-file seed', {}, []],
 ])('a storage pod started with "%s" and %j warns that it ignores %j', (flags, env, settings) => {

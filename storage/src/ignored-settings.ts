@@ -24,9 +24,12 @@ export function ignoredAtStart(options: Options, given: GivenOptions, env: Envir
     ...unknownVariables(env, known, 'a storage pod has no such setting: see --help'),
     ...ignoredNatsOptions(options, given),
   ];
-  if (options.engine === 'memory')
-    ignored.push(...ignoredOf(given, ['dataDir', 'cacheKib'], 'the memory engine writes nothing to disk'));
-  if (options.backupDir === '')
+  if (options.engine === 'memory') {
+    const unused = ['dataDir', 'cacheKib', 'backupDir', 'backupEveryHours', 'backupKeep'] as const;
+    ignored.push(
+      ...ignoredOf(given, unused, 'the memory engine writes nothing to disk, and makes no backups'),
+    );
+  } else if (options.backupDir === '')
     ignored.push(
       ...ignoredOf(given, ['backupEveryHours', 'backupKeep'], 'without --backup-dir no backup is made'),
     );

@@ -44,8 +44,7 @@ async function main(): Promise<void> {
   };
   process.on('SIGUSR2', () => drain());
   const options = readOptions(storageOptions, process.argv.slice(2), process.env);
-  const given = givenOptions(storageOptions, process.argv.slice(2), process.env);
-  const engine = await chosenEngine(options, given);
+  const engine = await chosenEngine(options);
   const hasDisk = options.engine !== 'memory';
   const credentials = natsCredentials(options);
   const secrets = readSecrets(options.secretsFile);
@@ -62,6 +61,7 @@ async function main(): Promise<void> {
     telemetry.count(noticed);
     logNotice(logger, noticed);
   };
+  const given = givenOptions(storageOptions, process.argv.slice(2), process.env);
   for (const ignored of ignoredAtStart(options, given, process.env)) notice(ignoredNotice(ignored));
   let hasTopology = false;
   const transport = await connectNats({
@@ -91,7 +91,7 @@ async function main(): Promise<void> {
             reapEveryMs: options.reapSeconds * 1000,
           },
     backups:
-      options.backupDir === ''
+      options.backupDir === '' || !hasDisk
         ? undefined
         : {
             directory: options.backupDir,
@@ -137,7 +137,7 @@ async function main(): Promise<void> {
     pod.stop();
     // Others have what it had, and it can only come back with an empty disk.
     if (hasLeft && hasDisk) depart(options.dataDir);
-    if (hasLeft && existsSync(options.backupDir)) writeFileSync(leftFile, '');
+    if (hasLeft && hasDisk && existsSync(options.backupDir)) writeFileSync(leftFile, '');
     await transport.close();
     await sendLastSpans(LAST_SPANS_MS);
     health.close();

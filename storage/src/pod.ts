@@ -33,6 +33,8 @@ export interface StoragePodOptions {
   readonly repair: RepairOptions | undefined;
   /** Where backups go; undefined when none are made. */
   readonly backups?: Pick<PodBackupsOptions, 'directory' | 'keep' | 'everyMs'> | undefined;
+  /** How long the pod waits to hear a peer before it is ready anyway: 2 s by default. */
+  readonly peerWaitMs?: number;
   readonly version: string;
   readonly transport: Transport;
   readonly notice: (notice: Notice) => void;
@@ -70,7 +72,7 @@ export class StoragePod {
       options.fatal(error);
     };
     const build = (boot: string) => {
-      const { founding, hintKeysMax, hintBytesMax, joins, repair, version } = options;
+      const { founding, hintKeysMax, hintBytesMax, joins, repair, peerWaitMs, version } = options;
       const seed = randomInt(2 ** 32);
       return new StorageNode({
         name,
@@ -85,6 +87,7 @@ export class StoragePod {
         joins,
         repair,
         backups,
+        peerWaitMs,
         version,
       });
     };
@@ -96,7 +99,7 @@ export class StoragePod {
       throw error;
     }
     const tracer = processTracer();
-    this.traces = tracer && new ReplicaTraces(tracer, name);
+    this.traces = tracer && new ReplicaTraces(tracer, name, engine.name);
     this.host = new Host<StorageEvent, StorageTimer, never>({
       identity,
       build: (life) => {
@@ -138,6 +141,11 @@ export class StoragePod {
 
   get draining(): string | undefined {
     return this.node.draining;
+  }
+
+  /** Whether this pod holds writes that the named member has missed. */
+  holdsHintsFor(name: string): boolean {
+    return this.node.pulse.hintsHeld.some(({ target, keys }) => target === name && keys > 0);
   }
 
   /** For the metrics port. */

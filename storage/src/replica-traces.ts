@@ -30,6 +30,7 @@ import type { StorageEffect, StorageEvent } from './core/effects.ts';
 export class ReplicaTraces implements Onlooker<StorageEvent, StorageEffect> {
   private readonly tracer: Tracer;
   private readonly node: string;
+  private readonly engine: string;
   /** Traced messages that wait for their turn. */
   private arrived = new Map<Message, Arrival>();
   /** By key, what has last written it under a trace. */
@@ -40,7 +41,8 @@ export class ReplicaTraces implements Onlooker<StorageEvent, StorageEffect> {
   private readonly underWay = new Map<string, Span>();
   private readonly leaving = new Map<Message, Span>();
 
-  constructor(tracer: Tracer, node: string) {
+  constructor(tracer: Tracer, node: string, engine: string) {
+    this.engine = engine;
     this.tracer = tracer;
     this.node = node;
   }
@@ -127,7 +129,7 @@ export class ReplicaTraces implements Onlooker<StorageEvent, StorageEffect> {
 
   private committed({ events, handledMs, committedMs }: TurnSeen<unknown, unknown>, parent: Span): void {
     const attributes: Attributes = {
-      'db.system.name': 'sqlite',
+      'db.system.name': this.engine,
       'db.operation.name': 'COMMIT',
       'circlet.commit.events': events.length,
     };

@@ -53,6 +53,8 @@ export interface NodeOptions extends ReplicasOptions, AntiEntropyOptions, Bootst
   readonly joins: { readonly zone: string; readonly weight: number; readonly isEager?: boolean };
   /** Undefined where there is no place for them. */
   readonly backups?: Backups | undefined;
+  /** How long the pod waits to hear a peer before it is ready anyway; see {@link Readiness}. */
+  readonly peerWaitMs?: number | undefined;
 }
 
 /** What a node says of itself, whoever asks. */
@@ -108,7 +110,7 @@ export class StorageNode implements Machine<StorageEvent, StorageEffect>, Turn {
     this.antiEntropy = new AntiEntropy(options, this.replicas, this.folds, prng.next);
     this.succession = new Succession(options, this.replicas, this.folds);
     this.standing = new Standing(options.name);
-    this.readiness = new Readiness(this, options.name, this.standing);
+    this.readiness = new Readiness(this, options.name, this.standing, options.peerWaitMs);
     this.bootstrap = new Bootstrap(options);
     const { standing, succession, readiness } = this;
     const adopt = (topology: Topology) => {

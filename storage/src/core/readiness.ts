@@ -17,6 +17,7 @@ export class Readiness {
   private readonly turn: Turn;
   private readonly self: string;
   private readonly standing: Standing;
+  private readonly peerWaitMs: number;
   private ring: Ring | undefined;
   private isMember = false;
   /** When our own echo came back. */
@@ -25,7 +26,8 @@ export class Readiness {
   private isOpen = true;
   private wasReady = false;
 
-  constructor(turn: Turn, self: string, standing: Standing) {
+  constructor(turn: Turn, self: string, standing: Standing, peerWaitMs = PEER_ECHO_WAIT_MS) {
+    this.peerWaitMs = peerWaitMs;
     this.turn = turn;
     this.self = self;
     this.standing = standing;
@@ -52,7 +54,7 @@ export class Readiness {
   private get hasEcho(): boolean {
     if (this.echoedAtMs === undefined) return false;
     const isAlone = this.ring?.topology.members.length === 1;
-    return isAlone || this.peerHeard || this.turn.now.monoMs - this.echoedAtMs >= PEER_ECHO_WAIT_MS;
+    return isAlone || this.peerHeard || this.turn.now.monoMs - this.echoedAtMs >= this.peerWaitMs;
   }
 
   adopt(ring: Ring, isMember: boolean): void {

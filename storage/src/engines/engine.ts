@@ -3,6 +3,8 @@ import type { Store } from '../core/store.ts';
 
 /** All that a storage pod needs from a storage engine: the store that its core uses, and what it takes to run that store. */
 export interface Engine {
+  /** As in `--engine`, and in traces. */
+  readonly name: string;
   readonly store: Store;
   /** Whether the open transaction has written anything. */
   readonly isWriting: boolean;

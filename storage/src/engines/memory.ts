@@ -12,6 +12,7 @@ export function memoryEngine(): OpenEngine {
   return () => {
     const store = kept;
     return {
+      name: 'memory',
       store,
       get isWriting() {
         return store.isWriting;

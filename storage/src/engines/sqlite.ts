@@ -26,6 +26,7 @@ export function sqliteEngine(options: SqliteEngineOptions): OpenEngine {
 }
 
 class SqliteEngine implements Engine {
+  readonly name = 'sqlite';
   readonly store: SqliteStore;
   private readonly dataDir: string;
   private readonly path: string;

@@ -1,0 +1,37 @@
+import { execFile, spawn } from 'node:child_process';
+import { once } from 'node:events';
+import { mkdtempSync, readdirSync, rmSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { promisify } from 'node:util';
+import { expect, it, onTestFinished } from 'vitest';
+
+const START = join(import.meta.dirname, '../bin/start.mjs');
+const run = promisify(execFile);
+
+it('a development cluster with --memory writes no file, and its banner shows how to get rid of siblings', async () => {
+  const cwd = mkdtempSync(join(tmpdir(), 'circlet-dev-'));
+  const child = spawn(process.execPath, ['--no-experimental-sqlite', START, '--memory', '--port', '0'], {
+    cwd,
+  });
+  onTestFinished(() => {
+    child.kill('SIGKILL');
+    rmSync(cwd, { recursive: true });
+  });
+  const banner = String((await once(child.stdout, 'data'))[0]);
+  expect(banner).toMatch(/data in memory.*siblings.*reconcile=lww/s);
+  const [put = '', get = '', , setLww = ''] = banner.match(/curl .*/g) ?? [];
+  const paste = async (...lines: string[]) => (await run('sh', ['-c', lines.join('\n')])).stdout;
+  expect(await paste(put, put.replace('hello, world', 'again'), get)).toContain('300 Multiple Choices');
+  expect(await paste(setLww, put.replace('hello, world', 'last'), get)).toMatch(/200 OK.*\r\n\r\nlast$/s);
+  child.kill('SIGTERM');
+  expect(await once(child, 'exit')).toEqual([0, null]);
+  expect(readdirSync(cwd)).toEqual([]);
+});
+
+it('a development cluster refuses --data together with --memory', async () => {
+  await expect(run(process.execPath, [START, '--memory', '--data', 'd'])).rejects.toMatchObject({
+    code: 1,
+    stderr: expect.stringMatching(/'--memory' cannot be used with option '--data/),
+  });
+});

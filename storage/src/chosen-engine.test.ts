@@ -1,0 +1,33 @@
+import { readOptions } from '@circlet/shared/options.ts';
+import { expect, it } from 'vitest';
+import { chosenEngine } from './chosen-engine.ts';
+import { StoreOutdated } from './core/store.ts';
+import { storageOptions } from './options.ts';
+
+async function choose(flags: string, env = {}) {
+  const args = `--name a --secrets-file s ${flags}`.trim().split(' ');
+  const open = await chosenEngine(readOptions(storageOptions, args, env));
+  return () => open(() => undefined);
+}
+
+it.each([
+  ['', {}, '--data-dir or CIRCLET_DATA_DIR is needed'],
+  ['', { CIRCLET_ENGINE: 'rocksdb' }, 'CIRCLET_ENGINE: expected sqlite or memory, not "rocksdb"'],
+])('a storage pod started with "%s" and %j is refused: %s', async (flags, env, message) => {
+  await expect(choose(flags, env)).rejects.toThrow(message);
+});
+
+it('the memory engine has a new disk id in each process, and keeps it when it is reopened within one', async () => {
+  const [first, second] = [await choose('--engine memory'), await choose('--engine memory')];
+  expect(first().store.disk).toBe(first().store.disk);
+  expect(first().store.disk).not.toBe(second().store.disk);
+});
+
+it('the memory engine replaces a store that the cluster has found outdated', async () => {
+  const open = await choose('--engine memory');
+  const engine = open();
+  const error = new StoreOutdated();
+  expect([engine.isFatal(error), engine.isFatal(new Error())]).toEqual([true, false]);
+  engine.failed(error);
+  expect(open().store.disk).not.toBe(engine.store.disk);
+});
