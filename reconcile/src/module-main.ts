@@ -2,6 +2,7 @@ import { Worker } from 'node:worker_threads';
 import { type Accepted, type Refused, check } from './check.ts';
 import type { Merge } from './contract.ts';
 import { errorText } from './error-text.ts';
+import { loadAsEsModules } from './es-modules.ts';
 import { RESULT_BYTES_MAX } from './limits.ts';
 import type { MergeAnswer, MergeRequest, Message } from './messages.ts';
 import { mergeStored } from './stored.ts';
@@ -27,6 +28,7 @@ say(await load());
 
 async function load(): Promise<Accepted | Refused> {
   try {
+    loadAsEsModules();
     const loaded = (await import(url)) as Readonly<Record<string, unknown>>;
     const { merge: exported, samples } = loaded;
     if (typeof exported !== 'function') return { refused: 'it exports no function "merge".' };

@@ -47,6 +47,17 @@ async function merged(reconcilers: Reconcilers, name: string, ...texts: string[]
   return typeof result === 'string' ? `(${result satisfies Failure})` : Buffer.from(result).toString();
 }
 
+it('modules load in a CommonJS project, whether they use export or exports', async () => {
+  const reconcilers = await load({
+    'package.json': '{ "type": "commonjs" }',
+    'typed.ts': `const unused: number = 1;${longest()}`,
+    'plain.js': longest(),
+    'common.js': longest().replaceAll('export const ', 'exports.'),
+  });
+  for (const name of ['typed', 'plain', 'common'])
+    expect(await merged(reconcilers, name, 'tea', 'cups')).toBe('cups');
+});
+
 it('a module that tells its parent process that it is ready is told from its verdict', async () => {
   const reconcilers = await load({
     'a.mjs': `process.send?.('ready');${longest("process.send?.('done');")}`,
