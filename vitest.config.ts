@@ -11,35 +11,34 @@ const resolve = {
   },
 };
 
+/** Tests with real processes run one file at a time. */
+const ONE_BY_ONE = { fileParallelism: false, testTimeout: 180_000, hookTimeout: 120_000 };
+
 /**
- * `npm test` runs `name.test.ts`, which needs no other program, and `name.cluster.test.ts`, which needs nats-server.
- * `npm run test:long` runs `name.long.test.ts`, and beside those `name.waiting.test.ts`, which takes long but little CPU.
+ * `npm test` runs `unit` and `cluster`; `npm run test:long` runs the rest. A file with `cluster` or `waiting` in its name needs
+ * nats-server. `waiting` tests take long but little CPU, and run beside `cluster-long`.
  */
+const PROJECTS = {
+  unit: {
+    include: ['**/*.test.ts'],
+    exclude: [...exclude, '**/*.{cluster,long,waiting}.test.ts'],
+    testTimeout: 60_000,
+  },
+  cluster: { include: ['**/*.cluster.test.ts'], exclude, ...ONE_BY_ONE },
+  long: {
+    include: ['**/*.long.test.ts'],
+    exclude: [...exclude, '**/*.cluster.long.test.ts'],
+    testTimeout: 180_000,
+    hookTimeout: 120_000,
+  },
+  'cluster-long': { include: ['**/*.cluster.long.test.ts'], exclude, ...ONE_BY_ONE },
+  waiting: { include: ['**/*.waiting.test.ts'], exclude, ...ONE_BY_ONE },
+};
+
 export default defineConfig({
   test: {
     // Vitest would leave one core to itself: that is half of a machine with two.
     maxWorkers: '100%',
-    projects: [
-      {
-        resolve,
-        test: {
-          name: 'unit',
-          include: ['**/*.test.ts'],
-          exclude: [...exclude, '**/*.{cluster,long,waiting}.test.ts'],
-          testTimeout: 60_000,
-        },
-      },
-      ...['cluster', 'long', 'waiting'].map((name) => ({
-        resolve,
-        test: {
-          name,
-          include: [`**/*.${name}.test.ts`],
-          exclude,
-          fileParallelism: false,
-          testTimeout: 180_000,
-          hookTimeout: 120_000,
-        },
-      })),
-    ],
+    projects: Object.entries(PROJECTS).map(([name, test]) => ({ resolve, test: { name, ...test } })),
   },
 });

@@ -7,25 +7,26 @@ import { atExit } from '@circlet/shared/adapters/at-exit.ts';
 /** `npm test` and `npm run test:long`. The projects are described in vitest.config.ts. */
 const isLong = process.argv[2] === '--long';
 const filters = process.argv.slice(isLong ? 3 : 2);
-const hasNats = findNatsServer() !== undefined;
 
-process.exitCode = (await (isLong ? longTests() : usualTests())) ? 0 : 1;
+/** With a path, `npm test` runs whatever tests are there, long or not. */
+const hasPath = filters.some((path) => existsSync(path));
+const runsUsual = !isLong;
+const runsLong = isLong || hasPath;
 
-async function usualTests(): Promise<boolean> {
-  if (!(await passes('unit'))) return false;
-  if (hasNats) return passes('cluster');
-  process.stdout.write(`SKIPPED: the tests with real processes. ${NATS_SERVER_MISSING}\n`);
-  return true;
-}
+process.exitCode = (await allPass()) ? 0 : 1;
 
-/** The tests that mostly wait run beside the others, and their output comes last. */
-async function longTests(): Promise<boolean> {
-  if (!hasNats) {
-    process.stderr.write(`${NATS_SERVER_MISSING}\n`);
-    return false;
+async function allPass(): Promise<boolean> {
+  if (runsUsual && !(await passes('unit'))) return false;
+  if (runsLong && !(await passes('long'))) return false;
+  if (findNatsServer() === undefined) {
+    process.stdout.write(`SKIPPED: the tests with real processes. ${NATS_SERVER_MISSING}\n`);
+    return true;
   }
+  if (runsUsual && !(await passes('cluster'))) return false;
+  if (!runsLong) return true;
+  // The tests that mostly wait run beside the others, and their output comes last.
   const held: Buffer[] = [];
-  const results = await Promise.all([passes('long'), passes('waiting', held)]);
+  const results = await Promise.all([passes('cluster-long'), passes('waiting', held)]);
   process.stdout.write(Buffer.concat(held));
   return !results.includes(false);
 }
@@ -34,7 +35,7 @@ async function longTests(): Promise<boolean> {
 async function passes(project: string, held?: Buffer[]): Promise<boolean> {
   const output = held === undefined ? 'inherit' : 'pipe';
   // A file that is named is in one of the projects only. One that is misspelt is not there, and fails.
-  const mayBeEmpty = filters.some((path) => existsSync(path)) ? ['--passWithNoTests'] : [];
+  const mayBeEmpty = hasPath ? ['--passWithNoTests'] : [];
   const args = ['run', '--project', project, ...filters, ...mayBeEmpty];
   const tests = spawn('vitest', args, { stdio: ['inherit', output, output] });
   atExit(() => tests.kill('SIGINT'));

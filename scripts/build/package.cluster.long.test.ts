@@ -4,7 +4,6 @@ import { freePorts } from '@circlet/cluster/free-ports.ts';
 import { findNatsServer } from '@circlet/cluster/nats-server.ts';
 import { exportTo, startReceiver } from '@circlet/otel/receiver/receiver.ts';
 import { TraceStore } from '@circlet/otel/receiver/trace-store.ts';
-import { tracesPage } from '@circlet/otel/receiver/traces-page.ts';
 import { newSecrets } from '@circlet/shared/adapters/secrets.ts';
 import { PINNED } from '@circlet/shared/find-node';
 import { afterAll, afterEach, beforeAll, describe, expect, it } from 'vitest';
@@ -26,7 +25,7 @@ async function projectWith(name: string, spec: string) {
   const project = join(user.home, name);
   mkdirSync(project);
   const { stderr } = await user.run(`npm init -y && npm install ${spec}`, project);
-  expect(stderr).not.toContain('EBADENGINE');
+  expect(stderr).not.toMatch(/EBADENGINE|install-scripts/);
   return project;
 }
 
@@ -131,8 +130,8 @@ describe.each([
     await expect.poll(async () => (await fetch(`${key}?w=all`, put)).status, SOON).toBe(204);
     expect(await (await fetch(key)).text()).toBe('hi');
     expect(existsSync(join(project, 's0/store.sqlite'))).toBe(true);
-    await expect.poll(() => tracesPage(traces), SOON).toMatch(/circlet-storage/);
-    await expect.poll(() => tracesPage(traces), SOON).toMatch(/circlet-coordinator/);
+    const services = () => new Set(traces.all().flatMap((spans) => spans.map(({ service }) => service)));
+    await expect.poll(services, SOON).toEqual(new Set(['circlet-coordinator', 'circlet-storage']));
   });
 
   it('has declarations that check an application without any other package', async () => {

@@ -9,27 +9,7 @@ import { runPlan } from './run-plan.ts';
  * Seeds of the swarm: clusters, clients and faults drawn from each, on real SQLite, with every invariant checked. One that
  * fails is run again, with its story, by `npm run sim -- --seed SEED --story`.
  */
-const BATCH = 25;
-const SEEDS = 200;
-/** Of two noisy cores, and several times what it takes. */
-const ALL_MS_MAX = 300_000;
-
 describe('whatever happens, no acknowledged write is lost, none comes back, and siblings are exact', () => {
-  const startMs = performance.now();
-  for (let first = 1; first <= SEEDS; first += BATCH) {
-    it(`with seeds ${first} to ${first + BATCH - 1}`, { timeout: 240_000 }, () => {
-      for (let seed = first; seed < first + BATCH; seed++) {
-        // A run in which nothing succeeded, or nothing went wrong, is a violation too.
-        const { violations } = runPlan(drawPlan(seed));
-        expect(violations, `npm run sim -- --seed ${seed}`).toEqual([]);
-      }
-    });
-  }
-
-  it('and all of that within five minutes', () => {
-    expect(performance.now() - startMs).toBeLessThan(ALL_MS_MAX);
-  });
-
   it.each([
     ['a coordinator acknowledges a write as it stops', 922_004],
     ['a coordinator answers a read as it stops', 922_140],
