@@ -75,6 +75,12 @@ const PURE: DummyRuleMap = {
   'no-restricted-properties': ['error', { object: 'Math', property: 'random' }],
 };
 
+const NO_NODE = {
+  regex: '^node:',
+  message:
+    'law 2: the coordinator reaches Node through its folder node/, so that other runtimes have one place to match',
+};
+
 const NO_ADAPTERS = { regex: '/adapters/', message: 'law 2: adapters sit above the pure code' };
 
 /** `above` matches the paths that lead out of the core. */
@@ -111,6 +117,11 @@ export default defineConfig({
       files: [`${workspace}/src/**/*.ts`],
       rules: forbidImports(...ladder(workspace)),
     })),
+    {
+      files: ['coordinator/src/**/*.ts'],
+      rules: { 'unicorn/prefer-node-protocol': 'error', ...forbidImports(NO_NODE, ...ladder('coordinator')) },
+    },
+    { files: ['coordinator/src/node/**/*.ts'], rules: forbidImports(...ladder('coordinator')) },
     {
       files: ['shared/src/**/*.ts'],
       rules: {
@@ -151,6 +162,7 @@ export default defineConfig({
           regex: '^\\.\\./[^/]+$',
           message: 'law 2: the HTTP layer knows the port of a coordinator, not the pod around it',
         },
+        NO_NODE,
         ...ladder('coordinator'),
       ),
     },

@@ -79,6 +79,8 @@ it.each([
   ['storage/src/lint-probe.ts', '../../shared/src/machine.ts'],
   ['storage/src/sqlite/lint-probe.ts', '../pod.ts'],
   ['coordinator/src/http/lint-probe.ts', '../pod.ts'],
+  ['coordinator/src/http/lint-probe.ts', 'node:zlib'],
+  ['coordinator/src/lint-probe.ts', 'node:fs'],
   ['cluster/src/lint-probe.ts', '@circlet/storage/core/node.ts'],
   ['storage/src/core/lint-probe.ts', './one-key.case.ts'],
   ['storage/src/core/lint-probe.ts', './../sqlite/sqlite-store.ts'],

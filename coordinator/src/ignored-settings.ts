@@ -1,8 +1,8 @@
-import { existsSync } from 'node:fs';
 import { foundingOptions, ignoredNatsOptions } from '@circlet/shared/cluster-options.ts';
 import { type Ignored, ignoredOf, unknownVariables } from '@circlet/shared/ignored-settings.ts';
 import type { Environment, Given, OptionValues } from '@circlet/shared/options.ts';
 import { URL_START } from './access/provider-keys.ts';
+import { existsSync } from './node/builtins.ts';
 import { coordinatorOptions } from './options.ts';
 
 export function ignoredAtStart(

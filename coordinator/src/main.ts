@@ -1,4 +1,3 @@
-import { readFileSync } from 'node:fs';
 import { connectNats } from '@circlet/shared/adapters/nats-transport.ts';
 import { readSecrets, SecretsError } from '@circlet/shared/adapters/secrets.ts';
 import { exitOnSignal, stopOnSignal } from '@circlet/shared/adapters/signals.ts';
@@ -23,9 +22,10 @@ import { Oidc } from './access/issuer.ts';
 import { loadModules } from './buckets/modules.ts';
 import { WallClock } from './buckets/wall-clock.ts';
 import { ignoredAtStart } from './ignored-settings.ts';
+import { readFileSync } from './node/builtins.ts';
 import { adminAddress, checkLoopback, coordinatorOptions } from './options.ts';
 import { CoordinatorPod } from './pod.ts';
-import type { Tls } from './http/server.ts';
+import type { Tls } from './node/server.ts';
 import { serveAdmin, serveApi } from './serve.ts';
 import { VERSION } from './version.ts';
 

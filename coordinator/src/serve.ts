@@ -1,4 +1,3 @@
-import { randomBytes } from 'node:crypto';
 import { newTraceId } from '@circlet/otel/span.ts';
 import type { Secrets } from '@circlet/shared/adapters/secrets.ts';
 import { processTracer } from '@circlet/otel/tracing.ts';
@@ -8,7 +7,8 @@ import type { Reconcilers } from './buckets/reconcile.ts';
 import { createAdminApp } from './http/admin-app.ts';
 import { createApp } from './http/app.ts';
 import { Health } from './http/health.ts';
-import { serveHttp, type Tls } from './http/server.ts';
+import { randomBytes } from './node/builtins.ts';
+import { serveHttp, type Tls } from './node/server.ts';
 import { TRACE_HEADER } from './http/trace-id.ts';
 import type { CoordinatorPod } from './pod.ts';
 

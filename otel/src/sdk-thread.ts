@@ -10,7 +10,8 @@ export interface Batch {
   readonly originMs: number;
 }
 
-export type Report = 'ready' | 'failed';
+/** After `stopped` the thread waits to be terminated: on Deno it cannot close its port. */
+export type Report = 'ready' | 'failed' | 'stopped';
 
 /**
  * Hands spans in batches to OpenTelemetry's SDK, which has a thread and a heap of its own (docs/decisions/0009-traces.md). Whatever
@@ -62,11 +63,11 @@ export class SdkThread implements Tracer {
       worker.once('exit', () => resolve(false));
     });
     const loaded = new Promise<true>((resolve) => {
-      worker.on('message', (report: Report) =>
-        report === 'ready'
-          ? resolve(true)
-          : this.warn('see to the collector; OTEL_LOG_LEVEL=error says more'),
-      );
+      worker.on('message', (report: Report) => {
+        if (report === 'ready') resolve(true);
+        else if (report === 'stopped') void worker.terminate();
+        else this.warn('see to the collector; OTEL_LOG_LEVEL=error says more');
+      });
     });
     worker.on('error', (error) => {
       this.hasFailed = true;

@@ -25,7 +25,7 @@ parentPort?.on('message', (batch: Batch | 'stop') => {
     void sdk
       .shutdown()
       .catch(error)
-      .finally(() => parentPort?.close());
+      .finally(() => report('stopped'));
     return;
   }
   for (const chunk of batch.chunks) {
@@ -37,4 +37,4 @@ parentPort?.on('message', (batch: Batch | 'stop') => {
 
 // It records nothing when it is disabled, or has no exporter. A span that is never ended is not sent.
 if (tracer.startSpan('probe').isRecording()) report('ready');
-else parentPort?.close();
+else report('stopped');

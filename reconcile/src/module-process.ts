@@ -23,7 +23,8 @@ export class ModuleProcess {
     this.limits = limits;
     this.child = fork(MAIN, [pathToFileURL(file).href, String(process.pid)], {
       serialization: 'advanced',
-      execArgv: [`--max-old-space-size=${HEAP_MIB_MAX}`],
+      // Bun has no limit on the heap, and would read `.env` of the working directory.
+      execArgv: ['bun' in process.versions ? '--no-env-file' : `--max-old-space-size=${HEAP_MIB_MAX}`],
       // A merge depends on the values alone, so it gets no environment, and no secrets in it.
       env: {},
       // What a module prints goes to stderr: stdout may be a log or a document.
@@ -41,7 +42,8 @@ export class ModuleProcess {
     this.child.on('message', (said) => this.listener?.(said));
     // The deadline of whoever waits for an answer keeps this process alive; a module never does.
     this.child.unref();
-    this.child.channel?.unref();
+    // Bun's channel has no `unref`.
+    this.child.channel?.unref?.();
   }
 
   get isReady(): boolean {

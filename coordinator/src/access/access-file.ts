@@ -1,6 +1,6 @@
-import { readFileSync } from 'node:fs';
 import type { Notice } from '@circlet/shared/machine.ts';
 import * as z from 'zod';
+import { readFileSync } from '../node/builtins.ts';
 import { type Grant, RIGHTS, SUBJECT } from './principal.ts';
 
 /**

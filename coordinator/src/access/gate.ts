@@ -1,5 +1,5 @@
-import { hash } from 'node:crypto';
 import { type Problem, Refused } from '../http/problems.ts';
+import { hash } from '../node/builtins.ts';
 import type { Access, Entitled } from './access-file.ts';
 import { Allowance } from './allowance.ts';
 import { Principal, SUBJECT } from './principal.ts';

@@ -4,7 +4,7 @@ import { join } from 'node:path';
 import type { Notice } from '@circlet/shared/machine.ts';
 import { afterEach, describe, expect, it, onTestFinished, vi } from 'vitest';
 import { testApp } from '../http/app.case.ts';
-import { serveHttp } from '../http/server.ts';
+import { serveHttp } from '../node/server.ts';
 import { parseAccess } from './access-file.ts';
 import { Gate } from './gate.ts';
 import { Oidc, type OidcOptions } from './issuer.ts';

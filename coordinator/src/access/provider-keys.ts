@@ -1,7 +1,6 @@
-import { readFile } from 'node:fs/promises';
-import { setTimeout as sleep } from 'node:timers/promises';
 import type { Notice } from '@circlet/shared/machine.ts';
 import { createLocalJWKSet, type JSONWebKeySet, type JWTVerifyGetKey } from 'jose';
+import { readFile, sleep } from '../node/builtins.ts';
 
 /** The signing keys of an OpenID Connect provider: fetched when first needed, and kept through its outages. */
 export interface ProviderOptions {

@@ -1,7 +1,7 @@
-import type { IncomingMessage } from 'node:http';
 import type { HttpBindings } from '@hono/node-server';
 import type { Context } from 'hono';
 import { ANYBODY, type Principal } from '../access/principal.ts';
+import type { IncomingMessage } from '../node/builtins.ts';
 import type { Share } from './byte-budget.ts';
 import type { BodyIntake } from './request-body.ts';
 

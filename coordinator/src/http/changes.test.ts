@@ -9,7 +9,7 @@ import { AdminTest, told } from './admin-app.case.ts';
 import { problemOfResponse, testApp } from './app.case.ts';
 import { pulse, TOPOLOGY } from './memory-port.case.ts';
 import { ADMIN_ROUTES, patternOf } from './routes.ts';
-import { serveHttp } from './server.ts';
+import { serveHttp } from '../node/server.ts';
 import { transferFigures } from './transfer-figures.ts';
 
 const HEX = '0123456789abcdef0123456789abcdef';

@@ -1,8 +1,8 @@
-import { timingSafeEqual } from 'node:crypto';
 import { type Context, contextSchema } from '@circlet/shared/causality/context.ts';
 import { DecodeError, Reader, Writer } from '@circlet/shared/codec/bytes.ts';
 import { type SipKey, siphash } from '@circlet/shared/hash/siphash.ts';
 import type { FullKey } from '@circlet/shared/ring/key.ts';
+import { timingSafeEqual } from '../node/builtins.ts';
 import { Refused } from './problems.ts';
 
 /**

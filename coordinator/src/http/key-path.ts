@@ -1,6 +1,6 @@
-import { isUtf8 } from 'node:buffer';
 import { BUCKET_BYTES_MAX, FULL_KEY_BYTES_MAX, KEY_BYTES_MAX } from '@circlet/shared/protocol/limits.ts';
 import { type FullKey, fullKey, splitKey } from '@circlet/shared/ring/key.ts';
+import { isUtf8 } from '../node/builtins.ts';
 import { escapedByte } from './percent.ts';
 import { Refused } from './problems.ts';
 

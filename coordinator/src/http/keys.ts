@@ -1,4 +1,3 @@
-import { isUtf8 } from 'node:buffer';
 import type { BatchResult } from '@circlet/api/objects.ts';
 import { behindAll } from '@circlet/shared/protocol/listing.ts';
 import {
@@ -12,6 +11,7 @@ import { positionOf, vnodeOf } from '@circlet/shared/ring/position.ts';
 import type { Buckets } from '../buckets/buckets.ts';
 import type { Quorum } from '../core/client.ts';
 import type { Name } from '../core/listing.ts';
+import { isUtf8 } from '../node/builtins.ts';
 import { valueJson } from './batch.ts';
 import { type ByteBudget, Share } from './byte-budget.ts';
 import type { Call } from './call.ts';

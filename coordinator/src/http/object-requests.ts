@@ -1,4 +1,3 @@
-import { crc32 } from 'node:zlib';
 import { LAST_WRITE_WINS } from '@circlet/api/codes.ts';
 import { unreachable } from '@circlet/shared/assert.ts';
 import type { Context } from '@circlet/shared/causality/context.ts';
@@ -14,6 +13,7 @@ import { type Body, encodeBody } from '../core/body.ts';
 import { type ClientAnswer, type Condition, overloaded, type Quorum, type Reading } from '../core/client.ts';
 import { etagOf } from '../core/etag.ts';
 import type { Ticket, WriteNumbers } from '../core/write-numbers.ts';
+import { crc32 } from '../node/builtins.ts';
 import type { CoordinatorPort, Submission, WriteSubmission } from './port.ts';
 import { type Problem, problemOf } from './problems.ts';
 import { invalidParameter } from './query.ts';

@@ -3,8 +3,8 @@ import { describe, expect, it, onTestFinished } from 'vitest';
 import { overloaded } from '../core/client.ts';
 import { problemOfResponse, testApp } from './app.case.ts';
 import { ByteBudget } from './byte-budget.ts';
-import { RawClient } from './raw-client.case.ts';
-import { serveHttp } from './server.ts';
+import { RawClient } from '../node/raw-client.case.ts';
+import { serveHttp } from '../node/server.ts';
 
 const MIB = 1024 * 1024;
 const LARGE = 'x'.repeat(500_000);

@@ -1,4 +1,3 @@
-import { crc32 } from 'node:zlib';
 import { contextOfSome } from '@circlet/shared/causality/context.ts';
 import { asOf, isExpired, secondsLeft } from '@circlet/shared/causality/expiry.ts';
 import type { Sibling } from '@circlet/shared/causality/key-state.ts';
@@ -9,6 +8,7 @@ import type { Unmerged } from '../buckets/reconcile.ts';
 import { type Body, decodeBody } from '../core/body.ts';
 import type { Reading } from '../core/client.ts';
 import { etagOf } from '../core/etag.ts';
+import { crc32 } from '../node/builtins.ts';
 import type { ContextTokens } from './context-token.ts';
 import { NO_META } from './object-headers.ts';
 

@@ -1,5 +1,5 @@
-import type { IncomingMessage } from 'node:http';
 import { SMALL_BYTES_MAX } from '@circlet/shared/protocol/limits.ts';
+import type { IncomingMessage } from '../node/builtins.ts';
 import { ByteBudget, Share } from './byte-budget.ts';
 import { Gathered } from './gathered.ts';
 import { Refused } from './problems.ts';

@@ -1,6 +1,5 @@
-import type { ServerResponse } from 'node:http';
-import type { Socket } from 'node:net';
 import { SMALL_BYTES_MAX } from '@circlet/shared/protocol/limits.ts';
+import type { ServerResponse, Socket } from '../node/builtins.ts';
 import { type ByteBudget, Share } from './byte-budget.ts';
 import type { Reply } from './reply.ts';
 

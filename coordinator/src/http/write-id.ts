@@ -1,4 +1,3 @@
-import { hash } from 'node:crypto';
 import {
   SEQUENCE_MAX,
   sequencedId,
@@ -7,6 +6,7 @@ import {
 } from '@circlet/shared/causality/write-id.ts';
 import { Writer } from '@circlet/shared/codec/bytes.ts';
 import type { FullKey } from '@circlet/shared/ring/key.ts';
+import { hash } from '../node/builtins.ts';
 import { invalidParameter } from './query.ts';
 
 /** What makes all attempts at a write one write. */

@@ -3,9 +3,9 @@ import { connect } from 'node:net';
 import { afterEach, describe, expect, it, vi } from 'vitest';
 import { serveHealth } from '@circlet/otel/health-server.ts';
 import { Telemetry } from '@circlet/otel/telemetry.ts';
-import type { AppOptions } from './app.ts';
-import { Health } from './health.ts';
-import { type TestApp, testApp } from './app.case.ts';
+import type { AppOptions } from '../http/app.ts';
+import { Health } from '../http/health.ts';
+import { type TestApp, testApp } from '../http/app.case.ts';
 import { type RawAnswer, RawClient } from './raw-client.case.ts';
 import { DEFAULT_SERVER_BOUNDS, type HttpServer, type ServerBounds, serveHttp } from './server.ts';
 

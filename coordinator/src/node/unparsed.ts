@@ -1,6 +1,6 @@
 import { METHODS } from 'node:http';
-import type { ProblemWithHeaders } from './problems.ts';
-import { unrouted } from './unrouted.ts';
+import type { ProblemWithHeaders } from '../http/problems.ts';
+import { unrouted } from '../http/unrouted.ts';
 
 /** What Node's parser says of bytes that it took for a request. */
 export interface ParserError extends Error {

@@ -14,13 +14,14 @@ import { newTraceId } from '@circlet/otel/span.ts';
 import { assert } from '@circlet/shared/assert.ts';
 import type { Notice } from '@circlet/shared/machine.ts';
 import { BATCH_BYTES_MAX, TIMEOUT_MS_MAX, VALUE_BYTES_MAX } from '@circlet/shared/protocol/limits.ts';
-import type { App } from './mount.ts';
-import { problemOf, problemReply, type ProblemWithHeaders } from './problems.ts';
-import { type HeaderFields, type Reply, toResponse } from './reply.ts';
-import { invitations } from './request-body.ts';
-import { RequestCount } from './request-count.ts';
+import type { App } from '../http/mount.ts';
+import { problemOf, problemReply, type ProblemWithHeaders } from '../http/problems.ts';
+import { type HeaderFields, type Reply, toResponse } from '../http/reply.ts';
+import { invitations } from '../http/request-body.ts';
+import { RequestCount } from '../http/request-count.ts';
+import { enforceBounds, IS_BUN, IS_NODE, joinRepeatedHeaders } from './other-runtimes.ts';
 import { RequestPacer } from './request-pacer.ts';
-import { TRACE_HEADER, traceIdOf } from './trace-id.ts';
+import { TRACE_HEADER, traceIdOf } from '../http/trace-id.ts';
 import { HEAD_TOO_LARGE, type ParserError, unparsed } from './unparsed.ts';
 
 /**
@@ -77,7 +78,7 @@ export interface HttpServer {
   readonly port: number;
   /** Takes no new connection, lets requests finish, then closes; what is still open after `graceMs` is cut. */
   close(graceMs: number): Promise<void>;
-  /** How many are open. */
+  /** How many are open. For tests: Bun cannot tell. */
   connections(): Promise<number>;
 }
 
@@ -98,6 +99,7 @@ export function serveHttp(app: App, options: ServeOptions): Promise<HttpServer> 
   // Counted below instead: some versions of Node drop what exceeds their maximum in silence, an If-Match maybe.
   server.maxHeadersCount = 0;
   listenTo(server, app, options, bounds);
+  if (!IS_NODE) enforceBounds(server, bounds);
   return new Promise((resolve, reject) => {
     server.once('error', reject);
     // Beyond Node's backlog of 511 the kernel drops connection attempts, and clients repeat them after 1, 3, 7 and 15 seconds.
@@ -108,7 +110,7 @@ export function serveHttp(app: App, options: ServeOptions): Promise<HttpServer> 
         resolve({
           port: portOf(server),
           close: (graceMs) => close(server, graceMs),
-          connections: promisify(server.getConnections.bind(server)),
+          connections: () => promisify(server.getConnections.bind(server))(),
         });
       },
     );
@@ -123,8 +125,8 @@ function portOf(server: Server): number {
 
 function nodeOptions(bounds: ServerBounds): ServerOptions {
   return {
-    headersTimeout: bounds.headersTimeoutMs,
-    requestTimeout: bounds.requestTimeoutMs,
+    headersTimeout: IS_NODE ? bounds.headersTimeoutMs : 0,
+    requestTimeout: IS_NODE ? bounds.requestTimeoutMs : 0,
     keepAliveTimeout: bounds.keepAliveTimeoutMs,
     connectionsCheckingInterval: bounds.checkIntervalMs,
     maxHeaderSize: bounds.headBytesMax,
@@ -158,6 +160,7 @@ function listenTo(server: Server, app: App, options: ServeOptions, bounds: Serve
   server.on('connection', () => pacer.accepted());
   server.on('request', (incoming, outgoing) => {
     const { socket } = incoming;
+    if (IS_BUN) joinRepeatedHeaders(incoming);
     const answers = open.get(socket) ?? new Map<IncomingMessage, ServerResponse>();
     open.set(socket, answers.set(incoming, outgoing));
     outgoing.once('close', () => answers.delete(incoming));
@@ -185,7 +188,10 @@ function listenTo(server: Server, app: App, options: ServeOptions, bounds: Serve
     const isOwed = [...(open.get(socket) ?? [])].some(
       ([{ complete }, { writableEnded }]) => complete && !writableEnded,
     );
-    if (error.code !== 'ECONNRESET' && socket.writable && !isOwed) {
+    if (IS_BUN) {
+      // Bun answers by itself, without a body: this only logs.
+      refuse(unparsed(error), error.code ?? 'unknown');
+    } else if (error.code !== 'ECONNRESET' && socket.writable && !isOwed) {
       socket.write(rawResponse(refuse(unparsed(error), error.code ?? 'unknown')));
       socket.destroySoon();
     } else {
@@ -249,12 +255,17 @@ function close(server: Server, graceMs: number): Promise<void> {
   return new Promise((resolve) => {
     // A connection that was busy when the server closed becomes idle when its answer is out, and is closed then.
     const sweep = setInterval(() => server.closeIdleConnections(), SWEEP_MS);
-    const cut = setTimeout(() => server.closeAllConnections(), graceMs);
-    server.close(() => {
+    const closed = (): void => {
       clearInterval(sweep);
       clearTimeout(cut);
       resolve();
-    });
+    };
+    const cut = setTimeout(() => {
+      server.closeAllConnections();
+      // Bun waits for ever for a request whose socket the server has destroyed.
+      if (IS_BUN) closed();
+    }, graceMs);
+    server.close(closed);
   });
 }
 

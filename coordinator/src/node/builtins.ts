@@ -1,0 +1,12 @@
+/**
+ * The Node APIs that code outside this folder uses. Their Web counterparts are asynchronous or missing, which the request path cannot
+ * afford. Deno and Bun provide all of them.
+ */
+export { isUtf8 } from 'node:buffer';
+export { hash, randomBytes, timingSafeEqual } from 'node:crypto';
+export { existsSync, readFileSync } from 'node:fs';
+export { readFile } from 'node:fs/promises';
+export type { IncomingMessage, ServerResponse } from 'node:http';
+export type { Socket } from 'node:net';
+export { setTimeout as sleep } from 'node:timers/promises';
+export { crc32 } from 'node:zlib';

@@ -1,0 +1,89 @@
+import type { IncomingMessage, Server, ServerResponse } from 'node:http';
+import type { Socket } from 'node:net';
+
+/** Where `node:http` of Deno and Bun differs from Node's, and what makes up for it (docs/operations/runtimes.md). */
+export const IS_BUN = 'bun' in process.versions;
+export const IS_NODE = !IS_BUN && !('deno' in process.versions);
+
+interface Bounds {
+  readonly headersTimeoutMs: number;
+  readonly requestTimeoutMs: number;
+  readonly keepAliveTimeoutMs: number;
+  readonly connectionsMax: number;
+}
+
+/**
+ * Closes connections that are silent, too slow or too many. Bun ignores the server's options for that. Deno counts `headersTimeout`
+ * from the start of the connection and never stops, so it would cut a busy connection in the middle of a write.
+ */
+export function enforceBounds(server: Server, bounds: Bounds): void {
+  const connections = new Map<Socket, Connection>();
+  const connectionOf = (socket: Socket): Connection => {
+    const known = connections.get(socket);
+    if (known !== undefined) return known;
+    const connection = new Connection(socket, bounds);
+    connections.set(socket, connection);
+    socket.once('close', () => connections.delete(socket));
+    return connection;
+  };
+  // Requests of a TLS server come on another socket than that of its `connection` event.
+  server.on('addContext' in server ? 'secureConnection' : 'connection', (socket: Socket) => {
+    if (connections.size < bounds.connectionsMax) {
+      connectionOf(socket);
+    } else {
+      socket.destroy();
+      server.emit('drop');
+    }
+  });
+  server.prependListener('request', (incoming, outgoing) => {
+    if (!incoming.socket.destroyed) connectionOf(incoming.socket).serve(incoming, outgoing);
+  });
+}
+
+class Connection {
+  private readonly socket: Socket;
+  private readonly bounds: Bounds;
+  private requests = 0;
+  private idle: NodeJS.Timeout;
+
+  constructor(socket: Socket, bounds: Bounds) {
+    this.socket = socket;
+    this.bounds = bounds;
+    this.idle = this.closeAfter(bounds.headersTimeoutMs);
+    socket.once('close', () => clearTimeout(this.idle));
+  }
+
+  serve(incoming: IncomingMessage, outgoing: ServerResponse): void {
+    clearTimeout(this.idle);
+    this.requests++;
+    const { 'content-length': length = '0', 'transfer-encoding': encoding } = incoming.headers;
+    const hasBody = length !== '0' || encoding !== undefined;
+    const slowBody = hasBody
+      ? this.closeAfter(this.bounds.requestTimeoutMs, () => !incoming.complete)
+      : undefined;
+    outgoing.once('close', () => {
+      clearTimeout(slowBody);
+      if (--this.requests === 0 && !this.socket.destroyed)
+        this.idle = this.closeAfter(this.bounds.keepAliveTimeoutMs);
+    });
+  }
+
+  private closeAfter(ms: number, isDue = (): boolean => true): NodeJS.Timeout {
+    return setTimeout(() => isDue() && this.socket.destroy(), ms).unref();
+  }
+}
+
+/** Of these, Node keeps the first. */
+const SINGLE = new Set(['authorization', 'content-length', 'content-type', 'host']);
+
+/** Bun keeps only the last of a repeated header, which would drop an `If-Match` or hide a second context. */
+export function joinRepeatedHeaders({ rawHeaders, headers }: IncomingMessage): void {
+  if (rawHeaders.length === 2 * Object.keys(headers).length) return;
+  const seen = new Map<string, string>();
+  for (let at = 0; at < rawHeaders.length; at += 2) {
+    const [name, value] = [rawHeaders[at]?.toLowerCase() ?? '', rawHeaders[at + 1] ?? ''];
+    const before = seen.get(name);
+    seen.set(name, before === undefined ? value : SINGLE.has(name) ? before : `${before}, ${value}`);
+  }
+  for (const [name, value] of seen) headers[name] = value;
+}
