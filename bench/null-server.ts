@@ -10,3 +10,5 @@ app.put('/kv/:key', async (c) => {
 });
 app.get('/kv/:key', (c) => c.body(value));
 serve({ fetch: app.fetch, hostname: '127.0.0.1', port: 0 }, ({ port }) => process.stdout.write(`${port}\n`));
+// Node writes its compile cache only on an ordinary exit.
+process.on('SIGTERM', () => process.exit(0));
