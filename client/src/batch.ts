@@ -1,10 +1,10 @@
+import type * as wire from '@circlet/api/objects.ts';
 import { bodyBytes, toBase64, toUtf8 } from './bytes.ts';
 import { CircletError, invalidParameter, withOutcome } from './errors.ts';
 import type { Http } from './http.ts';
 import { keyPath } from './names.ts';
-import { problemError } from './problems.ts';
 import { quorumQuery } from './query.ts';
-import { embeddedResult, jsonOf, RESULT, unexpected, type WireResult } from './responses.ts';
+import { batchResults } from './responses.ts';
 import { pause } from './retry.ts';
 import type { BatchOperation, CallOptions, ReadResult } from './types.ts';
 import { identifyWrite, type WriteIdentity } from './writes.ts';
@@ -61,20 +61,21 @@ export async function runBatch(
 
 function taskOf(operation: BatchOperation, index: number): Task | CircletError {
   try {
-    const { op, bucket, key, context } = operation;
-    if (!['get', 'put', 'delete'].includes(op)) throw invalidParameter('op must be get, put or delete.');
-    const value = operation.op === 'put' && {
-      valueBase64: toBase64(bodyBytes(operation.value)),
-      contentType: operation.contentType,
-      ttlSeconds: operation.ttlSeconds,
-    };
-    const path = keyPath(bucket, key);
-    const json = JSON.stringify({ op, bucket, key, context, ...value });
+    const path = keyPath(operation.bucket, operation.key);
+    const json = JSON.stringify(wireOperation(operation));
     return { index, operation, keyPath: path, json, mayBeApplied: false };
   } catch (error) {
     if (!(error instanceof CircletError)) throw error;
     return withOutcome(error, operation.op === 'get' ? undefined : 'none');
   }
+}
+
+function wireOperation(operation: BatchOperation): wire.BatchOperation {
+  const { op, bucket, key, context } = operation;
+  if (op === 'get' || op === 'delete') return { op, bucket, key, context };
+  if (op !== 'put') throw invalidParameter('op must be get, put or delete.');
+  const { value, contentType, ttlSeconds } = operation;
+  return { op, bucket, key, context, contentType, ttlSeconds, valueBase64: toBase64(bodyBytes(value)) };
 }
 
 /** `Http` retries a request that fails as a whole. This retries the operations that fail inside a response. */
@@ -131,13 +132,6 @@ function errorOf(task: Task, error: CircletError): CircletError {
   return withOutcome(copy, isWrite ? (task.mayBeApplied ? 'unknown' : 'none') : undefined);
 }
 
-export interface WireBatch {
-  readonly results: readonly (WireResult & {
-    readonly status: number;
-    readonly problem?: unknown;
-  })[];
-}
-
 async function send(http: Http, tasks: readonly Task[], options: CallOptions): Promise<BatchResult[]> {
   const response = await http.send(
     {
@@ -150,26 +144,11 @@ async function send(http: Http, tasks: readonly Task[], options: CallOptions): P
     },
     options,
   );
-  const { results } = jsonOf(
+  for (const task of tasks) task.mayBeApplied ||= task.identity !== undefined && response.afterUnknown;
+  return batchResults(
     response,
-    { results: [{ ...RESULT, status: 'number' }] },
-    'unknown',
-  ) as WireBatch;
-  if (results.length !== tasks.length)
-    throw unexpected(response, `${results.length} results for ${tasks.length} operations`, 'unknown');
-  return results.map((wire, at) => {
-    const task = tasks[at] as Task;
-    const isWrite = task.identity !== undefined;
-    task.mayBeApplied ||= isWrite && response.afterUnknown;
-    if (wire.status >= 400 && (isWrite || wire.status !== 404))
-      return problemError(wire.problem, wire.status, response.headers, isWrite);
-    try {
-      return embeddedResult(response, wire, !isWrite && wire.status !== 404);
-    } catch (error) {
-      // The writes beside this get may have been applied.
-      throw withOutcome(error, 'unknown');
-    }
-  });
+    tasks.map(({ identity }) => identity !== undefined),
+  );
 }
 
 function jsonWithIdentity({ json, identity }: Task): string {

@@ -282,14 +282,14 @@ export class BucketHandle<T> implements Bucket<T> {
   }
 
   /** The one value that the siblings stand for. */
-  async #resolve(key: string, { siblings, traceId }: ReadResult): Promise<T | undefined> {
+  async #resolve(key: string, { siblings, traceId, conflict }: ReadResult): Promise<T | undefined> {
     const at = { bucket: this.name, key, traceId };
     const values: T[] = [];
     for (const { value, deleted } of siblings) if (!deleted) values.push(await this.#codec.decode(value, at));
     if (siblings.length === 1 || values.length === 0) return values[0];
     const deleted = values.length < siblings.length;
     const { merge } = this.#options;
-    if (merge === undefined) throw new ConflictError(at, values, deleted);
+    if (merge === undefined) throw new ConflictError(at, values, deleted, conflict);
     const merged = await merge(values, { key, deleted });
     // A forgotten `return` must not make a key look missing, and then be overwritten.
     if (merged === undefined && !deleted)

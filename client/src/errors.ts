@@ -83,12 +83,14 @@ export class ConflictError<T = unknown> extends CircletError {
   readonly #key: string;
   readonly #values: readonly T[];
 
-  constructor(at: Place, values: readonly T[], deleted: boolean) {
+  constructor(at: Place, values: readonly T[], deleted: boolean, problem?: Problem) {
     const count = values.length === 1 ? 'a value' : `${values.length} concurrent values`;
+    const advice = problem?.reason?.startsWith('reconciler_')
+      ? problem.detail
+      : 'Pass a merge function to bucket(), replace the values with set(), or give the bucket the property reconcile=lww.';
     super(
-      `A key in bucket ${JSON.stringify(at.bucket)} has ${count}${deleted ? ' and a concurrent delete' : ''} (see error.values). ` +
-        'Pass a merge function to bucket(), replace the values with set(), or give the bucket the property reconcile=lww.',
-      { code: 'conflict', traceId: at.traceId },
+      `A key in bucket ${JSON.stringify(at.bucket)} has ${count}${deleted ? ' and a concurrent delete' : ''} (see error.values). ${advice}`,
+      { code: 'conflict', traceId: at.traceId, problem },
     );
     this.deleted = deleted;
     this.#key = at.key;

@@ -1,35 +1,14 @@
+import type * as wire from '@circlet/api/objects.ts';
 import { fromBase64, fromUtf8, parseJson } from './bytes.ts';
-import { CircletError, type Outcome } from './errors.ts';
-import { asExplanation, responseError } from './problems.ts';
+import { CircletError, type Outcome, withOutcome } from './errors.ts';
+import { asExplanation, problemError, responseError } from './problems.ts';
 import { mismatch, type Shape } from './shape.ts';
 import type { TransportResponse } from './transport.ts';
 import type { KeyPage, ReadResult, Sibling, WriteResult } from './types.ts';
 
 /** Turns responses into results. Another program may be listening at the URL, so nothing is taken on trust. */
 
-export interface WireValue {
-  readonly etag?: string | undefined;
-  readonly contentType?: string | undefined;
-  readonly lastModified?: string | undefined;
-  readonly meta?: Readonly<Record<string, string>> | undefined;
-  readonly deleted?: boolean | undefined;
-  readonly ttlSeconds?: number | undefined;
-  readonly valueBase64?: string | undefined;
-}
-
-export interface WireResult extends WireValue {
-  readonly context?: string | undefined;
-  readonly siblings?: readonly WireValue[] | undefined;
-  readonly siblingsOmitted?: number | undefined;
-}
-
-export interface WirePage {
-  readonly keys?: readonly string[] | undefined;
-  readonly objects?: readonly (WireResult & { readonly key: string })[] | undefined;
-  readonly cursor: string | null;
-  readonly complete: boolean;
-  readonly missing: readonly number[];
-}
+// Wire types stay out of exported signatures, so that the package's declarations need neither @circlet/api nor zod.
 
 const VALUE = {
   'etag?': 'string',
@@ -41,8 +20,11 @@ const VALUE = {
   'valueBase64?': 'string',
 } as const;
 
-export const RESULT = {
+const CONFLICT = { reason: 'string', detail: 'string' } as const;
+
+const RESULT = {
   ...VALUE,
+  'conflict?': CONFLICT,
   'context?': 'string',
   'siblings?': [VALUE],
   'siblingsOmitted?': 'number',
@@ -56,7 +38,7 @@ const PAGE: Shape = {
   missing: ['number'],
 };
 
-export function unexpected(response: TransportResponse, why: string, outcome?: Outcome): CircletError {
+function unexpected(response: TransportResponse, why: string, outcome?: Outcome): CircletError {
   return new CircletError(`Unexpected response (${response.status}): ${why}.`, {
     code: 'unexpected_response',
     status: response.status,
@@ -104,9 +86,10 @@ export function readResult(response: TransportResponse): ReadResult {
     return { ...head, siblings: [], omitted: 0 };
   }
   if (response.status === 300) {
-    const { siblings } = jsonOf(response, { siblings: [VALUE] }) as { siblings: WireValue[] };
+    const body = jsonOf(response, { siblings: [VALUE], 'conflict?': CONFLICT }) as wire.Siblings;
+    const siblings = body.siblings.map((each) => siblingOf(response, each));
     const omitted = Number(response.headers['circlet-siblings-omitted'] ?? 0);
-    return { ...head, siblings: siblings.map((each) => siblingOf(response, each)), omitted };
+    return { ...head, siblings, omitted, ...(body.conflict && { conflict: body.conflict }) };
   }
   if (response.status !== 200 || !isFromCoordinator(head)) throw unexpected(response, NOT_A_COORDINATOR);
   return { ...head, siblings: [onlySibling(response)], omitted: 0 };
@@ -132,37 +115,55 @@ function onlySibling({ headers, body }: TransportResponse): Sibling {
   };
 }
 
-function siblingOf(response: TransportResponse, wire: WireValue): Sibling {
-  const {
-    deleted = false,
-    contentType = CONTENT_TYPE_DEFAULT,
-    meta = {},
-    etag,
-    lastModified,
-    ttlSeconds,
-  } = wire;
-  const base64 = deleted ? '' : wire.valueBase64;
+function siblingOf(
+  response: TransportResponse,
+  json: Omit<wire.BatchResult, 'status'> | wire.Sibling,
+): Sibling {
+  const { contentType = CONTENT_TYPE_DEFAULT, meta = {}, etag, lastModified, ttlSeconds } = json;
+  const deleted = 'deleted' in json && json.deleted;
+  const base64 = deleted ? '' : json.valueBase64;
   const value = typeof base64 === 'string' ? fromBase64(base64) : undefined;
   if (value === undefined) throw unexpected(response, 'valueBase64 is not base64');
   return { value, deleted, contentType, meta, etag, lastModified, ttlSeconds };
 }
 
 /** One result of a batch or one object of a page. */
-export function embeddedResult(response: TransportResponse, wire: WireResult, hasValue: boolean): ReadResult {
+function embeddedResult(response: TransportResponse, json: wire.BatchResult, hasValue: boolean): ReadResult {
   return {
-    context: wire.context,
-    etag: wire.etag,
+    context: json.context,
+    etag: json.etag,
     traceId: response.headers['circlet-trace-id'],
-    siblings: hasValue ? (wire.siblings ?? [wire]).map((each) => siblingOf(response, each)) : [],
-    omitted: wire.siblingsOmitted ?? 0,
+    siblings: hasValue ? (json.siblings ?? [json]).map((each) => siblingOf(response, each)) : [],
+    omitted: json.siblingsOmitted ?? 0,
+    ...(json.conflict && { conflict: json.conflict }),
   };
 }
 
+/** `isWrite` has an entry for each operation of the request. */
+export function batchResults(
+  response: TransportResponse,
+  isWrite: readonly boolean[],
+): (ReadResult | CircletError)[] {
+  try {
+    const { results } = jsonOf(response, { results: [{ ...RESULT, status: 'number' }] }) as wire.BatchAnswer;
+    if (results.length !== isWrite.length)
+      throw unexpected(response, `${results.length} results for ${isWrite.length} operations`);
+    return results.map((json, at) => {
+      const isGet = isWrite[at] === false;
+      if (json.status < 400) return embeddedResult(response, json, isGet);
+      if (json.status === 404 && isGet) return embeddedResult(response, json, false);
+      return problemError(json.problem, json.status, response.headers, !isGet);
+    });
+  } catch (error) {
+    throw withOutcome(error, 'unknown');
+  }
+}
+
 export function keyPage(response: TransportResponse): KeyPage {
-  const page = jsonOf(response, PAGE) as WirePage;
-  const objects = (page.objects ?? []).map((wire) => ({
-    key: wire.key,
-    ...embeddedResult(response, wire, true),
+  const page = jsonOf(response, PAGE) as wire.KeyPage;
+  const objects = (page.objects ?? []).map((json) => ({
+    key: json.key,
+    ...embeddedResult(response, json, true),
   }));
   return {
     keys: page.keys ?? objects.map(({ key }) => key),

@@ -84,6 +84,8 @@ export interface ReadResult extends WriteResult {
   readonly siblings: readonly Sibling[];
   /** The number of siblings that did not fit the response. The context does not cover them. */
   readonly omitted: number;
+  /** Why there are several siblings: `concurrent_writes`, `reconciler_failed` or `reconciler_missing`. */
+  readonly conflict?: { readonly reason: string; readonly detail: string };
 }
 
 export interface BatchGet {

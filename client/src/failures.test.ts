@@ -1,0 +1,334 @@
+import { inspect } from 'node:util';
+import { describe, expect, it, onTestFinished, vi } from 'vitest';
+import {
+  all,
+  clusterForFile,
+  clusterForTest,
+  deadUrl,
+  failureOf,
+  newBucket,
+  proxyTo,
+  QUICK_RETRY,
+  textOf,
+} from './cluster.case.ts';
+import { type BatchError, type ConnectOptions, connect } from './index.ts';
+
+const cluster = await clusterForFile();
+const direct = connect({ url: cluster.url });
+
+async function valuesOf(bucket: string, key: string): Promise<string[]> {
+  return (await direct.raw.get(bucket, key)).siblings.map(({ value }) => textOf(value));
+}
+
+describe.each([
+  ['node:http', undefined],
+  ['fetch', fetch],
+])('over %s', (_name, fetch) => {
+  async function setUp(options?: Partial<ConnectOptions>) {
+    const proxy = await proxyTo(cluster.url);
+    const client = connect({ url: proxy.url, fetch, retry: QUICK_RETRY, ...options });
+    const name = newBucket();
+    const count = (method: string) => proxy.seen.filter((each) => each.method === method).length;
+    return { proxy, raw: client.raw, name, numbers: client.bucket<number>(name), count };
+  }
+
+  it('an update whose responses are lost is applied once', async () => {
+    const { proxy, name, numbers, count } = await setUp();
+    proxy.failNext('PUT', 'lose-response', { status: 502 }, 'lose-response');
+    expect(await numbers.update('k', (n = 0) => n + 1)).toBe(1);
+    expect(count('PUT')).toBe(4);
+    expect(await valuesOf(name, 'k')).toEqual(['1']);
+  });
+
+  it('a retry does not bring back a value that another client replaced in between', async () => {
+    const { proxy, name, numbers, count } = await setUp();
+    proxy.fault = async ({ method }) => {
+      if (method !== 'PUT') return undefined;
+      if (count('PUT') === 1) return 'lose-response';
+      await direct.bucket(name).set('k', 2);
+      return undefined;
+    };
+    await numbers.set('k', 1);
+    expect(await valuesOf(name, 'k')).toEqual(['2']);
+  });
+
+  it('a batch whose response is lost is applied once', async () => {
+    const { proxy, raw, name, count } = await setUp();
+    proxy.failNext('POST', 'lose-response');
+    await raw.batch(['a', 'b'].map((key) => ({ op: 'put', bucket: name, key, value: key })));
+    expect(count('POST')).toBe(2);
+    expect([await valuesOf(name, 'a'), await valuesOf(name, 'b')]).toEqual([['a'], ['b']]);
+  });
+
+  it('a conditional put whose response is lost succeeds on its retry', async () => {
+    const { proxy, raw, name } = await setUp();
+    proxy.failNext('PUT', 'lose-response');
+    await raw.put(name, 'k', 'mine', { ifAbsent: true });
+    expect(await valuesOf(name, 'k')).toEqual(['mine']);
+  });
+
+  it('a response that is cut short is not taken for the value', async () => {
+    const { proxy, numbers } = await setUp();
+    await numbers.set('k', 123);
+    proxy.failNext('GET', 'cut-response');
+    expect(await numbers.get('k')).toBe(123);
+  });
+
+  it('a delete without a context is not repeated once it may have been applied', async () => {
+    const { proxy, raw, name, count } = await setUp();
+    proxy.failNext('DELETE', { status: 429 }, 'lose-response');
+    expect(await failureOf(raw.delete(name, 'k'))).toMatchObject({ code: 'no_response', outcome: 'unknown' });
+    expect(count('DELETE')).toBe(2);
+  });
+
+  it('the outcome stays unknown when a later attempt is refused', async () => {
+    const { proxy, raw, name, numbers } = await setUp();
+    proxy.failNext('PUT', 'lose-response', { status: 401 });
+    expect(await failureOf(numbers.set('k', 1))).toMatchObject({ status: 401, outcome: 'unknown' });
+    proxy.failNext('PUT', { status: 401 });
+    expect(await failureOf(numbers.set('k', 2))).toMatchObject({ status: 401, outcome: 'none' });
+    proxy.failNext('POST', 'lose-response');
+    const refused = await raw.batch([
+      { op: 'put', bucket: name, key: 'a', value: '', context: 'forged' },
+      { op: 'get', bucket: name, key: 'b', context: 'forged' },
+    ]);
+    expect(refused).toMatchObject([
+      { status: 400, outcome: 'unknown' },
+      { status: 400, outcome: undefined },
+    ]);
+  });
+
+  it('a set whose read fails has the outcome none, after six attempts', async () => {
+    const { proxy, numbers } = await setUp();
+    proxy.fault = () => ({ status: 503 });
+    expect(await failureOf(numbers.set('k', 1))).toMatchObject({
+      code: 'http_503',
+      outcome: 'none',
+      retryable: true,
+    });
+    expect(proxy.seen.map(({ method }) => method)).toEqual(Array(6).fill('GET'));
+  });
+
+  it('calls fail over from a dead coordinator, also with retries off', async () => {
+    const client = connect({ url: [await deadUrl(), cluster.url], fetch, retry: false });
+    const name = newBucket();
+    for (const key of ['a', 'b', 'c']) await client.raw.put(name, key, key);
+    expect(await all(client.bucket(name).keys())).toEqual(['a', 'b', 'c']);
+  });
+
+  it('calls avoid a coordinator that has just failed', async () => {
+    vi.useFakeTimers({ toFake: ['Date'] });
+    onTestFinished(() => void vi.useRealTimers());
+    const broken = await proxyTo(cluster.url);
+    broken.fault = () => 'lose-response';
+    const { raw } = connect({ url: [broken.url, cluster.url], fetch });
+    for (let i = 0; i < 6; i++) await raw.cluster();
+    expect(broken.seen).toHaveLength(1);
+    vi.setSystemTime(Date.now() + 1_000);
+    for (let i = 0; i < 6; i++) await raw.cluster();
+    expect(broken.seen).toHaveLength(2);
+  });
+
+  it('with retries off, a put has no idempotency key and does not fail over once it was sent', async () => {
+    const proxy = await proxyTo(cluster.url);
+    proxy.failNext('PUT', 'lose-response');
+    const name = newBucket();
+    const { raw } = connect({ url: [proxy.url, cluster.url], fetch, retry: false });
+    expect(await failureOf(raw.put(name, 'k', 'v'))).toMatchObject({
+      code: 'no_response',
+      outcome: 'unknown',
+    });
+    expect(proxy.seen[0]?.headers).not.toHaveProperty('idempotency-key');
+    expect(await valuesOf(name, 'k')).toEqual(['v']);
+  });
+
+  it('when no coordinator is reachable, the error names each URL but not the key, the value or the token', async () => {
+    const url = [await deadUrl(), await deadUrl()];
+    const { raw } = connect({ url, fetch, token: 'private-token', retry: QUICK_RETRY });
+    const error = await failureOf(raw.put('b', 'private-key', 'private-value'));
+    expect(error).toMatchObject({ code: 'unreachable', outcome: 'none' });
+    expect(error.message).toBe(url.map((each) => `${each}: connection refused`).join('; '));
+    expect(inspect(error)).not.toContain('private-');
+  });
+
+  it('an abort during a write has the outcome unknown, and one before it has none', async () => {
+    const { proxy, numbers, count } = await setUp();
+    const controller = new AbortController();
+    const { signal } = controller;
+    proxy.failNext('PUT', 'hold-response');
+    const during = failureOf(numbers.set('k', 1, { signal, timeoutMs: 60_000 }));
+    await expect.poll(() => count('PUT'), { timeout: 10_000 }).toBe(1);
+    controller.abort('my reason');
+    expect(await during).toMatchObject({ code: 'aborted', outcome: 'unknown', cause: 'my reason' });
+    expect(await failureOf(numbers.set('k', 2, { signal }))).toMatchObject({
+      code: 'aborted',
+      outcome: 'none',
+    });
+    expect(count('PUT')).toBe(1);
+  });
+
+  it('a coordinator that never responds is given up after the timeout', async () => {
+    const { proxy, numbers } = await setUp({ retry: false, timeoutMs: 10 });
+    proxy.fault = () => 'hold-response';
+    expect((await failureOf(numbers.get('k'))).message).toContain('no response within 2010 ms');
+  });
+
+  it("another server's 200, 204, 404 and redirect are not taken for results", async () => {
+    const { proxy, raw, name, numbers } = await setUp();
+    const elsewhere = await proxyTo(cluster.url);
+    proxy.failNext('GET', { status: 200, body: '1' }, { status: 404 }, { status: 200, body: '{"keys": []}' });
+    expect((await failureOf(numbers.get('k'))).code).toBe('unexpected_response');
+    expect((await failureOf(numbers.get('k'))).code).toBe('http_404');
+    expect((await failureOf(numbers.keys().next())).message).toContain('body.complete is not a boolean');
+    for (const fault of [{ status: 204 }, { status: 307, headers: { location: elsewhere.url } }]) {
+      proxy.failNext('PUT', fault);
+      expect(await failureOf(raw.put(name, 'k', 'v'))).toMatchObject({
+        code: 'unexpected_response',
+        outcome: 'unknown',
+      });
+    }
+    expect(elsewhere.seen).toEqual([]);
+  });
+
+  it('a token function runs for each attempt, and traceparent reaches the cluster', async () => {
+    let calls = 0;
+    const [ambient, own] = ['a', 'b'].map((digit) => `00-${digit.repeat(32)}-${digit.repeat(16)}-01`);
+    const { proxy, raw, name } = await setUp({
+      token: async () => `token-${++calls}`,
+      traceparent: () => ambient,
+    });
+    proxy.failNext('GET', { status: 503 });
+    expect((await raw.get(name, 'k')).traceId).toBe('a'.repeat(32));
+    expect(proxy.seen.map(({ headers }) => headers.authorization)).toEqual([
+      'Bearer token-1',
+      'Bearer token-2',
+    ]);
+    expect((await failureOf(raw.get(name, 'k', { r: 9, traceparent: own }))).traceId).toBe('b'.repeat(32));
+  });
+});
+
+describe('waiting between attempts', () => {
+  /** A client whose first requests get a 429. It runs on virtual time, and records when it sends. */
+  function overloaded(times: number, headers: Record<string, string> = {}) {
+    vi.useFakeTimers({ toFake: ['setTimeout', 'clearTimeout', 'Date'], now: 0 });
+    onTestFinished(() => void vi.useRealTimers());
+    const sentAt: number[] = [];
+    const send = async () => {
+      const status = sentAt.push(Date.now()) <= times ? 429 : 200;
+      return { status, headers, body: new Uint8Array() };
+    };
+    return { sentAt, raw: connect({ url: cluster.url, transport: { send } }).raw };
+  }
+
+  it('waits double each time, with jitter', async () => {
+    const { sentAt, raw } = overloaded(Number.POSITIVE_INFINITY);
+    const first = failureOf(raw.request({ path: '/' }));
+    await vi.runAllTimersAsync();
+    const second = failureOf(raw.request({ path: '/' }));
+    await vi.runAllTimersAsync();
+    await Promise.all([first, second]);
+    const waits = sentAt.slice(1).map((at, i) => at - (sentAt[i] ?? 0));
+    for (const [i, ceiling] of [100, 200, 400, 800, 1600].entries()) {
+      expect(waits[i]).toBeGreaterThanOrEqual(ceiling / 2);
+      expect(waits[i]).toBeLessThanOrEqual(ceiling);
+    }
+    expect(waits.slice(0, 5)).not.toEqual(waits.slice(6));
+  });
+
+  it.each(['7', new Date(7_000).toUTCString()])('waits for Retry-After: %s', async (header) => {
+    const { sentAt, raw } = overloaded(1, { 'retry-after': header });
+    const call = raw.request({ path: '/' });
+    await vi.runAllTimersAsync();
+    await call;
+    expect(sentAt[1]).toBeGreaterThanOrEqual(7_000);
+  });
+
+  it('gives the error to the caller when Retry-After is over 30 seconds', async () => {
+    const { raw } = overloaded(1, { 'retry-after': '31' });
+    expect(await failureOf(raw.request({ path: '/' }))).toMatchObject({ status: 429, retryAfterMs: 31_000 });
+  });
+
+  it('ends the wait and its timer when the signal fires', async () => {
+    const { raw } = overloaded(1, { 'retry-after': '20' });
+    const controller = new AbortController();
+    const call = failureOf(raw.request({ method: 'POST', path: '/', signal: controller.signal }));
+    await vi.advanceTimersByTimeAsync(1_000);
+    controller.abort();
+    expect(await call).toMatchObject({ code: 'aborted', outcome: 'none' });
+    expect(vi.getTimerCount()).toBe(0);
+  });
+});
+
+describe('when replicas are down', () => {
+  it('everything works without one replica; without two, writes and listings fail and say why', async () => {
+    const own = await clusterForTest();
+    const numbers = connect({ url: own.url, retry: { attempts: 2, ...QUICK_RETRY } }).bucket<number>(
+      'numbers',
+    );
+    await own.stopReplica('storage-0');
+    await numbers.set('k', 1);
+    await numbers.update('k', (n = 0) => n + 1);
+    expect(await all(numbers.keys())).toEqual(['k']);
+
+    await own.stopReplica('storage-1');
+    expect(await numbers.get('k')).toBe(2);
+    const refused = {
+      code: 'quorum_unavailable',
+      outcome: 'none',
+      status: 503,
+      problem: { need: 2, got: 1 },
+    };
+    expect(await failureOf(numbers.set('k', 3))).toMatchObject(refused);
+    const many = (await failureOf(
+      numbers.setMany([
+        ['k', 3],
+        ['new', 3],
+      ]),
+    )) as BatchError;
+    expect(many.outcome).toBe('none');
+    expect([...many.errors.values()]).toMatchObject([refused, refused]);
+    expect((await failureOf(numbers.keys().next())).code).toBe('incomplete_listing');
+    expect(await all(numbers.keys({ r: 1 }))).toEqual(['k']);
+    await numbers.set('new', 4, { r: 1, w: 1 });
+    expect(await numbers.get('new')).toBe(4);
+  });
+
+  it('a batch retries only the operations that failed, until the replica is back', async () => {
+    const own = await clusterForTest();
+    const proxy = await proxyTo(own.url);
+    await own.stopReplica('storage-0');
+    proxy.fault = async () => void (proxy.seen.length === 2 && (await own.startReplica('storage-0')));
+    const results = await connect({ url: proxy.url, w: 'all' }).raw.batch([
+      { op: 'get', bucket: 'b', key: 'read' },
+      { op: 'put', bucket: 'b', key: 'written', value: 'v' },
+    ]);
+    expect(results).toMatchObject([{ siblings: [] }, { context: expect.any(String) }]);
+    expect(JSON.parse(proxy.seen[1]?.body ?? '')).toMatchObject({ operations: [{ key: 'written' }] });
+  });
+
+  it('a client does not read a value older than its own write from a replica that missed it', async () => {
+    const own = await clusterForTest();
+    const options = { url: own.url, r: 1, retry: false } as const;
+    const numbers = connect(options).bucket<number>('numbers');
+    await numbers.set('k', 1, { w: 'all' });
+    await own.stopReplica('storage-0');
+    await numbers.set('k', 2);
+    await Promise.all([own.stopReplica('storage-1'), own.stopReplica('storage-2')]);
+    await own.startReplica('storage-0');
+    expect(await connect(options).bucket('numbers').get('k')).toBe(1);
+    expect((await failureOf(numbers.get('k'))).code).toBe('stale_replicas');
+  });
+
+  it('a client goes on working when a new cluster takes the place of the old one', async () => {
+    const proxy = await proxyTo(cluster.url);
+    const numbers = connect({ url: proxy.url }).bucket<number>(newBucket());
+    await numbers.setMany([
+      ['a', 1],
+      ['b', 1],
+    ]);
+    proxy.target = (await clusterForTest()).url;
+    expect(await numbers.get('a')).toBeUndefined();
+    await numbers.setMany([['b', 2]]);
+    expect(await numbers.get('b')).toBe(2);
+  });
+});

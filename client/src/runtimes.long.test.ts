@@ -1,0 +1,157 @@
+import { execFile, execFileSync } from 'node:child_process';
+import { once } from 'node:events';
+import { existsSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { createServer } from 'node:http';
+import { createRequire } from 'node:module';
+import type { AddressInfo } from 'node:net';
+import { tmpdir } from 'node:os';
+import { delimiter, join } from 'node:path';
+import { promisify } from 'node:util';
+import { chromium } from 'playwright-core';
+import { build } from 'rolldown';
+import { afterAll, describe, expect, it, onTestFinished } from 'vitest';
+import { findProgram } from '../../scripts/ensure-programs.ts';
+import { clusterForFile, deadUrl, newBucket, proxyTo } from './cluster.case.ts';
+import type { Setup } from './scenario.case.ts';
+
+const folder = mkdtempSync(join(tmpdir(), 'circlet-client-'));
+afterAll(() => rmSync(folder, { recursive: true }));
+
+const bundle = join(folder, 'scenario.mjs');
+await build({
+  input: join(import.meta.dirname, 'scenario.case.ts'),
+  platform: 'browser',
+  output: { file: bundle },
+});
+
+/** Serves an empty page and the bundle, from another origin than the cluster's. */
+async function serveSite(): Promise<string> {
+  const server = createServer(({ url }, response) => {
+    if (url === '/scenario.mjs')
+      response.setHeader('content-type', 'text/javascript').end(readFileSync(bundle));
+    else response.setHeader('content-type', 'text/html').end('<!doctype html>');
+  });
+  await once(server.listen(0, '127.0.0.1'), 'listening');
+  afterAll(() => void server.close());
+  return `http://127.0.0.1:${(server.address() as AddressInfo).port}`;
+}
+
+const [listedSite, unlistedSite] = [await serveSite(), await serveSite()];
+const cluster = await clusterForFile({ corsOrigins: [listedSite] });
+
+async function setUp(): Promise<Setup> {
+  const proxy = await proxyTo(cluster.url);
+  let puts = 0;
+  proxy.fault = ({ method }) => {
+    if (method === 'PUT' && ++puts <= 2) return 'lose-response';
+    return method === 'DELETE' ? 'hold-response' : undefined;
+  };
+  return { url: cluster.url, deadUrl: await deadUrl(), faultyUrl: proxy.url, bucket: newBucket() };
+}
+
+/** Workers and browsers cannot tell a refused connection from a broken one. */
+const expected = (deadCode: 'unreachable' | 'no_response') => ({
+  history: ['missing', { city: 'Zürich 🏔' }, 'second', 'missing', 'third'],
+  count: 20,
+  siblings: [20, 30],
+  merged: 30,
+  keys: ['%', '%2E%2E', '../x', 'a b', 'a/b', 'é'],
+  dotKey: 'invalid_key',
+  bytes: [true, true],
+  empty: 0,
+  headers: {
+    traceId: 'a'.repeat(32),
+    sameEtag: true,
+    meta: { source: 'signup' },
+    expires: true,
+    explained: 'read',
+  },
+  problem: { code: 'precondition_failed', outcome: 'none', traceId: 'a'.repeat(32) },
+  retried: 1,
+  aborted: 'aborted',
+  dead: { code: deadCode, namesKey: false },
+});
+
+const report = (setup: Setup) =>
+  `console.log('RESULT ' + JSON.stringify(await run(${JSON.stringify(setup)})));`;
+
+/** The program must exit by itself, so an idle connection or a timer that keeps it alive fails the test. */
+async function resultOf(program: string, args: readonly string[]): Promise<unknown> {
+  const env = { ...process.env, DENO_NO_UPDATE_CHECK: '1', DO_NOT_TRACK: '1' };
+  const { stdout, stderr } = await promisify(execFile)(program, args, { cwd: folder, env, timeout: 25_000 });
+  return JSON.parse(/RESULT (.*)/.exec(stdout + stderr)?.[1] ?? 'null');
+}
+
+function findNode20(): string | undefined {
+  return (process.env['PATH'] ?? '')
+    .split(delimiter)
+    .map((each) => join(each, 'node'))
+    .find(
+      (node) =>
+        existsSync(node) && execFileSync(node, ['--version'], { encoding: 'utf8' }).startsWith('v20.'),
+    );
+}
+
+const node20 = findNode20();
+
+describe('the client scenario', () => {
+  for (const [name, program, args, prelude] of [
+    ['Node 20', node20, [], ''],
+    ['Node 20 without getBuiltinModule, as before 20.16', node20, [], 'delete process.getBuiltinModule;'],
+    [`Node ${process.versions.node}`, process.execPath, [], ''],
+    ['Deno', findProgram('deno'), ['run', '--allow-net=127.0.0.1'], ''],
+    ['Bun', findProgram('bun'), ['--no-install'], ''],
+  ] as const) {
+    it.skipIf(program === undefined)(`passes on ${name}`, async () => {
+      writeFileSync(
+        join(folder, 'main.mjs'),
+        `import { run } from './scenario.mjs'; ${prelude} ${report(await setUp())}`,
+      );
+      expect(await resultOf(program as string, [...args, 'main.mjs'])).toEqual(expected('unreachable'));
+    });
+  }
+
+  it.each([
+    ['2023-01-01', '[]'],
+    ['2026-01-01', '["nodejs_compat"]'],
+  ])('passes on workerd with the compatibility date %s and the flags %s', async (date, flags) => {
+    const workerd = (createRequire(import.meta.url)('workerd') as { default: string }).default;
+    const worker = `import { run } from 'scenario.mjs'; export default { async test() { ${report(await setUp())} } };`;
+    writeFileSync(join(folder, 'worker.mjs'), worker);
+    writeFileSync(
+      join(folder, 'config.capnp'),
+      `using Workerd = import "/workerd/workerd.capnp";
+      const config :Workerd.Config = (services = [
+        (name = "main", worker = (
+          modules = [(name = "worker.mjs", esModule = embed "worker.mjs"), (name = "scenario.mjs", esModule = embed "scenario.mjs")],
+          compatibilityDate = "${date}", compatibilityFlags = ${flags})),
+        (name = "internet", network = (allow = ["127.0.0.1/32"]))]);`,
+    );
+    expect(await resultOf(workerd, ['test', 'config.capnp'])).toEqual(expected('no_response'));
+  });
+
+  const executablePath = findProgram('chromium');
+  async function inChromium(site: string): Promise<unknown> {
+    const browser = await chromium.launch({
+      executablePath: executablePath as string,
+      args: ['--host-resolver-rules=MAP * ~NOTFOUND, EXCLUDE 127.0.0.1'],
+    });
+    onTestFinished(() => browser.close());
+    const page = await browser.newPage();
+    await page.goto(site);
+    return await page.evaluate(
+      `import('/scenario.mjs').then(({ run }) => run(${JSON.stringify(await setUp())}))`,
+    );
+  }
+
+  it.skipIf(executablePath === undefined)('passes in Chromium, from another origin', async () => {
+    expect(await inChromium(listedSite)).toEqual(expected('no_response'));
+  });
+
+  it.skipIf(executablePath === undefined)(
+    'names --cors-origins in Chromium when the origin is not listed',
+    async () => {
+      await expect(inChromium(unlistedSite)).rejects.toThrow('--cors-origins');
+    },
+  );
+});
