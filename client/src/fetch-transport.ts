@@ -1,3 +1,4 @@
+import { onAbort } from './abort.ts';
 import {
   concat,
   type Fetch,
@@ -37,10 +38,9 @@ async function send(
     failure = reason;
     controller.abort();
   };
-  const onAbort = (): void => fail('aborted');
   const onTimeout = (): void => fail(`no response within ${timeoutMs} ms`);
   let timer = setTimeout(onTimeout, timeoutMs);
-  signal?.addEventListener('abort', onAbort);
+  const unsubscribe = onAbort(signal, () => fail('aborted'));
   try {
     const response = await fetcher(base + path, {
       ...fixed,
@@ -64,7 +64,7 @@ async function send(
     throw failure === undefined ? transportError(error) : new TransportError(failure, true);
   } finally {
     clearTimeout(timer);
-    signal?.removeEventListener('abort', onAbort);
+    unsubscribe();
   }
 }
 

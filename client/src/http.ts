@@ -1,7 +1,8 @@
+import { abortable } from './abort.ts';
 import { Coordinators } from './coordinators.ts';
 import { abortError, CircletError, invalidParameter, withOutcome } from './errors.ts';
 import { responseError } from './problems.ts';
-import { abortable, pause, type RetryPolicy } from './retry.ts';
+import { pause, type RetryPolicy } from './retry.ts';
 import {
   type Transport,
   TransportError,
@@ -16,6 +17,8 @@ export interface HttpOptions {
   readonly retry: RetryPolicy;
   readonly token: string | (() => string | undefined | Promise<string | undefined>) | undefined;
   readonly traceparent: (() => string | undefined) | undefined;
+  /** The clock that decides how long a failed coordinator is avoided. */
+  readonly now?: (() => number) | undefined;
 }
 
 export interface Call {
@@ -45,10 +48,12 @@ export class Http {
   readonly retry: RetryPolicy;
   readonly #options: HttpOptions;
   readonly #coordinators: Coordinators;
+  readonly #now: () => number;
 
   constructor(options: HttpOptions) {
     this.retry = options.retry;
     this.#options = options;
+    this.#now = options.now ?? (() => Date.now());
     this.#coordinators = new Coordinators(options.urls);
   }
 
@@ -68,7 +73,7 @@ export class Http {
     const timeoutMs = checkedTimeout(options.timeoutMs) + GRACE_MS;
     const traceparent = options.traceparent ?? this.#options.traceparent?.();
     const fixedHeaders = checkedHeaders({ traceparent, ...call.headers });
-    const order = this.#coordinators.order(Date.now());
+    const order = this.#coordinators.order(this.#now());
     const unreachable = new Map<string, string>();
     let anySent = false;
     for (let attempt = 1; ; attempt++) {
@@ -91,7 +96,7 @@ export class Http {
         progress.mayBeApplied ||= isWrite && sent;
         if (signal?.aborted) throw abortError(signal);
         if (!(thrown instanceof TransportError)) throw thrown;
-        coordinator.failed(Date.now());
+        coordinator.failed(this.#now());
         anySent ||= sent;
         unreachable.set(base, `${base}: ${thrown.message}`);
         const code = anySent ? 'no_response' : 'unreachable';

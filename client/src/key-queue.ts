@@ -1,4 +1,4 @@
-import { abortable } from './retry.ts';
+import { abortable } from './abort.ts';
 
 /** Runs the tasks of each key one at a time, in the order of their calls. A key takes memory only while it has tasks. */
 export class KeyQueue {

@@ -1,4 +1,5 @@
 import type * as Http from 'node:http';
+import { onAbort } from './abort.ts';
 import {
   concat,
   RESPONSE_BYTES_MAX,
@@ -63,16 +64,17 @@ function send(
     });
     let connected = false;
     let timer: ReturnType<typeof setTimeout> | undefined;
+    let unsubscribe: (() => void) | undefined;
     const finish = (): void => {
       clearTimeout(timer);
-      signal?.removeEventListener('abort', onAbort);
+      timer = undefined;
+      unsubscribe?.();
     };
     const fail = (reason: string): void => {
       finish();
       outgoing.destroy();
       reject(new TransportError(reason, connected));
     };
-    const onAbort = (): void => fail('aborted');
     const onError = ({ code, message }: NodeJS.ErrnoException): void =>
       fail(code === undefined ? message : (reasonOf(code) ?? `${message || 'failed'} (${code})`));
     const expect = (what: string, ms: number): void => {
@@ -84,8 +86,9 @@ function send(
       expect('response', timeoutMs);
     };
 
-    signal?.addEventListener('abort', onAbort);
     outgoing.on('error', onError);
+    // The time of a slow upload does not count against the wait for the response.
+    outgoing.on('finish', () => connected && timer?.refresh());
     outgoing.on('socket', (socket) => {
       if (!socket.connecting) return onConnected();
       expect('connection', Math.min(CONNECT_MS_MAX, timeoutMs));
@@ -113,5 +116,6 @@ function send(
       });
     });
     outgoing.end(body);
+    unsubscribe = onAbort(signal, () => fail('aborted'));
   });
 }

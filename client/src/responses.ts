@@ -38,7 +38,7 @@ const PAGE: Shape = {
   missing: ['number'],
 };
 
-function unexpected(response: TransportResponse, why: string, outcome?: Outcome): CircletError {
+export function unexpected(response: TransportResponse, why: string, outcome?: Outcome): CircletError {
   return new CircletError(`Unexpected response (${response.status}): ${why}.`, {
     code: 'unexpected_response',
     status: response.status,

@@ -1,4 +1,5 @@
-import { abortError, invalidParameter } from './errors.ts';
+import { abortable } from './abort.ts';
+import { invalidParameter } from './errors.ts';
 
 export interface RetryOptions {
   /** Attempts at one request, including the first: 6 by default. Every URL is tried even if there are more. */
@@ -46,15 +47,4 @@ export async function pause(ms: number, signal: AbortSignal | undefined): Promis
   } finally {
     clearTimeout(timer);
   }
-}
-
-/** Stops waiting for the promise when the signal fires. */
-export function abortable<T>(promise: Promise<T>, signal: AbortSignal | undefined): Promise<T> {
-  if (signal === undefined) return promise;
-  return new Promise((resolve, reject) => {
-    const onAbort = (): void => reject(abortError(signal));
-    if (signal.aborted) onAbort();
-    else signal.addEventListener('abort', onAbort, { once: true });
-    void promise.then(resolve, reject).finally(() => signal.removeEventListener('abort', onAbort));
-  });
 }

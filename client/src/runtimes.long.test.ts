@@ -79,6 +79,7 @@ const report = (setup: Setup) =>
 async function resultOf(program: string, args: readonly string[]): Promise<unknown> {
   const env = { ...process.env, DENO_NO_UPDATE_CHECK: '1', DO_NOT_TRACK: '1' };
   const { stdout, stderr } = await promisify(execFile)(program, args, { cwd: folder, env, timeout: 25_000 });
+  expect(stderr).not.toContain('Warning');
   return JSON.parse(/RESULT (.*)/.exec(stdout + stderr)?.[1] ?? 'null');
 }
 

@@ -39,7 +39,8 @@ export async function run({ url, deadUrl, faultyUrl, bucket }: Setup): Promise<R
   seen['history'] = history.map((value) => value ?? 'missing');
 
   const numbers = circlet.bucket<number>(bucket, { merge: (siblings) => Math.max(...siblings) });
-  await Promise.all(Array.from({ length: 20 }, () => numbers.update('count', (n = 0) => n + 1)));
+  const { signal } = new AbortController();
+  await Promise.all(Array.from({ length: 20 }, () => numbers.update('count', (n = 0) => n + 1, { signal })));
   seen['count'] = await numbers.get('count');
 
   await raw.put(bucket, 'count', '30');
@@ -87,7 +88,7 @@ export async function run({ url, deadUrl, faultyUrl, bucket }: Setup): Promise<R
   const faulty = connect({ url: faultyUrl }).bucket<number>(bucket);
   await faulty.update('retried', (n = 0) => n + 1);
   seen['retried'] = await other.get('retried');
-  seen['aborted'] = (await failureOf(faulty.delete('retried', { signal: AbortSignal.timeout(300) }))).code;
+  seen['aborted'] = (await failureOf(faulty.delete('retried', { signal: AbortSignal.timeout(1_000) }))).code;
 
   const dead = await failureOf(connect({ url: deadUrl, retry: false }).raw.put(bucket, 'private-key', 'v'));
   seen['dead'] = { code: dead.code, namesKey: dead.message.includes('private-key') };
