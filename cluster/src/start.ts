@@ -5,7 +5,7 @@ import { ignoredNotice, unknownVariables } from '@circlet/shared/ignored-setting
 import { OptionError } from '@circlet/shared/options.ts';
 import { stopOnSignal } from '@circlet/shared/adapters/signals.ts';
 import { sendLastSpans } from '@circlet/otel/tracing.ts';
-import { createLogger, logNotice } from '@circlet/otel/log.ts';
+import { createLogger, logNotice, terminalDestination } from '@circlet/otel/log.ts';
 import { banner } from './banner.ts';
 import { startEmbedded } from './embedded.ts';
 import { isFree } from './free-ports.ts';
@@ -56,7 +56,7 @@ async function main(): Promise<void> {
   const logger = createLogger({
     role: 'local',
     level: logLevel,
-    isForPeople: process.stdout.isTTY,
+    destination: process.stdout.isTTY ? await terminalDestination() : undefined,
   });
   const why = 'a development cluster does not read it: see --help';
   for (const ignored of unknownVariables(process.env, ['logLevel', 'corsOrigins'], why))

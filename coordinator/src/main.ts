@@ -18,7 +18,6 @@ import { LogFloods } from '@circlet/otel/log-floods.ts';
 import { Telemetry } from '@circlet/otel/telemetry.ts';
 import { AccessError, watchAccess } from './access/access-file.ts';
 import { Gate } from './access/gate.ts';
-import { Oidc } from './access/issuer.ts';
 import { loadModules } from './buckets/modules.ts';
 import { WallClock } from './buckets/wall-clock.ts';
 import { ignoredAtStart } from './ignored-settings.ts';
@@ -95,7 +94,7 @@ async function main(): Promise<void> {
     return offsetMs === undefined ? [] : [{ name: 'circlet.clock.offset', value: offsetMs / 1000 }];
   });
   telemetry.observe(() => pod.readings);
-  const guard = isGuarded ? guardedBy(options, notice) : undefined;
+  const guard = isGuarded ? await guardedBy(options, notice) : undefined;
   const api = await serveApi({
     gate: guard?.gate,
     tls,
@@ -131,13 +130,15 @@ const NO_ACCESS_FILE =
 
 type Options = OptionValues<typeof coordinatorOptions>;
 
-function guardedBy(options: Options, log: (notice: Notice) => void): { readonly gate: Gate; close(): void } {
+async function guardedBy(
+  options: Options,
+  log: (notice: Notice) => void,
+): Promise<{ readonly gate: Gate; close(): void }> {
   const { oidcIssuer, oidcAudience, oidcRolesClaim, oidcJwks: jwks } = options;
   if (jwks !== '' && oidcIssuer === '') throw new OptionError('--oidc-jwks needs --oidc-issuer');
-  const issuer =
-    oidcIssuer === ''
-      ? undefined
-      : new Oidc({ issuer: oidcIssuer, audience: oidcAudience, rolesClaim: oidcRolesClaim, jwks, log });
+  const provider = { issuer: oidcIssuer, audience: oidcAudience, rolesClaim: oidcRolesClaim, jwks, log };
+  // Only a coordinator that takes JWTs loads jose.
+  const issuer = oidcIssuer === '' ? undefined : new (await import('./access/issuer.ts')).Oidc(provider);
   const gate = new Gate({ monotonicMs: () => performance.now(), wallClockMs: Date.now, issuer });
   const watch = watchAccess(options.accessFile, log, (access) => gate.adopt(access));
   return { gate, close: () => watch.close() };

@@ -1,5 +1,4 @@
-import { type Logger, pino } from 'pino';
-import pretty from 'pino-pretty';
+import { type DestinationStream, type Logger, pino } from 'pino';
 import { serving } from './tracing.ts';
 
 /**
@@ -13,11 +12,11 @@ export interface LogOptions {
   /** Left out where one process runs several pods: each has a child that names it. */
   readonly name?: string;
   readonly level: string;
-  /** Lines for a person instead of JSON: where one sits before it. */
-  readonly isForPeople?: boolean;
+  /** Default: JSON lines on stdout. */
+  readonly destination?: DestinationStream | undefined;
 }
 
-export function createLogger({ role, name, level, isForPeople = false }: LogOptions): Logger {
+export function createLogger({ role, name, level, destination }: LogOptions): Logger {
   const options = {
     level,
     base: name === undefined ? { role } : { role, node: name },
@@ -25,11 +24,13 @@ export function createLogger({ role, name, level, isForPeople = false }: LogOpti
     formatters: { level: (label: string) => ({ level: label }) },
     mixin: traceOf,
   };
-  if (!isForPeople) return pino(options);
-  return pino(
-    options,
-    pretty({ ignore: 'role,node', messageFormat: '{node} {msg}', singleLine: true, sync: true }),
-  );
+  return pino(options, destination);
+}
+
+/** Lines for a person at a terminal instead of JSON. Pods never load the formatter. */
+export async function terminalDestination(): Promise<DestinationStream> {
+  const { default: pretty } = await import('pino-pretty');
+  return pretty({ ignore: 'role,node', messageFormat: '{node} {msg}', singleLine: true, sync: true });
 }
 
 /** Of the request that a line is about, where it is traced. */

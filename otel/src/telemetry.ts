@@ -1,16 +1,5 @@
-import { ValueType } from '@opentelemetry/api';
-import { PrometheusSerializer } from '@opentelemetry/exporter-prometheus';
-import { resourceFromAttributes } from '@opentelemetry/resources';
-import {
-  AggregationTemporality,
-  type CollectionResult,
-  type DataPoint,
-  DataPointType,
-  type MetricData,
-  type MetricProducer,
-} from '@opentelemetry/sdk-metrics';
-import { hrTime } from './hr-time.ts';
-import { INSTRUMENTS, type Instrument, type InstrumentName, type Reading } from './instruments.ts';
+import type { CollectionResult, MetricProducer } from '@opentelemetry/sdk-metrics';
+import type { Reading } from './instruments.ts';
 import { LEVELS, type Noticed } from './log.ts';
 import { ProcessReadings } from './process-readings.ts';
 
@@ -19,7 +8,6 @@ import { ProcessReadings } from './process-readings.ts';
  * looks: then it is put into the terms of OpenTelemetry, as a producer of metrics for any of its exporters.
  */
 export class Telemetry implements MetricProducer {
-  private readonly serializer = new PrometheusSerializer(undefined, false, undefined, true, true);
   /** By level and name. Names are ours, so there are as many series as in the code, and a few more. */
   private readonly events = new Map<
     string,
@@ -47,7 +35,7 @@ export class Telemetry implements MetricProducer {
   }
 
   /** What cannot be read is missing, and counted the next time. */
-  collect(): Promise<CollectionResult> {
+  async collect(): Promise<CollectionResult> {
     const errors: unknown[] = [];
     const events = [...this.events.values()].map(
       ({ count, event, level }): Reading => ({
@@ -66,67 +54,16 @@ export class Telemetry implements MetricProducer {
         return [];
       }
     });
-    const scopeMetrics = [{ scope: { name: 'circlet' }, metrics: this.metricsOf([...events, ...readings]) }];
-    return Promise.resolve({
-      resourceMetrics: { resource: resourceFromAttributes({}), scopeMetrics },
-      errors,
-    });
+    const { resourceMetricsOf } = await metricData();
+    return { resourceMetrics: resourceMetricsOf([...events, ...readings], this.beganMs), errors };
   }
 
   /** Prometheus text exposition. */
   async prometheus(): Promise<string> {
     const { resourceMetrics } = await this.collect();
-    return this.serializer.serialize(resourceMetrics);
-  }
-
-  private metricsOf(readings: readonly Reading[]): MetricData[] {
-    const byName = new Map<InstrumentName, Reading[]>();
-    for (const reading of readings) {
-      const of = byName.get(reading.name);
-      if (of === undefined) byName.set(reading.name, [reading]);
-      else of.push(reading);
-    }
-    const endMs = Date.now();
-    return [...byName].map(([name, of]) => {
-      const points = of.map(({ value, attributes = {} }) => ({
-        startTime: hrTime(this.beganMs),
-        endTime: hrTime(endMs),
-        attributes,
-        value,
-      }));
-      return metricOf(name, INSTRUMENTS[name], points);
-    });
+    return (await metricData()).prometheusText(resourceMetrics);
   }
 }
 
-function metricOf(
-  name: string,
-  { kind, description, unit }: Instrument,
-  points: readonly DataPoint<Reading['value']>[],
-): MetricData {
-  const common = {
-    descriptor: { name, description, unit, valueType: ValueType.DOUBLE },
-    aggregationTemporality: AggregationTemporality.CUMULATIVE,
-  };
-  if (kind === 'histogram') {
-    const dataPoints = points.flatMap(({ value, ...point }) =>
-      typeof value === 'number'
-        ? []
-        : {
-            ...point,
-            value: {
-              buckets: { boundaries: [...value.bounds], counts: [...value.counts] },
-              sum: value.sum,
-              count: value.count,
-            },
-          },
-    );
-    return { ...common, dataPointType: DataPointType.HISTOGRAM, dataPoints };
-  }
-  const dataPoints = points.flatMap(({ value, ...point }) =>
-    typeof value === 'number' ? { ...point, value } : [],
-  );
-  return kind === 'gauge'
-    ? { ...common, dataPointType: DataPointType.GAUGE, dataPoints }
-    : { ...common, dataPointType: DataPointType.SUM, isMonotonic: true, dataPoints };
-}
+/** Loaded at the first scrape: OpenTelemetry's libraries would be the largest part of a pod's start. */
+const metricData = () => import('./metric-data.ts');

@@ -1,6 +1,7 @@
 import type { Notice } from '@circlet/shared/machine.ts';
 import { createLocalJWKSet, type JSONWebKeySet, type JWTVerifyGetKey } from 'jose';
 import { readFile, sleep } from '../node/builtins.ts';
+import { URL_START } from './url-start.ts';
 
 /** The signing keys of an OpenID Connect provider: fetched when first needed, and kept through its outages. */
 export interface ProviderOptions {
@@ -85,7 +86,6 @@ interface Location {
   readonly issuers: readonly string[];
 }
 
-export const URL_START = /^https?:\/\//;
 const withoutSlash = (url: string) => url.replace(/\/$/, '');
 
 async function locate({ issuer, jwks = '', log }: ProviderOptions): Promise<Location> {

@@ -22,7 +22,7 @@ import { DEFAULT_HTTP_LIMITS, type HttpLimits } from './limits.ts';
 import { type App, type Handler, mount, type Watch } from './mount.ts';
 import { ObjectRequests, type ObjectRequestsOptions } from './object-requests.ts';
 import { Objects } from './objects.ts';
-import { OpenApi } from './openapi.ts';
+import type { OpenApi } from './openapi.ts';
 import type { CoordinatorPort } from './port.ts';
 import { ProblemReporter } from './problem-reporter.ts';
 import { BodyIntake } from './request-body.ts';
@@ -113,7 +113,7 @@ function handlersOf(
     problemBodies: (call, problems) => reporter.batch(call, problems),
   });
   const cluster = new Cluster(port.cluster, limits.valueBytes);
-  const openapi = new OpenApi(port.cluster);
+  let openapi: OpenApi | undefined;
   const keys = new Keys({ ...options, requests, buckets, replicas, nowMs: () => clock.nowMs });
   // One pattern covers both: what stands behind the bucket tells them apart.
   const get: Handler = (call) => (isOfBucket(call.path) ? keys.get(call) : objects.get(call));
@@ -132,7 +132,8 @@ function handlersOf(
     ring: (call) => cluster.ring(call),
     locate: (call) => cluster.locate(call),
     ...healthHandlers(new Health(port.cluster, options.draining)),
-    openapi: () => openapi.document(),
+    // Loaded on first use: it builds the schemas of all responses, which serving them does not need.
+    openapi: async () => (openapi ??= new (await import('./openapi.ts')).OpenApi(port.cluster)).document(),
   };
 }
 
