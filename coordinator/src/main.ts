@@ -24,6 +24,7 @@ import { ignoredAtStart } from './ignored-settings.ts';
 import { readFileSync } from './node/builtins.ts';
 import { adminAddress, checkLoopback, coordinatorOptions } from './options.ts';
 import { CoordinatorPod } from './pod.ts';
+import { tuneHeap } from './node/heap.ts';
 import type { Tls } from './node/server.ts';
 import { serveAdmin, serveApi } from './serve.ts';
 import { VERSION } from './version.ts';
@@ -111,6 +112,7 @@ async function main(): Promise<void> {
     adminAt === undefined ? undefined : await serveAdmin({ pod, ...adminAt, notice, gate: guard?.gate, tls });
   telemetry.observe(() => [{ name: 'circlet.ready', value: isHealthy(api.health.ready()) ? 1 : 0 }]);
   const health = await serveHealth(api.health, telemetry, options.metricsHost, options.metricsPort);
+  tuneHeap();
   logger.info({ port: api.port, adminPort: admin?.port, metricsPort: health.port }, 'started');
   stopOnSignal(async () => {
     await Promise.all([api.close(DRAIN_MS), admin?.close(DRAIN_MS)]);
