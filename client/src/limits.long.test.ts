@@ -46,7 +46,7 @@ describe('a key with more siblings than one response holds', () => {
 describe('calls for many keys', () => {
   it('values beyond the size limits of a request and of a response are split over several', async () => {
     const files = connect({ url, timeoutMs: 30_000, retry: false }).bucket(newBucket(), { format: 'text' });
-    const entries = new Map(range(70).map((i) => [`k${i}`, `${i}`.padEnd(500_000)]));
+    const entries = new Map(range(256).map((i) => [`k${i}`, `${i}`.padEnd(130_000)]));
     await files.setMany(entries);
     const read = await files.getMany(entries.keys());
     expect([...entries].filter(([key, value]) => read.get(key) !== value).length).toBe(0);
