@@ -1,22 +1,26 @@
 import { PROBLEMS, type ProblemCode } from '@circlet/api/codes.ts';
 import type { BatchResult, KeyPage } from '@circlet/api/objects.ts';
 import type { ProblemBody } from '@circlet/api/problems.ts';
-import { type ClusterOptions, startCluster, type TestCluster } from '@circlet/cluster/testing.ts';
+import type { EmbeddedCluster } from '@circlet/cluster/embedded.ts';
+import { startCluster } from '@circlet/cluster/testing.ts';
 import { afterAll, afterEach, beforeAll, beforeEach, expect } from 'vitest';
 import { type Fault, FaultProxy, respond } from './proxy.case.ts';
 
 /** A real cluster in memory, shared by the tests of one file. */
-export let cluster: TestCluster;
+export let cluster: EmbeddedCluster;
 /** In front of the cluster, and new for each test. */
 export let proxy: FaultProxy;
 /** Empty, and new for each test. */
 export let bucket: string;
 
 /** Sets up the three above for the calling file. The proxy leads to the named listener. */
-export function useCluster(listener: 'url' | 'adminUrl' = 'url', options: ClusterOptions = {}): void {
+export function useCluster(
+  listener: 'url' | 'adminUrl' = 'url',
+  start: () => Promise<EmbeddedCluster> = startCluster,
+): void {
   let tests = 0;
   beforeAll(async () => {
-    cluster = await startCluster(options);
+    cluster = await start();
   });
   beforeEach(async () => {
     bucket = `b${++tests}`;
@@ -51,10 +55,16 @@ export function problemBody(code: ProblemCode, fields: Partial<ProblemBody> = {}
 
 /** The live values of each key, sorted. Read with `fetch`, so that it does not depend on the code under test. */
 export async function stored(name = bucket): Promise<Map<string, Buffer[]>> {
-  const response = await fetch(`${cluster.url}/v1/kv/${encodeURIComponent(name)}?values=1&r=all`);
-  const page = (await response.json()) as KeyPage;
-  expect(page).toMatchObject({ cursor: null, complete: true });
-  return new Map((page.objects ?? []).map((object) => [object.key, liveValues(object)]));
+  const found = new Map<string, Buffer[]>();
+  for (let cursor: string | null = ''; cursor !== null; ) {
+    const query: string = cursor === '' ? '' : `&cursor=${cursor}`;
+    const response = await fetch(`${cluster.url}/v1/kv/${encodeURIComponent(name)}?values=1&r=all${query}`);
+    const page = (await response.json()) as KeyPage;
+    expect(page.complete).toBe(true);
+    for (const object of page.objects ?? []) found.set(object.key, liveValues(object));
+    ({ cursor } = page);
+  }
+  return found;
 }
 
 function liveValues(object: BatchResult): Buffer[] {
@@ -91,4 +101,13 @@ export async function overfill(key: string): Promise<void> {
     const response = await fetch(`${cluster.url}/v1/kv/${bucket}/${key}?w=all`, { method: 'PUT', body });
     expect(response.status).toBe(204);
   }
+}
+
+/** Stops the replicas until the end of the block. */
+export async function stopped(...names: readonly string[]): Promise<AsyncDisposable> {
+  for (const name of names) await cluster.stopReplica(name);
+  return {
+    [Symbol.asyncDispose]: async () =>
+      void (await Promise.all(names.map((name) => cluster.startReplica(name)))),
+  };
 }

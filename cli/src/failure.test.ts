@@ -1,11 +1,10 @@
 import { expect, test } from 'vitest';
-import { ProblemError, UnreachableError } from './client/errors.ts';
-import { problemFrom } from './client/problem.ts';
+import { CircletError } from '@circlet/client/index.ts';
+import { problemError } from '@circlet/client/problems.ts';
 import { explain } from './failure.ts';
 
 function told(status: number, said: Record<string, unknown>, isWrite = true): string {
-  return explain('write b/k', new ProblemError(problemFrom(said, status, isWrite, undefined)), 'Do it again.')
-    .message;
+  return explain('write b/k', problemError(said, status, {}, isWrite), 'Do it again.').message;
 }
 
 test('what the coordinator says in full is not said again', () => {
@@ -44,7 +43,9 @@ test('an unknown outcome is told with how to find out, a read has no outcome', (
   expect(told(504, { code: 'timeout' }, false)).toBe(
     'cannot write b/k: timeout (504). --timeout allows more.',
   );
-  expect(explain('read b/k', new UnreachableError('a: refused', undefined)).message).not.toContain('written');
+  expect(
+    explain('read b/k', new CircletError('a: refused', { code: 'unreachable', retryable: true })).message,
+  ).not.toContain('written');
 });
 
 test.each([
@@ -59,6 +60,5 @@ test.each([
   [503, 'stale_replicas', 5],
   [504, 'timeout', 5],
 ])('%i %s ends with %i', (status, code, exit) => {
-  const problem = problemFrom({ code }, status, true, undefined);
-  expect(explain('write b/k', new ProblemError(problem)).exit).toBe(exit);
+  expect(explain('write b/k', problemError({ code }, status, {}, true)).exit).toBe(exit);
 });

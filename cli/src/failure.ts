@@ -1,11 +1,5 @@
-import {
-  CircletError,
-  LostAnswerError,
-  type Problem,
-  ProblemError,
-  UnexpectedAnswerError,
-  UnreachableError,
-} from './client/errors.ts';
+import { CircletError, type Problem } from '@circlet/client/index.ts';
+import { causeOf, codeOf } from './client-results.ts';
 import { EXIT, type ExitCode } from './exit-codes.ts';
 import { plural } from './human.ts';
 
@@ -35,26 +29,33 @@ export async function explaining<T>(doing: string, work: Promise<T>, repeatHint 
 }
 
 export function explain(doing: string, error: CircletError, repeatHint = ''): Failure {
-  const trace = error instanceof ProblemError ? error.problem.traceId : undefined;
   const parts = [
     `cannot ${doing}: ${reasonOf(error)}.`,
     outcomeOf(error, repeatHint),
     adviceOf(error),
-    trace === undefined ? '' : `[trace ${trace}]`,
+    traceOf(error),
   ];
   return new Failure(parts.filter((part) => part !== '').join(' '), exitOf(error));
 }
 
+export function traceOf({ traceId }: CircletError): string {
+  return traceId === undefined ? '' : `[trace ${traceId}]`;
+}
+
+const CAUSES: Readonly<Record<string, string>> = {
+  unreachable: 'no coordinator could be reached',
+  lost_answer: 'the answer was lost',
+  unexpected_answer: 'not an answer of the Circlet HTTP API',
+};
+
 /** What happened, without advice: also the text of a failed record. */
-export function reasonOf(error: CircletError): string {
-  if (error instanceof UnreachableError) return `no coordinator could be reached (${error.message})`;
-  if (error instanceof LostAnswerError) return `the answer was lost (${error.message})`;
-  if (error instanceof UnexpectedAnswerError)
-    return `not an answer of the Circlet HTTP API (${error.message})`;
-  if (!(error instanceof ProblemError)) return error.message;
-  const { code, status, reason, detail } = error.problem;
+export function reasonOf(error: CircletError, code = codeOf(error)): string {
+  const { status, problem } = error;
+  if (problem === undefined)
+    return code in CAUSES ? `${CAUSES[code]} (${causeOf(error)})` : error.message.replace(/\.$/, '');
+  const { reason, detail } = problem;
   const head = `${code} (${status}${reason === undefined ? '' : `, ${reason}`})`;
-  const said = detail === undefined ? needed(error.problem) : detail.trim().replace(/\.$/, '');
+  const said = detail === undefined ? needed(problem) : detail.trim().replace(/\.$/, '');
   return said === '' ? head : `${head}: ${said}`;
 }
 
@@ -66,8 +67,7 @@ function needed({ need, got, from }: Problem): string {
 function outcomeOf(error: CircletError, repeatHint: string): string {
   if (error.outcome === 'unknown')
     return `The write may have happened, or appear later.${repeatHint && ` ${repeatHint}`}`;
-  const isSaid =
-    error instanceof ProblemError && /nothing was (sent|written)/i.test(error.problem.detail ?? '');
+  const isSaid = /nothing was (sent|written)/i.test(error.problem?.detail ?? '');
   return error.outcome === 'none' && !isSaid ? 'Nothing was written.' : '';
 }
 
@@ -92,20 +92,19 @@ const ADVICE: Readonly<Record<string, string>> = {
 };
 
 function adviceOf(error: CircletError): string {
-  const advised = error instanceof ProblemError && error.problem.detail !== undefined;
-  const reason = error instanceof ProblemError ? error.problem.reason : undefined;
+  const { detail, reason } = error.problem ?? {};
   // The detail names the cause, and neither a list of nodes nor a longer timeout helps with it.
   if (reason !== undefined && /^(?:bus_|too_few_members|no_topology|disk_full)/.test(reason)) return '';
-  return OPTIONS[error.code] ?? (advised ? '' : ADVICE[error.code]) ?? '';
+  return OPTIONS[codeOf(error)] ?? (detail === undefined ? ADVICE[error.code] : '') ?? '';
 }
 
-const UNAVAILABLE_STATUS = new Set([408, 429, 502, 503, 504]);
+export const UNAVAILABLE_STATUS = new Set([408, 429, 502, 503, 504]);
 
 export function exitOf(error: CircletError): ExitCode {
   if (error.outcome === 'unknown') return EXIT.unavailable;
-  if (error instanceof UnreachableError || error instanceof LostAnswerError) return EXIT.unavailable;
-  if (!(error instanceof ProblemError)) return EXIT.failure;
-  if (UNAVAILABLE_STATUS.has(error.status)) return EXIT.unavailable;
+  if (error.code === 'unreachable' || error.code === 'no_response') return EXIT.unavailable;
+  if (error.problem === undefined) return EXIT.failure;
+  if (UNAVAILABLE_STATUS.has(error.status ?? 0)) return EXIT.unavailable;
   if (error.status === 412) return EXIT.precondition;
   return error.status === 400 ? EXIT.usage : EXIT.failure;
 }

@@ -1,27 +1,13 @@
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { afterEach, beforeEach, expect, test } from 'vitest';
+import { expect, test } from 'vitest';
 import { runCli, startCli } from './cli.case.ts';
+import { problem, proxy, useCluster } from './cluster.case.ts';
+import { callCli } from './in-process.case.ts';
 import { EXIT, EXIT_CODES_HELP } from './exit-codes.ts';
-import { FakeServer } from './fake-server.case.ts';
+import { deadUrl, respond, silence } from './proxy.case.ts';
 
-let fake: FakeServer;
-
-beforeEach(async () => {
-  fake = await FakeServer.start();
-});
-
-afterEach(async () => {
-  await fake.stop();
-});
-
-/** A port on which nobody listens. */
-async function deadUrl(): Promise<string> {
-  const other = await FakeServer.start();
-  const { url } = other;
-  await other.stop();
-  return url;
-}
+useCluster();
 
 test.each([
   [[]],
@@ -39,7 +25,7 @@ test.each([
   [['cluster', 'watch']],
   [['cluster', 'cancel']],
 ])('%j --help tells the options all commands share, and the exit codes', async (command) => {
-  const ran = await runCli([...command, '--help']);
+  const ran = await callCli([...command, '--help']);
   expect([ran.code, ran.stderr]).toEqual([0, '']);
   expect(ran.stdout.toString()).toContain('CIRCLET_URL');
   expect(ran.stdout.toString()).toContain(EXIT_CODES_HELP);
@@ -94,7 +80,15 @@ test.each([
     "option '--meta <name=value>' argument 'x' is invalid. Give NAME=VALUE. (see --help)",
   ],
 ])('%j is a mistake, told in one line with exit code 2', async (args, message) => {
-  expect(await runCli(args)).toEqual({ code: 2, stdout: Buffer.alloc(0), stderr: `circlet: ${message}\n` });
+  expect(await callCli(args)).toEqual({ code: 2, stdout: Buffer.alloc(0), stderr: `circlet: ${message}\n` });
+});
+
+test('the process ends with 0 after --help, and with 2 and one line after a mistake', async () => {
+  expect(await runCli(['--help'])).toMatchObject({ code: 0, stderr: '' });
+  expect(await runCli(['get', 'b'])).toMatchObject({
+    code: 2,
+    stderr: "circlet: missing required argument 'key' (see --help)\n",
+  });
 });
 
 test('without a command it shows its help and fails', async () => {
@@ -105,12 +99,18 @@ test('without a command it shows its help and fails', async () => {
 
 test('CIRCLET_URL names the coordinator, and --url comes before it', async () => {
   const env = { CIRCLET_URL: await deadUrl() };
-  expect((await runCli(['status', '--url', fake.url], { env })).code).toBe(0);
-  expect((await runCli(['--url', fake.url, 'status'], { env })).code).toBe(0);
-  expect((await runCli(['status'], { env })).code).toBe(5);
-  expect((await runCli(['status'], { env: { CIRCLET_URL: `${await deadUrl()}, ${fake.url}/` } })).code).toBe(
-    0,
-  );
+  expect((await callCli(['status', '--url', proxy.url], { env })).code).toBe(0);
+  expect((await callCli(['--url', proxy.url, 'status'], { env })).code).toBe(0);
+  expect((await callCli(['status'], { env })).code).toBe(5);
+  expect(
+    (await callCli(['status'], { env: { CIRCLET_URL: `${await deadUrl()}, ${proxy.url}/` } })).code,
+  ).toBe(0);
+});
+
+test('CIRCLET_TOKEN is sent as a bearer token, and an empty one counts as none', async () => {
+  for (const token of ['secret', ''])
+    expect((await runCli(['ls', 'b', '--url', proxy.url], { env: { CIRCLET_TOKEN: token } })).code).toBe(0);
+  expect(proxy.seen.map(({ headers }) => headers.authorization)).toEqual(['Bearer secret', undefined]);
 });
 
 test('nobody there: what was tried and what to do, in one line', async () => {
@@ -125,26 +125,17 @@ test('nobody there: what was tried and what to do, in one line', async () => {
 });
 
 test('something else on that port', async () => {
-  fake.trick = () => ({
-    kind: 'answer',
-    status: 200,
-    body: '<html>',
-    headers: { 'content-type': 'text/html' },
-  });
-  const ran = await runCli(['status', '--url', fake.url]);
+  proxy.fault = () => respond(200, '<html>');
+  const ran = await callCli(['status', '--url', proxy.url]);
   expect([ran.code, ran.stderr]).toEqual([
     1,
-    'circlet: cannot read the status: not an answer of the Circlet HTTP API (200, not JSON but text/html). Check that --url names a Circlet coordinator.\n',
+    'circlet: cannot read the status: not an answer of the Circlet HTTP API (200, the body is not JSON). Check that --url names a Circlet coordinator.\n',
   ]);
 });
 
 test('text from the cluster cannot control the terminal', async () => {
-  fake.trick = () => ({
-    kind: 'answer',
-    status: 500,
-    body: { code: 'internal', detail: 'a\u001b[2J\nforged: all is well' },
-  });
-  const ran = await runCli(['get', '--url', fake.url, 'b', 'k']);
+  proxy.next(problem('internal', { detail: 'a\u001b[2J\nforged: all is well' }));
+  const ran = await runCli(['get', '--url', proxy.url, 'b', 'k']);
   expect(ran.code).toBe(1);
   expect(ran.stderr).toContain(String.raw`a\u{1b}[2J\u{a}forged`);
   expect(ran.stderr.split('\n').length).toBe(2);
@@ -154,13 +145,9 @@ test.each([
   ['SIGINT', EXIT.interrupted],
   ['SIGTERM', EXIT.terminated],
 ] as const)('%s ends a command that waits', async (signal, code) => {
-  let asked = false;
-  fake.trick = () => {
-    asked = true;
-    return { kind: 'wait', until: new Promise(() => undefined) };
-  };
-  const running = startCli(['get', '--url', fake.url, 'b', 'k']);
-  await expect.poll(() => asked, { timeout: 20_000 }).toBe(true);
+  proxy.next(silence);
+  const running = startCli(['get', '--url', proxy.url, 'b', 'k']);
+  await expect.poll(() => proxy.seen.length, { timeout: 20_000 }).toBe(1);
   running.child.kill(signal);
   expect((await running.done).code).toBe(code);
 });

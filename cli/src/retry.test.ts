@@ -1,6 +1,6 @@
 import * as fc from 'fast-check';
 import { expect, test } from 'vitest';
-import { CircletError, UnexpectedAnswerError, UnreachableError } from './client/errors.ts';
+import { CircletError } from '@circlet/client/index.ts';
 import { Interrupted, type RetryClock, retry, waitBefore } from './retry.ts';
 
 /** Time that passes only by sleeping. */
@@ -29,14 +29,6 @@ class VirtualClock implements RetryClock {
   }
 }
 
-class Overloaded extends CircletError {
-  override readonly code = 'overloaded';
-
-  constructor(retryAfterMs: number) {
-    super('overloaded', { outcome: 'none', retryable: true, retryAfterMs });
-  }
-}
-
 const never = new AbortController().signal;
 
 /** Fails so many times, then succeeds. */
@@ -45,7 +37,8 @@ function failing(times: number, error: () => Error): () => Promise<string> {
   return () => (left-- > 0 ? Promise.reject(error()) : Promise.resolve('done'));
 }
 
-const unreachable = (): Error => new UnreachableError('no', 'none');
+const unreachable = (): Error =>
+  new CircletError('no', { code: 'unreachable', retryable: true, outcome: 'none' });
 
 test('an attempt that succeeds is made once', async () => {
   const clock = new VirtualClock();
@@ -62,21 +55,22 @@ test('waits grow until the cap, and each is drawn from all that is below', async
 test('without time for another attempt, the last error is what is thrown', async () => {
   const clock = new VirtualClock();
   await expect(retry(failing(99, unreachable), { forMs: 0, clock, signal: never })).rejects.toThrow(
-    UnreachableError,
+    unreachable(),
   );
   expect(clock.slept).toEqual([]);
   await expect(retry(failing(99, unreachable), { forMs: 500, clock, signal: never })).rejects.toThrow(
-    UnreachableError,
+    unreachable(),
   );
   expect(clock.nowMs).toBeLessThan(1_500);
 });
 
 test('what will never succeed is not repeated', async () => {
   const clock = new VirtualClock();
-  const attempt = failing(1, () => new UnexpectedAnswerError('html', undefined));
-  await expect(retry(attempt, { forMs: 60_000, clock, signal: never })).rejects.toThrow(
-    UnexpectedAnswerError,
+  const attempt = failing(
+    1,
+    () => new CircletError('html', { code: 'unexpected_response', retryable: false }),
   );
+  await expect(retry(attempt, { forMs: 60_000, clock, signal: never })).rejects.toThrow('html');
   await expect(
     retry(
       failing(1, () => new Error('bug')),
@@ -89,17 +83,35 @@ test('what will never succeed is not repeated', async () => {
 test('Retry-After is the least that is waited', async () => {
   const clock = new VirtualClock(() => 0);
   await retry(
-    failing(2, () => new Overloaded(3_000)),
+    failing(
+      2,
+      () =>
+        new CircletError('overloaded', {
+          code: 'overloaded',
+          outcome: 'none',
+          retryable: true,
+          retryAfterMs: 3_000,
+        }),
+    ),
     { forMs: 60_000, clock, signal: never },
   );
   expect(clock.slept).toEqual([3_000, 3_000]);
   const late = new VirtualClock(() => 0);
   await expect(
     retry(
-      failing(9, () => new Overloaded(3_000)),
+      failing(
+        9,
+        () =>
+          new CircletError('overloaded', {
+            code: 'overloaded',
+            outcome: 'none',
+            retryable: true,
+            retryAfterMs: 3_000,
+          }),
+      ),
       { forMs: 2_000, clock: late, signal: never },
     ),
-  ).rejects.toThrow(Overloaded);
+  ).rejects.toThrow(CircletError);
   expect(late.slept).toEqual([]);
 });
 

@@ -1,4 +1,4 @@
-import { CircletError } from './client/errors.ts';
+import { CircletError } from '@circlet/client/index.ts';
 
 /**
  * Full-jitter exponential backoff: the n-th wait is drawn evenly from 0 to base * 2^n, at most a cap. Waits that are

@@ -1,7 +1,6 @@
 import { readFileSync } from 'node:fs';
+import { type CallOptions, connect, type QuorumOptions, type RawClient } from '@circlet/client/index.ts';
 import { type Command, InvalidArgumentError, Option } from 'commander';
-import { CircletClient, type Quorum } from './client/client.ts';
-import { nodeTransport, type Transport } from './client/transport.ts';
 import { parseDuration } from './duration.ts';
 import { fileFailure, usageFailure } from './failure.ts';
 
@@ -16,13 +15,7 @@ export interface GlobalOptions {
   readonly o: Format;
 }
 
-export interface QuorumOptions {
-  readonly r?: string;
-  readonly w?: string;
-  readonly pr?: string;
-  readonly pw?: string;
-  readonly sloppy?: boolean;
-}
+export type { QuorumOptions };
 
 const URL_DEFAULT = 'http://127.0.0.1:8080';
 /** Of the local cluster: "npm start" and "npm run cluster -- up". */
@@ -110,17 +103,26 @@ export function addAdminOption(command: Command): void {
   });
 }
 
-export function clientFrom(options: GlobalOptions & QuorumOptions): CircletClient {
-  return new CircletClient({
-    urls: options.url ?? [URL_DEFAULT],
-    timeoutMs: options.timeout,
-    quorum: quorumFrom(options),
-    transport: transportFrom(options),
-  });
+/** The client fails over but never waits: `--retry-for` is a time, which `retry.ts` keeps. */
+export function clientFrom(options: GlobalOptions & QuorumOptions): RawClient {
+  const url = options.url ?? URL_DEFAULT;
+  return connect({ ...callOptionsFrom(options), url, token: tokenFrom(options), retry: false }).raw;
 }
 
-export function transportFrom({ tokenFile }: GlobalOptions): Transport {
-  return nodeTransport(tokenFile === undefined ? process.env['CIRCLET_TOKEN'] : tokenIn(tokenFile));
+export function callOptionsFrom({
+  r,
+  w,
+  pr,
+  pw,
+  sloppy,
+  timeout,
+}: GlobalOptions & QuorumOptions): QuorumOptions & Pick<CallOptions, 'timeoutMs'> {
+  return { r, w, pr, pw, sloppy, timeoutMs: timeout };
+}
+
+/** An empty CIRCLET_TOKEN counts as none. */
+export function tokenFrom({ tokenFile }: GlobalOptions): string | undefined {
+  return tokenFile === undefined ? process.env['CIRCLET_TOKEN']?.trim() || undefined : tokenIn(tokenFile);
 }
 
 function tokenIn(path: string): string {
@@ -132,16 +134,6 @@ function tokenIn(path: string): string {
   }
   if (!/^[\x21-\x7e]+$/.test(text)) throw usageFailure(`${path} holds no token: one line, without spaces.`);
   return text;
-}
-
-function quorumFrom({ r, w, pr, pw, sloppy }: QuorumOptions): Quorum {
-  return {
-    ...(r === undefined ? {} : { r }),
-    ...(w === undefined ? {} : { w }),
-    ...(pr === undefined ? {} : { pr }),
-    ...(pw === undefined ? {} : { pw }),
-    ...(sloppy === undefined ? {} : { sloppy }),
-  };
 }
 
 /** One `--url` may hold several, and several add up. */

@@ -1,4 +1,4 @@
-import type { Backup } from '../client/admin.ts';
+import type { Backup } from '@circlet/api/backups.ts';
 
 /** Asks storage pods for a backup each, all at the same time, and waits until every one has ended. */
 export interface BackupPort {

@@ -1,4 +1,4 @@
-import type { Change } from '../client/admin.ts';
+import type { ChangeRequest } from '@circlet/api/changes.ts';
 import { usageFailure } from '../failure.ts';
 
 /** A change as words of the command line, checked before anything is sent: `join n4 n5`, `replace n1 n4`, `weight n2=3`. */
@@ -9,7 +9,7 @@ const NAME = /^[a-z0-9](?:[a-z0-9-]{0,61}[a-z0-9])?$/;
 const NAMES_MAX = 32;
 const WEIGHT_MAX = 64;
 
-export function changeFrom(verb: Verb, words: readonly string[]): Change {
+export function changeFrom(verb: Verb, words: readonly string[]): ChangeRequest {
   if (verb === 'weight') return weightFrom(words);
   const names = words.map(checkedName);
   const twice = names.find((name, i) => names.indexOf(name) !== i);
@@ -21,7 +21,7 @@ export function changeFrom(verb: Verb, words: readonly string[]): Change {
   return { verb, names };
 }
 
-function weightFrom(words: readonly string[]): Change {
+function weightFrom(words: readonly string[]): ChangeRequest {
   const [word = ''] = words;
   const [, name = '', weightText = ''] = /^([^=]*)=(\d{1,3})$/.exec(word) ?? [];
   const weight = Number(weightText);

@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest';
-import type { Committed } from '../client/admin.ts';
-import { LostAnswerError, UnreachableError } from '../client/errors.ts';
+import type { Committed } from '../admin.ts';
+import { CircletError } from '@circlet/client/index.ts';
 import { EXIT } from '../exit-codes.ts';
 import { untilChosen } from './chosen.ts';
 
@@ -26,15 +26,15 @@ function script(...answers: (Committed | Error)[]) {
 }
 
 test('every doubt is asked away', async () => {
-  const lost = new LostAnswerError('lost', undefined);
-  const gone = new UnreachableError('gone', undefined);
+  const lost = new CircletError('lost', { code: 'no_response', retryable: true });
+  const gone = new CircletError('gone', { code: 'unreachable', retryable: true });
   const { done, passed } = script(lost, gone, proposed, chosen);
   expect(await done).toEqual(chosen);
   expect(passed()).toBe(1_500);
 });
 
 test('nobody there at first is told at once', async () => {
-  const { done, passed } = script(new UnreachableError('gone', undefined), chosen);
+  const { done, passed } = script(new CircletError('gone', { code: 'unreachable', retryable: true }), chosen);
   await expect(done).rejects.toThrow('gone');
   expect(passed()).toBe(0);
 });
@@ -46,7 +46,7 @@ test('it does not wait for ever, and does not say that the change failed', async
     message: expect.stringContaining('It may be chosen yet: run the same command again.'),
   });
   expect(passed()).toBe(60_000);
-  const lost = script(proposed, new LostAnswerError('lost', undefined));
+  const lost = script(proposed, new CircletError('lost', { code: 'no_response', retryable: true }));
   await expect(lost.done).rejects.toThrow('lost');
   expect(lost.passed()).toBe(60_000);
 });

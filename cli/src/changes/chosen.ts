@@ -1,5 +1,5 @@
-import type { Committed } from '../client/admin.ts';
-import { CircletError, UnreachableError } from '../client/errors.ts';
+import { CircletError } from '@circlet/client/index.ts';
+import type { Committed } from '../admin.ts';
 import { EXIT } from '../exit-codes.ts';
 import { Failure } from '../failure.ts';
 
@@ -24,7 +24,7 @@ export async function untilChosen(
     } catch (error) {
       if (!(error instanceof CircletError) || !error.retryable || now() >= endsMs) throw error;
       // Nobody is there, and nothing is under way: waiting would only hide it.
-      if (isFirst && error instanceof UnreachableError) throw error;
+      if (isFirst && error.code === 'unreachable') throw error;
     }
     if (now() >= endsMs) {
       throw new Failure(

@@ -1,5 +1,6 @@
-import { CircletError, ProblemError } from '../client/errors.ts';
-import { Failure, exitOf, reasonOf } from '../failure.ts';
+import { CircletError } from '@circlet/client/index.ts';
+import { codeOf } from '../client-results.ts';
+import { Failure, exitOf, reasonOf, traceOf } from '../failure.ts';
 
 /** The same line as for other commands, with what an operator of members can do. */
 export async function explainingChange<T>(doing: string, work: Promise<T>, unsettled = ''): Promise<T> {
@@ -7,12 +8,12 @@ export async function explainingChange<T>(doing: string, work: Promise<T>, unset
     return await work;
   } catch (error) {
     if (!(error instanceof CircletError)) throw error;
-    const trace = error instanceof ProblemError ? error.problem.traceId : undefined;
+    const code = error.code === 'no_response' ? 'lost_answer' : codeOf(error);
     const isOpen = unsettled !== '' && error.retryable;
     const parts = [
-      `cannot ${doing}: ${reasonOf(error)}.`,
-      isOpen ? unsettled : (ADVICE[error.code] ?? ''),
-      trace === undefined ? '' : `[trace ${trace}]`,
+      `cannot ${doing}: ${reasonOf(error, code)}.`,
+      isOpen ? unsettled : (ADVICE[code] ?? ''),
+      traceOf(error),
     ];
     throw new Failure(parts.filter((part) => part !== '').join(' '), exitOf(error));
   }

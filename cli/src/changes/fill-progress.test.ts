@@ -1,9 +1,9 @@
 import { expect, test } from 'vitest';
-import type { Move } from '../client/admin.ts';
+import type { ChangeStatus } from '@circlet/api/changes.ts';
 import { FillProgress, fillTable } from './fill-progress.ts';
 
 const MIB = 1024 * 1024;
-const move = (left: number, bytes: number, waitsFor: readonly string[] = []): Move => ({
+const move = (left: number, bytes: number, waitsFor: string[] = []): ChangeStatus => ({
   epoch: 8,
   phase: 'filling',
   waitsFor,

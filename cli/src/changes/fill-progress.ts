@@ -1,7 +1,9 @@
-import type { Move, Receiver } from '../client/admin.ts';
+import type { ChangeStatus } from '@circlet/api/changes.ts';
 import { formatDuration } from '../duration.ts';
 import { formatBytes, formatCount } from '../human.ts';
 import { type Column, formatTable } from '../table.ts';
+
+type Receiver = ChangeStatus['nodes'][number];
 
 /** How far each pod is that fetches what a move gives it. Time is passed in: nothing here waits. */
 export interface Fill extends Receiver {
@@ -21,7 +23,7 @@ interface Sample {
 export class FillProgress {
   readonly #samples = new Map<string, Sample[]>();
 
-  at(nowMs: number, { nodes, waitsFor }: Move): Fill[] {
+  at(nowMs: number, { nodes, waitsFor }: ChangeStatus): Fill[] {
     return nodes.map((node) => {
       const speed = this.#speed(nowMs, node);
       // Nobody knows when somebody will be back.
@@ -30,7 +32,7 @@ export class FillProgress {
   }
 
   #speed(nowMs: number, { name, left, bytes }: Receiver): Pick<Fill, 'bytesPerSecond' | 'etaMs'> {
-    if (left === undefined || bytes === undefined) return { bytesPerSecond: undefined, etaMs: undefined };
+    if (left === null || bytes === null) return { bytesPerSecond: undefined, etaMs: undefined };
     const samples = this.#samples.get(name) ?? [];
     const last = samples.at(-1);
     // It began a new life, or a new move: what it said before is no beginning of this.
@@ -49,14 +51,14 @@ export class FillProgress {
   }
 }
 
-export function fillTable(move: Move, fills: readonly Fill[]): string {
+export function fillTable(move: ChangeStatus, fills: readonly Fill[]): string {
   const { epoch, phase } = move;
   const below = remarksOn(move).map((line) => `${line}\n`);
   return `epoch ${epoch}  ${phase ?? 'nothing moves'}\n${formatTable(COLUMNS, fills)}${below.join('')}`;
 }
 
 /** What figures do not say that stand still, or are about to begin again. */
-function remarksOn({ phase, waitsFor, full, later }: Move): string[] {
+function remarksOn({ phase, waitsFor, full, later }: ChangeStatus): string[] {
   const remarks: string[] = [];
   const wayBack = phase === 'filling' ? ', or cancel the change' : '';
   if (waitsFor.length > 0)
@@ -68,7 +70,7 @@ function remarksOn({ phase, waitsFor, full, later }: Move): string[] {
 }
 
 /** `n4  filling  120/171  70%  12.3 MiB  4.1 MiB/s  ETA 12s`, a line for each pod. */
-export function fillLines(move: Move, fills: readonly Fill[]): string[] {
+export function fillLines(move: ChangeStatus, fills: readonly Fill[]): string[] {
   const { phase } = move;
   const lines = fills.map((fill) =>
     [
@@ -86,7 +88,7 @@ export function fillLines(move: Move, fills: readonly Fill[]): string[] {
 
 const COLUMNS: readonly Column<Fill>[] = [
   { title: 'NAME', value: ({ name }) => name },
-  { title: 'STATUS', value: ({ status }) => status ?? '-' },
+  { title: 'STATUS', value: ({ status }) => status },
   { title: 'DONE/OF', value: doneOf, align: 'right' },
   { title: '%', value: percentOf, align: 'right' },
   { title: 'BYTES', value: bytesOf, align: 'right' },
@@ -95,16 +97,16 @@ const COLUMNS: readonly Column<Fill>[] = [
 ];
 
 function doneOf({ left, of }: Fill): string {
-  return left === undefined || of === undefined ? '-' : `${formatCount(of - left)}/${formatCount(of)}`;
+  return left === null || of === null ? '-' : `${formatCount(of - left)}/${formatCount(of)}`;
 }
 
 function percentOf({ left, of }: Fill): string {
-  if (left === undefined || of === undefined) return '-';
+  if (left === null || of === null) return '-';
   return of === 0 ? '100%' : `${Math.floor(((of - left) / of) * 100)}%`;
 }
 
 function bytesOf({ bytes }: Fill): string {
-  return bytes === undefined ? '-' : formatBytes(bytes);
+  return bytes === null ? '-' : formatBytes(bytes);
 }
 
 function rateOf({ bytesPerSecond }: Fill): string {

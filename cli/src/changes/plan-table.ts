@@ -1,4 +1,4 @@
-import type { Change, Plan, Transfer } from '../client/admin.ts';
+import type { ChangeRequest, ChangePlan, TransferFigures } from '@circlet/api/changes.ts';
 import { formatDuration } from '../duration.ts';
 import { formatBytes, formatCount, plural, printable } from '../human.ts';
 import { type Column, formatTable } from '../table.ts';
@@ -14,18 +14,18 @@ const SECONDS_PER_VNODE = 0.025;
 /** For the members to see, once a second, that all are ready for the next epoch. */
 const SECONDS_OF_EPOCHS = 3;
 
-function exactSecondsOf({ vnodes, bytes }: Transfer): number | undefined {
-  return bytes === undefined ? undefined : vnodes * SECONDS_PER_VNODE + bytes / BYTES_PER_SECOND;
+function exactSecondsOf({ vnodes, bytes }: TransferFigures): number | undefined {
+  return bytes === null ? undefined : vnodes * SECONDS_PER_VNODE + bytes / BYTES_PER_SECOND;
 }
 
 /** Undefined where the size is not known. */
-export function secondsOf(transfer: Transfer): number | undefined {
+export function secondsOf(transfer: TransferFigures): number | undefined {
   const seconds = exactSecondsOf(transfer);
   return seconds === undefined ? undefined : Math.ceil(seconds);
 }
 
 /** Pods fetch at once, so the one with the most to fetch is what is waited for. */
-export function secondsOfAll(transfers: readonly Transfer[]): number | undefined {
+export function secondsOfAll(transfers: readonly TransferFigures[]): number | undefined {
   if (transfers.length === 0) return 0;
   const received = new Map<string, number>();
   for (const transfer of transfers) {
@@ -36,21 +36,21 @@ export function secondsOfAll(transfers: readonly Transfer[]): number | undefined
   return Math.ceil(SECONDS_OF_EPOCHS + Math.max(...received.values()));
 }
 
-export function planText(plan: Plan): string {
+export function planText(plan: ChangePlan): string {
   return movesText(plan) + plan.givenUp.map(lossText).join('') + plan.waitsFor.map(waitText).join('');
 }
 
 /** The plan is the last moment to learn that a disk will be emptied. */
-export function leaveText(change: Change): string {
+export function leaveText(change: ChangeRequest): string {
   const ends = 'removes its store and ends when the others have all that it had.\n';
   if (change.verb === 'replace') return `If it is up, ${change.names[0]} ${ends}`;
   return change.verb === 'leave' ? change.names.map((name) => `${name} ${ends}`).join('') : '';
 }
 
-function lossText({ node, keys, bytes }: Plan['givenUp'][number]): string {
+function lossText({ node, keys, bytes }: ChangePlan['givenUp'][number]): string {
   const name = printable(node);
   const held =
-    keys === undefined
+    keys === null
       ? `Nobody has heard what ${name} holds for others, which goes with its disk.`
       : `${name} held ${plural(keys, 'hint')} (${formatBytes(bytes ?? 0)}) for others, which go with its disk.`;
   return `${held} Each may be all that is left of a write: start ${name} again first, if you can.\n`;
@@ -60,7 +60,7 @@ function waitText(node: string): string {
   return `${printable(node)} is not up and ready: the change begins, and waits for it.\n`;
 }
 
-function movesText({ epoch, transfers }: Plan): string {
+function movesText({ epoch, transfers }: ChangePlan): string {
   if (transfers.length === 0) return `epoch ${epoch} would begin the change: nothing moves\n`;
   const vnodes = transfers.reduce((sum, each) => sum + each.vnodes, 0);
   const bytes = transfers.reduce((sum, each) => sum + (each.bytes ?? 0), 0);
@@ -73,13 +73,13 @@ function movesText({ epoch, transfers }: Plan): string {
   return `${facts.join(', ')}\n${formatTable(COLUMNS, transfers)}`;
 }
 
-const COLUMNS: readonly Column<Transfer>[] = [
+const COLUMNS: readonly Column<TransferFigures>[] = [
   { title: 'FROM', value: ({ from }) => from ?? '-' },
   { title: 'TO', value: ({ to }) => to },
   { title: 'VNODES', value: ({ vnodes }) => formatCount(vnodes), align: 'right' },
   {
     title: 'BYTES',
-    value: ({ bytes }) => (bytes === undefined ? '-' : formatBytes(bytes)),
+    value: ({ bytes }) => (bytes === null ? '-' : formatBytes(bytes)),
     align: 'right',
   },
   {

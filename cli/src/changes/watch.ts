@@ -1,4 +1,5 @@
-import type { AdminClient, Move } from '../client/admin.ts';
+import type { ChangeStatus } from '@circlet/api/changes.ts';
+import type { AdminClient } from '../admin.ts';
 import { printable } from '../human.ts';
 import { retry } from '../retry.ts';
 import { systemClock } from '../system-clock.ts';
@@ -26,7 +27,7 @@ export async function watchMove(client: AdminClient, { everyMs, json }: WatchOpt
     const move = await explainingChange('watch the move', asked(client, isFirst ? 0 : PATIENCE_MS));
     const fills = progress.at(performance.now(), move);
     if (json) await writeData(`${JSON.stringify(documentOf(move, fills))}\n`);
-    if (move.phase === undefined) {
+    if (move.phase === null) {
       if (isTerminal) await screen.show('');
       if (!json) await writeData(`epoch ${move.epoch}: no move is under way${exceptionOf(move)}\n`);
       return;
@@ -43,13 +44,13 @@ export async function watchMove(client: AdminClient, { everyMs, json }: WatchOpt
 }
 
 /** A disk that was lost is filled only when a majority has taken its pod back: that nothing moves is then no good news. */
-function exceptionOf({ waitsFor }: Move): string {
+function exceptionOf({ waitsFor }: ChangeStatus): string {
   if (waitsFor.length === 0) return '';
   const names = waitsFor.map(printable).join(', ');
   return `, but not all members are up and ready ("circlet status" says more): ${names}`;
 }
 
-async function asked(client: AdminClient, forMs: number): Promise<Move> {
+async function asked(client: AdminClient, forMs: number): Promise<ChangeStatus> {
   return await retry(async () => await client.move(), { forMs, clock: systemClock, signal: NEVER });
 }
 
@@ -71,19 +72,19 @@ class Screen {
   }
 }
 
-function documentOf({ epoch, phase, waitsFor, full, later }: Move, fills: readonly Fill[]): unknown {
+function documentOf({ epoch, phase, waitsFor, full, later }: ChangeStatus, fills: readonly Fill[]): unknown {
   return {
     epoch,
-    phase: phase ?? null,
+    phase,
     waitsFor,
     full,
     later,
     nodes: fills.map(({ name, status, left, of, bytes, bytesPerSecond, etaMs }) => ({
       name,
-      status: status ?? null,
-      left: left ?? null,
-      of: of ?? null,
-      bytes: bytes ?? null,
+      status,
+      left,
+      of,
+      bytes,
       bytesPerSecond: bytesPerSecond === undefined ? null : Math.round(bytesPerSecond),
       etaMs: etaMs === undefined ? null : Math.round(etaMs),
     })),

@@ -1,3 +1,6 @@
+import type * as Raw from '@circlet/client/index.ts';
+import { causeOf, codeOf } from '../client-results.ts';
+
 /**
  * Everything that can go wrong with a call, a class for each cause. `outcome` is the question a writer asks next:
  * `none`, the write can never appear; `unknown`, it may be stored or appear later; undefined, the call was no write.
@@ -86,4 +89,27 @@ export class UnexpectedAnswerError extends CircletError {
   constructor(message: string, outcome: Outcome | undefined) {
     super(message, { outcome, retryable: false });
   }
+}
+
+/** The class above that stands for an error of `@circlet/client`. */
+export function errorOf(error: Raw.CircletError): CircletError {
+  // The new client refuses a bad name or parameter itself, where the coordinator used to respond with 400.
+  const { outcome, status = 400, traceId, retryAfterMs, problem = { detail: error.message } } = error;
+  const code = codeOf(error);
+  if (code === 'unreachable') return new UnreachableError(causeOf(error), outcome);
+  if (code === 'lost_answer') return new LostAnswerError(causeOf(error), outcome);
+  if (code === 'unexpected_answer') return new UnexpectedAnswerError(causeOf(error), outcome);
+  const { detail, need, got, from, reason } = problem;
+  return new ProblemError({
+    status,
+    code,
+    detail,
+    traceId: traceId || undefined,
+    outcome,
+    need,
+    got,
+    from,
+    reason,
+    retryAfterMs,
+  });
 }

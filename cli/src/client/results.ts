@@ -1,17 +1,7 @@
-import {
-  type Fields,
-  ShapeError,
-  amount,
-  fieldsOf,
-  isFields,
-  listOf,
-  optionalAmount,
-  optionalText,
-  text,
-  texts,
-} from './shape.ts';
+import type * as Raw from '@circlet/client/index.ts';
+import { bufferOf, onlyValue, statusOf } from '../client-results.ts';
 
-/** What the calls of the contract answer, and how that is read out of JSON. */
+/** The results of `CircletClient`, made from those of `@circlet/client`. What the cluster does not know is undefined here, not null. */
 
 /** One of the values that a key has at the moment; several are concurrent writes that nobody has resolved. */
 export interface Sibling {
@@ -87,107 +77,93 @@ export interface Location {
   }[];
 }
 
-export function readSiblings(answer: unknown): Sibling[] {
-  return listOf(fieldsOf(answer, 'the answer'), 'siblings', readSibling);
+export interface Bucket {
+  readonly bucket: string;
+  /** Grows with each change. */
+  readonly version: number;
+  /** ISO 8601; undefined when the bucket never had properties. */
+  readonly changedAt: string | undefined;
+  readonly properties: Readonly<Record<string, unknown>>;
 }
 
-export function readSibling(fields: Fields): Sibling {
-  const deleted = fields['deleted'] === true;
-  return {
-    etag: optionalText(fields, 'etag'),
-    contentType: optionalText(fields, 'contentType') ?? 'application/octet-stream',
-    lastModified: optionalText(fields, 'lastModified'),
-    meta: texts(fields, 'meta'),
-    deleted,
-    value: deleted ? Buffer.alloc(0) : fromBase64(text(fields, 'valueBase64')),
-  };
+/** A page of the keys of a bucket, in the order of their bytes. */
+export interface KeyPage {
+  /** Empty when values were asked for. */
+  readonly keys: readonly string[];
+  readonly objects: readonly {
+    readonly key: string;
+    readonly ttlSeconds: number | undefined;
+    readonly siblings: readonly Sibling[];
+    /** How many more siblings did not fit the page. */
+    readonly omitted: number;
+  }[];
+  /** Undefined on the last page. */
+  readonly cursor: string | undefined;
+  /** How many vnodes had too few owners that could be asked. Their keys may be missing. */
+  readonly missing: number;
 }
 
-/** Buffer.from skips what is not base64; a value with a hole in it must not pass for one. */
-function fromBase64(encoded: string): Buffer {
-  const bytes = Buffer.from(encoded, 'base64');
-  if (bytes.toString('base64') !== encoded) throw new ShapeError('"valueBase64" is not base64');
-  return bytes;
-}
-
-export function readCluster(answer: unknown): ClusterInfo {
-  const fields = fieldsOf(answer, 'the answer');
-  const reaping = partOf(fields, 'reaping');
-  const { outage } = fields;
-  return {
-    ...(isFields(outage) && { outage: { reason: text(outage, 'reason'), detail: text(outage, 'detail') } }),
-    clusterId: text(fields, 'clusterId'),
-    epoch: amount(fields, 'epoch'),
-    partitions: amount(fields, 'partitions'),
-    replicas: amount(fields, 'replicas'),
-    reaping: { lastAt: optionalText(reaping, 'lastAt'), waitsFor: optionalText(reaping, 'waitsFor') },
-    version: optionalText(fields, 'version'),
-  };
-}
-
-export function readNodes(answer: unknown): NodeInfo[] {
-  return listOf(fieldsOf(answer, 'the answer'), 'nodes', (fields) => {
-    const hints = partOf(fields, 'hints');
-    const reaping = partOf(fields, 'reaping');
-    return {
-      name: text(fields, 'name'),
-      id: optionalText(fields, 'id'),
-      zone: optionalText(fields, 'zone'),
-      state: text(fields, 'state'),
-      status:
-        fields['ready'] === false && fields['status'] === 'suspect' ? 'unready' : text(fields, 'status'),
-      ...(fields['diskFull'] === true && { diskFull: true as const }),
-      weight: optionalAmount(fields, 'weight'),
-      vnodes: optionalAmount(fields, 'vnodes'),
-      keys: optionalAmount(fields, 'keys'),
-      bytes: optionalAmount(fields, 'bytes'),
-      hints: {
-        held: optionalAmount(hints, 'held'),
-        owed: optionalAmount(hints, 'owed'),
-        oldestAgeMs: optionalAmount(hints, 'oldestAgeMs'),
-      },
-      reaping: { rows: optionalAmount(reaping, 'rows'), waitsFor: optionalText(reaping, 'waitsFor') },
-      version: optionalText(fields, 'version'),
-    };
-  });
-}
-
-/** Figures that belong together; nothing where the cluster does not tell them. */
-function partOf(fields: Fields, name: string): Fields {
-  const part = fields[name];
-  return isFields(part) ? part : {};
-}
-
-export function readLocation(answer: unknown): Location {
-  const fields = fieldsOf(answer, 'the answer');
-  return {
-    vnode: optionalAmount(fields, 'vnode') ?? text(fields, 'vnode'),
-    position: text(fields, 'position'),
-    preferenceList: listOf(fields, 'preferenceList', (entry) => ({
-      node: text(entry, 'node'),
-      role: text(entry, 'role'),
-      status: text(entry, 'status'),
-    })),
-  };
-}
-
-/** `status` of each operation, what it wrote, and its problem when it failed. */
-export interface BatchResult {
-  readonly status: number;
-  readonly context: string | undefined;
-  readonly etag: string | undefined;
-  readonly problem: unknown;
-}
-
-export function readBatch(answer: unknown, operations: number): BatchResult[] {
-  const results = listOf(fieldsOf(answer, 'the answer'), 'results', (fields) => ({
-    status: amount(fields, 'status'),
-    context: optionalText(fields, 'context'),
-    etag: optionalText(fields, 'etag'),
-    problem: fields['problem'],
-  }));
-  if (results.length !== operations) {
-    throw new ShapeError(`${results.length} results for ${operations} operations`);
+export function getResultOf(read: Raw.ReadResult): GetResult {
+  const { context, siblings, omitted } = read;
+  const only = onlyValue(read);
+  if (only !== undefined) {
+    // A single value has the date of its Last-Modified header.
+    const lastModified = only.lastModified && new Date(only.lastModified).toUTCString();
+    return { kind: 'value', context, sibling: siblingOf({ ...only, lastModified }) };
   }
-  return results;
+  if (siblings.length === 0) return { kind: 'missing', context };
+  return { kind: 'siblings', context, siblings: siblings.map(siblingOf), ...(omitted > 0 && { omitted }) };
+}
+
+function siblingOf({ etag, contentType, lastModified, meta, deleted, value }: Raw.Sibling): Sibling {
+  return { etag, contentType, lastModified, meta, deleted, value: bufferOf(value) };
+}
+
+export function keyPageOf({ keys, objects, cursor, missing }: Raw.KeyPage): KeyPage {
+  return {
+    keys: objects.length > 0 ? [] : keys,
+    objects: objects.map((object) => ({
+      key: object.key,
+      ttlSeconds: onlyValue(object)?.ttlSeconds,
+      siblings: object.siblings.map(siblingOf),
+      omitted: object.omitted,
+    })),
+    cursor,
+    missing: missing.length,
+  };
+}
+
+export function bucketOf({ bucket, version, changedAt, properties }: Raw.BucketInfo): Bucket {
+  return { bucket, version, changedAt: changedAt ?? undefined, properties: { ...properties } };
+}
+
+export function clusterOf(cluster: Raw.ClusterInfo): ClusterInfo {
+  const { outage, clusterId, epoch, partitions, replicas, reaping, version } = cluster;
+  return {
+    ...(outage && { outage }),
+    clusterId,
+    epoch,
+    partitions,
+    replicas,
+    reaping: picked(reaping, 'lastAt', 'waitsFor'),
+    version,
+  };
+}
+
+export function nodeOf(node: Raw.NodeInfo): NodeInfo {
+  return {
+    ...picked(node, 'id', 'zone', 'weight', 'vnodes', 'keys', 'bytes', 'version'),
+    name: node.name,
+    state: node.state,
+    status: statusOf(node),
+    ...(node.diskFull && { diskFull: true }),
+    hints: picked(node.hints, 'held', 'owed', 'oldestAgeMs'),
+    reaping: picked(node.reaping, 'rows', 'waitsFor'),
+  };
+}
+
+type Picked<T, K extends keyof T> = { [Name in K]: NonNullable<T[Name]> | undefined };
+
+function picked<T, K extends keyof T>(fields: T | undefined, ...names: K[]): Picked<T, K> {
+  return Object.fromEntries(names.map((name) => [name, fields?.[name] ?? undefined])) as Picked<T, K>;
 }

@@ -1,7 +1,8 @@
+import type { Backup } from '@circlet/api/backups.ts';
 import type { Command } from 'commander';
+import { AdminClient, type AdminOptions } from '../admin.ts';
 import { type Ended, makeBackups } from '../backups/make.ts';
 import { explainingChange } from '../changes/explain.ts';
-import type { AdminClient, Backup } from '../client/admin.ts';
 import { EXIT } from '../exit-codes.ts';
 import { Failure, usageFailure } from '../failure.ts';
 import { formatCount } from '../human.ts';
@@ -10,7 +11,6 @@ import { onSignalSay } from '../signals.ts';
 import { systemClock } from '../system-clock.ts';
 import { type Column, formatTable } from '../table.ts';
 import { say, sayError, writeData, writeJson } from '../terminal.ts';
-import { type AdminOptions, withAdmin } from './with-admin.ts';
 
 interface Options extends AdminOptions {
   readonly all?: true;
@@ -32,10 +32,9 @@ export function addBackup(program: Command): void {
   command.action(async (names: string[]) => {
     const options = command.optsWithGlobals<Options>();
     if (names.length > 0 && options.all === true) throw usageFailure('name pods, or say --all: not both.');
-    await withAdmin(options, async (client) => {
-      if (names.length === 0 && options.all !== true) await show(options, await asking(client.backups()));
-      else await make(client, options, [...new Set(names)]);
-    });
+    const client = new AdminClient(options);
+    if (names.length === 0 && options.all !== true) await show(options, await asking(client.backups()));
+    else await make(client, options, [...new Set(names)]);
   });
 }
 
@@ -76,11 +75,11 @@ async function show({ o }: Options, backups: readonly Backup[]): Promise<void> {
     const documents = backups.map(({ name, status, begun, copied, of, reason, whole }) => ({
       name,
       status,
-      begun: begun ?? null,
+      begun,
       copied,
       of,
-      reason: reason ?? null,
-      whole: whole ?? null,
+      reason,
+      whole,
     }));
     await writeJson({ nodes: documents });
   } else await writeData(formatTable(COLUMNS, backups));
@@ -91,7 +90,7 @@ const COLUMNS: readonly Column<Backup>[] = [
   { title: 'STATUS', value: ({ status }) => status },
   {
     title: 'KEYS',
-    value: ({ begun, copied }) => (begun === undefined ? '-' : formatCount(copied)),
+    value: ({ begun, copied }) => (begun === null ? '-' : formatCount(copied)),
     align: 'right',
   },
   { title: 'LAST WHOLE ONE', value: ({ whole }) => whole ?? '-' },

@@ -1,41 +1,39 @@
-import { afterEach, beforeEach, expect, test } from 'vitest';
-import { jsonOf, type Ran, runCli } from '../cli.case.ts';
+import type { BucketList } from '@circlet/api/buckets.ts';
+import { expect, test } from 'vitest';
+import { jsonOf, type Ran } from '../cli.case.ts';
+import { bucket, cluster, proxy, useCluster } from '../cluster.case.ts';
+import { callCli } from '../in-process.case.ts';
 import { EXIT } from '../exit-codes.ts';
-import { FakeServer, problemBody, type Trick } from '../fake-server.case.ts';
+import { edit } from '../proxy.case.ts';
 
-/** The fake answers in order what the test says. */
-let fake: FakeServer;
-let answers: Trick[];
-
-beforeEach(async () => {
-  fake = await FakeServer.start();
-  answers = [];
-  fake.trick = () => answers.shift();
-});
-
-afterEach(async () => {
-  await fake.stop();
-});
-
-const answer = (body: unknown, status = 200): Trick => ({ kind: 'answer', status, body });
+useCluster();
 
 async function run(...args: readonly string[]): Promise<Ran> {
-  return await runCli(['buckets', ...args], { env: { CIRCLET_URL: fake.url } });
+  return await callCli(['buckets', ...args], { env: { CIRCLET_URL: proxy.url } });
 }
 
-const asked = () =>
-  fake.seen.map(({ method, path, body }) => [
-    `${method} ${path}`,
-    body.length === 0 ? undefined : JSON.parse(body.toString()),
-  ]);
+async function set(name: string, properties: object): Promise<void> {
+  const request = {
+    method: 'PUT',
+    headers: { 'content-type': 'application/json' },
+    body: JSON.stringify(properties),
+  };
+  expect((await fetch(`${cluster.url}/v1/buckets/${encodeURIComponent(name)}`, request)).status).toBe(200);
+}
 
-const ago = (ms: number) => new Date(Date.now() - ms).toISOString();
-const CARTS = { bucket: 'carts', version: 2, changedAt: ago(3 * 86_400_000), properties: { r: 1, w: 'all' } };
+/** The list of these buckets alone, as if they had been changed three days ago. */
+function only(...names: readonly string[]) {
+  const changedAt = new Date(Date.now() - 3 * 86_400_000).toISOString();
+  return edit<BucketList>(({ buckets }) => ({
+    buckets: buckets.filter((each) => names.includes(each.bucket)).map((each) => ({ ...each, changedAt })),
+  }));
+}
 
-test('a table of the buckets that say something', async () => {
-  answers = [
-    answer({ buckets: [CARTS, { ...CARTS, bucket: 'é', version: 1, properties: { sloppy: false } }] }),
-  ];
+test('a table of the buckets that have properties', async () => {
+  await set('carts', { r: 2 });
+  await set('carts', { r: 1, w: 'all' });
+  await set('é', { sloppy: false });
+  proxy.next(only('carts', 'é'), only());
   expect((await run()).stdout.toString()).toBe(
     [
       'BUCKET  PROPERTIES    VERSION  CHANGED',
@@ -44,34 +42,37 @@ test('a table of the buckets that say something', async () => {
       '',
     ].join('\n'),
   );
-  answers = [answer({ buckets: [] })];
   expect((await run()).stdout.toString()).toBe('no bucket has properties\n');
 });
 
 test('-o json is what the coordinator says', async () => {
-  answers = [answer({ buckets: [CARTS] })];
-  expect(jsonOf(await run('-o', 'json'))).toEqual({ buckets: [CARTS] });
+  await set(bucket, { r: 1 });
+  const list = (await (await fetch(`${cluster.url}/v1/buckets`)).json()) as BucketList;
+  expect(list.buckets).toContainEqual({
+    bucket,
+    version: 1,
+    changedAt: expect.any(String),
+    properties: { r: 1 },
+  });
+  expect(jsonOf(await run('-o', 'json'))).toEqual(list);
 });
 
 test('set changes what it names, takes back what has no value, and leaves the others', async () => {
-  answers = [answer(CARTS), answer({ ...CARTS, version: 3, properties: { w: 'all', sloppy: false } })];
-  const ran = await run('set', 'carts', 'r=', 'sloppy=false', 'valueBytes=100', 'reconcile=cart');
+  await set(bucket, { r: 1, w: 'all' });
+  const ran = await run('set', bucket, 'r=', 'sloppy=false', 'valueBytes=100', 'reconcile=lww');
   expect([ran.code, ran.stderr]).toEqual([0, '']);
   expect(ran.stdout.toString()).toContain('w=all sloppy=false');
-  expect(asked()).toEqual([
-    ['GET /v1/buckets/carts', undefined],
-    ['PUT /v1/buckets/carts', { w: 'all', sloppy: false, valueBytes: 100, reconcile: 'cart' }],
+  expect(proxy.calls()).toEqual([
+    [`GET /v1/buckets/${bucket}`, undefined],
+    [`PUT /v1/buckets/${bucket}`, { w: 'all', sloppy: false, valueBytes: 100, reconcile: 'lww' }],
   ]);
 });
 
 test('set says what the cluster refuses, and asks it nothing of what is no property', async () => {
-  const detail = 'r can be 3 at most: there are so many copies of a key.';
-  answers = [answer(CARTS), answer(problemBody(400, 'invalid_parameter', { detail }), 400)];
-  const refused = await run('set', 'carts', 'r=9');
+  const refused = await run('set', bucket, 'r=4');
   expect([refused.code, refused.stdout.length]).toEqual([EXIT.usage, 0]);
-  expect(refused.stderr).toContain(detail);
-  const { length } = fake.seen;
-  expect((await run('set', 'carts', 'r')).code).toBe(EXIT.usage);
+  expect(refused.stderr).toContain('r can be 3 at most: there are so many copies of a key.');
+  expect((await run('set', bucket, 'r')).code).toBe(EXIT.usage);
   expect((await run('set', '..', 'r=1')).code).toBe(EXIT.usage);
-  expect(fake.seen).toHaveLength(length);
+  expect(proxy.seen).toHaveLength(2);
 });

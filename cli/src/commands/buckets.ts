@@ -1,6 +1,5 @@
+import type { BucketInfo } from '@circlet/client/index.ts';
 import type { Command } from 'commander';
-import type { Bucket } from '../client/buckets.ts';
-import type { CircletClient } from '../client/client.ts';
 import { formatDuration } from '../duration.ts';
 import { explaining, usageFailure } from '../failure.ts';
 import { formatCount } from '../human.ts';
@@ -19,11 +18,10 @@ export function addBuckets(program: Command): void {
     );
   command.action(async () => {
     const options = command.optsWithGlobals<GlobalOptions>();
-    await withClient(options, async (client) => {
-      const buckets = await explaining('read the buckets', client.buckets());
-      if (options.o === 'json') await writeJson({ buckets: buckets.map(documentOf) });
-      else await writeData(buckets.length === 0 ? 'no bucket has properties\n' : tableOf(buckets));
-    });
+    const client = clientFrom(options);
+    const buckets = await explaining('read the buckets', client.buckets());
+    if (options.o === 'json') await writeJson({ buckets });
+    else await writeData(buckets.length === 0 ? 'no bucket has properties\n' : tableOf(buckets));
   });
   addSet(command);
 }
@@ -43,30 +41,17 @@ function addSet(buckets: Command): void {
     const options = command.optsWithGlobals<GlobalOptions>();
     const name = checkedBucket(bucket);
     const changes = words.map(changeOf);
-    await withClient(options, async (client) => {
-      const set = async () => {
-        const { properties } = await client.bucket(name);
-        const said = Object.entries({ ...properties, ...Object.fromEntries(changes) });
-        const kept = said.filter(([, value]) => value !== undefined);
-        return await client.setBucket(name, Object.fromEntries(kept));
-      };
-      const changed = await explaining('change the bucket', set());
-      if (options.o === 'json') await writeJson(documentOf(changed));
-      else await writeData(tableOf([changed]));
-    });
+    const client = clientFrom(options);
+    const set = async () => {
+      const { properties } = await client.getBucket(name);
+      const said = Object.entries({ ...properties, ...Object.fromEntries(changes) });
+      const kept = said.filter(([, value]) => value !== undefined);
+      return await client.setBucket(name, Object.fromEntries(kept));
+    };
+    const changed = await explaining('change the bucket', set());
+    if (options.o === 'json') await writeJson(changed);
+    else await writeData(tableOf([changed]));
   });
-}
-
-async function withClient(
-  options: GlobalOptions,
-  run: (client: CircletClient) => Promise<void>,
-): Promise<void> {
-  const client = clientFrom(options);
-  try {
-    await run(client);
-  } finally {
-    client.close();
-  }
 }
 
 /** The cluster knows which properties there are; here only the type of the value is told. */
@@ -79,27 +64,23 @@ function changeOf(word: string): readonly [string, unknown] {
   return [name, value === 'true' || value === 'false' ? value === 'true' : value];
 }
 
-function tableOf(buckets: readonly Bucket[]): string {
+function tableOf(buckets: readonly BucketInfo[]): string {
   return formatTable(COLUMNS, buckets);
 }
 
-const COLUMNS: readonly Column<Bucket>[] = [
+const COLUMNS: readonly Column<BucketInfo>[] = [
   { title: 'BUCKET', value: ({ bucket }) => bucket },
   { title: 'PROPERTIES', value: ({ properties }) => wordsOf(properties) },
   { title: 'VERSION', value: ({ version }) => formatCount(version), align: 'right' },
   { title: 'CHANGED', value: changedOf },
 ];
 
-function wordsOf(properties: Bucket['properties']): string {
+function wordsOf(properties: BucketInfo['properties']): string {
   const words = Object.entries(properties).map(([name, value]) => `${name}=${String(value)}`);
   return words.length === 0 ? '-' : words.join(' ');
 }
 
-function changedOf({ changedAt }: Bucket): string {
-  const ms = changedAt === undefined ? Number.NaN : Date.now() - Date.parse(changedAt);
+function changedOf({ changedAt }: BucketInfo): string {
+  const ms = Date.now() - Date.parse(changedAt ?? '');
   return Number.isNaN(ms) ? '-' : `${formatDuration(Math.max(0, ms))} ago`;
-}
-
-function documentOf({ bucket, version, changedAt, properties }: Bucket): unknown {
-  return { bucket, version, changedAt: changedAt ?? null, properties };
 }

@@ -1,4 +1,4 @@
-import type { ClusterInfo } from '../client/results.ts';
+import type { ClusterInfo } from '@circlet/client/index.ts';
 
 /** A coordinator without NATS reports every node as down, but knows nothing of any. Undefined when it has NATS. */
 export function busOutageOf({ outage }: ClusterInfo): ClusterInfo['outage'] {

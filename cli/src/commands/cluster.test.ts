@@ -1,44 +1,42 @@
-import { afterEach, beforeEach, describe, expect, test } from 'vitest';
+import type { ChangePlan, ChangeProgress, ChangeStatus } from '@circlet/api/changes.ts';
+import { type EmbeddedCluster, startEmbedded } from '@circlet/cluster/embedded.ts';
+import { describe, expect, onTestFinished, test, vi } from 'vitest';
 import { jsonOf, type Ran, runCli } from '../cli.case.ts';
+import { cluster, problem, proxy, useCluster } from '../cluster.case.ts';
+import { callCli } from '../in-process.case.ts';
 import { EXIT } from '../exit-codes.ts';
-import { FakeServer, problemBody, type Trick } from '../fake-server.case.ts';
+import { deadUrl, drop, type Fault, respond } from '../proxy.case.ts';
 
-/** The fake is the admin listener; it answers in order what the test says, and the last of it for ever. */
-let fake: FakeServer;
-let answers: Trick[];
+/** Three members, and `storage-3`, which waits to be joined. */
+async function startWithSpare(): Promise<EmbeddedCluster> {
+  const fatal = (error: unknown): never => {
+    throw error;
+  };
+  const started = await startEmbedded({ spares: 1, version: 'test', notice: () => undefined, fatal });
+  const plan = ['cluster', 'plan', 'join', 'storage-3', '--admin', started.adminUrl];
+  // The members learn of the spare with its first heartbeat.
+  await vi.waitFor(async () => expect(await callCli(plan)).toMatchObject({ code: 0 }), {
+    timeout: 20_000,
+    interval: 100,
+  });
+  return started;
+}
 
-beforeEach(async () => {
-  fake = await FakeServer.start();
-  answers = [];
-  fake.trick = () => (answers.length > 1 ? answers.shift() : answers[0]);
-});
-
-afterEach(async () => {
-  await fake.stop();
-});
+useCluster('adminUrl', startWithSpare);
 
 const DIGEST = '0123456789abcdef0123456789abcdef';
 const MIB = 1024 * 1024;
 
-function answer(status: number, body: unknown): Trick {
-  return { kind: 'answer', status, body };
-}
-
-function refuse(status: number, code: string, detail: string): Trick {
-  return answer(status, problemBody(status, code, { detail }));
+/** For figures and states that a small, healthy cluster does not reach. */
+function answer(status: number, body: ChangePlan | ChangeProgress | ChangeStatus): Fault {
+  return respond(status, body);
 }
 
 async function run(...args: string[]): Promise<Ran> {
-  return await runCli(['cluster', ...args], { env: { CIRCLET_ADMIN: fake.url } });
+  return await callCli(['cluster', ...args], { env: { CIRCLET_ADMIN: proxy.url } });
 }
 
-const asked = () =>
-  fake.seen.map(({ method, path, body }) => [
-    `${method} ${path}`,
-    body.length === 0 ? undefined : JSON.parse(body.toString()),
-  ]);
-
-const PLAN = {
+const PLAN: ChangePlan = {
   status: 'planned',
   digest: DIGEST,
   epoch: 8,
@@ -53,7 +51,7 @@ const PLAN = {
 
 describe('plan', () => {
   test('says what a dead member takes along that it held for others', async () => {
-    answers = [answer(200, { ...PLAN, givenUp: [{ node: 'storage-0', keys: 12, bytes: 3 * MIB }] })];
+    proxy.next(answer(200, { ...PLAN, givenUp: [{ node: 'storage-0', keys: 12, bytes: 3 * MIB }] }));
     const said = (await run('plan', 'replace', 'storage-0', 'n4')).stdout.toString();
     expect(said).toContain('storage-0 held 12 hints (3.0 MiB) for others, which go with its disk.');
     expect(said).toContain(`  circlet cluster commit ${DIGEST} replace storage-0 n4 --lose-data\n`);
@@ -61,7 +59,7 @@ describe('plan', () => {
 
   test('says that nobody knows what a dead member takes along, and whom the change will wait for', async () => {
     const givenUp = [{ node: 'storage-0', keys: null, bytes: null }];
-    answers = [answer(200, { ...PLAN, givenUp, waitsFor: ['storage-2'] })];
+    proxy.fault = () => answer(200, { ...PLAN, givenUp, waitsFor: ['storage-2'] });
     const said = (await run('plan', 'replace', 'storage-0', 'n4')).stdout.toString();
     expect(said).toContain('Nobody has heard what storage-0 holds for others');
     expect(said).toContain('storage-2 is not up and ready: the change begins, and waits for it.');
@@ -70,7 +68,7 @@ describe('plan', () => {
   });
 
   test('a table of what would move, and the command that commits it', async () => {
-    answers = [answer(200, PLAN)];
+    proxy.next(answer(200, PLAN));
     const ran = await run('plan', 'join', 'n4', 'n5');
     expect(ran).toEqual({
       code: 0,
@@ -89,23 +87,23 @@ describe('plan', () => {
         ].join('\n'),
       ),
     });
-    expect(asked()).toEqual([['POST /v1/changes', { verb: 'join', names: ['n4', 'n5'] }]]);
+    expect(proxy.calls()).toEqual([['POST /v1/changes', { verb: 'join', names: ['n4', 'n5'] }]]);
   });
 
   test('a size that nobody knows is no zero, and an --admin that was given is given again', async () => {
-    answers = [answer(200, { ...PLAN, transfers: [{ from: 'a', to: 'b', vnodes: 1, bytes: null }] })];
-    const ran = await runCli(['cluster', 'plan', 'weight', 'b=12', '--admin', fake.url]);
+    proxy.next(answer(200, { ...PLAN, transfers: [{ from: 'a', to: 'b', vnodes: 1, bytes: null }] }));
+    const ran = await callCli(['cluster', 'plan', 'weight', 'b=12', '--admin', proxy.url]);
     expect(ran.stdout.toString()).toContain('1 vnode, at least 0 B, for an unknown time\n');
     expect(ran.stdout.toString()).toMatch(/^a +b +1 +- +-$/m);
     expect(ran.stdout.toString()).toContain(
-      `circlet cluster commit ${DIGEST} weight b=12 --admin ${fake.url}\n`,
+      `circlet cluster commit ${DIGEST} weight b=12 --admin ${proxy.url}\n`,
     );
-    expect(asked()[0]?.[1]).toEqual({ verb: 'weight', names: ['b'], weight: 12 });
+    expect(proxy.calls()[0]?.[1]).toEqual({ verb: 'weight', names: ['b'], weight: 12 });
   });
 
   test('an empty cluster is asked about each vnode too', async () => {
     const from = (name: string) => ({ from: name, to: 'n4', vnodes: 64, bytes: 0 });
-    answers = [answer(200, { ...PLAN, transfers: ['a', 'b', 'c'].map(from) })];
+    proxy.next(answer(200, { ...PLAN, transfers: ['a', 'b', 'c'].map(from) }));
     expect((await run('plan', 'join', 'n4')).stdout.toString()).toContain(
       '192 vnodes, about 0 B, in about 8s\n',
     );
@@ -115,21 +113,21 @@ describe('plan', () => {
     ['leave', 'n3', 'n4'],
     ['replace', 'n4', 'n5'],
   ])('says who removes its store: %s', async (...words) => {
-    answers = [answer(200, PLAN)];
+    proxy.next(answer(200, PLAN));
     const said = (await run('plan', ...words)).stdout.toString();
     expect(said).toContain('n4 removes its store and ends');
     expect(said).not.toContain('n5 removes');
   });
 
   test('nothing moves', async () => {
-    answers = [answer(200, { ...PLAN, transfers: [] })];
+    proxy.next(answer(200, { ...PLAN, transfers: [] }));
     expect((await run('plan', 'leave', 'n4')).stdout.toString()).toContain(
       'epoch 8 would begin the change: nothing moves\n',
     );
   });
 
   test('-o json', async () => {
-    answers = [answer(200, PLAN)];
+    proxy.next(answer(200, PLAN));
     expect(jsonOf(await run('plan', 'replace', 'a', 'n4', '-o', 'json'))).toEqual({
       digest: DIGEST,
       epoch: 8,
@@ -163,32 +161,33 @@ describe('plan', () => {
       expect(ran.stderr).toMatch(message);
       expect(ran.stderr.trim().split('\n')).toHaveLength(1);
     }
-    expect(fake.seen).toEqual([]);
+    expect(proxy.seen).toEqual([]);
   });
 });
 
 describe('commit', () => {
   test('of a replacement loses hints only when that is said', async () => {
-    answers = [answer(200, { status: 'chosen', digest: DIGEST, epoch: 9 })];
+    proxy.next(answer(200, { status: 'chosen', digest: DIGEST, epoch: 9 }));
     await run('commit', DIGEST, 'replace', 'a', 'b', '--lose-data');
-    expect(asked().at(-1)?.[1]).toEqual({ verb: 'replace', names: ['a', 'b'], loseData: true });
+    expect(proxy.calls().at(-1)?.[1]).toEqual({ verb: 'replace', names: ['a', 'b'], loseData: true });
     const ran = await run('commit', DIGEST, 'leave', 'a', '--lose-data');
     expect([ran.code, ran.stderr]).toEqual([2, expect.stringContaining('--lose-data is for replace')]);
   });
 
   test('asks again until the change is chosen, and says the epoch', async () => {
-    answers = [
+    proxy.next(
       answer(202, { status: 'proposed', digest: DIGEST }),
-      refuse(429, 'overloaded', 'Another request.'),
+      problem('overloaded'),
       answer(200, { status: 'chosen', digest: DIGEST, epoch: 8 }),
-    ];
+    );
     expect(await run('commit', DIGEST, 'join', 'n4')).toEqual({
       code: 0,
       stderr: '',
       stdout: Buffer.from('chosen: epoch 8\n'),
     });
     const once = [`POST /v1/changes/${DIGEST}`, { verb: 'join', names: ['n4'] }];
-    expect(asked()).toEqual([once, once, once]);
+    expect(proxy.calls()).toEqual([once, once, once]);
+    proxy.next(answer(200, { status: 'chosen', digest: DIGEST, epoch: 8 }));
     expect(jsonOf(await run('commit', DIGEST, 'join', 'n4', '-o', 'json'))).toEqual({
       status: 'chosen',
       digest: DIGEST,
@@ -197,25 +196,42 @@ describe('commit', () => {
   });
 
   test('what the cluster refuses is a failure in its words', async () => {
-    answers = [
-      refuse(
-        409,
-        'change_refused',
-        'The cluster refuses this change: it has changed since this was planned: plan it again.',
-      ),
-    ];
-    expect(await run('commit', DIGEST, 'leave', 'n4')).toEqual({
+    expect(await run('commit', DIGEST, 'join', 'storage-3')).toEqual({
       code: EXIT.failure,
       stdout: Buffer.alloc(0),
-      stderr:
-        'circlet: cannot commit the change: change_refused (409): The cluster refuses this change: it has changed since this was planned: plan it again. [trace feed]\n',
+      stderr: expect.stringMatching(
+        /^circlet: cannot commit the change: change_refused \(409\): The cluster refuses this change: .*plan it again\. \[trace \w{32}\]\n$/,
+      ),
     });
-    expect(fake.seen).toHaveLength(1);
+    expect(proxy.seen).toHaveLength(1);
+  });
+
+  test('a bug of the cluster is a failure, and the commit is not sent again', async () => {
+    proxy.next(problem('internal'));
+    expect([(await run('commit', DIGEST, 'join', 'n4')).code, proxy.seen.length]).toEqual([EXIT.failure, 1]);
+  });
+
+  test('a pod joins: plan, the commit that the plan prints, and watch until the move is over', async () => {
+    const own = await startWithSpare();
+    onTestFinished(() => own.stop());
+    const env = { CIRCLET_ADMIN: own.adminUrl };
+    const plan = (await callCli(['cluster', 'plan', 'join', 'storage-3'], { env })).stdout.toString();
+    expect(plan).toMatch(/^storage-0 +storage-3 +64 /m);
+    const [, words = ''] = /^ {2}circlet (.*)$/m.exec(plan) ?? [];
+    expect((await runCli(words.split(' '), { env })).stdout.toString()).toMatch(/^chosen: epoch \d\n$/);
+    const watched = await runCli(['cluster', 'watch', '--every', '100ms'], { env });
+    expect([watched.code, watched.stdout.toString()]).toEqual([
+      0,
+      expect.stringMatching(/no move is under way\n$/),
+    ]);
+    expect((await callCli(['status', '--url', own.url])).stdout.toString()).toMatch(
+      /^UN +storage-3 +default +192 /m,
+    );
   });
 
   test('a digest that is none is a mistake', async () => {
     const ran = await run('commit', 'join', 'join', 'n4');
-    expect([ran.code, fake.seen.length]).toEqual([EXIT.usage, 0]);
+    expect([ran.code, proxy.seen.length]).toEqual([EXIT.usage, 0]);
     expect(ran.stderr).toBe(
       'circlet: a digest is 32 hexadecimal digits: take the command that the plan printed.\n',
     );
@@ -224,29 +240,30 @@ describe('commit', () => {
 
 describe('cancel', () => {
   test('waits until it is chosen, asking by the digest that it was told', async () => {
-    answers = [
+    proxy.next(
       answer(202, { status: 'proposed', digest: DIGEST }),
       answer(200, { status: 'chosen', digest: DIGEST, epoch: 9 }),
-    ];
+    );
     expect((await run('cancel')).stdout.toString()).toBe('chosen: epoch 9\n');
-    expect(asked()).toEqual([
+    expect(proxy.calls()).toEqual([
       ['DELETE /v1/changes', undefined],
       [`POST /v1/changes/${DIGEST}`, { verb: 'cancel' }],
     ]);
   });
 
   test('nothing to cancel', async () => {
-    answers = [refuse(409, 'change_refused', 'The cluster refuses this change: no change is under way.')];
     const ran = await run('cancel');
     expect([ran.code, ran.stderr]).toEqual([
       EXIT.failure,
-      'circlet: cannot cancel the change: change_refused (409): The cluster refuses this change: no change is under way. [trace feed]\n',
+      expect.stringMatching(
+        /^circlet: cannot cancel the change: change_refused \(409\): The cluster refuses this change: no change is under way\. \[trace \w{32}\]\n$/,
+      ),
     ]);
   });
 });
 
 describe('watch', () => {
-  const moving = (left: number, bytes: number, phase = 'filling') =>
+  const moving = (left: number, bytes: number, phase: ChangeStatus['phase'] = 'filling') =>
     answer(200, {
       epoch: 8,
       phase,
@@ -259,12 +276,12 @@ describe('watch', () => {
         { name: 'n5', status: 'down', left: null, of: null, bytes: null },
       ],
     });
-  const nothingMoves = (epoch: number, waitsFor: readonly string[]) =>
+  const nothingMoves = (epoch: number, waitsFor: string[]) =>
     answer(200, { epoch, phase: null, waitsFor, full: [], transfers: [], later: 0, nodes: [] });
   const still = nothingMoves(10, []);
 
   test('a line for each pod every now and then, until nothing moves', async () => {
-    answers = [moving(200, 0), moving(50, 30 * MIB), moving(0, 40 * MIB, 'switching'), still];
+    proxy.next(moving(200, 0), moving(50, 30 * MIB), moving(0, 40 * MIB, 'switching'), still);
     const ran = await run('watch', '--every', '50ms');
     expect([ran.code, ran.stderr]).toEqual([0, '']);
     const lines = ran.stdout.toString().split('\n');
@@ -279,23 +296,22 @@ describe('watch', () => {
   });
 
   test('nothing moves: it says so and ends', async () => {
-    answers = [still];
     expect(await run('watch')).toEqual({
       code: 0,
       stderr: '',
-      stdout: Buffer.from('epoch 10: no move is under way\n'),
+      stdout: Buffer.from('epoch 1: no move is under way\n'),
     });
   });
 
   test('nothing moves though members are missing: it names them', async () => {
-    answers = [nothingMoves(1, ['s0', 's1'])];
+    proxy.next(nothingMoves(1, ['s0', 's1']));
     expect((await run('watch')).stdout.toString()).toBe(
       'epoch 1: no move is under way, but not all members are up and ready ("circlet status" says more): s0, s1\n',
     );
   });
 
   test('-o json is a document a line', async () => {
-    answers = [moving(200, 0), still];
+    proxy.next(moving(200, 0), still);
     const ran = await run('watch', '--every', '50ms', '-o', 'json');
     const documents = ran.stdout
       .toString()
@@ -327,7 +343,7 @@ describe('watch', () => {
   });
 
   test('a coordinator that is away for a moment does not end it', async () => {
-    answers = [moving(200, 0), { kind: 'drop' }, refuse(503, 'not_ready', 'Not yet.'), still];
+    proxy.next(moving(200, 0), drop, problem('not_ready'), still);
     const ran = await run('watch', '--every', '50ms');
     expect([ran.code, ran.stderr]).toEqual([0, '']);
   });
@@ -335,33 +351,28 @@ describe('watch', () => {
 
 describe('where', () => {
   test('nobody is there: what was tried and what to do, at once', async () => {
-    const other = await FakeServer.start();
-    const { url } = other;
-    await other.stop();
-    const beganMs = performance.now();
+    const url = await deadUrl();
     for (const words of [['plan', 'join', 'n4'], ['commit', DIGEST, 'join', 'n4'], ['watch'], ['cancel']]) {
-      const ran = await runCli(['cluster', ...words, '--admin', url]);
+      const ran = await callCli(['cluster', ...words, '--admin', url]);
       expect(ran.code).toBe(EXIT.unavailable);
       expect(ran.stderr).toMatch(
         /^circlet: cannot [a-z ]+: no coordinator could be reached \(.*connection refused\)\. .*\n$/,
       );
     }
-    // Four starts of a process; none of them waits for anybody.
-    expect(performance.now() - beganMs).toBeLessThan(15_000);
-  }, 120_000);
+    // The timeout is below the 30 s for which watch and the 60 s for which commit would retry.
+  }, 20_000);
 
   test('the public port is not the admin listener', async () => {
-    answers = [refuse(404, 'not_found', 'There is nothing at this path.')];
-    const ran = await run('watch');
+    const ran = await run('watch', '--admin', cluster.url);
     expect(ran.code).toBe(EXIT.failure);
     expect(ran.stderr).toContain(
-      'not_found (404): There is nothing at this path. Name the admin listener of a coordinator (its --admin-listen) with --admin or CIRCLET_ADMIN.',
+      'not_found (404): There is nothing at this path. GET /openapi.json of the public port lists what there is. Name the admin listener of a coordinator (its --admin-listen) with --admin or CIRCLET_ADMIN.',
     );
   });
 
   test('something else answers', async () => {
     for (const body of ['<html>', {}, { status: 'odd', digest: DIGEST }, []]) {
-      answers = [answer(200, body)];
+      proxy.next(respond(200, body));
       const ran = await run('commit', DIGEST, 'join', 'n4');
       expect(ran.code).toBe(EXIT.failure);
       expect(ran.stderr).toContain('not an answer of the Circlet HTTP API');
@@ -369,8 +380,8 @@ describe('where', () => {
   });
 
   test('a cluster that was named is not taken for the local one: its admin listener has to be named too', async () => {
-    for (const named of [{ args: ['--url', fake.url] }, { args: [], env: { CIRCLET_URL: fake.url } }]) {
-      const ran = await runCli(['hints', ...named.args], named);
+    for (const named of [{ args: ['--url', proxy.url] }, { args: [], env: { CIRCLET_URL: proxy.url } }]) {
+      const ran = await callCli(['hints', ...named.args], named);
       expect([ran.code, ran.stderr]).toEqual([
         EXIT.usage,
         'circlet: --url or CIRCLET_URL names a cluster, and where its admin listener is does not follow from that: name it with --admin or CIRCLET_ADMIN.\n',

@@ -1,5 +1,6 @@
+import type { ChangePlan, ChangeRequest } from '@circlet/api/changes.ts';
 import { Argument, type Command } from 'commander';
-import type { AdminClient, Change, Plan } from '../client/admin.ts';
+import { AdminClient, type AdminOptions } from '../admin.ts';
 import { changeFrom, type Verb, VERBS } from '../changes/change-words.ts';
 import { OPEN, untilChosen } from '../changes/chosen.ts';
 import { explainingChange } from '../changes/explain.ts';
@@ -11,7 +12,6 @@ import { addAdminOption, parseEvery } from '../settings.ts';
 import { onSignalSay } from '../signals.ts';
 import { systemClock } from '../system-clock.ts';
 import { sayError, writeData, writeJson } from '../terminal.ts';
-import { type AdminOptions, withAdmin } from './with-admin.ts';
 
 interface Options extends AdminOptions {
   readonly every?: number;
@@ -45,13 +45,12 @@ function addPlan(cluster: Command): void {
   command.action(async (verb: Verb, words: string[]) => {
     const options = command.optsWithGlobals<Options>();
     const change = changeFrom(verb, words);
-    await withAdmin(options, async (client) => {
-      const plan = await explainingChange('plan the change', client.plan(change));
-      const commit = commitCommand(cluster, options, plan, verb, words);
-      const leaving = leaveText(change);
-      if (options.o === 'json') await writeJson(documentOf(plan, commit));
-      else await writeData(`${planText(plan)}${leaving}\nCommit it with:\n  ${commit}\n`);
-    });
+    const client = new AdminClient(options);
+    const plan = await explainingChange('plan the change', client.plan(change));
+    const commit = commitCommand(cluster, options, plan, verb, words);
+    const leaving = leaveText(change);
+    if (options.o === 'json') await writeJson(documentOf(plan, commit));
+    else await writeData(`${planText(plan)}${leaving}\nCommit it with:\n  ${commit}\n`);
   });
 }
 
@@ -74,9 +73,8 @@ function addCommit(cluster: Command): void {
     if (options.loseData === true && verb !== 'replace')
       throw usageFailure('--lose-data is for replace: no other change loses anything.');
     onSignalSay(() => sayError(`interrupted. ${OPEN}`));
-    await withAdmin(options, async (client) => {
-      await tellChosen(options, 'commit the change', committing(client, change, digest, options.loseData));
-    });
+    const client = new AdminClient(options);
+    await tellChosen(options, 'commit the change', committing(client, change, digest, options.loseData));
   });
 }
 
@@ -94,9 +92,8 @@ function addWatch(cluster: Command): void {
     );
   command.action(async () => {
     const options = command.optsWithGlobals<Options>();
-    await withAdmin(options, async (client) => {
-      await watchMove(client, { everyMs: options.every, json: options.o === 'json' });
-    });
+    const client = new AdminClient(options);
+    await watchMove(client, { everyMs: options.every, json: options.o === 'json' });
   });
 }
 
@@ -113,9 +110,8 @@ function addCancel(cluster: Command): void {
     onSignalSay(() =>
       sayError('interrupted. The change may be cancelled yet: "circlet cluster watch" shows it.'),
     );
-    await withAdmin(options, async (client) => {
-      await tellChosen(options, 'cancel the change', cancelling(client));
-    });
+    const client = new AdminClient(options);
+    await tellChosen(options, 'cancel the change', cancelling(client));
   });
 }
 
@@ -130,7 +126,7 @@ const patience = {
   sleep: async (ms: number) => await systemClock.sleep(ms, new AbortController().signal),
 };
 
-async function committing(client: AdminClient, change: Change, digest: string, losesData = false) {
+async function committing(client: AdminClient, change: ChangeRequest, digest: string, losesData = false) {
   return await untilChosen(async () => await client.commit(change, digest, losesData), patience);
 }
 
@@ -153,7 +149,7 @@ async function tellChosen(
 function commitCommand(
   cluster: Command,
   { admin }: Options,
-  { digest, givenUp }: Plan,
+  { digest, givenUp }: ChangePlan,
   verb: Verb,
   words: readonly string[],
 ): string {
@@ -162,19 +158,13 @@ function commitCommand(
   return ['circlet', 'cluster', 'commit', digest, verb, ...words, ...losing, ...named].map(quoted).join(' ');
 }
 
-function documentOf({ digest, epoch, transfers, givenUp, waitsFor }: Plan, commit: string): unknown {
+function documentOf({ digest, epoch, transfers, givenUp, waitsFor }: ChangePlan, commit: string): unknown {
   return {
     digest,
     epoch,
-    transfers: transfers.map((transfer) => ({
-      from: transfer.from ?? null,
-      to: transfer.to,
-      vnodes: transfer.vnodes,
-      bytes: transfer.bytes ?? null,
-      seconds: secondsOf(transfer) ?? null,
-    })),
+    transfers: transfers.map((transfer) => ({ ...transfer, seconds: secondsOf(transfer) ?? null })),
     seconds: secondsOfAll(transfers) ?? null,
-    givenUp: givenUp.map(({ node, keys, bytes }) => ({ node, keys: keys ?? null, bytes: bytes ?? null })),
+    givenUp,
     waitsFor,
     commit,
   };

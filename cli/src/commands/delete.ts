@@ -58,11 +58,7 @@ async function remove(bucket: string, key: string, options: Options): Promise<Ex
       : repeatHintOf(writeName, 'delete');
   onSignalSay(() => sayError(`interrupted. The delete may have happened, or appear later. ${repeatHint}`));
   const attempt = async () => await client.delete(bucket, key, { context: options.context, ...writeName });
-  try {
-    const deleted = await explaining(`delete ${name}`, patiently(attempt, options.retryFor), repeatHint);
-    if (options.o === 'json') await writeWritten(bucket, key, deleted, writeName.idempotencyKey);
-    return EXIT.ok;
-  } finally {
-    client.close();
-  }
+  const deleted = await explaining(`delete ${name}`, patiently(attempt, options.retryFor), repeatHint);
+  if (options.o === 'json') await writeWritten(bucket, key, deleted, writeName.idempotencyKey);
+  return EXIT.ok;
 }

@@ -1,7 +1,12 @@
 import type { Command } from 'commander';
-import type { ExplainedCall, ExplainedOperation, Explanation } from '../client/explanation.ts';
-import type { Explained } from '../client/client.ts';
 import { EXIT, type ExitCode } from '../exit-codes.ts';
+import {
+  type Explained,
+  type ExplainedCall,
+  type ExplainedOperation,
+  type Explanation,
+  explainRequest,
+} from '../explained.ts';
 import { explaining } from '../failure.ts';
 import {
   type GlobalOptions,
@@ -58,17 +63,13 @@ async function run(
 ): Promise<ExitCode> {
   const name = checkedName(bucket, key);
   const client = clientFrom(options);
-  try {
-    const explained = await explaining(
-      `${value === undefined ? 'read' : 'write'} ${name}`,
-      client.explain(bucket, key, value, options),
-    );
-    if (options.o === 'json') await writeJson({ bucket, key, ...explained });
-    else await writeData(drawn(explained.explanation));
-    return exitOf(explained);
-  } finally {
-    client.close();
-  }
+  const explained = await explaining(
+    `${value === undefined ? 'read' : 'write'} ${name}`,
+    explainRequest(client, bucket, key, value, options.context),
+  );
+  if (options.o === 'json') await writeJson({ bucket, key, ...explained });
+  else await writeData(drawn(explained.explanation));
+  return exitOf(explained);
 }
 
 function exitOf({ status, code }: Explained): ExitCode {

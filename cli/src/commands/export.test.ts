@@ -1,58 +1,64 @@
 import { readFileSync } from 'node:fs';
-import { afterEach, beforeEach, expect, test } from 'vitest';
-import { runCli, temporaryFolder } from '../cli.case.ts';
-import { CircletClient } from '../client/client.ts';
-import { FakeServer } from '../fake-server.case.ts';
+import type { KeyPage } from '@circlet/api/objects.ts';
+import { expect, test } from 'vitest';
+import { jsonOf, type Ran, runCli, temporaryFolder } from '../cli.case.ts';
+import { bucket, cluster, overfill, proxy, useCluster } from '../cluster.case.ts';
+import { callCli } from '../in-process.case.ts';
 
-let fake: FakeServer;
+useCluster();
 
-beforeEach(async () => {
-  fake = await FakeServer.start();
-});
-afterEach(async () => await fake.stop());
+const run = async (...args: string[]): Promise<Ran> =>
+  await callCli(['export', '--url', proxy.url, bucket, ...args]);
 
-const run = async (...args: string[]) => await runCli(['export', '--url', fake.url, 'b', ...args]);
-
-/** What a page has of each key; everything else is as the fake has it. */
-function pageOf(...objects: readonly unknown[]): void {
-  const body = { bucket: 'b', objects, cursor: null, complete: true, missing: [] };
-  fake.trick = ({ path }) => (path === '/v1/kv/b' ? { kind: 'answer', status: 200, body } : undefined);
+async function put(key: string, body: string, headers: Record<string, string> = {}): Promise<void> {
+  const response = await fetch(`${cluster.url}/v1/kv/${bucket}/${key}?w=all`, {
+    method: 'PUT',
+    body,
+    headers: { 'content-type': 'text/plain', ...headers },
+  });
+  expect(response.status).toBe(204);
 }
 
+test('each key is a line with its type, metadata and TTL', async () => {
+  await put('a', '{"n":1}', { 'content-type': 'application/json', 'circlet-meta-by': 'me' });
+  await put('b', 'text', { 'circlet-ttl': '3600' });
+  await put('c', 'raw', { 'content-type': 'image/x' });
+  const lines = (await run()).stdout.toString().trimEnd().split('\n');
+  expect(lines.map((line): unknown => JSON.parse(line))).toEqual([
+    { key: 'a', contentType: 'application/json', meta: { by: 'me' }, value: { n: 1 } },
+    { key: 'b', ttlSeconds: expect.closeTo(3600, -2), contentType: 'text/plain', value: 'text' },
+    { key: 'c', contentType: 'image/x', valueBase64: 'cmF3' },
+  ]);
+});
+
 test('values that did not fit the page are fetched, and all are written', async () => {
-  const client = new CircletClient({ urls: [fake.url] });
-  for (const value of ['one', 'two', 'three'])
-    await client.put('b', 'k', Buffer.from(value), { contentType: 'text/plain' });
-  client.close();
-  const one = { etag: '"1"', contentType: 'text/plain', meta: {}, deleted: false, valueBase64: 'b25l' };
-  pageOf({ key: 'k', status: 300, siblings: [one], siblingsOmitted: 2 });
+  const values = ['1', '2', '3'].map((digit) => digit.repeat(400_000));
+  for (const value of values) await put('k', value);
+  const page = (await (await fetch(`${cluster.url}/v1/kv/${bucket}?values=1`)).json()) as KeyPage;
+  expect(page.objects).toMatchObject([{ siblingsOmitted: 1 }]);
   using folder = temporaryFolder();
   const file = folder.file('b.ndjson');
   expect((await run('--file', file)).code).toBe(0);
   const { siblings } = JSON.parse(readFileSync(file, 'utf8')) as { siblings: { value: string }[] };
-  expect(siblings.map(({ value }) => value).toSorted()).toEqual(['one', 'three', 'two']);
+  expect(siblings.map(({ value }) => values.indexOf(value)).toSorted((a, b) => a - b)).toEqual([0, 1, 2]);
 });
 
 test('a key with more values than any response holds is marked, and export and get say so', async () => {
-  const one = { etag: '"1"', contentType: 'text/plain', meta: {}, deleted: false, valueBase64: 'b25l' };
-  pageOf({ key: 'k', status: 300, siblings: [one], siblingsOmitted: 4 });
-  const page = fake.trick;
-  const headers = { 'circlet-siblings-omitted': '3' };
-  fake.trick = (seen) =>
-    page?.(seen) ?? { kind: 'answer', status: 300, headers, body: { siblings: [one, one] } };
+  await overfill('k');
+  const partial = { siblingsOmitted: 1, siblings: Array.from({ length: 15 }, () => ({})) };
   const ran = await run();
   expect([ran.code, ran.stderr]).toEqual([1, expect.stringContaining('the export is incomplete: 1 key had')]);
-  expect(JSON.parse(ran.stdout.toString())).toMatchObject({ siblingsOmitted: 3, siblings: [{}, {}] });
-  const got = await runCli(['get', '--url', fake.url, 'b', 'k', '-o', 'json']);
-  expect(got.stderr).toContain('has 5 concurrent values');
-  expect(JSON.parse(got.stdout.toString())).toMatchObject({ siblingsOmitted: 3 });
+  expect(jsonOf(ran)).toMatchObject(partial);
+  const got = await runCli(['get', '--url', proxy.url, bucket, 'k', '-o', 'json']);
+  expect(got.stderr).toContain('has 16 concurrent values');
+  expect(jsonOf(got)).toMatchObject(partial);
 });
 
 test.each([
   ['/dev/full', 'no space left on the device'],
   ['/nowhere/b.ndjson', 'no such file or directory'],
 ])('a file that cannot be written says why: %s', async (file, why) => {
-  pageOf({ key: 'k', status: 200, etag: '"1"', contentType: 'text/plain', valueBase64: 'b25l' });
+  await put('k', 'one');
   const ran = await run('--file', file);
   expect([ran.code, ran.stderr]).toEqual([1, `circlet: cannot write ${file}: ${why}.\n`]);
 });

@@ -1,8 +1,7 @@
 import { open } from 'node:fs/promises';
+import type { KeyPage, RawClient, Sibling } from '@circlet/client/index.ts';
 import type { Command } from 'commander';
-import type { CircletClient } from '../client/client.ts';
-import type { KeyedObject } from '../client/keys.ts';
-import type { Sibling } from '../client/results.ts';
+import { bufferOf, onlyValue } from '../client-results.ts';
 import { EXIT, type ExitCode } from '../exit-codes.ts';
 import { explaining, fileFailure } from '../failure.ts';
 import { plural } from '../human.ts';
@@ -12,6 +11,8 @@ import { say, sayError, sayWarning, writeData } from '../terminal.ts';
 import { checkedBucket } from './names.ts';
 import { patiently } from './patience.ts';
 import { addPagesOptions, eachPage, exitFor, type PagesOptions } from './pages.ts';
+
+type KeyedObject = KeyPage['objects'][number];
 
 interface Options extends PagesOptions {
   readonly file?: string;
@@ -69,7 +70,6 @@ async function exportAll(bucket: string, options: Options): Promise<ExitCode> {
   } finally {
     display?.stop();
     await out?.close();
-    client.close();
   }
 }
 
@@ -98,7 +98,7 @@ async function opened(file: string): Promise<Output> {
 
 /** With the values that did not fit its page. */
 async function whole(
-  client: CircletClient,
+  client: RawClient,
   bucket: string,
   object: KeyedObject,
   { retryFor }: Options,
@@ -108,19 +108,23 @@ async function whole(
     `read ${bucket}/${object.key}`,
     patiently(() => client.get(bucket, object.key), retryFor),
   );
-  if (got.kind === 'siblings') return { ...object, siblings: got.siblings, omitted: got.omitted ?? 0 };
-  return got.kind === 'value' ? { ...object, siblings: [got.sibling], omitted: 0 } : object;
+  return got.siblings.length === 0 ? object : { ...got, key: object.key };
 }
 
-function recordOf({ key, ttlSeconds, siblings, omitted }: KeyedObject): unknown {
+function recordOf(object: KeyedObject): unknown {
+  const { key, siblings, omitted } = object;
   const [first, ...others] = siblings;
-  const rest = { ttlSeconds, siblingsOmitted: omitted > 0 ? omitted : undefined };
+  const rest = {
+    ttlSeconds: onlyValue(object)?.ttlSeconds,
+    siblingsOmitted: omitted > 0 ? omitted : undefined,
+  };
   if (first === undefined || others.length > 0) return { key, ...rest, siblings: siblings.map(valueOf) };
   return { key, ...rest, ...valueOf(first) };
 }
 
-function valueOf({ contentType, meta, deleted, value }: Sibling): Record<string, unknown> {
+function valueOf({ contentType, meta, deleted, value: bytes }: Sibling): Record<string, unknown> {
   if (deleted) return { deleted };
+  const value = bufferOf(bytes);
   const about = { contentType, ...(Object.keys(meta).length > 0 && { meta }) };
   const text = value.toString();
   const isText = Buffer.from(text).equals(value);

@@ -2,7 +2,8 @@ import { readFileSync } from 'node:fs';
 import { afterEach, beforeEach, expect, test } from 'vitest';
 import { type Ran, jsonOf, runCli, startCli, temporaryFolder } from '../cli.case.ts';
 import { CircletClient } from '../client/client.ts';
-import { bucket, cluster, problem, proxy, useCluster } from '../cluster.case.ts';
+import { bucket, cluster, problem, proxy, stopped, useCluster } from '../cluster.case.ts';
+import { callCli } from '../in-process.case.ts';
 
 useCluster();
 
@@ -15,7 +16,7 @@ beforeEach(() => {
 afterEach(() => client.close());
 
 async function get(...args: string[]): Promise<Ran> {
-  return await runCli(['get', '--url', proxy.url, ...args]);
+  return await callCli(['get', '--url', proxy.url, ...args]);
 }
 
 async function twoSiblings(): Promise<void> {
@@ -27,7 +28,11 @@ const everyByte = Buffer.from(Array.from({ length: 4 * 256 }, (_, i) => i % 256)
 
 test('the value goes to stdout untouched, and nothing else goes anywhere', async () => {
   await client.put(bucket, 'k', everyByte);
-  expect(await get(bucket, 'k')).toEqual({ code: 0, stdout: everyByte, stderr: '' });
+  expect(await runCli(['get', '--url', proxy.url, bucket, 'k'])).toEqual({
+    code: 0,
+    stdout: everyByte,
+    stderr: '',
+  });
 });
 
 test('an empty value is a value', async () => {
@@ -38,7 +43,7 @@ test('an empty value is a value', async () => {
 test('a large value through a pipe arrives whole', async () => {
   const value = Buffer.alloc(500_000, everyByte);
   await client.put(bucket, 'k', value);
-  expect((await get(bucket, 'k')).stdout.equals(value)).toBe(true);
+  expect((await runCli(['get', '--url', proxy.url, bucket, 'k'])).stdout.equals(value)).toBe(true);
 });
 
 test('a key that is not there: exit code 3, one line on stderr, nothing on stdout', async () => {
@@ -125,7 +130,7 @@ test('the table of siblings cuts long values, escapes control characters and nam
 
 test('reconcile=lww, as get suggests it, leaves one value', async () => {
   await twoSiblings();
-  expect((await runCli(['buckets', 'set', bucket, 'reconcile=lww', '--url', proxy.url])).code).toBe(0);
+  expect((await callCli(['buckets', 'set', bucket, 'reconcile=lww', '--url', proxy.url])).code).toBe(0);
   expect((await get(bucket, 'k')).code).toBe(0);
 });
 
@@ -141,7 +146,7 @@ test('siblings as JSON hold every value and one context that resolves them', asy
   });
   expect(document.siblings.map(({ valueBase64 }) => valueBase64).toSorted()).toEqual(['AAEC', 'b25l']);
   expect(
-    (await runCli(['put', '--url', proxy.url, bucket, 'k', 'merged', '--context', document.context])).code,
+    (await callCli(['put', '--url', proxy.url, bucket, 'k', 'merged', '--context', document.context])).code,
   ).toBe(0);
   expect((await get(bucket, 'k')).stdout.toString()).toBe('merged');
 });
@@ -211,13 +216,12 @@ test('options travel to the coordinator', async () => {
 });
 
 test('a quorum that was missed: what was needed, what was there, and what to do', async () => {
-  proxy.next(problem('quorum_unavailable', { need: 2, got: 1, from: 'owners', detail: undefined as never }));
+  await using _ = await stopped('storage-1', 'storage-2');
   const ran = await get(bucket, 'k', '--pr', '2');
-  expect(ran).toEqual({
-    code: 5,
-    stdout: Buffer.alloc(0),
-    stderr: `circlet: cannot read ${bucket}/k: quorum_unavailable (503): needed 2 replicas among the owners, got 1. "circlet status" shows which nodes are down. [trace feed]\n`,
-  });
+  expect([ran.code, ran.stdout.length]).toEqual([5, 0]);
+  expect(ran.stderr).toMatch(
+    /^circlet: cannot read b\d+\/k: quorum_unavailable \(503, nodes_down\): .* 2 owners of this key were needed, and 1 could be had\. .* "circlet status" shows which nodes are down\. \[trace \w{32}\]\n$/,
+  );
 });
 
 test('--retry-for reads again until it works', async () => {

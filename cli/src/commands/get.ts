@@ -1,6 +1,7 @@
 import { writeFile } from 'node:fs/promises';
+import type { ReadResult } from '@circlet/client/index.ts';
 import type { Command } from 'commander';
-import type { GetResult } from '../client/results.ts';
+import { bufferOf, onlyValue } from '../client-results.ts';
 import { EXIT, type ExitCode } from '../exit-codes.ts';
 import { explaining, fileFailure } from '../failure.ts';
 import { quoted } from '../import/resume.ts';
@@ -15,7 +16,7 @@ import {
 import { say, sayError, writeData, writeJson } from '../terminal.ts';
 import { checkedName } from './names.ts';
 import { patiently } from './patience.ts';
-import { siblingTable, timeOf } from './sibling-table.ts';
+import { siblingTable } from './sibling-table.ts';
 
 interface Options extends GlobalOptions, QuorumOptions {
   readonly output?: string;
@@ -44,19 +45,16 @@ export function addGet(program: Command): void {
 async function get(bucket: string, key: string, options: Options): Promise<ExitCode> {
   const name = checkedName(bucket, key);
   const client = clientFrom(options);
-  const attempt = async (): Promise<GetResult> => await client.get(bucket, key, { context: options.context });
-  try {
-    const result = await explaining(`read ${name}`, patiently(attempt, options.retryFor));
-    if (options.output !== undefined && result.kind === 'value')
-      await save(options.output, result.sibling.value);
-    if (options.o === 'json') await writeJson(documentOf(bucket, key, result));
-    return await tell(bucket, key, result, options);
-  } finally {
-    client.close();
-  }
+  const attempt = async (): Promise<ReadResult> =>
+    await client.get(bucket, key, { context: options.context });
+  const result = await explaining(`read ${name}`, patiently(attempt, options.retryFor));
+  const only = onlyValue(result);
+  if (options.output !== undefined && only !== undefined) await save(options.output, only.value);
+  if (options.o === 'json') await writeJson(documentOf(bucket, key, result));
+  return await tell(bucket, key, result, options);
 }
 
-async function save(file: string, value: Buffer): Promise<void> {
+async function save(file: string, value: Uint8Array): Promise<void> {
   try {
     await writeFile(file, value);
   } catch (error) {
@@ -67,19 +65,20 @@ async function save(file: string, value: Buffer): Promise<void> {
 async function tell(
   bucket: string,
   key: string,
-  result: GetResult,
+  result: ReadResult,
   { o, output }: Options,
 ): Promise<ExitCode> {
   const name = `${bucket}/${key}`;
-  if (result.kind === 'value') {
-    if (o !== 'json' && output === undefined) await writeData(result.sibling.value);
+  const { siblings, omitted } = result;
+  const only = onlyValue(result);
+  if (only !== undefined) {
+    if (o !== 'json' && output === undefined) await writeData(only.value);
     return EXIT.ok;
   }
-  if (result.kind === 'missing') {
+  if (siblings.length === 0) {
     sayError(`${name} not found${result.context === undefined ? '' : ': it was deleted'}.`);
     return EXIT.notFound;
   }
-  const { siblings, omitted = 0 } = result;
   sayError(`${name} has ${siblings.length + omitted} concurrent values, and none was chosen.`);
   if (omitted > 0)
     say(`Only ${siblings.length} fit one response. Resolve these, and the next read shows the others.`);
@@ -99,23 +98,22 @@ function sayWaysOut(bucket: string, key: string): void {
 }
 
 /** One shape for one value, for none and for several: a script always looks at `siblings`. */
-function documentOf(bucket: string, key: string, result: GetResult): unknown {
-  const siblings =
-    result.kind === 'value' ? [result.sibling] : result.kind === 'siblings' ? result.siblings : [];
+function documentOf(bucket: string, key: string, result: ReadResult): unknown {
+  const { siblings, omitted } = result;
   return {
     bucket,
     key,
-    status: result.kind,
+    status: siblings.length === 0 ? 'missing' : onlyValue(result) === undefined ? 'siblings' : 'value',
     context: result.context ?? null,
-    siblingsOmitted: result.kind === 'siblings' ? result.omitted : undefined,
+    siblingsOmitted: omitted > 0 ? omitted : undefined,
     siblings: siblings.map((sibling) => ({
       etag: sibling.etag ?? null,
       contentType: sibling.contentType,
-      lastModified: timeOf(sibling) ?? null,
+      lastModified: sibling.lastModified ?? null,
       meta: sibling.meta,
       deleted: sibling.deleted,
       bytes: sibling.value.length,
-      valueBase64: sibling.value.toString('base64'),
+      valueBase64: bufferOf(sibling.value).toString('base64'),
     })),
   };
 }

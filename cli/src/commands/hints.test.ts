@@ -1,35 +1,25 @@
-import { afterEach, beforeEach, expect, test } from 'vitest';
+import type { HintList, HintLoss } from '@circlet/api/hints.ts';
+import { startCluster } from '@circlet/cluster/testing.ts';
+import { expect, test } from 'vitest';
 import { jsonOf, type Ran, runCli } from '../cli.case.ts';
+import { bucket, cluster, problem, proxy, stopped, useCluster } from '../cluster.case.ts';
+import { callCli } from '../in-process.case.ts';
 import { EXIT } from '../exit-codes.ts';
-import { FakeServer, problemBody, type Trick } from '../fake-server.case.ts';
+import { type Fault, respond } from '../proxy.case.ts';
 
-/** The fake is the admin listener; it answers in order what the test says. */
-let fake: FakeServer;
-let answers: Trick[];
+useCluster('adminUrl', () => startCluster({ replicaCount: 4 }));
 
-beforeEach(async () => {
-  fake = await FakeServer.start();
-  answers = [];
-  fake.trick = () => answers.shift();
-});
+/** For states that take days or thousands of hints to reach. */
+const answer = (body: HintList | HintLoss): Fault => respond(200, body);
 
-afterEach(async () => {
-  await fake.stop();
-});
-
-const answer = (body: unknown, status = 200): Trick => ({ kind: 'answer', status, body });
-
-async function run(args: readonly string[], stdin = ''): Promise<Ran> {
-  return await runCli(['hints', ...args], { env: { CIRCLET_ADMIN: fake.url }, stdin });
+async function run(args: readonly string[], stdin?: string): Promise<Ran> {
+  const env = { CIRCLET_ADMIN: proxy.url };
+  return await (stdin === undefined
+    ? callCli(['hints', ...args], { env })
+    : runCli(['hints', ...args], { env, stdin }));
 }
 
-const asked = () =>
-  fake.seen.map(({ method, path, body }) => [
-    `${method} ${path}`,
-    body.length === 0 ? undefined : JSON.parse(body.toString()),
-  ]);
-
-const HELD = {
+const HELD: HintList = {
   hints: [
     {
       holder: 'n3',
@@ -56,7 +46,7 @@ const HELD = {
       keys: 1,
       bytes: 90,
       oldestAgeMs: 20,
-      lastError: { code: 'of_tomorrow', agoMs: 61_000 },
+      lastError: { code: 'of_tomorrow' as never, agoMs: 61_000 },
     },
   ],
   omitted: 0,
@@ -64,7 +54,7 @@ const HELD = {
 };
 
 test('a table of who holds what for whom, and what went wrong', async () => {
-  answers = [answer(HELD)];
+  proxy.next(answer(HELD));
   expect(await run([])).toEqual({
     code: 0,
     stderr: '',
@@ -78,21 +68,20 @@ test('a table of who holds what for whom, and what went wrong', async () => {
       ].join('\n'),
     ),
   });
-  expect(asked()).toEqual([['GET /v1/hints', undefined]]);
+  expect(proxy.calls()).toEqual([['GET /v1/hints', undefined]]);
 });
 
 test('-o json is what the coordinator says', async () => {
-  answers = [answer(HELD)];
+  proxy.next(answer(HELD));
   expect(jsonOf(await run(['-o', 'json']))).toEqual(HELD);
 });
 
 test('says that no node holds hints when every node has reported', async () => {
-  answers = [answer({ hints: [], omitted: 0, unheard: [] })];
   expect(await run([])).toEqual({ code: 0, stdout: Buffer.from('no node holds hints\n'), stderr: '' });
 });
 
 test('does not say that no node holds hints when a node has not reported', async () => {
-  answers = [answer({ hints: [], omitted: 2, unheard: ['n7'] })];
+  proxy.next(answer({ hints: [], omitted: 2, unheard: ['n7'] }));
   const ran = await run([]);
   expect([ran.code, ran.stdout.toString()]).toEqual([0, 'unknown whether any node holds hints\n']);
   expect(ran.stderr).toContain('2 younger ones did not fit.');
@@ -101,16 +90,11 @@ test('does not say that no node holds hints when a node has not reported', async
 
 const PAIR = { holder: 'n3', target: 'n1' };
 const LOSE = ['lose-data', '--holder', 'n3', '--target', 'n1'];
-const SHOWN = { status: 'shown', look: 77, keys: 1_200, bytes: 2_048, oldestAgeMs: 60_000 };
-const loss = (status: string, keys: number) => answer({ status, look: 77, keys, bytes: keys });
+const SHOWN: HintLoss = { status: 'shown', look: 77, keys: 1_200, bytes: 2_048, oldestAgeMs: 60_000 };
+const loss = (status: HintLoss['status'], keys: number) => answer({ status, look: 77, keys, bytes: keys });
 
 test('lose-data says what would go, asks, and goes on until it is gone', async () => {
-  answers = [
-    answer(SHOWN),
-    loss('losing', 500),
-    answer(problemBody(504, 'timeout', { detail: 'The holder did not answer.' }), 504),
-    loss('lost', 1_198),
-  ];
+  proxy.next(answer(SHOWN), loss('losing', 500), problem('timeout'), loss('lost', 1_198));
   const ran = await run(LOSE, 'n1\n');
   expect(ran.stdout.toString()).toBe(
     'discarded 1,198 hints, 1.2 KiB; 2 were delivered or written to meanwhile\n',
@@ -118,7 +102,7 @@ test('lose-data says what would go, asks, and goes on until it is gone', async (
   expect(ran.stderr).toContain('n3 holds 1,200 hints (2.0 KiB, the oldest 1m00s old) for n1.');
   expect(ran.stderr).toContain('Type n1 to discard them: ');
   expect(ran.code).toBe(0);
-  expect(asked()).toEqual([
+  expect(proxy.calls()).toEqual([
     ['POST /v1/hints/losses', PAIR],
     ['POST /v1/hints/losses/77', PAIR],
     ['POST /v1/hints/losses/77', PAIR],
@@ -127,15 +111,15 @@ test('lose-data says what would go, asks, and goes on until it is gone', async (
 });
 
 test.each(['', '\n', 'yes\n', 'n3\n'])('lose-data discards nothing when it is answered %j', async (typed) => {
-  answers = [answer(SHOWN)];
+  proxy.next(answer(SHOWN));
   const ran = await run(LOSE, typed);
   expect([ran.code, ran.stdout.length]).toEqual([EXIT.usage, 0]);
   expect(ran.stderr).toContain('nothing was discarded: type the name of the target, or give --yes.');
-  expect(fake.seen).toHaveLength(1);
+  expect(proxy.seen).toHaveLength(1);
 });
 
 test('lose-data --yes does not ask, and says with -o json what was shown and what went', async () => {
-  answers = [answer(SHOWN), loss('lost', 1_200)];
+  proxy.next(answer(SHOWN), loss('lost', 1_200));
   const ran = await run([...LOSE, '--yes', '-o', 'json']);
   expect(ran.stderr).not.toContain('Type');
   expect(jsonOf(ran)).toEqual({
@@ -146,20 +130,38 @@ test('lose-data --yes does not ask, and says with -o json what was shown and wha
 });
 
 test('lose-data has nothing to ask where nothing is held', async () => {
-  answers = [answer({ ...SHOWN, keys: 0, bytes: 0, oldestAgeMs: 0 })];
-  const ran = await run(LOSE);
-  expect([ran.code, ran.stdout.toString(), ran.stderr]).toEqual([0, 'n3 holds nothing for n1\n', '']);
+  const ran = await run(['lose-data', '--holder', 'storage-3', '--target', 'storage-1']);
+  expect([ran.code, ran.stdout.toString(), ran.stderr]).toEqual([
+    0,
+    'storage-3 holds nothing for storage-1\n',
+    '',
+  ]);
 });
 
 test('lose-data says how far it came when the holder forgot what was shown', async () => {
-  const refusal = problemBody(409, 'change_refused', {
+  const refusal = problem('change_refused', {
     detail: 'What was shown is not known any more. Look again.',
   });
-  answers = [answer(SHOWN), loss('losing', 500), answer(refusal, 409)];
+  proxy.next(answer(SHOWN), loss('losing', 500), refusal);
   const ran = await run([...LOSE, '--yes']);
   expect([ran.code, ran.stdout.length]).toEqual([EXIT.failure, 0]);
   expect(ran.stderr).toContain('500 of 1,200 hints were discarded, the others stay.');
   expect(ran.stderr).toContain(
     'cannot discard the hints: change_refused (409): What was shown is not known any more.',
   );
+});
+
+test('hints for a stopped replica are listed, and lose-data discards them', async () => {
+  await using _ = await stopped('storage-1');
+  for (let i = 0; i < 8; i++)
+    await fetch(`${cluster.url}/v1/kv/${bucket}/k${i}?w=all`, { method: 'PUT', body: 'v' });
+  const held = async () => ((await (await fetch(`${cluster.adminUrl}/v1/hints`)).json()) as HintList).hints;
+  await expect.poll(held, { timeout: 20_000 }).not.toEqual([]);
+  const [, holder = ''] = /^(storage-\d) +storage-1 +\d/m.exec((await run([])).stdout.toString()) ?? [];
+  const ran = await run(['lose-data', '--holder', holder, '--target', 'storage-1'], 'storage-1\n');
+  expect([ran.code, ran.stdout.toString()]).toEqual([
+    0,
+    expect.stringMatching(/^discarded \d hints?, \d+ B\n$/),
+  ]);
+  await expect.poll(held, { timeout: 20_000 }).not.toContainEqual(expect.objectContaining({ holder }));
 });

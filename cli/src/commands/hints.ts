@@ -1,7 +1,7 @@
+import type { HintList, HintLoss, HintPair } from '@circlet/api/hints.ts';
 import type { Command } from 'commander';
+import { AdminClient, type AdminOptions, type ShownLoss } from '../admin.ts';
 import { explainingChange } from '../changes/explain.ts';
-import type { AdminClient } from '../client/admin.ts';
-import type { Held, HintPair, HintsHeld, Loss, ShownLoss } from '../client/hints.ts';
 import { formatDuration } from '../duration.ts';
 import { EXIT } from '../exit-codes.ts';
 import { Failure } from '../failure.ts';
@@ -13,7 +13,9 @@ import { onSignalSay } from '../signals.ts';
 import { systemClock } from '../system-clock.ts';
 import { type Column, formatTable } from '../table.ts';
 import { say, sayError, sayWarning, writeData, writeJson } from '../terminal.ts';
-import { type AdminOptions, withAdmin } from './with-admin.ts';
+
+type Held = HintList['hints'][number];
+type Loss = Pick<HintLoss, 'status' | 'keys' | 'bytes'>;
 
 interface LossOptions extends AdminOptions, HintPair {
   readonly yes?: boolean;
@@ -30,11 +32,10 @@ export function addHints(program: Command): void {
   addAdminOption(command);
   command.action(async () => {
     const options = command.optsWithGlobals<AdminOptions>();
-    await withAdmin(options, async (client) => {
-      const held = await explainingChange('read the hints', client.hints());
-      if (options.o === 'json') await writeJson(documentOf(held));
-      else await show(held);
-    });
+    const client = new AdminClient(options);
+    const held = await explainingChange('read the hints', client.hints());
+    if (options.o === 'json') await writeJson(held);
+    else await show(held);
   });
   addLoseData(command);
 }
@@ -53,18 +54,17 @@ function addLoseData(hints: Command): void {
   command.action(async () => {
     const options = command.optsWithGlobals<LossOptions>();
     const { holder, target } = options;
-    await withAdmin(options, async (client) => {
-      const pair = { holder, target };
-      const shown = await explainingChange('look at the hints', client.showLoss(pair));
-      if (shown.keys > 0) await confirm(pair, shown, options.yes === true);
-      const lost = shown.keys > 0 ? await loseAll(client, pair, shown) : NOTHING;
-      if (options.o === 'json') await writeJson(lossDocumentOf(pair, shown, lost));
-      else await writeData(lossText(pair, shown, lost));
-    });
+    const client = new AdminClient(options);
+    const pair = { holder, target };
+    const shown = await explainingChange('look at the hints', client.showLoss(pair));
+    if (shown.keys > 0) await confirm(pair, shown, options.yes === true);
+    const lost = shown.keys > 0 ? await loseAll(client, pair, shown) : NOTHING;
+    if (options.o === 'json') await writeJson(lossDocumentOf(pair, shown, lost));
+    else await writeData(lossText(pair, shown, lost));
   });
 }
 
-const NOTHING: Loss = { isOver: true, keys: 0, bytes: 0 };
+const NOTHING: Loss = { status: 'lost', keys: 0, bytes: 0 };
 
 async function confirm({ holder, target }: HintPair, shown: ShownLoss, isSure: boolean): Promise<void> {
   const what = `${plural(shown.keys, 'hint')} (${formatBytes(shown.bytes)}, the oldest ${formatDuration(shown.oldestAgeMs)} old)`;
@@ -79,11 +79,11 @@ async function confirm({ holder, target }: HintPair, shown: ShownLoss, isSure: b
 const PATIENCE_MS = 30_000;
 
 async function loseAll(client: AdminClient, pair: HintPair, { look, keys }: ShownLoss): Promise<Loss> {
-  let lost: Loss = { ...NOTHING, isOver: false };
+  let lost: Loss = { ...NOTHING, status: 'losing' };
   const soFar = () => `${formatCount(lost.keys)} of ${plural(keys, 'hint')} were discarded, the others stay.`;
   onSignalSay(() => sayError(`interrupted: ${soFar()}`));
   const patience = { forMs: PATIENCE_MS, clock: systemClock, signal: new AbortController().signal };
-  while (!lost.isOver) {
+  while (lost.status !== 'lost') {
     const step = retry(async () => await client.lose(pair, look), patience);
     try {
       lost = await explainingChange('discard the hints', step);
@@ -102,7 +102,7 @@ function lossText({ holder, target }: HintPair, shown: ShownLoss, lost: Loss): s
   return `discarded ${plural(lost.keys, 'hint')}, ${formatBytes(lost.bytes)}${rest}\n`;
 }
 
-async function show({ hints, omitted, unheard }: HintsHeld): Promise<void> {
+async function show({ hints, omitted, unheard }: HintList): Promise<void> {
   const none = unheard.length === 0 ? 'no node holds hints\n' : 'unknown whether any node holds hints\n';
   await writeData(hints.length === 0 ? none : formatTable(COLUMNS, hints));
   if (omitted > 0) sayWarning(`${plural(omitted, 'younger one')} did not fit.`);
@@ -134,24 +134,8 @@ const ERRORS: Readonly<Record<string, string>> = {
 };
 
 function lastErrorOf({ lastError }: Held): string {
-  if (lastError === undefined) return '-';
+  if (lastError === null) return '-';
   return `${ERRORS[lastError.code] ?? lastError.code}, ${formatDuration(lastError.agoMs)} ago`;
-}
-
-function documentOf({ hints, omitted, unheard }: HintsHeld): unknown {
-  return {
-    hints: hints.map(({ holder, holderStatus, target, keys, bytes, oldestAgeMs, lastError }) => ({
-      holder,
-      holderStatus: holderStatus ?? null,
-      target,
-      keys,
-      bytes,
-      oldestAgeMs,
-      lastError: lastError ?? null,
-    })),
-    omitted,
-    unheard,
-  };
 }
 
 function lossDocumentOf(pair: HintPair, { keys, bytes, oldestAgeMs }: ShownLoss, lost: Loss): unknown {

@@ -1,23 +1,37 @@
 import type { IncomingHttpHeaders } from 'node:http';
 import { appendFileSync, closeSync, openSync, readFileSync, symlinkSync, writeFileSync } from 'node:fs';
+import type { BatchAnswer } from '@circlet/api/objects.ts';
 import { afterEach, beforeEach, expect, test } from 'vitest';
 import { type Ran, runCli, startCli, temporaryFolder } from '../cli.case.ts';
-import { FakeServer, VALUE_BYTES_MAX, problemBody } from '../fake-server.case.ts';
+import {
+  bucket,
+  cluster,
+  problem,
+  problemBody,
+  proxy,
+  texts,
+  useCluster,
+  VALUE_BYTES_MAX,
+  valueCount,
+} from '../cluster.case.ts';
+import { callCli } from '../in-process.case.ts';
 import type { ErrorEntry } from '../import/errors-file.ts';
 import type { Report } from '../import/report.ts';
+import { afterForwarding, drop, edit, type Fault, FaultProxy, respond, silence } from '../proxy.case.ts';
 
-let fake: FakeServer;
+useCluster();
+
 let folder: ReturnType<typeof temporaryFolder>;
 
-beforeEach(async () => {
-  fake = await FakeServer.start();
+beforeEach(() => {
   folder = temporaryFolder();
 });
 
-afterEach(async () => {
-  folder[Symbol.dispose]();
-  await fake.stop();
-});
+afterEach(() => folder[Symbol.dispose]());
+
+const timedOut = afterForwarding(problem('timeout', { outcome: 'unknown' }));
+const busyFor = (seconds: number): Fault =>
+  problem('overloaded', { outcome: 'none' }, { 'retry-after': `${seconds}` });
 
 function input(name: string, lines: readonly string[]): string {
   const file = folder.file(name);
@@ -30,7 +44,7 @@ function people(count: number): string[] {
 }
 
 async function importFile(file: string, ...args: string[]): Promise<Ran> {
-  return await runCli(['import', 'b', file, '--key', 'id', '--url', fake.url, ...args]);
+  return await callCli(['import', bucket, file, '--key', 'id', '--url', proxy.url, ...args]);
 }
 
 function reportIn(ran: Ran): Report {
@@ -44,14 +58,14 @@ function entriesIn(errorsFile: string): ErrorEntry[] {
 }
 
 const firstAttempt = (headers: IncomingHttpHeaders): boolean =>
-  fake.puts().filter((each) => each.headers['idempotency-key'] === headers['idempotency-key']).length === 1;
+  proxy.puts().filter((each) => each.headers['idempotency-key'] === headers['idempotency-key']).length === 1;
 
 test('NDJSON: every line under its key, byte for byte, and a report', async () => {
   const file = input('people.ndjson', [...people(200), '{"id":"ü/x",  "n":1.0}']);
   const ran = await importFile(file, '-o', 'json');
   expect([ran.code, ran.stderr]).toEqual([0, '']);
   expect(reportIn(ran)).toMatchObject({
-    bucket: 'b',
+    bucket,
     source: file,
     ending: 'finished',
     records: 201,
@@ -62,26 +76,26 @@ test('NDJSON: every line under its key, byte for byte, and a report', async () =
     retries: 0,
     errors: {},
   });
-  expect(fake.values('b', 'p7').map(String)).toEqual(['{"id":"p7","name":"Person 7"}']);
-  expect(fake.values('b', 'ü/x').map(String)).toEqual(['{"id":"ü/x",  "n":1.0}']);
-  expect(fake.seen[0]?.headers['content-type']).toBe('application/json');
+  expect(await texts('p7')).toEqual(['{"id":"p7","name":"Person 7"}']);
+  expect(await texts('ü/x')).toEqual(['{"id":"ü/x",  "n":1.0}']);
+  expect(proxy.seen[0]?.headers['content-type']).toBe('application/json');
 });
 
 test('CSV: quotes, newlines and a byte order mark; the row as JSON', async () => {
   const file = folder.file('people.csv');
   writeFileSync(file, '\uFEFFid,note\r\n1,"a ""b"",\nc"\r\n2,\r\n');
   expect((await importFile(file)).code).toBe(0);
-  expect(fake.values('b', '1').map(String)).toEqual([String.raw`{"id":"1","note":"a \"b\",\nc"}`]);
-  expect(fake.values('b', '2').map(String)).toEqual(['{"id":"2","note":""}']);
+  expect(await texts('1')).toEqual([String.raw`{"id":"1","note":"a \"b\",\nc"}`]);
+  expect(await texts('2')).toEqual(['{"id":"2","note":""}']);
 });
 
 test('from stdin, with one field as the value', async () => {
   const ran = await runCli(
-    ['import', 'b', '-', '--format', 'ndjson', '--key', 'id', '--value', 'name', '--url', fake.url],
+    ['import', bucket, '-', '--format', 'ndjson', '--key', 'id', '--value', 'name', '--url', proxy.url],
     { stdin: people(3).join('\n') },
   );
   expect(ran.code).toBe(0);
-  expect(fake.values('b', 'p2').map(String)).toEqual(['Person 2']);
+  expect(await texts('p2')).toEqual(['Person 2']);
   expect(ran.stdout.toString()).toMatch(/^records +3 read from -\n/);
 });
 
@@ -92,38 +106,26 @@ test('running the same file again stores nothing twice, repeated records include
     stored: 56,
     repeatedKeys: 6,
   });
-  expect(fake.writes).toBe(56);
+  expect(await valueCount()).toBe(56);
   expect((await importFile(file)).code).toBe(0);
-  expect(fake.writes).toBe(56);
+  expect(await valueCount()).toBe(56);
   // Neither do batches, another order, or records in between make a difference.
   const lines = readFileSync(file, 'utf8').trimEnd().split('\n');
   const other = input('other.ndjson', ['{"id":"new"}', ...lines.toReversed()]);
   expect((await importFile(other, '--batch', '10')).code).toBe(0);
-  expect(fake.writes).toBe(57);
+  expect(await valueCount()).toBe(57);
 });
 
 test('503, 429, lost answers and unknown outcomes are repeated until each record is stored once', async () => {
-  fake.trick = ({ path, headers }) => {
-    if (!firstAttempt(headers)) return undefined;
-    const n = Number(path.slice('/v1/kv/b/p'.length));
-    if (n % 6 === 0)
-      return {
-        kind: 'answer',
-        status: 503,
-        body: problemBody(503, 'quorum_unavailable', { outcome: 'none', need: 2, got: 1, from: 'any' }),
-      };
-    if (n % 6 === 1)
-      return {
-        kind: 'answer',
-        status: 429,
-        headers: { 'retry-after': '0' },
-        body: problemBody(429, 'overloaded'),
-      };
-    if (n % 6 === 2)
-      return { kind: 'doThenAnswer', status: 504, body: problemBody(504, 'timeout', { outcome: 'unknown' }) };
-    if (n % 6 === 3) return { kind: 'doThenDrop' };
-    return n % 6 === 4 ? { kind: 'drop' } : undefined;
-  };
+  const faults = [
+    problem('quorum_unavailable', { outcome: 'none' }),
+    busyFor(0),
+    timedOut,
+    afterForwarding(drop),
+    drop,
+  ];
+  proxy.fault = ({ path, headers }) =>
+    firstAttempt(headers) ? faults[Number(/\d+$/.exec(path)) % 6] : undefined;
   const ran = await importFile(input('people.ndjson', people(60)), '-o', 'json');
   expect([ran.code, ran.stderr]).toEqual([0, '']);
   const report = reportIn(ran);
@@ -134,37 +136,24 @@ test('503, 429, lost answers and unknown outcomes are repeated until each record
     errors: { quorum_unavailable: 10, overloaded: 10, timeout: 10, lost_answer: 20 },
   });
   expect(report.latencyMs.p50).toBeGreaterThan(0);
-  expect(fake.writes).toBe(60);
+  expect(await valueCount()).toBe(60);
 });
 
 test('Retry-After is honoured', async () => {
   const at: number[] = [];
-  fake.trick = () => {
-    at.push(performance.now());
-    return at.length === 1
-      ? {
-          kind: 'answer',
-          status: 503,
-          headers: { 'retry-after': '1' },
-          body: problemBody(503, 'overloaded', { outcome: 'none' }),
-        }
-      : undefined;
-  };
+  proxy.fault = () => (at.push(performance.now()) === 1 ? busyFor(1) : undefined);
   expect((await importFile(input('one.ndjson', people(1)))).code).toBe(0);
   expect((at[1] ?? 0) - (at[0] ?? 0)).toBeGreaterThanOrEqual(990);
 });
 
 test('batches: each record its own answer, and only what failed for the moment goes again', async () => {
-  fake.trick = ({ path, method, headers }) => {
-    if (method !== 'PUT' || !firstAttempt(headers)) return undefined;
-    if (path.endsWith('/p3'))
-      return { kind: 'answer', status: 413, body: problemBody(413, 'value_too_large', { outcome: 'none' }) };
-    return path.endsWith('/p4')
-      ? { kind: 'answer', status: 503, body: problemBody(503, 'overloaded', { outcome: 'none' }) }
-      : undefined;
-  };
+  const busy = { status: 429, problem: problemBody('overloaded', { outcome: 'none' }) };
+  proxy.next(edit<BatchAnswer>(({ results }) => ({ results: results.with(4, busy) })));
+  const tooLarge = JSON.stringify({ id: 'p3', blob: 'x'.repeat(VALUE_BYTES_MAX) });
   const ran = await importFile(
-    input('people.ndjson', people(25)),
+    input('people.ndjson', people(25).with(3, tooLarge)),
+    '--w',
+    'all',
     '--batch',
     '10',
     '--concurrency',
@@ -180,8 +169,14 @@ test('batches: each record its own answer, and only what failed for the moment g
     retries: 1,
     failures: { value_too_large: 1 },
   });
-  expect(fake.writes).toBe(24);
-  expect(fake.seen.filter((each) => each.path === '/v1/batch').length).toBe(3);
+  expect(await valueCount()).toBe(24);
+  const batch = '/v1/batch?w=all';
+  expect(proxy.seen.map(({ path, query }) => `${path}?${query.toString()}`)).toEqual([
+    batch,
+    `/v1/kv/${bucket}/p4?w=all`,
+    batch,
+    batch,
+  ]);
 });
 
 test('batches stay under the limit of bytes', async () => {
@@ -190,13 +185,12 @@ test('batches stay under the limit of bytes', async () => {
   );
   const ran = await importFile(input('big.ndjson', lines), '--batch', '256', '-o', 'json');
   expect(reportIn(ran)).toMatchObject({ stored: 20, failed: 0 });
-  expect(fake.writes).toBe(20);
+  expect(await valueCount()).toBe(20);
 });
 
 test('a batch that a proxy answers with 413 is halved until it fits, and later batches are halved at once', async () => {
   const isTooLarge = ({ body }: { readonly body: Buffer }) => body.length > 50_000;
-  fake.trick = (request) =>
-    isTooLarge(request) ? { kind: 'answer', status: 413, body: 'large' } : undefined;
+  proxy.fault = (request) => (isTooLarge(request) ? respond(413, 'large') : undefined);
   const lines = Array.from({ length: 48 }, (_, i) =>
     JSON.stringify({ id: `p${i + 10}`, blob: 'x'.repeat(i === 47 ? 60_000 : 9_000) }),
   );
@@ -210,9 +204,9 @@ test('a batch that a proxy answers with 413 is halved until it fits, and later b
     'json',
   );
   expect(reportIn(ran)).toMatchObject({ stored: 47, failed: 1, failures: { http_413: 1 } });
-  expect(fake.writes).toBe(47);
+  expect(await valueCount()).toBe(47);
   // 16 records, 8 records, the last two records, and the last one, which is too large alone.
-  expect(fake.seen.filter(isTooLarge).map(({ method }) => method)).toEqual(['POST', 'POST', 'POST', 'PUT']);
+  expect(proxy.seen.filter(isTooLarge).map(({ method }) => method)).toEqual(['POST', 'POST', 'POST', 'PUT']);
 });
 
 test('failed records: counted, told, kept with their reason, and importable again', async () => {
@@ -242,7 +236,7 @@ test('failed records: counted, told, kept with their reason, and importable agai
       code: 'value_too_large',
       status: 413,
       outcome: 'none',
-      traceId: 'feed',
+      traceId: expect.stringMatching(/^\w{32}$/),
       input: big,
     },
     { line: 4, record: 4, code: 'malformed', input: '{"name":"no key"}' },
@@ -253,24 +247,21 @@ test('a failed CSV row is kept as the JSON that would have been stored, and has 
   const csv = folder.file('people.csv');
   writeFileSync(csv, 'id,name\n1,Anna\n2,Ben\n');
   const errors = folder.file('errors.ndjson');
-  fake.trick = ({ path }) =>
-    path.endsWith('/1')
-      ? { kind: 'doThenAnswer', status: 504, body: problemBody(504, 'timeout', { outcome: 'unknown' }) }
-      : undefined;
+  proxy.fault = ({ path }) => (path.endsWith('/1') ? timedOut : undefined);
   const ran = await importFile(csv, '--errors', errors, '--retry-for', '0s');
   expect(ran.code).toBe(1);
   expect(ran.stderr).toContain('The write may have happened, or appear later.');
-  fake.trick = () => undefined;
+  proxy.next();
   const inputs = entriesIn(errors).map((entry) => entry.input);
   expect(inputs).toEqual(['{"id":"1","name":"Anna"}']);
   expect(
     (
-      await runCli(['import', 'b', '-', '--format', 'ndjson', '--key', 'id', '--url', fake.url], {
+      await runCli(['import', bucket, '-', '--format', 'ndjson', '--key', 'id', '--url', proxy.url], {
         stdin: inputs.join('\n'),
       })
     ).code,
   ).toBe(0);
-  expect(fake.writes).toBe(2);
+  expect(await valueCount()).toBe(2);
 });
 
 test('only the first failures are told one by one', async () => {
@@ -286,11 +277,7 @@ test('only the first failures are told one by one', async () => {
 });
 
 test('422: a changed record under an old name cannot happen, and would be told', async () => {
-  fake.trick = () => ({
-    kind: 'answer',
-    status: 422,
-    body: problemBody(422, 'idempotency_mismatch', { outcome: 'none' }),
-  });
+  proxy.next(problem('idempotency_mismatch', { outcome: 'none' }));
   const ran = await importFile(input('one.ndjson', people(1)), '-o', 'json');
   expect(ran.code).toBe(1);
   expect(reportIn(ran)).toMatchObject({ failed: 1, failures: { idempotency_mismatch: 1 }, retries: 0 });
@@ -305,40 +292,41 @@ test('--if-absent counts the keys that have another value; what an earlier run s
   appendFileSync(file, '{"id":"new"}\n');
   const again = reportIn(await importFile(file, '--if-absent', '-o', 'json'));
   expect(again).toMatchObject({ stored: 10, alreadyThere: 1, failed: 0 });
-  expect(fake.writes).toBe(11);
+  expect(await valueCount()).toBe(11);
 });
 
 test('data that a full disk does not take is an error in one line, after the work', async () => {
   const full = openSync('/dev/full', 'w');
-  const args = ['import', 'b', input('people.ndjson', people(3)), '--key', 'id', '--url', fake.url];
+  const args = ['import', bucket, input('people.ndjson', people(3)), '--key', 'id', '--url', proxy.url];
   const ran = await runCli(args, { stdout: full });
   closeSync(full);
   expect([ran.code, ran.stderr]).toEqual([
     1,
     'circlet: cannot write to stdout: no space left on the device.\n',
   ]);
-  expect(fake.writes).toBe(3);
+  expect(await valueCount()).toBe(3);
 });
 
 test('Ctrl-C in the middle: what is under way is finished, and going on stores each record once', async () => {
   const file = input('people.ndjson', people(300));
   const { promise: held, resolve: release } = Promise.withResolvers<void>();
-  fake.trick = () => (fake.puts().length > 100 ? { kind: 'wait', until: held } : undefined);
+  const hold: Fault = async (forward) => await held.then(forward);
+  proxy.fault = () => (proxy.puts().length > 100 ? hold : undefined);
   const running = startCli([
     'import',
-    'b',
+    bucket,
     file,
     '--key',
     'id',
     '--concurrency',
     '8',
     '--url',
-    fake.url,
+    proxy.url,
     '-o',
     'json',
   ]);
   // All slots hang.
-  await expect.poll(() => fake.puts().length, { timeout: 20_000 }).toBe(108);
+  await expect.poll(() => proxy.puts().length, { timeout: 20_000 }).toBe(108);
   running.child.kill('SIGINT');
   await expect.poll(() => running.said(), { timeout: 20_000 }).toContain('Stopping');
   release();
@@ -355,21 +343,29 @@ test('Ctrl-C in the middle: what is under way is finished, and going on stores e
     settledUpTo: 108,
   });
   expect(ran.stderr).toContain(
-    `To go on: circlet import b ${file} --key id --concurrency 8 --url ${fake.url} -o json --skip 108\n`,
+    `To go on: circlet import ${bucket} ${file} --key id --concurrency 8 --url ${proxy.url} -o json --skip 108\n`,
   );
-  expect(fake.writes).toBe(108);
+  expect(await valueCount()).toBe(108);
 
   const skipping = await importFile(file, '--skip', '108', '-o', 'json');
   expect(reportIn(skipping)).toMatchObject({ ending: 'finished', records: 300, skipped: 108, stored: 192 });
-  expect(fake.writes).toBe(300);
+  expect(await valueCount()).toBe(300);
   expect((await importFile(file)).code).toBe(0);
-  expect(fake.writes).toBe(300);
+  expect(await valueCount()).toBe(300);
 });
 
 test('a second Ctrl-C does not wait', async () => {
-  fake.trick = () => ({ kind: 'wait', until: new Promise(() => undefined) });
-  const hanging = startCli(['import', 'b', input('p.ndjson', people(2)), '--key', 'id', '--url', fake.url]);
-  await expect.poll(() => fake.puts().length, { timeout: 20_000 }).toBe(2);
+  proxy.fault = () => silence;
+  const hanging = startCli([
+    'import',
+    bucket,
+    input('p.ndjson', people(2)),
+    '--key',
+    'id',
+    '--url',
+    proxy.url,
+  ]);
+  await expect.poll(() => proxy.puts().length, { timeout: 20_000 }).toBe(2);
   hanging.child.kill('SIGINT');
   await expect.poll(() => hanging.said(), { timeout: 20_000 }).toContain('Stopping');
   // One that follows within 250 ms counts as the same Ctrl-C.
@@ -378,40 +374,32 @@ test('a second Ctrl-C does not wait', async () => {
 });
 
 test('Ctrl-C while nothing comes through the pipe stops at once', async () => {
-  const running = startCli(['import', 'b', '-', '--format', 'ndjson', '--key', 'id', '--url', fake.url], {
+  const running = startCli(['import', bucket, '-', '--format', 'ndjson', '--key', 'id', '--url', proxy.url], {
     stdin: null,
   });
   running.child.stdin?.write('{"id":"p1"}\n');
-  await expect.poll(() => fake.writes, { timeout: 20_000 }).toBe(1);
+  await expect.poll(() => proxy.forwarded, { timeout: 20_000 }).toBe(1);
   running.child.kill('SIGINT');
   const ran = await running.done;
   expect(ran.code).toBe(130);
-  expect(ran.stderr).toContain('To go on (give it the same input): circlet import b - ');
+  expect(ran.stderr).toContain(`To go on (give it the same input): circlet import ${bucket} - `);
 });
 
 test('SIGTERM while records wait for another attempt: they are neither stored nor failed', async () => {
-  fake.trick = ({ path }) =>
-    path.endsWith('/p1')
-      ? {
-          kind: 'answer',
-          status: 503,
-          headers: { 'retry-after': '60' },
-          body: problemBody(503, 'overloaded', { outcome: 'none' }),
-        }
-      : undefined;
+  proxy.fault = ({ path }) => (path.endsWith('/p1') ? busyFor(60) : undefined);
   const running = startCli([
     'import',
-    'b',
+    bucket,
     input('p.ndjson', people(5)),
     '--key',
     'id',
     '--url',
-    fake.url,
+    proxy.url,
     '-o',
     'json',
   ]);
-  await expect.poll(() => fake.puts().length, { timeout: 20_000 }).toBe(5);
-  await expect.poll(() => fake.writes, { timeout: 20_000 }).toBe(4);
+  await expect.poll(() => proxy.puts().length, { timeout: 20_000 }).toBe(5);
+  await expect.poll(() => proxy.forwarded, { timeout: 20_000 }).toBe(4);
   running.child.kill('SIGTERM');
   const ran = await running.done;
   expect(ran.code).toBe(143);
@@ -422,27 +410,27 @@ test('SIGTERM while records wait for another attempt: they are neither stored no
 test('a wrong option for all records ends the import at once', async () => {
   const ran = await importFile(input('people.ndjson', people(500)), '--w', '9');
   expect(ran.code).toBe(2);
-  expect(ran.stderr).toContain('invalid_parameter (400): w is out of range. Nothing was written.');
-  expect(fake.puts().length).toBeLessThanOrEqual(64);
+  expect(ran.stderr).toMatch(/invalid_parameter \(400, w\): .* Nothing was written\./);
+  expect(proxy.puts().length).toBeLessThanOrEqual(64);
 });
 
 test('two coordinators share the work, and one that dies is no failure', async () => {
-  const other = await FakeServer.start();
+  await using other = await FaultProxy.start(cluster.url);
   let both = false;
-  fake.trick = () => {
-    if (fake.puts().length < 50 || other.puts().length < 40) return undefined;
+  proxy.fault = () => {
+    if (proxy.puts().length < 50 || other.puts().length < 40) return undefined;
     both = true;
-    return { kind: 'drop' };
+    return drop;
   };
   const file = input('people.ndjson', people(300));
-  const ran = await runCli([
+  const ran = await callCli([
     'import',
-    'b',
+    bucket,
     file,
     '--key',
     'id',
     '--url',
-    `${fake.url},${other.url}`,
+    `${proxy.url},${other.url}`,
     '-o',
     'json',
     '--concurrency',
@@ -451,8 +439,8 @@ test('two coordinators share the work, and one that dies is no failure', async (
   expect(ran.code).toBe(0);
   expect(both).toBe(true);
   expect(reportIn(ran)).toMatchObject({ stored: 300, failed: 0, retries: 0 });
-  expect(other.writes).toBeGreaterThan(200);
-  await other.stop();
+  expect(other.forwarded).toBeGreaterThan(200);
+  expect(await valueCount()).toBe(300);
 });
 
 test.each([
@@ -481,7 +469,7 @@ test.each([
   [['', 'f.csv', '--key', 'id'], 2, 'the bucket is empty. Give another.'],
   [['b', 'f.csv'], 2, "required option '--key <field>' not specified (see --help)"],
 ])('%j cannot work, and says why', async (args, code, message) => {
-  const ran = await runCli(['import', ...args]);
+  const ran = await (args.includes('-') ? runCli : callCli)(['import', ...args]);
   expect([ran.code, ran.stderr]).toEqual([code, `circlet: ${message}\n`]);
 });
 

@@ -1,8 +1,7 @@
 import { statSync } from 'node:fs';
 import { resolve } from 'node:path';
+import type { CircletError } from '@circlet/client/index.ts';
 import { type Command, Option } from 'commander';
-import { nameFault } from '../client/names.ts';
-import type { CircletError } from '../client/errors.ts';
 import { EXIT, type ExitCode } from '../exit-codes.ts';
 import { Failure, explain, usageFailure } from '../failure.ts';
 import { plural } from '../human.ts';
@@ -23,12 +22,14 @@ import {
   type QuorumOptions,
   addQuorumOptions,
   addRetryOption,
+  callOptionsFrom,
   clientFrom,
   wholeNumber,
 } from '../settings.ts';
 import { onFirstSignal } from '../signals.ts';
 import { systemClock } from '../system-clock.ts';
 import { say, sayError, sayWarning, writeData, writeJson } from '../terminal.ts';
+import { checkedBucket } from './names.ts';
 
 interface Options extends GlobalOptions, QuorumOptions {
   readonly key: string;
@@ -119,7 +120,7 @@ async function runImport(bucket: string, path: string, options: Options): Promis
     batch: options.batch ?? 1,
     retryForMs: options.retryFor,
     clock: systemClock,
-    send: senderFor(client, { bucket, ifAbsent }),
+    send: senderFor(client, { bucket, ifAbsent, quorum: callOptionsFrom(options) }),
     tally,
     stop: stop.signal,
     onFailed: (record, error) => {
@@ -162,13 +163,11 @@ async function runImport(bucket: string, path: string, options: Options): Promis
   } finally {
     display.stop();
     errorsFile?.close();
-    client.close();
   }
 }
 
 function check(bucket: string, path: string, { batch, ifAbsent, errors }: Options): void {
-  const fault = nameFault('bucket', bucket);
-  if (fault !== undefined) throw usageFailure(`${fault}. Give another.`);
+  checkedBucket(bucket);
   if (batch !== undefined && ifAbsent === true) {
     throw usageFailure(
       '--batch and --if-absent exclude each other: a batch cannot ask for absence. Leave out one.',

@@ -1,5 +1,5 @@
+import type { KeyLocation } from '@circlet/client/index.ts';
 import type { Command } from 'commander';
-import type { Location } from '../client/results.ts';
 import { EXIT, type ExitCode } from '../exit-codes.ts';
 import { explaining } from '../failure.ts';
 import { printable } from '../human.ts';
@@ -26,31 +26,27 @@ export function addLocate(program: Command): void {
 async function locate(bucket: string, key: string, options: GlobalOptions): Promise<ExitCode> {
   const name = checkedName(bucket, key);
   const client = clientFrom(options);
-  try {
-    const located = await explaining(`locate ${name}`, client.locate(bucket, key));
-    const outage = busOutageOf(await explaining(`locate ${name}`, client.cluster()));
-    const location = outage === undefined ? located : withUnknownStatus(located);
-    if (options.o === 'json') await writeJson({ bucket, key, ...location });
-    else await writeData(headerOf(location) + formatTable(COLUMNS, rowsOf(location)));
-    if (outage !== undefined) sayWarning(printable(outage.detail));
-    return EXIT.ok;
-  } finally {
-    client.close();
-  }
+  const located = await explaining(`locate ${name}`, client.locate(bucket, key));
+  const outage = busOutageOf(await explaining(`locate ${name}`, client.cluster()));
+  const location = outage === undefined ? located : withUnknownStatus(located);
+  if (options.o === 'json') await writeJson({ bucket, key, ...location });
+  else await writeData(headerOf(location) + formatTable(COLUMNS, rowsOf(location)));
+  if (outage !== undefined) sayWarning(printable(outage.detail));
+  return EXIT.ok;
 }
 
-function withUnknownStatus(location: Location): Location {
+function withUnknownStatus(location: KeyLocation): KeyLocation {
   const preferenceList = location.preferenceList.map((entry) => ({ ...entry, status: 'unknown' }));
   return { ...location, preferenceList };
 }
 
-function headerOf({ position, vnode }: Location): string {
-  return `position ${printable(position)}  vnode ${printable(String(vnode))}\n`;
+function headerOf({ position, vnode }: KeyLocation): string {
+  return `position ${printable(position)}  vnode ${vnode}\n`;
 }
 
-type Row = Location['preferenceList'][number] & { readonly rank: number };
+type Row = KeyLocation['preferenceList'][number] & { readonly rank: number };
 
-function rowsOf({ preferenceList }: Location): Row[] {
+function rowsOf({ preferenceList }: KeyLocation): Row[] {
   return preferenceList.map((entry, i) => ({ ...entry, rank: i + 1 }));
 }
 

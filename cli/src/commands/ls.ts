@@ -21,14 +21,10 @@ export function addLs(program: Command): void {
 async function list(bucket: string, options: PagesOptions): Promise<ExitCode> {
   const client = clientFrom(options);
   const all: string[] = [];
-  try {
-    const missing = await eachPage(client, bucket, options, false, async ({ keys }) => {
-      if (options.o === 'json') all.push(...keys);
-      else if (keys.length > 0) await writeData(keys.map((key) => `${printable(key)}\n`).join(''));
-    });
-    if (options.o === 'json') await writeJson({ bucket, keys: all, complete: missing === 0 });
-    return exitFor(missing);
-  } finally {
-    client.close();
-  }
+  const missing = await eachPage(client, bucket, options, false, async ({ keys }) => {
+    if (options.o === 'json') all.push(...keys);
+    else if (keys.length > 0) await writeData(keys.map((key) => `${printable(key)}\n`).join(''));
+  });
+  if (options.o === 'json') await writeJson({ bucket, keys: all, complete: missing === 0 });
+  return exitFor(missing);
 }

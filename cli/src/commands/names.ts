@@ -1,4 +1,4 @@
-import { nameFault } from '../client/names.ts';
+import { nameFault } from '../names.ts';
 import { usageFailure } from '../failure.ts';
 
 /** Refuses a name that the cluster would refuse. */

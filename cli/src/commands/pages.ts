@@ -1,6 +1,5 @@
+import type { KeyPage, RawClient } from '@circlet/client/index.ts';
 import { type Command, Option } from 'commander';
-import type { CircletClient } from '../client/client.ts';
-import type { KeyPage } from '../client/keys.ts';
 import { EXIT, type ExitCode } from '../exit-codes.ts';
 import { explaining } from '../failure.ts';
 import { plural } from '../human.ts';
@@ -25,7 +24,7 @@ export function addPagesOptions(command: Command): void {
 
 /** Reads all pages. What it returns is for `missing`. */
 export async function eachPage(
-  client: CircletClient,
+  client: RawClient,
   bucket: string,
   { prefix, retryFor }: PagesOptions,
   values: boolean,
@@ -34,9 +33,9 @@ export async function eachPage(
   let cursor: string | undefined;
   let missing = 0;
   do {
-    const attempt = async () => await client.keys(bucket, { prefix, cursor, values });
+    const attempt = async () => await client.keyPage(bucket, { prefix, cursor, values });
     const page = await explaining(`list the keys of ${bucket}`, patiently(attempt, retryFor));
-    missing = Math.max(missing, page.missing);
+    missing = Math.max(missing, page.missing.length);
     await take(page);
     ({ cursor } = page);
   } while (cursor !== undefined);

@@ -6,12 +6,14 @@ import {
   overfill,
   problem,
   proxy,
+  stopped,
   texts,
   useCluster,
   VALUE_BYTES_MAX,
   valueCount,
   values,
 } from '../cluster.case.ts';
+import { callCli } from '../in-process.case.ts';
 import { afterForwarding, drop, respond, silence } from '../proxy.case.ts';
 
 useCluster();
@@ -19,7 +21,8 @@ useCluster();
 const timedOut = afterForwarding(problem('timeout', { outcome: 'unknown' }));
 
 async function put(args: readonly string[], stdin?: Buffer): Promise<Ran> {
-  return await runCli(['put', '--url', proxy.url, ...args], stdin === undefined ? {} : { stdin });
+  const line = ['put', '--url', proxy.url, ...args];
+  return await (stdin === undefined ? callCli(line) : runCli(line, { stdin }));
 }
 
 const binary = Buffer.from([0, 255, 10, 13, 10, 128]);
@@ -126,6 +129,19 @@ test('an unknown outcome says so, and the command it offers makes it one write',
   // The same within one run.
   expect((await put([bucket, 'l', 'v', '--retry-for', '30s'])).code).toBe(0);
   expect([proxy.puts().length, await valueCount()]).toEqual([4, 2]);
+});
+
+test('with two of three replicas stopped a put ends with 5', async () => {
+  await using _ = await stopped('storage-1', 'storage-2');
+  const ran = await put([bucket, 'k', 'v']);
+  expect([ran.code, ran.stderr]).toEqual([5, expect.stringContaining('quorum_unavailable (503')]);
+});
+
+test('a refusal by the second coordinator does not hide that the first may have stored the value', async () => {
+  proxy.next(afterForwarding(drop), problem('overloaded', { outcome: 'none' }));
+  const ran = await put([bucket, 'k', 'v', '--url', `${proxy.url}/second`]);
+  expect([ran.code, await texts('k')]).toEqual([5, ['v']]);
+  expect(ran.stderr).toContain('The write may have happened');
 });
 
 test('--no-idempotency-key sends none, and a write whose outcome is unknown is not repeated', async () => {
@@ -247,9 +263,9 @@ test('--replace creates a key, and replaces one value, siblings and a deletion',
   expect(await replace('two')).toEqual([0, '', ['two']]);
   await put([bucket, 'k', 'beside']);
   expect(await replace('three')).toEqual([0, '', ['three']]);
-  await runCli(['delete', '--url', proxy.url, bucket, 'k']);
+  await callCli(['delete', '--url', proxy.url, bucket, 'k']);
   await put([bucket, 'k', 'four', '--replace']);
-  expect(await runCli(['get', '--url', proxy.url, bucket, 'k'])).toMatchObject({
+  expect(await callCli(['get', '--url', proxy.url, bucket, 'k'])).toMatchObject({
     code: 0,
     stdout: Buffer.from('four'),
   });
@@ -274,7 +290,7 @@ test('--replace writes nothing when its read fails', async () => {
 });
 
 test('--replace does not add a value when its read comes without a context', async () => {
-  proxy.next(respond(200, 'old'));
+  proxy.next(respond(200, 'old', { 'circlet-trace-id': 'feed' }));
   const ran = await put([bucket, 'k', 'v', '--replace']);
   expect([ran.code, ran.stderr, proxy.puts()]).toEqual([1, expect.stringContaining('no context'), []]);
 });
@@ -297,7 +313,7 @@ test('a file that cannot be read says so', async () => {
 
 test('delete: once it is there, once it is not, and both succeed', async () => {
   await put([bucket, 'k', 'v']);
-  const first = await runCli(['delete', '--url', proxy.url, bucket, 'k', '-o', 'json']);
+  const first = await callCli(['delete', '--url', proxy.url, bucket, 'k', '-o', 'json']);
   expect(first.code).toBe(0);
   expect(jsonOf(first)).toEqual({
     bucket,
@@ -307,7 +323,7 @@ test('delete: once it is there, once it is not, and both succeed', async () => {
     idempotencyKey: null,
   });
   expect(await values('k')).toEqual([]);
-  expect(await runCli(['delete', '--url', proxy.url, bucket, 'nothing'])).toEqual({
+  expect(await callCli(['delete', '--url', proxy.url, bucket, 'nothing'])).toEqual({
     code: 0,
     stdout: Buffer.alloc(0),
     stderr: '',
@@ -319,7 +335,7 @@ test('a delete with a context has an idempotency key, its own or the one that it
     String((await put([bucket, 'k', 'one', '-o', 'json'])).stdout),
   );
   const remove = async (...args: string[]) =>
-    await runCli(['delete', '--url', proxy.url, bucket, 'k', '--context', context, ...args]);
+    await callCli(['delete', '--url', proxy.url, bucket, 'k', '--context', context, ...args]);
   const keys = () => proxy.seen.slice(1).map((each) => each.headers['idempotency-key']);
   const own = await remove('-o', 'json');
   const { idempotencyKey }: { idempotencyKey: string } = JSON.parse(String(own.stdout));
@@ -333,9 +349,9 @@ test('a delete with a context has an idempotency key, its own or the one that it
 });
 
 test('a delete without a context deletes what is there each time, so it has no idempotency key', async () => {
-  await runCli(['delete', '--url', proxy.url, bucket, 'k']);
+  await callCli(['delete', '--url', proxy.url, bucket, 'k']);
   expect(proxy.seen.map((each) => each.headers['idempotency-key'])).toEqual([undefined]);
-  const refused = await runCli(['delete', '--url', proxy.url, bucket, 'k', '--idempotency-key', 'mine']);
+  const refused = await callCli(['delete', '--url', proxy.url, bucket, 'k', '--idempotency-key', 'mine']);
   expect([refused.code, refused.stderr]).toEqual([
     2,
     'circlet: --idempotency-key needs --context: a delete that may be repeated has to name what it deletes. Read the key first.\n',
@@ -347,6 +363,6 @@ test('delete with a context leaves what that did not see', async () => {
     String((await put([bucket, 'k', 'one', '-o', 'json'])).stdout),
   );
   await put([bucket, 'k', 'two']);
-  expect((await runCli(['delete', '--url', proxy.url, bucket, 'k', '--context', context])).code).toBe(0);
+  expect((await callCli(['delete', '--url', proxy.url, bucket, 'k', '--context', context])).code).toBe(0);
   expect(await values('k')).toEqual([Buffer.from('two')]);
 });

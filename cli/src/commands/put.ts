@@ -1,7 +1,5 @@
+import { CircletError, type RawClient, type WriteResult } from '@circlet/client/index.ts';
 import type { Command } from 'commander';
-import type { CircletClient, PutOptions } from '../client/client.ts';
-import { CircletError } from '../client/errors.ts';
-import type { WriteResult } from '../client/results.ts';
 import { EXIT, type ExitCode } from '../exit-codes.ts';
 import { Failure, explain, explaining, usageFailure } from '../failure.ts';
 import { plural } from '../human.ts';
@@ -94,17 +92,9 @@ async function put(
   checkOptions(options);
   const value = await valueOf(argument, options.file);
   const client = clientFrom(options);
-  try {
-    const written = await (options.replace === true ? replace : write)(
-      client,
-      { bucket, key, value },
-      options,
-    );
-    if (options.o === 'json') await writeWritten(bucket, key, written, written.idempotencyKey);
-    return EXIT.ok;
-  } finally {
-    client.close();
-  }
+  const written = await (options.replace === true ? replace : write)(client, { bucket, key, value }, options);
+  if (options.o === 'json') await writeWritten(bucket, key, written, written.idempotencyKey);
+  return EXIT.ok;
 }
 
 function checkOptions(options: Options): void {
@@ -134,7 +124,7 @@ function conflictWithReplace({ context, ifAbsent, ifMatch, idempotencyKey }: Opt
 const REPLACE_ROUNDS_MAX = 8;
 
 /** A context covers only the siblings that fit one response, so this reads and writes until a read has shown them all. */
-async function replace(client: CircletClient, what: Put, options: Options): Promise<Written> {
+async function replace(client: RawClient, what: Put, options: Options): Promise<Written> {
   const { bucket, key } = what;
   let remaining = 0;
   const partly = (): string =>
@@ -143,13 +133,13 @@ async function replace(client: CircletClient, what: Put, options: Options): Prom
     try {
       const read = patiently(async () => await client.get(bucket, key), options.retryFor);
       const found = await explaining(`read ${bucket}/${key} to replace it`, read);
-      if (found.kind !== 'missing' && found.context === undefined)
+      if (found.siblings.length > 0 && found.context === undefined)
         throw new Failure(
           `cannot replace ${bucket}/${key}: the read returned no context. Nothing was written.`,
           EXIT.failure,
         );
       const written = await write(client, what, { ...options, context: found.context });
-      remaining = found.kind === 'siblings' ? (found.omitted ?? 0) : 0;
+      remaining = found.omitted;
       if (remaining === 0) return written;
     } catch (error) {
       if (round === 0 || !(error instanceof Failure)) throw error;
@@ -160,7 +150,7 @@ async function replace(client: CircletClient, what: Put, options: Options): Prom
   throw new Failure(partly(), EXIT.unavailable);
 }
 
-async function write(client: CircletClient, { bucket, key, value }: Put, options: Options): Promise<Written> {
+async function write(client: RawClient, { bucket, key, value }: Put, options: Options): Promise<Written> {
   const doing = `write ${bucket}/${key}`;
   const writeName = writeNameOf(options);
   const { idempotencyKey } = writeName;
@@ -169,7 +159,8 @@ async function write(client: CircletClient, { bucket, key, value }: Put, options
       ? 'Run it again: it replaces what is there then.'
       : repeatHintOf(writeName, 'write');
   onSignalSay(() => sayError(`interrupted. The write may have happened, or appear later. ${repeatHint}`));
-  const putOptions = putOptionsFrom(options, writeName);
+  const { contentType, meta, context, ifAbsent, ifMatch, ttl } = options;
+  const putOptions = { contentType, meta, context, ifAbsent, ifMatch, ttlSeconds: ttl, ...writeName };
   let doubt: CircletError | undefined;
   const attempt = async (): Promise<WriteResult> => {
     try {
@@ -188,18 +179,6 @@ async function write(client: CircletClient, { bucket, key, value }: Put, options
     }
   };
   return { ...(await explaining(doing, patiently(attempt, options.retryFor), repeatHint)), idempotencyKey };
-}
-
-function putOptionsFrom(options: Options, writeName: WriteName): PutOptions {
-  return {
-    contentType: options.contentType,
-    context: options.context,
-    ...writeName,
-    ifMatch: options.ifMatch,
-    ttlSeconds: options.ttl,
-    ...(options.meta === undefined ? {} : { meta: options.meta }),
-    ...(options.ifAbsent === true ? { ifAbsent: true } : {}),
-  };
 }
 
 async function valueOf(argument: string | undefined, file: string | undefined): Promise<Buffer> {

@@ -1,4 +1,4 @@
-import type { ClusterInfo, NodeInfo } from '../client/results.ts';
+import type { ClusterInfo, NodeInfo } from '@circlet/client/index.ts';
 import { formatDuration } from '../duration.ts';
 import { plural, printable } from '../human.ts';
 
@@ -36,7 +36,8 @@ const OBSTACLES: Readonly<Record<string, string>> = {
 const ABSENCES: Readonly<Record<string, string>> = { down: 'down', unready: 'not ready' };
 
 /** What is known of a node that cannot be reached is old: that it cannot be is the news. */
-function obstacleOf({ status, state, reaping: { waitsFor = 'nothing' } }: NodeInfo): string | undefined {
+function obstacleOf({ status, state, reaping }: NodeInfo): string | undefined {
+  const waitsFor = reaping.waitsFor ?? 'nothing';
   if (status !== 'alive') return ABSENCES[status] ?? 'not reached by all';
   if (state !== 'active') return printable(state);
   return waitsFor === 'nothing' ? undefined : (OBSTACLES[waitsFor] ?? printable(waitsFor));

@@ -1,5 +1,6 @@
 import { isUtf8 } from 'node:buffer';
-import type { Sibling } from '../client/results.ts';
+import type { Sibling } from '@circlet/client/index.ts';
+import { bufferOf } from '../client-results.ts';
 import { formatBytes } from '../human.ts';
 import { type Column, formatTable } from '../table.ts';
 
@@ -16,9 +17,9 @@ const COLUMNS: readonly Column<Sibling>[] = [
     align: 'right',
   },
   { title: 'TYPE', value: ({ deleted, contentType }) => (deleted ? '-' : contentType) },
-  { title: 'TIME', value: (sibling) => timeOf(sibling) ?? '-' },
+  { title: 'TIME', value: ({ lastModified }) => lastModified ?? '-' },
   { title: 'DELETED', value: ({ deleted }) => (deleted ? 'yes' : 'no') },
-  { title: 'VALUE', value: ({ deleted, value }) => (deleted ? '-' : previewOf(value)) },
+  { title: 'VALUE', value: ({ deleted, value }) => (deleted ? '-' : previewOf(bufferOf(value))) },
 ];
 
 const PREVIEW_CHARACTERS = 60;
@@ -31,11 +32,4 @@ function previewOf(value: Buffer): string {
   const characters = Array.from(value.toString('utf8', 0, PREVIEW_BYTES));
   const shown = characters.slice(0, PREVIEW_CHARACTERS).join('');
   return characters.length > PREVIEW_CHARACTERS ? `${shown}...` : shown;
-}
-
-/** ISO 8601, whether the coordinator sent that or an HTTP date. */
-export function timeOf({ lastModified }: Sibling): string | undefined {
-  if (lastModified === undefined) return undefined;
-  const ms = Date.parse(lastModified);
-  return Number.isNaN(ms) ? lastModified : new Date(ms).toISOString();
 }

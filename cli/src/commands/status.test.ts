@@ -1,36 +1,63 @@
-import { afterEach, beforeEach, expect, test } from 'vitest';
+import type { ClusterSummary, KeyLocation, NodeList } from '@circlet/api/cluster.ts';
+import { expect, test } from 'vitest';
 import { type Ran, jsonOf, runCli } from '../cli.case.ts';
-import { FakeServer, node } from '../fake-server.case.ts';
+import { cluster, proxy, stopped, useCluster } from '../cluster.case.ts';
+import { callCli } from '../in-process.case.ts';
+import { edit } from '../proxy.case.ts';
 
-let fake: FakeServer;
+useCluster();
 
-beforeEach(async () => {
-  fake = await FakeServer.start();
-});
+type Node = NodeList['nodes'][number];
 
-afterEach(async () => {
-  await fake.stop();
-});
+function node(name: string, zone: string, changes: Partial<Node> = {}): Partial<Node> {
+  return {
+    name,
+    zone,
+    keys: 120_000,
+    bytes: 13_841_203,
+    reaping: { rows: 0, waitsFor: 'nothing' },
+    ...changes,
+  };
+}
+
+/** Edits the cluster's responses into states that take a full disk, a lost NATS server or hours to reach. */
+function show(nodes: readonly Partial<Node>[], summary: Partial<ClusterSummary> = {}): void {
+  proxy.fault = ({ path }) => {
+    if (path === '/v1/cluster') return edit<ClusterSummary>((real) => ({ ...real, ...summary }));
+    if (path !== '/v1/cluster/nodes') return undefined;
+    return edit<NodeList>(({ nodes: [real] }) => ({
+      nodes: nodes.map((each) => ({ ...real, ...each }) as Node),
+    }));
+  };
+}
+
+const NO_NATS = { reason: 'bus_down', detail: 'No NATS.' } as const;
 
 async function run(...args: string[]): Promise<Ran> {
-  return await runCli([...args, '--url', fake.url]);
+  return await callCli([...args, '--url', proxy.url]);
 }
 
 test('status: a header and a line for each node', async () => {
-  fake.nodes = [
+  show([
     node('storage-0', 'a'),
     node('storage-1', 'b', { status: 'suspect', hints: { held: 1_200, owed: 3, oldestAgeMs: 200_000 } }),
     node('storage-10', 'c', { state: 'joining', vnodes: 12, bytes: 0, keys: 0 }),
     node('storage-2', 'c', { state: 'leaving' }),
-    node('new', 'c', { state: 'arriving', status: 'odd', keys: null, bytes: null, hints: null }),
-  ];
+    node('new', 'c', {
+      state: 'arriving' as never,
+      status: 'odd' as never,
+      keys: null,
+      bytes: null,
+      hints: { held: null, owed: null, oldestAgeMs: null },
+    }),
+  ]);
   const ran = await run('status');
   expect(ran).toEqual({
     code: 0,
     stderr: '',
     stdout: Buffer.from(
       [
-        'cluster c0ffee  epoch 7  N=3  256 partitions  5 nodes',
+        'cluster local  epoch 1  N=3  256 partitions  5 nodes',
         'STATE  NAME        ZONE  VNODES     KEYS     BYTES  HINTS HELD  OWED  OLDEST',
         'UN     storage-0   a        256  120,000  13.2 MiB           0     0       -',
         'SN     storage-1   b        256  120,000  13.2 MiB       1,200     3   3m20s',
@@ -46,31 +73,39 @@ test('status: a header and a line for each node', async () => {
 });
 
 test('status: weights are shown where one was set', async () => {
-  fake.nodes = [node('a', 'z', { weight: 2 }), node('b', 'z', { weight: 1 })];
+  show([node('a', 'z', { weight: 2 }), node('b', 'z', { weight: 1 })]);
   const { stdout } = await run('status');
   expect(stdout.toString()).toMatch(/ZONE +WEIGHT +VNODES/);
   expect(stdout.toString()).toMatch(/^UN +a +z +2 +256/m);
 });
 
 test('status: a node that is down is an exit code of its own', async () => {
-  fake.nodes = [node('storage-0', 'a'), node('storage-1', 'b', { status: 'down', keys: null, bytes: null })];
+  show([node('storage-0', 'a'), node('storage-1', 'b', { status: 'down', keys: null, bytes: null })]);
   const ran = await run('status');
   expect([ran.code, ran.stderr]).toEqual([6, 'circlet: 1 node is down: storage-1.\n']);
   expect(ran.stdout.toString()).toContain('DN     storage-1  b        256        -         -');
   const asJson = await run('status', '-o', 'json');
   expect(asJson.code).toBe(6);
   expect(jsonOf(asJson)).toMatchObject({
-    cluster: { clusterId: 'c0ffee', epoch: 7, replicas: 3, partitions: 256, version: '0.1.0' },
+    cluster: {
+      clusterId: 'local',
+      epoch: 1,
+      replicas: 3,
+      partitions: 256,
+      version: expect.stringMatching(/^\d+\.\d+/),
+    },
     nodes: [
       { code: 'UN', keys: 120_000 },
-      { code: 'DN', name: 'storage-1', keys: null, hints: { held: 0, oldestAgeMs: null } },
+      { code: 'DN', name: 'storage-1', keys: null, hints: { held: 0, oldestAgeMs: 0 } },
     ],
   });
 });
 
 test('status: a node that answers but is not ready is not "up and normal", and why is said in a line', async () => {
-  fake.nodes = ['s0', 's1', 's2'].map((name) =>
-    node(name, 'a', name === 's2' ? {} : { status: 'suspect', ready: false }),
+  show(
+    ['s0', 's1', 's2'].map((name) =>
+      node(name, 'a', name === 's2' ? {} : { status: 'suspect', ready: false }),
+    ),
   );
   const ran = await run('status');
   expect(ran.code).toBe(6);
@@ -84,102 +119,117 @@ test('status: a node that answers but is not ready is not "up and normal", and w
 
 test('status: what waits to be reaped, and who keeps the next round waiting', async () => {
   const lastLine = async () => (await run('status')).stdout.toString().trimEnd().split('\n').at(-1);
-  const waits = (name: string, waitsFor: string) => node(name, 'a', { reaping: { rows: 400, waitsFor } });
-  fake.nodes = [waits('s0', 'nothing'), waits('s1', 'nothing'), waits('s2', 'nothing')];
-  fake.reapedAt = new Date(Date.now() - 12_030_000).toISOString();
+  const waits = (name: string, waitsFor: string) =>
+    node(name, 'a', { reaping: { rows: 400, waitsFor: waitsFor as never } });
+  const three = [waits('s0', 'nothing'), waits('s1', 'nothing'), waits('s2', 'nothing')];
+  const lastAt = new Date(Date.now() - 12_030_000).toISOString();
+  show(three, { reaping: { lastAt, waitsFor: 'nothing' } });
   expect(await lastLine()).toBe('Deleted data in 1,200 rows waits to be reaped. Last round: 3h20m ago.');
-  fake.reapingWaitsFor = 'change';
+  show(three, { reaping: { lastAt, waitsFor: 'change' } });
   expect(await lastLine()).toBe(
     'Deleted data in 1,200 rows waits to be reaped. Last round: 3h20m ago. ' +
       'The next waits for the change of members or weights that is under way.',
   );
-  fake.reapingWaitsFor = 'nothing';
-  fake.nodes = [
-    ...['nothing', 'start', 'hints', 'space', 'clock', 'm\u001boon'].map((why, i) => waits(`s${i}`, why)),
-    node('s6', 'a', { status: 'down', reaping: { rows: null, waitsFor: null } }),
-  ];
+  show(
+    [
+      ...['nothing', 'start', 'hints', 'space', 'clock', 'm\u001boon'].map((why, i) => waits(`s${i}`, why)),
+      node('s6', 'a', { status: 'down', reaping: { rows: null, waitsFor: null } }),
+    ],
+    { reaping: { lastAt, waitsFor: 'nothing' } },
+  );
   expect(await lastLine()).toBe(
     'Deleted data in at least 2,400 rows waits to be reaped. Last round: 3h20m ago. The next waits for ' +
       's1 (still starting, or not done with the last round), s2 (has hints that are not delivered), s3 (its disk is full), ' +
       's4 (its clock and another differ by over 10 s), s5 (m\\u{1b}oon), s6 (down).',
   );
   expect(jsonOf(await run('status', '-o', 'json'))).toMatchObject({
-    cluster: { reaping: { lastAt: fake.reapedAt, waitsFor: 'nothing' } },
+    cluster: { reaping: { lastAt, waitsFor: 'nothing' } },
     nodes: [{ reaping: { rows: 400, waitsFor: 'nothing' } }, {}, {}, {}, {}, {}, { reaping: { rows: null } }],
   });
 });
 
 test('locate: position, vnode and the preference list in order', async () => {
-  fake.nodes = [node('s0', 'a'), node('s1', 'b', { status: 'down' }), node('s2', 'c'), node('s3', 'a')];
-  const ran = await run('locate', 'b/1', 'k ü');
-  expect(ran).toEqual({
+  const path = '/v1/cluster/locate/b%2F1/k%20%C3%BC';
+  const real = (await (await fetch(cluster.url + path)).json()) as KeyLocation;
+  expect(await run('locate', 'b/1', 'k ü')).toEqual({
     code: 0,
     stderr: '',
     stdout: Buffer.from(
       [
-        'position 11111111111111111111111111111111  vnode 17',
-        '#  NODE  ROLE      STATUS',
-        '1  s0    primary   alive',
-        '2  s1    primary   down',
-        '3  s2    primary   alive',
-        '4  s3    fallback  alive',
+        `position ${real.position}  vnode ${real.vnode}`,
+        '#  NODE       ROLE     STATUS',
+        ...[0, 1, 2].map((i) => `${i + 1}  ${real.preferenceList[i]?.node}  primary  alive`),
         '',
       ].join('\n'),
     ),
   });
-  expect(fake.seen[0]?.path).toBe('/v1/cluster/locate/b%2F1/k%20%C3%BC');
-  expect(jsonOf(await run('locate', 'b', 'k', '-o', 'json'))).toMatchObject({
-    bucket: 'b',
-    key: 'k',
-    vnode: 17,
-    preferenceList: [{ node: 's0', role: 'primary', status: 'alive' }, {}, {}, {}],
+  expect(proxy.seen[0]?.path).toBe(path);
+  expect(jsonOf(await run('locate', 'b/1', 'k ü', '-o', 'json'))).toEqual({
+    bucket: 'b/1',
+    key: 'k ü',
+    ...real,
   });
 });
 
 test('colours are for terminals only, and FORCE_COLOR asks for them elsewhere', async () => {
-  expect((await run('status')).stdout.includes('\u001b')).toBe(false);
-  const forced = await runCli(['status', '--url', fake.url], { env: { FORCE_COLOR: '1' } });
+  expect((await runCli(['status', '--url', proxy.url])).stdout.includes('\u001b')).toBe(false);
+  const forced = await runCli(['status', '--url', proxy.url], { env: { FORCE_COLOR: '1' } });
   expect(forced.stdout.toString()).toContain('\u001b[32mUN   \u001b[39m  storage-0');
-  const never = await runCli(['status', '--url', fake.url], { env: { NO_COLOR: '1' } });
+  const never = await runCli(['status', '--url', proxy.url], { env: { NO_COLOR: '1' } });
   expect(never.stdout.includes('\u001b')).toBe(false);
 });
 
 test('status: a coordinator without NATS is reported as that, and its nodes as unknown rather than down', async () => {
-  fake.nodes = ['s0', 's1', 's2'].map((name) => node(name, 'a', { status: 'down' }));
-  fake.outage = { reason: 'bus_down', detail: 'No NATS.' };
+  show(
+    ['s0', 's1', 's2'].map((name) => node(name, 'a', { status: 'down' })),
+    { outage: NO_NATS },
+  );
   const ran = await run('status');
   expect([ran.code, ran.stderr]).toEqual([6, 'circlet: Writes fail (bus_down). No NATS.\n']);
   expect(ran.stdout.toString().match(/^\?N /gm)).toHaveLength(3);
   expect(ran.stdout.toString()).not.toContain('down');
-  expect(jsonOf(await run('status', '-o', 'json'))).toMatchObject({ cluster: { outage: fake.outage } });
+  expect(jsonOf(await run('status', '-o', 'json'))).toMatchObject({ cluster: { outage: NO_NATS } });
 });
 
 test('status: exits with 6 when writes fail though every node is up', async () => {
-  fake.nodes = [node('s0', 'a')];
-  fake.outage = { reason: 'too_few_members', detail: 'One pod.' };
+  show([node('s0', 'a')], { outage: { reason: 'too_few_members', detail: 'One pod.' } });
   const ran = await run('status');
   expect([ran.code, ran.stderr]).toEqual([6, 'circlet: Writes fail (too_few_members). One pod.\n']);
 });
 
 test('status: names a node whose disk is full and exits with 6', async () => {
-  fake.nodes = ['s0', 's1', 's2'].map((name) => node(name, 'a', name === 's1' ? { diskFull: true } : {}));
+  show(['s0', 's1', 's2'].map((name) => node(name, 'a', name === 's1' ? { diskFull: true } : {})));
   const ran = await run('status');
   expect([ran.code, ran.stderr]).toEqual([6, expect.stringContaining('1 node is out of disk space: s1.')]);
 });
 
 test('status: warns of fewer nodes than replicas, and exits with 0 while default writes succeed', async () => {
-  fake.nodes = [node('s0', 'a'), node('s1', 'a')];
+  show([node('s0', 'a'), node('s1', 'a')]);
   const ran = await run('status');
   expect([ran.code, ran.stderr]).toEqual([0, expect.stringContaining('fewer nodes than its 3 replicas')]);
 });
 
 test('locate: a coordinator without NATS shows its nodes as unknown, and says why', async () => {
-  fake.nodes = ['s0', 's1', 's2'].map((name) => node(name, 'a', { status: 'down' }));
-  fake.outage = { reason: 'bus_down', detail: 'No NATS.' };
+  show(
+    ['s0', 's1', 's2'].map((name) => node(name, 'a', { status: 'down' })),
+    { outage: NO_NATS },
+  );
   const ran = await run('locate', 'b', 'k');
   expect([ran.code, ran.stderr]).toEqual([0, 'circlet: No NATS.\n']);
   expect(ran.stdout.toString().match(/ unknown$/gm)).toHaveLength(3);
   expect(jsonOf(await run('locate', 'b', 'k', '-o', 'json'))).toMatchObject({
-    preferenceList: fake.nodes.map(() => ({ status: 'unknown' })),
+    preferenceList: cluster.replicas.map(() => ({ status: 'unknown' })),
   });
+});
+
+test('status and locate show a replica that was stopped', async () => {
+  await using _ = await stopped('storage-1');
+  const summary = async () => await (await fetch(`${cluster.url}/v1/cluster/nodes`)).json();
+  await expect
+    .poll(summary, { timeout: 30_000, interval: 250 })
+    .toMatchObject({ nodes: [{}, { status: 'down' }, {}] });
+  const ran = await run('status');
+  expect([ran.code, ran.stderr]).toEqual([6, 'circlet: 1 node is down: storage-1.\n']);
+  expect(ran.stdout.toString().match(/^\w\w(?= +storage)/gm)).toEqual(['UN', 'DN', 'UN']);
+  expect((await run('locate', 'b', 'k')).stdout.toString()).toMatch(/^\d +storage-1 +primary +down$/m);
 });

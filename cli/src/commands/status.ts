@@ -1,5 +1,6 @@
+import type { ClusterInfo, NodeInfo } from '@circlet/client/index.ts';
 import type { Command } from 'commander';
-import type { ClusterInfo, NodeInfo } from '../client/results.ts';
+import { statusOf } from '../client-results.ts';
 import { formatDuration } from '../duration.ts';
 import { EXIT, type ExitCode } from '../exit-codes.ts';
 import { explaining } from '../failure.ts';
@@ -27,26 +28,22 @@ export function addStatus(program: Command): void {
 
 async function showStatus(options: GlobalOptions): Promise<ExitCode> {
   const client = clientFrom(options);
-  try {
-    const [cluster, listed] = await explaining(
-      'read the status',
-      Promise.all([client.cluster(), client.nodes()]),
-    );
-    const isBlind = busOutageOf(cluster) !== undefined;
-    const nodes = isBlind ? listed.map((node) => ({ ...node, status: 'unknown' })) : listed;
-    if (options.o === 'json') await writeJson(documentOf(cluster, nodes));
-    else {
-      const table = headerOf(cluster, nodes.length) + formatTable(columnsFor(nodes), nodes);
-      await writeData(isBlind ? table : table + reapLine(cluster, nodes, Date.now()));
-    }
-    const troubles = [...outageOf(cluster), ...(isBlind ? [] : troublesOf(nodes))];
-    for (const line of troubles) sayWarning(line);
-    if (troubles.length === 0 && nodes.length < cluster.replicas)
-      sayWarning(`The cluster has fewer nodes than its ${cluster.replicas} replicas: w=all fails.`);
-    return troubles.length === 0 ? EXIT.ok : EXIT.degraded;
-  } finally {
-    client.close();
+  const [cluster, listed] = await explaining(
+    'read the status',
+    Promise.all([client.cluster(), client.nodes()]),
+  );
+  const isBlind = busOutageOf(cluster) !== undefined;
+  const nodes = listed.map((node) => ({ ...node, status: isBlind ? 'unknown' : statusOf(node) }));
+  if (options.o === 'json') await writeJson(documentOf(cluster, nodes));
+  else {
+    const table = headerOf(cluster, nodes.length) + formatTable(columnsFor(nodes), nodes);
+    await writeData(isBlind ? table : table + reapLine(cluster, nodes, Date.now()));
   }
+  const troubles = [...outageOf(cluster), ...(isBlind ? [] : troublesOf(nodes))];
+  for (const line of troubles) sayWarning(line);
+  if (troubles.length === 0 && nodes.length < cluster.replicas)
+    sayWarning(`The cluster has fewer nodes than its ${cluster.replicas} replicas: w=all fails.`);
+  return troubles.length === 0 ? EXIT.ok : EXIT.degraded;
 }
 
 function outageOf({ outage }: ClusterInfo): string[] {
@@ -104,13 +101,13 @@ function headerOf(cluster: ClusterInfo, nodes: number): string {
   return `${facts.join('  ')}\n`;
 }
 
-const orDash = (value: number | undefined, format: (value: number) => string): string =>
-  value === undefined ? '-' : format(value);
+const orDash = (value: number | null, format: (value: number) => string): string =>
+  value === null ? '-' : format(value);
 
 const COLUMNS: readonly Column<NodeInfo>[] = [
   { title: 'STATE', value: stateCode, paint: (cell, node) => paint(colourOf(node), cell) },
   { title: 'NAME', value: (node) => node.name },
-  { title: 'ZONE', value: (node) => node.zone ?? '-' },
+  { title: 'ZONE', value: (node) => node.zone },
   { title: 'VNODES', value: (node) => orDash(node.vnodes, formatCount), align: 'right' },
   { title: 'KEYS', value: (node) => orDash(node.keys, formatCount), align: 'right' },
   { title: 'BYTES', value: (node) => orDash(node.bytes, formatBytes), align: 'right' },
@@ -121,7 +118,7 @@ const COLUMNS: readonly Column<NodeInfo>[] = [
 
 /** Weights are worth a column where somebody has set one. */
 function columnsFor(nodes: readonly NodeInfo[]): readonly Column<NodeInfo>[] {
-  if (nodes.every(({ weight }) => weight === undefined || weight === 1)) return COLUMNS;
+  if (nodes.every(({ weight }) => weight === 1)) return COLUMNS;
   const weight: Column<NodeInfo> = {
     title: 'WEIGHT',
     value: (node) => orDash(node.weight, formatCount),
@@ -148,29 +145,25 @@ function documentOf(cluster: ClusterInfo, nodes: readonly NodeInfo[]): unknown {
       epoch: cluster.epoch,
       replicas: cluster.replicas,
       partitions: cluster.partitions,
-      reaping: { lastAt: cluster.reaping.lastAt ?? null, waitsFor: cluster.reaping.waitsFor ?? null },
+      reaping: cluster.reaping,
       outage: cluster.outage ?? null,
-      version: cluster.version ?? null,
+      version: cluster.version,
     },
     nodes: nodes.map((node) => ({
       code: stateCode(node),
       name: node.name,
-      id: node.id ?? null,
-      zone: node.zone ?? null,
+      id: node.id,
+      zone: node.zone,
       state: node.state,
       status: node.status,
       diskFull: node.diskFull === true,
-      weight: node.weight ?? null,
-      vnodes: node.vnodes ?? null,
-      keys: node.keys ?? null,
-      bytes: node.bytes ?? null,
-      hints: {
-        held: node.hints.held ?? null,
-        owed: node.hints.owed ?? null,
-        oldestAgeMs: node.hints.oldestAgeMs ?? null,
-      },
-      reaping: { rows: node.reaping.rows ?? null, waitsFor: node.reaping.waitsFor ?? null },
-      version: node.version ?? null,
+      weight: node.weight,
+      vnodes: node.vnodes,
+      keys: node.keys,
+      bytes: node.bytes,
+      hints: node.hints,
+      reaping: node.reaping,
+      version: node.version,
     })),
   };
 }

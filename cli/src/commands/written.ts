@@ -1,4 +1,4 @@
-import type { WriteResult } from '../client/results.ts';
+import type { WriteResult } from '@circlet/client/index.ts';
 import { writeJson } from '../terminal.ts';
 
 /** What `put` and `delete` print with `-o json`. */

@@ -1,5 +1,6 @@
 import { closeSync, openSync, writeSync } from 'node:fs';
-import { type CircletError, ProblemError } from '../client/errors.ts';
+import type { CircletError } from '@circlet/client/index.ts';
+import { codeOf } from '../client-results.ts';
 import { fileFailure, reasonOf } from '../failure.ts';
 import type { AnyRecord } from './record.ts';
 
@@ -21,16 +22,15 @@ export interface ErrorEntry {
 
 /** No error: the record was malformed, and nothing was sent. */
 export function errorEntry(record: AnyRecord, error: CircletError | undefined): ErrorEntry {
-  const problem = error instanceof ProblemError ? error.problem : undefined;
   return {
     line: record.line,
     record: record.number,
     key: record.kind === 'record' ? record.key : null,
-    code: error?.code ?? 'malformed',
-    status: problem?.status ?? null,
+    code: error === undefined ? 'malformed' : codeOf(error),
+    status: error?.status ?? null,
     outcome: error?.outcome ?? 'none',
     message: error === undefined ? (record.kind === 'malformed' ? record.reason : '') : reasonOf(error),
-    traceId: problem?.traceId ?? null,
+    traceId: error?.traceId ?? null,
     input: record.source.toString(),
   };
 }

@@ -1,4 +1,4 @@
-import { isFields } from '../client/shape.ts';
+import { isObject } from '@circlet/client/shape.ts';
 
 /**
  * Finds the field that `--key` or `--value` names: a field of the record itself, or a JSON pointer (RFC 6901) such as
@@ -18,7 +18,7 @@ export function fieldAt(record: unknown, path: FieldPath): unknown {
   let value = record;
   for (const name of path) {
     if (Array.isArray(value) && /^(0|[1-9]\d*)$/.test(name)) value = value[Number(name)];
-    else if (isFields(value) && Object.hasOwn(value, name)) value = value[name];
+    else if (isObject(value) && Object.hasOwn(value, name)) value = value[name];
     else return undefined;
   }
   return value;

@@ -1,11 +1,6 @@
 import { expect, test } from 'vitest';
-import {
-  type CircletError,
-  ProblemError,
-  UnexpectedAnswerError,
-  UnreachableError,
-} from '../client/errors.ts';
-import { problemFrom } from '../client/problem.ts';
+import { CircletError } from '@circlet/client/index.ts';
+import { problemError } from '@circlet/client/problems.ts';
 import { Interrupted, type RetryClock } from '../retry.ts';
 import { type Chunk, type ImportOptions, Importer } from './importer.ts';
 import type { AnyRecord } from './record.ts';
@@ -52,8 +47,7 @@ async function* chunksOf(...chunks: AnyRecord[][]): AsyncGenerator<Chunk> {
   }
 }
 
-const problem = (status: number, code: string): ProblemError =>
-  new ProblemError(problemFrom({ code }, status, true, undefined));
+const problem = (status: number, code: string): CircletError => problemError({ code }, status, {}, true);
 
 function setup(send: Send, changes: Partial<ImportOptions> = {}) {
   const tally = new Tally();
@@ -167,7 +161,10 @@ test('of a batch, only what failed for the moment is sent again', async () => {
 test('a batch that fails as a whole is sent again as a whole', async () => {
   let calls = 0;
   const { importer, tally } = setup(
-    (items) => (++calls === 1 ? Promise.reject(new UnreachableError('gone', 'none')) : stored(items)),
+    (items) =>
+      ++calls === 1
+        ? Promise.reject(new CircletError('gone', { code: 'unreachable', retryable: true, outcome: 'none' }))
+        : stored(items),
     { batch: 3 },
   );
   await importer.run(chunksOf(numbers(1, 3).map((n) => record(n))));
@@ -213,7 +210,9 @@ test('skipped records are not sent, and those after them keep their names', asyn
 });
 
 test('a cluster that takes nothing for as long as a record may wait ends the import, which can be resumed', async () => {
-  const { importer, tally } = setup(() => Promise.reject(new UnreachableError('gone', 'none')));
+  const { importer, tally } = setup(() =>
+    Promise.reject(new CircletError('gone', { code: 'unreachable', retryable: true, outcome: 'none' })),
+  );
   const ending = await importer.run(chunksOf(numbers(1, 10_000).map((n) => record(n))));
   expect(ending).toMatchObject({ kind: 'unavailable', error: { code: 'unreachable' } });
   expect(tally.read).toBeLessThan(20);
@@ -244,7 +243,7 @@ test.each([
   problem(400, 'invalid_parameter'),
   problem(401, 'unauthorized'),
   problem(404, 'http_404'),
-  new UnexpectedAnswerError('html', 'unknown'),
+  new CircletError('html', { code: 'unexpected_response', retryable: false, outcome: 'unknown' }),
 ])('$code concerns all records and ends the import', async (refusal) => {
   const { importer, tally } = setup((items) => Promise.resolve(items.map(() => refusal)));
   const ending = await importer.run(chunksOf(numbers(1, 1_000).map((n) => record(n))));

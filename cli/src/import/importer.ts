@@ -1,4 +1,5 @@
-import { CircletError, ProblemError, UnexpectedAnswerError } from '../client/errors.ts';
+import { CircletError } from '@circlet/client/index.ts';
+import { codeOf } from '../client-results.ts';
 import { Interrupted, type RetryClock, retry } from '../retry.ts';
 import { BATCH_BYTES_MAX, Batches, operationBytes } from './batches.ts';
 import { Repeats, idempotencyKey, identityOf, keyDigest } from './idempotency.ts';
@@ -152,7 +153,7 @@ export class Importer {
     };
     const onRetry = (error: CircletError): void => {
       tally.retries += pending.length;
-      tally.trouble = error.code;
+      tally.trouble = codeOf(error);
     };
     try {
       await retry(attempt, { forMs: retryForMs, clock, signal: this.#halt.signal, onRetry });
@@ -179,7 +180,7 @@ export class Importer {
         if (result === 'stored') tally.bytes += item.record.value.length;
         this.#open.delete(item.record.number);
       } else if (result !== undefined) {
-        tally.error(result.code);
+        tally.error(codeOf(result));
         if (concernsAll(result)) {
           this.#end({ kind: 'refused', error: result });
           throw new Interrupted();
@@ -197,7 +198,7 @@ export class Importer {
   }
 
   #fail(record: ImportRecord, error: CircletError): void {
-    this.#options.tally.failure(error.code);
+    this.#options.tally.failure(codeOf(error));
     this.#options.onFailed(record, error);
     this.#open.delete(record.number);
   }
@@ -232,7 +233,8 @@ async function resultsOf(send: Send, items: readonly Item[]): Promise<Sent[]> {
 
 /** The answer to one record that every other record would get too: a wrong option, a wrong address, no permission. */
 function concernsAll(error: CircletError): boolean {
-  if (error instanceof UnexpectedAnswerError) return true;
-  if (!(error instanceof ProblemError)) return false;
-  return error.code === 'invalid_parameter' || [401, 403, 404, 405].includes(error.status);
+  return (
+    ['unexpected_response', 'invalid_parameter'].includes(error.code) ||
+    [401, 403, 404, 405].includes(error.status ?? 0)
+  );
 }

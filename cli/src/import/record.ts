@@ -1,4 +1,4 @@
-import { nameFault } from '../client/names.ts';
+import { nameFault } from '../names.ts';
 
 /** What the readers make of the input: records to store, and those that cannot be. */
 export interface ImportRecord {

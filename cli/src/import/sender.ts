@@ -1,5 +1,5 @@
-import type { CircletClient } from '../client/client.ts';
-import { CircletError, ProblemError } from '../client/errors.ts';
+import { type CallOptions, CircletError, type RawClient } from '@circlet/client/index.ts';
+import { putBatch } from '../put-batch.ts';
 import { operationBytes } from './batches.ts';
 import type { ImportRecord } from './record.ts';
 
@@ -15,15 +15,19 @@ export type Sent = 'stored' | 'present' | CircletError;
 export type Send = (items: readonly Item[]) => Promise<Sent[]>;
 
 export function senderFor(
-  client: CircletClient,
-  { bucket, ifAbsent }: { readonly bucket: string; readonly ifAbsent: boolean },
+  client: RawClient,
+  {
+    bucket,
+    ifAbsent,
+    quorum,
+  }: { readonly bucket: string; readonly ifAbsent: boolean; readonly quorum: CallOptions },
 ): Send {
   const putOne = async ({ record, idempotencyKey }: Item): Promise<Sent> => {
     try {
       await client.put(bucket, record.key, record.value, {
         contentType: record.contentType,
         idempotencyKey,
-        ...(ifAbsent ? { ifAbsent } : {}),
+        ifAbsent,
       });
       return 'stored';
     } catch (error) {
@@ -34,8 +38,9 @@ export function senderFor(
     }
   };
 
-  const putBatch: Send = async (items) => {
-    const results = await client.putBatch(
+  const putMany: Send = async (items) => {
+    const results = await putBatch(
+      client,
       items.map(({ record, idempotencyKey }) => ({
         bucket,
         key: record.key,
@@ -43,6 +48,7 @@ export function senderFor(
         contentType: record.contentType,
         idempotencyKey,
       })),
+      quorum,
     );
     return results.map((result) => (result instanceof CircletError ? result : 'stored'));
   };
@@ -60,10 +66,10 @@ export function senderFor(
     );
     if (bytes < refusedBytes) {
       try {
-        return await putBatch(items);
+        return await putMany(items);
       } catch (error) {
         if (!(error instanceof CircletError)) throw error;
-        if (!(error instanceof ProblemError && error.status === 413)) return items.map(() => error);
+        if (error.status !== 413) return items.map(() => error);
         refusedBytes = Math.min(refusedBytes, bytes);
       }
     }

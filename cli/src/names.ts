@@ -13,8 +13,3 @@ export function nameFault(kind: 'bucket' | 'key', name: string): string | undefi
   if (bytes > bytesMax) return `the ${kind} is ${bytes} bytes long, and ${bytesMax} is the most`;
   return undefined;
 }
-
-/** `bucket/key` as two path segments. */
-export function encodePath(bucket: string, key: string): string {
-  return `${encodeURIComponent(bucket)}/${encodeURIComponent(key)}`;
-}

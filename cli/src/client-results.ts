@@ -1,0 +1,36 @@
+import type { CircletError, NodeInfo, ReadResult, Sibling } from '@circlet/client/index.ts';
+
+/** Reads the results of `@circlet/client` in the terms that the commands and `CircletClient` were released with. */
+
+/** The value of a key that has exactly one. */
+export function onlyValue({
+  siblings,
+  omitted,
+}: Pick<ReadResult, 'siblings' | 'omitted'>): Sibling | undefined {
+  return siblings.length === 1 && omitted === 0 ? siblings[0] : undefined;
+}
+
+/** The UTF-8 of a string, or a view of the bytes. */
+export function bufferOf(bytes: Uint8Array | string): Buffer {
+  if (typeof bytes === 'string') return Buffer.from(bytes);
+  return Buffer.from(bytes.buffer, bytes.byteOffset, bytes.byteLength);
+}
+
+/** The cluster calls a node `suspect` that responds but serves nothing. */
+export function statusOf({ status, ready }: NodeInfo): string {
+  return ready === false && status === 'suspect' ? 'unready' : status;
+}
+
+/** Scripts find these codes in the report and the errors file of an import. */
+export function codeOf({ code, outcome }: CircletError): string {
+  if (code === 'no_response') return outcome === undefined ? 'unreachable' : 'lost_answer';
+  return code === 'unexpected_response' ? 'unexpected_answer' : code;
+}
+
+/** The cause alone: each command adds its own advice. */
+export function causeOf({ message }: CircletError): string {
+  return message
+    .replace(/^Unexpected response \((\d+)\): check that .*$/, '$1')
+    .replace(/^Unexpected response \((\d+)\): (.*?)(?:; check that .*)?\.$/, '$1, $2')
+    .replaceAll('no response within', 'no answer within');
+}
