@@ -1,6 +1,6 @@
 import { Command } from 'commander';
-import { until } from '@circlet/cluster/http.case.ts';
 import { startLocalCluster } from '@circlet/cluster/local-cluster.ts';
+import { until } from '@circlet/cluster/until.case.ts';
 import { cpuUs } from './cpu.ts';
 import { fillStore, nameOf } from './filled-store.ts';
 import { Client, measure } from './load.ts';

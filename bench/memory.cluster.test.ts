@@ -1,6 +1,6 @@
 import { afterAll, beforeAll, expect, it, vi } from 'vitest';
-import { until } from '@circlet/cluster/http.case.ts';
 import { type LocalCluster, startLocalCluster } from '@circlet/cluster/local-cluster.ts';
+import { until } from '@circlet/cluster/until.case.ts';
 import { peakMiB } from './cpu.ts';
 import { fillStore, nameOf } from './filled-store.ts';
 import { Client, measure } from './load.ts';

@@ -4,7 +4,7 @@ import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { until } from '@circlet/cluster/http.case.ts';
+import { until } from '@circlet/cluster/until.case.ts';
 import { atExit } from '@circlet/shared/adapters/at-exit.ts';
 import { Prng } from '@circlet/shared/prng.ts';
 import { program } from 'commander';

@@ -20,8 +20,7 @@ const DISK_MIB = 192;
 const STOP_MS = 20_000;
 const BUG =
   /^.*"(?:event_dropped|http_handler_failed|message_unsendable|identity_clone|row_lost|hint_lost)".*$/gm;
-const TOKEN = 'chaos';
-export const AUTHORIZATION = { authorization: `Bearer ${TOKEN}` };
+export const TOKEN = 'chaos';
 
 /** A cluster as it runs in production, credentials and all: each pod on a machine and a disk of its own. */
 export class Pods {

@@ -1,9 +1,11 @@
-import { type NodeFigures, until } from '@circlet/cluster/http.case.ts';
-import { AUTHORIZATION } from './pods.ts';
+import { CircletError, type RawClient, type RawGetOptions } from '@circlet/client/index.ts';
+import { clientAt } from '@circlet/cluster/client.case.ts';
+import { until } from '@circlet/cluster/until.case.ts';
+import { TOKEN } from './pods.ts';
 
 const KEYS = 200;
 const WORKERS = 8;
-const ANSWER_MS_MAX = 12_000;
+const ALL_OWNERS = { r: 3, pr: 3 };
 
 interface Seen {
   readonly elements: ReadonlySet<string>;
@@ -52,11 +54,11 @@ export class Sets {
       this.violations.push(String(error));
     }
     for (const key of this.deleted) {
-      const seen = await this.read(`${this.urls[0]}/v1/kv/sets/${key}?r=3&pr=3`);
+      const seen = await this.read(this.client(0), key, ALL_OWNERS);
       if (seen?.elements.size !== 0) this.violations.push(`${key} was deleted, and is not said to be`);
     }
     for (const [key, elements] of this.acknowledged) {
-      const seen = await this.read(`${this.urls[0]}/v1/kv/sets/${key}?r=3&pr=3`);
+      const seen = await this.read(this.client(0), key, ALL_OWNERS);
       if (seen === undefined) {
         this.violations.push(`${key} cannot be read from all of its owners`);
         continue;
@@ -69,47 +71,44 @@ export class Sets {
     }
   }
 
+  /** The coordinators in turn. */
+  private client(n: number): RawClient {
+    return clientAt(this.urls[n % this.urls.length], TOKEN);
+  }
+
   private async areHintsHome(): Promise<boolean> {
-    const answer = await this.ask(`${this.urls[0]}/v1/cluster/nodes`, { headers: AUTHORIZATION });
-    if (answer?.status !== 200) return false;
-    const { nodes } = JSON.parse(answer.text) as { readonly nodes: readonly NodeFigures[] };
-    return nodes.every(({ status, hints }) => status === 'alive' && hints.held === 0);
+    const nodes = await this.attempt('the nodes', this.client(0).nodes());
+    return nodes?.every(({ status, hints }) => status === 'alive' && hints.held === 0) ?? false;
   }
 
   private async areOwnersEqual(key: string): Promise<boolean> {
-    const answer = await this.ask(`${this.urls[0]}/v1/kv/sets/${key}?r=3&pr=3&explain=1`, {
-      headers: AUTHORIZATION,
-    });
-    const digests = answer?.headers.get('circlet-explain')?.match(/"digest":"\w+"/g) ?? [];
+    const read = await this.attempt(key, this.client(0).get('sets', key, { ...ALL_OWNERS, explain: true }));
+    const calls = read?.explanation?.operations.flatMap((operation) => operation.calls) ?? [];
+    const digests = calls.flatMap(({ digest }) => digest ?? []);
     return digests.length >= 3 && new Set(digests).size === 1;
   }
 
-  private async writeAndDelete(url: string | undefined, key: string): Promise<void> {
-    const at = `${url}/v1/kv/sets/${key}`;
-    const context = await this.write(at, [key]);
+  private async writeAndDelete(client: RawClient, key: string): Promise<void> {
+    const context = await this.write(client, key, [key]);
     if (context === undefined) return;
-    const answer = await this.ask(at, {
-      method: 'DELETE',
-      headers: { ...AUTHORIZATION, 'circlet-context': context },
-    });
-    if (answer?.status === 204) this.deleted.push(key);
+    if ((await this.attempt(key, client.delete('sets', key, { context }))) !== undefined)
+      this.deleted.push(key);
   }
 
   private async work(name: string, random: () => number): Promise<void> {
     const own = new Map<string, { readonly elements: string[]; context: string }>();
     for (let n = 0; !this.isOver; n++) {
-      if (n % 51 === 0) await this.writeAndDelete(this.urls[n % this.urls.length], `d${name}.${n}`);
+      if (n % 51 === 0) await this.writeAndDelete(this.client(n), `d${name}.${n}`);
       const key = `k${Math.floor(random() * KEYS)}`;
-      const at = `${this.urls[n % this.urls.length]}/v1/kv/sets/${key}`;
       const mine = own.get(key);
-      const seen = await this.read(at, mine?.context);
+      const seen = await this.read(this.client(n), key, { context: mine?.context });
       if (seen === undefined) continue;
       const missed = mine?.elements.filter((element) => !seen.elements.has(element)) ?? [];
       if (missed.length > 0)
         this.violations.push(`${name} does not see ${missed.join(', ')} in ${key}, which it has added`);
       const element = `${name}.${n}`;
       this.attempted.set(element, seen.siblings);
-      const context = await this.write(at, [...seen.elements, element], seen.context);
+      const context = await this.write(this.client(n), key, [...seen.elements, element], seen.context);
       if (context === undefined) continue;
       this.acknowledged.set(key, [...(this.acknowledged.get(key) ?? []), element]);
       own.set(key, { elements: [...(mine?.elements ?? []), element], context });
@@ -117,47 +116,35 @@ export class Sets {
   }
 
   /** Undefined when there is no answer, or none that says what is there. */
-  private async read(url: string, context?: string): Promise<Seen | undefined> {
-    const answer = await this.ask(url, {
-      headers: {
-        ...AUTHORIZATION,
-        accept: 'application/json',
-        ...(context && { 'circlet-context': context }),
-      },
-    });
-    if (answer === undefined || ![200, 300, 404].includes(answer.status)) return undefined;
-    const shown = answer.headers.get('circlet-context') ?? undefined;
-    if (answer.status === 404) return { elements: new Set(), siblings: [], context: shown };
-    const sets =
-      answer.status === 200
-        ? [answer.text]
-        : (JSON.parse(answer.text) as { siblings: { valueBase64: string }[] }).siblings.map(
-            ({ valueBase64 }) => Buffer.from(valueBase64, 'base64').toString(),
-          );
+  private async read(client: RawClient, key: string, options: RawGetOptions): Promise<Seen | undefined> {
+    const read = await this.attempt(key, client.get('sets', key, options));
+    if (read === undefined) return undefined;
+    // A tombstone beside a value counts as a sibling, with an element that no worker has added.
+    const sets = read.siblings.map(({ value }) => Buffer.from(value).toString());
     const siblings = sets.map((set) => set.slice(set.lastIndexOf(' ') + 1));
     const replaced = siblings.flatMap((sibling) => this.attempted.get(sibling) ?? []);
     if (siblings.some((sibling, i) => replaced.includes(sibling) || siblings.indexOf(sibling) < i))
-      this.violations.push(`${url} has false siblings: ${siblings.join(', ')}`);
-    return { elements: new Set(sets.flatMap((set) => set.split(' '))), siblings, context: shown };
+      this.violations.push(`${key} has false siblings: ${siblings.join(', ')}`);
+    return { elements: new Set(sets.flatMap((set) => set.split(' '))), siblings, context: read.context };
   }
 
   /** The context of the write, if it was acknowledged. */
-  private async write(url: string, set: readonly string[], context?: string): Promise<string | undefined> {
-    const answer = await this.ask(url, {
-      method: 'PUT',
-      headers: { ...AUTHORIZATION, ...(context && { 'circlet-context': context }) },
-      body: set.join(' '),
-    });
-    return answer?.status === 204 ? (answer.headers.get('circlet-context') ?? undefined) : undefined;
+  private async write(
+    client: RawClient,
+    key: string,
+    set: readonly string[],
+    context?: string,
+  ): Promise<string | undefined> {
+    return (await this.attempt(key, client.put('sets', key, set.join(' '), { context })))?.context;
   }
 
-  private async ask(url: string, options: RequestInit) {
+  /** Undefined when the call fails, as it may under faults. Only a 500 is a violation. */
+  private async attempt<T>(about: string, call: Promise<T>): Promise<T | undefined> {
     try {
-      const answer = await fetch(url, { ...options, signal: AbortSignal.timeout(ANSWER_MS_MAX) });
-      if (answer.status === 500) this.violations.push(`${url} is answered with 500`);
-      return { status: answer.status, headers: answer.headers, text: await answer.text() };
-    } catch {
-      // Its coordinator was killed, or is frozen.
+      return await call;
+    } catch (error) {
+      if (!(error instanceof CircletError)) throw error;
+      if (error.status === 500) this.violations.push(`a request for ${about} is answered with 500`);
       return undefined;
     }
   }

@@ -1,7 +1,8 @@
 import { readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { until } from '@circlet/cluster/http.case.ts';
+import { clientAt } from '@circlet/cluster/client.case.ts';
 import { type LocalCluster, startLocalCluster } from '@circlet/cluster/local-cluster.ts';
+import { untilSucceeds } from '@circlet/cluster/until.case.ts';
 import { parse } from 'yaml';
 import { peakMiB } from '../cpu.ts';
 import { fill } from './loads.ts';
@@ -43,8 +44,7 @@ export async function startCappedCluster(isCapped = true): Promise<CappedCluster
   const [url = ''] = cluster.urls;
   const port = Number(new URL(url).port);
   try {
-    const put = () => fetch(`${url}/v1/kv/b/k?w=all`, { method: 'PUT', body: 'v' });
-    await until('every owner takes writes', async () => (await put()).status === 204);
+    await untilSucceeds('every owner takes writes', () => clientAt(url).put('b', 'k', 'v', { w: 'all' }));
     await fill(port);
   } catch (error) {
     await down();

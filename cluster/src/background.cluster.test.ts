@@ -1,6 +1,7 @@
 import { copyFileSync, existsSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
+import type { QuorumOptions } from '@circlet/client/index.ts';
 import { must } from '@circlet/shared/assert.ts';
 import { decodeRow } from '@circlet/storage/core/row.ts';
 import type { Entry } from '@circlet/storage/core/store.ts';
@@ -8,8 +9,18 @@ import { SqliteStore } from '@circlet/storage/sqlite/sqlite-store.ts';
 import { STORE_FILE } from '@circlet/storage/sqlite/store-file.ts';
 import { afterAll, beforeAll, expect, it, vi } from 'vitest';
 import { circlet } from './circlet.case.ts';
-import { call, checkValues, nodes, preferenceList, putValues, until } from './http.case.ts';
+import {
+  changeStatus,
+  checkValues,
+  clientAt,
+  failureOf,
+  nodes,
+  preferenceList,
+  putValues,
+  textAt,
+} from './client.case.ts';
 import { type LocalCluster, startLocalCluster } from './local-cluster.ts';
+import { until, untilSucceeds } from './until.case.ts';
 
 /** Three things that go wrong in the background, one after the other in one cluster. */
 const KEYS = 1_000;
@@ -25,10 +36,9 @@ beforeAll(async () => {
   vi.stubEnv('CIRCLET_REPAIR_KIB_PER_SECOND', '32');
   cluster = await startLocalCluster({ storage: STORAGE.length, vnodes: 16 });
   url = must(cluster.urls[0], 'a coordinator');
-  await until('all serve', async () => {
-    const puts = range(16).map(async (i) => await call('PUT', `${url}/v1/kv/up/k${i}?w=3&pw=3`, 'v'));
-    return (await Promise.all(puts)).every(({ status }) => status === 204);
-  });
+  await untilSucceeds('all serve', () =>
+    Promise.all(range(16).map((i) => clientAt(url).put('up', `k${i}`, 'v', { w: 3, pw: 3 }))),
+  );
   await putValues(url, KEYS);
 });
 afterAll(async () => {
@@ -114,21 +124,12 @@ it('a bit that turned in the header of a store costs nothing: all that was in it
   await cluster.supervisor.start(SCRUBBED);
   expect(existsSync(`${fileOf(SCRUBBED)}.damaged`)).toBe(true);
   await until('every row is as it was', async () => contentOf(rowsOf(SCRUBBED)).join() === before.join());
-  await until('it is read again', async () => {
-    const gets = range(32).map(async (i) => await call('GET', `${url}/v1/kv/b/k${i}?r=3&pr=3`));
-    return (await Promise.all(gets)).every(({ status }) => status === 200);
-  });
+  await untilSucceeds('it is read again', () =>
+    Promise.all(range(32).map((i) => textAt(url, 'b', `k${i}`, { r: 3, pr: 3 }))),
+  );
 }, 60_000);
 
-interface Move {
-  readonly phase: string | null;
-  readonly nodes: readonly { readonly left: number | null; readonly of: number | null }[];
-}
-
-async function move(): Promise<Move> {
-  const { adminPort } = must(cluster.layout.coordinators[0], 'a coordinator');
-  return JSON.parse((await call('GET', `http://127.0.0.1:${adminPort}/v1/changes`)).body.toString()) as Move;
-}
+const move = () => changeStatus(`http://127.0.0.1:${cluster.layout.coordinators[0]?.adminPort}`);
 
 async function ownersOf(key: string): Promise<readonly string[]> {
   return (await preferenceList(url, 'b', key)).slice(0, 3);
@@ -149,7 +150,7 @@ it('a join that is cancelled while the new pod fetches leaves all as it was, and
   let tried = 0;
   await until('it is in the middle', async () => {
     const key = `during-${tried++}`;
-    if ((await call('PUT', `${url}/v1/kv/b/${key}`, key)).status === 204) taken.push(key);
+    if ((await failureOf(clientAt(url).put('b', key, key))) === undefined) taken.push(key);
     return (await move()).nodes.some(({ left, of }) => left !== null && of !== null && left < of);
   });
   await circlet(cluster, 'cluster', 'cancel');
@@ -163,8 +164,7 @@ it('a join that is cancelled while the new pod fetches leaves all as it was, and
   expect(await Promise.all(range(32).map(async (i) => await ownersOf(`k${i}`)))).toEqual(before);
   expect(taken.length).toBeGreaterThan(0);
   for (const key of taken) {
-    const { status, body } = await call('GET', `${url}/v1/kv/b/${key}`);
-    expect([status, body.toString()]).toEqual([200, key]);
+    expect(await textAt(url, 'b', key)).toBe(key);
   }
   await checkValues(url, KEYS);
 }, 60_000);
@@ -177,28 +177,26 @@ it('a pod whose room for hints is full takes no more, and all that it took is th
     if ((await ownersOf(`large-${i}`)).every((name) => owners.includes(name))) keys.push(`large-${i}`);
   await Promise.all(owners.map(async (name) => await cluster.supervisor.kill(name)));
   let taken = 0;
-  const put = async (query: string) => {
+  const put = (quorum: QuorumOptions) => {
     const key = must(keys[taken], 'it takes less than all');
     // One write, however often it is asked for.
-    const headers = { 'idempotency-key': key };
-    return await call('PUT', `${url}/v1/kv/b/${key}?${query}`, largeValue(key), headers);
+    return clientAt(url).put('b', key, largeValue(key), { ...quorum, idempotencyKey: key });
   };
   await until('it is full', async () => {
-    const { status, code } = await put('w=1');
-    if (status === 204) taken++;
-    return code === 'overloaded';
+    const error = await failureOf(put({ w: 1 }));
+    if (error === undefined) taken++;
+    return error?.code === 'overloaded';
   });
   expect(taken).toBeGreaterThan(10);
   await Promise.all(owners.map(async (name) => await cluster.supervisor.start(name)));
   await until('all is with its owners', async () => {
     for (const key of keys.slice(0, taken)) {
-      const { status, body } = await call('GET', `${url}/v1/kv/b/${key}?r=3&pr=3`);
-      if (status !== 200 || body.toString() !== largeValue(key))
-        throw new Error(`${key} is answered ${status}`);
+      if ((await textAt(url, 'b', key, { r: 3, pr: 3 })) !== largeValue(key))
+        throw new Error(`${key} has another value`);
     }
     return true;
   });
-  expect((await put('w=3&pw=3')).status).toBe(204);
+  expect(await failureOf(put({ w: 3, pw: 3 }))).toBeUndefined();
 }, 60_000);
 
 it('a bit that turned in the log of a store costs nothing either', async () => {

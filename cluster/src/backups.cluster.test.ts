@@ -4,8 +4,9 @@ import { join } from 'node:path';
 import { promisify } from 'node:util';
 import { must } from '@circlet/shared/assert.ts';
 import { afterAll, beforeAll, expect, it } from 'vitest';
-import { call, putValues, until } from './http.case.ts';
+import { clientAt, failureOf, nodes, putValues, textsOf } from './client.case.ts';
 import { type LocalCluster, startLocalCluster } from './local-cluster.ts';
+import { until, untilSucceeds } from './until.case.ts';
 
 const KEYS = 2_000;
 const CLI = join(import.meta.dirname, '../../cli/bin/circlet.mjs');
@@ -19,10 +20,7 @@ const acknowledged = new Map<string, string | undefined>();
 beforeAll(async () => {
   cluster = await startLocalCluster({ storage: 3 });
   url = must(cluster.urls[0], 'a coordinator');
-  await until(
-    'all three serve',
-    async () => (await call('PUT', `${url}/v1/kv/up/k?w=3`, 'v')).status === 204,
-  );
+  await untilSucceeds('all three serve', () => clientAt(url).put('up', 'k', 'v', { w: 3 }));
   await putValues(url, KEYS);
   for (let i = 0; i < KEYS; i++) acknowledged.set(`k${i}`, `value ${i}`);
 });
@@ -43,8 +41,7 @@ function lose(name: string): void {
 }
 
 async function statesOf(): Promise<readonly string[]> {
-  const { nodes } = (await (await fetch(`${url}/v1/cluster/nodes`)).json()) as { nodes: { state: string }[] };
-  return nodes.map(({ state }) => state);
+  return (await nodes(url)).map(({ state }) => state);
 }
 
 /** Overwrites, deletes and adds at a quorum until it is told to stop; how many requests there were, and what failed. */
@@ -55,19 +52,19 @@ function load(): () => Promise<{ readonly requests: number; readonly failed: rea
     let n = 0;
     for (; !over.signal.aborted; n++) {
       const key = n % 4 === 3 ? `new-${worker}-${n}` : `k${(n * 26 + worker) % KEYS}`;
-      const at = `${url}/v1/kv/b/${key}`;
-      const { context, status: read } = await call('GET', `${at}?r=2`);
-      const headers = context === undefined ? {} : { 'circlet-context': context };
-      const isDelete = n % 4 === 1;
-      const value = `${worker}/${n}`;
-      const { status, code } = await call(
-        isDelete ? 'DELETE' : 'PUT',
-        `${at}?w=2`,
-        isDelete ? undefined : value,
-        headers,
+      const client = clientAt(url);
+      const value = n % 4 === 1 ? undefined : `${worker}/${n}`;
+      const error = await failureOf(
+        client
+          .get('b', key, { r: 2 })
+          .then(({ context }) =>
+            value === undefined
+              ? client.delete('b', key, { w: 2, context })
+              : client.put('b', key, value, { w: 2, context }),
+          ),
       );
-      if (status === 204) acknowledged.set(key, isDelete ? undefined : value);
-      else failed.push(`${read}, ${status} ${code}`);
+      if (error === undefined) acknowledged.set(key, value);
+      else failed.push(error.message);
     }
     return n;
   };
@@ -86,8 +83,8 @@ async function differences(): Promise<readonly string[]> {
   const left = acknowledged.entries();
   const read = async () => {
     for (const [key, value] of left) {
-      const { status, body } = await call('GET', `${url}/v1/kv/b/${key}?r=3&pr=3`);
-      const found = status === 404 ? undefined : `${status === 200 ? '' : `${status} `}${body.toString()}`;
+      const got = await clientAt(url).get('b', key, { r: 3, pr: 3 });
+      const found = got.siblings.length > 1 ? `siblings ${textsOf(got).join(', ')}` : textsOf(got)[0];
       if (found !== value) wrong.push(`${key}: ${found} instead of ${value}`);
     }
   };

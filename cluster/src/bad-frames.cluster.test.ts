@@ -6,9 +6,10 @@ import { FrameBuilder, type FrameHeader } from '@circlet/shared/protocol/frame.t
 import type { Message } from '@circlet/shared/protocol/message.ts';
 import { subjectOf } from '@circlet/shared/protocol/subjects.ts';
 import { NO_TOPOLOGY } from '@circlet/shared/ring/topology.ts';
-import { call, until } from './http.case.ts';
+import { clientAt, nodes } from './client.case.ts';
 import { type LocalCluster, startLocalCluster } from './local-cluster.ts';
 import { NatsClient } from './nats-client.case.ts';
+import { until, untilSucceeds } from './until.case.ts';
 
 /** The second table of invariants.md, section 5, against real processes over a real nats-server. */
 let cluster: LocalCluster;
@@ -61,9 +62,7 @@ async function counted(name: string, event: string): Promise<number> {
 }
 
 async function keys(): Promise<number> {
-  const answer = await fetch(`${cluster.urls[0]}/v1/cluster/nodes`);
-  const { nodes } = (await answer.json()) as { nodes: { keys: number }[] };
-  return nodes.reduce((sum, node) => sum + node.keys, 0);
+  return (await nodes(cluster.urls[0])).reduce((sum, node) => sum + (node.keys ?? 0), 0);
 }
 
 /** A put and a get of somebody else, and how long the slower of them took. */
@@ -74,7 +73,8 @@ async function othersWaitMs(n: number): Promise<number> {
     ['GET', undefined, 200],
   ] as const) {
     const began = performance.now();
-    const answer = await call(method, `${cluster.urls[0]}/v1/kv/others/k${n}`, body);
+    const client = clientAt(cluster.urls[0]);
+    const answer = await client.request({ method, path: `/v1/kv/others/k${n}`, body });
     expect(answer.status).toBe(status);
     slowest = Math.max(slowest, performance.now() - began);
   }
@@ -96,10 +96,8 @@ describe('what a stranger on the bus publishes on the subjects of pods', () => {
     ];
     const pids = cluster.pids();
     // A coordinator is ready with a quorum; with three pods nobody would hold a hint for the one it does not know yet.
-    await until(
-      'all three take writes',
-      async () =>
-        (await call('PUT', `${cluster.urls[0]}/v1/kv/others/first?w=3&sloppy=false`, 'x')).status === 204,
+    await untilSucceeds('all three take writes', () =>
+      clientAt(cluster.urls[0]).put('others', 'first', 'x', { w: 3, sloppy: false }),
     );
     await until('and have said so', async () => (await keys()) === 3);
     stranger.subscribe('stolen.>');

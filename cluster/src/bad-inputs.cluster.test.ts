@@ -1,5 +1,5 @@
 import { afterAll, beforeAll, expect, it } from 'vitest';
-import { call } from './http.case.ts';
+import { clientAt } from './client.case.ts';
 import { type LocalCluster, startLocalCluster } from './local-cluster.ts';
 
 let cluster: LocalCluster;
@@ -14,29 +14,41 @@ const FLOOD_CLIENTS = 8;
 const OTHERS = 4;
 const FLOOD_MS = 4_000;
 
-type Request = (n: number) => ReturnType<typeof call>;
+/** Plain `fetch`, since the client would refuse to send much of this. */
+async function send(
+  method: string,
+  at: string,
+  body: string | Buffer<ArrayBuffer> | null = null,
+  headers: Record<string, string> = {},
+): Promise<Response> {
+  const response = await fetch(at, { method, body, headers });
+  await response.arrayBuffer();
+  return response;
+}
+
+type Request = (n: number) => Promise<Response>;
 
 const large = Buffer.alloc(100_000);
 const tooLarge = Buffer.alloc(1_500_000);
 const deep = '['.repeat(200_000);
 const json = { 'content-type': 'application/json' };
 const BAD: readonly Request[] = [
-  () => call('GET', `${url}/v1/kv/flood/k?r=9`),
-  () => call('GET', `${url}/v1/kv/flood/%00`),
-  () => call('PUT', `${url}/v1/kv/flood/k`, 'v', { 'circlet-context': 'x'.repeat(2_000) }),
-  () => call('PUT', `${url}/v1/kv/flood/k`, tooLarge),
-  () => call('PUT', `${url}/v1/kv/flood/k`, 'v', { 'content-encoding': 'gzip' }),
-  () => call('POST', `${url}/v1/batch`, deep, json),
-  () => call('POST', `${url}/v1/batch`, '{"__proto__":{}}', json),
-  () => call('DELETE', `${url}/v1/kv/flood/k`, undefined, { 'if-match': 'garbage' }),
-  () => call('POST', `${url}/v1/admin`),
+  () => send('GET', `${url}/v1/kv/flood/k?r=9`),
+  () => send('GET', `${url}/v1/kv/flood/%00`),
+  () => send('PUT', `${url}/v1/kv/flood/k`, 'v', { 'circlet-context': 'x'.repeat(2_000) }),
+  () => send('PUT', `${url}/v1/kv/flood/k`, tooLarge),
+  () => send('PUT', `${url}/v1/kv/flood/k`, 'v', { 'content-encoding': 'gzip' }),
+  () => send('POST', `${url}/v1/batch`, deep, json),
+  () => send('POST', `${url}/v1/batch`, '{"__proto__":{}}', json),
+  () => send('DELETE', `${url}/v1/kv/flood/k`, undefined, { 'if-match': 'garbage' }),
+  () => send('POST', `${url}/v1/admin`),
 ];
 /** As large a share of large bodies as among the bad ones: bytes cost what they cost. */
 const good: Request = (n) => {
-  if (n % BAD.length === 0) return call('PUT', `${url}/v1/kv/flood/${n}`, large);
+  if (n % BAD.length === 0) return send('PUT', `${url}/v1/kv/flood/${n}`, large);
   return n % 2 === 0
-    ? call('PUT', `${url}/v1/kv/flood/${n}`, 'v')
-    : call('GET', `${url}/v1/kv/flood/${n - 1}`);
+    ? send('PUT', `${url}/v1/kv/flood/${n}`, 'v')
+    : send('GET', `${url}/v1/kv/flood/${n - 1}`);
 };
 
 interface Flooded {
@@ -56,14 +68,12 @@ async function othersUnder(request: Request): Promise<Flooded> {
   const tookMs: number[] = [];
   const others = Array.from({ length: OTHERS }, async (_, client) => {
     for (let n = 0; performance.now() < endMs; n++) {
-      const key = `${url}/v1/kv/others/c${client}-${n % 100}`;
+      const key = `c${client}-${n % 100}`;
       const startedMs = performance.now();
-      const seen = await call('GET', key);
-      const headers = seen.context === undefined ? undefined : { 'circlet-context': seen.context };
-      const put = await call('PUT', key, `value ${n}`, headers);
+      const { siblings, context } = await clientAt(url).get('others', key);
+      await clientAt(url).put('others', key, `value ${n}`, { context });
       tookMs.push((performance.now() - startedMs) / 2);
-      expect([200, 404]).toContain(seen.status);
-      expect(put.status).toBe(204);
+      expect(siblings.length).toBeLessThanOrEqual(1);
     }
   });
   await Promise.all([...floods, ...others]);

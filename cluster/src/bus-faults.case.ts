@@ -1,6 +1,7 @@
 import { setTimeout as delay } from 'node:timers/promises';
-import { call, nodes, until } from './http.case.ts';
+import { clientAt, failureOf, nodes } from './client.case.ts';
 import type { LocalCluster } from './local-cluster.ts';
+import { until } from './until.case.ts';
 
 /** Faults of one NATS server under load, for a test and a benchmark. */
 export interface Request {
@@ -78,10 +79,11 @@ async function underLoad(
 
 async function send(method: 'PUT' | 'GET', url: string, key: number): Promise<Request> {
   const beganMs = performance.now();
-  const body = method === 'PUT' ? 'v'.repeat(256) : undefined;
-  const { status, code } = await call(method, `${url}/v1/kv/load/k${key}`, body);
-  const isOk = status < 300 || status === 404;
-  return { failure: isOk ? undefined : `${method} ${status} ${code}`, tookMs: performance.now() - beganMs };
+  const client = clientAt(url);
+  const error = await failureOf(
+    method === 'PUT' ? client.put('load', `k${key}`, 'v'.repeat(256)) : client.get('load', `k${key}`),
+  );
+  return { failure: error && `${method} ${error.status} ${error.code}`, tookMs: performance.now() - beganMs };
 }
 
 async function allAlive({ urls }: LocalCluster): Promise<void> {

@@ -4,8 +4,9 @@ import { tmpdir } from 'node:os';
 import { join, resolve } from 'node:path';
 import { promisify } from 'node:util';
 import { afterEach, expect, it } from 'vitest';
+import { changeStatus, clientAt, nodes, textAt } from './client.case.ts';
 import { freePorts } from './free-ports.ts';
-import { call, until } from './http.case.ts';
+import { until, untilSucceeds } from './until.case.ts';
 
 const run = promisify(execFile);
 const ROOT = resolve(import.meta.dirname, '../..');
@@ -97,13 +98,13 @@ it('"cluster up" says ready, writes cluster.json, and follows start, stop and ki
   expect(file.partitions).toBe(256);
   expect(file.coordinators[0]?.url).toBe(`http://127.0.0.1:${port}`);
   for (const { metricsUrl } of [...file.coordinators, ...file.storage]) {
-    expect((await call('GET', metricsUrl)).body.toString()).toContain('process_resident_memory_bytes');
+    expect(await (await fetch(metricsUrl)).text()).toContain('process_resident_memory_bytes');
   }
   for (const { metricsUrl } of file.storage) {
-    expect((await call('GET', metricsUrl)).body.toString()).toContain('{circlet_member_state="active"} 3');
+    expect(await (await fetch(metricsUrl)).text()).toContain('{circlet_member_state="active"} 3');
   }
   const url = `http://127.0.0.1:${port}`;
-  expect((await call('PUT', `${url}/v1/kv/b/k`, 'before')).status).toBe(204);
+  await clientAt(url).put('b', 'k', 'before');
 
   const control = (verb: string, name: string) =>
     run(process.execPath, [CLUSTER, verb, name, '--data', data]);
@@ -125,10 +126,7 @@ it('"cluster up" says ready, writes cluster.json, and follows start, stop and ki
   process.kill(read().storage[0]?.pid ?? 0, 'SIGKILL');
   await until('the file knows', () => Promise.resolve(read().storage[0]?.pid === null));
   await control('start', 'storage-0');
-  await until(
-    'the value is read from all',
-    async () => (await call('GET', `${url}/v1/kv/b/k?r=all&sloppy=false`)).status === 200,
-  );
+  await untilSucceeds('the value is read from all', () => textAt(url, 'b', 'k', { r: 'all', sloppy: false }));
 
   const pids = [...read().coordinators, ...read().storage, ...read().nats].map(({ pid }) => pid ?? 0);
   up.child.kill('SIGTERM');
@@ -150,10 +148,9 @@ it('"cluster add-storage" starts a pod that is no member, and the next "up" star
   const read = () => JSON.parse(readFileSync(join(data, 'cluster.json'), 'utf8')) as ClusterFile;
   expect(read().storage.find(({ name }) => name === 'n4')?.pid).toBeGreaterThan(0);
   const url = read().coordinators[0]?.url ?? '';
-  expect((await call('GET', `${url}/v1/cluster/nodes`)).body.toString()).not.toContain('n4');
-  expect((await call('GET', `${url}/v1/changes`)).status).toBe(404);
-  const move = await call('GET', `${read().coordinators[0]?.adminUrl}/v1/changes`);
-  expect(JSON.parse(move.body.toString())).toMatchObject({ epoch: 1, phase: null });
+  expect((await nodes(url)).map(({ name }) => name)).not.toContain('n4');
+  expect((await fetch(`${url}/v1/changes`)).status).toBe(404);
+  expect(await changeStatus(read().coordinators[0]?.adminUrl)).toMatchObject({ epoch: 1, phase: null });
   up.child.kill('SIGTERM');
   await until('everything is stopped', () => Promise.resolve(up.child.exitCode !== null));
 
@@ -169,15 +166,15 @@ it('"cluster up" brings up a cluster again that one of its founders has left', a
   const url = `http://127.0.0.1:${port}`;
   const up = start(process.execPath, args);
   await until('the cluster is ready', () => Promise.resolve(up.output().includes('ready\n')), 60_000);
-  expect((await call('PUT', `${url}/v1/kv/b/k`, 'kept')).status).toBe(204);
+  await clientAt(url).put('b', 'k', 'kept');
   await run(process.execPath, [CLUSTER, 'drain', 'storage-1', '--data', data]);
   up.child.kill('SIGTERM');
   await until('everything is stopped', () => Promise.resolve(up.child.exitCode !== null));
 
   const again = start(process.execPath, args);
   await until('it is ready again', () => Promise.resolve(again.output().includes('ready\n')), 50_000);
-  expect((await call('GET', `${url}/v1/kv/b/k?r=2&pr=2`)).body.toString()).toBe('kept');
-  expect((await call('GET', `${url}/v1/cluster/nodes`)).body.toString()).not.toContain('storage-1');
+  expect(await textAt(url, 'b', 'k', { r: 2, pr: 2 })).toBe('kept');
+  expect((await nodes(url)).map(({ name }) => name)).not.toContain('storage-1');
 });
 
 it('"cluster up" names the settings that it ignores, and warns of a cluster too small for a default write', async () => {
@@ -237,14 +234,14 @@ it('keeps its data over a restart', async () => {
   const data = folder();
   const [port = 0] = await freePorts(1);
   const args = [join(ROOT, 'cluster/bin/start.mjs'), '--data', data, '--port', String(port)];
-  const url = `http://127.0.0.1:${port}/v1/kv/demo/kept`;
+  const url = `http://127.0.0.1:${port}`;
   const first = start(process.execPath, args);
-  await until('it serves', async () => (await call('PUT', url, 'kept')).status === 204);
+  await untilSucceeds('it serves', () => clientAt(url).put('demo', 'kept', 'kept'));
   first.child.kill('SIGTERM');
   await until('it stops', () => Promise.resolve(first.child.exitCode === 0));
   start(process.execPath, args);
-  await until('it serves again', async () => (await call('GET', url)).status === 200);
-  expect((await call('GET', url)).body.toString()).toBe('kept');
+  await untilSucceeds('it serves again', () => textAt(url, 'demo', 'kept'));
+  expect(await textAt(url, 'demo', 'kept')).toBe('kept');
 });
 
 it('shows the trace of a request on a page with --traces', async () => {
@@ -258,8 +255,8 @@ it('shows the trace of a request on a page with --traces', async () => {
     '--traces',
   ]);
   const url = `http://127.0.0.1:${port}`;
-  await until('it serves', async () => (await call('PUT', `${url}/v1/kv/b/k`, 'v')).status === 204);
-  const page = async () => (await call('GET', `${url}/traces`)).body.toString();
+  await untilSucceeds('it serves', () => clientAt(url).put('b', 'k', 'v'));
+  const page = async () => await (await fetch(`${url}/traces`)).text();
   await until('the last hop is there', async () => (await page()).includes('commit'));
   expect(await page()).toContain('PUT /v1/kv/{bucket}/{key}');
   expect((await fetch(`${url}/traces`)).headers.get('circlet-trace-id')).toMatch(/^[0-9a-f]{32}$/);
@@ -271,7 +268,7 @@ it('says in one line what is wrong when the port is taken', async () => {
   start(process.execPath, [join(ROOT, 'cluster/bin/start.mjs'), '--data', data, '--port', String(port)]);
   await until(
     'the first serves',
-    async () => (await call('GET', `http://127.0.0.1:${port}/healthz/ready`)).status === 200,
+    async () => (await fetch(`http://127.0.0.1:${port}/healthz/ready`)).status === 200,
   );
   const second = run(process.execPath, [
     join(ROOT, 'cluster/bin/start.mjs'),

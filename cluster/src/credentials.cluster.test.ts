@@ -8,9 +8,10 @@ import type { Role } from '@circlet/shared/machine.ts';
 import { subjectOf, undeliveredPrefix } from '@circlet/shared/protocol/subjects.ts';
 import { connect, type NatsConnection, nkeyAuthenticator, nkeys } from '@nats-io/transport-node';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
-import { call, until } from './http.case.ts';
+import { clientAt, textOf } from './client.case.ts';
 import { type LocalCluster, startLocalCluster } from './local-cluster.ts';
 import { natsAuthorization } from './nats-server.ts';
+import { until, untilSucceeds } from './until.case.ts';
 
 /** A cluster that lets in whom it knows: clients by tokens, pods by nkeys of their roles. */
 const folder = mkdtempSync(join(tmpdir(), 'circlet-credentials-'));
@@ -33,7 +34,6 @@ const envOf = (role: Role) => ({
 
 let cluster: LocalCluster;
 let url: string;
-const authorization = { authorization: 'Bearer secret' };
 
 beforeAll(async () => {
   cluster = await startLocalCluster({
@@ -58,11 +58,10 @@ afterAll(async () => {
 });
 
 it('a client with a token reads and writes, and one without does neither', async () => {
-  const path = `${url}/v1/kv/b/k`;
-  expect((await call('PUT', path, 'v', authorization)).status).toBe(204);
-  expect((await call('GET', path, undefined, authorization)).body.toString()).toBe('v');
-  expect((await call('PUT', path, 'v')).code).toBe('unauthorized');
-  expect((await call('GET', path)).code).toBe('unauthorized');
+  await clientAt(url, 'secret').put('b', 'k', 'v');
+  expect(textOf(await clientAt(url, 'secret').get('b', 'k'))).toBe('v');
+  await expect(clientAt(url).put('b', 'k', 'v')).rejects.toMatchObject({ code: 'unauthorized' });
+  await expect(clientAt(url).get('b', 'k')).rejects.toMatchObject({ code: 'unauthorized' });
 });
 
 it('the command line shows its token, and makes new ones', async () => {
@@ -96,9 +95,10 @@ it('the command line shows its token, and makes new ones', async () => {
 });
 
 it('the admin listener is for those with "admin" of all buckets', async () => {
-  const admin = `http://127.0.0.1:${cluster.layout.coordinators[0]?.adminPort}/v1/hints`;
-  expect((await call('GET', admin)).code).toBe('unauthorized');
-  expect((await call('GET', admin, undefined, authorization)).code).toBe('forbidden');
+  const admin = `http://127.0.0.1:${cluster.layout.coordinators[0]?.adminPort}`;
+  const hints = { path: '/v1/hints' };
+  await expect(clientAt(admin).request(hints)).rejects.toMatchObject({ code: 'unauthorized' });
+  await expect(clientAt(admin, 'secret').request(hints)).rejects.toMatchObject({ code: 'forbidden' });
 });
 
 describe('on the bus', () => {
@@ -168,27 +168,28 @@ it('why a quorum was not met is explained to those with "admin" alone, and once 
     grants: [{ buckets: ['b'], may: ['read', 'admin'] }],
   };
   file('access.json', JSON.stringify({ tokens: [...access.tokens, boss] }));
-  const asBoss = { authorization: 'Bearer boss' };
-  await until(
-    'the new token is known',
-    async () => (await call('GET', `${url}/v1/kv/b/k`, undefined, asBoss)).status === 200,
+  await untilSucceeds('the new token is known', async () =>
+    textOf(await clientAt(url, 'boss').get('b', 'k')),
   );
   await cluster.supervisor.kill('storage-0');
   const operations = ['k', 'l'].map((key) => ({ op: 'get', bucket: 'b', key }));
-  for (const [headers, explanations] of [
-    [authorization, 0],
-    [asBoss, 1],
+  for (const [token, explanations] of [
+    ['secret', 0],
+    ['boss', 1],
   ] as const) {
+    const headers = { authorization: `Bearer ${token}`, 'content-type': 'application/json' };
     const answers = [
-      await call('GET', `${url}/v1/kv/b/k?r=3&pr=3`, undefined, headers),
-      await call('POST', `${url}/v1/batch?r=3&pr=3`, JSON.stringify({ operations }), {
-        ...headers,
-        'content-type': 'application/json',
+      await fetch(`${url}/v1/kv/b/k?r=3&pr=3`, { headers }),
+      await fetch(`${url}/v1/batch?r=3&pr=3`, {
+        method: 'POST',
+        body: JSON.stringify({ operations }),
+        headers,
       }),
     ];
-    for (const { body } of answers) {
-      expect(body.toString()).toContain('quorum_unavailable');
-      expect(body.toString().split('"explain"').length - 1).toBe(explanations);
+    for (const answer of answers) {
+      const body = await answer.text();
+      expect(body).toContain('quorum_unavailable');
+      expect(body.split('"explain"').length - 1).toBe(explanations);
     }
   }
 });

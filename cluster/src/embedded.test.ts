@@ -1,7 +1,7 @@
 import { expect, it, onTestFinished } from 'vitest';
 import { MemoryBus } from '@circlet/shared/adapters/memory-bus.ts';
+import { clientAt, preferenceList, textAt } from './client.case.ts';
 import { type EmbeddedOptions, startEmbedded } from './embedded.ts';
-import { call, preferenceList } from './http.case.ts';
 
 const QUIET: EmbeddedOptions = {
   version: 'test',
@@ -28,8 +28,8 @@ it('a restarted replica has received its hints when startReplica resolves', asyn
   onTestFinished(() => cluster.stop());
   const [owner = '', ...others] = await preferenceList(cluster.url, 'b', 'k');
   await cluster.stopReplica(owner);
-  expect((await call('PUT', `${cluster.url}/v1/kv/b/k?w=3`, 'missed')).status).toBe(204);
+  await clientAt(cluster.url).put('b', 'k', 'missed', { w: 3 });
   await cluster.startReplica(owner);
   for (const name of others) await cluster.stopReplica(name);
-  expect((await call('GET', `${cluster.url}/v1/kv/b/k?r=1`)).body.toString()).toBe('missed');
+  expect(await textAt(cluster.url, 'b', 'k', { r: 1 })).toBe('missed');
 });

@@ -1,6 +1,7 @@
 import { afterAll, beforeAll, expect, it } from 'vitest';
-import { call, nodes, preferenceList, until } from './http.case.ts';
+import { clientAt, nodes, preferenceList, textAt, textsOf } from './client.case.ts';
 import { type LocalCluster, startLocalCluster } from './local-cluster.ts';
+import { until } from './until.case.ts';
 
 let cluster: LocalCluster;
 let url: string;
@@ -41,20 +42,24 @@ async function killUnderLoad(affected: ReadonlySet<string>, ms: number): Promise
   const done: Done[] = [];
   const written = new Set<string>();
   const load = { stopped: false };
+  // Both resolve to what went wrong, or to nothing. Blind puts would pile up siblings, so each put names what it replaces.
+  const replace = async (key: string, value: string): Promise<string> => {
+    const { context } = await clientAt(url).get('load', key, { r: 1 });
+    await clientAt(url).put('load', key, value, { w: 2, context });
+    return '';
+  };
+  const read = async (key: string): Promise<string> => {
+    const { siblings } = await clientAt(url).get('load', key, { r: 2 });
+    return siblings.length === 0 && written.has(key) ? 'a written key is missing' : '';
+  };
   const client = async (n: number): Promise<void> => {
     for (let i = n; !load.stopped; i += CLIENTS) {
       const key = KEYS[i % KEYS.length] as string;
       const startedMs = performance.now();
       const isPut = Math.floor(i / CLIENTS) % 2 === 0;
-      // Blind puts would pile up siblings: each put names what it replaces.
-      const seen = isPut ? await call('GET', `${url}/v1/kv/load/${key}?r=1`) : undefined;
-      const context = seen?.context === undefined ? undefined : { 'circlet-context': seen.context };
-      const answer = isPut
-        ? await call('PUT', `${url}/v1/kv/load/${key}?w=2`, `value ${i}`, context)
-        : await call('GET', `${url}/v1/kv/load/${key}?r=2`);
-      const ok = answer.status < 400 || (answer.status === 404 && !written.has(key));
+      const why = await (isPut ? replace(key, `value ${i}`) : read(key)).catch(String);
+      const ok = why === '';
       if (isPut && ok) written.add(key);
-      const why = `${answer.status} ${answer.code ?? ''}`;
       done.push({ key, startedMs, endedMs: performance.now(), ok, why });
     }
   };
@@ -89,7 +94,9 @@ async function killUnderLoad(affected: ReadonlySet<string>, ms: number): Promise
 async function bringBack(): Promise<void> {
   await cluster.supervisor.start(VICTIM);
   await until('every hint is delivered', async () =>
-    (await nodes(url)).every(({ hints, status }) => hints.held + hints.owed === 0 && status === 'alive'),
+    (await nodes(url)).every(
+      ({ hints, status }) => (hints.held ?? 0) + (hints.owed ?? 0) === 0 && status === 'alive',
+    ),
   );
 }
 
@@ -118,8 +125,7 @@ it('goes on within 50 ms when a storage process is killed under load, and fails 
   }
   expect(Math.min(...added)).toBeLessThan(50);
   for (const key of KEYS) {
-    const whole = await call('GET', `${url}/v1/kv/load/${key}?r=all`);
-    expect([200, 300]).toContain(whole.status);
+    expect(textsOf(await clientAt(url).get('load', key, { r: 'all' }))).not.toEqual([]);
   }
 });
 
@@ -132,33 +138,26 @@ it('keeps taking sloppy writes with two of three owners dead, and refuses strict
     return [first, second].every((name) => seen.find((node) => node.name === name)?.status !== 'alive');
   });
   let context: string | undefined;
-  for (let i = 0; i < 50; i++) {
-    const headers = context === undefined ? undefined : { 'circlet-context': context };
-    const put = await call('PUT', `${url}/v1/kv/demo/dear`, `value ${i}`, headers);
-    expect(put.status).toBe(204);
-    context = put.context;
-  }
-  const strict = await call('PUT', `${url}/v1/kv/demo/dear?sloppy=false`, 'strict');
-  expect(strict.status).toBe(503);
-  expect(strict.problem).toMatchObject({
+  for (let i = 0; i < 50; i++)
+    ({ context } = await clientAt(url).put('demo', 'dear', `value ${i}`, { context }));
+  await expect(clientAt(url).put('demo', 'dear', 'strict', { sloppy: false })).rejects.toMatchObject({
+    status: 503,
     code: 'quorum_unavailable',
-    need: 2,
-    got: 1,
-    from: 'owners',
+    problem: { need: 2, got: 1, from: 'owners' },
     outcome: 'none',
   });
-  expect((await call('GET', `${url}/v1/kv/demo/dear`)).body.toString()).toBe('value 49');
+  expect(await textAt(url, 'demo', 'dear')).toBe('value 49');
 
   // Figures are up to a second old: "none" could still be from before the writes.
-  await until('the hints are seen', async () => (await nodes(url)).some(({ hints }) => hints.held > 0));
+  await until('the hints are seen', async () =>
+    (await nodes(url)).some(({ hints }) => (hints.held ?? 0) > 0),
+  );
   await cluster.supervisor.start(first);
   await cluster.supervisor.start(second);
   await until('every hint is delivered', async () =>
-    (await nodes(url)).every(({ hints }) => hints.held + hints.owed === 0),
+    (await nodes(url)).every(({ hints }) => (hints.held ?? 0) + (hints.owed ?? 0) === 0),
   );
   for (const dead of [third]) await cluster.supervisor.kill(dead);
-  const healed = await call('GET', `${url}/v1/kv/demo/dear?r=2&sloppy=false`);
-  expect(healed.status).toBe(200);
-  expect(healed.body.toString()).toBe('value 49');
+  expect(await textAt(url, 'demo', 'dear', { r: 2, sloppy: false })).toBe('value 49');
   await cluster.supervisor.start(third);
 });

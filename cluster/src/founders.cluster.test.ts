@@ -3,15 +3,16 @@ import { join } from 'node:path';
 import { connectNats } from '@circlet/shared/adapters/nats-transport.ts';
 import { expect, it, onTestFinished } from 'vitest';
 import { circlet } from './circlet.case.ts';
-import { call, until } from './http.case.ts';
+import { clientAt, textAt } from './client.case.ts';
 import { startLocalCluster } from './local-cluster.ts';
+import { until, untilSucceeds } from './until.case.ts';
 
 it('the only founder, replaced and started again before all others, founds no second cluster', async () => {
   const cluster = await startLocalCluster({ storage: 1, replicas: 1, vnodes: 16 });
   onTestFinished(async () => await cluster.down());
   const { supervisor, layout } = cluster;
-  const key = `${cluster.urls[0]}/v1/kv/b/k`;
-  await until('it serves', async () => (await call('PUT', key, 'kept')).status === 204);
+  const [url] = cluster.urls;
+  await untilSucceeds('it serves', () => clientAt(url).put('b', 'k', 'kept'));
   const founder = cluster.pid('storage-0');
   await supervisor.addStorage('n4');
   const change = async (...words: readonly string[]) =>
@@ -36,9 +37,9 @@ it('the only founder, replaced and started again before all others, founds no se
   await until('it goes on asking for its cluster', () => Promise.resolve(asked > 12));
   expect(log().slice(before)).toContain('founder_has_left');
   await Promise.all([started, supervisor.start('n4'), supervisor.start('coordinator-0')]);
-  await until('the key is read', async () => (await call('GET', key)).body.toString() === 'kept');
+  await until('the key is read', async () => (await textAt(url, 'b', 'k')) === 'kept');
 
   await change('join', 'storage-0');
   const ready = `http://127.0.0.1:${layout.storage[0]?.metricsPort}/healthz/ready`;
-  await until('it is a member again', async () => (await call('GET', ready)).status === 200);
+  await until('it is a member again', async () => (await fetch(ready)).status === 200);
 }, 120_000);

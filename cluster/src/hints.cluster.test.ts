@@ -1,8 +1,9 @@
 import { must } from '@circlet/shared/assert.ts';
 import { afterAll, beforeAll, expect, it } from 'vitest';
 import { circlet } from './circlet.case.ts';
-import { call, nodes, putValues, until } from './http.case.ts';
+import { nodes, putValues, textAt } from './client.case.ts';
 import { type LocalCluster, startLocalCluster } from './local-cluster.ts';
+import { until } from './until.case.ts';
 
 const KEYS = 300;
 const DEAD = 'storage-1';
@@ -60,7 +61,6 @@ it('"circlet hints" lists what is held for a dead pod, and "lose-data" discards 
   await cluster.supervisor.start(DEAD);
   await until('all is delivered', async () => (await held()).length === 0);
   for (let i = 0; i < KEYS; i++) {
-    const { status, body } = await call('GET', `${url}/v1/kv/b/k${i}`);
-    expect([status, body.toString()]).toEqual([200, `value ${i}`]);
+    expect(await textAt(url, 'b', `k${i}`)).toBe(`value ${i}`);
   }
 }, 120_000);

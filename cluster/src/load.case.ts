@@ -1,4 +1,5 @@
-import { call } from './http.case.ts';
+import { CircletError, type ReadResult } from '@circlet/client/index.ts';
+import { clientAt, textsOf } from './client.case.ts';
 
 const WORKERS = 6;
 
@@ -32,47 +33,45 @@ export class Load {
   async check(): Promise<void> {
     if (this.wentBack.length > 0) throw new Error(this.wentBack.join(', '));
     for (const [key, last] of this.acknowledged) {
-      const { status, body } = await call('GET', `${this.urls[0]}/v1/kv/load/${key}?r=3&pr=3`);
-      if (status > 300 || highestIn(body) < last)
-        throw new Error(`${key} was at ${last}, and is answered ${status} ${body.toString()}`);
+      const read = await clientAt(this.urls[0]).get('load', key, { r: 3, pr: 3 });
+      if (read.siblings.length === 0 || highestIn(read) < last)
+        throw new Error(`${key} was at ${last}, and is read as [${textsOf(read).join(', ')}]`);
     }
   }
 
-  private async work(key: string, isSloppy: boolean): Promise<void> {
+  private async work(key: string, sloppy: boolean): Promise<void> {
     let session: string | undefined;
     for (let n = 0; !this.isOver; n++) {
-      const url = `${this.urls[n % this.urls.length]}/v1/kv/load/${key}?sloppy=${isSloppy}`;
-      const before = await this.ask('GET', `${url}&r=2`, undefined, showing(session));
+      const client = clientAt(this.urls[n % this.urls.length]);
+      const before = await this.counted('GET', client.get('load', key, { sloppy, r: 2, context: session }));
       if (before === undefined) continue;
-      const was = before.status === 404 ? 0 : highestIn(before.body);
+      const was = highestIn(before);
       const last = this.acknowledged.get(key) ?? 0;
       if (was < last) this.wentBack.push(`${key} from ${last} to ${was}`);
-      const put = await this.ask('PUT', `${url}&w=2`, String(was + 1), showing(before.context));
+      const put = await this.counted(
+        'PUT',
+        client.put('load', key, `${was + 1}`, { sloppy, w: 2, context: before.context }),
+      );
       if (put === undefined) continue;
       this.acknowledged.set(key, was + 1);
-      if (isSloppy) session = put.context;
+      if (sloppy) session = put.context;
     }
   }
 
-  private async ask(...args: Parameters<typeof call>) {
+  /** Undefined when the call failed. */
+  private async counted<T>(method: string, call: Promise<T>): Promise<T | undefined> {
     this.asked++;
-    const answer = await call(...args).catch((error: unknown) => String(error));
-    if (typeof answer === 'string') {
-      // Its coordinator is dead: whether it was done, nobody says.
-      this.failed.push(`${args[0]} ${answer}`);
+    try {
+      return await call;
+    } catch (error) {
+      if (!(error instanceof CircletError)) throw error;
+      this.failed.push(`${method} ${error.status ?? error.message} ${error.code}`);
       return undefined;
     }
-    if (answer.status <= 300 || answer.status === 404) return answer;
-    this.failed.push(`${args[0]} ${answer.status} ${answer.code}`);
-    return undefined;
   }
 }
 
-const showing = (context: string | undefined) =>
-  context === undefined ? {} : { 'circlet-context': context };
-
-/** Of several values, too: a put whose coordinator died may be done when the next has been asked for. */
-function highestIn(body: Buffer): number {
-  const lines = body.toString().split(/\r?\n/);
-  return Math.max(...lines.filter((line) => /^\d+$/.test(line)).map(Number));
+/** 0 for a missing key. There can be several values: a put whose coordinator died may be applied after the next one was sent. */
+function highestIn(read: ReadResult): number {
+  return Math.max(0, ...textsOf(read).map(Number));
 }

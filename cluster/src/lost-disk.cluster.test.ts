@@ -1,11 +1,13 @@
 import { rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { DatabaseSync } from 'node:sqlite';
+import type { NodeInfo } from '@circlet/client/index.ts';
 import { must } from '@circlet/shared/assert.ts';
 import { afterAll, beforeAll, expect, it } from 'vitest';
-import { call, putValues, until } from './http.case.ts';
+import { changeStatus, clientAt, nodes, putValues, textAt } from './client.case.ts';
 import { Load } from './load.case.ts';
 import { type LocalCluster, startLocalCluster } from './local-cluster.ts';
+import { until, untilSucceeds } from './until.case.ts';
 
 const KEYS = 5_000;
 const MANY_KEYS = 100_000;
@@ -16,28 +18,15 @@ let url: string;
 beforeAll(async () => {
   cluster = await startLocalCluster({ storage: 3 });
   url = cluster.urls[0] ?? '';
-  await until(
-    'all three serve',
-    async () => (await call('PUT', `${url}/v1/kv/up/k?w=3`, 'v')).status === 204,
-  );
+  await untilSucceeds('all three serve', () => clientAt(url).put('up', 'k', 'v', { w: 3 }));
   await putValues(url, KEYS);
   await until('all three have all keys', async () => (await keysOn('storage-1')) === KEYS + 1);
 });
 afterAll(() => cluster.down());
 
-interface Node {
-  readonly name: string;
-  readonly id: string;
-  readonly state: string;
-  readonly status: string;
-  readonly keys: number | null;
-}
-
-async function node(name: string): Promise<Node> {
-  const answer = await fetch(`${url}/v1/cluster/nodes`);
-  const { nodes } = (await answer.json()) as { nodes: Node[] };
+async function node(name: string): Promise<NodeInfo> {
   return must(
-    nodes.find((of) => of.name === name),
+    (await nodes(url)).find((of) => of.name === name),
     `${name} is a node`,
   );
 }
@@ -59,12 +48,9 @@ async function fetched(
   name: string,
 ): Promise<{ readonly share: number; readonly bytes: number } | undefined> {
   const { adminPort } = must(cluster.layout.coordinators[0], 'there is one');
-  const answer = await fetch(`http://127.0.0.1:${adminPort}/v1/changes`);
-  const { nodes } = (await answer.json()) as {
-    nodes: { name: string; left: number; of: number; bytes: number }[];
-  };
-  const of = nodes.find((each) => each.name === name);
-  return of === undefined || !(of.of > 0) ? undefined : { share: 1 - of.left / of.of, bytes: of.bytes };
+  const { nodes: receivers } = await changeStatus(`http://127.0.0.1:${adminPort}`);
+  const { left, of, bytes } = receivers.find((each) => each.name === name) ?? {};
+  return of ? { share: 1 - (left ?? of) / of, bytes: bytes ?? 0 } : undefined;
 }
 
 async function untilFetched(name: string, share: number) {
@@ -79,8 +65,7 @@ async function untilFetched(name: string, share: number) {
 /** Reads some hundred keys, evenly, from all three owners. */
 async function expectAll(count = KEYS): Promise<void> {
   for (let i = 0; i < count; i += Math.ceil(count / 53)) {
-    const answer = await call('GET', `${url}/v1/kv/b/k${i}?r=3&pr=3`);
-    expect([answer.status, answer.body.toString()]).toEqual([200, `value ${i}`]);
+    expect(await textAt(url, 'b', `k${i}`, { r: 3, pr: 3 })).toBe(`value ${i}`);
   }
 }
 

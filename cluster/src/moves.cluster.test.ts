@@ -3,9 +3,10 @@ import { join } from 'node:path';
 import { must } from '@circlet/shared/assert.ts';
 import { afterAll, beforeAll, expect, it } from 'vitest';
 import { circlet, circletSays } from './circlet.case.ts';
-import { call, putValues, until } from './http.case.ts';
+import { changeStatus, clientAt, nodes, putValues, textAt } from './client.case.ts';
 import { Load } from './load.case.ts';
 import { type LocalCluster, startLocalCluster } from './local-cluster.ts';
+import { until, untilSucceeds } from './until.case.ts';
 
 const KEYS = 2_000;
 /** Of what is asked while members come and go, and of what is asked before. */
@@ -20,10 +21,7 @@ beforeAll(async () => {
   cluster = await startLocalCluster({ storage: 3, coordinators: 2, vnodes: 64 });
   url = cluster.urls[0] ?? '';
   admin = `http://127.0.0.1:${must(cluster.layout.coordinators[0], 'there is one').adminPort}`;
-  await until(
-    'all three serve',
-    async () => (await call('PUT', `${url}/v1/kv/up/k?w=3`, 'v')).status === 204,
-  );
+  await untilSucceeds('all three serve', () => clientAt(url).put('up', 'k', 'v', { w: 3 }));
   await putValues(url, KEYS);
   load = new Load(cluster.urls);
 });
@@ -38,11 +36,16 @@ interface Planned {
 }
 
 async function post(path: string, body: unknown): Promise<Planned> {
-  const answer = await call('POST', `${admin}${path}`, JSON.stringify(body), {
-    'content-type': 'application/json',
+  const headers = { 'content-type': 'application/json' };
+  // The coordinator waits up to ten seconds for a member.
+  const answer = await clientAt(admin).request({
+    method: 'POST',
+    path,
+    headers,
+    body: JSON.stringify(body),
+    timeoutMs: 25_000,
   });
-  if (answer.status >= 400) throw new Error(`${answer.status} ${answer.body.toString()}`);
-  return JSON.parse(answer.body.toString()) as Planned;
+  return JSON.parse(Buffer.from(answer.body).toString()) as Planned;
 }
 
 /** Plans the change, has it chosen, and waits until it is done; `meanwhile` as soon as it has begun. */
@@ -55,30 +58,21 @@ async function change(what: object, meanwhile: () => Promise<void> = async () =>
   const { digest } = must(planned, 'it was planned');
   await until('it is chosen', async () => (await post(`/v1/changes/${digest}`, what)).status === 'chosen');
   await meanwhile();
-  await until(
-    'it is done',
-    async () => {
-      const answer = await call('GET', `${admin}/v1/changes`);
-      return (JSON.parse(answer.body.toString()) as { phase: string | null }).phase === null;
-    },
-    120_000,
-  );
+  await until('it is done', async () => (await changeStatus(admin)).phase === null, 120_000);
 }
 
 async function members(): Promise<readonly string[]> {
-  const answer = await fetch(`${url}/v1/cluster/nodes`);
-  return ((await answer.json()) as { nodes: { name: string }[] }).nodes.map(({ name }) => name);
+  return (await nodes(url)).map(({ name }) => name);
 }
 
 async function epochNow(): Promise<number> {
-  return ((await (await fetch(`${url}/v1/cluster`)).json()) as { epoch: number }).epoch;
+  return (await clientAt(url).cluster()).epoch;
 }
 
 async function expectAll(): Promise<void> {
   for (let i = 0; i < KEYS; i += 37) {
-    const { status, body } = await call('GET', `${url}/v1/kv/b/k${i}?r=3&pr=3`);
-    if (status !== 200 || body.toString() !== `value ${i}`)
-      throw new Error(`k${i} is answered ${status} ${body.toString()}`);
+    const value = await textAt(url, 'b', `k${i}`, { r: 3, pr: 3 });
+    if (value !== `value ${i}`) throw new Error(`k${i} is read as ${value}`);
   }
   await load.check();
 }
@@ -145,9 +139,7 @@ it('one that is dead for good is replaced by an empty one, which is filled from 
   const before = [load.failed.length, load.asked] as const;
   await cluster.supervisor.addStorage('n6');
   await until('it is seen to be dead', async () => {
-    const answer = await fetch(`${url}/v1/cluster/nodes`);
-    const { nodes } = (await answer.json()) as { nodes: { name: string; status: string }[] };
-    return nodes.some(({ name, status }) => name === 'storage-2' && status === 'down');
+    return (await nodes(url)).some(({ name, status }) => name === 'storage-2' && status === 'down');
   });
   await change({ verb: 'replace', names: ['storage-2', 'n6'] });
   await until('it is one of three', async () => {

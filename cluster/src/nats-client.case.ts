@@ -1,5 +1,5 @@
 import { connect, type Socket } from 'node:net';
-import { until } from './http.case.ts';
+import { until } from './until.case.ts';
 
 /** The NATS protocol as bytes on a socket: somebody on the bus who is no pod. */
 export class NatsClient {

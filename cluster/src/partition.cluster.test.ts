@@ -1,7 +1,8 @@
 import { join } from 'node:path';
-import { afterAll, beforeAll, describe, expect, it } from 'vitest';
-import { call, nodes, until } from './http.case.ts';
+import { afterAll, beforeAll, describe, it } from 'vitest';
+import { clientAt, nodes, textAt } from './client.case.ts';
 import { type LocalCluster, startLocalCluster } from './local-cluster.ts';
+import { until, untilSucceeds } from './until.case.ts';
 
 let cluster: LocalCluster;
 let left: string;
@@ -36,27 +37,25 @@ async function onBothSides(writes: readonly [() => Promise<unknown>, () => Promi
 /** Both coordinators know what becomes of concurrent values in the bucket. One value twice is two of them. */
 async function reconcile(bucket: string, how: string, value: string): Promise<void> {
   for (const url of [left, right]) await put(url, `${bucket}/twice`, value);
-  const headers = { 'content-type': 'application/json' };
-  const path = `/v1/buckets/${bucket}`;
-  const said = await call('PUT', left + path, JSON.stringify({ reconcile: how }), headers);
-  expect([said.status, said.problem]).toEqual([200, {}]);
-  const isOne = async (url: string) =>
-    (await call('GET', `${url}/v1/kv/${bucket}/twice?r=all`)).status === 200;
-  await until('both know', async () => (await isOne(left)) && (await isOne(right)), 6_000);
+  await clientAt(left).setBucket(bucket, { reconcile: how });
+  const readOne = (url: string) => textAt(url, bucket, 'twice', { r: 'all' });
+  await untilSucceeds('both know', () => Promise.all([left, right].map(readOne)), 6_000);
 }
 
+/** `path` is a bucket, a slash and a key. */
+const placeOf = (path: string) => path.split('/') as [bucket: string, key: string];
+
 async function put(url: string, path: string, value: string, context?: string): Promise<void> {
-  const headers = context === undefined ? undefined : { 'circlet-context': context };
-  expect((await call('PUT', `${url}/v1/kv/${path}`, value, headers)).status).toBe(204);
+  await clientAt(url).put(...placeOf(path), value, { context });
 }
 
 /** Through either side, from all owners. */
 async function expectBoth(path: string, value: string): Promise<void> {
   for (const url of [left, right])
-    await until(`${url} reads ${value}`, async () => {
-      const { status, body } = await call('GET', `${url}/v1/kv/${path}?r=all`);
-      return status === 200 && body.toString() === value;
-    });
+    await until(
+      `${url} reads ${value}`,
+      async () => (await textAt(url, ...placeOf(path), { r: 'all' })) === value,
+    );
 }
 
 describe('when both sides of a partition have written a key, both read', () => {
@@ -97,14 +96,14 @@ describe('when both sides of a partition have written a key, both read', () => {
       const path = `${module}/k`;
       await reconcile(module, module, JSON.stringify(before));
       await put(left, path, JSON.stringify(before));
-      const { context } = await call('GET', `${left}/v1/kv/${path}`);
+      const { context } = await clientAt(left).get(...placeOf(path));
       await onBothSides([
         () => put(left, path, JSON.stringify(onTheLeft), context),
         () => put(right, path, JSON.stringify(onTheRight), context),
       ]);
       await expectBoth(path, MERGED[module] ?? '');
       // Whoever writes next with what was read resolves it for good.
-      const merged = await call('GET', `${right}/v1/kv/${path}`);
+      const merged = await clientAt(right).get(...placeOf(path));
       await put(right, path, 'null', merged.context);
       await expectBoth(path, 'null');
     },

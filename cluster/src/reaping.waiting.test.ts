@@ -1,7 +1,8 @@
 import { must } from '@circlet/shared/assert.ts';
 import { afterAll, beforeAll, expect, it, vi } from 'vitest';
-import { call, nodes, putValues, until } from './http.case.ts';
+import { clientAt, nodes, putValues, textAt } from './client.case.ts';
 import { type LocalCluster, startLocalCluster } from './local-cluster.ts';
+import { until } from './until.case.ts';
 
 const KEYS = 200;
 const LARGE = 30;
@@ -23,19 +24,15 @@ afterAll(async () => {
 
 async function remove(from: number, to: number): Promise<void> {
   for (let i = from; i < to; i++) {
-    const { status } = await call('DELETE', `${url}/v1/kv/b/k${i}`);
-    expect(status).toBe(204);
+    await clientAt(url).delete('b', `k${i}`);
   }
 }
 
 const keysOnEach = async () => (await nodes(url)).map(({ keys }) => keys);
-const areSmall = async () => (await nodes(url)).every(({ bytes }) => bytes < 5 * MIB);
+const areSmall = async () => (await nodes(url)).every(({ bytes }) => (bytes ?? 0) < 5 * MIB);
 
 async function lastRound(): Promise<string | null> {
-  const { reaping } = (await (await fetch(`${url}/v1/cluster`)).json()) as {
-    reaping: { lastAt: string | null };
-  };
-  return reaping.lastAt;
+  return (await clientAt(url).cluster()).reaping.lastAt;
 }
 
 /**
@@ -48,14 +45,12 @@ it('deleted keys are gone from all disks after two reap rounds, though a pod was
     return true;
   });
   for (let i = 0; i < LARGE; i++) {
-    const at = `${url}/v1/kv/b/large-${i}`;
-    expect((await call('PUT', `${at}?w=3`, Buffer.alloc(MIB / 2, i))).status).toBe(204);
+    await clientAt(url).put('b', `large-${i}`, Buffer.alloc(MIB / 2, i), { w: 3 });
   }
   await until('it is seen how large they are', async () =>
-    (await nodes(url)).every(({ bytes }) => bytes > (LARGE / 2) * MIB),
+    (await nodes(url)).every(({ bytes }) => (bytes ?? 0) > (LARGE / 2) * MIB),
   );
-  for (let i = 0; i < LARGE; i++)
-    expect((await call('DELETE', `${url}/v1/kv/b/large-${i}`)).status).toBe(204);
+  for (let i = 0; i < LARGE; i++) await clientAt(url).delete('b', `large-${i}`);
   expect(await lastRound()).toBeNull();
   await remove(0, KEYS / 2);
   await cluster.supervisor.kill('storage-1');
@@ -75,6 +70,5 @@ it('deleted keys are gone from all disks after two reap rounds, though a pod was
   await until('the space is given back', areSmall);
   await putValues(url, 1);
   await until('all three have it', async () => (await keysOnEach()).every((keys) => keys === 1));
-  const answer = await call('GET', `${url}/v1/kv/b/k0?r=3`);
-  expect([answer.status, answer.body.toString()]).toEqual([200, 'value 0']);
+  expect(await textAt(url, 'b', 'k0', { r: 3 })).toBe('value 0');
 }, 360_000);

@@ -2,8 +2,9 @@ import { execFileSync } from 'node:child_process';
 import { join } from 'node:path';
 import { afterAll, beforeAll, expect, it } from 'vitest';
 import { circletSays } from './circlet.case.ts';
-import { call, nodes, until } from './http.case.ts';
+import { clientAt, nodes, textAt } from './client.case.ts';
 import { type LocalCluster, startLocalCluster } from './local-cluster.ts';
+import { until } from './until.case.ts';
 
 /** What an orchestrator does that only starts pods, and tells them when they are to go: nobody plans or commits anything. */
 let cluster: LocalCluster;
@@ -25,8 +26,7 @@ async function untilMembers(...names: readonly string[]): Promise<void> {
 }
 
 async function expectAll(): Promise<void> {
-  for (let i = 0; i < 50; i++)
-    expect((await call('GET', `${url}/v1/kv/b/${i}?r=quorum`)).body.toString()).toBe(`v${i}`);
+  for (let i = 0; i < 50; i++) expect(await textAt(url, 'b', `${i}`, { r: 'quorum' })).toBe(`v${i}`);
 }
 
 /** As the init container of the component `restore`. */
@@ -46,7 +46,7 @@ function restoreIfAny(name: string): string {
 }
 
 it('two pods that are started are taken in together, and one that is drained comes back when it is started', async () => {
-  for (let i = 0; i < 50; i++) expect((await call('PUT', `${url}/v1/kv/b/${i}`, `v${i}`)).status).toBe(204);
+  for (let i = 0; i < 50; i++) await clientAt(url).put('b', `${i}`, `v${i}`);
   await Promise.all(['n4', 'n5'].map((name) => cluster.supervisor.addStorage(name)));
   await untilMembers('n4', 'n5', 'storage-0', 'storage-1', 'storage-2');
   await expectAll();

@@ -8,8 +8,8 @@ import { promisify } from 'node:util';
 import { selfSigned } from '@circlet/shared/adapters/certificate.case.ts';
 import { nkeys } from '@nats-io/transport-node';
 import { afterAll, beforeAll, expect, it } from 'vitest';
-import { until } from './http.case.ts';
 import { type LocalCluster, startLocalCluster } from './local-cluster.ts';
+import { until } from './until.case.ts';
 
 /** As with the components `https` and `nats-tls`. */
 const folder = mkdtempSync(join(tmpdir(), 'circlet-tls-'));

@@ -8,8 +8,9 @@ import { exportTo, type Receiver, startReceiver } from '@circlet/otel/receiver/r
 import { type StoredSpan, TraceStore } from '@circlet/otel/receiver/trace-store.ts';
 import { afterAll, beforeAll, beforeEach, describe, expect, it, onTestFinished } from 'vitest';
 import { circlet, circletSays } from './circlet.case.ts';
-import { call, nodes, preferenceList, until } from './http.case.ts';
+import { clientAt, failureOf, nodes, preferenceList, textAt } from './client.case.ts';
 import { type LocalCluster, startLocalCluster } from './local-cluster.ts';
+import { until, untilSucceeds } from './until.case.ts';
 
 /** One trace from a client to SQLite, over real processes and a real bus. */
 const store = new TraceStore();
@@ -36,8 +37,8 @@ beforeAll(async () => {
 beforeEach(async () => {
   // The coordinator has heard of every pod that it is ready; and what is said of the bucket is read once, and kept.
   await until('nobody is passed over', async () => {
-    const answer = await fetch(`${url}/v1/kv/b/first?explain=1`);
-    return answer.headers.get('circlet-explain')?.includes('skipped') === false;
+    const { explanation } = await clientAt(url).get('b', 'first', { explain: true });
+    return explanation !== undefined && !JSON.stringify(explanation).includes('skipped');
   });
 });
 
@@ -49,9 +50,9 @@ afterAll(async () => {
 let made = 0;
 const CLIENT = '00000000000000aa';
 /** A client that traces: all that comes of its request has this id. */
-function traced(): { readonly id: string; readonly headers: Record<string, string> } {
+function traced(): { readonly id: string; readonly traceparent: string } {
   const id = (++made).toString(16).padStart(32, '0');
-  return { id, headers: { traceparent: `00-${id}-${CLIENT}-01` } };
+  return { id, traceparent: `00-${id}-${CLIENT}-01` };
 }
 
 /** One line for each span below its parent: where, what, and what is special about it. */
@@ -86,16 +87,15 @@ const isLinked = (what: string, id: string) =>
 const metrics = () =>
   Promise.all(
     [...cluster.layout.storage, ...cluster.layout.coordinators].map(async ({ metricsPort }) =>
-      (await call('GET', `http://127.0.0.1:${metricsPort}/metrics`)).body.toString(),
+      (await fetch(`http://127.0.0.1:${metricsPort}/metrics`)).text(),
     ),
   );
 
 describe('one trace', () => {
   it('shows a put: the coordinator, each replica, and the commits there', async () => {
     const [lead, ...others] = (await preferenceList(url, 'b', 'k')).slice(0, 3);
-    const { id, headers } = traced();
-    const answer = await fetch(`${url}/v1/kv/b/k`, { method: 'PUT', body: 'v', headers });
-    expect([answer.status, answer.headers.get('circlet-trace-id')]).toEqual([204, id]);
+    const { id, traceparent } = traced();
+    expect((await clientAt(url).put('b', 'k', 'v', { traceparent })).traceId).toBe(id);
     const [server, write, ...calls] = await settled(id, 11);
     expect([server, write]).toEqual(['coordinator PUT /v1/kv/{bucket}/{key}', '  coordinator write']);
     expect(calls.slice(0, 3)).toEqual([
@@ -134,8 +134,8 @@ describe('one trace', () => {
   });
 
   it('shows a get: one is asked for the value, the others for a digest', async () => {
-    const { id, headers } = traced();
-    await call('GET', `${url}/v1/kv/b/k`, undefined, headers);
+    const { id, traceparent } = traced();
+    await clientAt(url).get('b', 'k', { traceparent });
     const lines = await settled(id, 8);
     expect(lines.slice(0, 2)).toEqual(['coordinator GET /v1/kv/{bucket}/{key}', '  coordinator read']);
     expect(lines.filter((line) => line.endsWith(' state'))).toHaveLength(1);
@@ -146,8 +146,8 @@ describe('one trace', () => {
   it('shows who stands in for a dead owner, and leads to the delivery of the hint', async () => {
     const [, owner = '', , fallback = ''] = await preferenceList(url, 'b', 'sloppy');
     await cluster.supervisor.kill(owner);
-    const { id, headers } = traced();
-    expect((await call('PUT', `${url}/v1/kv/b/sloppy?w=3`, 'v', headers)).status).toBe(204);
+    const { id, traceparent } = traced();
+    await clientAt(url).put('b', 'sloppy', 'v', { w: 3, traceparent });
     expect(await settled(id, 11)).toContain(`    coordinator merge ${fallback} true merged`);
     await cluster.supervisor.start(owner);
     const isDelivery = (spans: readonly StoredSpan[]) =>
@@ -163,10 +163,12 @@ describe('one trace', () => {
   it('shows what failed, and why', async () => {
     const [owner = ''] = await preferenceList(url, 'b', 'strict');
     await cluster.supervisor.kill(owner);
-    const { id, headers } = traced();
-    const answer = await call('PUT', `${url}/v1/kv/b/strict?w=3&sloppy=false&timeout=500`, 'v', headers);
-    expect([answer.status, answer.problem['traceId']]).toEqual([503, id]);
-    expect(answer.problem['explain']).toMatchObject({
+    const { id, traceparent } = traced();
+    const error = await failureOf(
+      clientAt(url).put('b', 'strict', 'v', { w: 3, sloppy: false, timeoutMs: 500, traceparent }),
+    );
+    expect([error?.status, error?.traceId]).toEqual([503, id]);
+    expect(error?.explanation).toMatchObject({
       traceId: id,
       operations: [{ does: 'write', need: 3 }],
     });
@@ -182,11 +184,11 @@ describe('one trace', () => {
 
   it('shows who did not answer in time, and its answer of seconds later', async () => {
     const [owner = ''] = await preferenceList(url, 'b', 'frozen');
-    const { id, headers } = traced();
+    const { id, traceparent } = traced();
     process.kill(cluster.pid(owner), 'SIGSTOP');
     try {
-      const answer = await call('PUT', `${url}/v1/kv/b/frozen?w=3&sloppy=false&timeout=300`, 'v', headers);
-      expect([answer.status, answer.code]).toEqual([504, 'timeout']);
+      const put = clientAt(url).put('b', 'frozen', 'v', { w: 3, sloppy: false, timeoutMs: 300, traceparent });
+      await expect(put).rejects.toMatchObject({ status: 504, code: 'timeout' });
       await until('the others have given it up', async () =>
         (await nodes(url)).some(({ name, status }) => name === owner && status === 'down'),
       );
@@ -205,14 +207,14 @@ describe('one trace', () => {
       envOfRole: { storage: { CIRCLET_ANTI_ENTROPY_SECONDS: '0' }, coordinator: {} },
     });
     onTestFinished(() => three.down());
-    const path = `${three.urls[0]}/v1/kv/b/behind`;
+    const client = clientAt(three.urls[0]);
     await three.supervisor.kill('storage-1');
-    await until('it is written', async () => (await call('PUT', path, 'v')).status === 204);
+    await untilSucceeds('it is written', () => client.put('b', 'behind', 'v'));
     await three.supervisor.start('storage-1');
-    const { id, headers } = traced();
+    const { id, traceparent } = traced();
     await until(
       'all three are read',
-      async () => (await call('GET', `${path}?r=3`, undefined, headers)).status <= 300,
+      async () => (await client.get('b', 'behind', { r: 3, traceparent })).siblings.length > 0,
     );
     await expect.poll(() => isLinked('read repair', id), { timeout: 10_000 }).toBe(true);
   });
@@ -221,10 +223,10 @@ describe('one trace', () => {
     const [, owner = '', , fallback = ''] = await preferenceList(url, 'b', 'unread');
     // Nobody can keep a hint.
     await Promise.all([owner, fallback].map((name) => cluster.supervisor.kill(name)));
-    const { id, headers } = traced();
-    expect((await call('PUT', `${url}/v1/kv/b/unread`, 'v', headers)).status).toBe(204);
+    const { id, traceparent } = traced();
+    await clientAt(url).put('b', 'unread', 'v', { traceparent });
     await cluster.supervisor.start(owner);
-    await until('it is told', () => isLinked('anti-entropy', id), 60_000);
+    await expect.poll(() => isLinked('anti-entropy', id), { timeout: 60_000 }).toBe(true);
     await cluster.supervisor.start(fallback);
   });
 });
@@ -240,16 +242,28 @@ it('circlet explain draws who was asked, and what each said', async () => {
 it('nothing that a client stores or names is in a span, a metric or a log line', async () => {
   const secret = 'planted-secret';
   const path = `${url}/v1/kv/${secret}-bucket/${secret}-key`;
-  const { id, headers } = traced();
-  Object.assign(headers, {
+  const { id, traceparent } = traced();
+  const headers = {
+    traceparent,
     authorization: `Bearer ${secret}`,
     tracestate: `a=${secret}`,
     baggage: `a=${secret}`,
+  };
+  const put = await fetch(path, {
+    method: 'PUT',
+    body: `${secret}-value`,
+    headers: { ...headers, 'circlet-meta-a': `${secret}-meta` },
   });
-  const put = await call('PUT', path, `${secret}-value`, { ...headers, 'circlet-meta-a': `${secret}-meta` });
-  await call('GET', `${path}?explain=1`, undefined, { ...headers, 'circlet-context': put.context ?? '' });
-  await call('PUT', `${path}?w=9`, 'x', { ...headers, 'idempotency-key': `${secret}-id` });
-  await call('GET', `${url}/v1/kv/${secret}-bucket?prefix=${secret}`, undefined, headers);
+  const context = must(put.headers.get('circlet-context') ?? undefined, 'the put has a context');
+  await fetch(`${path}?explain=1`, {
+    headers: { ...headers, 'circlet-context': context },
+  });
+  await fetch(`${path}?w=9`, {
+    method: 'PUT',
+    body: 'x',
+    headers: { ...headers, 'idempotency-key': `${secret}-id` },
+  });
+  await fetch(`${url}/v1/kv/${secret}-bucket?prefix=${secret}`, { headers });
   await settled(id, 20);
   expect(store.trace(id).length).toBeGreaterThan(15);
   const told = [...exported, ...(await metrics())];
@@ -258,13 +272,15 @@ it('nothing that a client stores or names is in a span, a metric or a log line',
   for (const text of told) {
     expect(text.length).toBeGreaterThan(0);
     expect(text).not.toContain(secret);
-    expect(text).not.toContain(put.context);
+    expect(text).not.toContain(context);
   }
 });
 
 it('requests are counted by operation, and no label has a value that the table of instruments lacks', async () => {
   for (let i = 0; i < 30; i++)
-    await call(i % 2 === 0 ? 'PUT' : 'DELETE', `${url}/v1/kv/bucket-${i}/key-${i}`);
+    await (i % 2 === 0
+      ? clientAt(url).put(`bucket-${i}`, `key-${i}`, '')
+      : clientAt(url).delete(`bucket-${i}`, `key-${i}`));
   const text = (await metrics()).join('');
   for (const operation of ['get', 'put', 'delete', 'list'])
     expect(text).toMatch(new RegExp(`_count{circlet_operation="${operation}",circlet_outcome="ok".*} [1-9]`));
@@ -283,8 +299,8 @@ it('requests are counted by operation, and no label has a value that the table o
 });
 
 it('the handoff to a pod that joins is linked to the writes that it moves', async () => {
-  const { id, headers } = traced();
-  for (let i = 0; i < 12; i++) await call('PUT', `${url}/v1/kv/b/moved-${i}`, 'v', headers);
+  const { id, traceparent } = traced();
+  for (let i = 0; i < 12; i++) await clientAt(url).put('b', `moved-${i}`, 'v', { traceparent });
   await cluster.supervisor.addStorage('n5');
   await until('it joins', async () => {
     const { digest } = await circlet<{ digest: string }>(cluster, 'cluster', 'plan', 'join', 'n5');
@@ -313,12 +329,12 @@ describe('a collector', () => {
       envOfRole: { storage: {}, coordinator: { OTEL_EXPORTER_OTLP_TIMEOUT: '1000' } },
     });
     const [at = ''] = other.urls;
-    for (let i = 0; i < 50; i++) expect((await call('PUT', `${at}/v1/kv/b/${i}`, 'v')).status).toBe(204);
+    for (let i = 0; i < 50; i++) await clientAt(at).put('b', `${i}`, 'v');
     // Calls that it has taken hang on.
     deaf.close();
     const log = join(other.layout.shape.dataDir, 'logs/coordinator-0.log');
     await until('it is said', () => Promise.resolve(readFileSync(log, 'utf8').includes('spans_not_sent')));
-    for (let i = 0; i < 50; i++) expect((await call('GET', `${at}/v1/kv/b/${i}`)).status).toBe(200);
+    for (let i = 0; i < 50; i++) expect(await textAt(at, 'b', `${i}`)).toBe('v');
     const beganMs = performance.now();
     await other.down();
     expect(performance.now() - beganMs).toBeLessThan(8_000);

@@ -3,9 +3,10 @@ import { mkdirSync, mkdtempSync, readdirSync, readFileSync, rmSync, symlinkSync 
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { expect, it, onTestFinished } from 'vitest';
-import { call, until } from './http.case.ts';
+import { clientAt } from './client.case.ts';
 import { Load } from './load.case.ts';
 import { startLocalCluster } from './local-cluster.ts';
+import { until, untilSucceeds } from './until.case.ts';
 
 const ROOT = join(import.meta.dirname, '../..');
 const { commit } = JSON.parse(
@@ -60,9 +61,8 @@ it.runIf(hasHistory)(
         await cluster.supervisor.stop(pod);
         await cluster.supervisor.start(pod);
         for (const url of cluster.urls)
-          await until(
-            `all three take a write after ${pod}`,
-            async () => (await call('PUT', `${url}/v1/kv/b/${pod}?pw=3&w=3`, 'v')).status === 204,
+          await untilSucceeds(`all three take a write after ${pod}`, () =>
+            clientAt(url).put('b', pod, 'v', { pw: 3, w: 3 }),
           );
         const { asked } = load;
         await until('clients go on', async () => load.asked > asked + 100);

@@ -15,9 +15,10 @@ import { tmpdir } from 'node:os';
 import { createServer } from 'node:https';
 import { join } from 'node:path';
 import { selfSigned } from '@circlet/shared/adapters/certificate.case.ts';
+import { clientAt, textOf } from '@circlet/cluster/client.case.ts';
 import { freePorts } from '@circlet/cluster/free-ports.ts';
-import { call, until } from '@circlet/cluster/http.case.ts';
 import { findNatsServer } from '@circlet/cluster/nats-server.ts';
+import { until, untilSucceeds } from '@circlet/cluster/until.case.ts';
 import { exportTo, startReceiver } from '@circlet/otel/receiver/receiver.ts';
 import { TraceStore } from '@circlet/otel/receiver/trace-store.ts';
 import { must } from '@circlet/shared/assert.ts';
@@ -248,10 +249,10 @@ describe.skipIf(why !== '')('the images', () => {
       CIRCLET_METRICS_PORT: metrics[3] ?? 0,
     });
 
-    const url = `http://127.0.0.1:${http}/v1/kv/b/k`;
-    const authorization = { authorization: 'Bearer token' };
-    await until('a write is taken', async () => (await call('PUT', url, 'v', authorization)).status === 204);
-    expect((await call('GET', url)).code).toBe('unauthorized');
+    const url = `http://127.0.0.1:${http}`;
+    const client = clientAt(url, 'token');
+    await untilSucceeds('a write is taken', () => client.put('b', 'k', 'v'));
+    await expect(clientAt(url).get('b', 'k')).rejects.toMatchObject({ code: 'unauthorized' });
 
     // From the client's request to a commit, through both images.
     await until('its trace has come', () =>
@@ -266,23 +267,17 @@ describe.skipIf(why !== '')('the images', () => {
     if (first.exitCode === null) await once(first, 'exit');
     expect(first.exitCode).toBe(0);
     start('storage', 'storage-0', { CIRCLET_METRICS_PORT: metrics[0] ?? 0 });
-    const all = { ...authorization, 'circlet-r': '3' };
-    await until(
-      'all three have it',
-      async () => (await call('GET', `${url}?r=3`, undefined, all)).status === 200,
-    );
+    const readAll = async () => textOf(await client.get('b', 'k', { r: 3 }));
+    await untilSucceeds('all three have it', readAll);
 
     // And to one that is scaled up, and down again.
     start('storage', 'storage-3', { CIRCLET_METRICS_PORT: metrics[4] ?? 0 });
-    const isMember = async () =>
-      (
-        await call('GET', `http://127.0.0.1:${http}/v1/cluster/nodes`, undefined, authorization)
-      ).body.includes('storage-3');
+    const isMember = async () => (await client.nodes()).some(({ name }) => name === 'storage-3');
     await until('it is taken in', isMember, 60_000);
     const ended = once(must(running.get('storage-3'), 'storage-3'), 'exit');
     await preStop('storage-3');
     expect(await ended).toEqual([0, null]);
     await until('it has left', async () => !(await isMember()));
-    expect((await call('GET', `${url}?r=3`, undefined, all)).body.toString()).toBe('v');
+    expect(await readAll()).toBe('v');
   }, 180_000);
 });

@@ -3,14 +3,18 @@ import { writeFileSync } from 'node:fs';
 import { type AddressInfo, connect, createServer } from 'node:net';
 import { join } from 'node:path';
 import { circlet } from '@circlet/cluster/circlet.case.ts';
-import { call, until } from '@circlet/cluster/http.case.ts';
+import { clientAt, textAt } from '@circlet/cluster/client.case.ts';
 import { type LocalCluster, startLocalCluster } from '@circlet/cluster/local-cluster.ts';
+import { untilSucceeds } from '@circlet/cluster/until.case.ts';
 import { must } from '@circlet/shared/assert.ts';
 import { BATCH_BYTES_MAX } from '@circlet/shared/protocol/limits.ts';
 import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vitest';
 import { ANNOTATED, NGINX, SHIPPED, startNginx } from './nginx.case.ts';
 
 if (NGINX === undefined) process.stderr.write('SKIPPED: the API behind nginx, which is not installed\n');
+
+/** These tests are about statuses and headers, so they use plain `fetch`. */
+const contextOf = ({ headers }: Response) => headers.get('circlet-context') ?? undefined;
 
 /** Each test also shows the fault with the defaults of ingress-nginx, so it is the shipped setting that prevents it. */
 describe.runIf(NGINX)('behind nginx with the settings of the ingress component', () => {
@@ -23,10 +27,7 @@ describe.runIf(NGINX)('behind nginx with the settings of the ingress component',
     cluster = await startLocalCluster({ storage: 3 });
     direct = must(cluster.urls[0], 'a coordinator');
     port = Number(new URL(direct).port);
-    await until(
-      'writes succeed',
-      async () => (await call('PUT', `${direct}/v1/kv/b/first?w=3`, '')).status === 204,
-    );
+    await untilSucceeds('writes succeed', () => clientAt(direct).put('b', 'first', '', { w: 3 }));
   });
   afterAll(() => cluster.down());
 
@@ -35,22 +36,30 @@ describe.runIf(NGINX)('behind nginx with the settings of the ingress component',
     const path = `/v1/kv/b/${key}`;
     for (let siblings = 0; siblings < 1_000; siblings += 20) {
       const put = (i: number) =>
-        call('PUT', `${direct}${path}?w=3`, 'v', { 'idempotency-key': `${siblings + i}` });
+        fetch(`${direct}${path}?w=3`, {
+          method: 'PUT',
+          body: 'v',
+          headers: { 'idempotency-key': `${siblings + i}` },
+        });
       await Promise.all(Array.from({ length: 20 }, (_, i) => put(i)));
-      if (must((await call('GET', direct + path)).context, 'a context').length > chars) return path;
+      if (must(contextOf(await fetch(direct + path)), 'a context').length > chars) return path;
     }
     throw new Error(`1,000 siblings have no context of ${chars} characters`);
   }
 
   async function resolve(url: string) {
-    const read = await call('GET', url);
-    const put = await call('PUT', url, 'merged', { 'circlet-context': read.context ?? '' });
-    return [read.status, put.status, (await call('GET', url)).status];
+    const read = await fetch(url);
+    const put = await fetch(url, {
+      method: 'PUT',
+      body: 'merged',
+      headers: { 'circlet-context': contextOf(read) ?? '' },
+    });
+    return [read.status, put.status, (await fetch(url)).status];
   }
 
   it('hundreds of siblings are read and resolved with the annotations alone', async () => {
     const path = await keyWithContextOver(6_000, 'many');
-    expect((await call('GET', (await startNginx({}, [port])) + path)).status).toBe(502);
+    expect((await fetch((await startNginx({}, [port])) + path)).status).toBe(502);
     expect(await resolve((await startNginx(ANNOTATED, [port])) + path)).toEqual([300, 204, 200]);
   });
 
@@ -69,11 +78,16 @@ describe.runIf(NGINX)('behind nginx with the settings of the ingress component',
       valueBase64,
     }));
     const body = JSON.stringify({ operations }).padEnd(BATCH_BYTES_MAX);
-    expect((await call('POST', `${await startNginx({}, [port])}/v1/batch`, body, JSON_BODY)).status).toBe(
-      413,
-    );
-    const answer = await call('POST', `${await startNginx(ANNOTATED, [port])}/v1/batch`, body, JSON_BODY);
-    expect(JSON.parse(answer.body.toString())).toMatchObject({
+    expect(
+      (await fetch(`${await startNginx({}, [port])}/v1/batch`, { method: 'POST', body, headers: JSON_BODY }))
+        .status,
+    ).toBe(413);
+    const answer = await fetch(`${await startNginx(ANNOTATED, [port])}/v1/batch`, {
+      method: 'POST',
+      body,
+      headers: JSON_BODY,
+    });
+    expect(await answer.json()).toMatchObject({
       results: operations.map(() => ({ status: 204 })),
     });
   });
@@ -104,7 +118,7 @@ describe.runIf(NGINX)('behind nginx with the settings of the ingress component',
       Object.entries(meta).map(([name, value]) => [`circlet-meta-${name}`, value]),
     );
     const kept = async (url: string) => {
-      expect((await call('PUT', url, 'v', headers)).status).toBe(204);
+      expect((await fetch(url, { method: 'PUT', body: 'v', headers })).status).toBe(204);
       const read = await fetch(url);
       return [read.status, Object.keys(meta).filter((name) => read.headers.has(`circlet-meta-${name}`))];
     };
@@ -116,10 +130,16 @@ describe.runIf(NGINX)('behind nginx with the settings of the ingress component',
   it('a key with dot segments does not pass in a path, and does in a batch', async () => {
     const url = await startNginx(SHIPPED, [port]);
     const key = '../../../x';
-    expect((await call('PUT', `${url}/v1/kv/b/${encodeURIComponent(key)}`, 'v')).status).toBe(404);
+    expect(
+      (await fetch(`${url}/v1/kv/b/${encodeURIComponent(key)}`, { method: 'PUT', body: 'v' })).status,
+    ).toBe(404);
     const operations = [{ op: 'put', bucket: 'b', key, valueBase64: 'dg==' }];
-    await call('POST', `${url}/v1/batch`, JSON.stringify({ operations }), JSON_BODY);
-    expect((await call('GET', `${direct}/v1/kv/b/${encodeURIComponent(key)}`)).body.toString()).toBe('v');
+    await fetch(`${url}/v1/batch`, {
+      method: 'POST',
+      body: JSON.stringify({ operations }),
+      headers: JSON_BODY,
+    });
+    expect(await textAt(direct, 'b', key)).toBe('v');
   });
 
   /** A coordinator as nginx sees one that dies: it carries out a write, and resets the connection in place of the response. */
@@ -145,9 +165,13 @@ describe.runIf(NGINX)('behind nginx with the settings of the ingress component',
       const upstreams = [await dyingCoordinator(), port];
       const created = async (proxy: string, key: string) => {
         const path = `/v1/kv/dying/${key}-${isReused}`;
-        if (isReused) await call('GET', proxy + path);
-        const put = await call('PUT', `${proxy}${path}?w=3`, 'v', { 'if-none-match': '*' });
-        return [put.status, (await call('GET', direct + path)).status];
+        if (isReused) await (await fetch(proxy + path)).text();
+        const put = await fetch(`${proxy}${path}?w=3`, {
+          method: 'PUT',
+          body: 'v',
+          headers: { 'if-none-match': '*' },
+        });
+        return [put.status, (await fetch(direct + path)).status];
       };
       expect(await created(await startNginx({}, upstreams), 'default')).toEqual([412, 200]);
       expect(await created(await startNginx(ANNOTATED, upstreams), 'shipped')).toEqual([502, 200]);

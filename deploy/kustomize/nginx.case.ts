@@ -4,7 +4,7 @@ import { chmodSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'nod
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { freePorts } from '@circlet/cluster/free-ports.ts';
-import { until } from '@circlet/cluster/http.case.ts';
+import { until } from '@circlet/cluster/until.case.ts';
 import { must } from '@circlet/shared/assert.ts';
 import { onTestFinished } from 'vitest';
 import { findProgram } from '../../scripts/ensure-programs.ts';

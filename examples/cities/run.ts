@@ -1,6 +1,7 @@
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { fileURLToPath } from 'node:url';
+import { CircletError, connect, type NodeInfo, type RawClient } from '@circlet/client/index.ts';
 import { type LocalCluster, startLocalCluster } from '@circlet/cluster/local-cluster.ts';
 import { atExit } from '@circlet/shared/adapters/at-exit.ts';
 import { type CityRecord, cities } from './dataset.ts';
@@ -195,15 +196,10 @@ async function heal(cluster: LocalCluster, say: (line: string) => void): Promise
   }
 }
 
-interface NodeFigures {
-  readonly status: string;
-  readonly hints: { readonly held: number; readonly owed: number };
-}
+/** Without retries, so that a failed read is reported. */
+const clientOf = (url: string): RawClient => connect({ url, retry: false }).raw;
 
-async function nodesSeenBy(url: string): Promise<readonly NodeFigures[]> {
-  const answer = await fetch(`${url}/v1/cluster/nodes`);
-  return ((await answer.json()) as { nodes: NodeFigures[] }).nodes;
-}
+const nodesSeenBy = (url: string): Promise<NodeInfo[]> => clientOf(url).nodes();
 
 async function isHealed({ urls }: LocalCluster): Promise<boolean> {
   const views = await Promise.all(urls.map(nodesSeenBy));
@@ -213,7 +209,7 @@ async function isHealed({ urls }: LocalCluster): Promise<boolean> {
 /** Hints held by all nodes together, as the coordinator that knows of most says. */
 async function hintsHeld({ urls }: LocalCluster): Promise<number> {
   const views = await Promise.all(urls.map(nodesSeenBy));
-  return Math.max(...views.map((nodes) => nodes.reduce((sum, { hints }) => sum + hints.held, 0)));
+  return Math.max(...views.map((nodes) => nodes.reduce((sum, { hints }) => sum + (hints.held ?? 0), 0)));
 }
 
 /** Every record through every coordinator at r=all, compared byte by byte. */
@@ -223,12 +219,15 @@ async function readBack(
 ): Promise<{ different: readonly string[]; reads: number; seconds: number }> {
   const startMs = performance.now();
   const different: string[] = [];
-  const wanted = urls.flatMap((url) => records.map((record) => ({ url, record })));
+  const wanted = urls.flatMap((url) => {
+    const client = clientOf(url);
+    return records.map((record) => ({ url, client, record }));
+  });
   let next = 0;
   const reader = async (): Promise<void> => {
     for (let i = next++; i < wanted.length; i = next++) {
-      const { url, record } = wanted[i] as (typeof wanted)[number];
-      const flaw = await differenceOf(url, record);
+      const { url, client, record } = wanted[i] as (typeof wanted)[number];
+      const flaw = await differenceOf(client, record).catch(failureText);
       if (flaw !== undefined) different.push(`${record.key} through ${url}: ${flaw}`);
     }
   };
@@ -236,9 +235,14 @@ async function readBack(
   return { different, reads: wanted.length, seconds: (performance.now() - startMs) / 1000 };
 }
 
-async function differenceOf(url: string, { key, line }: CityRecord): Promise<string | undefined> {
-  const answer = await fetch(`${url}/v1/kv/${BUCKET}/${key}?r=all`);
-  const body = Buffer.from(await answer.arrayBuffer());
-  if (answer.status !== 200) return `status ${answer.status} ${body.toString().slice(0, 200)}`;
-  return body.equals(Buffer.from(line)) ? undefined : `other bytes: ${body.toString().slice(0, 100)}`;
+async function differenceOf(client: RawClient, { key, line }: CityRecord): Promise<string | undefined> {
+  const { siblings } = await client.get(BUCKET, key, { r: 'all' });
+  if (siblings.length !== 1) return `${siblings.length} versions`;
+  const value = Buffer.from(siblings[0]?.value ?? []);
+  return value.equals(Buffer.from(line)) ? undefined : `other bytes: ${value.toString().slice(0, 100)}`;
+}
+
+function failureText(error: unknown): string {
+  if (error instanceof CircletError) return error.message;
+  throw error;
 }
