@@ -105,7 +105,7 @@ export class BucketHandle<T> implements Bucket<T> {
     const bytes = beforeWrite(() => this.#encode(key, value));
     await this.#inTurn([key], options, async () => {
       await this.#codec.verify(bytes, { bucket: this.name, key });
-      await this.#replace(key, options, () => bytes);
+      await this.#replace(key, options, () => bytes, 'readForSet');
     });
   }
 
@@ -216,11 +216,12 @@ export class BucketHandle<T> implements Bucket<T> {
     key: string,
     options: WriteOptions,
     contentFor: (read: ReadResult) => Content | Promise<Content>,
+    how: 'read' | 'readForSet' = 'read',
   ): Promise<void> {
     const { session } = this.#client;
     for (let round = 1; ; round++) {
       try {
-        const read = await session.read(this.name, key, options);
+        const read = await session[how](this.name, key, options);
         if (round === ROUNDS_MAX && read.omitted > 0) throw this.#incomplete(read);
         const write = this.#writeOver(key, read, await contentFor(read), options);
         if (write !== undefined) await session.write(write, options);
@@ -242,13 +243,19 @@ export class BucketHandle<T> implements Bucket<T> {
       const writes: Write[] = [];
       for (const [at, key] of keys.entries()) {
         const read = reads[at] as ReadResult | CircletError;
+        const content = contents.get(key);
+        const how = content === undefined ? 'read' : 'readForSet';
+        const needsOwnRead =
+          read instanceof CircletError
+            ? how === 'readForSet' && session.maySettleForOne(read, options)
+            : read.omitted > 0;
         try {
-          if (read instanceof CircletError) throw read;
-          if (read.omitted > 0) {
-            await this.#replace(key, options, () => contents.get(key));
+          if (needsOwnRead) {
+            await this.#replace(key, options, () => content, how);
             continue;
           }
-          const write = this.#writeOver(key, read, contents.get(key), options);
+          if (read instanceof CircletError) throw read;
+          const write = this.#writeOver(key, read, content, options);
           if (write !== undefined) writes.push(write);
         } catch (thrown) {
           const error = asCircletError(thrown);

@@ -47,8 +47,9 @@ export function connect(options: ConnectOptions): Circlet {
   const retry = new RetryPolicy(options.retry);
   const { r, w, pr, pw, sloppy, timeoutMs } = options;
   const http = new Http({ urls, transport, retry, token, traceparent });
-  const raw = rawClient(http, { r, w, pr, pw, sloppy, timeoutMs });
-  const parts = { raw, retry, session: new Session(raw), queue: new KeyQueue() };
+  const defaults = { r, w, pr, pw, sloppy, timeoutMs };
+  const raw = rawClient(http, defaults);
+  const parts = { raw, retry, session: new Session(raw, defaults), queue: new KeyQueue() };
   return {
     raw,
     bucket: <T>(name: string, bucketOptions?: BucketOptions<T>) =>

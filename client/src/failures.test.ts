@@ -293,6 +293,30 @@ describe('when replicas are down', () => {
     expect(await numbers.get('new')).toBe(4);
   });
 
+  it('set and setMany write new keys while two of their three owners are down, but update and delete do not guess', async () => {
+    const own = await clusterForTest({ replicaCount: 5 });
+    const client = connect({ url: own.url, retry: QUICK_RETRY });
+    const down = ['storage-0', 'storage-1'];
+    const keys: string[] = [];
+    for (let i = 0; keys.length < 3; i++) {
+      const owners = (await client.raw.locate('b', `k${i}`)).preferenceList.slice(0, 3);
+      if (down.every((name) => owners.some(({ node }) => node === name))) keys.push(`k${i}`);
+    }
+    const [one, many, untouched] = keys as [string, string, string];
+    await Promise.all(down.map((name) => own.stopReplica(name)));
+    const numbers = client.bucket<number>('b');
+    await numbers.set(one, 1);
+    await numbers.set(one, 2);
+    await numbers.setMany([[many, 3]]);
+    expect([await numbers.get(one), await numbers.get(many)]).toEqual([2, 3]);
+    for (const refused of [
+      () => numbers.update(untouched, (n = 0) => n + 1),
+      () => numbers.delete(untouched),
+      () => numbers.set(untouched, 1, { r: 2 }),
+    ])
+      expect((await failureOf(refused())).code).toBe('quorum_unavailable');
+  });
+
   it('a batch retries only the operations that failed, until the replica is back', async () => {
     const own = await clusterForTest();
     const proxy = await proxyTo(own.url);

@@ -33,6 +33,11 @@ export interface Call {
   readonly mayBeMissing?: boolean;
 }
 
+/** Not public: the session's way to get an error at once that it can handle itself. */
+export interface SendOptions extends RequestOptions {
+  readonly isFinal?: (error: CircletError) => boolean;
+}
+
 export interface Reply extends TransportResponse {
   /** An earlier attempt at this write may have been applied. */
   readonly afterUnknown: boolean;
@@ -58,7 +63,7 @@ export class Http {
   }
 
   /** Throws a CircletError for a status of 400 or more. Its outcome covers all attempts. */
-  async send(call: Call, options: RequestOptions): Promise<Reply> {
+  async send(call: Call, options: SendOptions): Promise<Reply> {
     const progress = { mayBeApplied: false };
     try {
       return await this.#attempts(call, options, progress);
@@ -67,7 +72,7 @@ export class Http {
     }
   }
 
-  async #attempts(call: Call, options: RequestOptions, progress: { mayBeApplied: boolean }): Promise<Reply> {
+  async #attempts(call: Call, options: SendOptions, progress: { mayBeApplied: boolean }): Promise<Reply> {
     const { method, path, body, isWrite } = call;
     const { signal } = options;
     const timeoutMs = checkedTimeout(options.timeoutMs) + GRACE_MS;
@@ -104,6 +109,7 @@ export class Http {
         failsOver = attempt < order.length;
       }
       if (!error.retryable || (progress.mayBeApplied && !call.idempotent)) throw error;
+      if (options.isFinal?.(error)) throw error;
       if (failsOver) continue;
       const delayMs = this.retry.delayMs(attempt, error.retryAfterMs);
       if (delayMs === undefined) throw error;

@@ -1,5 +1,7 @@
 import { CircletError } from './errors.ts';
+import type { SendOptions } from './http.ts';
 import { keyPath } from './names.ts';
+import { withDefaults } from './query.ts';
 import type { RawClient } from './raw.ts';
 import { RecentMap } from './recent.ts';
 import type { BatchDelete, BatchPut, CallOptions, ReadResult } from './types.ts';
@@ -17,13 +19,15 @@ export type Write = BatchPut | BatchDelete;
  */
 export class Session {
   readonly #raw: RawClient;
+  readonly #defaults: CallOptions;
   readonly #written = new RecentMap<{ readonly context: string; readonly atMs: number }>(KEYS_MAX);
 
-  constructor(raw: RawClient) {
+  constructor(raw: RawClient, defaults: CallOptions) {
     this.#raw = raw;
+    this.#defaults = defaults;
   }
 
-  async read(bucket: string, key: string, options: CallOptions): Promise<ReadResult> {
+  async read(bucket: string, key: string, options: CallOptions & SendOptions): Promise<ReadResult> {
     const context = this.#contextOf(bucket, key);
     try {
       return await this.#raw.get(bucket, key, { ...options, context });
@@ -31,6 +35,28 @@ export class Session {
       if (context === undefined || !this.#recover(bucket, key, error)) throw error;
       return await this.#raw.get(bucket, key, options);
     }
+  }
+
+  /** The read before a `set`. It settles for one owner's answer, so that new keys can be written while the other owners are down. */
+  async readForSet(bucket: string, key: string, options: CallOptions): Promise<ReadResult> {
+    const isFinal = (error: unknown): boolean => this.maySettleForOne(error, options);
+    try {
+      return await this.read(bucket, key, { ...options, isFinal });
+    } catch (error) {
+      if (!isFinal(error)) throw error;
+      return await this.read(bucket, key, { ...options, r: 1 });
+    }
+  }
+
+  /**
+   * Whether a read failed because some owners answered, but too few for a 404. Writing over what one owner holds is safe: a value
+   * that only the others hold becomes a sibling. A read quorum that the caller named stays firm.
+   */
+  maySettleForOne(error: unknown, options: CallOptions): boolean {
+    if (!(error instanceof CircletError) || error.code !== 'quorum_unavailable') return false;
+    const { r, pr, sloppy } = withDefaults(this.#defaults, options);
+    const { got = 0, from } = error.problem ?? {};
+    return r === undefined && pr === undefined && sloppy !== false && from === 'owners' && got > 0;
   }
 
   async readMany(
