@@ -85,9 +85,10 @@ class ClusterProcess {
   private readonly waiting: ((reply: Reply) => void)[] = [];
   /** Why the cluster takes no more commands. */
   private endReason: string | undefined;
+  private isHeld = true;
 
   constructor(node: string) {
-    const main = fileURLToPath(new URL('./testing-main.ts', import.meta.url));
+    const main = fileURLToPath(new URL('../bin/testing.mjs', import.meta.url));
     // NODE_OPTIONS carries the test runner's loaders and inspector flags.
     const env = { ...process.env, NODE_OPTIONS: '' };
     const child = spawn(node, [main], { env, stdio: 'pipe', windowsHide: true });
@@ -141,6 +142,9 @@ class ClusterProcess {
 
   /** Only an unfinished call keeps the caller's process alive, so a test run that forgets `stop` still ends. */
   private holdProcess(isHeld: boolean): void {
+    // Bun counts calls of `ref`, where Node sets a flag.
+    if (isHeld === this.isHeld) return;
+    this.isHeld = isHeld;
     const { child } = this;
     for (const handle of [child, child.stdin, child.stdout, child.stderr] as Partial<Handle>[])
       handle[isHeld ? 'ref' : 'unref']?.();

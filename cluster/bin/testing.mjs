@@ -1,0 +1,5 @@
+// The child process of startCluster.
+import { requireNode } from '../../shared/bin/require-node.mjs';
+
+requireNode();
+await import('../src/testing-main.ts');
