@@ -1,0 +1,97 @@
+import { type Circlet, CircletError } from 'circlet/client';
+import { Hono } from 'hono';
+import { deleteCookie, getCookie, setCookie } from 'hono/cookie';
+import { createMiddleware } from 'hono/factory';
+import { add, type Cart, linesOf, merge, remove } from './cart.ts';
+
+const PRODUCTS = ['tea', 'cup', 'kettle'];
+const SESSION_SECONDS = 60 * 60;
+const CART_SECONDS = 30 * 24 * 60 * 60;
+const CUSTOMER = /^[a-z0-9]{1,32}$/;
+const SESSION_ID = /^[0-9a-f-]{36}$/;
+
+export async function createShop(circlet: Circlet): Promise<Hono> {
+  // A session is read and written whole, so the last write may win.
+  await circlet.raw.setBucket('sessions', { reconcile: 'lww' });
+  const sessions = circlet.bucket<{ customer: string }>('sessions', { ttlSeconds: SESSION_SECONDS });
+  // Two devices may change a cart at once, and neither change may be lost.
+  const carts = circlet.bucket<Cart>('carts', { merge, ttlSeconds: CART_SECONDS });
+  // The key of a sale is its cart line, so concurrent values are equal.
+  const sales = circlet.bucket<string>('sales', { merge: ([product]) => product });
+
+  const signedIn = createMiddleware<{ Variables: { sessionId: string; customer: string } }>(
+    async (c, next) => {
+      const id = getCookie(c, 'session') ?? '';
+      const session = SESSION_ID.test(id) ? await sessions.get(id) : undefined;
+      if (session === undefined) return c.json({ error: 'Log in first.' }, 401);
+      c.set('sessionId', id);
+      c.set('customer', session.customer);
+      return next();
+    },
+  );
+
+  const app = new Hono();
+
+  // A real shop would check a password here.
+  app.post('/login/:customer', async (c) => {
+    const customer = c.req.param('customer');
+    if (!CUSTOMER.test(customer))
+      return c.json({ error: 'A name is 1 to 32 lower-case letters and digits.' }, 400);
+    const id = crypto.randomUUID();
+    await sessions.set(id, { customer });
+    setCookie(c, 'session', id, { httpOnly: true, sameSite: 'Lax', maxAge: SESSION_SECONDS });
+    return c.json({ customer });
+  });
+
+  app.post('/logout', signedIn, async (c) => {
+    await sessions.delete(c.var.sessionId);
+    deleteCookie(c, 'session');
+    return c.body(null, 204);
+  });
+
+  app.get('/cart', signedIn, async (c) => c.json(productsIn(await carts.get(c.var.customer))));
+
+  app.post('/cart/:product', signedIn, async (c) => {
+    const product = c.req.param('product');
+    if (!PRODUCTS.includes(product)) return c.json({ error: `We sell only ${PRODUCTS.join(', ')}.` }, 404);
+    return c.json(productsIn(await carts.update(c.var.customer, (cart) => add(cart, product))));
+  });
+
+  app.delete('/cart/:product', signedIn, async (c) => {
+    const linesIn = (cart?: Cart) =>
+      linesOf(cart).filter(([, product]) => product === c.req.param('product'));
+    return c.json(productsIn(await carts.update(c.var.customer, (cart) => remove(cart, linesIn(cart)))));
+  });
+
+  // Circlet has no transactions. Both writes can be repeated safely, so a double click or a retry sells no line twice.
+  app.post('/checkout', signedIn, async (c) => {
+    const { customer } = c.var;
+    const cart = await carts.get(customer);
+    const lines = linesOf(cart);
+    await sales.setMany(lines.map(([id, product]) => [`${customer}/${id}`, product]));
+    await carts.update(customer, (current) => remove(current, lines));
+    return c.json(productsIn(cart));
+  });
+
+  app.get('/purchases', signedIn, async (c) => {
+    const keys: string[] = [];
+    for await (const key of sales.keys({ prefix: `${c.var.customer}/` })) keys.push(key);
+    return c.json([...(await sales.getMany(keys)).values()].toSorted());
+  });
+
+  // The client has already retried by the time that an error arrives here.
+  app.onError((error, c) => {
+    if (error instanceof CircletError && error.retryable)
+      return c.json({ error: 'The shop is unavailable. Try again shortly.', traceId: error.traceId }, 503);
+    process.stderr.write(`${error.stack}\n`);
+    return c.json({ error: 'Something went wrong.' }, 500);
+  });
+
+  return app;
+}
+
+function productsIn(cart: Cart | undefined): string[] {
+  return linesOf(cart)
+    .map(([, product]) => product)
+    .toSorted();
+}
