@@ -13,7 +13,8 @@ const DEBIAN = {
 const CONDA = ['deno', 'bun'] as const;
 const CONDA_PREFIX = join(import.meta.dirname, '../.tools');
 
-type Program = keyof typeof DEBIAN | (typeof CONDA)[number];
+/** Python and Go run two snippets of the docs where they happen to be installed. */
+type Program = keyof typeof DEBIAN | (typeof CONDA)[number] | 'python3' | 'go';
 
 /** The first one on the PATH, in /usr/sbin, where Debian puts servers, or among those that this script installed. */
 export function findProgram(name: Program): string | undefined {
