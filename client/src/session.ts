@@ -55,8 +55,7 @@ export class Session {
   maySettleForOne(error: unknown, options: CallOptions): boolean {
     if (!(error instanceof CircletError) || error.code !== 'quorum_unavailable') return false;
     const { r, pr, sloppy } = withDefaults(this.#defaults, options);
-    const { got = 0, from } = error.problem ?? {};
-    return r === undefined && pr === undefined && sloppy !== false && from === 'owners' && got > 0;
+    return r === undefined && pr === undefined && sloppy !== false && (error.problem?.got ?? 0) > 0;
   }
 
   async readMany(
