@@ -44,7 +44,9 @@ function people(count: number): string[] {
 }
 
 async function importFile(file: string, ...args: string[]): Promise<Ran> {
-  return await callCli(['import', bucket, file, '--key', 'id', '--url', proxy.url, ...args]);
+  const ran = await callCli(['import', bucket, file, '--key', 'id', '--url', proxy.url, ...args]);
+  // On a busy machine an import takes long enough to report its progress.
+  return { ...ran, stderr: ran.stderr.replace(/^\d+% {2}[\d,]+ records? .*\n/gm, '') };
 }
 
 function reportIn(ran: Ran): Report {
