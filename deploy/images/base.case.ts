@@ -4,6 +4,7 @@ import {
   copyFileSync,
   cpSync,
   existsSync,
+  globSync,
   mkdirSync,
   realpathSync,
   symlinkSync,
@@ -24,7 +25,10 @@ export function baseOfThisMachine(root: string, buildah: (...args: readonly stri
     copyFileSync(realpathSync(from), path);
     chmodSync(path, 0o755);
   };
-  const programs = [process.execPath, '/bin/sh', '/usr/bin/env'];
+  const bundler = globSync(
+    join(import.meta.dirname, '../../node_modules/@rolldown/binding-linux-*-gnu/*.node'),
+  );
+  const programs = [process.execPath, '/bin/sh', '/usr/bin/env', ...bundler];
   const libraries = programs.flatMap(
     (program) => execFileSync('ldd', [program], { encoding: 'utf8' }).match(/\/\S+/g) ?? [],
   );
