@@ -64,7 +64,15 @@ describe.skipIf(why !== '')('the images', () => {
   beforeAll(() => {
     const base = baseOfThisMachine(join(scratch, 'base'), (...args) => run('buildah', ...args));
     for (const role of ROLES) {
-      const options = ['--isolation', 'chroot', '--network', 'host', '--build-arg', `BASE=${base}`];
+      const options = [
+        '--layers',
+        '--isolation',
+        'chroot',
+        '--network',
+        'host',
+        '--build-arg',
+        `BASE=${base}`,
+      ];
       const file = join(import.meta.dirname, 'Containerfile');
       run(
         'buildah',
