@@ -4,14 +4,17 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { exportTo, type Receiver, startReceiver } from '@circlet/otel/receiver/receiver.ts';
 import { TraceStore } from '@circlet/otel/receiver/trace-store.ts';
-import { afterAll, beforeAll, describe, expect, it, vi } from 'vitest';
+import { afterAll, beforeAll, describe, expect, it, onTestFinished, vi } from 'vitest';
+import { bundle } from '../../scripts/build/bundle.ts';
 import { findProgram } from '../../scripts/ensure-programs.ts';
 import { type CoordinatorProcess, startCoordinator } from './coordinator-process.case.ts';
 import { type LocalCluster, startLocalCluster } from './local-cluster.ts';
 
-/** A coordinator on Deno and one on Bun, each beside storage pods and a coordinator on Node. */
+/** The packaged coordinator on Deno and on Bun, each beside storage pods and a coordinator on Node. */
 const ROOT = join(import.meta.dirname, '../..');
-const ENTRY = ['--preload', join(ROOT, 'otel/register.mjs'), join(ROOT, 'coordinator/bin/coordinator.mjs')];
+const REGISTER = 'otel/register.mjs';
+const COORDINATOR = 'coordinator/bin/coordinator.mjs';
+const entryIn = (root: string) => ['--preload', join(root, REGISTER), join(root, COORDINATOR)];
 const POLL = { timeout: 30_000 };
 
 /** Passes the check of its samples, and never returns for the key `hangs`. */
@@ -26,11 +29,15 @@ const traces = new TraceStore();
 let receiver: Receiver;
 let cluster: LocalCluster;
 let reconcilers: string;
+let dist: string;
 
 beforeAll(async () => {
   reconcilers = mkdtempSync(join(tmpdir(), 'circlet-reconcilers-'));
   copyFileSync(join(ROOT, 'examples/reconcilers/max-number.ts'), join(reconcilers, 'max-number.ts'));
   writeFileSync(join(reconcilers, 'hangs.mjs'), HANGS);
+  dist = mkdtempSync(join(tmpdir(), 'circlet-dist-'));
+  await bundle({ [REGISTER]: REGISTER, [COORDINATOR]: COORDINATOR }, dist, 'node');
+  writeFileSync(join(dist, 'package.json'), '{ "type": "module" }');
   receiver = await startReceiver(traces);
   cluster = await startLocalCluster({});
 });
@@ -38,7 +45,7 @@ beforeAll(async () => {
 afterAll(async () => {
   await cluster.down();
   receiver.close();
-  rmSync(reconcilers, { recursive: true });
+  for (const directory of [reconcilers, dist]) rmSync(directory, { recursive: true });
 });
 
 /** A connection that sends these bytes, and what has come back on it. */
@@ -76,7 +83,7 @@ describe.each([
         OTEL_BSP_SCHEDULE_DELAY: '60000',
         CIRCLET_RECONCILERS: reconcilers,
       };
-      edge = await startCoordinator(cluster, runtime, [program ?? '', ...flags, ...ENTRY], env);
+      edge = await startCoordinator(cluster, runtime, [program ?? '', ...flags, ...entryIn(dist)], env);
       await vi.waitFor(async () => {
         const ready = await at('/healthz/ready').catch(String);
         if (typeof ready === 'string' || !ready.ok) throw new Error(`not ready:\n${edge.output()}`);
@@ -94,6 +101,13 @@ describe.each([
       expect(await (await at(`${kv}/k`)).text()).toBe('3');
       expect((await at(`${kv}/k`, { method: 'DELETE' })).status).toBe(204);
       expect((await at(`${kv}/k`)).status).toBe(404);
+    });
+
+    it('also runs from the sources of a checkout', async () => {
+      const commandLine = [program ?? '', ...flags, ...entryIn(ROOT)];
+      const { child, url } = await startCoordinator(cluster, `${runtime}-sources`, commandLine, {});
+      onTestFinished(() => child.stop(15_000));
+      await expect.poll(async () => (await fetch(`${url}${kv}/missing`)).status, POLL).toBe(404);
     });
 
     it('stores a value of 400 kB, and refuses one over the limit', async () => {

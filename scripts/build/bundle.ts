@@ -1,4 +1,5 @@
 import { readFileSync } from 'node:fs';
+import { isBuiltin } from 'node:module';
 import { dirname, join, relative, resolve } from 'node:path';
 import { build, type OutputChunk, type Plugin, type PluginContext, RolldownMagicString } from 'rolldown';
 
@@ -17,7 +18,7 @@ export async function bundle(
     cwd: ROOT,
     input: [],
     platform,
-    plugins: [entryPoints(entries)],
+    plugins: [entryPoints(entries), PREFIXED_BUILTINS],
     resolve: { conditionNames: ['circlet-source', 'node', 'import', 'require', 'default'] },
     transform: { target: platform === 'node' ? 'node20' : 'es2022' },
     onLog: (level, log, report) => report(level === 'warn' ? 'error' : level, log),
@@ -38,6 +39,15 @@ export async function bundle(
 function shebangOf(source: string): string {
   return /^#!.*/.exec(readFileSync(source, 'utf8'))?.[0] ?? '';
 }
+
+/** Libraries import `http`. Outside `node_modules`, Deno finds it only as `node:http`. */
+const PREFIXED_BUILTINS: Plugin = {
+  name: 'prefixed-builtins',
+  resolveId: {
+    filter: { id: /^[a-z][\w/]*$/ },
+    handler: (id) => (isBuiltin(id) ? { id: `node:${id}`, external: true } : null),
+  },
+};
 
 const FILE_URL = /new URL\('([^']+\.(?:ts|mjs))', import\.meta\.url\)/g;
 
