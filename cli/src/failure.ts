@@ -93,6 +93,7 @@ const ADVICE: Readonly<Record<string, string>> = {
 
 function adviceOf(error: CircletError): string {
   const { detail, reason } = error.problem ?? {};
+  if (reason === 'no_route') return 'Check that the URL has no /v1 at its end, and names the right listener.';
   // The detail names the cause, and neither a list of nodes nor a longer timeout helps with it.
   if (reason !== undefined && /^(?:bus_|too_few_members|no_topology|disk_full)/.test(reason)) return '';
   return OPTIONS[codeOf(error)] ?? (detail === undefined ? ADVICE[error.code] : '') ?? '';

@@ -1,6 +1,13 @@
 import { BATCH_OPERATIONS_MAX } from './batch.ts';
 import { Codec, type StandardSchema } from './codec.ts';
-import { BatchError, CircletError, ConflictError, invalidParameter, withOutcome } from './errors.ts';
+import {
+  BatchError,
+  CircletError,
+  ConflictError,
+  invalidParameter,
+  ValueError,
+  withOutcome,
+} from './errors.ts';
 import type { KeyQueue } from './key-queue.ts';
 import { checkName, keyPath } from './names.ts';
 import { withDefaults } from './query.ts';
@@ -115,6 +122,13 @@ export class BucketHandle<T> implements Bucket<T> {
     given: WriteOptions = {},
   ): Promise<T> {
     const options = withDefaults(this.#options, given);
+    if (typeof change !== 'function')
+      throw withOutcome(
+        invalidParameter(
+          'update() takes a function from the current value to the new one. To store a value, use set().',
+        ),
+        'none',
+      );
     let updated: T | undefined;
     const contentFor = async (read: ReadResult): Promise<Content> => {
       if (read.omitted > 0 && this.#options.merge === undefined) throw this.#incomplete(read);
@@ -123,6 +137,11 @@ export class BucketHandle<T> implements Bucket<T> {
       if (read.omitted > 0)
         return current === undefined ? undefined : await this.#encodeVerified(key, current);
       updated = await change(current);
+      if (updated === undefined)
+        throw new ValueError(
+          'The function given to update() returned undefined. Return the new value, or use delete() to remove the key.',
+          { bucket: this.name, key },
+        );
       return await this.#encodeVerified(key, updated);
     };
     await this.#inTurn([key], options, () => this.#replace(key, options, contentFor));
@@ -182,11 +201,12 @@ export class BucketHandle<T> implements Bucket<T> {
   async setMany(entries: Iterable<readonly [string, T]>, given: WriteOptions = {}): Promise<void> {
     const options = withDefaults(this.#options, given);
     const contents = beforeWrite(() => {
-      if (typeof entries?.[Symbol.iterator] !== 'function')
+      const pairs = typeof entries?.[Symbol.iterator] === 'function' ? [...entries] : undefined;
+      if (pairs?.every((pair) => Array.isArray(pair)) !== true)
         throw invalidParameter(
           'setMany takes a Map or [key, value] pairs. For an object, use Object.entries().',
         );
-      return new Map(Array.from(entries, ([key, value]) => [key, this.#encode(key, value)]));
+      return new Map(pairs.map(([key, value]) => [key, this.#encode(key, value)]));
     });
     await this.#inTurn([...contents.keys()], options, async () => {
       for (const [key, bytes] of contents) await this.#codec.verify(bytes, { bucket: this.name, key });

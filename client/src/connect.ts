@@ -4,6 +4,15 @@ import { fetchTransport } from './fetch-transport.ts';
 import { Http } from './http.ts';
 import { KeyQueue } from './key-queue.ts';
 import { nodeTransport } from './node-transport.ts';
+import {
+  BUCKET,
+  BUCKET_CALLS,
+  checkOptions,
+  CONNECT,
+  RAW_CALLS,
+  RETRY,
+  withCheckedOptions,
+} from './options.ts';
 import { type RawClient, rawClient } from './raw.ts';
 import { type RetryOptions, RetryPolicy } from './retry.ts';
 import { Session } from './session.ts';
@@ -40,6 +49,8 @@ export interface Circlet {
 export function connect(options: ConnectOptions): Circlet {
   const urls = [options?.url].flat().map(baseUrl);
   if (urls.length === 0) throw invalidParameter(URL_EXPECTED);
+  checkOptions('connect()', options, CONNECT);
+  if (options.retry !== false) checkOptions('retry', options.retry, RETRY);
   const { token, traceparent, fetch } = options;
   if (traceparent !== undefined && typeof traceparent !== 'function')
     throw invalidParameter('traceparent must be a function here. Pass a string to a single call instead.');
@@ -51,9 +62,11 @@ export function connect(options: ConnectOptions): Circlet {
   const raw = rawClient(http, defaults);
   const parts = { raw, retry, session: new Session(raw, defaults), queue: new KeyQueue() };
   return {
-    raw,
-    bucket: <T>(name: string, bucketOptions?: BucketOptions<T>) =>
-      new BucketHandle(parts, name, bucketOptions ?? {}),
+    raw: withCheckedOptions(raw, RAW_CALLS),
+    bucket: <T>(name: string, bucketOptions: BucketOptions<T> = {}): Bucket<T> => {
+      checkOptions('bucket()', bucketOptions, BUCKET);
+      return { name, ...withCheckedOptions(new BucketHandle(parts, name, bucketOptions), BUCKET_CALLS) };
+    },
   };
 }
 

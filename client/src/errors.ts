@@ -181,7 +181,14 @@ export interface Place {
 
 /** Sets the outcome of a CircletError. The code that raises one does not know what earlier attempts and steps did. */
 export function withOutcome<E>(error: E, outcome: Outcome | undefined): E {
-  return error instanceof CircletError ? Object.assign(error, { outcome }) : error;
+  if (!(error instanceof CircletError)) return error;
+  // The coordinator's detail speaks of the last attempt alone, and may advise sending the write again.
+  if (outcome === 'unknown' && error.outcome === 'none' && error.problem !== undefined) {
+    const { message } = error;
+    error.message = `${error.code} (${error.status}), after an earlier attempt that may have been applied. Read the key before you repeat the write.`;
+    if (error.stack !== undefined) error.stack = error.stack.replace(message, error.message);
+  }
+  return Object.assign(error, { outcome });
 }
 
 export function abortError(signal: AbortSignal): CircletError {

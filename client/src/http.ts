@@ -81,6 +81,8 @@ export class Http {
     const order = this.#coordinators.order(this.#now());
     const unreachable = new Map<string, string>();
     let anySent = false;
+    // What a coordinator said explains a failure better than another URL's silence.
+    let responded: CircletError | undefined;
     for (let attempt = 1; ; attempt++) {
       const coordinator = order[(attempt - 1) % order.length] as (typeof order)[number];
       const base = coordinator.url;
@@ -95,6 +97,7 @@ export class Http {
         if (response.status < 400 || (response.status === 404 && call.mayBeMissing))
           return { ...response, afterUnknown: progress.mayBeApplied };
         error = responseError(response, isWrite);
+        responded = error;
         progress.mayBeApplied ||= error.outcome === 'unknown';
       } catch (thrown) {
         const sent = !(thrown instanceof TransportError) || thrown.sent;
@@ -112,7 +115,7 @@ export class Http {
       if (options.isFinal?.(error)) throw error;
       if (failsOver) continue;
       const delayMs = this.retry.delayMs(attempt, error.retryAfterMs);
-      if (delayMs === undefined) throw error;
+      if (delayMs === undefined) throw error.code === 'unreachable' ? (responded ?? error) : error;
       await pause(delayMs, signal);
     }
   }
@@ -123,7 +126,9 @@ export class Http {
     const token = typeof source === 'function' ? await abortable(callForToken(source), signal) : source;
     if (token === undefined) return {};
     if (typeof token !== 'string' || !/^[\x21-\x7e]+$/.test(token))
-      throw invalidParameter('The token must be visible ASCII characters. Check for a trailing line break.');
+      throw invalidParameter(
+        'The token must be one or more visible ASCII characters, without "Bearer " and without a trailing line break.',
+      );
     return { authorization: `Bearer ${token}` };
   }
 }

@@ -7,6 +7,9 @@ import type { Explanation } from './types.ts';
 /** 502 comes from a proxy while the coordinator behind it restarts. */
 const RETRYABLE_STATUS = new Set([408, 429, 502, 503, 504]);
 
+const WRONG_URL =
+  "The server has no such route. Check that the URL is a coordinator's, without /v1 and with its public port.";
+
 /** The error for a response with a status of 400 or more. */
 export function responseError(response: TransportResponse, isWrite: boolean): CircletError {
   return problemError(parseJson(fromUtf8(response.body)), response.status, response.headers, isWrite);
@@ -25,7 +28,9 @@ export function problemError(
   const code = text('code') ?? `http_${status}`;
   const detail = text('detail');
   const outcome = isWrite ? outcomeOf(fields['outcome'], status) : undefined;
-  return new CircletError(`${code} (${status})${detail === undefined ? '' : `: ${detail}`}`, {
+  const isWrongUrl = status === 404 && (code === 'http_404' || text('reason') === 'no_route');
+  const said = isWrongUrl ? WRONG_URL : detail;
+  return new CircletError(`${code} (${status})${said === undefined ? '' : `: ${said}`}`, {
     code,
     status,
     outcome,

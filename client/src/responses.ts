@@ -81,8 +81,8 @@ export function readResult(response: TransportResponse): ReadResult {
   const head = headOf(response);
   if (response.status === 404) {
     const problem = parseJson(fromUtf8(response.body));
-    const isMissing = (problem as { code?: unknown } | null | undefined)?.code === 'not_found';
-    if (!isMissing) throw responseError(response, false);
+    const { code, reason } = (problem ?? {}) as { code?: unknown; reason?: unknown };
+    if (code !== 'not_found' || reason === 'no_route') throw responseError(response, false);
     return { ...head, siblings: [], omitted: 0 };
   }
   if (response.status === 300) {

@@ -14,5 +14,5 @@ export function unrouted(path: string, routes: readonly AnyRoute[] = ROUTES): Pr
   const detail = path.startsWith('/')
     ? 'There is nothing at this path. GET /openapi.json of the public port lists what there is.'
     : 'This server is no proxy: ask for a path, not for a URL.';
-  return { problem: { code: 'not_found', detail }, headers: {} };
+  return { problem: { code: 'not_found', reason: 'no_route', detail }, headers: {} };
 }
