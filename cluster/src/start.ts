@@ -1,3 +1,4 @@
+import { statSync } from 'node:fs';
 import { resolve } from 'node:path';
 import { Command, InvalidArgumentError, Option } from 'commander';
 import { coordinatorOptions } from '@circlet/coordinator/options.ts';
@@ -53,6 +54,10 @@ async function main(): Promise<void> {
   if (port !== 0 && !(await isFree(port))) {
     throw new Error(`port ${port} on 127.0.0.1 is in use: stop what uses it, or choose another with --port`);
   }
+  if (dataDir !== undefined && statSync(dataDir, { throwIfNoEntry: false })?.isDirectory() === false)
+    throw new Error(`--data names ${dataDir}, which is not a directory`);
+  if (reconcilers !== undefined && statSync(reconcilers, { throwIfNoEntry: false })?.isDirectory() !== true)
+    throw new Error(`--reconcilers names ${resolve(reconcilers)}, which is not a directory`);
   const logger = createLogger({
     role: 'local',
     level: logLevel,

@@ -38,7 +38,7 @@ export async function findNode(report = () => {}) {
   );
   const node = join(directory, 'node_modules', name, 'bin/node');
   if (existsSync(node)) {
-    report(`using Node ${PINNED}, as this is ${running} (CIRCLET_NODE names another)`);
+    report(`using Node ${PINNED}, as this is ${running} (set CIRCLET_NODE to choose another)`);
     return node;
   }
   report(`using Node ${PINNED}, as this is ${running}; npm is installing it once into ${directory}`);

@@ -127,7 +127,9 @@ export function helpText(table: OptionTable): string {
     .map(([name, of]) => {
       const argument = of.kind === 'flag' ? '' : ' VALUE';
       const fallback =
-        of.fallback === undefined || of.fallback === false ? '' : ` (default ${describe(of.fallback)})`;
+        of.fallback === undefined || of.fallback === false || of.fallback === ''
+          ? ''
+          : ` (default ${describe(of.fallback)})`;
       return `  --${flagName(name)}${argument}, ${envName(name)}\n      ${of.help}${fallback}`;
     })
     .join('\n');
