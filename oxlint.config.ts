@@ -1,7 +1,7 @@
 import { type DummyRuleMap, defineConfig } from 'oxlint';
 
 /**
- * Laws 1 and 2 as lint rules; scripts/lint.test.ts proves that they bite. Whatever is not listed as allowed is forbidden,
+ * Laws 1 and 2 as lint rules; scripts/lint.long.test.ts proves that they bite. Whatever is not listed as allowed is forbidden,
  * so a new global of Node and a new workspace start outside.
  */
 
