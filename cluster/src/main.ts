@@ -2,6 +2,7 @@ import { mkdirSync, rmSync } from 'node:fs';
 import { resolve } from 'node:path';
 import { Command } from 'commander';
 import { type Command as ControlCommand, isUp, sendControl, serveControl } from './control.ts';
+import { untilJoinable } from './joinable.ts';
 import { planLayout, PortTaken } from './layout.ts';
 import { findNatsServer, NATS_SERVER_MISSING } from './nats-server.ts';
 import { Supervisor } from './supervisor.ts';
@@ -43,9 +44,11 @@ async function up(options: UpOptions, parsed: Command): Promise<void> {
   };
   // Pods have process groups of their own, so the SIGHUP of a closed terminal does not reach them either.
   for (const signal of ['SIGINT', 'SIGTERM', 'SIGHUP'] as const) process.on(signal, stop);
-  const control = await serveControl(dataDir, (command, name) =>
-    command === 'add-storage' ? supervisor.addStorage(name) : supervisor[command](name),
-  );
+  const control = await serveControl(dataDir, async (command, name) => {
+    if (command !== 'add-storage') return supervisor[command](name);
+    await supervisor.addStorage(name);
+    return untilJoinable(layout.coordinators[0]?.adminPort ?? 0, name);
+  });
   control.unref();
   try {
     await supervisor.up();
@@ -88,7 +91,7 @@ const verbs: Readonly<Record<ControlCommand, string>> = {
   restore:
     'make a new disk for a dead pod whose directory was deleted, from its newest backup; then start it',
   'add-storage':
-    'start one more storage pod, which serves when "circlet cluster" has it join; returns when it runs',
+    'start one more storage pod, which serves when "circlet cluster" has it join; returns when the join can be planned',
 };
 for (const [verb, description] of Object.entries(verbs)) {
   program
