@@ -63,9 +63,12 @@ export function connect(options: ConnectOptions): Circlet {
   const parts = { raw, retry, session: new Session(raw, defaults), queue: new KeyQueue() };
   return {
     raw: withCheckedOptions(raw, RAW_CALLS),
-    bucket: <T>(name: string, bucketOptions: BucketOptions<T> = {}): Bucket<T> => {
+    bucket: <T>(name: string, bucketOptions?: BucketOptions<T>): Bucket<T> => {
       checkOptions('bucket()', bucketOptions, BUCKET);
-      return { name, ...withCheckedOptions(new BucketHandle(parts, name, bucketOptions), BUCKET_CALLS) };
+      return {
+        name,
+        ...withCheckedOptions(new BucketHandle(parts, name, bucketOptions ?? {}), BUCKET_CALLS),
+      };
     },
   };
 }
