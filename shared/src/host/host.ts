@@ -67,6 +67,8 @@ export interface HostOptions<Event, Timer, Answer> {
 const TURN_EVENTS_MAX = 512;
 /** A turn takes no further event after this long: one event can load or rewrite a row of megabytes. */
 const TURN_MS_MAX = 25;
+/** Anti-entropy pushes rows without flow control, and one push can fill a turn. A pod that is behind queues only this many. */
+const PUSHES_QUEUED_MAX = 2;
 /** Beyond this the pod says `busy` instead of falling further behind. At 20 µs each, 160 ms of work. */
 const INBOX_EVENTS_MAX = 8192;
 const INBOX_BYTES_MAX = 64 * 1024 * 1024;
@@ -81,6 +83,8 @@ export class Host<Event, Timer, Answer> {
   private identity: Identity;
   private inbox: (Event | HostEvent<Timer>)[] = [];
   private inboxBytes = 0;
+  /** The last turn ran out of time before it ran out of events. */
+  private isBehind = false;
   private readonly received = new Received();
   private readonly timers = new TimerQueue<Timer>();
   private alarmAtMs = Number.POSITIVE_INFINITY;
@@ -154,6 +158,9 @@ export class Host<Event, Timer, Answer> {
       if (message.kind === 'traced') continue;
       if (full && isReplicaRequest(message)) {
         this.shed(header, message);
+      } else if (this.isBehind && isPush(message) && this.pushesQueued() >= PUSHES_QUEUED_MAX) {
+        // Safe, like any lost frame: the trees still differ, so a later round sends the rows again.
+        this.options.notice({ level: 'debug', event: 'repair_shed' });
       } else if (this.inbox.length < 2 * INBOX_EVENTS_MAX) {
         this.inbox.push({ kind: 'message', from: header, message });
         const by = messages[i - 1];
@@ -165,6 +172,10 @@ export class Host<Event, Timer, Answer> {
     this.inboxBytes += bytes.length;
     this.outbox.flush();
     this.wake();
+  }
+
+  private pushesQueued(): number {
+    return this.inbox.filter((event) => isPush(messageOf(event))).length;
   }
 
   /** Overload: say so at once, without touching machine or store. Gossip and answers still get in. */
@@ -236,6 +247,7 @@ export class Host<Event, Timer, Answer> {
       isLate = this.options.clock.now().monoMs - now.monoMs >= TURN_MS_MAX;
       if (isLate) break;
     }
+    this.isBehind = isLate;
     if (handled < queued) {
       const left = batch.splice(handled);
       // A pod that is behind is still alive, and has to say so in time.
@@ -341,9 +353,18 @@ export class Host<Event, Timer, Answer> {
   }
 }
 
+function messageOf(event: unknown): Message | undefined {
+  return (event as Partial<Extract<HostEvent<never>, { kind: 'message' }>>).message;
+}
+
+/** Rows that another owner sends without having been asked. */
+function isPush(message: Message | undefined): boolean {
+  return message?.kind === 'rowsTold' && message.answers === 0;
+}
+
 /** Messages by which pods judge whether another is alive. */
 function isProbe(event: unknown): boolean {
-  const kind = (event as Partial<Extract<HostEvent<never>, { kind: 'message' }>>).message?.kind;
+  const kind = messageOf(event)?.kind;
   return kind === 'swim' || kind === 'echo';
 }
 

@@ -16,3 +16,30 @@ it('a turn of slow events ends after 25 ms, and an echo behind them is handled f
     '',
   ]);
 });
+
+it('a pod that is behind drops pushed repairs beyond two, but no requested rows, and takes all again once it has caught up', () => {
+  const rows = (answers: number) => ({
+    kind: 'rowsTold' as const,
+    answers,
+    page: 0,
+    pages: 1,
+    more: false,
+    entries: [],
+  });
+  const rig = new Rig().started();
+  const handled = () => rig.log.filter((line) => line === 'handle rowsTold').length;
+  rig.script = () => {
+    rig.nowMs += 30;
+    return [];
+  };
+  rig.arrive(rows(0), rows(0));
+  rig.defer();
+  rig.arrive(rows(0), rows(0), rows(0), rows(7));
+  rig.settle();
+  expect([handled(), rig.events()]).toEqual([4, ['repair_shed', 'repair_shed']]);
+
+  rig.forget();
+  rig.arrive(rows(0), rows(0), rows(0));
+  rig.settle();
+  expect([handled(), rig.events()]).toEqual([3, []]);
+});
