@@ -125,4 +125,8 @@ const FILE_REASONS: Readonly<Record<string, string>> = {
   ENOTDIR: 'part of the path is not a directory',
   ENOSPC: 'no space left on the device',
   EROFS: 'the file system is read-only',
+  EDQUOT: 'the disk quota is used up',
+  EFBIG: 'the file is too large',
+  ELOOP: 'too many levels of symbolic links',
+  EPIPE: 'its reader has closed the pipe',
 };
