@@ -11,6 +11,26 @@ export interface ImportRecord {
   readonly contentType: string;
   /** The record as JSON, which the errors file repeats so that it can be imported again. */
   readonly source: Buffer;
+  /** Of a line of an export: all siblings of the key. `value` and `contentType` are those of the first. */
+  readonly exported?: { readonly puts: readonly Put[]; readonly deletes: number };
+}
+
+/** One value to store. */
+export interface Put {
+  readonly value: Buffer;
+  readonly contentType: string;
+  readonly meta?: Readonly<Record<string, string>>;
+  /** 0 for a value that stays; undefined leaves it to the bucket. */
+  readonly ttlSeconds?: number;
+}
+
+export function putsOf(record: ImportRecord): readonly Put[] {
+  return record.exported?.puts ?? [record];
+}
+
+/** Of a key that was exported with several siblings. */
+export function hasSiblings({ exported }: ImportRecord): boolean {
+  return exported !== undefined && exported.puts.length + exported.deletes > 1;
 }
 
 export interface MalformedRecord {
