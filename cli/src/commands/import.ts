@@ -6,16 +6,14 @@ import { EXIT, type ExitCode } from '../exit-codes.ts';
 import { Failure, explain, usageFailure } from '../failure.ts';
 import { plural } from '../human.ts';
 import { BATCH_OPERATIONS_MAX } from '../import/batches.ts';
-import { CsvReader } from '../import/csv-reader.ts';
 import { showProgress } from '../import/display.ts';
 import { ErrorsFile, errorEntry } from '../import/errors-file.ts';
 import { type Ending, Importer } from '../import/importer.ts';
-import { NdjsonReader } from '../import/ndjson.ts';
-import { type AnyRecord, InputError, type RecordReader } from '../import/record.ts';
+import { type InputOptions, addInputOptions, openInput } from '../import/input.ts';
+import { type AnyRecord, InputError } from '../import/record.ts';
 import { formatReport, reportOf } from '../import/report.ts';
 import { resumeCommand } from '../import/resume.ts';
 import { senderFor } from '../import/sender.ts';
-import { openSource } from '../import/source.ts';
 import { Tally } from '../import/tally.ts';
 import {
   type GlobalOptions,
@@ -31,10 +29,7 @@ import { systemClock } from '../system-clock.ts';
 import { say, sayError, sayWarning, writeData, writeJson } from '../terminal.ts';
 import { checkedBucket } from './names.ts';
 
-interface Options extends GlobalOptions, QuorumOptions {
-  readonly key: string;
-  readonly value?: string;
-  readonly format?: 'ndjson' | 'csv';
+interface Options extends GlobalOptions, QuorumOptions, InputOptions {
   readonly concurrency?: number;
   readonly batch?: number;
   readonly ifAbsent?: boolean;
@@ -57,18 +52,9 @@ export function addImport(program: Command): void {
         'idempotency key made of its key and content (the cluster remembers those for at least 24 hours).',
     )
     .argument('<bucket>')
-    .argument('<file>')
-    .requiredOption(
-      '--key <field>',
-      'field or column that holds the key; for NDJSON also a JSON pointer such as /a/b',
-    )
-    .option('--value <field>', 'store this field or column instead of the whole record')
-    .addOption(
-      new Option('--format <format>', 'format of the input (default: by the name of the file)').choices([
-        'ndjson',
-        'csv',
-      ]),
-    )
+    .argument('<file>');
+  addInputOptions(command);
+  command
     .addOption(
       number(
         '--concurrency <n>',
@@ -104,8 +90,7 @@ const FAILURES_TOLD = 5;
 
 async function runImport(bucket: string, path: string, options: Options): Promise<ExitCode> {
   check(bucket, path, options);
-  const reader = readerFor(path, options);
-  const source = await openSource(path);
+  const input = await openInput(path, options);
   const errorsFile =
     options.errors === undefined ? undefined : new ErrorsFile(options.errors, { append: options.skip > 0 });
   const client = clientFrom(options);
@@ -139,9 +124,9 @@ async function runImport(bucket: string, path: string, options: Options): Promis
   });
 
   const startedMs = performance.now();
-  const display = showProgress(() => ({ ...readingOf(tally), totalBytes: source.totalBytes }));
+  const display = showProgress(() => ({ ...readingOf(tally), totalBytes: input.totalBytes }));
   try {
-    const ending = await importer.run(source.chunks(reader, importer.halted));
+    const ending = await importer.run(input.chunks(importer.halted));
     display.stop();
     const report = reportOf({
       bucket,
@@ -183,14 +168,6 @@ function isSameFile(a: string, b: string): boolean {
   const [left, right] = [a, b].map((path) => statSync(path, { throwIfNoEntry: false }));
   if (left === undefined || right === undefined) return resolve(a) === resolve(b);
   return left.dev === right.dev && left.ino === right.ino;
-}
-
-function readerFor(path: string, { key, value, format }: Options): RecordReader {
-  const found =
-    format ?? (/\.csv$/i.test(path) ? 'csv' : /\.(ndjson|jsonl|json)$/i.test(path) ? 'ndjson' : undefined);
-  if (found === undefined)
-    throw usageFailure(`the format of ${path} is not clear from its name. Give --format ndjson or csv.`);
-  return found === 'csv' ? new CsvReader({ key, value }) : new NdjsonReader({ key, value });
 }
 
 function readingOf({ settled, failed, position, trouble }: Tally) {

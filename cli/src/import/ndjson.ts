@@ -10,7 +10,19 @@ import {
 } from './record.ts';
 import { type Piece, Splitter } from './splitter.ts';
 
+/** Reads JSON records that say themselves what to store, so that no `--key` is needed. */
+export interface KeylessReader {
+  /** The longest record that it accepts. */
+  readonly recordBytesMax: number;
+  /**
+   * `json` is valid UTF-8, but not checked to be JSON. The result is undefined for a line that is no record, which
+   * then takes no number. An InputError ends the import.
+   */
+  read(json: Buffer, place: { readonly number: number; readonly line: number }): AnyRecord | undefined;
+}
+
 export interface NdjsonOptions {
+  readonly keyless?: KeylessReader;
   /** Field or JSON pointer whose value is the key. */
   readonly key: string;
   /** Field or JSON pointer to store instead of the whole record. */
@@ -29,7 +41,7 @@ export class NdjsonReader implements RecordReader {
 
   constructor(options: NdjsonOptions) {
     this.#options = options;
-    this.#bytesMax = options.recordBytesMax ?? RECORD_BYTES_MAX;
+    this.#bytesMax = options.recordBytesMax ?? options.keyless?.recordBytesMax ?? RECORD_BYTES_MAX;
     this.#splitter = new Splitter({ quotes: false, bytesMax: this.#bytesMax });
     this.#key = parseFieldPath(options.key);
     this.#value = options.value === undefined ? undefined : parseFieldPath(options.value);
@@ -45,6 +57,13 @@ export class NdjsonReader implements RecordReader {
 
   #read(piece: Piece): AnyRecord[] {
     if (!piece.tooLong && isBlank(piece.bytes)) return [];
+    const { keyless } = this.#options;
+    if (keyless !== undefined && !piece.tooLong && isUtf8(piece.bytes)) {
+      const record = keyless.read(piece.bytes, { number: this.#number + 1, line: piece.line });
+      if (record === undefined) return [];
+      this.#number++;
+      return [record];
+    }
     const number = ++this.#number;
     const { line, bytes: source } = piece;
     const made = piece.tooLong ? `longer than ${this.#bytesMax} bytes` : this.#make(source);
