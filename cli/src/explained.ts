@@ -25,6 +25,8 @@ export interface ExplainedOperation {
     readonly skipped: string | undefined;
   }[];
   readonly calls: readonly ExplainedCall[];
+  /** Present when the response had no room for all calls. */
+  readonly callsOmitted?: number;
   readonly repairs: readonly string[];
 }
 
@@ -71,7 +73,7 @@ function explained(
   if (explanation === undefined)
     throw new CircletError(`${status} without a Circlet-Explain`, { code: 'unexpected_response', outcome });
   const operations = explanation.operations.map(
-    ({ does, epoch, vnode, replicas, need, nodes, calls, repairs }) => ({
+    ({ does, epoch, vnode, replicas, need, nodes, calls, callsOmitted, repairs }) => ({
       does,
       epoch,
       vnode,
@@ -87,6 +89,7 @@ function explained(
         outcome: call.outcome,
         digest: call.digest,
       })),
+      ...(callsOmitted !== undefined && { callsOmitted }),
       repairs,
     }),
   );

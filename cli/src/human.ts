@@ -28,7 +28,30 @@ export function plural(count: number, one: string, many = `${one}s`): string {
  * hide text or forge a line is shown as an escape.
  */
 export function printable(text: string): string {
-  return text
-    .toWellFormed()
-    .replace(/[\p{Cc}\p{Cf}\p{Zl}\p{Zp}]/gu, (char) => `\\u{${(char.codePointAt(0) ?? 0).toString(16)}}`);
+  return text.toWellFormed().replace(UNPRINTABLE, escaped);
+}
+
+const UNPRINTABLE = /[\p{Cc}\p{Cf}\p{Zl}\p{Zp}]/gu;
+
+function escaped(char: string): string {
+  return `\\u{${(char.codePointAt(0) ?? 0).toString(16)}}`;
+}
+
+/** For a line of a log or a table that goes to no terminal: only what would forge another line is escaped. */
+export function oneLine(text: string): string {
+  return text.replace(/[\n\r]/g, escaped);
+}
+
+/** A value for a terminal. It keeps its lines and tabs, and the joiners that emoji and some scripts need. */
+export function printableValue(text: string): string {
+  return text.replace(/(?![\n\t]|\r\n)[\p{Cc}\p{Bidi_Control}]/gu, escaped);
+}
+
+/** JSON with the same meaning that is harmless to a terminal. `JSON.stringify` escapes only the first 32 characters. */
+export function printableJson(json: string): string {
+  return json.replace(UNPRINTABLE, (char) =>
+    char < ' '
+      ? char
+      : char.replace(/[^]/g, (unit) => `\\u${unit.charCodeAt(0).toString(16).padStart(4, '0')}`),
+  );
 }

@@ -6,19 +6,25 @@ import { Failure } from './failure.ts';
 import { createProgram } from './program.ts';
 import { sayError } from './terminal.ts';
 
+interface CallOptions {
+  readonly env?: Readonly<Record<string, string>>;
+  /** The stream that the command takes for a terminal. */
+  readonly terminal?: 'stdout' | 'stderr';
+}
+
 /**
  * Runs a command line in the test's process, which saves the 0.2 s that a new one takes. Tests of standard input, pipes,
  * signals and of the process's end use `runCli`.
  */
 export async function callCli(
   args: readonly string[],
-  { env = {} }: { readonly env?: Readonly<Record<string, string>> } = {},
+  { env = {}, terminal }: CallOptions = {},
 ): Promise<Ran> {
   for (const name of Object.keys(process.env))
     if (/^CIRCLET_|_COLOR$/.test(name)) vi.stubEnv(name, undefined);
   for (const [name, value] of Object.entries(env)) vi.stubEnv(name, value);
-  using stdout = captured(process.stdout);
-  using stderr = captured(process.stderr);
+  using stdout = captured(process.stdout, terminal === 'stdout');
+  using stderr = captured(process.stderr, terminal === 'stderr');
   try {
     const code = await exitCodeOf(args);
     return { code, stdout: stdout.bytes(), stderr: stderr.bytes().toString() };
@@ -41,12 +47,20 @@ async function exitCodeOf(args: readonly string[]): Promise<number> {
   }
 }
 
-function captured(stream: NodeJS.WriteStream): { bytes(): Buffer } & Disposable {
+function captured(stream: NodeJS.WriteStream, isTerminal: boolean): { bytes(): Buffer } & Disposable {
+  const { isTTY } = stream;
+  stream.isTTY = isTerminal;
   const chunks: Buffer[] = [];
   const spy = vi.spyOn(stream, 'write').mockImplementation((chunk, done?: unknown) => {
     chunks.push(Buffer.from(chunk));
     if (typeof done === 'function') done();
     return true;
   });
-  return { bytes: () => Buffer.concat(chunks), [Symbol.dispose]: () => spy.mockRestore() };
+  return {
+    bytes: () => Buffer.concat(chunks),
+    [Symbol.dispose]: () => {
+      spy.mockRestore();
+      stream.isTTY = isTTY;
+    },
+  };
 }

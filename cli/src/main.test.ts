@@ -133,13 +133,19 @@ test('something else on that port', async () => {
   ]);
 });
 
-test('text from the cluster cannot control the terminal', async () => {
-  proxy.next(problem('internal', { detail: 'a\u001b[2J\nforged: all is well' }));
-  const ran = await runCli(['get', '--url', proxy.url, 'b', 'k']);
-  expect(ran.code).toBe(1);
-  expect(ran.stderr).toContain(String.raw`a\u{1b}[2J\u{a}forged`);
-  expect(ran.stderr.split('\n').length).toBe(2);
-});
+test.each([
+  ['stderr', String.raw`a\u{1b}[2J\u{a}forged`],
+  ['stdout', 'a\u001b[2J\\u{a}forged'],
+] as const)(
+  'a message is one line, escaped only for a terminal (the terminal is %s)',
+  async (terminal, text) => {
+    proxy.next(problem('internal', { detail: 'a\u001b[2J\nforged: all is well' }));
+    const ran = await callCli(['get', '--url', proxy.url, 'b', 'k'], { terminal });
+    expect(ran.code).toBe(1);
+    expect(ran.stderr).toContain(text);
+    expect(ran.stderr.split('\n').length).toBe(2);
+  },
+);
 
 test.each([
   ['SIGINT', EXIT.interrupted],

@@ -120,6 +120,21 @@ export function callOptionsFrom({
   return { r, w, pr, pw, sloppy, timeoutMs: timeout };
 }
 
+/** The options that a suggested command needs to reach the same cluster. What the environment says, it inherits. */
+export function connectionArguments(command: Command): string[] {
+  const {
+    url = [],
+    admin = '',
+    tokenFile = '',
+  } = command.optsWithGlobals<GlobalOptions & { admin?: string }>();
+  const given = (name: string, flag: string, value: string): string[] =>
+    command.getOptionValueSourceWithGlobals(name) === 'cli' ? [flag, value] : [];
+  return [
+    ...(admin === '' ? given('url', '--url', url.join(',')) : given('admin', '--admin', admin)),
+    ...given('tokenFile', '--token-file', tokenFile),
+  ];
+}
+
 /** An empty CIRCLET_TOKEN counts as none. */
 export function tokenFrom({ tokenFile }: GlobalOptions): string | undefined {
   return tokenFile === undefined ? process.env['CIRCLET_TOKEN']?.trim() || undefined : tokenIn(tokenFile);
@@ -223,6 +238,11 @@ export function parseHeaderText(text: string): string {
     throw new InvalidArgumentError('It may hold only visible ASCII characters.');
   }
   return text;
+}
+
+/** A shell removes the quotes from an ETag that is pasted as `get` shows it. */
+export function parseEtag(text: string): string {
+  return /^[\w-]+$/.test(text) ? `"${text}"` : parseHeaderText(text);
 }
 
 function parseIdempotencyKey(text: string): string {

@@ -24,10 +24,8 @@ test('without rows the titles remain', () => {
   expect(formatTable(columns, [])).toBe('NAME  COUNT\n');
 });
 
-test('a cell cannot move the cursor, break the line or reverse the text', () => {
-  expect(formatTable(columns, [{ name: 'a\u001b[2J\nb\u202e', count: 1 }])).toContain(
-    String.raw`a\u{1b}[2J\u{a}b\u{202e}`,
-  );
+test('a cell cannot break its line', () => {
+  expect(formatTable(columns, [{ name: 'a\r\nb', count: 1 }])).toContain(String.raw`a\u{d}\u{a}b`);
 });
 
 test('colours do not count as width', () => {

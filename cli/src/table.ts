@@ -1,4 +1,4 @@
-import { printable } from './human.ts';
+import { forStdout } from './terminal.ts';
 
 /** Columns as kubectl prints them: capitals on top, two spaces between, no lines, numbers to the right. */
 export interface Column<Row> {
@@ -13,7 +13,7 @@ const GAP = '  ';
 
 export function formatTable<Row>(columns: readonly Column<Row>[], rows: readonly Row[]): string {
   const drawn = columns.map((column) => {
-    const cells = rows.map((row) => printable(column.value(row)));
+    const cells = rows.map((row) => forStdout(column.value(row)));
     const width = Math.max(column.title.length, ...cells.map(widthOf));
     const pad = (text: string): string => {
       const space = ' '.repeat(width - widthOf(text));

@@ -1,6 +1,6 @@
 import type { ChangeStatus } from '@circlet/api/changes.ts';
 import type { AdminClient } from '../admin.ts';
-import { printable } from '../human.ts';
+import { plural, printable } from '../human.ts';
 import { retry } from '../retry.ts';
 import { systemClock } from '../system-clock.ts';
 import { stdoutIsTerminal, stdoutSize, writeData } from '../terminal.ts';
@@ -61,15 +61,20 @@ class Screen {
   async show(text: string): Promise<void> {
     const { columns, rows } = stdoutSize();
     // A line that wraps, or one that has scrolled away, cannot be taken back.
-    const lines = text
-      .split('\n')
-      .slice(0, -1)
-      .slice(0, rows - 1)
-      .map((line) => `${line.slice(0, columns - 1)}\n`);
+    const lines = fitted(text.split('\n').slice(0, -1), rows - 1).map(
+      (line) => `${line.slice(0, columns - 1)}\n`,
+    );
     const back = this.#lines === 0 ? '' : `\u001b[${this.#lines}A\u001b[J`;
     this.#lines = lines.length;
     await writeData(back + lines.join(''));
   }
+}
+
+/** At most `rows` lines, of which the last counts those that do not fit. */
+export function fitted(lines: readonly string[], rows: number): readonly string[] {
+  if (lines.length <= rows) return lines;
+  const shown = lines.slice(0, Math.max(0, rows - 1));
+  return [...shown, `... and ${plural(lines.length - shown.length, 'more line')}: "| cat" shows all`];
 }
 
 function documentOf({ epoch, phase, waitsFor, full, later }: ChangeStatus, fills: readonly Fill[]): unknown {

@@ -7,8 +7,8 @@ import { explainingChange } from '../changes/explain.ts';
 import { leaveText, planText, secondsOf, secondsOfAll } from '../changes/plan-table.ts';
 import { watchMove } from '../changes/watch.ts';
 import { usageFailure } from '../failure.ts';
-import { quoted } from '../import/resume.ts';
-import { addAdminOption, parseEvery } from '../settings.ts';
+import { addAdminOption, connectionArguments, parseEvery } from '../settings.ts';
+import { commandLine } from '../shell.ts';
 import { onSignalSay } from '../signals.ts';
 import { systemClock } from '../system-clock.ts';
 import { sayError, writeData, writeJson } from '../terminal.ts';
@@ -47,7 +47,7 @@ function addPlan(cluster: Command): void {
     const change = changeFrom(verb, words);
     const client = new AdminClient(options);
     const plan = await explainingChange('plan the change', client.plan(change));
-    const commit = commitCommand(cluster, options, plan, verb, words);
+    const commit = commitCommand(command, plan, verb, words);
     const leaving = leaveText(change);
     if (options.o === 'json') await writeJson(documentOf(plan, commit));
     else await writeData(`${planText(plan)}${leaving}\nCommit it with:\n  ${commit}\n`);
@@ -145,17 +145,18 @@ async function tellChosen(
   else await writeData(`chosen: epoch ${epoch}\n`);
 }
 
-/** A URL of the environment or the default is there for the next command as well. */
 function commitCommand(
-  cluster: Command,
-  { admin }: Options,
+  planning: Command,
   { digest, givenUp }: ChangePlan,
   verb: Verb,
   words: readonly string[],
 ): string {
-  const named = cluster.getOptionValueSource('admin') === 'cli' ? ['--admin', admin] : [];
   const losing = givenUp.length === 0 ? [] : ['--lose-data'];
-  return ['circlet', 'cluster', 'commit', digest, verb, ...words, ...losing, ...named].map(quoted).join(' ');
+  return commandLine(
+    'cluster commit',
+    [digest, verb, ...words],
+    [...losing, ...connectionArguments(planning)],
+  );
 }
 
 function documentOf({ digest, epoch, transfers, givenUp, waitsFor }: ChangePlan, commit: string): unknown {

@@ -8,6 +8,7 @@ import {
   explainRequest,
 } from '../explained.ts';
 import { explaining } from '../failure.ts';
+import { plural } from '../human.ts';
 import {
   type GlobalOptions,
   type QuorumOptions,
@@ -83,10 +84,11 @@ function drawn({ traceId, operations }: Explanation): string {
 }
 
 function drawnOperation(operation: ExplainedOperation): string {
-  const { does, epoch, vnode, replicas, need, repairs } = operation;
+  const { does, epoch, vnode, replicas, need, callsOmitted = 0, repairs } = operation;
   const head = `${does}: ${need} of ${replicas} needed  vnode ${vnode}  epoch ${epoch}\n`;
   const repaired = repairs.length === 0 ? '' : `sent what they lack: ${repairs.join(', ')}\n`;
-  return head + formatTable(COLUMNS, rowsOf(operation)) + repaired;
+  const omitted = callsOmitted === 0 ? '' : `${plural(callsOmitted, 'more call')} did not fit the response\n`;
+  return head + formatTable(COLUMNS, rowsOf(operation)) + omitted + repaired;
 }
 
 interface Row {

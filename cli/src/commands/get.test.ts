@@ -106,9 +106,9 @@ test('siblings: exit code 4, a table with the values, and the ways out on stderr
     expect.stringMatching(/^"[\w-]+" +3 B +application\/octet-stream +\d{4}-\S+Z +no +\(binary\)$/),
   );
   expect(ran.stderr).toContain(`circlet: ${bucket}/k has 2 concurrent values, and none was chosen.\n`);
-  expect(ran.stderr).toContain(`circlet put ${bucket} k VALUE --replace\n`);
+  expect(ran.stderr).toContain(`circlet put ${bucket} k VALUE --replace --url ${proxy.url}\n`);
   expect(ran.stderr).toContain(`circlet put ${bucket} k MERGED --context TOKEN`);
-  expect(ran.stderr).toContain(`circlet buckets set ${bucket} reconcile=lww\n`);
+  expect(ran.stderr).toContain(`circlet buckets set ${bucket} reconcile=lww --url ${proxy.url}\n`);
 });
 
 test('the table of siblings cuts long values, escapes control characters and names binary and empty ones', async () => {

@@ -1,19 +1,21 @@
-import { writeFile } from 'node:fs/promises';
 import type { ReadResult } from '@circlet/client/index.ts';
 import type { Command } from 'commander';
 import { bufferOf, onlyValue } from '../client-results.ts';
 import { EXIT, type ExitCode } from '../exit-codes.ts';
-import { explaining, fileFailure } from '../failure.ts';
-import { quoted } from '../import/resume.ts';
+import { explaining } from '../failure.ts';
+import { printableValue } from '../human.ts';
+import { writeOutputFile } from '../output-file.ts';
 import {
   type GlobalOptions,
   type QuorumOptions,
   addQuorumOptions,
   addRetryOption,
   clientFrom,
+  connectionArguments,
   parseHeaderText,
 } from '../settings.ts';
-import { say, sayError, writeData, writeJson } from '../terminal.ts';
+import { commandLine } from '../shell.ts';
+import { say, sayError, stdoutIsTerminal, writeData, writeJson } from '../terminal.ts';
 import { checkedName } from './names.ts';
 import { patiently } from './patience.ts';
 import { siblingTable } from './sibling-table.ts';
@@ -29,7 +31,8 @@ export function addGet(program: Command): void {
     .command('get')
     .summary('print the value of a key')
     .description(
-      'Print the value of a key, byte for byte. Several concurrent values are listed instead (exit code 4).',
+      'Print the value of a key: byte for byte into a pipe or a file, and with control characters escaped on a terminal. ' +
+        'Several concurrent values are listed instead (exit code 4).',
     )
     .argument('<bucket>')
     .argument('<key>')
@@ -38,7 +41,9 @@ export function addGet(program: Command): void {
   addQuorumOptions(command);
   addRetryOption(command, '0s');
   command.action(async (bucket: string, key: string) => {
-    process.exitCode = await get(bucket, key, command.optsWithGlobals<Options>());
+    const code = await get(bucket, key, command.optsWithGlobals<Options>());
+    if (code === EXIT.siblings) sayWaysOut(bucket, key, connectionArguments(command));
+    process.exitCode = code;
   });
 }
 
@@ -49,17 +54,9 @@ async function get(bucket: string, key: string, options: Options): Promise<ExitC
     await client.get(bucket, key, { context: options.context });
   const result = await explaining(`read ${name}`, patiently(attempt, options.retryFor));
   const only = onlyValue(result);
-  if (options.output !== undefined && only !== undefined) await save(options.output, only.value);
+  if (options.output !== undefined && only !== undefined) await writeOutputFile(options.output, only.value);
   if (options.o === 'json') await writeJson(documentOf(bucket, key, result));
   return await tell(bucket, key, result, options);
-}
-
-async function save(file: string, value: Uint8Array): Promise<void> {
-  try {
-    await writeFile(file, value);
-  } catch (error) {
-    throw fileFailure(`write ${file}`, error);
-  }
 }
 
 async function tell(
@@ -72,11 +69,13 @@ async function tell(
   const { siblings, omitted } = result;
   const only = onlyValue(result);
   if (only !== undefined) {
-    if (o !== 'json' && output === undefined) await writeData(only.value);
+    if (o !== 'json' && output === undefined)
+      await writeData(stdoutIsTerminal() ? printableValue(bufferOf(only.value).toString()) : only.value);
     return EXIT.ok;
   }
   if (siblings.length === 0) {
     sayError(`${name} not found${result.context === undefined ? '' : ': it was deleted'}.`);
+    if (output !== undefined) say(`${output} was not written.`);
     return EXIT.notFound;
   }
   sayError(`${name} has ${siblings.length + omitted} concurrent values, and none was chosen.`);
@@ -84,17 +83,17 @@ async function tell(
     say(`Only ${siblings.length} fit one response. Resolve these, and the next read shows the others.`);
   if (output !== undefined) say(`${output} was not written.`);
   if (o !== 'json') await writeData(siblingTable(siblings));
-  sayWaysOut(quoted(bucket), quoted(key));
   return EXIT.siblings;
 }
 
-function sayWaysOut(bucket: string, key: string): void {
+function sayWaysOut(bucket: string, key: string, connection: readonly string[]): void {
+  const replace = commandLine('put', [bucket, key, 'VALUE'], ['--replace', ...connection]);
+  const merge = commandLine('put', [bucket, key, 'MERGED'], ['--context', 'TOKEN', ...connection]);
+  const lww = commandLine('buckets set', [bucket, 'reconcile=lww'], connection);
   say('A put without a context adds a value and replaces none. To get back to one value:');
-  say(`  replace them all:     circlet put ${bucket} ${key} VALUE --replace`);
-  say(
-    `  merge them yourself:  circlet put ${bucket} ${key} MERGED --context TOKEN  (-o json has the values and the token)`,
-  );
-  say(`  let the last write win, for every key of the bucket:  circlet buckets set ${bucket} reconcile=lww`);
+  say(`  replace them all:     ${replace}`);
+  say(`  merge them yourself:  ${merge}  (-o json has the values and the token)`);
+  say(`  let the last write win, for every key of the bucket:  ${lww}`);
 }
 
 /** One shape for one value, for none and for several: a script always looks at `siblings`. */

@@ -3,7 +3,7 @@ import type { Command } from 'commander';
 import { AdminClient, type AdminOptions, type ShownLoss } from '../admin.ts';
 import { explainingChange } from '../changes/explain.ts';
 import { formatDuration } from '../duration.ts';
-import { EXIT } from '../exit-codes.ts';
+import { EXIT, type ExitCode } from '../exit-codes.ts';
 import { Failure } from '../failure.ts';
 import { formatBytes, formatCount, plural } from '../human.ts';
 import { readLine } from '../input.ts';
@@ -36,6 +36,7 @@ export function addHints(program: Command): void {
     const held = await explainingChange('read the hints', client.hints());
     if (options.o === 'json') await writeJson(held);
     else await show(held);
+    process.exitCode = warnIfIncomplete(held);
   });
   addLoseData(command);
 }
@@ -102,14 +103,19 @@ function lossText({ holder, target }: HintPair, shown: ShownLoss, lost: Loss): s
   return `discarded ${plural(lost.keys, 'hint')}, ${formatBytes(lost.bytes)}${rest}\n`;
 }
 
-async function show({ hints, omitted, unheard }: HintList): Promise<void> {
+async function show({ hints, unheard }: HintList): Promise<void> {
   const none = unheard.length === 0 ? 'no node holds hints\n' : 'unknown whether any node holds hints\n';
   await writeData(hints.length === 0 ? none : formatTable(COLUMNS, hints));
+}
+
+function warnIfIncomplete({ omitted, unheard }: HintList): ExitCode {
   if (omitted > 0) sayWarning(`${plural(omitted, 'younger one')} did not fit.`);
   if (unheard.length > 0)
     sayWarning(
       `The coordinator has no current report from ${unheard.join(', ')}. "circlet status" says why.`,
     );
+  if (unheard.length > 0) return EXIT.unavailable;
+  return omitted > 0 ? EXIT.failure : EXIT.ok;
 }
 
 const COLUMNS: readonly Column<Held>[] = [

@@ -1,30 +1,64 @@
 import type { Command } from 'commander';
-import type { ExitCode } from '../exit-codes.ts';
-import { printable } from '../human.ts';
+import { EXIT, type ExitCode } from '../exit-codes.ts';
+import { Failure, usageFailure } from '../failure.ts';
+import { plural, printable } from '../human.ts';
 import { clientFrom } from '../settings.ts';
-import { writeData, writeJson } from '../terminal.ts';
+import { sayError, stdoutIsTerminal, writeData, writeJson } from '../terminal.ts';
 import { checkedBucket } from './names.ts';
 import { addPagesOptions, eachPage, exitFor, type PagesOptions } from './pages.ts';
+
+interface Options extends PagesOptions {
+  readonly null?: true;
+}
 
 export function addLs(program: Command): void {
   const command = program
     .command('ls')
     .summary('list the keys of a bucket')
-    .description('List the keys of a bucket in the order of their bytes, one on a line.')
-    .argument('<bucket>');
+    .description(
+      'List the keys of a bucket in the order of their bytes, one on a line. A terminal shows control characters escaped. ' +
+        'A pipe or a file gets the exact keys, and needs --null for those that contain a line break.',
+    )
+    .argument('<bucket>')
+    .option('-0, --null', 'end each key with a NUL instead of a line break, for xargs -0');
   addPagesOptions(command);
   command.action(async (bucket: string) => {
-    process.exitCode = await list(checkedBucket(bucket), command.optsWithGlobals<PagesOptions>());
+    const options = command.optsWithGlobals<Options>();
+    process.exitCode = await (options.o === 'json' ? listAsJson : list)(checkedBucket(bucket), options);
   });
 }
 
-async function list(bucket: string, options: PagesOptions): Promise<ExitCode> {
-  const client = clientFrom(options);
-  const all: string[] = [];
-  const missing = await eachPage(client, bucket, options, false, async ({ keys }) => {
-    if (options.o === 'json') all.push(...keys);
-    else if (keys.length > 0) await writeData(keys.map((key) => `${printable(key)}\n`).join(''));
+async function listAsJson(bucket: string, options: Options): Promise<ExitCode> {
+  if (options.null) throw usageFailure('--null and -o json exclude each other. Give one.');
+  const keys: string[] = [];
+  const missing = await eachPage(clientFrom(options), bucket, options, false, async (page) => {
+    keys.push(...page.keys);
   });
-  if (options.o === 'json') await writeJson({ bucket, keys: all, complete: missing === 0 });
+  await writeJson({ bucket, keys, complete: missing === 0 });
   return exitFor(missing);
+}
+
+/** Many readers take a carriage return for the end of a line too. */
+const LINE_BREAK = /[\n\r]/;
+
+async function list(bucket: string, options: Options): Promise<ExitCode> {
+  const end = options.null ? '\0' : '\n';
+  let printed = 0;
+  let leftOut = 0;
+  const missing = await eachPage(clientFrom(options), bucket, options, false, async ({ keys }) => {
+    const texts = stdoutIsTerminal() ? keys.map(printable) : keys;
+    const fitting = options.null ? texts : texts.filter((text) => !LINE_BREAK.test(text));
+    if (fitting.length > 0) await writeData(fitting.join(end) + end);
+    printed += fitting.length;
+    leftOut += keys.length - fitting.length;
+  }).catch((error: unknown) => {
+    if (printed === 0 || !(error instanceof Failure)) throw error;
+    throw new Failure(`the listing stopped after ${plural(printed, 'key')}: ${error.message}`, error.exit);
+  });
+  const code = exitFor(missing);
+  if (leftOut === 0) return code;
+  sayError(
+    `the listing leaves out ${plural(leftOut, 'key')} with a line break. Use --null (-0) or -o json to list all keys.`,
+  );
+  return code === EXIT.ok ? EXIT.failure : code;
 }

@@ -4,7 +4,7 @@ import { EXIT, type ExitCode } from '../exit-codes.ts';
 import { explaining } from '../failure.ts';
 import { plural } from '../human.ts';
 import { addRetryOption, type GlobalOptions, type QuorumOptions } from '../settings.ts';
-import { sayWarning } from '../terminal.ts';
+import { sayWarning, stdoutIsClosed } from '../terminal.ts';
 import { patiently } from './patience.ts';
 
 /** What `ls` and `export` have in common: all pages of a bucket, one after the other. */
@@ -22,7 +22,7 @@ export function addPagesOptions(command: Command): void {
   addRetryOption(command, '30s');
 }
 
-/** Reads all pages. What it returns is for `missing`. */
+/** Reads all pages, or until the reader of stdout has gone. Returns the number of vnodes whose keys may be missing. */
 export async function eachPage(
   client: RawClient,
   bucket: string,
@@ -31,15 +31,15 @@ export async function eachPage(
   take: (page: KeyPage) => Promise<void>,
 ): Promise<number> {
   let cursor: string | undefined;
-  let missing = 0;
+  const missing = new Set<number>();
   do {
     const attempt = async () => await client.keyPage(bucket, { prefix, cursor, values });
     const page = await explaining(`list the keys of ${bucket}`, patiently(attempt, retryFor));
-    missing = Math.max(missing, page.missing.length);
+    for (const vnode of page.missing) missing.add(vnode);
     await take(page);
     ({ cursor } = page);
-  } while (cursor !== undefined);
-  return missing;
+  } while (cursor !== undefined && !stdoutIsClosed());
+  return missing.size;
 }
 
 export function exitFor(missing: number): ExitCode {

@@ -10,6 +10,7 @@ import {
   addQuorumOptions,
   addRetryOption,
   clientFrom,
+  parseEtag,
   parseHeaderText,
   parseMeta,
   parseTtl,
@@ -65,7 +66,7 @@ export function addPut(program: Command): void {
       parseHeaderText,
     )
     .option('--if-absent', 'only if a read finds no live value (a check, not a lock)')
-    .option('--if-match <etag>', 'only if a read finds this ETag (a check, not a lock)', parseHeaderText);
+    .option('--if-match <etag>', 'only if a read finds this ETag (a check, not a lock)', parseEtag);
   addWriteNameOptions(command);
   addQuorumOptions(command);
   addRetryOption(command, '0s');

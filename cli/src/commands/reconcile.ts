@@ -6,9 +6,9 @@ import { checkFile } from '@circlet/reconcile/module-process.ts';
 import type { Command } from 'commander';
 import { EXIT } from '../exit-codes.ts';
 import { Failure, fileFailure, usageFailure } from '../failure.ts';
-import { plural, printable } from '../human.ts';
+import { plural } from '../human.ts';
 import type { GlobalOptions } from '../settings.ts';
-import { sayWarning, writeData, writeJson } from '../terminal.ts';
+import { forStdout, sayWarning, writeData, writeJson } from '../terminal.ts';
 
 export function addReconcile(program: Command): void {
   const reconcile = program
@@ -57,5 +57,5 @@ function summaryOf({ cases, merges }: Accepted): string {
 }
 
 function printableLines(text: string): string {
-  return text.split('\n').map(printable).join('\n');
+  return text.split('\n').map(forStdout).join('\n');
 }

@@ -1,10 +1,10 @@
 import { isUtf8 } from 'node:buffer';
 import type { Sibling } from '@circlet/client/index.ts';
 import { bufferOf } from '../client-results.ts';
-import { formatBytes } from '../human.ts';
+import { formatBytes, printable } from '../human.ts';
 import { type Column, formatTable } from '../table.ts';
 
-/** The concurrent values of a key, one on a line. The table escapes what a terminal would act on. */
+/** The concurrent values of a key, one on a line. */
 export function siblingTable(siblings: readonly Sibling[]): string {
   return formatTable(COLUMNS, siblings);
 }
@@ -30,6 +30,7 @@ function previewOf(value: Buffer): string {
   if (value.length === 0) return '(empty)';
   if (value.includes(0) || !isUtf8(value)) return '(binary)';
   const characters = Array.from(value.toString('utf8', 0, PREVIEW_BYTES));
-  const shown = characters.slice(0, PREVIEW_CHARACTERS).join('');
+  // A preview is for people, wherever it goes.
+  const shown = printable(characters.slice(0, PREVIEW_CHARACTERS).join(''));
   return characters.length > PREVIEW_CHARACTERS ? `${shown}...` : shown;
 }

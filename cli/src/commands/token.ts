@@ -1,5 +1,6 @@
 import { hash, randomBytes } from 'node:crypto';
 import { type Command, InvalidArgumentError } from 'commander';
+import { printableJson } from '../human.ts';
 import type { GlobalOptions } from '../settings.ts';
 import { say, writeData, writeJson } from '../terminal.ts';
 
@@ -32,7 +33,7 @@ export function addToken(program: Command): void {
     }
     await writeData(`${token}\n`);
     say(`Give that to ${name}, and add this to "tokens" in the access file:`);
-    say(JSON.stringify(entry));
+    say(printableJson(JSON.stringify(entry)));
   });
 }
 

@@ -2,6 +2,7 @@ import { randomUUID } from 'node:crypto';
 import { type Command, InvalidArgumentError } from 'commander';
 import { usageFailure } from '../failure.ts';
 import { addIdempotencyOption } from '../settings.ts';
+import { shellWord } from '../shell.ts';
 
 /** The options of `put` and `delete` that make all attempts at a write one write. */
 export interface WriteNameOptions {
@@ -43,7 +44,9 @@ export function repeatHintOf({ idempotencyKey, sequence }: WriteName, what: 'wri
   if (idempotencyKey === undefined)
     return `Read the key to find out: without an idempotency key, running it again is a second ${what}.`;
   const numbered = sequence === undefined ? '' : ` --sequence ${sequence}`;
-  return `Run it again with --idempotency-key ${idempotencyKey}${numbered}: however often that is, it stays one ${what}.`;
+  // As a word of its own, a key that begins with a dash could be read as an option.
+  const separator = idempotencyKey.startsWith('-') ? '=' : ' ';
+  return `Run it again with --idempotency-key${separator}${shellWord(idempotencyKey)}${numbered}: however often that is, it stays one ${what}.`;
 }
 
 function parseSequence(text: string): number {

@@ -1,4 +1,5 @@
 import type { WriteResult } from '@circlet/client/index.ts';
+import { Failure } from '../failure.ts';
 import { writeJson } from '../terminal.ts';
 
 /** What `put` and `delete` print with `-o json`. */
@@ -14,5 +15,9 @@ export async function writeWritten(
     context: context ?? null,
     etag: etag ?? null,
     idempotencyKey: idempotencyKey ?? null,
+  }).catch((error: unknown) => {
+    throw error instanceof Failure
+      ? new Failure(`${error.message} The cluster has made the change.`, error.exit)
+      : error;
   });
 }

@@ -1,0 +1,26 @@
+import { printable } from './human.ts';
+
+/** Commands that messages suggest. They contain nothing that a terminal would act on, so they are pasted as they are shown. */
+export function shellWord(text: string): string {
+  if (/^[\w@%+:,./-][\w@%+=:,./-]*$/.test(text)) return text;
+  if (printable(text) === text) return `'${text.replaceAll("'", String.raw`'\''`)}'`;
+  // The $'...' of bash, zsh and POSIX 2024. Octal bytes mean the same in every locale.
+  const escaped = Array.from(text, (char) =>
+    printable(char) === char && !"'\\!".includes(char) ? char : octal(char),
+  );
+  return `$'${escaped.join('')}'`;
+}
+
+function octal(char: string): string {
+  return Array.from(Buffer.from(char), (byte) => `\\${byte.toString(8).padStart(3, '0')}`).join('');
+}
+
+/** `circlet COMMAND ARGUMENTS OPTIONS`, or with the arguments last, after `--`, if one of them looks like an option. */
+export function commandLine(
+  command: string,
+  args: readonly string[],
+  options: readonly string[] = [],
+): string {
+  const words = args.some((arg) => arg.startsWith('-')) ? [...options, '--', ...args] : [...args, ...options];
+  return ['circlet', command, ...words.map(shellWord)].join(' ');
+}
