@@ -1,5 +1,6 @@
 import { BATCH_OPERATIONS_MAX } from './batch.ts';
 import { Codec, type StandardSchema } from './codec.ts';
+import { deleteAll, type DeleteAllOptions } from './delete-all.ts';
 import {
   BatchError,
   CircletError,
@@ -70,6 +71,11 @@ export interface Bucket<T> {
   setMany(entries: Iterable<readonly [string, T]>, options?: WriteOptions): Promise<void>;
   /** Not atomic. Throws a BatchError if any key fails. */
   deleteMany(keys: Iterable<string>, options?: CallOptions): Promise<void>;
+  /**
+   * Deletes every key, or those with the prefix, and returns their number. Not atomic. It throws at the first batch in which a
+   * key fails, and when the listing is incomplete.
+   */
+  deleteAll(options?: DeleteAllOptions): Promise<number>;
 }
 
 /** What all buckets of a client share. */
@@ -219,6 +225,10 @@ export class BucketHandle<T> implements Bucket<T> {
     const unique = beforeWrite(() => distinct(keys));
     const contents = new Map(unique.map((key) => [key, undefined]));
     await this.#inTurn(unique, options, () => this.#replaceMany(contents, options));
+  }
+
+  async deleteAll(options?: DeleteAllOptions): Promise<number> {
+    return await deleteAll(this, options);
   }
 
   /** Runs a write after the client's earlier writes of these keys. An error without an outcome came before any write. */

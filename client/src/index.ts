@@ -1,6 +1,7 @@
 export type { Bucket, BucketOptions, KeysOptions, Merge, WriteOptions } from './bucket.ts';
 export type { StandardSchema } from './codec.ts';
 export { type Circlet, connect, type ConnectOptions } from './connect.ts';
+export type { DeleteAllOptions } from './delete-all.ts';
 export {
   BatchError,
   CircletError,

@@ -51,6 +51,7 @@ export const BUCKET_CALLS: Record<Exclude<keyof Bucket<unknown>, 'name'>, Signat
   getMany: [1, CALL, 'read'],
   setMany: [1, WRITE, 'write'],
   deleteMany: [1, CALL, 'write'],
+  deleteAll: [0, ['prefix', 'onProgress', ...CALL], 'write'],
 };
 
 export const RAW_CALLS: Record<keyof RawClient, Signature> = {

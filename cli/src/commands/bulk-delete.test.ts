@@ -1,0 +1,165 @@
+import type { BatchAnswer, KeyPage } from '@circlet/api/objects.ts';
+import { connect, type RawClient } from '@circlet/client/index.ts';
+import { expect, test } from 'vitest';
+import { jsonOf, type Ran, runCli, startCli } from '../cli.case.ts';
+import {
+  bucket,
+  cluster,
+  problem,
+  problemBody,
+  proxy,
+  stopped,
+  stored,
+  texts,
+  useCluster,
+} from '../cluster.case.ts';
+import { callCli } from '../in-process.case.ts';
+import { afterForwarding, drop, edit, type Fault } from '../proxy.case.ts';
+
+useCluster();
+
+const client = (): RawClient => connect({ url: cluster.url, w: 'all' }).raw;
+const commandOf = (args: readonly string[]): string[] => ['delete', bucket, '--url', proxy.url, ...args];
+const remove = async (...args: string[]): Promise<Ran> => await callCli(commandOf(args));
+const left = async (): Promise<string[]> => [...(await stored()).keys()];
+
+async function fill(...keys: string[]): Promise<void> {
+  await client().batch(keys.map((key) => ({ op: 'put', bucket, key, value: 'old' })));
+}
+
+/** Ends a page after its first key. */
+const firstKeyOnly = edit<KeyPage>((page) => {
+  const objects = page.objects?.slice(0, 1) ?? [];
+  return { ...page, objects, cursor: Buffer.from(`${objects[0]?.key}\0`).toString('base64url') };
+});
+
+// The requests of a small bulk delete are, in order: the count, the listing with contexts, and the batch.
+
+test('--prefix deletes the keys that begin with it, siblings included, after it has said how many', async () => {
+  await fill('a b', 'a b\n1', 'a b/2', 'a b/2', 'a c', 'a');
+  expect(await remove('--prefix', 'a b', '--yes')).toEqual({
+    code: 0,
+    stdout: Buffer.from('deleted 3 keys\n'),
+    stderr: `${bucket} has 3 keys with the prefix 'a b'.\n`,
+  });
+  expect(await left()).toEqual(['a', 'a c']);
+  expect(proxy.seen.map(({ query }) => query.get('r'))).toEqual(['quorum', 'quorum', 'quorum']);
+});
+
+test('--all deletes a bucket of several pages, and no other bucket', async () => {
+  await fill('a', 'b', 'c');
+  await client().put(`${bucket}x`, 'a', 'other');
+  proxy.next(undefined, firstKeyOnly);
+  const ran = await remove('--all', '--yes', '-o', 'json');
+  expect([ran.code, jsonOf(ran)]).toEqual([
+    0,
+    { bucket, prefix: null, counted: 3, deleted: 3, failed: 0, complete: true },
+  ]);
+  expect([await left(), (await stored(`${bucket}x`)).size]).toEqual([[], 1]);
+});
+
+test('a bulk delete that finds no key succeeds without a confirmation', async () => {
+  expect(await remove('--all')).toMatchObject({ code: 0, stdout: Buffer.from('deleted 0 keys\n') });
+});
+
+test.each([
+  [['--prefix', '', '--yes'], 'give --all'],
+  [['--yes'], 'Give a key, --prefix TEXT or --all'],
+  [['k', '--all', '--yes'], 'exclude each other'],
+  [['--prefix', 'k', '--all', '--yes'], 'exclude each other'],
+  [['k', '--yes'], '--yes is for --prefix and --all'],
+  [['--all', '--yes', '--context', 'c'], 'are for one key'],
+])('delete %j is refused before any request', async (args, message) => {
+  const ran = await remove(...args);
+  expect([ran.code, proxy.seen]).toEqual([2, []]);
+  expect(ran.stderr).toContain(message);
+});
+
+const AS_TERMINAL = ['--import', 'data:text/javascript,process.stdin.isTTY=process.stderr.isTTY=true'];
+
+test.each([
+  ['y on a terminal deletes the keys', AS_TERMINAL, 'y\n', 0, [], '[y/N]'],
+  ['an empty line on a terminal deletes nothing', AS_TERMINAL, '\n', 2, ['k'], 'nothing was deleted'],
+  ['y from a pipe deletes nothing', [], 'y\n', 2, ['k'], 'Give --yes'],
+])('without --yes, %s', async (_, nodeArgs, stdin, code, remaining, message) => {
+  await fill('k');
+  const ran = await runCli(commandOf(['--all']), { nodeArgs, stdin });
+  expect([ran.code, await left()]).toEqual([code, remaining]);
+  expect(ran.stderr).toContain(`${bucket} has 1 key.`);
+  expect(ran.stderr).toContain(message);
+});
+
+test('a write after the listing survives a bulk delete, even when the delete is retried', async () => {
+  await fill('a', 'b');
+  const writeThenDrop: Fault = async (forward) => {
+    await client().put(bucket, 'a', 'new');
+    return await afterForwarding(drop)(forward);
+  };
+  proxy.next(undefined, undefined, writeThenDrop, problem('overloaded'));
+  expect((await remove('--all', '--yes')).code).toBe(0);
+  expect([await left(), await texts('a')]).toEqual([['a'], ['new']]);
+});
+
+test('a bulk delete goes on until the siblings that the listing omitted are gone too', async () => {
+  await fill('k');
+  const omitOne: Fault = async (forward) => {
+    const reply = await edit<KeyPage>((page) => ({
+      ...page,
+      objects: page.objects?.map((object) => ({ ...object, siblingsOmitted: 1 })),
+    }))(forward);
+    await fill('k');
+    return reply;
+  };
+  proxy.next(undefined, omitOne);
+  expect([(await remove('--all', '--yes')).code, await left()]).toEqual([0, []]);
+});
+
+test('an incomplete listing deletes the keys that it has, and exits 5', async () => {
+  await fill('a');
+  proxy.fault = ({ method }) =>
+    method === 'GET' ? edit<KeyPage>((page) => ({ ...page, complete: false, missing: [7] })) : undefined;
+  const ran = await remove('--all', '--yes', '-o', 'json');
+  expect([ran.code, jsonOf(ran)]).toMatchObject([5, { deleted: 1, complete: false }]);
+  expect(ran.stderr).toMatch(/has at least 1 key\.\n.*keys may be missing/);
+});
+
+test('a bulk delete names the key that the cluster refuses, goes on, and exits 1', async () => {
+  await fill('a', 'b');
+  const refuse = edit<BatchAnswer>(() => ({ results: [{ status: 403, problem: problemBody('forbidden') }] }));
+  proxy.next(undefined, firstKeyOnly, refuse);
+  const ran = await remove('--all', '--yes');
+  expect([ran.code, ran.stdout.toString()]).toEqual([1, 'deleted 1 key, 1 failed\n']);
+  expect(ran.stderr).toContain(`cannot delete ${bucket}/a: forbidden`);
+});
+
+test.each([
+  ['a batch', [undefined, firstKeyOnly], { deleted: 0, failed: 1 }],
+  ['the listing', [undefined, firstKeyOnly, undefined], { deleted: 1, failed: 0 }],
+])('a bulk delete stops and reports how far it got when %s keeps failing', async (_, before, report) => {
+  await fill('a', 'b');
+  proxy.next(...before, problem('overloaded'));
+  const ran = await remove('--all', '--yes', '--retry-for', '0s', '-o', 'json');
+  expect([ran.code, jsonOf(ran)]).toMatchObject([5, { ...report, complete: false }]);
+  expect(ran.stderr).toContain(`deleted ${report.deleted} of the 2 keys counted.`);
+});
+
+test('Ctrl-C lets a bulk delete finish its page, and reports how far it got', async () => {
+  await fill('a', 'b', 'c');
+  const interrupt: Fault = async (forward) => {
+    running.child.kill('SIGINT');
+    await expect.poll(() => running.said(), { timeout: 20_000 }).toContain('interrupted');
+    return await forward();
+  };
+  proxy.next(undefined, firstKeyOnly, interrupt);
+  const running = startCli(commandOf(['--all', '--yes']));
+  const ran = await running.done;
+  expect([ran.code, await left()]).toEqual([130, ['b', 'c']]);
+  expect(ran.stderr).toContain('deleted 1 of the 3 keys counted.');
+});
+
+test('with two of three replicas stopped, a bulk delete does not report success', async () => {
+  await fill('a');
+  await using _ = await stopped('storage-1', 'storage-2');
+  const ran = await remove('--all', '--yes', '--retry-for', '0s', '-o', 'json');
+  expect([ran.code, jsonOf(ran)]).toMatchObject([5, { deleted: 0, complete: false }]);
+});

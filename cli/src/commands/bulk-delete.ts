@@ -1,0 +1,178 @@
+import { CircletError, type KeyPage, type RawClient } from '@circlet/client/index.ts';
+import { deleteKeys } from '../delete-keys.ts';
+import { EXIT, type ExitCode } from '../exit-codes.ts';
+import { explain, explaining, exitOf, reasonOf, traceOf, usageFailure } from '../failure.ts';
+import { formatCount, plural } from '../human.ts';
+import { readLine } from '../input.ts';
+import { showLine } from '../progress-display.ts';
+import { Interrupted, retry, type RetryOptions } from '../retry.ts';
+import { clientFrom, type GlobalOptions, type QuorumOptions } from '../settings.ts';
+import { shellWord } from '../shell.ts';
+import { onFirstSignal, onSignalSay } from '../signals.ts';
+import { systemClock } from '../system-clock.ts';
+import { say, sayError, sayWarning, stderrIsTerminal, writeData, writeJson } from '../terminal.ts';
+import { exitFor } from './pages.ts';
+
+/** `circlet delete BUCKET --prefix P` and `--all`. It lists twice, to count and to delete, and holds one page at a time. */
+export interface BulkDeleteOptions extends GlobalOptions, QuorumOptions {
+  readonly prefix?: string;
+  readonly yes?: true;
+  readonly retryFor: number;
+}
+
+export async function deleteInBulk(bucket: string, options: BulkDeleteOptions): Promise<ExitCode> {
+  const deletion = new BulkDelete(bucket, options);
+  return await deletion.run();
+}
+
+/** Failed keys beyond these are only counted. */
+const FAILURES_NAMED = 10;
+
+class BulkDelete {
+  readonly #bucket: string;
+  readonly #options: BulkDeleteOptions;
+  readonly #client: RawClient;
+  readonly #interrupt = new AbortController();
+  readonly #patience: RetryOptions;
+  /** The vnodes whose keys the latest listing may lack. */
+  readonly #missing = new Set<number>();
+  readonly #failures: string[] = [];
+  #counted = 0;
+  #deleted = 0;
+  #failed = 0;
+  #listedToEnd = false;
+  /** The exit code of the first error or of the signal. */
+  #exit: ExitCode | undefined;
+
+  constructor(bucket: string, options: BulkDeleteOptions) {
+    this.#bucket = bucket;
+    this.#options = options;
+    // One replica may have missed a write, and its key would then survive.
+    this.#client = clientFrom({ ...options, r: options.r ?? 'quorum' });
+    this.#patience = { forMs: options.retryFor, clock: systemClock, signal: this.#interrupt.signal };
+  }
+
+  async run(): Promise<ExitCode> {
+    onSignalSay(() => sayError('interrupted. Nothing was deleted.'));
+    await this.#count();
+    if (this.#counted > 0) {
+      await this.#confirm();
+      await this.#delete();
+    }
+    return await this.#report();
+  }
+
+  async *#pages(values: boolean): AsyncGenerator<KeyPage> {
+    const { prefix } = this.#options;
+    this.#missing.clear();
+    this.#listedToEnd = false;
+    let cursor: string | undefined;
+    do {
+      const attempt = async () => await this.#client.keyPage(this.#bucket, { prefix, cursor, values });
+      const page = await retry(attempt, this.#patience);
+      if (this.#interrupt.signal.aborted) return;
+      for (const vnode of page.missing) this.#missing.add(vnode);
+      ({ cursor } = page);
+      this.#listedToEnd = cursor === undefined;
+      yield page;
+    } while (cursor !== undefined && !this.#interrupt.signal.aborted);
+  }
+
+  async #count(): Promise<void> {
+    const { prefix } = this.#options;
+    const display = showLine(() => `counting: ${plural(this.#counted, 'key')}`);
+    const count = async (): Promise<void> => {
+      for await (const { keys } of this.#pages(false)) this.#counted += keys.length;
+    };
+    await explaining(`count the keys of ${this.#bucket}, so nothing was deleted`, count()).finally(() =>
+      display.stop(),
+    );
+    const atLeast = this.#missing.size > 0 ? 'at least ' : '';
+    const scope = prefix === undefined ? '' : ` with the prefix ${shellWord(prefix)}`;
+    say(`${this.#bucket} has ${atLeast}${plural(this.#counted, 'key')}${scope}.`);
+  }
+
+  async #confirm(): Promise<void> {
+    if (this.#options.yes) return;
+    if (!process.stdin.isTTY || !stderrIsTerminal())
+      throw usageFailure('nothing was deleted: there is no terminal to ask on. Give --yes to confirm.');
+    const reply = await readLine(
+      `Delete ${this.#counted === 1 ? 'it' : 'them'}? This cannot be undone. [y/N] `,
+    );
+    if (!/^y(es)?$/i.test(reply.trim())) throw usageFailure('nothing was deleted.');
+  }
+
+  async #delete(): Promise<void> {
+    onFirstSignal((exit) => {
+      this.#exit = exit;
+      this.#interrupt.abort();
+      sayWarning(
+        `interrupted after ${plural(this.#deleted, 'key')}. Waiting for the current page; a second Ctrl-C does not wait.`,
+      );
+    });
+    const startMs = performance.now();
+    const display = showLine(() => this.#progress(performance.now() - startMs));
+    try {
+      for await (const { objects } of this.#pages(true)) {
+        const errors = await deleteKeys(this.#client, this.#bucket, objects, this.#patience);
+        this.#deleted += objects.length - errors.size;
+        for (const [key, error] of errors) this.#fail(key, error);
+        // Every further page would fail alike, or wait for --retry-for again.
+        const allFailed = errors.size > 1 && errors.size === objects.length;
+        if (allFailed || [...errors.values()].some(({ retryable }) => retryable)) return;
+      }
+    } catch (error) {
+      if (error instanceof Interrupted) return;
+      if (!(error instanceof CircletError)) throw error;
+      const { message, exit } = explain(`list the keys of ${this.#bucket}`, error);
+      this.#failures.push(message);
+      this.#exit ??= exit;
+    } finally {
+      display.stop();
+    }
+  }
+
+  #fail(key: string, error: CircletError): void {
+    // Exit code 2 would promise that nothing was deleted.
+    this.#exit ??= exitOf(error) === EXIT.unavailable ? EXIT.unavailable : EXIT.failure;
+    if (++this.#failed > FAILURES_NAMED) return;
+    this.#failures.push(
+      `cannot delete ${this.#bucket}/${key}: ${reasonOf(error)}. ${traceOf(error)}`.trimEnd(),
+    );
+  }
+
+  #progress(elapsedMs: number): string {
+    const percent = Math.min(100, Math.floor((100 * (this.#deleted + this.#failed)) / this.#counted));
+    return `deleting: ${percent}%  ${this.#summary()}  ${formatCount((1_000 * this.#deleted) / elapsedMs)}/s`;
+  }
+
+  #summary(): string {
+    const failed = this.#failed === 0 ? '' : `, ${formatCount(this.#failed)} failed`;
+    return `deleted ${plural(this.#deleted, 'key')}${failed}`;
+  }
+
+  async #report(): Promise<ExitCode> {
+    for (const failure of this.#failures) sayError(failure);
+    if (this.#failed > FAILURES_NAMED)
+      sayError(`${plural(this.#failed - FAILURES_NAMED, 'more key')} failed.`);
+    if (this.#failed > 0 || !this.#listedToEnd) {
+      const doubt = this.#failed > 0 ? ' A delete that failed may still have happened.' : '';
+      sayError(
+        `deleted ${formatCount(this.#deleted)} of the ${plural(this.#counted, 'key')} counted.${doubt} Run the command again for the rest.`,
+      );
+    }
+    const listing = exitFor(this.#missing.size);
+    if (this.#options.o !== 'json') await writeData(`${this.#summary()}\n`);
+    else {
+      await writeJson({
+        bucket: this.#bucket,
+        prefix: this.#options.prefix ?? null,
+        counted: this.#counted,
+        deleted: this.#deleted,
+        failed: this.#failed,
+        complete: this.#listedToEnd && this.#missing.size === 0,
+      });
+    }
+    return this.#exit ?? listing;
+  }
+}

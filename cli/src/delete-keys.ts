@@ -1,0 +1,95 @@
+import {
+  type BatchOperation,
+  CircletError,
+  type KeyPage,
+  type RawClient,
+  type ReadResult,
+} from '@circlet/client/index.ts';
+import { Interrupted, retry, type RetryOptions } from './retry.ts';
+
+/** A key that a listing has read, with the context of that read. */
+type Listed = Pick<KeyPage['objects'][number], 'key' | 'context' | 'omitted'>;
+
+/** A key has at most 1,280 siblings and a context covers some 400, so more rounds mean that writers keep adding some. */
+const ROUNDS_MAX = 8;
+
+/**
+ * Deletes what a listing saw of these keys, and returns the error of each key that may remain. Every attempt sends the same
+ * context, so a retry cannot delete a write that was made in between.
+ */
+export async function deleteKeys(
+  client: RawClient,
+  bucket: string,
+  keys: readonly Listed[],
+  patience: RetryOptions,
+): Promise<Map<string, CircletError>> {
+  const errors = new Map<string, CircletError>();
+  const run = async (op: 'get' | 'delete', some: readonly Listed[]): Promise<Map<string, ReadResult>> => {
+    const operations = some.map(({ key, context }) => ({
+      op,
+      bucket,
+      key,
+      ...(op === 'delete' && { context }),
+    }));
+    const succeeded = new Map<string, ReadResult>();
+    for (const [key, result] of await batchWithRetries(client, operations, patience)) {
+      if (result instanceof CircletError) errors.set(key, result);
+      else succeeded.set(key, result);
+    }
+    return succeeded;
+  };
+  let pending = keys;
+  for (let round = 0; round < ROUNDS_MAX && pending.length > 0; round++) {
+    // Without a context, the coordinator would delete whatever it finds.
+    for (const { key, context } of pending) if (context === undefined) errors.set(key, NO_CONTEXT);
+    const deleted = await run(
+      'delete',
+      pending.filter(({ key }) => !errors.has(key)),
+    );
+    // A context covers only the siblings that fit its response.
+    const reads = await run(
+      'get',
+      pending.filter(({ key, omitted }) => omitted > 0 && deleted.has(key)),
+    );
+    pending = [...reads].flatMap(([key, { siblings, context, omitted }]) =>
+      siblings.length === 0 ? [] : { key, context, omitted },
+    );
+  }
+  for (const { key } of pending) errors.set(key, SIBLINGS_REMAIN);
+  return errors;
+}
+
+const NO_CONTEXT = new CircletError('it was read without a context', { code: 'unexpected_response' });
+const SIBLINGS_REMAIN = new CircletError(`it still has concurrent values after ${ROUNDS_MAX} deletes`, {
+  code: 'incomplete_siblings',
+});
+
+/** The last result for each key. Only the operations that failed for the moment are repeated. */
+async function batchWithRetries(
+  client: RawClient,
+  operations: readonly BatchOperation[],
+  patience: RetryOptions,
+): Promise<Map<string, ReadResult | CircletError>> {
+  const results = new Map<string, ReadResult | CircletError>();
+  let pending = operations;
+  let last: CircletError | undefined;
+  const attempt = async (): Promise<void> => {
+    const replies = await client.batch(pending);
+    pending = pending.filter(({ key }, at) => {
+      const reply = replies[at] as ReadResult | CircletError;
+      results.set(key, reply);
+      return isRetryable(reply);
+    });
+    last = replies.find(isRetryable);
+    if (last !== undefined) throw last;
+  };
+  await retry(attempt, patience).catch((error: unknown) => {
+    // The results hold the last error of every operation.
+    if (error !== last && !(error instanceof Interrupted)) throw error;
+  });
+  return results;
+}
+
+function isRetryable(result: ReadResult | CircletError): result is CircletError {
+  return result instanceof CircletError && result.retryable;
+}

@@ -1,0 +1,66 @@
+import { expect, it } from 'vitest';
+import { all, clusterForFile, failureOf, newBucket, proxyTo, range } from './cluster.case.ts';
+import { type Bucket, BatchError, connect, type DeleteAllOptions } from './index.ts';
+
+const { url } = await clusterForFile();
+const circlet = connect({ url, w: 'all' });
+
+async function filled(keys: readonly string[]): Promise<Bucket<string>> {
+  const bucket = circlet.bucket<string>(newBucket());
+  await bucket.setMany(keys.map((key) => [key, 'old']));
+  return bucket;
+}
+
+it('deleteAll deletes the keys with a prefix in batches, or all keys, and counts them', async () => {
+  const bucket = await filled([...range(260).map((n) => `a/${n}`), 'a', 'b']);
+  const counts: number[] = [];
+  expect(await bucket.deleteAll({ prefix: 'a/', onProgress: ({ deleted }) => counts.push(deleted) })).toBe(
+    260,
+  );
+  expect([counts, await all(bucket.keys())]).toEqual([
+    [256, 260],
+    ['a', 'b'],
+  ]);
+  expect([await bucket.deleteAll(), await bucket.deleteAll()]).toEqual([2, 0]);
+});
+
+it.each([
+  [{ prefix: '' }],
+  [{ prefix: undefined }],
+  [{ prefx: 'a' }],
+  ['a'],
+  [new Set('a')],
+  [null],
+  [{ onProgress: 1 }],
+])('deleteAll(%o) is refused and deletes nothing', async (options) => {
+  const bucket = await filled(['k']);
+  const error = await failureOf(bucket.deleteAll(options as DeleteAllOptions));
+  expect([error.code, error.outcome, await bucket.get('k')]).toEqual(['invalid_parameter', 'none', 'old']);
+});
+
+it('a write between the read and the delete of deleteAll survives', async () => {
+  const bucket = await filled(['k']);
+  const proxy = await proxyTo(url);
+  proxy.fault = async ({ body }) => void (body.includes('"delete"') && (await bucket.set('k', 'new')));
+  await connect({ url: proxy.url }).bucket(bucket.name).deleteAll();
+  expect(await failureOf(bucket.get('k'))).toMatchObject({ values: ['new'], deleted: true });
+  expect(proxy.seen.filter(({ path }) => !path.includes('r=quorum'))).toEqual([]);
+});
+
+it('deleteAll throws when the listing is incomplete', async () => {
+  const proxy = await proxyTo(url);
+  proxy.failNext('GET', { status: 200, body: JSON.stringify({ keys: [], complete: false, missing: [7] }) });
+  const error = await failureOf(connect({ url: proxy.url, retry: false }).bucket('b').deleteAll());
+  expect(error).toMatchObject({ code: 'incomplete_listing', outcome: 'none' });
+});
+
+it('deleteAll throws when a later batch fails, and its outcome says that keys were deleted', async () => {
+  const bucket = await filled(range(257).map(String));
+  const proxy = await proxyTo(url);
+  let deleted = 0;
+  proxy.fault = () => (deleted > 0 ? { status: 403 } : undefined);
+  const handle = connect({ url: proxy.url }).bucket(bucket.name);
+  const error = await failureOf(handle.deleteAll({ onProgress: (progress) => ({ deleted } = progress) }));
+  expect(error).toBeInstanceOf(BatchError);
+  expect([error.outcome, deleted, await all(bucket.keys())]).toEqual(['unknown', 256, ['99']]);
+});

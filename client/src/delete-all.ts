@@ -1,0 +1,60 @@
+import { BATCH_OPERATIONS_MAX } from './batch.ts';
+import { BatchError, CircletError, invalidParameter, withOutcome } from './errors.ts';
+import type { CallOptions } from './types.ts';
+
+export interface DeleteAllOptions extends CallOptions {
+  /** Leave it out to delete every key. An empty or undefined prefix is refused, because it is likely an unset variable. */
+  readonly prefix?: string;
+  /** Called after each batch, also one that failed in part, with the number of keys deleted so far. */
+  readonly onProgress?: ((progress: { readonly deleted: number }) => void) | undefined;
+}
+
+/** The part of a bucket handle that `deleteAll` needs. */
+interface Keys {
+  keys(options: DeleteAllOptions): AsyncIterable<string>;
+  deleteMany(keys: readonly string[], options: CallOptions): Promise<void>;
+}
+
+export async function deleteAll(bucket: Keys, given: DeleteAllOptions = {}): Promise<number> {
+  let deleted = 0;
+  try {
+    check(given);
+    // A read of one replica could miss a listed key, which would then count as deleted.
+    const options = { ...given, r: given.r ?? 'quorum' };
+    for await (const keys of inBatches(bucket.keys(options))) {
+      const error = await bucket.deleteMany(keys, options).catch(asBatchError);
+      deleted += keys.length - (error?.errors.size ?? 0);
+      options.onProgress?.({ deleted });
+      if (error !== undefined) throw error;
+    }
+    return deleted;
+  } catch (error) {
+    if (!(error instanceof CircletError)) throw error;
+    throw withOutcome(error, deleted > 0 ? 'unknown' : (error.outcome ?? 'none'));
+  }
+}
+
+/** A mistake here would delete the whole bucket. */
+function check(options: DeleteAllOptions): void {
+  if (Symbol.iterator in options)
+    throw invalidParameter(
+      'deleteAll takes options, such as { prefix }. For a list of keys, use deleteMany.',
+    );
+  if ('prefix' in options && (typeof options.prefix !== 'string' || options.prefix === ''))
+    throw invalidParameter(
+      'The prefix must be a string that is not empty. Leave it out to delete every key.',
+    );
+  if (options.onProgress !== undefined && typeof options.onProgress !== 'function')
+    throw invalidParameter('onProgress must be a function.');
+}
+
+async function* inBatches(keys: AsyncIterable<string>): AsyncGenerator<string[]> {
+  const batch: string[] = [];
+  for await (const key of keys) if (batch.push(key) === BATCH_OPERATIONS_MAX) yield batch.splice(0);
+  if (batch.length > 0) yield batch;
+}
+
+function asBatchError(error: unknown): BatchError {
+  if (error instanceof BatchError) return error;
+  throw error;
+}
