@@ -2,12 +2,13 @@ import * as fc from 'fast-check';
 import { expect, test } from 'vitest';
 import { CsvReader } from './csv-reader.ts';
 import { type AnyRecord, InputError } from './record.ts';
+import { Remarks } from './remarks.ts';
 
 function read(
   chunks: readonly Buffer[],
-  options: { key: string; value?: string; recordBytesMax?: number },
+  options: { key: string; value?: string; recordBytesMax?: number; trim?: boolean },
 ): AnyRecord[] {
-  const reader = new CsvReader({ value: undefined, ...options });
+  const reader = new CsvReader({ value: undefined, ...options }, new Remarks());
   return [...chunks.flatMap((chunk) => reader.push(chunk)), ...reader.end()];
 }
 
@@ -64,7 +65,7 @@ test.each([
   ['', 'it is empty'],
   ['a,b\n', 'it has no column "id", only "a", "b"'],
   ['id,id\n', 'two columns are named "id"'],
-  ['"id\n', 'its first line should name the columns, but it is field 1 has no closing quote'],
+  ['"id\n', 'line 1 should name the columns, but it cannot be read: field 1 has no closing quote'],
 ])('a header such as %j ends the import', (text, message) => {
   expect(() => readText(text, { key: 'id' })).toThrow(InputError);
   expect(() => readText(text, { key: 'id' })).toThrow(message);
@@ -92,9 +93,8 @@ const table = fc.integer({ min: 1, max: 5 }).chain((width) =>
       field.filter((name) => name !== '' && name !== 'id'),
       { minLength: width, maxLength: width },
     ),
-    newline: fc.constantFrom('\n', '\r\n'),
+    newline: fc.constantFrom('\n', '\r\n', '\r'),
     quoteAll: fc.boolean(),
-    bom: fc.boolean(),
     lastNewline: fc.boolean(),
   }),
 );
@@ -110,10 +110,10 @@ test('any table comes back as it was written, wherever the chunks end', () => {
     fc.property(
       table,
       fc.array(fc.nat(), { maxLength: 10 }),
-      ({ rows, names, newline, quoteAll, bom, lastNewline }, places) => {
+      ({ rows, names, newline, quoteAll, lastNewline }, places) => {
         const all = [['id', ...names], ...rows.map(([id, values]) => [String(id), ...values])];
         const text = all.map((row) => row.map((value) => written(value, quoteAll)).join(',')).join(newline);
-        const bytes = Buffer.from((bom ? '\uFEFF' : '') + text + (lastNewline ? newline : ''));
+        const bytes = Buffer.from(text + (lastNewline ? newline : ''));
         const edges = [
           0,
           ...places.map((place) => place % (bytes.length + 1)).toSorted((a, b) => a - b),
@@ -121,7 +121,7 @@ test('any table comes back as it was written, wherever the chunks end', () => {
         ];
         const chunks = edges.slice(1).map((edge, i) => bytes.subarray(edges[i], edge));
 
-        const records = read(chunks, { key: 'id' });
+        const records = read(chunks, { key: 'id', trim: false });
         expect(records.map((record) => record.number)).toEqual(rows.map((_, i) => i + 1));
         const values = records.map((record) =>
           record.kind === 'record' ? Object.entries(JSON.parse(record.value.toString())) : record.reason,

@@ -1,104 +1,73 @@
-import { headerFault, parseCsvRecord, rowToJson } from './csv.ts';
-import {
-  type AnyRecord,
-  InputError,
-  JSON_TYPE,
-  RECORD_BYTES_MAX,
-  type RecordReader,
-  TEXT_TYPE,
-  keyFault,
-} from './record.ts';
-import { type Piece, Splitter } from './splitter.ts';
+import { plural } from '../human.ts';
+import { type Layout, type LayoutOptions, findLayout, separatorName, skipLines } from './csv-layout.ts';
+import { CsvTable } from './csv-table.ts';
+import { type AnyRecord, RECORD_BYTES_MAX, type RecordReader } from './record.ts';
+import type { Remarks } from './remarks.ts';
 
-export interface CsvOptions {
-  /** Column that holds the key. */
-  readonly key: string;
-  /** Column to store instead of the whole row. */
-  readonly value: string | undefined;
+export interface CsvOptions extends LayoutOptions {
   readonly recordBytesMax?: number;
 }
 
-interface Header {
-  readonly names: readonly string[];
-  /** Which column. */
-  readonly key: number;
-  readonly value: number | undefined;
-}
-
-/** The first record names the columns; each further one is stored as a JSON object of strings. */
+/** Holds the beginning of a file back until its header is found, and passes the table to a CsvTable. */
 export class CsvReader implements RecordReader {
-  readonly #splitter: Splitter;
   readonly #options: CsvOptions;
+  readonly #remarks: Remarks;
   readonly #bytesMax: number;
-  #header: Header | undefined;
-  #number = 0;
+  #head = Buffer.alloc(0);
+  #searchedBytes = 0;
+  #table: CsvTable | undefined;
 
-  constructor(options: CsvOptions) {
+  constructor(options: CsvOptions, remarks: Remarks) {
     this.#options = options;
+    this.#remarks = remarks;
     this.#bytesMax = options.recordBytesMax ?? RECORD_BYTES_MAX;
-    this.#splitter = new Splitter({ quotes: true, bytesMax: this.#bytesMax });
+    remarks.format = 'csv';
   }
 
   push(chunk: Buffer): AnyRecord[] {
-    return this.#splitter.push(chunk).flatMap((piece) => this.#read(piece));
+    if (this.#table !== undefined) return this.#table.push(chunk);
+    this.#head = Buffer.concat([this.#head, chunk]);
+    // Each search starts over, so a long head is searched only when it has doubled.
+    if (this.#searchedBytes > 4096 && this.#head.length < 2 * this.#searchedBytes) return [];
+    this.#searchedBytes = this.#head.length;
+    return this.#begin(this.#head.length > Math.max(this.#bytesMax, RECORD_BYTES_MAX));
   }
 
   end(): AnyRecord[] {
-    const records = this.#splitter.end().flatMap((piece) => this.#read(piece));
-    if (this.#header === undefined)
-      throw new InputError('it is empty, and its first line should name the columns');
-    return records;
+    const records = this.#table === undefined ? this.#begin(true) : [];
+    return [...records, ...(this.#table?.end() ?? [])];
   }
 
-  #read(piece: Piece): AnyRecord[] {
-    if (!piece.tooLong && piece.bytes.length === 0) return [];
-    const fields = this.#fieldsOf(piece);
-    if (this.#header === undefined) {
-      if (typeof fields === 'string')
-        throw new InputError(`its first line should name the columns, but it is ${fields}`);
-      this.#header = this.#readHeader(fields);
-      return [];
-    }
-    const number = ++this.#number;
-    const made = typeof fields === 'string' ? fields : this.#make(fields, this.#header);
-    const { line } = piece;
-    if (typeof made === 'string')
-      return [{ kind: 'malformed', number, line, reason: made, source: piece.bytes }];
-    return [{ kind: 'record', number, line, ...made }];
+  #begin(complete: boolean): AnyRecord[] {
+    const head = this.#head;
+    const layout = findLayout(head, complete, this.#options, this.#bytesMax);
+    if (layout === undefined) return [];
+    this.#head = Buffer.alloc(0);
+    this.#describe(layout);
+    this.#table = new CsvTable(layout, { ...this.#options, bytesMax: this.#bytesMax }, this.#remarks);
+    return this.#table.push(head.subarray(skipLines(head, layout.headerLine - 1).offset));
   }
 
-  #fieldsOf({ tooLong, open, bytes }: Piece): readonly string[] | string {
-    if (tooLong)
-      return `longer than ${this.#bytesMax} bytes${open ? ', perhaps for a quote that is never closed' : ''}`;
-    const parsed = parseCsvRecord(bytes);
-    return parsed.kind === 'fields' ? parsed.fields : parsed.reason;
-  }
-
-  #readHeader(names: readonly string[]): Header {
-    const fault = headerFault(names);
-    if (fault !== undefined) throw new InputError(fault);
-    return {
-      names,
-      key: this.#column(names, this.#options.key),
-      value: this.#options.value === undefined ? undefined : this.#column(names, this.#options.value),
-    };
-  }
-
-  #column(names: readonly string[], name: string): number {
-    const at = names.indexOf(name);
-    if (at === -1)
-      throw new InputError(`it has no column "${name}", only ${names.map((each) => `"${each}"`).join(', ')}`);
-    return at;
-  }
-
-  /** What is to be stored, or why it cannot be. */
-  #make(fields: readonly string[], { names, key: keyAt, value: valueAt }: Header) {
-    if (fields.length !== names.length) return `${fields.length} fields under ${names.length} columns`;
-    const key = fields[keyAt] ?? '';
-    const fault = keyFault(key);
-    if (fault !== undefined) return fault;
-    const source = Buffer.from(rowToJson(names, fields));
-    if (valueAt === undefined) return { key, value: source, contentType: JSON_TYPE, source };
-    return { key, value: Buffer.from(fields[valueAt] ?? ''), contentType: TEXT_TYPE, source };
+  #describe({ dialect, names, headerLine, titleLines, blankLines }: Layout): void {
+    const remarks = this.#remarks;
+    const { notes, warnings } = remarks;
+    const { separator, usualSeparator = ',', trim } = this.#options;
+    remarks.separator = dialect.separator;
+    remarks.titleLines = titleLines;
+    remarks.blankRows += blankLines;
+    if (dialect.separator !== (separator ?? usualSeparator))
+      notes.push(`Took ${separatorName(dialect.separator)} as the separator`);
+    if (titleLines > 0)
+      notes.push(`Skipped ${plural(titleLines, 'line')} above the header on line ${headerLine}`);
+    const unnamed = names.filter((name) => name === '').length;
+    if (unnamed > 0) notes.push(`Left out ${plural(unnamed, 'column')} without a name`);
+    if (trim !== undefined) return;
+    const spaced = names.find((name) => name !== name.trim());
+    if (dialect.trim)
+      notes.push('Removed the spaces around fields, because the header has them too; --no-trim keeps them');
+    else if (spaced !== undefined)
+      warnings.push(
+        `the column name "${spaced}" begins or ends with a space; --trim removes spaces outside quotes`,
+      );
   }
 }

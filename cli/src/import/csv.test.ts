@@ -1,15 +1,17 @@
 import * as fc from 'fast-check';
 import { expect, test } from 'vitest';
-import { headerFault, parseCsvRecord, rowToJson } from './csv.ts';
+import { type Fields, parseRows, rowWriter } from './csv.ts';
+import { Splitter } from './splitter.ts';
 
-function fields(text: string): readonly string[] | string {
-  const parsed = parseCsvRecord(Buffer.from(text));
-  return parsed.kind === 'fields' ? parsed.fields : parsed.reason;
+function fields(text: string | Buffer): Fields | undefined {
+  const dialect = { separator: ',', quotes: true, trim: false };
+  const splitter = new Splitter({ dialect, bytesMax: 100 });
+  return parseRows([...splitter.push(Buffer.from(text)), ...splitter.end()], dialect)[0];
 }
 
 test.each([
   ['a,b,c', ['a', 'b', 'c']],
-  ['', ['']],
+  ['\n', ['']],
   [',', ['', '']],
   ['a,', ['a', '']],
   ['"a,b",c', ['a,b', 'c']],
@@ -31,17 +33,11 @@ test('a quote that is never closed is refused', () => {
 });
 
 test('bytes that are not UTF-8 are refused rather than replaced', () => {
-  expect(parseCsvRecord(Buffer.from([0x61, 0xff]))).toEqual({ kind: 'malformed', reason: 'not valid UTF-8' });
-});
-
-test('a header needs a different name for each column', () => {
-  expect(headerFault(['a', 'b'])).toBeUndefined();
-  expect(headerFault(['a', ''])).toBe('column 2 has no name');
-  expect(headerFault(['a', 'b', 'a'])).toBe('two columns are named "a"');
+  expect(fields(Buffer.from([0x61, 0xff]))).toBe('not valid UTF-8');
 });
 
 test('a row becomes a JSON object of strings, columns in the order of the file', () => {
-  expect(rowToJson(['b', '1', '__proto__'], ['007', 'x"y', ''])).toBe(
+  expect(rowWriter(['b', '1', '__proto__'])(['007', 'x"y', ''])).toBe(
     String.raw`{"b":"007","1":"x\"y","__proto__":""}`,
   );
 });
@@ -53,10 +49,7 @@ test('what a row holds is what its JSON holds', () => {
       fc.uniqueArray(fc.tuple(name, fc.string()), { selector: ([key]) => key, minLength: 1 }),
       (row) => {
         const parsed: Record<string, string> = JSON.parse(
-          rowToJson(
-            row.map(([key]) => key),
-            row.map(([, value]) => value),
-          ),
+          rowWriter(row.map(([key]) => key))(row.map(([, value]) => value)),
         );
         expect(Object.keys(parsed).length).toBe(row.length);
         for (const [key, value] of row) expect(parsed[key]).toBe(value);

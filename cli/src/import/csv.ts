@@ -1,58 +1,58 @@
 import { isUtf8 } from 'node:buffer';
+import { CsvError, parse } from 'csv-parse/sync';
+import type { Dialect, Piece } from './splitter.ts';
 
-/**
- * One CSV record (RFC 4180), as the splitter cut it, into its fields. A quote inside a field without quotes is kept
- * as it stands, as most programs do; anything after a closing quote is an error, since one cannot tell what it meant.
- */
-export type CsvFields =
-  | { readonly kind: 'fields'; readonly fields: readonly string[] }
-  | { readonly kind: 'malformed'; readonly reason: string };
+/** The fields of a row, or why it has none. */
+export type Fields = readonly string[] | string;
 
-export function parseCsvRecord(bytes: Buffer): CsvFields {
-  if (!isUtf8(bytes)) return { kind: 'malformed', reason: 'not valid UTF-8' };
-  const text = bytes.toString();
-  const fields: string[] = [];
-  let at = 0;
-  for (;;) {
-    if (text[at] === '"') {
-      let value = '';
-      let from = at + 1;
-      for (;;) {
-        const quote = text.indexOf('"', from);
-        if (quote === -1)
-          return { kind: 'malformed', reason: `field ${fields.length + 1} has no closing quote` };
-        value += text.slice(from, quote);
-        at = quote + 1;
-        if (text[at] !== '"') break;
-        value += '"';
-        from = at + 1;
-      }
-      if (at < text.length && text[at] !== ',') {
-        return { kind: 'malformed', reason: `field ${fields.length + 1} goes on after its closing quote` };
-      }
-      fields.push(value);
-    } else {
-      const comma = text.indexOf(',', at);
-      const end = comma === -1 ? text.length : comma;
-      fields.push(text.slice(at, end));
-      at = end;
-    }
-    if (at >= text.length) return { kind: 'fields', fields };
-    at++;
+const LINE_FEED = Buffer.from('\n');
+
+/** The fields of each piece. The well-formed pieces share one call of the parser, which costs ten rows' time to set up. */
+export function parseRows(pieces: readonly Piece[], dialect: Dialect): Fields[] {
+  const faults = pieces.map(faultOf);
+  const rows = pieces.filter((piece, i) => faults[i] === undefined && piece.bytes.length > 0);
+  const together = parseLines(rows, dialect);
+  let next = 0;
+  return pieces.map((piece, i) => {
+    if (faults[i] !== undefined) return faults[i];
+    if (piece.bytes.length === 0) return [''];
+    return together?.[next++] ?? parseLines([piece], dialect)?.[0] ?? 'its quotes are not balanced';
+  });
+}
+
+function faultOf({ tooLong, fault, bytes }: Piece): string | undefined {
+  if (tooLong) return `longer than ${bytes.length} bytes${fault === undefined ? '' : `, and ${fault}`}`;
+  return isUtf8(bytes) ? fault : 'not valid UTF-8';
+}
+
+/** Undefined if the parser sees other rows than the splitter did: it also trims rare spaces, which can uncover a quote. */
+function parseLines(pieces: readonly Piece[], { separator, quotes, trim }: Dialect): string[][] | undefined {
+  try {
+    const rows = parse(Buffer.concat(pieces.flatMap(({ bytes }) => [bytes, LINE_FEED])), {
+      delimiter: separator,
+      record_delimiter: '\n',
+      quote: quotes,
+      trim,
+      relax_quotes: true,
+      relax_column_count: true,
+    });
+    return rows.length === pieces.length ? rows : undefined;
+  } catch (error) {
+    if (error instanceof CsvError) return undefined;
+    throw error;
   }
 }
 
-/** Why these fields cannot name columns, or undefined. */
-export function headerFault(names: readonly string[]): string | undefined {
-  const empty = names.indexOf('');
-  if (empty !== -1) return `column ${empty + 1} has no name`;
-  const twice = names.find((name, i) => names.indexOf(name) !== i);
-  return twice === undefined ? undefined : `two columns are named "${twice}"`;
+export function isBlank(field: string): boolean {
+  return field.trim() === '';
 }
 
-/** The record as a JSON object, all values strings: whether 007 is a number is not for an import to guess. */
-export function rowToJson(names: readonly string[], fields: readonly string[]): string {
+/** Returns what writes a row as a JSON object, all values strings: whether 007 is a number is not for an import to guess. */
+export function rowWriter(names: readonly string[]): (fields: readonly string[]) => string {
   // Written by hand: an object would put columns with whole numbers for names first, and lose one called __proto__.
-  const members = names.map((name, i) => `${JSON.stringify(name)}:${JSON.stringify(fields[i] ?? '')}`);
-  return `{${members.join(',')}}`;
+  const columns = names.flatMap((name, at) =>
+    name === '' ? [] : [{ at, label: `${JSON.stringify(name)}:` }],
+  );
+  return (fields) =>
+    `{${columns.map(({ at, label }) => label + JSON.stringify(fields[at] ?? '')).join(',')}}`;
 }

@@ -1,4 +1,5 @@
 import { isObject } from '@circlet/client/shape.ts';
+import { isJsonSpace } from './json-splitter.ts';
 
 /**
  * Finds the field that `--key` or `--value` names: a field of the record itself, or a JSON pointer (RFC 6901) such as
@@ -17,33 +18,79 @@ export function parseFieldPath(text: string): FieldPath {
 export function fieldAt(record: unknown, path: FieldPath): unknown {
   let value = record;
   for (const name of path) {
-    if (Array.isArray(value) && /^(0|[1-9]\d*)$/.test(name)) value = value[Number(name)];
+    if (Array.isArray(value) && isIndex(name)) value = value[Number(name)];
     else if (isObject(value) && Object.hasOwn(value, name)) value = value[name];
     else return undefined;
   }
   return value;
 }
 
-declare global {
-  /** Not yet in TypeScript's library; in Node since 21. */
-  interface JSON {
-    parse(
-      text: string,
-      reviver: (key: string, value: unknown, context: { readonly source?: string }) => unknown,
-    ): unknown;
-    rawJSON(text: string): { readonly rawJSON: string };
-    isRawJSON(value: unknown): value is { readonly rawJSON: string };
+export function isIndex(name: string): boolean {
+  return /^(0|[1-9]\d*)$/.test(name);
+}
+
+const QUOTE = 0x22;
+const COMMA = 0x2c;
+const BACKSLASH = 0x5c;
+const OPEN_ARRAY = 0x5b;
+const CLOSE_ARRAY = 0x5d;
+const OPEN_OBJECT = 0x7b;
+const CLOSE_OBJECT = 0x7d;
+
+/** The bytes of the field that `fieldAt` finds, as they stand in `json`, which must be valid JSON. */
+export function rawField(json: Buffer, path: FieldPath): Buffer | undefined {
+  let start: number | undefined = skipSpace(json, 0);
+  for (const name of path) {
+    start = memberStart(json, start, name);
+    if (start === undefined) return undefined;
   }
+  return json.subarray(start, valueEnd(json, start));
 }
 
-/** Parses again, slower, keeping numbers as the file spells them: a double is not exact for 12345678901234567890. */
-export function parseExact(text: string): unknown {
-  return JSON.parse(text, (_, value, { source }) =>
-    typeof value === 'number' && source !== undefined ? JSON.rawJSON(source) : value,
-  );
+/** Of two members with one name the last counts, as in JSON.parse. */
+function memberStart(json: Buffer, start: number, name: string): number | undefined {
+  const named = json[start] === OPEN_OBJECT;
+  if (!named && json[start] !== OPEN_ARRAY) return undefined;
+  let found: number | undefined;
+  let at = skipSpace(json, start + 1);
+  for (let index = 0; at < json.length && !isClosing(json[at]); index++) {
+    if (named) {
+      const end = stringEnd(json, at);
+      const spelled = json.toString('utf8', at + 1, end - 1);
+      at = skipSpace(json, skipSpace(json, end) + 1);
+      if ((spelled.includes('\\') ? JSON.parse(`"${spelled}"`) : spelled) === name) found = at;
+    } else if (String(index) === name) return at;
+    at = skipSpace(json, valueEnd(json, at));
+    if (json[at] === COMMA) at = skipSpace(json, at + 1);
+  }
+  return found;
 }
 
-/** The spelling of a number that parseExact kept. JSON.stringify writes it back that way by itself. */
-export function spelling(value: unknown): string | undefined {
-  return JSON.isRawJSON(value) ? value.rawJSON : undefined;
+function valueEnd(json: Buffer, start: number): number {
+  let depth = 0;
+  let at = start;
+  while (at < json.length) {
+    const byte = json[at];
+    if (depth === 0 && (byte === COMMA || isClosing(byte) || isJsonSpace(byte))) break;
+    if (byte === OPEN_OBJECT || byte === OPEN_ARRAY) depth++;
+    else if (isClosing(byte)) depth--;
+    at = byte === QUOTE ? stringEnd(json, at) : at + 1;
+  }
+  return at;
+}
+
+function stringEnd(json: Buffer, start: number): number {
+  let at = start + 1;
+  while (at < json.length && json[at] !== QUOTE) at += json[at] === BACKSLASH ? 2 : 1;
+  return at + 1;
+}
+
+function skipSpace(json: Buffer, start: number): number {
+  let at = start;
+  while (isJsonSpace(json[at])) at++;
+  return at;
+}
+
+function isClosing(byte: number | undefined): boolean {
+  return byte === CLOSE_OBJECT || byte === CLOSE_ARRAY;
 }

@@ -1,18 +1,25 @@
-import { type Command, Option } from 'commander';
+import { type Command, InvalidArgumentError, Option } from 'commander';
 import { usageFailure } from '../failure.ts';
-import { CsvReader } from './csv-reader.ts';
+import { wholeNumber } from '../settings.ts';
 import type { Chunk } from './importer.ts';
-import { type KeylessReader, NdjsonReader } from './ndjson.ts';
-import type { RecordReader } from './record.ts';
-import { openSource } from './source.ts';
+import type { KeylessReader } from './json-reader.ts';
+import type { InputSummary } from './remarks.ts';
 
-export type { KeylessReader };
+export type { InputSummary, KeylessReader };
+
+const FORMATS = ['ndjson', 'json', 'csv', 'tsv'] as const;
+export type Format = (typeof FORMATS)[number];
 
 /** The options of `import` that say how to read its file. */
 export interface InputOptions {
   readonly key?: string;
   readonly value?: string;
-  readonly format?: 'ndjson' | 'csv';
+  readonly format?: Format;
+  readonly encoding?: string;
+  readonly separator?: string;
+  readonly headerLine?: number;
+  readonly trim?: boolean;
+  readonly quotes?: boolean;
 }
 
 export interface Input {
@@ -24,32 +31,61 @@ export interface Input {
   summary(): InputSummary;
 }
 
-/** How the input was read, and what was left out of it. */
-export interface InputSummary {
-  readonly format: 'ndjson' | 'json' | 'csv';
-  readonly encoding: string;
-  readonly gzip: boolean;
-  /** Null for JSON. */
-  readonly separator: string | null;
-  readonly blankRows: number;
-  /** Lines above the header of a table. */
-  readonly titleLines: number;
-  /** Sentences for the user, without the final period: what was skipped or assumed. Empty for a plain file. */
-  readonly notes: readonly string[];
-  /** The same, for what may not be what the user wants. */
-  readonly warnings: readonly string[];
-}
-
 export function addInputOptions(command: Command): void {
   command
     .option('--key <field>', 'field or column that holds the key; for JSON also a pointer such as /a/b')
     .option('--value <field>', 'store this field or column instead of the whole record')
     .addOption(
-      new Option('--format <format>', 'format of the input (default: by the name of the file)').choices([
-        'ndjson',
-        'csv',
-      ]),
+      new Option('--format <format>', 'format of the input (default: by the name of the file)').choices(
+        FORMATS,
+      ),
+    )
+    .option(
+      '--encoding <name>',
+      'such as windows-1252 (default: by the byte order mark, else utf-8)',
+      parseEncoding,
+    )
+    .option(
+      '--separator <character>',
+      'CSV: a character, or comma, semicolon, tab or pipe (default: by the header)',
+      parseSeparator,
+    )
+    .option(
+      '--header-line <n>',
+      'CSV: the line that names the columns (default: the first with the key column)',
+      wholeNumber(1, 10_000),
+    )
+    .option('--trim', 'CSV: remove spaces around fields (default: if the header has them)')
+    .option('--no-trim', 'CSV: keep spaces around fields')
+    .option('--no-quotes', 'CSV: read " as an ordinary character');
+}
+
+function parseEncoding(name: string): string {
+  try {
+    return new TextDecoder(name).encoding;
+  } catch (error) {
+    if (!(error instanceof RangeError)) throw error;
+    throw new InvalidArgumentError(
+      'Give an encoding such as utf-8, utf-16le, windows-1252, macintosh or shift_jis.',
     );
+  }
+}
+
+const SEPARATOR_NAMES = new Map([
+  ['comma', ','],
+  ['semicolon', ';'],
+  ['pipe', '|'],
+  ['tab', '\t'],
+  [String.raw`\t`, '\t'],
+]);
+
+function parseSeparator(text: string): string {
+  const separator = SEPARATOR_NAMES.get(text) ?? text;
+  if (separator.length === 1 && Buffer.byteLength(separator) === 1 && !'"\r\n'.includes(separator))
+    return separator;
+  throw new InvalidArgumentError(
+    'Give comma, semicolon, tab, pipe, or one ASCII character other than a quote.',
+  );
 }
 
 /** Without `options.key`, the input must be JSON, and `keyless` reads each of its records. */
@@ -59,39 +95,21 @@ export async function openInput(
   keyless?: KeylessReader,
 ): Promise<Input> {
   const format = formatOf(path, options);
-  const reader = readerFor(format, options, keyless);
-  const source = await openSource(path);
-  return {
-    totalBytes: source.totalBytes,
-    chunks: (halted) => source.chunks(reader, halted),
-    summary: () => ({
-      format,
-      encoding: 'utf-8',
-      gzip: false,
-      separator: format === 'csv' ? ',' : null,
-      blankRows: 0,
-      titleLines: 0,
-      notes: [],
-      warnings: [],
-    }),
-  };
+  const { separator, headerLine, trim, quotes } = options;
+  if (format.endsWith('json') && ((separator ?? headerLine ?? trim) !== undefined || quotes === false))
+    throw usageFailure(
+      '--separator, --header-line, --trim and --no-quotes are for CSV. Leave them out, or give --format csv.',
+    );
+  // Loaded on first use, so that the other commands start without the parsers.
+  const { readInput } = await import('./read-input.ts');
+  return await readInput(path, { ...options, format }, keyless);
 }
 
-function formatOf(path: string, { key, format }: InputOptions): 'ndjson' | 'csv' {
+function formatOf(path: string, { key, format }: InputOptions): Format {
   if (format !== undefined) return format;
-  if (/\.csv$/i.test(path)) return 'csv';
-  if (key === undefined || /\.(ndjson|jsonl|json)$/i.test(path)) return 'ndjson';
+  const name = path.toLowerCase().replace(/\.gz$/, '');
+  if (name.endsWith('.csv')) return 'csv';
+  if (/\.(tsv|tab)$/.test(name)) return 'tsv';
+  if (key === undefined || /\.(ndjson|jsonl|json)$/.test(name)) return 'ndjson';
   throw usageFailure(`the format of ${path} is not clear from its name. Give --format ndjson or csv.`);
-}
-
-function readerFor(
-  format: 'ndjson' | 'csv',
-  { key, value }: InputOptions,
-  keyless?: KeylessReader,
-): RecordReader {
-  if (key !== undefined)
-    return format === 'csv' ? new CsvReader({ key, value }) : new NdjsonReader({ key, value });
-  if (format === 'csv' || value !== undefined || keyless === undefined)
-    throw usageFailure("required option '--key <field>' not specified (see --help)");
-  return new NdjsonReader({ key: '', value, keyless });
 }

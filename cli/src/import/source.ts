@@ -1,21 +1,26 @@
-import { open } from 'node:fs/promises';
+import { type FileHandle, open } from 'node:fs/promises';
 import { fileFailure } from '../failure.ts';
-import type { Chunk } from './importer.ts';
-import type { RecordReader } from './record.ts';
 
-/** The input of an import: a file, or stdin for `-`. */
+/** The bytes of an import: a file, or stdin for `-`. */
 export interface Source {
-  /** Undefined when it cannot be known: a pipe. */
+  /** Undefined for a pipe, which can also be read only once. */
   readonly totalBytes: number | undefined;
-  chunks(reader: RecordReader, halted: AbortSignal): AsyncGenerator<Chunk>;
+  /** Reads from the beginning. It ends early, without an error, when `halted` fires. */
+  bytes(halted: AbortSignal): AsyncGenerator<Buffer>;
+  close(): Promise<void>;
 }
 
 /** Large enough to be rare among the costs of a record, small next to what is in flight. */
-const CHUNK_BYTES = 256 * 1024;
+export const CHUNK_BYTES = 64 * 1024;
 
 export async function openSource(path: string): Promise<Source> {
-  if (path === '-')
-    return { totalBytes: undefined, chunks: (reader, halted) => cut(process.stdin, path, reader, halted) };
+  if (path === '-') {
+    return {
+      totalBytes: undefined,
+      bytes: (halted) => pipeBytes(process.stdin, 'standard input', halted),
+      close: () => Promise.resolve(void process.stdin.destroy()),
+    };
+  }
   try {
     const file = await open(path);
     const stat = await file.stat();
@@ -23,48 +28,55 @@ export async function openSource(path: string): Promise<Source> {
       await file.close();
       throw Object.assign(new Error('it is a directory'), { code: 'EISDIR' });
     }
+    if (stat.isFile())
+      return {
+        totalBytes: stat.size,
+        bytes: (halted) => fileBytes(file, path, halted),
+        close: () => file.close(),
+      };
     const stream = file.createReadStream({ highWaterMark: CHUNK_BYTES });
     return {
-      totalBytes: stat.isFile() ? stat.size : undefined,
-      chunks: (reader, halted) => cut(stream, path, reader, halted),
+      totalBytes: undefined,
+      bytes: (halted) => pipeBytes(stream, path, halted),
+      close: () => Promise.resolve(void stream.destroy()),
     };
   } catch (error) {
     throw fileFailure(`read ${path}`, error);
   }
 }
 
-async function* cut(
-  stream: NodeJS.ReadableStream & { destroy(): unknown },
-  path: string,
-  reader: RecordReader,
-  halted: AbortSignal,
-): AsyncGenerator<Chunk> {
-  // A pipe on which nothing comes would otherwise hold up the end.
-  const onHalt = (): unknown => stream.destroy();
-  halted.addEventListener('abort', onHalt, { once: true });
-  let bytes = 0;
+async function* fileBytes(file: FileHandle, path: string, halted: AbortSignal): AsyncGenerator<Buffer> {
   try {
-    for await (const data of bytesOf(stream, path, halted)) {
-      const bytesBefore = bytes;
-      bytes += data.length;
-      yield { records: reader.push(data), bytesBefore, bytesAfter: bytes };
+    for (let position = 0; !halted.aborted; ) {
+      const { buffer, bytesRead } = await file.read(
+        Buffer.allocUnsafe(CHUNK_BYTES),
+        0,
+        CHUNK_BYTES,
+        position,
+      );
+      if (bytesRead === 0) return;
+      position += bytesRead;
+      yield buffer.subarray(0, bytesRead);
     }
-    if (!halted.aborted) yield { records: reader.end(), bytesBefore: bytes, bytesAfter: bytes };
-  } finally {
-    halted.removeEventListener('abort', onHalt);
+  } catch (error) {
+    throw fileFailure(`read ${path}`, error);
   }
 }
 
-/** The stream, with its errors in words; being destroyed on purpose is an end like any other. */
-async function* bytesOf(
-  stream: NodeJS.ReadableStream,
-  path: string,
+async function* pipeBytes(
+  stream: NodeJS.ReadableStream & { destroy(): unknown },
+  name: string,
   halted: AbortSignal,
 ): AsyncGenerator<Buffer> {
   if (halted.aborted) return;
+  // A pipe on which nothing comes would otherwise hold up the end.
+  const onHalt = (): unknown => stream.destroy();
+  halted.addEventListener('abort', onHalt, { once: true });
   try {
     for await (const data of stream) yield typeof data === 'string' ? Buffer.from(data) : data;
   } catch (error) {
-    if (!halted.aborted) throw fileFailure(path === '-' ? 'read standard input' : `read ${path}`, error);
+    if (!halted.aborted) throw fileFailure(`read ${name}`, error);
+  } finally {
+    halted.removeEventListener('abort', onHalt);
   }
 }

@@ -2,8 +2,8 @@ import * as fc from 'fast-check';
 import { expect, test } from 'vitest';
 import { type Piece, Splitter, type SplitterOptions } from './splitter.ts';
 
-const LINES: SplitterOptions = { quotes: false, bytesMax: 1_000 };
-const QUOTED: SplitterOptions = { quotes: true, bytesMax: 1_000 };
+const LINES: SplitterOptions = { bytesMax: 1_000 };
+const QUOTED: SplitterOptions = { dialect: { separator: ',', quotes: true, trim: false }, bytesMax: 1_000 };
 
 function split(chunks: readonly Buffer[], options: SplitterOptions): Piece[] {
   const splitter = new Splitter(options);
@@ -41,19 +41,15 @@ test('records know the line they begin on', () => {
   expect(pieces.map((piece) => piece.line)).toEqual([1, 2, 5]);
 });
 
-test('a byte order mark is left out, also when it comes in pieces, and only at the very start', () => {
-  const bytes = Buffer.from('\uFEFFa\n\uFEFFb\n');
-  for (const places of [[], [1], [2], [1, 2], [3]]) {
-    expect(split(cut(bytes, places), LINES).map((piece) => piece.bytes.toString())).toEqual(['a', '\uFEFFb']);
-  }
-  expect(split([Buffer.from([0xef, 0xbb]), Buffer.from('x')], LINES)[0]?.bytes).toEqual(
-    Buffer.from([0xef, 0xbb, 0x78]),
-  );
-  expect(split([Buffer.from([0xef])], LINES)[0]?.bytes).toEqual(Buffer.from([0xef]));
+test('a lone CR ends records only if it ends the first one', () => {
+  expect(texts('a\rb\r\nc\nd', LINES)).toEqual(['a', 'b', 'c', 'd']);
+  expect(texts('a\r\nb\rc\n', LINES)).toEqual(['a', 'b\rc']);
+  expect(texts('"a\rb"\nc\rd\n', QUOTED)).toEqual(['"a\rb"', 'c\rd']);
+  expect(split([Buffer.from('a\r"b\rb"\rc')], QUOTED).map((piece) => piece.line)).toEqual([1, 2, 4]);
 });
 
 test('a record that is too long is cut, marked, and does not disturb the next', () => {
-  const pieces = split([Buffer.from(`${'x'.repeat(30)}\nshort\n`)], { quotes: false, bytesMax: 10 });
+  const pieces = split([Buffer.from(`${'x'.repeat(30)}\nshort\n`)], { bytesMax: 10 });
   expect(pieces.map(({ line, tooLong, bytes }) => [line, tooLong, bytes.toString()])).toEqual([
     [1, true, 'x'.repeat(10)],
     [2, false, 'short'],
@@ -61,17 +57,20 @@ test('a record that is too long is cut, marked, and does not disturb the next', 
 });
 
 test('a record of exactly the most bytes is not too long', () => {
-  expect(split([Buffer.from('0123456789\n')], { quotes: false, bytesMax: 10 })[0]?.tooLong).toBe(false);
+  expect(split([Buffer.from('0123456789\n')], { bytesMax: 10 })[0]?.tooLong).toBe(false);
 });
 
 test('memory stays bounded while a line without end goes by', () => {
-  const splitter = new Splitter({ quotes: false, bytesMax: 100 });
+  const splitter = new Splitter({ bytesMax: 100 });
   for (let i = 0; i < 1_000; i++) expect(splitter.push(Buffer.alloc(1_000, 'x'))).toEqual([]);
   expect(splitter.end().map((piece) => [piece.bytes.length, piece.tooLong])).toEqual([[100, true]]);
 });
 
 test('input that ends inside quotes says so', () => {
-  expect(split([Buffer.from('a\n"b')], QUOTED).map((piece) => piece.open)).toEqual([false, true]);
+  expect(split([Buffer.from('a\n"b')], QUOTED).map((piece) => piece.fault)).toEqual([
+    undefined,
+    'field 1 has no closing quote',
+  ]);
 });
 
 test('chunks may end anywhere', () => {
@@ -86,7 +85,7 @@ test('chunks may end anywhere', () => {
       fc.boolean(),
       fc.integer({ min: 1, max: 12 }),
       (bytes, places, quotes, bytesMax) => {
-        const options = { quotes, bytesMax };
+        const options = { dialect: { separator: ',', quotes, trim: false }, bytesMax };
         expect(split(cut(bytes, places), options)).toEqual(split([bytes], options));
       },
     ),

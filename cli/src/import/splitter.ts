@@ -1,155 +1,145 @@
-/**
- * Cuts a stream of bytes into records, wherever the chunks of the stream happen to end. A record ends at a line feed
- * (one before it, CR, belongs to the end); with `quotes`, at one that stands outside quotes as RFC 4180 has them:
- *
- *               "                  "                  "
- *     fieldStart --> quoted <=========> quoteInQuoted      , -> fieldStart
- *         |   else                         | else          LF -> next record
- *         +--------> plain <---------------+
- *
- * Only the unfinished record is kept, and at most `bytesMax` of it, so that memory does not depend on the input.
- */
+import { RecordBytes } from './record-bytes.ts';
+
+/** The bytes of one record. */
 export interface Piece {
   /** Of the record's first line, from 1. */
   readonly line: number;
+  readonly lastLine: number;
   readonly bytes: Buffer;
   /** The record is longer than `bytesMax`; `bytes` is its beginning. */
   readonly tooLong: boolean;
-  /** The input ended inside quotes. */
-  readonly open: boolean;
+  /** What is wrong with the quotes of a CSV record. */
+  readonly fault?: string | undefined;
+}
+
+export interface Dialect {
+  /** One ASCII character. */
+  readonly separator: string;
+  readonly quotes: boolean;
+  /** Spaces around a field are no part of it. */
+  readonly trim: boolean;
 }
 
 export interface SplitterOptions {
-  readonly quotes: boolean;
+  readonly dialect?: Dialect;
   readonly bytesMax: number;
+  readonly firstLine?: number;
 }
 
-type State = 'fieldStart' | 'plain' | 'quoted' | 'quoteInQuoted';
+type State = 'fieldStart' | 'plain' | 'quoted' | 'quoteInQuoted' | 'closed' | 'closedCr';
 
 const LF = 0x0a;
 const CR = 0x0d;
 const QUOTE = 0x22;
-const COMMA = 0x2c;
-const BOM = Buffer.from([0xef, 0xbb, 0xbf]);
+const SPACE = 0x20;
+const TAB = 0x09;
 
+/**
+ * Cuts a stream of bytes into records, wherever the chunks of the stream happen to end. A record ends at LF or CRLF.
+ * It ends at a lone CR only if the first record does: in other files a lone CR is data. With a dialect that has
+ * quotes, a line end inside quotes belongs to the record (RFC 4180).
+ *
+ * Parsers run behind it, on whole records, so that a malformed or endless record cannot take others with it.
+ */
 export class Splitter {
-  readonly #quotes: boolean;
-  readonly #bytesMax: number;
+  readonly #dialect: Dialect | undefined;
+  readonly #record: RecordBytes;
   #state: State = 'fieldStart';
+  #loneCr: 'unknown' | 'ends' | 'data' = 'unknown';
+  /** The previous byte was a CR that counted as a line end. */
+  #afterCr = false;
+  #field = 1;
+  #fault: string | undefined;
   /** Where the record being read began, and the line that is being read. */
-  #firstLine = 1;
-  #line = 1;
-  #kept: Buffer[] = [];
-  #keptBytes = 0;
-  #tooLong = false;
-  #bomSeen = 0;
-  #atStart = true;
+  #firstLine: number;
+  #line: number;
 
-  constructor({ quotes, bytesMax }: SplitterOptions) {
-    this.#quotes = quotes;
-    this.#bytesMax = bytesMax;
+  constructor({ dialect, bytesMax, firstLine = 1 }: SplitterOptions) {
+    this.#dialect = dialect?.quotes === true ? dialect : undefined;
+    this.#record = new RecordBytes(bytesMax);
+    this.#firstLine = firstLine;
+    this.#line = firstLine;
   }
 
-  push(chunk: Buffer): Piece[] {
-    const bytes = this.#atStart ? this.#withoutBom(chunk) : chunk;
-    return this.#quotes ? this.#splitQuoted(bytes) : this.#splitLines(bytes);
-  }
-
-  /** What is left when the input ends without a line feed. */
-  end(): Piece[] {
-    const rest = this.#atStart ? BOM.subarray(0, this.#bomSeen) : EMPTY;
-    this.#atStart = false;
-    this.#keep(rest);
-    if (this.#keptBytes === 0 && !this.#tooLong) return [];
-    return [this.#finish()];
-  }
-
-  #splitLines(bytes: Buffer): Piece[] {
+  push(bytes: Buffer): Piece[] {
     const pieces: Piece[] = [];
+    const dialect = this.#dialect;
+    const separator = dialect?.separator.charCodeAt(0);
     let start = 0;
-    for (let end = bytes.indexOf(LF); end !== -1; end = bytes.indexOf(LF, start)) {
-      this.#keep(bytes.subarray(start, end));
-      this.#line++;
-      pieces.push(this.#finish());
-      start = end + 1;
-    }
-    this.#keep(bytes.subarray(start));
-    return pieces;
-  }
-
-  #splitQuoted(bytes: Buffer): Piece[] {
-    const pieces: Piece[] = [];
-    let start = 0;
-    let state = this.#state;
     for (let i = 0; i < bytes.length; i++) {
+      if (dialect === undefined && this.#loneCr === 'data') {
+        i = bytes.indexOf(LF, i);
+        if (i === -1) break;
+      }
       const byte = bytes[i];
-      if (byte === LF) {
-        this.#line++;
-        if (state === 'quoted') continue;
-        this.#state = state;
-        this.#keep(bytes.subarray(start, i));
+      const quoted = this.#state === 'quoted';
+      if (this.#afterCr) {
+        this.#afterCr = false;
+        if (this.#loneCr === 'unknown' && !quoted) this.#loneCr = byte === LF ? 'data' : 'ends';
+        if (byte === LF) {
+          if (!quoted) start = i + 1;
+          continue;
+        }
+      }
+      if (byte === LF || (byte === CR && this.#loneCr !== 'data')) {
+        this.#afterCr = byte === CR;
+        if (quoted) {
+          this.#line++;
+          continue;
+        }
+        if (byte === LF && this.#loneCr === 'unknown') this.#loneCr = 'data';
+        this.#record.add(bytes.subarray(start, i));
         pieces.push(this.#finish());
         start = i + 1;
-        state = 'fieldStart';
-      } else if (state === 'quoted') {
-        if (byte === QUOTE) state = 'quoteInQuoted';
-      } else if (byte === COMMA) {
-        state = 'fieldStart';
-      } else if (byte === QUOTE && state !== 'plain') {
-        state = 'quoted';
-      } else {
-        state = 'plain';
+      } else if (quoted) {
+        if (byte === QUOTE) this.#state = 'quoteInQuoted';
+      } else if (byte === separator) {
+        if (this.#state === 'closedCr') this.#textAfterQuote();
+        this.#state = 'fieldStart';
+        this.#field++;
+      } else if (dialect !== undefined && this.#state !== 'plain') {
+        this.#state = this.#stateAfter(byte, dialect.trim);
       }
     }
-    this.#state = state;
-    this.#keep(bytes.subarray(start));
+    this.#record.add(bytes.subarray(start));
     return pieces;
   }
 
-  #keep(bytes: Buffer): void {
-    if (bytes.length === 0 || this.#tooLong) return;
-    const room = this.#bytesMax - this.#keptBytes;
-    if (bytes.length > room) this.#tooLong = true;
-    this.#kept.push(bytes.length > room ? bytes.subarray(0, room) : bytes);
-    this.#keptBytes += Math.min(bytes.length, room);
+  /** What is left when the input ends without a line end. */
+  end(): Piece[] {
+    if (this.#state === 'quoted') this.#fault ??= `field ${this.#field} has no closing quote`;
+    return this.#record.isEmpty ? [] : [this.#finish()];
+  }
+
+  /** A quote inside a field without quotes is data. Text after a closing quote is an error: its meaning is unknown. */
+  #stateAfter(byte: number | undefined, trim: boolean): State {
+    const state = this.#state;
+    if (state === 'closedCr') return this.#textAfterQuote();
+    if (byte === QUOTE && state !== 'closed') return 'quoted';
+    if (trim && (byte === SPACE || byte === TAB)) return state === 'fieldStart' ? state : 'closed';
+    if (state === 'fieldStart') return 'plain';
+    return byte === CR ? 'closedCr' : this.#textAfterQuote();
+  }
+
+  #textAfterQuote(): State {
+    this.#fault ??= `field ${this.#field} goes on after its closing quote`;
+    return 'plain';
   }
 
   #finish(): Piece {
-    const [only] = this.#kept;
-    const all =
-      this.#kept.length === 1 && only !== undefined ? only : Buffer.concat(this.#kept, this.#keptBytes);
-    const open = this.#quotes && this.#state === 'quoted';
-    const withCr = !open && !this.#tooLong && all[all.length - 1] === CR;
+    const { bytes: all, tooLong } = this.#record.take();
+    const withCr = this.#state !== 'quoted' && !tooLong && all.at(-1) === CR;
     const piece = {
       line: this.#firstLine,
+      lastLine: this.#line,
       bytes: withCr ? all.subarray(0, -1) : all,
-      tooLong: this.#tooLong,
-      open,
+      tooLong,
+      fault: this.#fault,
     };
-    this.#kept = [];
-    this.#keptBytes = 0;
-    this.#tooLong = false;
-    this.#firstLine = this.#line;
+    this.#firstLine = ++this.#line;
     this.#state = 'fieldStart';
+    this.#field = 1;
+    this.#fault = undefined;
     return piece;
   }
-
-  /** Spreadsheets put a byte order mark first; it may come cut in two like anything else. */
-  #withoutBom(chunk: Buffer): Buffer {
-    let i = 0;
-    while (i < chunk.length && this.#bomSeen < BOM.length && chunk[i] === BOM[this.#bomSeen]) {
-      i++;
-      this.#bomSeen++;
-    }
-    if (this.#bomSeen === BOM.length) {
-      this.#atStart = false;
-      return chunk.subarray(i);
-    }
-    if (i === chunk.length) return EMPTY;
-    this.#atStart = false;
-    // The beginning of a mark that turned out to be something else.
-    return Buffer.concat([BOM.subarray(0, this.#bomSeen), chunk.subarray(i)]);
-  }
 }
-
-const EMPTY = Buffer.alloc(0);

@@ -1,7 +1,9 @@
 import * as fc from 'fast-check';
 import { expect, test } from 'vitest';
-import { NdjsonReader } from './ndjson.ts';
+import { JsonReader } from './json-reader.ts';
+import { JsonFields } from './json-record.ts';
 import type { AnyRecord } from './record.ts';
+import { Remarks } from './remarks.ts';
 
 interface Options {
   readonly key: string;
@@ -10,7 +12,10 @@ interface Options {
 }
 
 function read(chunks: readonly Buffer[], options: Options): AnyRecord[] {
-  const reader = new NdjsonReader({ value: undefined, ...options });
+  const reader = new JsonReader(
+    { ...options, records: new JsonFields(options.key, options.value) },
+    new Remarks(),
+  );
   return [...chunks.flatMap((chunk) => reader.push(chunk)), ...reader.end()];
 }
 
@@ -40,7 +45,7 @@ test('a number is a key as the file spells it, where a double would change it', 
   expect(one('{"id":0.10}', { key: 'id' })).toMatch(/^0.10 = /);
 });
 
-test.each(['{"id":null}', '{"id":true}', '{"id":{}}', '{}', '[]', '7', '{"x":{"id":"a"}}'])(
+test.each(['{"id":null}', '{"id":true}', '{"id":{}}', '{}', '[1]', '7', '{"x":{"id":"a"}}'])(
   '%s has no key',
   (line) => {
     expect(one(line, { key: 'id' })).toBe(
@@ -130,5 +135,103 @@ test('any records come back as they were written, wherever the chunks end', () =
       },
     ),
     { numRuns: 300 },
+  );
+});
+
+test.each([
+  ['1.0', '1'],
+  ['1e3', '1000'],
+  ['-0', '0'],
+  ['9007199254740993', '9007199254740993'],
+  ['1.00000000000000000001', '1.00000000000000000001'],
+  ['1e-400', '1e-400'],
+  ['1E400', '1E400'],
+])('the number %s makes the key %s', (number, key) => {
+  expect(one(`{"id":${number}}`, { key: 'id' }).split(' = ')[0]).toBe(key);
+});
+
+test('--value keeps the key order, escapes, spaces and repeated names of the file', () => {
+  const value = String.raw`{"b": 1.0, "2":"\u00e9\/\\", "b":[ ]}`;
+  expect(one(String.raw`{"v":0,"id":"a", "\u0076" : ${value} }`, { key: 'id', value: 'v' })).toBe(
+    `a = ${value} (application/json)`,
+  );
+});
+
+function outline(text: string, key = 'id'): string[] {
+  return read([Buffer.from(text)], { key, recordBytesMax: 200 }).map(
+    (record) => `${record.line}:${record.kind === 'record' ? record.key : 'malformed'}`,
+  );
+}
+
+test.each([
+  ['an empty array', '[ ]', []],
+  ['arrays one after another', '[{"id":1}]\n[{"id":2}][{"id":3}]', ['1:1', '2:2', '2:3']],
+  ['indented objects without an array', '{\n  "id": 1\n}\n{\n  "id": 2\n}\n', ['1:1', '4:2']],
+  ['an array with a last comma', '[{"id":1},]', ['1:1']],
+  ['an array followed by text', '[{"id":1}]\ndone\n', ['1:1', '2:malformed']],
+  ['NDJSON after a line of a log', '[INFO] start\n{"id":1}\n', ['1:malformed', '2:1']],
+  ['NDJSON with CR line ends', '{"id":1}\r{"id":2}\r', ['1:1', '2:2']],
+  ['an array that is not indented', '[\n{\n"id":1,"a":[\n{"id":8},\n{"id":9}\n],"b":\n{}\n}\n]', ['2:1']],
+])('%s is read record by record', (_, text, expected) => {
+  expect(outline(text)).toEqual(expected);
+});
+
+test.each([
+  '{"id":tru}',
+  '{"id":"2}',
+  '{"id:"2"}',
+  '{"id":2',
+  '{"id":2}}',
+  '7',
+  `{"id":"${'x'.repeat(300)}"}`,
+])('the element %.20s of an array fails alone', (element) => {
+  expect(outline(`[\n {"id":1},\n ${element},\n {"id":3}\n]`)).toEqual(['2:1', '3:malformed', '4:3']);
+});
+
+test('an object nested in a malformed element does not become a record', () => {
+  expect(outline('[\n {\n  "id": "1,\n  "a": [\n   {"id":9}\n  ]\n },\n {"id":2}\n]')).toEqual([
+    '2:malformed',
+    '8:2',
+  ]);
+});
+
+test('an array is a record of NDJSON if the key points into it', () => {
+  expect(outline('["a",1]\n["b",2]\n', '/0')).toEqual(['1:a', '2:b']);
+  expect(outline('[{"id":"a"}]\n[{"id":"b"}]\n', '/0/id')).toEqual(['1:a', '2:b']);
+  expect(outline('[["a",1],["b",2]]\n', '/0')).toEqual(['1:a', '1:b']);
+});
+
+test('an array that is cut off anywhere is an error', () => {
+  const text = '[{"id":"a]"},\n{"id":2,"b":[1]}]';
+  for (let length = 1; length < text.length; length++)
+    expect(() => outline(text.slice(0, length))).toThrow(/its JSON array ends .*line \d/);
+});
+
+test('an object that wraps the records names the field that holds them', () => {
+  expect(one('{"data":[{"id":1}]}', { key: 'id' })).toContain('if the records are in "data"');
+});
+
+test('the elements of any array and their fields keep their bytes, wherever the chunks end', () => {
+  const text = fc.string({ unit: fc.constantFrom('"', '\\', ',', '[', ']', '{', '}', 'é') });
+  const data = fc.oneof(fc.jsonValue({ maxDepth: 3 }), text).map((value) => [value]);
+  fc.assert(
+    fc.property(
+      fc.array(data),
+      fc.constantFrom(0, 2, '\t'),
+      fc.constantFrom('\n', '\r\n', '\r'),
+      fc.integer({ min: 1, max: 40 }),
+      (all, indent, newline, size) => {
+        const values = all.map((each) => JSON.stringify(each, null, indent).replaceAll('\n', newline));
+        const elements = values.map((value, id) => `{"v":${value},${newline}"id":${id}}`);
+        const bytes = Buffer.from(` [${elements.join(` ,${newline}`)}${newline}]`);
+        const chunks = Array.from({ length: Math.ceil(bytes.length / size) }, (_, i) =>
+          bytes.subarray(i * size, (i + 1) * size),
+        );
+        const stored = read(chunks, { key: 'id', value: 'v' }).map((record) =>
+          record.kind === 'record' ? [record.source.toString(), record.value.toString()] : record.reason,
+        );
+        expect(stored).toEqual(elements.map((element, i) => [element, values[i]]));
+      },
+    ),
   );
 });
