@@ -1,4 +1,4 @@
-import { readFileSync, writeFileSync } from 'node:fs';
+import { readFileSync, renameSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import type { Role } from '@circlet/shared/machine.ts';
 import { freePorts, isFree } from './free-ports.ts';
@@ -125,7 +125,9 @@ function readAdded(dataDir: string): readonly Added[] {
 
 export function writeAdded(dataDir: string, added: readonly Added[]): void {
   const content = added.map(({ name, zone }) => ({ name, zone }));
-  writeFileSync(addedFile(dataDir), `${JSON.stringify(content)}\n`);
+  const temporary = `${addedFile(dataDir)}.new`;
+  writeFileSync(temporary, `${JSON.stringify(content)}\n`);
+  renameSync(temporary, addedFile(dataDir));
 }
 
 function addedFile(dataDir: string): string {

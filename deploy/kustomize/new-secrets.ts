@@ -1,5 +1,5 @@
 import { randomBytes } from 'node:crypto';
-import { mkdirSync, writeFileSync } from 'node:fs';
+import { closeSync, mkdirSync, openSync, rmSync, writeFileSync } from 'node:fs';
 import { join, resolve } from 'node:path';
 import { newSecrets } from '@circlet/shared/adapters/secrets.ts';
 import { nkeys } from '@nats-io/transport-node';
@@ -36,7 +36,21 @@ ROUTES: ${JSON.stringify(NATS_SERVERS.map((host) => `nats://circlet:${password}@
 `,
   };
   mkdirSync(directory, { recursive: true });
-  for (const name of SECRETS) writeFileSync(join(directory, name), texts[name], { flag: 'wx', mode: 0o600 });
+  const created: string[] = [];
+  try {
+    for (const name of SECRETS) {
+      const path = join(directory, name);
+      closeSync(openSync(path, 'wx', 0o600));
+      created.push(path);
+      writeFileSync(path, texts[name], { flush: true });
+    }
+  } catch (error) {
+    // The seeds match only the nats-keys.conf of the same run, so a part of the set must not stay.
+    for (const path of created) rmSync(path);
+    throw new Error(`${error instanceof Error ? error.message : String(error)}. No secret was written.`, {
+      cause: error,
+    });
+  }
 }
 
 if (import.meta.main) {
