@@ -16,6 +16,7 @@ export const operationSchema = z
       ...key,
       context,
       contentType: z.string().optional(),
+      meta: z.record(z.string(), z.string()).optional().describe('As `Circlet-Meta-*`.'),
       valueBase64: z.string().meta({ contentEncoding: 'base64' }),
       ttlSeconds: z.int().min(0).max(TTL_SECONDS_MAX).optional().describe('As `Circlet-TTL`.'),
       idempotencyKey,
@@ -71,6 +72,7 @@ export const resultSchema = z
     conflict: conflictSchema.optional(),
     siblings: z.array(siblingSchema).optional(),
     siblingsOmitted: z.int().optional(),
+    superseded: z.literal(true).optional().describe('As `Circlet-Superseded`.'),
     problem: problemSchema.optional(),
   })
   .meta({ id: 'Result' });
@@ -80,7 +82,7 @@ export const keysSchema = z
     bucket: z.string(),
     keys: z.array(z.string()).optional().describe('In the order of their bytes.'),
     objects: z
-      .array(resultSchema.omit({ problem: true }).extend({ key: z.string() }))
+      .array(resultSchema.omit({ problem: true, superseded: true }).extend({ key: z.string() }))
       .optional()
       .describe('With `values=1`, in place of `keys`.'),
     cursor: z.string().nullable().describe('For the next page; null behind the last one.'),

@@ -74,8 +74,8 @@ function wireOperation(operation: BatchOperation): wire.BatchOperation {
   const { op, bucket, key, context } = operation;
   if (op === 'get' || op === 'delete') return { op, bucket, key, context };
   if (op !== 'put') throw invalidParameter('op must be get, put or delete.');
-  const { value, contentType, ttlSeconds } = operation;
-  return { op, bucket, key, context, contentType, ttlSeconds, valueBase64: toBase64(bodyBytes(value)) };
+  const { value, contentType, meta, ttlSeconds } = operation;
+  return { op, bucket, key, context, contentType, meta, ttlSeconds, valueBase64: toBase64(bodyBytes(value)) };
 }
 
 /** `Http` retries a request that fails as a whole. This retries the operations that fail inside a response. */

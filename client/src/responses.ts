@@ -63,6 +63,7 @@ function headOf({ headers }: TransportResponse): WriteResult {
     etag: headers['etag'],
     traceId: headers['circlet-trace-id'],
     ...(explanation && { explanation }),
+    ...(headers['circlet-superseded'] === 'true' && { superseded: true }),
   };
 }
 
@@ -136,6 +137,7 @@ function embeddedResult(response: TransportResponse, json: wire.BatchResult, has
     siblings: hasValue ? (json.siblings ?? [json]).map((each) => siblingOf(response, each)) : [],
     omitted: json.siblingsOmitted ?? 0,
     ...(json.conflict && { conflict: json.conflict }),
+    ...(json.superseded === true && { superseded: true }),
   };
 }
 

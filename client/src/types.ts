@@ -77,6 +77,8 @@ export interface WriteResult {
   readonly etag: string | undefined;
   readonly traceId: string | undefined;
   readonly explanation?: Explanation;
+  /** The write repeated an earlier one that has been replaced or deleted since, and changed nothing. */
+  readonly superseded?: true;
 }
 
 export interface ReadResult extends WriteResult {
@@ -106,6 +108,7 @@ export interface BatchPut extends Omit<BatchDelete, 'op'> {
   /** A string is stored as UTF-8. */
   readonly value: Uint8Array | string;
   readonly contentType?: string | undefined;
+  readonly meta?: Readonly<Record<string, string>> | undefined;
   readonly ttlSeconds?: number | undefined;
 }
 

@@ -356,3 +356,24 @@ describe('the size of the answer', () => {
     expect(test.port.stateOf(keyOfText('b', 'k')).siblings).toHaveLength((result?.siblingsOmitted ?? 0) + 1);
   });
 });
+
+describe('metadata in a batch', () => {
+  it('is stored under names in lower case', async () => {
+    const meta = JSON.parse('{"Owner":"me","__proto__":"x"}') as object;
+    const [, got] = await run(testApp(), [putOp('k', 'v', { meta }), getOp('k')]);
+    expect(JSON.stringify(got?.meta)).toBe('{"__proto__":"x","owner":"me"}');
+  });
+
+  it.each([
+    ['a name with a space', { 'a b': 'c' }],
+    ['an empty name', { '': 'c' }],
+    ['a line break in a value', { a: 'b\r\nc: d' }],
+    ['one name twice', { a: '1', A: '2' }],
+    ['a value that is no string', JSON.parse('{"__proto__":1}') as object],
+    ['more than 4 KiB', { a: 'x'.repeat(4096) }],
+    ['more than 256 names', Object.fromEntries(Array.from({ length: 257 }, (_, i) => [`n${i}`, '']))],
+  ])('is refused with %s', async (_, meta) => {
+    const results = await run(testApp(), [putOp('k', 'v', { meta }), getOp('k')]);
+    expect(results.map(({ status }) => status)).toEqual([400, 404]);
+  });
+});

@@ -27,7 +27,7 @@ import {
   type HttpLimits,
   SIBLINGS_ANSWER_BYTES_MAX,
 } from './limits.ts';
-import { checkedContentType, NO_META } from './object-headers.ts';
+import { checkedContentType, metaOfFields } from './object-headers.ts';
 import type { ObjectRequests, Result } from './object-requests.ts';
 import { checkCoding } from './preconditions.ts';
 import { NOTHING_STORED, type Problem, Refused } from './problems.ts';
@@ -234,7 +234,7 @@ class BatchRun {
     }
     const contentType = checkedContentType(operation.contentType);
     const value = valueOf(operation.valueBase64, Math.min(limits.valueBytes, valueBytesMax));
-    const body = { contentType, meta: NO_META, value };
+    const body = { contentType, meta: metaOfFields(operation.meta ?? {}), value };
     return await requests.write({
       ...write,
       method: 'PUT',
@@ -255,7 +255,12 @@ class BatchRun {
   }
 
   private resultOf(result: Exclude<Result, { kind: 'failed' }>): OperationResult {
-    if (result.kind === 'done') return { status: 204, ...naming(result.token, result.etag) };
+    if (result.kind === 'done')
+      return {
+        status: 204,
+        ...naming(result.token, result.etag),
+        ...(result.isSuperseded && { superseded: true }),
+      };
     const { representation } = result;
     const bytes = representation.parts.reduce((sum, { value }) => sum + value.length, 0);
     this.answerBytes += bytes;
@@ -319,10 +324,14 @@ function checked(input: unknown): { readonly key: FullKey; readonly operation: B
     const wrong = typeof field === 'string' ? `"${field}" is missing or not valid. ` : '';
     throw invalidParameter(
       'operation',
-      `${wrong}An operation is {"op": "get" | "put" | "delete", "bucket", "key", "context"?}; a put has "valueBase64" and may have "contentType" and "ttlSeconds", a put or delete may have "idempotencyKey" and "sequence"; other fields are not known.`,
+      `${wrong}An operation is {"op": "get" | "put" | "delete", "bucket", "key", "context"?}; a put has "valueBase64" and may have "contentType", "meta" and "ttlSeconds", a put or delete may have "idempotencyKey" and "sequence"; other fields are not known.`,
     );
   }
-  return { key: keyOfText(parsed.data.bucket, parsed.data.key), operation: parsed.data };
+  const operation = parsed.data;
+  // The parser's copy lacks a name __proto__, which metadata may have.
+  if (operation.op === 'put' && operation.meta !== undefined)
+    operation.meta = (input as typeof operation).meta;
+  return { key: keyOfText(operation.bucket, operation.key), operation };
 }
 
 function valueOf(text: string, bytesMax: number): Uint8Array {

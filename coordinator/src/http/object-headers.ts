@@ -13,7 +13,28 @@ const DEFAULT_CONTENT_TYPE = 'application/octet-stream';
  * without control characters. Sorted, because a retry that orders its headers differently is still the same write.
  */
 export function metaOf(call: Call): Body['meta'] {
-  const meta = call.headersAfter('circlet-meta-');
+  return checkedMeta(call.headersAfter('circlet-meta-'));
+}
+
+/** The `meta` of a batch operation. HTTP has not checked its names, and they become header names when the value is read. */
+export function metaOfFields(fields: object): Body['meta'] {
+  const meta = Object.entries(fields).map(([name, value]: [string, unknown]) => {
+    if (!HEADER_NAME.test(name) || typeof value !== 'string')
+      throw invalidParameter('meta', 'A metadata name has to fit a header name, and its value is a string.');
+    return [name.toLowerCase(), value] as const;
+  });
+  if (meta.length > META_FIELDS_MAX)
+    throw invalidParameter('meta', `A value may have ${META_FIELDS_MAX} metadata names.`);
+  if (new Set(meta.map(([name]) => name)).size < meta.length)
+    throw invalidParameter('meta', 'Two metadata names differ only in case.');
+  return checkedMeta(meta);
+}
+
+const HEADER_NAME = /^[\w!#$%&'*+.^`|~-]+$/;
+/** As many as a request may have headers. */
+const META_FIELDS_MAX = 256;
+
+function checkedMeta(meta: Body['meta']): Body['meta'] {
   if (meta.length === 0) return NO_META;
   let bytes = 0;
   for (const [name, value] of meta) {

@@ -2,11 +2,11 @@ import { LAST_WRITE_WINS } from '@circlet/api/codes.ts';
 import { unreachable } from '@circlet/shared/assert.ts';
 import type { Context } from '@circlet/shared/causality/context.ts';
 import { asOf } from '@circlet/shared/causality/expiry.ts';
-import { liveSiblings } from '@circlet/shared/causality/key-state.ts';
+import { findWrite, liveSiblings } from '@circlet/shared/causality/key-state.ts';
 import type { WriteId } from '@circlet/shared/causality/write-id.ts';
 import { TIMEOUT_MS_MIN } from '@circlet/shared/protocol/limits.ts';
 import type { FullKey } from '@circlet/shared/ring/key.ts';
-import { contextOfLosers, laterThan } from '../buckets/last-write.ts';
+import { contextOfLosers, lastWritten, laterThan } from '../buckets/last-write.ts';
 import type { Reconcile, Resolution } from '../buckets/reconcile.ts';
 import type { Account } from '../core/account.ts';
 import { type Body, encodeBody } from '../core/body.ts';
@@ -72,8 +72,19 @@ export interface SentContext {
 
 export type Result =
   | { readonly kind: 'shown'; readonly representation: Representation }
-  | { readonly kind: 'done'; readonly token: string | undefined; readonly etag: string | undefined }
+  | {
+      readonly kind: 'done';
+      readonly token: string | undefined;
+      readonly etag: string | undefined;
+      /** It repeated a write that a later one has replaced, so it changed nothing. */
+      readonly isSuperseded?: boolean;
+    }
   | { readonly kind: 'failed'; readonly problem: Problem };
+
+type WriteAnswer = ClientAnswer & {
+  /** In an `lww` bucket: the write was stored before, and readers get a later one. */
+  readonly hasLost?: boolean;
+};
 
 export interface ObjectRequestsOptions extends Presenter {
   readonly port: CoordinatorPort;
@@ -177,7 +188,7 @@ export class ObjectRequests {
    * A write of an `lww` bucket. Concurrent puts are siblings until a later one replaces them, so a crowd can fill the key.
    * That refusal wrote nothing, and the next attempt reads the crowd and replaces it.
    */
-  private async win(of: Write, request: WriteSubmission): Promise<ClientAnswer> {
+  private async win(of: Write, request: WriteSubmission): Promise<WriteAnswer> {
     const beganMs = this.options.monotonicMs();
     for (let attempt = 1; ; attempt++) {
       const answer = await this.readThenWin(
@@ -194,7 +205,7 @@ export class ObjectRequests {
    * Reads the key first, so that the write wins over all that can be read. When replicas fail that read, the write is taken
    * all the same and its time decides. When this coordinator is too busy for it, the write is refused.
    */
-  private async readThenWin(of: Write, request: WriteSubmission, beganMs: number): Promise<ClientAnswer> {
+  private async readThenWin(of: Write, request: WriteSubmission, beganMs: number): Promise<WriteAnswer> {
     const { key, quorum, write } = request;
     const readMs = this.options.monotonicMs();
     const timeoutMs = Math.max(TIMEOUT_MS_MIN, Math.floor(quorum.timeoutMs / 2));
@@ -210,7 +221,16 @@ export class ObjectRequests {
     const inTime = { ...request, quorum: this.left(quorum, readMs) };
     if (read.kind !== 'read') return await this.submit(inTime, of);
     const context = this.mayReplace(of, beganMs) ? contextOfLosers(read.reading, write) : request.context;
-    return await this.submit({ ...inTime, context, write: laterThan(read.reading, write, context) }, of);
+    const answer = await this.submit(
+      { ...inTime, context, write: laterThan(read.reading, write, context) },
+      of,
+    );
+    // A repeat keeps the time of its first attempt, so it does not win over what was written since.
+    const { state } = read.reading;
+    const hasLost =
+      findWrite(state, write.writeId) !== undefined &&
+      lastWritten(this.options.etagKey, state.siblings)?.writeId !== write.writeId;
+    return hasLost ? { ...answer, hasLost } : answer;
   }
 
   private mayReplace(write: Write, beganMs: number): boolean {
@@ -297,7 +317,7 @@ export class ObjectRequests {
 
   private settled(
     key: FullKey,
-    answer: Exclude<ClientAnswer, { readonly kind: 'read' }>,
+    answer: Exclude<WriteAnswer, { readonly kind: 'read' }>,
     request: 'get' | 'write',
     isTagged = false,
   ): Result {
@@ -305,7 +325,9 @@ export class ObjectRequests {
     switch (answer.kind) {
       case 'written': {
         const etag = isTagged ? etagOf(etagKey, [answer.writeId]) : undefined;
-        return { kind: 'done', token: tokens.issue(key, answer.context), etag };
+        const token = tokens.issue(key, answer.context);
+        const isSuperseded = answer.context.superseded === answer.writeId || answer.hasLost === true;
+        return { kind: 'done', token, etag, ...(isSuperseded && { isSuperseded }) };
       }
       case 'nothing': {
         // Nothing was ever there, or tombstones, which the client may name when it creates the key again.

@@ -149,7 +149,9 @@ export class Objects {
   private answer(call: Call, result: Result): Handled {
     if (result.kind === 'failed') return { problem: seenBy(call, result.problem), headers: {} };
     if (result.kind === 'shown') return this.show(call, result.representation);
-    return { status: 204, headers: withToken(tagged(result.etag), result.token), body: null };
+    const headers = withToken(tagged(result.etag), result.token);
+    if (result.isSuperseded === true) headers['Circlet-Superseded'] = 'true';
+    return { status: 204, headers, body: null };
   }
 
   private show(call: Call, representation: Representation): Handled {

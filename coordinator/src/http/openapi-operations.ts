@@ -49,6 +49,8 @@ export const HEADERS = {
   'Circlet-Warning': 'The metadata of this put may not pass common proxies or clients. It says why.',
   'Circlet-Siblings-Omitted':
     'How many concurrent values did not fit. The context does not cover them, so they survive a write that names it.',
+  'Circlet-Superseded':
+    '`true` when the write repeated an earlier one that a later write has replaced or deleted. It changed nothing.',
   'Circlet-TTL':
     'Seconds: on a put how long the value is to live, and 0 for ever; on an answer how much longer it lives.',
   'Circlet-Sequence':
@@ -184,7 +186,7 @@ export const OPERATION_DOCS: Record<RouteId, OperationDoc> = {
     answers: {
       204: {
         description: 'Written. The context is the one sent and this write.',
-        headers: ['Circlet-Context', 'Circlet-Warning', 'ETag'],
+        headers: ['Circlet-Context', 'Circlet-Superseded', 'Circlet-Warning', 'ETag'],
       },
       200: {
         description: 'With `returnvalue=1`: as a get.',
@@ -218,7 +220,12 @@ export const OPERATION_DOCS: Record<RouteId, OperationDoc> = {
       'If-None-Match',
       'traceparent',
     ],
-    answers: { 204: { description: 'Deleted, or nothing was there.', headers: ['Circlet-Context'] } },
+    answers: {
+      204: {
+        description: 'Deleted, or nothing was there.',
+        headers: ['Circlet-Context', 'Circlet-Superseded'],
+      },
+    },
     problems: [...KEY_PROBLEMS, ...WRITE_PROBLEMS],
   },
   listKeys: {
