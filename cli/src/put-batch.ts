@@ -13,15 +13,16 @@ export async function putBatch(
   raw: RawClient,
   puts: readonly Omit<BatchPut, 'op'>[],
   options: CallOptions,
-): Promise<(Pick<WriteResult, 'context' | 'etag'> | CircletError)[]> {
+): Promise<(Pick<WriteResult, 'context' | 'etag' | 'superseded'> | CircletError)[]> {
   const operations = puts.map(
-    ({ bucket, key, value, contentType, context, idempotencyKey, sequence, ttlSeconds }) => {
+    ({ bucket, key, value, contentType, meta, context, idempotencyKey, sequence, ttlSeconds }) => {
       const valueBase64 = bufferOf(value).toString('base64');
       return {
         op: 'put',
         bucket,
         key,
         contentType,
+        meta,
         context,
         idempotencyKey,
         sequence,
@@ -40,7 +41,9 @@ export async function putBatch(
   const { results } = jsonOf(response, { results: [{ status: 'number' }] }, 'unknown') as BatchAnswer;
   if (results.length !== puts.length)
     throw unexpected(response, `${results.length} results for ${puts.length} operations`, 'unknown');
-  return results.map(({ status, context, etag, problem }) =>
-    status >= 200 && status < 300 ? { context, etag } : problemError(problem, status, response.headers, true),
+  return results.map(({ status, context, etag, superseded, problem }) =>
+    status >= 200 && status < 300
+      ? { context, etag, ...(superseded && { superseded }) }
+      : problemError(problem, status, response.headers, true),
   );
 }

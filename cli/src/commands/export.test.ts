@@ -1,9 +1,11 @@
-import { readFileSync } from 'node:fs';
+import { readdirSync, readFileSync, writeFileSync } from 'node:fs';
+import { dirname } from 'node:path';
 import type { KeyPage } from '@circlet/api/objects.ts';
 import { expect, test } from 'vitest';
 import { jsonOf, type Ran, runCli, temporaryFolder } from '../cli.case.ts';
 import { bucket, cluster, overfill, proxy, useCluster } from '../cluster.case.ts';
 import { callCli } from '../in-process.case.ts';
+import { edit } from '../proxy.case.ts';
 
 useCluster();
 
@@ -41,6 +43,7 @@ test('values that did not fit the page are fetched, and all are written', async 
   expect((await run('--file', file)).code).toBe(0);
   const { siblings } = JSON.parse(readFileSync(file, 'utf8')) as { siblings: { value: string }[] };
   expect(siblings.map(({ value }) => values.indexOf(value)).toSorted((a, b) => a - b)).toEqual([0, 1, 2]);
+  expect(proxy.seen.map(({ query }) => query.get('r'))).toEqual(['quorum', 'quorum']);
 });
 
 test('a key with more values than any response holds is marked, and export and get say so', async () => {
@@ -61,4 +64,29 @@ test.each([
   await put('k', 'one');
   const ran = await run('--file', file);
   expect([ran.code, ran.stderr]).toEqual([1, `circlet: cannot write ${file}: ${why}.\n`]);
+});
+
+test('a JSON value keeps its own text, and valueText holds what one line cannot', async () => {
+  const json = { 'content-type': 'application/json' };
+  await put('a', '{"id": 12345678901234567890,"n":1.0}', json);
+  await put('b', '{\n  "n": 1e400\n}\n', json);
+  expect((await run()).stdout.toString().split('\n')).toEqual([
+    '{"key":"a","contentType":"application/json","value":{"id": 12345678901234567890,"n":1.0}}',
+    String.raw`{"key":"b","contentType":"application/json","value":{"n": 1e400},"valueText":"{\n  \"n\": 1e400\n}\n"}`,
+    '',
+  ]);
+});
+
+test.each([
+  ['fails', ['--r', '9'], 2, 'invalid_parameter'],
+  ['is incomplete', [], 5, 'b.ndjson was not written'],
+])('an export that %s leaves the earlier file as it was', async (_, args, code, message) => {
+  await put('k', 'one');
+  using folder = temporaryFolder();
+  const file = folder.file('b.ndjson');
+  writeFileSync(file, 'earlier');
+  if (args.length === 0) proxy.next(edit<KeyPage>((page) => ({ ...page, complete: false, missing: [3] })));
+  const ran = await run('--file', file, ...args);
+  expect([ran.code, ran.stderr]).toEqual([code, expect.stringContaining(message)]);
+  expect([readFileSync(file, 'utf8'), readdirSync(dirname(file))]).toEqual(['earlier', ['b.ndjson']]);
 });

@@ -175,8 +175,11 @@ test('batches: each record its own answer, and only what failed for the moment g
   const batch = '/v1/batch?w=all';
   expect(proxy.seen.map(({ path, query }) => `${path}?${query.toString()}`)).toEqual([
     batch,
+    `/v1/buckets/${bucket}?`,
     `/v1/kv/${bucket}/p4?w=all`,
     batch,
+    batch,
+    // It reads a sample of the keys, to warn of siblings.
     batch,
   ]);
 });
@@ -278,13 +281,6 @@ test('only the first failures are told one by one', async () => {
   expect(ran.stderr).toContain('Further failures are only counted; --errors FILE keeps them all.');
 });
 
-test('422: a changed record under an old name cannot happen, and would be told', async () => {
-  proxy.next(problem('idempotency_mismatch', { outcome: 'none' }));
-  const ran = await importFile(input('one.ndjson', people(1)), '-o', 'json');
-  expect(ran.code).toBe(1);
-  expect(reportIn(ran)).toMatchObject({ failed: 1, failures: { idempotency_mismatch: 1 }, retries: 0 });
-});
-
 test('--if-absent counts the keys that have another value; what an earlier run stored is acknowledged again', async () => {
   const [first = '', ...rest] = people(10);
   await importFile(input('other.ndjson', [first.replace('}', ',"x":1}')]));
@@ -380,7 +376,7 @@ test('Ctrl-C while nothing comes through the pipe stops at once', async () => {
     stdin: null,
   });
   running.child.stdin?.write('{"id":"p1"}\n');
-  await expect.poll(() => proxy.forwarded, { timeout: 20_000 }).toBe(1);
+  await expect.poll(() => proxy.forwarded, { timeout: 20_000 }).toBe(2);
   running.child.kill('SIGINT');
   const ran = await running.done;
   expect(ran.code).toBe(130);
@@ -401,7 +397,7 @@ test('SIGTERM while records wait for another attempt: they are neither stored no
     'json',
   ]);
   await expect.poll(() => proxy.puts().length, { timeout: 20_000 }).toBe(5);
-  await expect.poll(() => proxy.forwarded, { timeout: 20_000 }).toBe(4);
+  await expect.poll(() => proxy.forwarded, { timeout: 20_000 }).toBe(5);
   running.child.kill('SIGTERM');
   const ran = await running.done;
   expect(ran.code).toBe(143);
@@ -493,10 +489,11 @@ test('--errors does not overwrite the input under another name', async () => {
   expect(readFileSync(file, 'utf8').split('\n').length).toBe(4);
 });
 
-test('an empty file is an import of nothing', async () => {
-  expect(reportIn(await importFile(input('empty.ndjson', []), '-o', 'json'))).toMatchObject({
-    records: 0,
-    stored: 0,
-    failed: 0,
-  });
+test('an import of no records warns', async () => {
+  const ran = await importFile(input('empty.ndjson', []), '-o', 'json');
+  expect(reportIn(ran)).toMatchObject({ records: 0, stored: 0, failed: 0 });
+  expect([ran.code, ran.stderr]).toEqual([
+    0,
+    'circlet: the input holds no records, so nothing was imported.\n',
+  ]);
 });

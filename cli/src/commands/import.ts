@@ -8,13 +8,22 @@ import { plural } from '../human.ts';
 import { BATCH_OPERATIONS_MAX } from '../import/batches.ts';
 import { showProgress } from '../import/display.ts';
 import { ErrorsFile, errorEntry } from '../import/errors-file.ts';
-import { type Ending, Importer } from '../import/importer.ts';
-import { type InputOptions, addInputOptions, openInput } from '../import/input.ts';
+import { EXPORT_LINE_BYTES_MAX, NOT_AN_EXPORT, readExportLine } from '../import/export-line.ts';
+import { type Chunk, type Ending, Importer } from '../import/importer.ts';
+import {
+  type Input,
+  type InputOptions,
+  type KeylessReader,
+  addInputOptions,
+  openInput,
+} from '../import/input.ts';
 import { type AnyRecord, InputError } from '../import/record.ts';
 import { formatReport, reportOf } from '../import/report.ts';
 import { resumeCommand } from '../import/resume.ts';
-import { senderFor } from '../import/sender.ts';
+import { Sender, SUPERSEDED } from '../import/sender.ts';
 import { Tally } from '../import/tally.ts';
+import { Target } from '../import/target.ts';
+import { Warnings } from '../import/warnings.ts';
 import {
   type GlobalOptions,
   type QuorumOptions,
@@ -33,6 +42,7 @@ interface Options extends GlobalOptions, QuorumOptions, InputOptions {
   readonly concurrency?: number;
   readonly batch?: number;
   readonly ifAbsent?: boolean;
+  readonly replace?: boolean;
   readonly errors?: string;
   readonly skip: number;
   readonly retryFor: number;
@@ -47,9 +57,10 @@ export function addImport(program: Command): void {
     .command('import')
     .summary('store the records of a file')
     .description(
-      'Store the records of an NDJSON or CSV file (- for stdin), each as JSON under the key that one of its fields ' +
-        'holds. Run it again after an interruption or a failure: no record is stored twice, because each carries an ' +
-        'idempotency key made of its key and content (the cluster remembers those for at least 24 hours).',
+      'Store the records of a JSON or CSV file (- for stdin), each under the key that --key names. Without --key, ' +
+        'the file is one that "circlet export" wrote, and its keys are stored as they were. Run it again after an ' +
+        'interruption or a failure: no record is stored twice. A key that has another value gets a sibling, unless ' +
+        '--replace is given.',
     )
     .argument('<bucket>')
     .argument('<file>');
@@ -64,6 +75,7 @@ export function addImport(program: Command): void {
       ),
     )
     .addOption(number('--batch <n>', 'put so many records into one request', 2, BATCH_OPERATIONS_MAX))
+    .option('--replace', 'replace what a key holds instead of adding a sibling; also restores deleted keys')
     .option('--if-absent', 'leave keys alone that have another value, and count them')
     .option('--errors <file>', 'write the failed records to a file, as NDJSON')
     .addOption(
@@ -90,32 +102,14 @@ const FAILURES_TOLD = 5;
 
 async function runImport(bucket: string, path: string, options: Options): Promise<ExitCode> {
   check(bucket, path, options);
-  const input = await openInput(path, options);
-  const errorsFile =
-    options.errors === undefined ? undefined : new ErrorsFile(options.errors, { append: options.skip > 0 });
-  const client = clientFrom(options);
-  const tally = new Tally();
-  const stop = new AbortController();
-  const ifAbsent = options.ifAbsent === true;
-  const importer = new Importer({
-    bucket,
-    skip: options.skip,
-    concurrency:
-      options.concurrency ?? (options.batch === undefined ? CONCURRENCY_DEFAULT : BATCH_CONCURRENCY_DEFAULT),
-    batch: options.batch ?? 1,
-    retryForMs: options.retryFor,
-    clock: systemClock,
-    send: senderFor(client, { bucket, ifAbsent, quorum: callOptionsFrom(options) }),
-    tally,
-    stop: stop.signal,
-    onFailed: (record, error) => {
-      errorsFile?.add(errorEntry(record, error));
-      if (tally.failed <= FAILURES_TOLD) tellFailure(record, error);
-      if (tally.failed === FAILURES_TOLD && options.errors === undefined) {
-        say('Further failures are only counted; --errors FILE keeps them all.');
-      }
-    },
+  const input = await openInput(path, options, EXPORT_READER).catch((error: unknown) => {
+    throw error instanceof InputError ? unreadable(path, error) : error;
   });
+  await using errorsFile =
+    options.errors === undefined
+      ? undefined
+      : await ErrorsFile.open(options.errors, { append: options.skip > 0 });
+  const { importer, tally, warnings, stop } = importerFor(bucket, options, errorsFile);
   let exitWhenStopped: ExitCode = EXIT.interrupted;
   onFirstSignal((exit) => {
     exitWhenStopped = exit;
@@ -125,34 +119,100 @@ async function runImport(bucket: string, path: string, options: Options): Promis
 
   const startedMs = performance.now();
   const display = showProgress(() => ({ ...readingOf(tally), totalBytes: input.totalBytes }));
-  try {
-    const ending = await importer.run(input.chunks(importer.halted));
-    display.stop();
-    const report = reportOf({
-      bucket,
-      source: path,
-      ending: ending.kind,
-      ifAbsent,
-      tally,
-      unsettled: importer.unsettled,
-      settledUpTo: importer.settledUpTo,
-      elapsedMs: performance.now() - startedMs,
-    });
-    if (options.o === 'json') await writeJson(report);
-    else await writeData(formatReport(report));
-    return conclude(ending, tally, importer, path, exitWhenStopped);
-  } catch (error) {
-    if (error instanceof InputError)
-      throw new Failure(`cannot import ${path}: ${error.message}.`, EXIT.failure);
-    throw error;
-  } finally {
-    display.stop();
-    errorsFile?.close();
+  const ending = await importer
+    .run(chunksOf(input, importer.halted, errorsFile))
+    .catch((error: unknown) => {
+      if (error instanceof InputError) return { kind: 'unreadable' as const, error };
+      throw error;
+    })
+    .finally(() => display.stop());
+  const elapsedMs = performance.now() - startedMs;
+  const isFinished = ending.kind === 'finished';
+  const summary = input.summary();
+  for (const note of summary.notes) say(`${note}.`);
+  const said = [...summary.warnings.map((text) => `${text}.`), ...(await warnings.all(isFinished))];
+  for (const warning of said) sayWarning(warning);
+  if (ending.kind !== 'unreadable' || tally.read > 0) {
+    const { unsettled, settledUpTo } = importer;
+    const facts = { bucket, source: path, ending: ending.kind, tally, unsettled, settledUpTo, elapsedMs };
+    const report = reportOf({ ...facts, ifAbsent: options.ifAbsent === true });
+    if (options.o === 'json') await writeJson({ ...report, input: summary, warnings: said });
+    else await writeData(formatReport(report, options));
+  }
+  // An import that broke off before any record failed has nothing to put in the place of an earlier list.
+  if (isFinished || tally.failed > 0) await errorsFile?.commit();
+  if (ending.kind === 'unreadable') throw unreadable(path, ending.error);
+  return conclude(ending, tally, importer, path, exitWhenStopped);
+}
+
+function importerFor(bucket: string, options: Options, errorsFile: ErrorsFile | undefined) {
+  const client = clientFrom(options);
+  const tally = new Tally();
+  const stop = new AbortController();
+  const target = new Target(client, bucket);
+  const mode = options.replace === true ? 'replace' : options.ifAbsent === true ? 'ifAbsent' : 'add';
+  const isBatched = options.batch !== undefined;
+  const isValueAlone = /^\/?key$/.test(options.key ?? '') && /^\/?value$/.test(options.value ?? '');
+  const warnings = new Warnings({ client, bucket, target, tally, isAdding: mode === 'add', isValueAlone });
+  const importer = new Importer({
+    bucket,
+    skip: options.skip,
+    concurrency: options.concurrency ?? (isBatched ? BATCH_CONCURRENCY_DEFAULT : CONCURRENCY_DEFAULT),
+    batch: options.batch ?? 1,
+    inOrder: mode === 'replace',
+    retryForMs: options.retryFor,
+    clock: systemClock,
+    send: new Sender(client, { bucket, mode, isBatched, quorum: callOptionsFrom(options), target }).send,
+    tally,
+    stop: stop.signal,
+    onStored: (record) => warnings.stored(record),
+    onFailed: (record, error) => {
+      warnings.failed(record);
+      errorsFile?.add(errorEntry(record, error));
+      if (tally.failed <= FAILURES_TOLD) tellFailure(record, error);
+      if (tally.failed === FAILURES_TOLD && options.errors === undefined) {
+        say('Further failures are only counted; --errors FILE keeps them all.');
+      }
+    },
+  });
+  return { importer, tally, warnings, stop };
+}
+
+/** Reads the input as an export. If its first record is of another kind, the user has left out `--key`. */
+const EXPORT_READER: KeylessReader = {
+  recordBytesMax: EXPORT_LINE_BYTES_MAX,
+  read: (source, place) => {
+    const made = readExportLine(source);
+    if (made === NOT_AN_EXPORT && place.number === 1) {
+      throw usageFailure(
+        'required option \'--key <field>\' not specified: only a file that "circlet export" wrote needs none (see --help)',
+      );
+    }
+    if (typeof made === 'string') return { kind: 'malformed', ...place, reason: made, source };
+    return { kind: 'record', ...place, source, ...made };
+  },
+};
+
+/** Reads no faster than the errors file is written, and stops when that fails. */
+async function* chunksOf(
+  input: Input,
+  halted: AbortSignal,
+  errorsFile: ErrorsFile | undefined,
+): AsyncGenerator<Chunk> {
+  for await (const chunk of input.chunks(halted)) {
+    yield chunk;
+    await errorsFile?.flush();
   }
 }
 
-function check(bucket: string, path: string, { batch, ifAbsent, errors }: Options): void {
+function unreadable(path: string, error: InputError): Failure {
+  return new Failure(`cannot import ${path}: ${error.message}.`, EXIT.failure);
+}
+
+function check(bucket: string, path: string, { batch, ifAbsent, replace, errors }: Options): void {
   checkedBucket(bucket);
+  if (replace === true && ifAbsent === true)
+    throw usageFailure('--replace and --if-absent exclude each other. Give one.');
   if (batch !== undefined && ifAbsent === true) {
     throw usageFailure(
       '--batch and --if-absent exclude each other: a batch cannot ask for absence. Leave out one.',
@@ -176,6 +236,8 @@ function readingOf({ settled, failed, position, trouble }: Tally) {
 
 function tellFailure(record: AnyRecord, error: CircletError | undefined): void {
   if (record.kind === 'malformed') sayWarning(`line ${record.line}: ${record.reason}.`);
+  else if (error?.code === SUPERSEDED)
+    sayWarning(`line ${record.line}: deleted, overwritten or expired since an earlier import.`);
   else if (error !== undefined) sayWarning(explain(`store line ${record.line}`, error).message);
 }
 
@@ -188,12 +250,20 @@ function conclude(
 ): ExitCode {
   if (ending.kind === 'finished') {
     if (tally.failed === 0) return EXIT.ok;
+    const superseded = tally.failures.get(SUPERSEDED) ?? 0;
+    if (superseded > 0) {
+      sayError(
+        `${plural(superseded, 'record')} of ${path} ${superseded === 1 ? 'was' : 'were'} not stored again: deleted, overwritten or expired since an earlier import. Run it with --replace to restore ${superseded === 1 ? 'it' : 'them'}.`,
+      );
+    }
+    const failed = tally.failed - superseded;
+    if (failed === 0) return EXIT.failure;
     const malformed = tally.failures.get('malformed') ?? 0;
     const advice =
-      malformed === tally.failed
+      malformed === failed
         ? 'Correct them and run it again: what is stored already is not stored twice.'
         : 'Run it again to try them again: what is stored already is not stored twice.';
-    sayError(`${plural(tally.failed, 'record')} of ${path} failed. ${advice}`);
+    sayError(`${plural(failed, 'record')} of ${path} failed. ${advice}`);
     return EXIT.failure;
   }
   let exit = exitWhenStopped;

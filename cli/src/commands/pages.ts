@@ -13,11 +13,13 @@ export interface PagesOptions extends GlobalOptions, Pick<QuorumOptions, 'r'> {
   readonly retryFor: number;
 }
 
-export function addPagesOptions(command: Command): void {
+export function addPagesOptions(command: Command, rDefault: 'one' | 'quorum' = 'one'): void {
   command
     .option('--prefix <text>', 'only keys that begin with it')
     .addOption(
-      new Option('--r <n>', 'owners of each key that are asked (default: one)').argParser((text) => text),
+      new Option('--r <n>', `owners of each key that are asked (default: ${rDefault})`).argParser(
+        (text) => text,
+      ),
     );
   addRetryOption(command, '30s');
 }

@@ -1,7 +1,8 @@
-import { closeSync, openSync, writeSync } from 'node:fs';
+import { createReadStream, existsSync } from 'node:fs';
 import type { CircletError } from '@circlet/client/index.ts';
 import { codeOf } from '../client-results.ts';
-import { fileFailure, reasonOf } from '../failure.ts';
+import { Failure, fileFailure, reasonOf } from '../failure.ts';
+import { type OutputFile, openOutputFile } from '../output-file.ts';
 import type { AnyRecord } from './record.ts';
 
 /**
@@ -35,29 +36,46 @@ export function errorEntry(record: AnyRecord, error: CircletError | undefined): 
   };
 }
 
-/** Written at once, entry by entry: failures are few, and a crash must not lose those that are known. */
-export class ErrorsFile {
-  readonly #path: string;
-  readonly #file: number;
+/** Appears on `commit`. Until then an earlier file of its name stays as it was. */
+export class ErrorsFile implements AsyncDisposable {
+  readonly #file: OutputFile;
+  #lines: string[] = [];
+  #written: Promise<void> = Promise.resolve();
 
-  constructor(path: string, { append }: { append: boolean }) {
-    this.#path = path;
+  private constructor(file: OutputFile) {
+    this.#file = file;
+  }
+
+  static async open(path: string, { append }: { append: boolean }): Promise<ErrorsFile> {
+    const file = await openOutputFile(path);
     try {
-      this.#file = openSync(path, append ? 'a' : 'w');
+      if (append && file.atomic && existsSync(path))
+        for await (const chunk of createReadStream(path)) await file.write(chunk);
     } catch (error) {
-      throw fileFailure(`write ${path}`, error);
+      await file[Symbol.asyncDispose]();
+      throw error instanceof Failure ? error : fileFailure(`read ${path}`, error);
     }
+    return new ErrorsFile(file);
   }
 
   add(entry: ErrorEntry): void {
-    try {
-      writeSync(this.#file, `${JSON.stringify(entry)}\n`);
-    } catch (error) {
-      throw fileFailure(`write ${this.#path}`, error);
-    }
+    if (this.#lines.push(`${JSON.stringify(entry)}\n`) > 1) return;
+    this.#written = this.#written.then(async () => await this.#file.write(this.#lines.splice(0).join('')));
+    // `flush` and `commit` throw it.
+    this.#written.catch(() => undefined);
   }
 
-  close(): void {
-    closeSync(this.#file);
+  async flush(): Promise<void> {
+    await this.#written;
+  }
+
+  async commit(): Promise<void> {
+    await this.flush();
+    await this.#file.commit();
+  }
+
+  async [Symbol.asyncDispose](): Promise<void> {
+    await Promise.allSettled([this.#written]);
+    await this.#file[Symbol.asyncDispose]();
   }
 }

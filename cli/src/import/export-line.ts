@@ -17,7 +17,6 @@ type Made = Pick<ImportRecord, 'key' | 'value' | 'contentType' | 'exported'>;
 
 const VALUE_FIELDS = ['contentType', 'meta', 'ttlSeconds', 'value', 'valueText', 'valueBase64'];
 const SINGLE_FIELDS = ['key', ...VALUE_FIELDS];
-// An earlier release wrote no TTL for siblings, so the line itself never has one.
 const SIBLINGS_FIELDS = ['key', 'siblings'];
 
 class Malformed extends Error {}
@@ -97,7 +96,7 @@ function checkFields(fields: Fields, known: readonly string[]): void {
 }
 
 /** The server's limits. It would refuse such a value too, but as an invalid parameter, which ends the whole import. */
-const TTL_SECONDS_MAX = 10 * 365 * 24 * 3600;
+const TTL_SECONDS_MAX = 10 * 366 * 86_400;
 const CONTENT_TYPE_BYTES_MAX = 256;
 const META_BYTES_MAX = 4096;
 const HEADER_NAME = /^[a-z0-9!#$%&'*+.^_`|~-]+$/;

@@ -14,8 +14,15 @@ export function identityOf(record: {
   key: string;
   contentType: string;
   value: Uint8Array;
+  meta?: Readonly<Record<string, string>>;
+  ttlSeconds?: number;
 }): string {
   const sha = createHash('sha256');
+  // Only the values of an export have these. Other records keep the names that earlier releases gave them.
+  if (record.ttlSeconds !== undefined) {
+    const meta = Object.entries(record.meta ?? {}).toSorted(([a], [b]) => (a < b ? -1 : 1));
+    sha.update(JSON.stringify([record.ttlSeconds, meta]));
+  }
   // Lengths first: "a" + "bc" must not hash like "ab" + "c".
   for (const part of [VERSION, record.bucket, record.key, record.contentType]) {
     sha.update(`${Buffer.byteLength(part)}:`);
@@ -28,6 +35,11 @@ export function identityOf(record: {
 /** `occurrence`: how many records of this identity came before, 0 for nearly all. */
 export function idempotencyKey(identity: string, occurrence: number): string {
   return occurrence === 0 ? `import-${identity}` : `import-${identity}-${occurrence}`;
+}
+
+/** The idempotency key of the same content as a write that replaces what `context` covers. */
+export function keyOver(key: string, context: string): string {
+  return `import-${hash('sha256', `${key} ${context}`, 'base64url')}`;
 }
 
 /**

@@ -118,7 +118,7 @@ test('malformed and refused records fail alone; what passes later is repeated un
   const { importer, tally, failed } = setup(([item]) => {
     if (item?.record.key === 'k3') return Promise.resolve([problem(413, 'value_too_large')]);
     if (item?.record.key === 'k4') {
-      names.push(item.idempotencyKey);
+      names.push(...item.idempotencyKeys);
       if (names.length < 4)
         return Promise.resolve([names.length < 3 ? problem(503, 'overloaded') : problem(500, 'internal')]);
     }
@@ -174,7 +174,7 @@ test('a batch that fails as a whole is sent again as a whole', async () => {
 test('equal records are different writes, and a key that comes again is counted', async () => {
   const names: string[] = [];
   const { importer, tally } = setup((items) => {
-    names.push(...items.map((item) => item.idempotencyKey));
+    names.push(...items.flatMap((item) => item.idempotencyKeys));
     return stored(items);
   });
   await importer.run(
@@ -194,7 +194,7 @@ async function sentAfter(skip: number): Promise<[string | undefined, number]> {
   const names: string[] = [];
   const { importer, tally } = setup(
     (items: readonly Item[]) => {
-      names.push(...items.map((item) => item.idempotencyKey));
+      names.push(...items.flatMap((item) => item.idempotencyKeys));
       return stored(items);
     },
     { skip },

@@ -3,7 +3,7 @@ import { codeOf } from '../client-results.ts';
 import { Interrupted, type RetryClock, retry } from '../retry.ts';
 import { BATCH_BYTES_MAX, Batches, operationBytes } from './batches.ts';
 import { Repeats, idempotencyKey, identityOf, keyDigest } from './idempotency.ts';
-import type { AnyRecord, ImportRecord } from './record.ts';
+import { type AnyRecord, type ImportRecord, putsOf } from './record.ts';
 import type { Item, Send, Sent } from './sender.ts';
 import { Slots } from './slots.ts';
 import type { Tally } from './tally.ts';
@@ -19,10 +19,13 @@ export interface ImportOptions {
   readonly concurrency: number;
   /** Records in one request. */
   readonly batch: number;
+  /** Records of one key are sent one after the other, in the order of the input. */
+  readonly inOrder?: boolean;
   readonly retryForMs: number;
   readonly clock: RetryClock;
   readonly send: Send;
   readonly tally: Tally;
+  readonly onStored?: (record: ImportRecord) => void;
   readonly onFailed: (record: AnyRecord, error: CircletError | undefined) => void;
   /** The user wants to stop: requests under way are still waited for, nothing new begins. */
   readonly stop: AbortSignal;
@@ -57,6 +60,9 @@ export class Importer {
   /** Numbers of the records that are read and not settled. In order: the first is the lowest. */
   readonly #open = new Set<number>();
   readonly #running = new Set<Promise<void>>();
+  /** With `inOrder`: the keys of the batch that is being gathered, and the last running unit of each key. */
+  readonly #gathered = new Set<string>();
+  readonly #lastOfKey = new Map<string, Promise<void>>();
   #ending: Ending = { kind: 'finished' };
   #successes = 0;
   #lastSuccessMs: number;
@@ -66,7 +72,7 @@ export class Importer {
     this.#slots = new Slots(options.concurrency);
     this.#lastSuccessMs = options.clock.now();
     this.#batches = new Batches({ operations: options.batch, bytes: BATCH_BYTES_MAX }, ({ record }) =>
-      operationBytes(options.bucket, record.key, record.value.length),
+      operationBytes(options.bucket, record.key, valueBytes(record)),
     );
     if (options.stop.aborted) this.#end({ kind: 'stopped' });
     else options.stop.addEventListener('abort', () => this.#end({ kind: 'stopped' }), { once: true });
@@ -96,9 +102,9 @@ export class Importer {
         if (this.#halt.signal.aborted) break;
       }
       readAll = !this.#halt.signal.aborted;
-      for (const unit of this.#batches.rest()) await this.#launch(unit);
     } finally {
-      // Also when the input breaks off: what is under way is still counted before anyone reports.
+      // Also when the input breaks off: what was read is stored and counted before the report.
+      for (const unit of this.#batches.rest()) await this.#launch(unit);
       await Promise.all(this.#running);
     }
     // Stopped with nothing left to do is finished, and one last record that failed for long is merely a failed record.
@@ -120,25 +126,43 @@ export class Importer {
         this.#options.onFailed(record, undefined);
       } else {
         this.#open.add(record.number);
+        if (this.#options.inOrder === true) {
+          const { key } = item.record;
+          if (this.#gathered.has(key)) for (const unit of this.#batches.rest()) await this.#launch(unit);
+          this.#gathered.add(key);
+        }
         for (const unit of this.#batches.add(item)) await this.#launch(unit);
       }
     }
   }
 
   #name(record: ImportRecord): Item {
-    const identity = identityOf({ bucket: this.#options.bucket, ...record });
+    const { bucket } = this.#options;
     if (this.#sameKeys.count(keyDigest(record.key)) > 0) this.#options.tally.repeatedKeys++;
-    return { record, idempotencyKey: idempotencyKey(identity, this.#sameRecords.count(identity)) };
+    const idempotencyKeys = putsOf(record).map((put) => {
+      const identity = identityOf({ bucket, key: record.key, ...put });
+      return idempotencyKey(identity, this.#sameRecords.count(identity));
+    });
+    return { record, idempotencyKeys };
   }
 
   /** Waits for room, then lets the unit run beside the others. */
   async #launch(unit: readonly Item[]): Promise<void> {
     await this.#slots.take();
-    const running = this.#settle(unit).finally(() => {
+    const keys = this.#options.inOrder === true ? unit.map(({ record }) => record.key) : [];
+    const earlier = keys.flatMap((key) => this.#lastOfKey.get(key) ?? []);
+    const settled =
+      earlier.length === 0 ? this.#settle(unit) : Promise.all(earlier).then(() => this.#settle(unit));
+    const running = settled.finally(() => {
+      for (const key of keys) if (this.#lastOfKey.get(key) === running) this.#lastOfKey.delete(key);
       this.#running.delete(running);
       this.#slots.give();
     });
     this.#running.add(running);
+    for (const key of keys) {
+      this.#gathered.delete(key);
+      this.#lastOfKey.set(key, running);
+    }
   }
 
   async #settle(unit: readonly Item[]): Promise<void> {
@@ -174,10 +198,14 @@ export class Importer {
     let succeeded = false;
     for (const [i, item] of items.entries()) {
       const result = results[i];
-      if (result === 'stored' || result === 'present') {
+      if (typeof result === 'string') {
         succeeded = true;
-        tally[result]++;
-        if (result === 'stored') tally.bytes += item.record.value.length;
+        if (result !== 'stored') tally[result]++;
+        if (result !== 'present') {
+          tally.stored++;
+          tally.bytes += valueBytes(item.record);
+          this.#options.onStored?.(item.record);
+        }
         this.#open.delete(item.record.number);
       } else if (result !== undefined) {
         tally.error(codeOf(result));
@@ -215,6 +243,10 @@ export class Importer {
     this.#ending = ending;
     this.#halt.abort();
   }
+}
+
+function valueBytes(record: ImportRecord): number {
+  return putsOf(record).reduce((sum, { value }) => sum + value.length, 0);
 }
 
 interface Pending {

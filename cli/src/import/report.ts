@@ -1,5 +1,6 @@
 import { formatDuration } from '../duration.ts';
-import { formatBytes, formatCount, plural, printable } from '../human.ts';
+import { formatBytes, formatCount, plural } from '../human.ts';
+import { forStdout } from '../terminal.ts';
 import type { Ending } from './importer.ts';
 import type { Tally } from './tally.ts';
 
@@ -7,9 +8,12 @@ import type { Tally } from './tally.ts';
 export interface Report {
   readonly bucket: string;
   readonly source: string;
-  readonly ending: Ending['kind'];
+  /** `unreadable`: the input broke off, after the records that are counted here. */
+  readonly ending: Ending['kind'] | 'unreadable';
   readonly records: number;
   readonly stored: number;
+  /** Those of the stored records that a read found there already. */
+  readonly unchanged: number;
   /** Keys that `--if-absent` left alone; without it, nobody looked. */
   readonly alreadyThere: number | null;
   readonly failed: number;
@@ -33,7 +37,7 @@ export interface Report {
 export function reportOf(facts: {
   readonly bucket: string;
   readonly source: string;
-  readonly ending: Ending['kind'];
+  readonly ending: Report['ending'];
   readonly ifAbsent: boolean;
   readonly tally: Tally;
   readonly unsettled: number;
@@ -49,6 +53,7 @@ export function reportOf(facts: {
     ending: facts.ending,
     records: tally.read,
     stored: tally.stored,
+    unchanged: tally.unchanged,
     alreadyThere: facts.ifAbsent ? tally.present : null,
     failed: tally.failed,
     skipped: tally.skipped,
@@ -69,16 +74,11 @@ export function reportOf(facts: {
   };
 }
 
-export function formatReport(report: Report): string {
+export function formatReport(report: Report, { replace = false } = {}): string {
   const rows: [string, string][] = [
     ['records', `${formatCount(report.records)} read from ${report.source}`],
     ['stored', `${formatCount(report.stored)} acknowledged, ${formatBytes(report.valueBytes)}`],
-    [
-      'already there',
-      report.alreadyThere === null
-        ? 'not looked for: a repeated write is acknowledged like a first one, another becomes a sibling'
-        : `${formatCount(report.alreadyThere)} with another value, left as they were`,
-    ],
+    ['already there', alreadyThere(report, replace)],
     ['failed', formatCount(report.failed) + listed(report.failures)],
   ];
   if (report.skipped > 0) rows.push(['skipped', formatCount(report.skipped)]);
@@ -87,7 +87,7 @@ export function formatReport(report: Report): string {
   if (report.repeatedKeys > 0) {
     rows.push([
       'repeated keys',
-      `${plural(report.repeatedKeys, 'record has', 'records have')} the key of an earlier one: they are siblings unless equal`,
+      `${plural(report.repeatedKeys, 'record has', 'records have')} the key of an earlier one: ${replace ? 'the last one wins' : 'they become siblings; with --replace the last one wins'}`,
     ]);
   }
   rows.push([
@@ -106,7 +106,13 @@ export function formatReport(report: Report): string {
     ['errors', `${formatCount(sum(report.errors))}${listed(report.errors)}`],
   );
   const width = Math.max(...rows.map(([name]) => name.length));
-  return rows.map(([name, text]) => `${name.padEnd(width)}  ${printable(text)}\n`).join('');
+  return rows.map(([name, text]) => `${name.padEnd(width)}  ${forStdout(text)}\n`).join('');
+}
+
+function alreadyThere({ alreadyThere: present, unchanged }: Report, replace: boolean): string {
+  if (replace) return `${formatCount(unchanged)} unchanged; other values were replaced`;
+  if (present !== null) return `${formatCount(present)} with another value, left as they were`;
+  return 'not looked for: a repeated record is not stored twice; beside another value it becomes a sibling, unless --replace is given';
 }
 
 function listed(counts: Readonly<Record<string, number>>): string {

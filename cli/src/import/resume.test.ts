@@ -17,3 +17,7 @@ test('with nothing to skip, it is the same command', () => {
   expect(resumeCommand(['import', 'b', "it's"], 0)).toBe(String.raw`circlet import b 'it'\''s'`);
   expect(resumeCommand(['import', 'b', '', '--skip', '3'], undefined)).toBe("circlet import b ''");
 });
+
+test('--skip goes before the -- that ends the options', () => {
+  expect(resumeCommand(['import', '--', '-b', 'f'], 2)).toBe('circlet import --skip 2 -- -b f');
+});

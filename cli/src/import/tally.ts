@@ -8,6 +8,10 @@ export class Tally {
   skipped = 0;
   /** Acknowledged by the cluster. Whether for the first time, a 204 does not tell. */
   stored = 0;
+  /** Those of the stored ones that a read found there already, so that nothing was written. */
+  unchanged = 0;
+  /** Those of the stored ones that may have expired since an earlier import, and that the token may not read. */
+  unchecked = 0;
   /** Their keys had a value that was not this very write's, and were left alone (`--if-absent`). */
   present = 0;
   failed = 0;
@@ -16,7 +20,7 @@ export class Tally {
   /** Of the input; an estimate between the ends of chunks. */
   position = 0;
   retries = 0;
-  /** Records of a key that came before in the input: concurrent writes, which become siblings. */
+  /** Records of a key that came before in the input: they become siblings, or with `--replace` the last wins. */
   repeatedKeys = 0;
   /** Every error answer, repeated later or not. */
   readonly errors = new Map<string, number>();

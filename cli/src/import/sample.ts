@@ -1,0 +1,34 @@
+import { CircletError, type RawClient } from '@circlet/client/index.ts';
+import { type ImportRecord, putsOf } from './record.ts';
+
+const SAMPLE_MAX = 256;
+
+/** Keys spread evenly over the stored records, all of them for a small file, to look for siblings after the import. */
+export class Sample {
+  #keys: { readonly key: string; readonly siblings: number }[] = [];
+  #seen = 0;
+  #stride = 1;
+
+  add(record: ImportRecord): void {
+    if (this.#seen++ % this.#stride !== 0) return;
+    this.#keys.push({ key: record.key, siblings: putsOf(record).length + (record.exported?.deletes ?? 0) });
+    if (this.#keys.length <= SAMPLE_MAX) return;
+    this.#keys = this.#keys.filter((_, i) => i % 2 === 0);
+    this.#stride *= 2;
+  }
+
+  /** How many keys could be read, and how many of those have more siblings than their record. */
+  async check(client: RawClient, bucket: string): Promise<SampleResult> {
+    const keys = [...new Map(this.#keys.map(({ key, siblings }) => [key, siblings]))];
+    const results = await client.batch(keys.map(([key]) => ({ op: 'get', bucket, key })));
+    const extra = results.flatMap((found, i) =>
+      found instanceof CircletError ? [] : [found.siblings.length + found.omitted - (keys[i]?.[1] ?? 0)],
+    );
+    return { keys: extra.length, withSiblings: extra.filter((count) => count > 0).length };
+  }
+}
+
+export interface SampleResult {
+  readonly keys: number;
+  readonly withSiblings: number;
+}

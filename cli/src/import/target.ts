@@ -1,0 +1,64 @@
+import { isDeepStrictEqual } from 'node:util';
+import {
+  type BucketInfo,
+  type BucketProperties,
+  CircletError,
+  type RawClient,
+  type Sibling,
+} from '@circlet/client/index.ts';
+import { retry } from '../retry.ts';
+import { systemClock } from '../system-clock.ts';
+import type { Put } from './record.ts';
+import { orError } from './writes.ts';
+
+/** The properties of the bucket that an import writes to. They are read once, when first needed. */
+export class Target {
+  readonly #client: RawClient;
+  readonly #bucket: string;
+  #properties: Promise<BucketProperties> | undefined;
+  /** Why they cannot be read, as behind a proxy that passes only `/v1/kv`. The import then takes the bucket to have none. */
+  unreadable: CircletError | undefined;
+
+  constructor(client: RawClient, bucket: string) {
+    this.#client = client;
+    this.#bucket = bucket;
+  }
+
+  async properties(): Promise<BucketProperties> {
+    return await (this.#properties ??= this.#read());
+  }
+
+  /** It does not wait for `--retry-for`: a cluster may take writes while it cannot read the properties. */
+  async #read(): Promise<BucketProperties> {
+    const read = async (): Promise<BucketInfo> => await this.#client.getBucket(this.#bucket);
+    const found = await orError(
+      retry(read, { forMs: PATIENCE_MS, clock: systemClock, signal: new AbortController().signal }),
+    );
+    if (!(found instanceof CircletError)) return found.properties;
+    this.unreadable = found;
+    return {};
+  }
+}
+
+const PATIENCE_MS = 2_000;
+
+/** Whether readers of the bucket get one value where there are siblings. */
+export function hidesSiblings({ reconcile = 'siblings' }: BucketProperties): boolean {
+  return reconcile !== 'siblings';
+}
+
+export function expires({ ttlSeconds }: Put, bucket: BucketProperties): boolean {
+  return (ttlSeconds ?? bucket.ttlSeconds ?? 0) > 0;
+}
+
+/** Whether each put has a sibling of its own with its bytes, type and metadata. */
+export function holdsAll(siblings: readonly Sibling[], puts: readonly Put[]): boolean {
+  const unmatched = siblings.filter(({ deleted }) => !deleted);
+  return puts.every(({ value, contentType, meta = {} }) => {
+    const at = unmatched.findIndex(
+      (each) =>
+        each.contentType === contentType && value.equals(each.value) && isDeepStrictEqual(each.meta, meta),
+    );
+    return at !== -1 && unmatched.splice(at, 1).length === 1;
+  });
+}

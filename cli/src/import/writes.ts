@@ -1,0 +1,76 @@
+import { type CallOptions, CircletError, type RawClient, type WriteResult } from '@circlet/client/index.ts';
+import { putBatch } from '../put-batch.ts';
+import { BATCH_BYTES_MAX, BATCH_OPERATIONS_MAX, operationBytes } from './batches.ts';
+import type { Put } from './record.ts';
+
+export interface Write {
+  readonly key: string;
+  readonly put: Put;
+  readonly idempotencyKey: string;
+  readonly context?: string | undefined;
+  /** Only for a write that is sent alone. */
+  readonly ifAbsent?: boolean;
+}
+
+export type Written = Pick<WriteResult, 'context' | 'superseded'> | CircletError;
+
+/** Sends puts to one bucket: one as a PUT, several in as few batches as fit. */
+export class Writes {
+  readonly #client: RawClient;
+  readonly #bucket: string;
+  readonly #quorum: CallOptions;
+  /** The size of the smallest batch that got a 413. A proxy may allow less than a coordinator does. */
+  #refusedBytes = BATCH_BYTES_MAX + 1;
+
+  constructor(client: RawClient, bucket: string, quorum: CallOptions) {
+    this.#client = client;
+    this.#bucket = bucket;
+    this.#quorum = quorum;
+  }
+
+  async one({ key, put, idempotencyKey, context, ifAbsent }: Write): Promise<Written> {
+    const { value, contentType, meta, ttlSeconds } = put;
+    const options = { contentType, meta, ttlSeconds, idempotencyKey, context, ifAbsent };
+    return await orError(this.#client.put(this.#bucket, key, value, options));
+  }
+
+  /** A result for each write, in order. */
+  async all(writes: readonly Write[]): Promise<Written[]> {
+    const [first] = writes;
+    if (first === undefined) return [];
+    // One alone needs no batch, and one that is too large for a batch must not go in one.
+    if (writes.length === 1) return [await this.one(first)];
+    const bucket = this.#bucket;
+    const bytes = writes.reduce((sum, write) => sum + bytesOf(bucket, write), 0);
+    if (bytes < this.#refusedBytes && writes.length <= BATCH_OPERATIONS_MAX) {
+      const puts = writes.map(({ key, put, idempotencyKey, context }) => {
+        const { value, contentType, meta, ttlSeconds } = put;
+        // Earlier releases refuse the field, so it is sent only where it says something.
+        const someMeta = meta !== undefined && Object.keys(meta).length > 0 ? meta : undefined;
+        return { bucket, key, value, contentType, meta: someMeta, ttlSeconds, idempotencyKey, context };
+      });
+      const results = await orError(putBatch(this.#client, puts, this.#quorum));
+      if (!(results instanceof CircletError)) return results;
+      if (results.status !== 413) return writes.map(() => results);
+      this.#refusedBytes = Math.min(this.#refusedBytes, bytes);
+    }
+    // One after the other, so that --concurrency holds.
+    const half = Math.ceil(writes.length / 2);
+    return [...(await this.all(writes.slice(0, half))), ...(await this.all(writes.slice(half)))];
+  }
+}
+
+function bytesOf(bucket: string, { key, put, context = '' }: Write): number {
+  const metaBytes = put.meta === undefined ? 0 : Buffer.byteLength(JSON.stringify(put.meta));
+  const besideValue = metaBytes + 2 * put.contentType.length + context.length;
+  return operationBytes(bucket, key, put.value.length) + besideValue;
+}
+
+export async function orError<T>(call: Promise<T>): Promise<T | CircletError> {
+  try {
+    return await call;
+  } catch (error) {
+    if (error instanceof CircletError) return error;
+    throw error;
+  }
+}
