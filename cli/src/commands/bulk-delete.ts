@@ -103,15 +103,16 @@ class BulkDelete {
   }
 
   async #delete(): Promise<void> {
+    const startMs = performance.now();
+    const display = showLine(() => this.#progress(performance.now() - startMs));
     onFirstSignal((exit) => {
+      display.stop();
       this.#exit = exit;
       this.#interrupt.abort();
       sayWarning(
         `interrupted after ${plural(this.#deleted, 'key')}. Waiting for the current page; a second Ctrl-C does not wait.`,
       );
     });
-    const startMs = performance.now();
-    const display = showLine(() => this.#progress(performance.now() - startMs));
     try {
       for await (const { objects } of this.#pages(true)) {
         const errors = await deleteKeys(this.#client, this.#bucket, objects, this.#patience);
