@@ -65,6 +65,14 @@ it.runIf(hasProc).each([
   expect(run.dataLeft()).toEqual([]);
 });
 
+it.runIf(hasProc)('SIGINT to the copy example during its import leaves no process and no data', async () => {
+  const run = npmRun(() => ['example:copy', '--', '--records', '20000']);
+  await run.reaches('circlet.mjs import');
+  expect(run.dataLeft()).toHaveLength(2);
+  await run.interrupt('SIGINT', 'group');
+  expect(run.dataLeft()).toEqual([]);
+});
+
 it.runIf(hasProc)('SIGTERM to a benchmark leaves no process and no data', async () => {
   const run = npmRun(() => ['bench']);
   await run.reaches('storage.mjs');
