@@ -159,6 +159,8 @@ function whyNoHeader(readings: readonly Reading[], { key, headerLine }: LayoutOp
   const { line, fields } = likeliest;
   if (typeof fields === 'string')
     return `line ${line} should name the columns, but it cannot be read: ${fields}`;
+  const similar = fields.find((name) => name.trim().toLowerCase() === key.toLowerCase());
+  if (similar !== undefined) return `${noColumn(key, fields)} on line ${line}. Give --key "${similar}"`;
   const advice = filled(fields) > 1 ? '' : ', --separator and --header-line';
   return `${noColumn(key, fields)} on line ${line}. Check --key${advice}`;
 }

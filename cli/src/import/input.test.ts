@@ -93,7 +93,7 @@ test.each<[string, string | Buffer, RegExp, ...string[]]>([
   ['workbook.csv', 'PK\u0003\u0004rest', /save the sheet as CSV/],
   ['two-headers.csv', 'ID,name\n1,a\nid,b\n2,c\n', /line 1 has no column "id".*--header-line 3/],
   ['two-separators.csv', 'id;a|id\n', /line 1 may be ";" or "\|". Give --separator/],
-  ['other-key.csv', 'ID;name\n1;a\n', /no column "id", only "ID", "name" on line 1. Check --key/],
+  ['other-key.csv', 'ID;name\n1;a\n', /no column "id", only "ID", "name" on line 1. Give --key "ID"/],
   ['index-column.csv', ',id\n0,a\n', /column 1 has no name on line 1, but a value on line 2/],
   ['short.csv', CSV, /no text on line 9/, '--header-line', '9'],
 ])('%s is refused before any record, with the cause', async (name, content, error, ...args) => {

@@ -207,6 +207,11 @@ test('an array that is cut off anywhere is an error', () => {
     expect(() => outline(text.slice(0, length))).toThrow(/its JSON array ends .*line \d/);
 });
 
+test.each(['[', '[{"id":1}]'])('the line %s below other text names the option that reads arrays', (line) => {
+  const records = read([Buffer.from(`// exported\n${line}\n`)], { key: 'id' });
+  expect(records[1]).toMatchObject({ reason: expect.stringContaining('--format json') });
+});
+
 test('an object that wraps the records names the field that holds them', () => {
   expect(one('{"data":[{"id":1}]}', { key: 'id' })).toContain('if the records are in "data"');
 });

@@ -8,6 +8,10 @@ interface Made {
   readonly contentType: string;
 }
 
+const ARRAY_ADVICE = '; if the records are in this array, give --format json';
+/** A double can round a number to a small whole one only if it has this many digits or such an exponent. */
+const MAY_ROUND = /[\d.]{16}|\d[eE]-/;
+
 /** Takes the key and the value that `--key` and `--value` name from a JSON record. JSON is never printed again. */
 export class JsonFields {
   readonly keyPath: FieldPath;
@@ -24,16 +28,18 @@ export class JsonFields {
 
   /** What is to be stored of these bytes of UTF-8, or why they cannot be. */
   make(bytes: Buffer): Made | string {
+    const json = bytes.toString();
     let record: unknown;
     try {
-      record = JSON.parse(bytes.toString());
+      record = JSON.parse(json);
     } catch (error) {
       // "... (line 1 column 8)" counts from the record, not from the file.
       const message = error instanceof Error ? error.message : String(error);
-      return `not valid JSON: ${message.replace(/ \(line \d+ column \d+\)$/, '')}`;
+      const advice = json.trim() === '[' ? ARRAY_ADVICE : '';
+      return `not valid JSON: ${message.replace(/ \(line \d+ column \d+\)$/, '')}${advice}`;
     }
     const found = fieldAt(record, this.keyPath);
-    const key = typeof found === 'number' ? numericKey(found, String(rawField(bytes, this.keyPath))) : found;
+    const key = typeof found === 'number' ? this.#numericKey(found, json, bytes) : found;
     if (typeof key !== 'string')
       return `field "${this.#key}" is missing, or is neither a string nor a number${this.#wrapperAdvice(record)}`;
     const fault = keyFault(key);
@@ -48,8 +54,18 @@ export class JsonFields {
     return value === undefined ? `field "${this.#value}" is missing` : { key, value, contentType: JSON_TYPE };
   }
 
+  /** A whole number is written plainly, so that `1.0` and `1` are one key. Any other keeps the spelling of the file. */
+  #numericKey(value: number, json: string, bytes: Buffer): string {
+    const plain = String(value);
+    const whole = Number.isSafeInteger(value);
+    if (whole && !MAY_ROUND.test(json)) return plain;
+    const spelled = String(rawField(bytes, this.keyPath));
+    return whole && significantDigits(plain) === significantDigits(spelled) ? plain : spelled;
+  }
+
   /** For a response of an API, such as `{"data": [...]}`. */
   #wrapperAdvice(record: unknown): string {
+    if (Array.isArray(record)) return fieldAt(record[0], this.keyPath) === undefined ? '' : ARRAY_ADVICE;
     if (!isObject(record)) return '';
     const [name] =
       Object.entries(record).find(
@@ -57,15 +73,6 @@ export class JsonFields {
       ) ?? [];
     return name === undefined ? '' : `; if the records are in "${name}", import that array alone`;
   }
-}
-
-/** A whole number is written plainly, so that `1.0` and `1` are one key. Any other keeps the spelling of the file. */
-function numericKey(value: number, spelled: string): string {
-  const plain = String(value);
-  if (plain === spelled) return plain;
-  return Number.isSafeInteger(value) && significantDigits(plain) === significantDigits(spelled)
-    ? plain
-    : spelled;
 }
 
 function significantDigits(number: string): string {
