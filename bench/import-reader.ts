@@ -66,4 +66,6 @@ if (read === undefined) throw new Error(`there is no reader "${name}"`);
 await read();
 const { user, system } = process.cpuUsage(started);
 const peakMiB = Math.round(process.resourceUsage().maxRSS / 1024);
-console.log(JSON.stringify({ records, cpuSeconds: (user + system) / 1e6, peakMiB } satisfies Measurement));
+process.stdout.write(
+  JSON.stringify({ records, cpuSeconds: (user + system) / 1e6, peakMiB } satisfies Measurement),
+);

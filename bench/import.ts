@@ -3,6 +3,7 @@ import { closeSync, mkdtempSync, openSync, rmSync, symlinkSync, writeFileSync } 
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { Command } from 'commander';
+import { formatTable } from '../cli/src/table.ts';
 import type { Measurement, ReaderName } from './import-reader.ts';
 
 /**
@@ -11,10 +12,13 @@ import type { Measurement, ReaderName } from './import-reader.ts';
  */
 const { megabytes, large, before } = new Command('bench:import')
   .option('--megabytes <n>', 'size of the files on which readers are compared', Number, 20)
-  .option('--large', 'instead, compare the peak memory for 100 MB and 1 GB')
+  .option(
+    '--large [files...]',
+    'instead, compare the peak memory for 100 MB and 1 GB, of all files or of these',
+  )
   .option('--before <commit>', 'the last commit with the hand-written readers', '5d24362')
   .parse()
-  .opts<{ megabytes: number; large?: boolean; before: string }>();
+  .opts<{ megabytes: number; large?: true | string[]; before: string }>();
 if (!(megabytes > 0)) throw new Error('--megabytes has to be a number above 0');
 
 const GROWTH_MAX = 1.5;
@@ -50,10 +54,18 @@ const ENDLESS: readonly Shape[] = [
 
 const folder = mkdtempSync(join(tmpdir(), 'circlet-bench-'));
 try {
-  if (large === true) compareSizes();
-  else compareReaders();
+  if (large === undefined) compareReaders();
+  else compareSizes(large);
 } finally {
   rmSync(folder, { recursive: true });
+}
+
+function print(rows: readonly Readonly<Record<string, string | number>>[]): void {
+  const columns = Object.keys(rows[0] ?? {}).map((title) => ({
+    title,
+    value: (row: (typeof rows)[number]) => String(row[title]),
+  }));
+  process.stdout.write(formatTable(columns, rows));
 }
 
 /** Returns the number of rows. */
@@ -109,11 +121,14 @@ function compareReaders(): void {
       };
     });
   });
-  console.table(table);
+  print(table);
 }
 
-function compareSizes(): void {
-  const table = [CSV, NDJSON, ARRAY, ...ENDLESS].map((shape) => {
+function compareSizes(files: true | readonly string[]): void {
+  const all = [CSV, NDJSON, ARRAY, ...ENDLESS];
+  const shapes = all.filter(({ file }) => files === true || files.includes(file));
+  if (shapes.length === 0) throw new Error(`--large takes ${all.map(({ file }) => file).join(', ')}`);
+  const table = shapes.map((shape) => {
     const [small = 0, big = 0] = [100, 1_000].map((size) => {
       const rows = generate(shape, size);
       const { records, peakMiB } = measure('current', shape);
@@ -124,5 +139,5 @@ function compareSizes(): void {
     if (big > small * GROWTH_MAX) process.exitCode = 1;
     return { file: shape.file, 'peak MiB, 100 MB': small, 'peak MiB, 1 GB': big };
   });
-  console.table(table);
+  print(table);
 }
