@@ -1,0 +1,36 @@
+import { gzipSync } from 'node:zlib';
+import { expect, test } from 'vitest';
+import { runCli, startCli } from '../cli.case.ts';
+import { bucket, proxy, stored, useCluster } from '../cluster.case.ts';
+
+useCluster();
+
+const fromStdin = (): string[] => [
+  'import',
+  bucket,
+  '-',
+  '--format',
+  'csv',
+  '--key',
+  'id',
+  '--url',
+  proxy.url,
+];
+
+test('import of a cut gzip from stdin stores the whole rows, not the partial one, and fails', async () => {
+  const whole = gzipSync(Buffer.from('id;price\r\n1;5 \u0080\r\n2;1000\r\n', 'latin1'), { level: 0 });
+  const ran = await runCli([...fromStdin(), '--value', 'price', '--encoding', 'windows-1252'], {
+    stdin: whole.subarray(0, -12),
+  });
+  expect(ran.code).toBe(1);
+  expect(ran.stderr).toContain('Took ";" as the separator.');
+  expect(ran.stderr).toContain('its gzip data is cut off');
+  expect(await stored()).toEqual(new Map([['1', [Buffer.from('5 €')]]]));
+});
+
+test('import refuses a pipe in an unnamed encoding without waiting for its end', async () => {
+  const { child, done } = startCli(fromStdin(), { stdin: null });
+  child.stdin?.write(gzipSync(Buffer.from('id,name\n1,Zürich\n', 'latin1')));
+  expect(await done).toMatchObject({ code: 1, stderr: expect.stringContaining('--encoding windows-1252') });
+  expect(await stored()).toEqual(new Map());
+});
