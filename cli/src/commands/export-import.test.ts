@@ -4,7 +4,7 @@ import { connect, type RawClient } from '@circlet/client/index.ts';
 import * as fc from 'fast-check';
 import { afterEach, beforeEach, describe, expect, test } from 'vitest';
 import { jsonOf, type Ran, temporaryFolder } from '../cli.case.ts';
-import { bucket, cluster, problem, proxy, texts, useCluster } from '../cluster.case.ts';
+import { bucket, cluster, overfill, problem, proxy, texts, useCluster } from '../cluster.case.ts';
 import { callCli } from '../in-process.case.ts';
 import { afterForwarding, drop } from '../proxy.case.ts';
 
@@ -346,4 +346,10 @@ test('a refused import leaves the earlier errors file, and one with --skip adds 
   proxy.next(problem('value_too_large'));
   expect((await run(...args, '--skip', '1')).code).toBe(1);
   expect(readFileSync(errors, 'utf8')).toMatch(/^earlier\n\{"line":2,.*\n$/);
+});
+
+test('--replace also replaces siblings that one response cannot hold', async () => {
+  await overfill('k');
+  expect((await run('import', bucket, fileOf(text), '--replace', '--w', 'all')).code).toBe(0);
+  expect(await texts('k')).toEqual(['v']);
 });
