@@ -16,7 +16,7 @@ const { megabytes, large, before } = new Command('bench:import')
     '--large [files...]',
     'instead, compare the peak memory for 100 MB and 1 GB, of all files or of these',
   )
-  .option('--before <commit>', 'the last commit with the hand-written readers', '5d24362')
+  .option('--before <commit>', 'a commit with the earlier readers', '47e5820')
   .parse()
   .opts<{ megabytes: number; large?: true | string[]; before: string }>();
 if (!(megabytes > 0)) throw new Error('--megabytes has to be a number above 0');

@@ -81,10 +81,9 @@ test('says that no node holds hints when every node has reported', async () => {
 });
 
 test('does not say that no node holds hints when a node has not reported', async () => {
-  proxy.next(answer({ hints: [], omitted: 2, unheard: ['n7'] }));
+  proxy.next(answer({ hints: [], omitted: 0, unheard: ['n7'] }));
   const ran = await run([]);
-  expect([ran.code, ran.stdout.toString()]).toEqual([5, 'unknown whether any node holds hints\n']);
-  expect(ran.stderr).toContain('2 younger ones did not fit.');
+  expect([ran.code, ran.stdout.toString()]).toEqual([0, 'unknown whether any node holds hints\n']);
   expect(ran.stderr).toContain('The coordinator has no current report from n7.');
 });
 

@@ -114,7 +114,7 @@ function warnIfIncomplete({ omitted, unheard }: HintList): ExitCode {
     sayWarning(
       `The coordinator has no current report from ${unheard.join(', ')}. "circlet status" says why.`,
     );
-  if (unheard.length > 0) return EXIT.unavailable;
+  // A node that is down is the usual reason for hints, and scripts that watch them rely on exit code 0 then.
   return omitted > 0 ? EXIT.failure : EXIT.ok;
 }
 
