@@ -64,6 +64,8 @@ test('a bulk delete that finds no key succeeds without a confirmation', async ()
 
 test.each([
   [['--prefix', '', '--yes'], 'give --all'],
+  [['--prefix', '--yes'], 'give --all'],
+  [['--prefix', 'a', '--prefix', 'b', '--yes'], 'given twice'],
   [['--yes'], 'Give a key, --prefix TEXT or --all'],
   [['k', '--all', '--yes'], 'exclude each other'],
   [['--prefix', 'k', '--all', '--yes'], 'exclude each other'],

@@ -29,7 +29,7 @@ export function addDelete(program: Command): void {
     )
     .argument('<bucket>')
     .argument('[key]')
-    .option('--prefix <text>', 'delete every key that begins with it')
+    .option('--prefix <text>', 'delete every key that begins with it', onlyOnce)
     .option('--all', 'delete every key of the bucket')
     .option('--yes', 'with --prefix or --all: do not ask')
     .option('--context <token>', 'delete exactly what this context has seen', parseHeaderText);
@@ -49,13 +49,19 @@ export function addDelete(program: Command): void {
   });
 }
 
+function onlyOnce(text: string, earlier: string | undefined): string {
+  if (earlier !== undefined)
+    throw usageFailure('--prefix is given twice. Run the command once for each prefix.');
+  return text;
+}
+
 function checkScope(key: string | undefined, options: Options): void {
   const { prefix, all, yes } = options;
   const scopes = [key, prefix, all].filter((scope) => scope !== undefined).length;
   if (scopes === 0)
     throw usageFailure("missing required argument 'key'. Give a key, --prefix TEXT or --all.");
   if (scopes > 1) throw usageFailure('a key, --prefix and --all exclude each other. Give one.');
-  if (prefix === '')
+  if (prefix === '' || prefix === '--yes')
     throw usageFailure(
       '--prefix is empty, perhaps from an unset variable. To delete every key of the bucket, give --all.',
     );

@@ -90,3 +90,20 @@ test.each([
   expect([ran.code, ran.stderr]).toEqual([code, expect.stringContaining(message)]);
   expect([readFileSync(file, 'utf8'), readdirSync(dirname(file))]).toEqual(['earlier', ['b.ndjson']]);
 });
+
+test('an export to stdout that breaks off ends with a cut line, so that importing it fails', async () => {
+  await put('k', 'one');
+  proxy.next(edit<KeyPage>((page) => ({ ...page, cursor: 'invalid' })));
+  const exported = await run();
+  expect(exported.code).not.toBe(0);
+  using folder = temporaryFolder();
+  writeFileSync(folder.file('part.ndjson'), exported.stdout);
+  const imported = await callCli([
+    'import',
+    '--url',
+    cluster.url,
+    `${bucket}-copy`,
+    folder.file('part.ndjson'),
+  ]);
+  expect([imported.code, imported.stderr]).toEqual([1, expect.stringContaining('the export is not whole')]);
+});

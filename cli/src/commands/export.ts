@@ -56,7 +56,13 @@ async function exportAll(bucket: string, options: Options): Promise<ExitCode> {
     position += Buffer.byteLength(lines);
     concurrent += objects.filter(({ siblings }) => siblings.length > 1).length;
     partial += objects.filter(({ omitted }) => omitted > 0).length;
-  }).finally(() => display?.stop());
+  })
+    .catch(async (error: unknown) => {
+      // The exit code does not travel with redirected output. A line that is cut off does, and `import` fails on it.
+      if (out === undefined && settled > 0 && !stdoutIsTerminal()) await writeData('{"key":');
+      throw error;
+    })
+    .finally(() => display?.stop());
 
   const code = missing === 0 && partial > 0 ? EXIT.failure : exitFor(missing);
   if (partial > 0) {

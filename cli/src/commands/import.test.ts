@@ -445,7 +445,7 @@ test.each([
   [
     ['b', 'f.txt', '--key', 'id'],
     2,
-    'the format of f.txt is not clear from its name. Give --format ndjson or csv.',
+    'the format of f.txt is not clear from its name. Give --format ndjson, json, csv or tsv.',
   ],
   [['b', '/no/such.csv', '--key', 'id'], 1, 'cannot read /no/such.csv: no such file or directory.'],
   [['b', '/tmp', '--key', 'id', '--format', 'csv'], 1, 'cannot read /tmp: it is a directory.'],

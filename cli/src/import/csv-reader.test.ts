@@ -135,3 +135,18 @@ test('any table comes back as it was written, wherever the chunks end', () => {
     { numRuns: 500 },
   );
 });
+
+test.each([
+  [
+    'a quoted TSV field swallows whole rows',
+    'id\tname\n1\t"Big\n2\tBob\n3\tend"\n',
+    /^line 2: .*--no-quotes$/,
+  ],
+  ['the first row may be the real header', 'Report,id\nid,name\n1,A\n', /^line 2: .*--header-line 2$/],
+])('the reader warns and names the option when %s', (_, text, warning) => {
+  const remarks = new Remarks();
+  const reader = new CsvReader({ key: 'id', value: undefined }, remarks);
+  reader.push(Buffer.from(text));
+  reader.end();
+  expect(remarks.summary().warnings).toEqual([expect.stringMatching(warning)]);
+});

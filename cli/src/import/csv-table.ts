@@ -57,6 +57,7 @@ export class CsvTable implements RecordReader {
         continue;
       }
       const number = ++this.#number;
+      if (typeof fields !== 'string') this.#warnOfMisreading(piece, fields, number);
       const made = typeof fields === 'string' ? fields : this.#make(fields, line);
       if (typeof made === 'string')
         records.push({
@@ -69,6 +70,27 @@ export class CsvTable implements RecordReader {
       else records.push({ kind: 'record', number, line, ...made });
     }
     return records;
+  }
+
+  /** Rows that are well formed, but suggest that the file means something else. */
+  #warnOfMisreading({ line, lastLine, bytes }: Piece, fields: readonly string[], number: number): void {
+    const { names, dialect } = this.#layout;
+    const keyName = names[this.#keyAt] ?? '';
+    if (number === 1 && fields.includes(keyName) && fields[this.#keyAt] !== keyName)
+      this.#remarks.warnOfRow(
+        line,
+        `the row also has "${keyName}"; if it is the header, give --header-line ${line}`,
+      );
+    if (lastLine === line || dialect.separator !== '\t' || names.length < 2) return;
+    const lines = bytes
+      .toString()
+      .split(/[\r\n]+/)
+      .filter((each) => each !== '');
+    if (lines.every((each) => each.split('\t').length === names.length))
+      this.#remarks.warnOfRow(
+        line,
+        'a quoted field spans lines that look like rows; if quotes are plain text in this file, give --no-quotes',
+      );
   }
 
   #advice({ line, lastLine, fault, bytes }: Piece): string {

@@ -111,5 +111,7 @@ function formatOf(path: string, { key, format }: InputOptions): Format {
   if (name.endsWith('.csv')) return 'csv';
   if (/\.(tsv|tab)$/.test(name)) return 'tsv';
   if (key === undefined || /\.(ndjson|jsonl|json)$/.test(name)) return 'ndjson';
-  throw usageFailure(`the format of ${path} is not clear from its name. Give --format ndjson or csv.`);
+  throw usageFailure(
+    `the format of ${path} is not clear from its name. Give --format ndjson, json, csv or tsv.`,
+  );
 }
