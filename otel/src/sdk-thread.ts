@@ -10,7 +10,7 @@ export interface Batch {
   readonly originMs: number;
 }
 
-/** After `stopped` the thread waits to be terminated: on Deno it cannot close its port. */
+/** `stopped` asks to be terminated. Only Deno and Bun send it: Deno cannot close the thread's port. */
 export type Report = 'ready' | 'failed' | 'stopped';
 
 /**

@@ -8,6 +8,9 @@ import type { Batch, Report } from './sdk-thread.ts';
 import type { Span } from './span.ts';
 
 const report = (what: Report) => parentPort?.postMessage(what, []);
+const isNode = !('deno' in process.versions) && !('bun' in process.versions);
+/** Closing the port lets an export that is still under way finish, which `shutdown` does not wait for. */
+const end = () => (isNode ? parentPort?.close() : report('stopped'));
 const waiting = workerData as Int32Array;
 
 const sdk = new NodeSDK(AS_NOTED);
@@ -22,10 +25,7 @@ if ((process.env['OTEL_LOG_LEVEL'] ?? '') === '')
 
 parentPort?.on('message', (batch: Batch | 'stop') => {
   if (batch === 'stop') {
-    void sdk
-      .shutdown()
-      .catch(error)
-      .finally(() => report('stopped'));
+    void sdk.shutdown().catch(error).finally(end);
     return;
   }
   for (const chunk of batch.chunks) {
@@ -37,4 +37,4 @@ parentPort?.on('message', (batch: Batch | 'stop') => {
 
 // It records nothing when it is disabled, or has no exporter. A span that is never ended is not sent.
 if (tracer.startSpan('probe').isRecording()) report('ready');
-else report('stopped');
+else end();
