@@ -24,6 +24,7 @@ class Teller implements StandIn {
   }
 }
 
+// @rule 24
 it('a quorum is one of the configured N, also while there are fewer members (rule 24)', async () => {
   const bus = new MemoryBus();
   const members = TOPOLOGY.members.slice(0, 2);

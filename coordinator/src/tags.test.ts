@@ -20,6 +20,7 @@ function sibling(letter: string, deleted: boolean): Sibling {
   return { writeId: letter.padEnd(16, '.'), dots, deleted, writtenAtMs: 0, check: crc32(body), body };
 }
 
+// @rule 17
 it('the tag that a client is shown is the one that If-Match is checked against, tombstones included (rule 17)', () => {
   for (const siblings of [
     [sibling('a', false)],

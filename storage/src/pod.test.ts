@@ -180,6 +180,7 @@ afterAll(() => {
 });
 
 describe.skipIf(!canMount)('a storage pod whose disk is full', () => {
+  // @rule 20
   it('goes on reading, refuses to write, and writes again when there is room, in the same process', async () => {
     vi.useFakeTimers({ toFake: ['setInterval', 'clearInterval'] });
     const one = await started(join(small, 'data'));

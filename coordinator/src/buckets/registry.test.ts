@@ -24,6 +24,7 @@ describe('the properties of all buckets', () => {
     expect(decodeRegistry(encodeRegistry(of(a, b)))).toEqual(of(b, a));
   });
 
+  // @rule 23
   it.each([
     ['the later version', entry(2, {}), entry(1, { r: 1 }, 9)],
     ['of one version the later change', entry(2, {}, 2), entry(2, { r: 1 }, 1)],

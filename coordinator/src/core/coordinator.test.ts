@@ -175,6 +175,7 @@ const put: Omit<WriteRequest, 'id'> = {
 const remove = { ...put, write: { ...put.write, deleted: true, body: new Uint8Array(0) } };
 
 describe('a coordinator that has learnt nothing yet', () => {
+  // @rule 12
   it('refuses what it is asked, and asks everybody for the topology', () => {
     const rig = new Rig();
     const id = rig.request(put);
@@ -256,6 +257,7 @@ describe('what a coordinator has under way', () => {
 });
 
 describe('an answer', () => {
+  // @rule 14
   it('counts only from the node that was asked, and only once', () => {
     const rig = Rig.up();
     const id = rig.request({ ...put, quorum: { ...QUORUM, w: 1 } });
@@ -297,6 +299,7 @@ describe('an answer', () => {
 });
 
 describe('a refusal for a clock or a life that we had wrong (rule 15)', () => {
+  // @rule 15
   it('is followed by the same request once more, with the deadline in the clock that it named', () => {
     const rig = Rig.up();
     rig.request(put);
@@ -310,6 +313,7 @@ describe('a refusal for a clock or a life that we had wrong (rule 15)', () => {
     expect(rig.notices).toContain('clock_jump');
   });
 
+  // @rule 15
   it('but only once more', () => {
     const rig = Rig.up();
     rig.request(put);
@@ -338,6 +342,7 @@ describe('a refusal for a clock or a life that we had wrong (rule 15)', () => {
 });
 
 describe('a clock that jumps', () => {
+  // @rule 15
   it('is alarmed about with the next echo, whether anything was refused or not (rule 15)', () => {
     const rig = Rig.up();
     rig.pass(1_000);
@@ -436,6 +441,7 @@ describe('the topology', () => {
   });
 
   // One old disk must not take a coordinator away, and one that outlived its cluster must find the new one.
+  // @rule 11
   it('of another incarnation is taken when a majority acts on it, and more pods than on ours: its epoch says nothing', () => {
     for (const epoch of [1, 9]) {
       const rig = Rig.up();
@@ -563,6 +569,7 @@ describe('a write that reads first', () => {
     expect(rig.to('a', 'lead')).toEqual([]);
   });
 
+  // @rule 17
   it('takes the context of what it read, unless the client sent one', () => {
     const state = stateWith(sibling('Y', 'b'));
     const read = { what: 'state', digest: 'd'.repeat(16), sole: '\x01', part: 0, parts: 1 } as const;
@@ -592,6 +599,7 @@ describe('a node that the bus does not know any more', () => {
   const lost = (rig: Rig, ids: readonly number[]) =>
     rig.handle({ kind: 'undelivered', to: { role: 'storage', name: 'a' }, ids });
 
+  // @rule 14
   it('is not waited for by a write that was sent while it was there, nor is that write called undone', () => {
     const rig = Rig.up();
     const first = rig.request(put);
@@ -659,6 +667,7 @@ describe('a coordinator that has just connected', () => {
 });
 
 describe('a pod that leaves a read with a short timeout unanswered', () => {
+  // @rule 17
   it.each([
     ['is skipped while other pods answer', false, true, false],
     ['is still used when the read was the coordinator’s own', true, true, true],

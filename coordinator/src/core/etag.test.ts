@@ -6,6 +6,7 @@ const KEY = sipKey(new Uint8Array(16).fill(1));
 const id = (letter: string) => letter.repeat(16);
 
 describe('an entity tag', () => {
+  // @rule 17
   it('is that of a set of writes: their order does not matter, each of them does', () => {
     expect(etagOf(KEY, [id('a'), id('b')])).toBe(etagOf(KEY, [id('b'), id('a')]));
     expect(new Set([[], [id('a')], [id('b')], [id('a'), id('b')]].map((ids) => etagOf(KEY, ids))).size).toBe(

@@ -85,6 +85,7 @@ describe('a node', () => {
     expect(view.isUsable(30)).toBe(true);
   });
 
+  // @rule 15
   it('is told deadlines in its clock, never early', () => {
     const view = heard(10);
     expect(view.inItsClock(5_000)).toBeGreaterThanOrEqual(5_000 + 1_000_000);

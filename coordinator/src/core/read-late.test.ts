@@ -127,6 +127,7 @@ describe('a read of which too few come', () => {
     }
   });
 
+  // @rule 7
   it('fails as soon as nobody is left who could answer: the last is gone', () => {
     const reading = silentSoFar();
     const { desk, operation } = reading;
@@ -219,6 +220,7 @@ describe('a default R', () => {
     expect(answers(reading)).toEqual(['X']);
   });
 
+  // @rule 7
   it('does not give way to the first that comes back: the others have as long again', () => {
     const reading = silentSoFar();
     const { desk, operation } = reading;

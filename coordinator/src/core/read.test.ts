@@ -182,6 +182,7 @@ describe('a read that hangs', () => {
 });
 
 describe('a read with owners missing', () => {
+  // @rule 7
   it('asks a fallback for each, which counts when it holds the key and not when it does not', () => {
     const reading = begin({}, new ScriptedDesk(['a', 'd', 'e']));
     const { desk, operation } = reading;
@@ -357,6 +358,7 @@ describe('a state in parts', () => {
 });
 
 describe('a suspect row', () => {
+  // @rule 7
   it('counts for nothing and is made whole from all the others', () => {
     const reading = begin({ r: 3, rIsFirm: true, sloppy: false });
     const { desk, operation } = reading;

@@ -44,6 +44,7 @@ describe('a write while a slot moves', () => {
     ]);
   });
 
+  // @rule 10
   it.each([
     ['b', 'f'],
     ['f', 'b'],
@@ -62,6 +63,7 @@ describe('a write while a slot moves', () => {
     expect(all.results).toEqual([]);
   });
 
+  // @rule 10
   it('does not count a lead whose second has not got it', () => {
     const writing = begin({ w: 1 }, deskWith(['f', undefined, undefined]));
     writing.desk.led(writing.operation, 'a');

@@ -14,6 +14,7 @@ function numbers() {
   return new WriteNumbers((bytes) => random.id(bytes));
 }
 
+// @rule 2
 describe('the id of a write without an Idempotency-Key', () => {
   it('says that earlier writes are settled only up to the first that is still under way', () => {
     const ids = numbers();

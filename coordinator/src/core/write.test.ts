@@ -139,6 +139,7 @@ describe('a write with owners missing', () => {
 });
 
 describe('a lead that refuses', () => {
+  // @rule 1, 14
   it('is followed by the next at once, and its slot goes to a fallback', () => {
     const writing = begin();
     const { desk, operation } = writing;
@@ -175,6 +176,7 @@ describe('a lead that refuses', () => {
     }
   });
 
+  // @rule 14
   it('but not when an attempt before was silent: that one may have been done', () => {
     const writing = begin();
     const { desk, operation } = writing;
@@ -184,6 +186,7 @@ describe('a lead that refuses', () => {
     expect(failure(writing)).toMatchObject([{ code: 'quorum_unavailable', outcome: 'unknown' }]);
   });
 
+  // @rule 14
   it('nor when one before had an error of its own, which may have done anything', () => {
     const writing = begin();
     writing.desk.refuse(writing.operation, 'a', 'lead', 'internal');
@@ -191,6 +194,7 @@ describe('a lead that refuses', () => {
     expect(failure(writing)).toMatchObject([{ code: 'quorum_unavailable', outcome: 'unknown' }]);
   });
 
+  // @rule 14, 20
   it('with an error of its own may have done anything, and a third is not tried after two', () => {
     const writing = begin();
     const { desk, operation } = writing;
@@ -200,6 +204,7 @@ describe('a lead that refuses', () => {
     expect(failure(writing)).toEqual([{ code: 'internal', outcome: 'unknown' }]);
   });
 
+  // @rule 1
   it('in a later life than it was asked in may have done it before', () => {
     const writing = begin({ sloppy: false, w: 1 }, new ScriptedDesk(['a']));
     const { desk, operation } = writing;
@@ -219,6 +224,7 @@ describe('a lead that refuses', () => {
 });
 
 describe('every attempt at a write', () => {
+  // @rule 1
   it('says the same of it, for all of that was fixed before the first (rule 1)', () => {
     const { desk, operation } = begin({}, new ScriptedDesk(), { writtenAtMs: 1_234 });
     desk.refuse(operation, 'a', 'lead', 'busy');
@@ -230,6 +236,7 @@ describe('every attempt at a write', () => {
 });
 
 describe('a lead that is silent', () => {
+  // @rule 14
   it('is given up after a quarter of the timeout, or what it took at worst, and never after more than half', () => {
     for (const [worstMs, expectedMs] of [
       [1, 1_000],
@@ -254,6 +261,7 @@ describe('a lead that is silent', () => {
     expect(writing.desk.finishedAtMs).toBe(4_000);
   });
 
+  // @rule 14
   it('may still answer: both dots are in the context, and each node counts once', () => {
     const writing = begin({ w: 3, sloppy: false });
     const { desk, operation } = writing;
@@ -286,6 +294,7 @@ describe('a lead that is silent', () => {
     expect(desk.questions().slice(asked)).toEqual(['b merge']);
   });
 
+  // @rule 14
   it('makes the outcome unknown for good, also when it refuses in the end (rule 14)', () => {
     const writing = begin({ sloppy: false, w: 1 }, new ScriptedDesk(['a', 'b']));
     const { desk, operation } = writing;
@@ -329,6 +338,7 @@ describe('a lead that holds the write already', () => {
     expect(contexts(writing)).toMatchObject([{ history: historyOf([dotOf('a'), dotOf('c', 5)]) }]);
   });
 
+  // @rule 1
   it('is one copy of it: the write is answered when W have what that lead holds (rule 1)', () => {
     const writing = begin();
     const { desk, operation } = writing;
@@ -339,6 +349,7 @@ describe('a lead that holds the write already', () => {
     expect(contexts(writing)).toMatchObject([{ writes: [{ writeId: idOf('X'), sole: false }] }]);
   });
 
+  // @rule 22
   it('or has closed it sends its whole state, which must reach W before the write is answered (rule 22)', () => {
     const writing = begin();
     const { desk, operation } = writing;
@@ -392,6 +403,7 @@ describe('a copy in several parts', () => {
 });
 
 describe('a copy', () => {
+  // @rule 14
   it('counts once, however often it is acknowledged', () => {
     const writing = begin({ w: 3 });
     const { desk, operation } = writing;

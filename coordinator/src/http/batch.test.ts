@@ -84,6 +84,7 @@ describe('a batch', () => {
     expect(await (await test.app.request(path)).text()).toBe('w');
   });
 
+  // @rule 19
   it('runs operations on one key in order, and those on different keys at once', async () => {
     const test = testApp();
     let under = 0;
@@ -145,6 +146,7 @@ describe('a batch', () => {
     expect(refused.status).toBe(400);
   });
 
+  // @rule 19
   it('shares its timeout: what comes after it was used up is not begun, and says so', async () => {
     const test = testApp();
     test.port.hold = async () => void (test.clock.ms += 400);
@@ -231,6 +233,7 @@ describe('a bad operation', () => {
     expect(results[0]?.problem).toMatchObject({ code: 'value_too_large' });
   });
 
+  // @rule 19
   it('that fails at the replicas has its own outcome', async () => {
     const test = testApp();
     test.port.failures.push({ code: 'timeout', need: 2, got: 1, from: 'any', outcome: 'unknown' });
@@ -257,6 +260,7 @@ describe('a bad operation', () => {
 });
 
 describe('a batch that is refused whole', () => {
+  // @rule 3
   it.each<[string, string, number, string]>([
     ['not JSON', '{"operations":', 400, 'invalid_parameter'],
     ['no text', '', 400, 'invalid_parameter'],

@@ -86,6 +86,7 @@ describe('the properties of a bucket', () => {
     expect((await get(test)).status).toBe(200);
   });
 
+  // @rule 23
   it.each([1_900, 4_100, 3_600_000])(
     'are in force on another coordinator within 5 s, also when it was idle for %d ms',
     async (idleMs) => {
@@ -102,6 +103,7 @@ describe('the properties of a bucket', () => {
     },
   );
 
+  // @rule 23
   it('stay in force while the cluster cannot be read, and hold nobody up twice', async () => {
     const test = testApp();
     await say(test, { r: 1, w: 1 });
@@ -209,6 +211,7 @@ describe('where the last write wins', () => {
     return test;
   }
 
+  // @rule 16
   it('readers get the value with the latest time, and a context of all', async () => {
     const test = testApp();
     await put(test, 'late');
@@ -292,6 +295,7 @@ describe('where the last write wins', () => {
     },
   );
 
+  // @rule 21
   it('a value that has expired is a delete, and brings back nothing that it has replaced', async () => {
     const test = await lastWins();
     await put(test, 'first', beside1);
@@ -469,6 +473,7 @@ describe('where a module merges values', () => {
       name === 'broken' ? undefined : parts.toSorted((a, b) => b.value.length - a.value.length)[0],
   };
 
+  // @rule 16
   it.each(['longest', 'broken', 'gone'])('readers get one value, or all when it fails (%s)', async (name) => {
     const first = testApp({ reconcilers: longest });
     const test = name === 'gone' ? beside(first) : first;

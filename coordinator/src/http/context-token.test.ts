@@ -151,6 +151,7 @@ describe('a token', () => {
 });
 
 describe('context keys', () => {
+  // @rule 18
   it('all verify, and the marked one signs, so that a key can be rotated without a gap', () => {
     const old = tokens({ signWith: 'k1' }).issue(KEY, CONTEXT) ?? '';
     const fresh = tokens({ signWith: 'k2' }).issue(KEY, CONTEXT) ?? '';

@@ -267,6 +267,7 @@ describe('a get of several values', () => {
     expect(answer.headers.get('content-type')).toMatch(type);
   });
 
+  // @rule 17
   it('shows a delete beside a live value as a part of its own', async () => {
     const test = testApp();
     const seen = context(await put(test, 'old'));
@@ -286,6 +287,7 @@ describe('a get of several values', () => {
     ).toEqual([false, true]);
   });
 
+  // @rule 3
   it('shows fewer, says how many it omitted, and the context spares those', async () => {
     const test = testApp();
     for (let i = 0; i < 20; i++) await put(test, new Uint8Array(500 * 1024).fill(i));
@@ -323,6 +325,7 @@ describe('a get of nothing', () => {
     expect(await problemOfResponse(answer)).toMatchObject({ code: 'not_found' });
   });
 
+  // @rule 17
   it('is a 404 with the context of the deletion, by which the key is created again', async () => {
     const test = testApp();
     await put(test, 'x');
@@ -670,6 +673,7 @@ describe('an Idempotency-Key', () => {
     expect(bodies.toSorted()).toEqual(['new', 'true']);
   });
 
+  // @rule 2
   it.each<[string, string, Record<string, string>]>([
     ['body', 'other', {}],
     ['type', 'x', { 'content-type': 'text/other' }],
@@ -744,6 +748,7 @@ describe('every quorum parameter is checked on every call, also where it has no 
     'sloppy=no',
     'explain=2',
   ];
+  // @rule 17
   it.each(queries)('%s', async (query) => {
     const test = testApp();
     const path = `${PATH}?${query}`;

@@ -22,6 +22,7 @@ function refusal(query: string, replicas = N): string | undefined {
 }
 
 describe('quorum parameters', () => {
+  // @rule 24
   it('default to a majority, sloppy, of whatever N is', () => {
     expect(quorum('')).toEqual({ r: 2, rIsFirm: false, w: 2, pr: 0, pw: 0, sloppy: true, timeoutMs: 5000 });
     expect(quorum('', 5)).toMatchObject({ r: 3, w: 3 });

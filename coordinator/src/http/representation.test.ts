@@ -51,6 +51,7 @@ const many = (n: number, options: Parameters<typeof sibling>[1] = {}) =>
   Array.from({ length: n }, (_, i) => sibling(i, options));
 
 describe('what is shown', () => {
+  // @rule 17
   it('is nothing, one value, or several', () => {
     expect(show(readingOf([]))).toMatchObject({ status: 404, token: undefined, parts: [] });
     expect(show(readingOf([sibling(1)]))).toMatchObject({ status: 200, omitted: 0 });
@@ -62,6 +63,7 @@ describe('what is shown', () => {
     });
   });
 
+  // @rule 17
   it('has a tag that changes with every sibling and with nothing else', () => {
     const tags = [many(1), many(2), many(3), [sibling(0), sibling(2)]].map(
       (siblings) => show(readingOf(siblings)).etag,

@@ -54,6 +54,7 @@ describe('a write-id under an Idempotency-Key', () => {
     expect(Buffer.from(keyed(), 'latin1').toString('latin1')).toBe(keyed());
   });
 
+  // @rule 2
   it.each<[string, Partial<KeyedWrite>]>([
     ['body, type or metadata', { body: Buffer.from('other') }],
     ['context', { context: 'other' }],
@@ -64,6 +65,7 @@ describe('a write-id under an Idempotency-Key', () => {
     expect(keyed(change).slice(8)).not.toBe(keyed().slice(8));
   });
 
+  // @rule 2
   it.each<[string, string]>([
     ['key', keyed({ key: keyOf('b', 'k2') })],
     ['bucket', keyed({ key: keyOf('bk', '') })],

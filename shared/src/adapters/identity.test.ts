@@ -3,6 +3,7 @@ import { BOOT } from '../causality/dot.ts';
 import { sipKey } from '../hash/siphash.ts';
 import { identityOf, newBoot } from './identity.ts';
 
+// @rule 4
 it('every start of a pod draws another boot, of 64 bits that spread over all values (law 3)', () => {
   const boots = Array.from({ length: 10_000 }, newBoot);
   expect(new Set(boots).size).toBe(10_000);

@@ -6,6 +6,7 @@ const context = (id: string, hex: string) => `context ${id} ${hex.repeat(16)}`;
 const parse = (...lines: readonly string[]) => parseSecrets(lines.join('\n'), 'file');
 
 describe('the secrets of a cluster', () => {
+  // @rule 18
   it('have any number of context keys, all of which verify, and the marked one signs (rule 18)', () => {
     const { contextKeys, signWith } = parse(
       '# comment',

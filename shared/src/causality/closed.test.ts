@@ -18,6 +18,7 @@ describe('the closed ids of a sequenced writer', () => {
     expect(closed).toEqual([runId(sourceOf(of('w', 0)), { first: 1, last: 999 }), of('w', 1_000)]);
   });
 
+  // @rule 2
   it('close exactly the numbers that were closed, whatever the order of merging', () => {
     const write = fc.tuple(fc.constantFrom('a', 'b'), fc.integer({ min: 0, max: 15 }));
     fc.assert(
@@ -84,6 +85,7 @@ describe('the closed ids of a sequenced writer', () => {
 });
 
 describe('the closed ids of writes without an Idempotency-Key', () => {
+  // @rule 1
   it('go when a later id of the same issuer says that they are settled', () => {
     const [settled, open, last] = [
       numberedId('issuer1', 4, 0),

@@ -94,6 +94,7 @@ describe('the context of a put (law 4)', () => {
     expect(ids(join(replica, delta(tooMuch, write(2, 'a', 3))))).toEqual([writeIdOf(2)]);
   });
 
+  // @rule 14
   it('lets the next put replace this one and nothing else', () => {
     const first = write(0, 'a', 1);
     const context = contextWith(emptyContext, first.writeId, first.dots, true);
@@ -187,6 +188,7 @@ describe('the closed ids of a context', () => {
     expect(isCut(contextOf(overwritten(MAX + 1), NONE))).toBe(false);
   });
 
+  // @rule 1
   it('close second attempts before anything else of what closed them has arrived', () => {
     const state = overwritten(MAX + 1);
     const put = delta(contextOf(state, NONE), next);

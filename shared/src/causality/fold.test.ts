@@ -25,6 +25,7 @@ function state(alive: readonly string[], seen: readonly string[], closed: readon
 }
 
 describe('a reap round', () => {
+  // @rule 8
   it('takes away the dots of dead writes, and keeps those of what is there', () => {
     expect(fold(state(['a2', 'b1'], ['a1', 'c1', 'c2']), 7, NOW_MS)).toEqual({
       ...state(['a2', 'b1'], []),
@@ -32,6 +33,7 @@ describe('a reap round', () => {
     });
   });
 
+  // @rule 8
   it('forgets a closed write in the next round, not in the one that finds it', () => {
     const first = fold(state(['a2'], ['a1'], ['a1']), 7, NOW_MS);
     expect(first).toMatchObject({ closed: [idOf('a1')], folded: { at: 7, closed: [idOf('a1')] } });
@@ -42,6 +44,7 @@ describe('a reap round', () => {
     });
   });
 
+  // @rule 8
   it('leaves nothing of a deletion that it finds as the last one left it', () => {
     const first = fold(state(['-a2'], ['a1'], ['a1']), 7, NOW_MS);
     expect(first?.siblings).toHaveLength(1);
@@ -71,6 +74,7 @@ describe('a reap round', () => {
   });
 
   // Where the last write wins, the value would be back that lost to it.
+  // @rule 21
   it('keeps the last deletion when no value beside it is later, and then finds nothing to do', () => {
     const at = (name: string, writtenAtMs: number) => ({ ...written(name), writtenAtMs });
     const siblings = [at('-a1', 5), at('-b1', 7), at('c1', 6)];
@@ -104,6 +108,7 @@ describe('a reap round', () => {
     expect(decodeState(encodeState(twice))).toEqual(twice);
   });
 
+  // @rule 21
   it('makes a deletion of what has expired, and leaves nothing of it in the next', () => {
     const brief = { ...written('a1'), ttlSeconds: 900, check: 7, body: Uint8Array.of(1) };
     const plain = { ...state(['a1'], []), siblings: [brief] };

@@ -139,6 +139,7 @@ describe('every execution of two attempts at one write and two overwrites on thr
     expect(states.length).toBe(4529);
   });
 
+  // @rule 1
   it('loses nothing, resurrects nothing, and does not depend on the order of merging', () => {
     const wrong: string[] = [];
     for (const state of states) {
@@ -182,6 +183,7 @@ describe('merging, in any execution', () => {
     );
   });
 
+  // @rule 15
   it('changes nothing when repeated, with whatever was ever sent', () => {
     fc.assert(
       fc.property(plans, (plan) => {
@@ -263,6 +265,7 @@ describe('merging, in any execution', () => {
     expect(count.ended).toBeGreaterThan(20);
   });
 
+  // @rule 1
   it('closes no id when every write was attempted once', () => {
     fc.assert(
       fc.property(solePlans, (plan) => {
@@ -335,6 +338,7 @@ describe('two attempts at one write (protocol.md, rule 1)', () => {
     expect(ids(join(...states))).toEqual([writeIdOf(1)]);
   });
 
+  // @rule 1
   it('die with one dot that was seen to die, though nobody has seen the other', () => {
     const both = join(atA, atB);
     // It superseded A's attempt and names no ids: what it had seen was cut, as contexts with many closed writes are.
@@ -344,6 +348,7 @@ describe('two attempts at one write (protocol.md, rule 1)', () => {
     expect(everyMerge([both, next, atB], NONE)).toHaveLength(1);
   });
 
+  // @rule 1
   it('make one sibling that holds both dots', () => {
     const both = join(atA, atB);
     expect(both.siblings).toEqual([
@@ -352,6 +357,7 @@ describe('two attempts at one write (protocol.md, rule 1)', () => {
     expect(hex(join(atB, atA))).toBe(hex(both));
   });
 
+  // @rule 1
   it('keep the earlier copy where a retry made them differ, and of two equally early the smaller check', () => {
     const copies = [
       attempt(0, 'a', 1, { writtenAtMs: 5, check: 1 }),
@@ -362,6 +368,7 @@ describe('two attempts at one write (protocol.md, rule 1)', () => {
     expect(join(...copies).siblings).toMatchObject([{ writtenAtMs: 4, check: 3, body: Uint8Array.of(7) }]);
   });
 
+  // @rule 1
   it('need no closed id where there was only one: a dead sole write is forgotten but for its dot', () => {
     const sole = new Set([writeIdOf(0)]);
     const overwrite = delta(contextOf(atA, sole), attempt(1, 'b', 1));
@@ -480,6 +487,7 @@ describe('one dot under two different writes (law 3 broken by somebody)', () => 
   const x = delta(emptyContext, attempt(0, 'a', 1));
   const y = delta(emptyContext, attempt(1, 'a', 1));
 
+  // @rule 1
   it('two different writes under one dot are both kept and reported', () => {
     for (const { state, doubleDots } of [merge(x, y, NONE), merge(y, x, NONE)]) {
       expect(ids(state)).toEqual([writeIdOf(0), writeIdOf(1)].toSorted());
@@ -488,6 +496,7 @@ describe('one dot under two different writes (law 3 broken by somebody)', () => 
     }
   });
 
+  // @rule 1
   it('two bodies of one write under one dot are reported, and every replica keeps the same one', () => {
     const [one, two] = [4, 3].map((check) => delta(emptyContext, attempt(0, 'a', 1, { check })));
     const [left, right] = [merge(x, must(one, 'a copy'), NONE), merge(must(two, 'a copy'), x, NONE)];

@@ -82,6 +82,7 @@ describe('a part that arrives alone', () => {
   // K has superseded X; S is unrelated. The sender holds K and S, the receiver acknowledged X and holds nothing else.
   const senderOf = (k: string, s: string) => join(x, delta(read(x), write(k, 'b', 1)), blind(s, 'c', 1));
 
+  // @rule 3
   it('X survives on a receiver when S arrives and K, which superseded X, is lost with the disk of its sender', () => {
     const [withS, withK] = twoParts(senderOf('s2-k', 's1-s'));
     expect(names(withS.state)).toEqual(['s1-s']);
@@ -135,6 +136,7 @@ function orders<T>(items: readonly T[]): readonly (readonly T[])[] {
 describe('the last part', () => {
   const four = join(...['p', 'q', 'r', 's'].map((name, i) => blind(name, 'a', i + 1)));
 
+  // @rule 3
   it('is refused until all others were seen, and merged ever after', () => {
     const parts = partsOf(four, 1);
     const last = must(parts.at(-1), 'a last part');
@@ -245,6 +247,7 @@ function lostWrites(execution: Execution, before: KeyState, now: KeyState): read
 }
 
 describe('parts, in any execution', () => {
+  // @rule 3
   it('take from a receiver only what a sibling that it then holds has superseded', () => {
     fc.assert(
       fc.property(plansWithLosses, fc.nat({ max: 400 }), (plan, at) => {
@@ -491,6 +494,7 @@ describe('every execution in parts', () => {
 describe('a history too large to travel beside siblings', () => {
   const cut = (state: KeyState, maxBytes: number) => partsOf(state, maxBytes, 0);
 
+  // @rule 3
   it('is cut too, and in any order, with losses and repetitions, takes only what a sibling held there has superseded', () => {
     const count = { cut: 0, refused: 0 };
     fc.assert(

@@ -273,6 +273,7 @@ describe('a digest', () => {
     delta(emptyContext, { ...PLAIN, check: n, body: Uint8Array.of(n & 255) }),
   );
 
+  // @rule 25
   it('under one key says nothing about the digest under another', () => {
     let agreeing = 0;
     for (const state of picked) {
@@ -283,6 +284,7 @@ describe('a digest', () => {
     expect(Math.abs(agreeing - 25_600)).toBeLessThan(5 * 113);
   });
 
+  // @rule 25
   it('cannot be steered: values picked so that their digests cancel under one key do not under another (rule 25)', () => {
     // Gaussian elimination over GF(2): among any 129 digests of 128 bits some subset has an XOR of zero.
     const basis = new Map<number, { readonly digest: bigint; readonly states: bigint }>();

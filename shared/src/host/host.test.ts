@@ -87,6 +87,7 @@ const failing = (rig: Rig, times: number) => {
 };
 
 describe('a commit that fails', () => {
+  // @rule 4, 20
   it('performs no effect, undoes the turn, and starts another machine with another boot', () => {
     const rig = new Rig().started();
     rig.script = (event) =>
@@ -144,6 +145,7 @@ describe('a commit that fails', () => {
     expect(rig.log.slice(-3)).toEqual(['begin', 'handle start', 'commit']);
   });
 
+  // @rule 20
   it('ends the process when the store cannot be trusted: nothing more is handled or sent', () => {
     const rig = new Rig().started();
     rig.isFatal = () => true;
@@ -185,6 +187,7 @@ describe('a commit that fails', () => {
 });
 
 describe('a machine that throws', () => {
+  // @rule 20
   it('before it changed anything loses that event only: the others of the turn are handled and committed', () => {
     const rig = new Rig().started();
     rig.script = (event) => {
@@ -225,6 +228,7 @@ describe('a machine that throws', () => {
     ]);
   });
 
+  // @rule 20
   it('after it changed something is discarded with the whole turn', () => {
     const rig = new Rig().started();
     rig.script = (event, machine) => {

@@ -65,6 +65,7 @@ describe('a range', () => {
 });
 
 describe('the hash of a row', () => {
+  // @rule 25
   it('is another for another place, and for another state', () => {
     fc.assert(
       fc.property(prefix, prefix, digest, digest, (a, b, x, y) => {

@@ -130,6 +130,7 @@ describe('a dead member is replaced while slots move', () => {
   const renamed = (rows: readonly (readonly (string | undefined)[])[], name: string) =>
     rows.map((row) => row.map((of) => (of === name ? by.name : of)));
 
+  // @rule 10
   it('by one that has its slots, and the change goes on', () => {
     let replaced = 0;
     everyCourse(({ waves }) => {

@@ -98,6 +98,7 @@ describe('any change of the members', { timeout: 30_000 }, () => {
     });
   });
 
+  // @rule 10
   it('keeps a majority of each key out of what moves at once, so that all who are filled can die (rule 10)', () => {
     let laterWaves = 0;
     everyCourse((of) => {

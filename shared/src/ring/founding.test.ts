@@ -41,6 +41,7 @@ const OTHERS: readonly (readonly [what: string, config: FoundingConfig])[] = [
 ];
 
 describe('the digest of a configuration', () => {
+  // @rule 12
   it.each(OTHERS)('is another when %s is another', (_, config) => {
     expect(configDigest(KEY, config)).not.toBe(configDigest(KEY, CONFIG));
   });

@@ -13,6 +13,7 @@ describe('W copies are on W different replicas', () => {
     expect([story.holds(A), story.holds(B)]).toEqual([['X'], ['X']]);
   });
 
+  // @rule 14
   it('also when all hints are delivered: an owner and the fallback that stood in for it are one copy', () => {
     const story = new Story({ seed: 5, storage: 4 });
     const { world, A, B, C, D } = story;

@@ -146,6 +146,7 @@ describe('the head of a response with 1 KiB of metadata stays under 3 KiB', () =
 });
 
 describe('Circlet-Sequence', () => {
+  // @rule 2
   it('applies a higher number, repeats the same one, and refuses a lower one or other content', async () => {
     const { call, play } = cluster(1);
     await play(async () => {
@@ -206,6 +207,7 @@ describe.each([
   ['a sequenced write', (n: number) => ({ idempotencyKey: 'writer', sequence: n })],
   ['a write without an Idempotency-Key', () => ({})],
 ])('%s that two leads took', (_, named) => {
+  // @rule 1
   it('stays dead when the first lead returns a hundred writes later', () => {
     const story = new Story({ seed: 1, storage: 4 });
     const { world } = story;
@@ -259,6 +261,7 @@ describe('expired values', () => {
     for (const owner of story.owners) expect(story.holds(owner)).toEqual(['3', '4', 'older']);
   });
 
+  // @rule 21
   it('are not removed by a lead whose clock alone is ahead, nor by a write whose time alone is', () => {
     for (const [leadAheadMs, waitMs] of [
       [3_600_000, 0],

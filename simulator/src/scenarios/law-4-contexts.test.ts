@@ -44,6 +44,7 @@ describe('a context covers exactly what its holder saw (law 4)', () => {
     expect(found).toMatchObject({ values: ['Y', 'beside'], tombstones: 0 });
   });
 
+  // @rule 17
   it('so that a put with the context of a delete replaces also what the delete had seen', () => {
     const story = new Story({ seed: 6 });
     const { world, C } = story;

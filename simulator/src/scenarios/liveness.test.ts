@@ -107,6 +107,7 @@ describe('under load', () => {
   });
 });
 
+// @rule 7
 it('a read whose answer was lost asks again, and does not wait for its deadline beside healthy owners', () => {
   const story = new Story({ seed: 4, storage: 3 });
   const { world, A, B, C } = story;

@@ -132,6 +132,7 @@ describe('a read of replicas that differ', () => {
 });
 
 describe('a row that fails its checksum (I14)', () => {
+  // @rule 7
   it('is never served, counts for nothing, is repaired and becomes readable', () => {
     const story = new Story({ seed: 20 });
     const { world, A } = story;

@@ -20,6 +20,7 @@ function twinAttempts(seed: number) {
   return { story, context };
 }
 
+// @rule 1
 describe('a write that was superseded stays dead when another attempt at it turns up (rule 1)', () => {
   it('after a delete by somebody who read it', () => {
     const { story } = twinAttempts(1);
@@ -130,6 +131,7 @@ describe('a write that was superseded stays dead when another attempt at it turn
   });
 });
 
+// @rule 1
 describe('a key with as many closed writes as a context carries', () => {
   it('does not answer 200 with what was deleted on all owners', () => {
     const outcomes = Array.from({ length: 6 }, (_, i) => afterOverwrites(i + 1));
@@ -145,6 +147,7 @@ describe('a key with as many closed writes as a context carries', () => {
   });
 });
 
+// @rule 1
 describe('a key with more closed writes than a context carries', () => {
   it('takes a delete only where all that it replaces is known, and is gone then', () => {
     for (const seed of [1, 3]) {
@@ -172,6 +175,7 @@ describe('a key with more closed writes than a context carries', () => {
   });
 });
 
+// @rule 1
 describe('a put with the context of more closed writes than it can name', () => {
   const repair = { everyMs: 3_000, bytesPerSecond: 8_000_000, scrubRowsPerSecond: 100, reapEveryMs: 100_000 };
   const overwritten = (story: Story) => {

@@ -1,6 +1,7 @@
 import { describe, expect, it } from 'vitest';
 import { Story } from '../story.ts';
 
+// @rule 2
 describe('a write is one sibling, however often it was tried (rules 2 and 14)', () => {
   it('when a client retries through another coordinator with its idempotency key', () => {
     const story = new Story({ seed: 1 });
@@ -37,6 +38,7 @@ describe('a write is one sibling, however often it was tried (rules 2 and 14)', 
     expect(story.ownersAgree()).toBe(true);
   });
 
+  // @rule 1
   it('and stays dead when the retry comes after it was read and deleted', () => {
     const story = new Story({ seed: 7 });
     story.written(story.put('p', 'X', { idempotencyKey: 'order-7', w: 3 }));
@@ -68,6 +70,7 @@ describe('a write is one sibling, however often it was tried (rules 2 and 14)', 
     expect(story.found(story.get('p', { r: 3 })).values).toEqual(['X', 'Y']);
   });
 
+  // @rule 14
   it('when the lead hangs and another one leads: both dots, each copy counted once', () => {
     const story = new Story({ seed: 5 });
     const { world, A, B, C } = story;

@@ -17,6 +17,7 @@ function large(story: Story, siblings = 15): readonly string[] {
 
 const trimmed = (values: readonly string[]) => values.map((value) => value.trim());
 
+// @rule 3
 describe('a state larger than a frame moves in parts, and nothing dies of it (rule 3)', () => {
   it('when it is read, and when read repair brings it to a replica that has nothing', () => {
     const story = new Story({ seed: 1, storage: 3 });

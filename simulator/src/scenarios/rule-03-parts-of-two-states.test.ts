@@ -14,6 +14,7 @@ function value(name: string, kib: number): Uint8Array {
 
 const trimmed = (values: readonly string[]) => values.map((each) => each.trim()).toSorted();
 
+// @rule 3
 describe('two leads that answer "closed" in parts', () => {
   it('are not one state', () => {
     // The order of the parts is that of random write-ids: try some seeds until the groups fall as described.
@@ -70,6 +71,7 @@ function closedInParts(seed: number): string {
     : `lost: ${left.join()} is left of Y,a,b,c; A holds ${trimmed(story.holds(A)).join()}`;
 }
 
+// @rule 3
 describe('a read whose parts come from two lives of a node', () => {
   it('shows all that was acknowledged, or fails', () => {
     const outcomes: string[] = [];
@@ -118,6 +120,7 @@ function readOverTwoLives(seed: number): string | undefined {
   return `shown ${shown} of a,b,c; after the next put A, B, C hold ${[A, B, C].map((node) => trimmed(story.holds(node)).join()).join(' / ')}`;
 }
 
+// @rule 3
 describe('a read that asks a node again, which is the same life of it', () => {
   // Found by a review: the second part of the first answer, late, was joined to the first part of the second.
   it('does not join parts of its two answers, and repairs nobody with what that would show', () => {

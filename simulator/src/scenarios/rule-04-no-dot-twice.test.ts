@@ -1,6 +1,7 @@
 import { describe, expect, it } from 'vitest';
 import { Story } from '../story.ts';
 
+// @rule 4
 describe('no dot is ever issued twice (law 3, rule 4)', () => {
   it('by a fallback that led, handed off, dropped its row and leads again', () => {
     const story = new Story({ seed: 1 });

@@ -2,6 +2,7 @@ import { describe, expect, it } from 'vitest';
 import { keyNamed, Story } from '../story.ts';
 import { DAY_MS } from '../world.ts';
 
+// @rule 5
 describe('a fallback keeps one state for each key, and owes it (rules 5 and 6)', () => {
   it('to several owners at once, in one row, led on without repeating a dot', () => {
     const story = new Story({ seed: 1, storage: 4 });
@@ -64,6 +65,7 @@ describe('a fallback keeps one state for each key, and owes it (rules 5 and 6)',
     ]);
   });
 
+  // @rule 20
   it('over a restart of its own', () => {
     const story = new Story({ seed: 3 });
     const { world, owners } = story;
@@ -77,6 +79,7 @@ describe('a fallback keeps one state for each key, and owes it (rules 5 and 6)',
     expect(story.found(story.get('p')).values).toEqual(['X']);
   });
 
+  // @rule 6
   it('for years, if that is how long the owner is away', () => {
     const story = new Story({ seed: 7 });
     const { world, A, D } = story;
@@ -149,7 +152,9 @@ describe('a fallback keeps one state for each key, and owes it (rules 5 and 6)',
   });
 });
 
+// @rule 5
 describe('a fallback that is full', () => {
+  // @rule 6
   it('says busy to a further key, and does not count', () => {
     const story = new Story({ seed: 10, storage: 4, hintKeysMax: 1 });
     const { world, A, D } = story;
@@ -164,6 +169,7 @@ describe('a fallback that is full', () => {
     expect(world.store(D).count('hints')).toBe(1);
   });
 
+  // @rule 6
   it('still takes more of what it holds already', () => {
     const story = new Story({ seed: 11, storage: 4, hintKeysMax: 1 });
     const { world, A } = story;
@@ -177,6 +183,7 @@ describe('a fallback that is full', () => {
     expect(story.holds(A)).toEqual(['first', 'second']);
   });
 
+  // @rule 6
   it('sends the coordinator to the next one', () => {
     const story = new Story({ seed: 12, storage: 5, hintKeysMax: 1 });
     const { world, A, D, E } = story;

@@ -4,6 +4,7 @@ import { keyNamed, Story } from '../story.ts';
 
 const large = (letter: string) => letter.repeat(2_000);
 
+// @rule 6
 describe('a fallback that is full by bytes (rule 6)', () => {
   it('says busy to what adds to them, and the coordinator goes on to the next', () => {
     const story = new Story({ seed: 1, storage: 6, hintBytesMax: 3_000 });
@@ -35,6 +36,7 @@ describe('a fallback that is full by bytes (rule 6)', () => {
   });
 });
 
+// @rule 6
 describe('a hint whose owner never comes back', () => {
   it('goes to whoever takes its place', () => {
     const story = new Story({ seed: 2 });
@@ -57,6 +59,7 @@ describe('a hint whose owner never comes back', () => {
   });
 });
 
+// @rule 6
 describe('hints that an operator gives up', () => {
   const keys = Array.from({ length: 1_500 }, (_, i) => keyNamed(`k${i}`));
 
@@ -95,6 +98,7 @@ describe('hints that an operator gives up', () => {
   });
 });
 
+// @rule 6
 describe('an acknowledgement of a hint that comes once more', () => {
   // D has been started again since, and does not know what it has received before. The repeat's hint is the same to the byte.
   it('does not discharge the hint of a repeat, which may be one of two copies', () => {

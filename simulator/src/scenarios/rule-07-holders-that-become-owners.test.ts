@@ -3,6 +3,7 @@ import { positionOf, vnodeOf } from '@circlet/shared/ring/position.ts';
 import { expect, it } from 'vitest';
 import { keyNamed, Story } from '../story.ts';
 
+// @rule 7
 it('a write that only a holder of hints has is found also when the holder has come to own another slot (rule 7)', () => {
   const story = new Story({ seed: 1, storage: 4 });
   const { world, D } = story;
@@ -52,6 +53,7 @@ function leaveMs(wasAway: boolean): number {
   );
 }
 
+// @rule 7
 it('a change is hardly held up by hints that a node holds for what it is to own itself', () => {
   expect(leaveMs(true)).toBeLessThan(2 * leaveMs(false));
 });

@@ -13,6 +13,7 @@ function onlyC(seed: number): Story {
 
 const unavailable: Partial<Failure> = { code: 'quorum_unavailable' };
 
+// @rule 7
 describe('an existing key is never "not found" because those who answered hold nothing (rule 7)', () => {
   for (const [when, waitMs] of [
     ['at once', 0],
@@ -129,6 +130,7 @@ function hintOwed(seed: number) {
   return { story, context };
 }
 
+// @rule 7
 describe('a write that only a holder of hints has, is found (rule 7)', () => {
   it('by a read with its context, as soon as the owners are back and before they were offered anything', () => {
     for (let seed = 10; seed < 30; seed++) {
@@ -167,6 +169,7 @@ describe('a write that only a holder of hints has, is found (rule 7)', () => {
   });
 });
 
+// @rule 7
 it('a delete without context is not acknowledged by one stale owner: what it was meant for would stay (rule 7)', () => {
   const story = new Story({ seed: 1, storage: 3 });
   const { world, A, B, C } = story;
@@ -185,6 +188,7 @@ it('a delete without context is not acknowledged by one stale owner: what it was
   expect(story.found(story.get('p', { r: 3 })).values).toEqual(['V1', 'V2']);
 });
 
+// @rule 7
 it('a write that reads first is not begun at its deadline, when the read has used up its time', () => {
   const story = new Story({ seed: 2 });
   const { world, A, B, C } = story;
@@ -202,6 +206,7 @@ it('a write that reads first is not begun at its deadline, when the read has use
   expect(story.holds(A)).toEqual(['V']);
 });
 
+// @rule 7
 describe('a read while all owners hang for a moment waits for them, though fallbacks have an older value (rule 7)', () => {
   /** V1 went to hints; V2 has replaced it on all owners, strictly, before those were taken. */
   function replaced(away: number) {

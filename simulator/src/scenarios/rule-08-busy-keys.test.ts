@@ -33,6 +33,7 @@ function busyCluster(named: (n: number) => Asking, pauseMs = 400) {
   return { story, world, writer, write, rounds };
 }
 
+// @rule 8
 describe('a key that never rests (rule 8)', () => {
   it('does not keep reap rounds from a deleted key of its vnode', () => {
     const { story, writer, write, rounds } = busyCluster(() => ({}));

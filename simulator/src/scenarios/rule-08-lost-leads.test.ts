@@ -12,6 +12,7 @@ function ledByAnother(): Story {
   }
 }
 
+// @rule 8
 describe('a write that only its lead has when a reap round begins', () => {
   it.each(['lost', 'put back to an older copy'])(
     'is not acknowledged when the disk of that was %s',
@@ -52,6 +53,7 @@ describe('a write that only its lead has when a reap round begins', () => {
   );
 });
 
+// @rule 8
 it('the repeat of a write that was superseded is told so, also when a reap round begins meanwhile', () => {
   const story = new Story({ seed: 5, storage: 3, repair: REPAIR, skew });
   const { world } = story;

@@ -28,6 +28,7 @@ function deleted(story: Story) {
   return story.written(story.remove('q', { context, w: 3 }));
 }
 
+// @rule 8
 describe('reap rounds (rule 8)', () => {
   it('take a deleted key off all disks', () => {
     const story = reaping(1);
@@ -158,6 +159,7 @@ describe('reap rounds (rule 8)', () => {
     expect(story.found(story.get('p', { key: dead, r: 3 })).values).toEqual([]);
   });
 
+  // @rule 9
   it('say nothing to a cluster that is founded anew from backups, whose epochs begin again', () => {
     const story = reaping(15, { storage: 3 });
     const { world, A, B, C } = story;
@@ -227,6 +229,7 @@ describe('reap rounds (rule 8)', () => {
     expect(told).toBe(0);
   });
 
+  // @rule 9
   it('leave a session that saw what is gone its answer (rule 9)', () => {
     const story = reaping(4);
     const { world, C } = story;
@@ -260,6 +263,7 @@ describe('reap rounds (rule 8)', () => {
   });
 
   // Seeds 18, 1375 and 1410 of their days.
+  // @rule 9
   it('leave a session its answer that read while a round was under way', () => {
     const story = reaping(8);
     const { world, A } = story;
@@ -352,6 +356,7 @@ describe('reap rounds (rule 8)', () => {
     expect(story.found(story.get('q', { context: own })).values).toEqual([]);
   });
 
+  // @rule 9
   it('leave a session its answer whose write is repeated after them', () => {
     const story = reaping(9, { storage: 1, coordinators: 1, replicas: 1 });
     const { world, A } = story;
@@ -382,6 +387,7 @@ describe('reap rounds (rule 8)', () => {
     expect(story.found(story.get('p', { context: story.written(put()) })).values).toEqual(['two']);
   });
 
+  // @rule 9
   it('leave a session its answer whose write was under way', () => {
     const story = reaping(10);
     const { world, A, C } = story;
@@ -431,6 +437,7 @@ describe('reap rounds (rule 8)', () => {
     expect(rows(story)).toEqual([0]);
   });
 
+  // @rule 9
   it('keep the history of a key small that is written through a year in which an owner dies in each write', () => {
     const story = reaping(6, { storage: 3, coordinators: 1 });
     const { world, owners, A } = story;
@@ -453,6 +460,7 @@ describe('reap rounds (rule 8)', () => {
   }, 120_000);
 });
 
+// @rule 8
 it('an old disk that is found again beside its successor brings nothing back by the hints that it holds', () => {
   const reaped = { everyMs: 3_000, bytesPerSecond: 8_000_000, scrubRowsPerSecond: 100, reapEveryMs: 100_000 };
   const story = new Story({

@@ -5,6 +5,7 @@ const keys = Array.from({ length: 20 }, (_, i) => keyNamed(`k${i}`));
 const repair = { everyMs: 3_000, bytesPerSecond: 8_000_000, scrubRowsPerSecond: 100, reapEveryMs: 100_000 };
 const skew = () => ({ monoMs: 0, wallMs: 1.8e12 });
 
+// @rule 10
 describe('a pod whose join was cancelled, and that has kept its rows (rules 8 and 10)', () => {
   it.each([
     { who: 'saw the join', isAway: false },

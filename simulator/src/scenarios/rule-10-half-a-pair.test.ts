@@ -27,6 +27,7 @@ function stoppedIn(phase: 'filling' | 'switching') {
   return { story, world, key, nextStep };
 }
 
+// @rule 10
 describe('a write that the new owner of a slot misses after it was filled (rule 10)', () => {
   it('is found by every quorum, though one of the two who acknowledged it loses its disk (seed 928394)', () => {
     const { story, world, key, nextStep } = stoppedIn('filling');

@@ -7,6 +7,7 @@ const strict = { sloppy: false };
 const all = Array.from({ length: 120 }, (_, i) => keyNamed(`k${i}`));
 
 /** n4 holds hints of keys that it comes to keep itself, as it is given more. */
+// @rule 10
 describe('a fallback that becomes an owner of what it holds for others (rule 10)', () => {
   it.each([2, 3])('does not stand for two copies when its disk is lost after the move (N=%i)', (replicas) => {
     const story = new Story({ seed: 1, storage: 4, replicas });

@@ -86,6 +86,7 @@ class Load {
   }
 }
 
+// @rule 10
 describe('members that come and go (rule 10)', () => {
   it('two join three: every key is where it is to be, nothing is lost, and writes go on', () => {
     const story = new Story({ seed: 1, storage: 3 });
@@ -371,6 +372,7 @@ describe('members that come and go (rule 10)', () => {
     load.check();
   });
 
+  // @rule 6
   it('one that leaves hands over the hints it holds before it goes', () => {
     const story = new Story({ seed: 9, storage: 5 });
     const { world, A, D } = story;

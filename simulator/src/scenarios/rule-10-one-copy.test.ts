@@ -44,8 +44,10 @@ function withNewcomers(written: readonly FullKey[], ...names: readonly string[])
 }
 
 /** With one copy of each key nothing else makes good what a move does wrong. */
+// @rule 10
 describe('members that come and go while there is one copy of each key (rule 10)', () => {
   // A covered it once, dropped its rows, and was taken to cover it still when it was the owner again.
+  // @rule 6
   it('a hint is owed to an owner that comes back, though it covered it before it went', () => {
     const story = new Story({ seed: 1, storage: 4, replicas: 1 });
     const { world } = story;

@@ -18,6 +18,7 @@ function storyOf(size: { storage: number; replicas?: number }, ...newPods: reado
 }
 
 /** What is begun with a dead member as if it lived waits for it for ever: it was to hand over what it has. */
+// @rule 10
 describe('a member that is down (rule 10)', () => {
   it('is not replaced before the others have given it up, and then in one step', () => {
     const { world } = storyWith(3, 'n9');
@@ -61,6 +62,7 @@ function refused(story: Story, sloppy: boolean, w = 2): number {
   return calls.filter((call) => story.answer(call).kind !== 'written').length;
 }
 
+// @rule 10
 describe('two that join three and die both (rule 10)', () => {
   it.each(['filling', 'switching'] as const)(
     'while they are %s take no key from those who write, whose old owners are all there',
@@ -105,6 +107,7 @@ describe('two that join three and die both (rule 10)', () => {
 });
 
 // A majority of one or two copies is all of them.
+// @rule 10
 describe('one that joins and dies while it is filled', () => {
   it.each([
     ['holds up w=2 of two copies when nobody can stand in', { storage: 2, replicas: 2 }, 2, false],

@@ -4,6 +4,7 @@ import { Story } from '../story.ts';
 const epochAt = ({ world }: Story, coordinator: string) =>
   world.coordinator(coordinator).ring?.topology.epoch ?? 0;
 
+// @rule 11
 describe('an epoch never goes back (rule 11)', () => {
   // Seed 2136 of 83c98fb. The others have gone on while E was away; p knows, and then E is all that it can reach.
   it('in a coordinator that is cut off from all who have gone on, and hears who has not', () => {

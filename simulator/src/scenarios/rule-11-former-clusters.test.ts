@@ -47,7 +47,9 @@ function epochsOf({ world }: Story): Readonly<Record<string, number | undefined>
   return Object.fromEntries([...kept, ...learnt]);
 }
 
+// @rule 11
 describe('a cluster that is founded where one of the same name had come to epoch 3 (rule 11)', () => {
+  // @rule 12
   it('is not taken over by a coordinator that knows the old one, which learns the new one', () => {
     const { story } = wiped(1);
     const { world } = story;

@@ -12,6 +12,7 @@ function foundedAnew(story: Story, stays: readonly string[]): void {
   world.run(10_000);
 }
 
+// @rule 11
 describe('a cluster that is founded anew (rule 11)', () => {
   it('is not stopped by a coordinator that knows the old one, which learns the new one', () => {
     const story = new Story({ seed: 1, storage: 3 });
@@ -59,6 +60,7 @@ describe('a cluster that is founded anew (rule 11)', () => {
   });
 });
 
+// @rule 11
 describe('what clients were told before a cluster was founded anew on backups', () => {
   const repair = { everyMs: 3_000, bytesPerSecond: 8_000_000, scrubRowsPerSecond: 100, reapEveryMs: 100_000 };
   const skew = () => ({ monoMs: 0, wallMs: 1.8e12 });

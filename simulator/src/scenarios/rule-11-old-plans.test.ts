@@ -5,6 +5,7 @@ import { keyNamed, Story } from '../story.ts';
 const repair = { everyMs: 3_000, bytesPerSecond: 8_000_000, scrubRowsPerSecond: 100 };
 
 /** What was right when it was proposed and is chosen when it is not any more (rule 11). */
+// @rule 11
 describe('a topology that was to be the next while there was no majority', () => {
   it('does not replace a member that is back: it may have the only copy of what two were needed for', () => {
     const story = new Story({ seed: 1, storage: 3, repair });

@@ -7,6 +7,7 @@ const everyStart = (world: World) => {
   for (const id of [...world.storage, ...world.coordinators]) if (!world.isRunning(id)) world.start(id);
 };
 
+// @rule 12
 describe('a cluster is founded once, by all of its initial members (rule 12)', () => {
   it('when all start together', () => {
     const world = new World({ seed: 1, storage: 3, start: false });

@@ -3,6 +3,7 @@ import { Story } from '../story.ts';
 
 const BYTES_PER_MS = 1_500;
 
+// @rule 13
 describe('a refill (rule 13)', () => {
   // Found by a review: a place that takes longer than silence is given was asked for anew, and came again, for ever.
   it('ends though one key is larger than what comes within seconds', () => {

@@ -4,6 +4,7 @@ import { keyNamed, Story } from '../story.ts';
 const strict = { sloppy: false };
 const keys = Array.from({ length: 40 }, (_, i) => keyNamed(`k${i}`));
 
+// @rule 13
 describe('a pod that comes back with an empty disk (rule 13)', () => {
   it('is whole again without anybody doing anything, and writes go on meanwhile', () => {
     const story = new Story({ seed: 1, storage: 3 });

@@ -18,6 +18,7 @@ function cutOff(story: Story, ...alsoHere: readonly string[]) {
  * B, D and E are enough to choose that A has another disk; C has not heard of it, and reads with the old one go on there. A
  * write that the new disk and B have must not count as one that two owners have: R + W > N would not hold.
  */
+// @rule 13
 describe('a strict write while a member is replaced that others only take for dead (rule 13, found by a review)', () => {
   it('does not count one that an operator has take its place', () => {
     const story = new Story({ seed: 6, storage: 5 });
@@ -62,6 +63,7 @@ describe('a strict write while a member is replaced that others only take for de
   });
 });
 
+// @rule 13
 describe('one that leaves and is taken for dead when its heir is read already', () => {
   it.each(['another pod of its name comes', 'an operator has another take its place'])(
     'is not stood in for by an empty disk when %s',

@@ -20,6 +20,7 @@ const asksAnotherVnode = (of: Message) => of.kind === 'refillAsk' && of.vnode !=
 const pageOfTwo = (page: number) => (of: Message) =>
   of.kind === 'refillTold' && of.pages === 2 && of.page === page;
 
+// @rule 13
 describe('a question of a refill that is answered twice, and each answer loses another page (rule 13)', () => {
   it.each([
     { why: 'the owner has started again', isRestarted: true },

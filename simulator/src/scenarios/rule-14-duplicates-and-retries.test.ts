@@ -1,6 +1,7 @@
 import { describe, expect, it } from 'vitest';
 import { Story } from '../story.ts';
 
+// @rule 14
 describe('a second copy of a lead request does nothing (rule 14)', () => {
   it('right behind the first one', () => {
     const story = new Story({ seed: 1 });
@@ -54,6 +55,7 @@ describe('a second copy of a lead request does nothing (rule 14)', () => {
   });
 });
 
+// @rule 14
 describe('what a client is told of a write that failed (rules 12 and 14)', () => {
   it('is `none` when every attempt was refused, and then it never appears', () => {
     const story = new Story({ seed: 10, hintKeysMax: 0 });
@@ -138,6 +140,7 @@ const secondLeadAfterMs = (seed: number, timeoutMs: number) => {
   return afterMs;
 };
 
+// @rule 14
 describe('when another lead is tried (rule 14)', () => {
   it('on silence: a quarter of the timeout later', () => {
     expect(secondLeadAfterMs(20, 4_000)).toBeGreaterThanOrEqual(1_000);
@@ -189,6 +192,7 @@ describe('when another lead is tried (rule 14)', () => {
   });
 });
 
+// @rule 14
 describe('an attempt that a dead life may have done', () => {
   it('is never called "none", also when it was refused before', () => {
     const story = new Story({ seed: 1, storage: 3, replicas: 1 });

@@ -1,6 +1,7 @@
 import { describe, expect, it } from 'vitest';
 import { Story } from '../story.ts';
 
+// @rule 14
 describe('a write that is repeated again and again under its Idempotency-Key', () => {
   /** p reaches the fallbacks and no owner, and they reach the owners: the hint of each repeat is gone before the next. */
   it('keeps no other from its owners, and nobody from leaving who held it', () => {
@@ -37,6 +38,7 @@ describe('a write that is repeated again and again under its Idempotency-Key', (
 });
 
 // Fallbacks lead while all owners are away, and every dot that they give has to be in contexts.
+// @rule 14
 it('a key that is overwritten under Idempotency-Keys while its owners are away keeps a context that fits a header', () => {
   const story = new Story({ seed: 1, storage: 5 });
   const { world, owners } = story;

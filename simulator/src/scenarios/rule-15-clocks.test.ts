@@ -10,6 +10,7 @@ const apart = (ms: number) => (pod: string) => {
   return { monoMs: 100 * DAY_MS + behindOrAhead, wallMs: WALL_MS + behindOrAhead };
 };
 
+// @rule 15
 describe('deadlines are in the clock of whoever must keep them (rule 15)', () => {
   for (const [name, ms] of [
     ['90 seconds', 90_000],

@@ -6,6 +6,7 @@ import { must } from '@circlet/shared/assert.ts';
 import { describe, expect, it } from 'vitest';
 import { Story } from '../story.ts';
 
+// @rule 17
 describe('a write that reads first, is repeated, and reads its own first attempt', () => {
   it('is not led again with what it read: it would kill itself where the two attempts meet', () => {
     const story = new Story({ seed: 1, storage: 4 });
@@ -50,6 +51,7 @@ describe('a write that reads first, is repeated, and reads its own first attempt
   });
 });
 
+// @rule 17
 describe('two puts that replace whatever is there, and are repeated under their keys where the other one was written', () => {
   it('are both there when both sides meet: each names what it replaces, or the API refuses it', () => {
     const story = new Story({ seed: 2, storage: 6 });
@@ -78,6 +80,7 @@ describe('two puts that replace whatever is there, and are repeated under their 
   });
 });
 
+// @rule 17
 describe('a DELETE without a context', () => {
   it('that meets the tombstone of an attempt that failed writes its own: W copies are promised', () => {
     const story = new Story({ seed: 1, storage: 3 });
@@ -98,6 +101,7 @@ describe('a DELETE without a context', () => {
   });
 });
 
+// @rule 17
 describe('an answer that omits siblings', () => {
   it('has no tag: a put with If-Match would replace what nobody was shown', () => {
     const story = new Story({ seed: 1, storage: 3 });

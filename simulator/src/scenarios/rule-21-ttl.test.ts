@@ -13,6 +13,7 @@ function expiring(seed: number): Story {
 
 const rows = ({ world }: Story) => world.storage.map((node) => world.store(node).count('rows'));
 
+// @rule 21
 describe('a value with a TTL (rule 21)', () => {
   it('is there until it expires, and then for nobody; no replica is written, or has anything to tell', () => {
     const story = expiring(1);

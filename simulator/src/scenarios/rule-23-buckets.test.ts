@@ -45,6 +45,7 @@ function cluster(seed: number, key = CLIENTS_KEY) {
 
 const contextOf = (answer: Response) => ({ 'circlet-context': answer.headers.get('circlet-context') ?? '' });
 
+// @rule 23
 describe('what a bucket says (rule 23)', () => {
   it('is believed of a majority of its owners, not of one and an old hint: no put replaces another for what is over', async () => {
     const { world, p, q, A, B, C, fallbacks, set, put } = cluster(1, BUCKETS);
@@ -82,7 +83,9 @@ describe('what a bucket says (rule 23)', () => {
   });
 });
 
+// @rule 23
 describe('where the last write wins, and it was a delete', () => {
+  // @rule 7
   it('one owner alone does not say "not found", nor that a key may be created', async () => {
     const { world, p, q, A, B, C, fallbacks, say, put, deletedBesides } = cluster(3);
     await say({ reconcile: 'lww' });
@@ -98,6 +101,7 @@ describe('where the last write wins, and it was a delete', () => {
     expect(await (await q.request(`${PATH}?r=all`)).text()).toBe('new');
   });
 
+  // @rule 7
   it('nor does one owner with an old hint, when r=2 is asked for', async () => {
     const { world, p, q, A, B, C, fallbacks, say, put, deletedBesides } = cluster(4);
     await say({ reconcile: 'lww' });
@@ -122,9 +126,11 @@ describe('where the last write wins, and it was a delete', () => {
   });
 });
 
+// @rule 23
 describe('a repeat of a write that has its TTL from the bucket', () => {
   const repeated = { 'idempotency-key': '1' };
 
+  // @rule 21
   it('does not keep for ever what was to expire, though the bucket says so by now', async () => {
     const { world, p, q, say, put } = cluster(6);
     await say({ ttlSeconds: 60 });
@@ -135,6 +141,7 @@ describe('a repeat of a write that has its TTL from the bucket', () => {
     expect((await p.request(PATH)).status).toBe(404);
   });
 
+  // @rule 21
   it('does not take away what was to stay longer', async () => {
     const { world, p, q, say, put } = cluster(7);
     await say({ ttlSeconds: 3_600 });
@@ -157,6 +164,7 @@ describe('a repeat of a write that has its TTL from the bucket', () => {
   });
 });
 
+// @rule 23
 it('a session that was shown some of the siblings is answered after reap rounds, as one is that has seen them all', async () => {
   const { world, p, put } = cluster(9);
   for (const c of 'abc') expect((await put(p, c.repeat(400_000), {}, '?w=all')).status).toBe(204);

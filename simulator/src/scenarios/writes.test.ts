@@ -13,6 +13,7 @@ const etag = (story: Story) => {
 };
 
 describe('a condition is checked on what the coordinator reads (rule 17)', () => {
+  // @rule 17
   it('and If-Match without a context replaces what it matched', () => {
     const story = new Story({ seed: 1 });
     story.written(story.put('p', 'X'));
@@ -62,6 +63,7 @@ describe('a condition is checked on what the coordinator reads (rule 17)', () =>
 });
 
 describe('a delete', () => {
+  // @rule 17
   it('with a context writes its tombstone also where nothing has arrived, so that what arrives later is dead', () => {
     const story = new Story({ seed: 10 });
     const { world, B, C } = story;
@@ -97,6 +99,7 @@ describe('a delete', () => {
 });
 
 describe('the sibling cap (rule 19)', () => {
+  // @rule 19
   it('refuses a write that would add one more, and takes the one that resolves', () => {
     const story = new Story({ seed: 20, siblingsMax: 3 });
     for (const value of ['1', '2', '3']) story.written(story.put('p', value));
@@ -107,6 +110,7 @@ describe('the sibling cap (rule 19)', () => {
     expect(story.found(story.get('p', { r: 3 })).values).toEqual(['one']);
   });
 
+  // @rule 19
   it('never stands in the way of a merge', () => {
     const story = new Story({ seed: 21, siblingsMax: 3 });
     const { world, A, B, C, D, E } = story;
@@ -129,6 +133,7 @@ describe('the sibling cap (rule 19)', () => {
 });
 
 describe('a write that is superseded before its retry (rule 22)', () => {
+  // @rule 22
   it('is answered only when W replicas have what superseded it', () => {
     const story = new Story({ seed: 30 });
     const { world, A, B, C, D, E } = story;
@@ -198,6 +203,7 @@ describe('the context of a write that was superseded before its retry', () => {
 });
 
 describe('fewer members than N (rule 24)', () => {
+  // @rule 24
   it('keep one copy each, and W above their number is refused before anything is sent', () => {
     const story = new Story({ seed: 40, storage: 2 });
     const { world } = story;

@@ -106,6 +106,7 @@ const [KEY = NO_KEY, OTHER = NO_KEY] = keysOwnedBy(RING, ['a', 'b', 'c'], 2);
 const large = (n: number, bytes = 400_000) => copyOf(n, { body: new Uint8Array(bytes).fill(n) });
 
 describe('a hint', () => {
+  // @rule 5
   it('is owed to the slots it was taken for, and goes when each of them covers it', () => {
     const holder = new Holder();
     const { digest } = holder.take(KEY, 0b011);
@@ -135,6 +136,7 @@ describe('a hint', () => {
   });
 
   // Rule 5b: A pulls s1; before its ack is here, F merges w2 into the hint. The ack names s1.
+  // @rule 5
   it('into which something was merged after the page went out is not discharged by its ack', () => {
     const holder = new Holder();
     const first = holder.take(KEY, 0b001);
@@ -306,6 +308,7 @@ it('a move waits for what its new owner holds for others, and not for what is ow
 });
 
 describe('a restart', () => {
+  // @rule 20
   it('finds all counts and the oldest age in the rows, however many there are', () => {
     const holder = new Holder();
     for (const key of keysOwnedBy(RING, ['a'], 1200)) holder.take(key, 0b011);
@@ -316,6 +319,7 @@ describe('a restart', () => {
     expect(holder.ledger.held).toBe(1200);
   });
 
+  // @rule 6
   it('finds the same sums as before, whatever was taken, delivered, given up or damaged, and whoever the owners became', () => {
     const targets = ['a', 'b', 'c', 'g'] as const;
     const later = [FILLING, switched(FILLING), finished(switched(FILLING))];
@@ -371,6 +375,7 @@ describe('a hint for a slot that moves (rule 10)', () => {
   const slot = 1 << ownersOf(RING, key).indexOf('a');
   const owedTo = ({ ledger }: Holder) => ['a', 'g'].map((name) => ledger.owedToNode(name));
 
+  // @rule 6
   it('is owed to both nodes of a slot that moves, and goes when both cover it', () => {
     const holder = new Holder(undefined, ringIn(FILLING));
     const { digest } = holder.take(key, slot);

@@ -54,6 +54,7 @@ describe('hints that an operator gives up', () => {
     expect(ask(net, e)).toMatchObject({ status: 'shown', keys: 0, bytes: 0, oldestAgeMs: 0 });
   });
 
+  // @rule 6
   it('stay when they were written to, or taken, since they were shown', () => {
     const { net, e } = holding(KEYS.slice(0, 10));
     const { look } = ask(net, e);
@@ -70,6 +71,7 @@ describe('hints that an operator gives up', () => {
     expect(writes(stored(net.pod('a'), FIRST))).toEqual([1, 2]);
   });
 
+  // @rule 6
   it('stay for the others that they are owed to', () => {
     const { net, e } = holding(KEYS.slice(0, 10), FOR_A | FOR_B);
     expect(loseAll(net, e, ask(net, e).look)).toMatchObject({ status: 'lost', keys: 10 });

@@ -202,6 +202,7 @@ describe('rule 20: a machine throws only before its first mutation, or says that
     { maxLength: 40, size: 'max' },
   );
 
+  // @rule 20
   it('so that an event on which it threw might as well never have come', () => {
     const seen = { dropped: 0, discarded: 0, handled: 0 };
     fc.assert(
@@ -221,6 +222,7 @@ describe('rule 20: a machine throws only before its first mutation, or says that
     expect(seen.handled).toBeGreaterThan(1000);
   });
 
+  // @rule 20
   it('also when the store fails between the hints of one acknowledgement', () => {
     for (let failAt = 0; failAt < 8; failAt++) {
       const twins = new Twins();

@@ -124,6 +124,7 @@ class HostedPod {
 }
 
 describe('a lead that the bus delivers twice (rule 14)', () => {
+  // @rule 14
   it('mints once, also when the write was superseded in between and nothing remembers its id', () => {
     const a = new HostedPod('a', 'firstlife00', ALONE);
     const frame = a.frame(a.lead(copyOf(1)));

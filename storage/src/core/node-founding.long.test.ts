@@ -119,6 +119,7 @@ describe('three pods with empty stores', () => {
     }
   });
 
+  // @rule 12
   it('found nothing when their lists differ, and say so', () => {
     const net = new Net();
     net.start('a', { founding: CONFIG });
@@ -196,6 +197,7 @@ describe('a roster', () => {
     expect(store.readMeta('signature')).toEqual(signature);
   });
 
+  // @rule 12
   it('is in the store before anybody hears of it', () => {
     const store = new MemoryStore(diskOf('a'));
     const net = new Net();
@@ -208,6 +210,7 @@ describe('a roster', () => {
     expect(store.readMeta('signature')).toBeDefined();
   });
 
+  // @rule 12
   it('of another list is refused by a store that has signed: the operator must say which', () => {
     const net = new Net();
     const store = new MemoryStore(diskOf('a'));
@@ -239,6 +242,7 @@ describe('a roster', () => {
     expect(net.messages('topologyAsk').length).toBeGreaterThan(1);
   });
 
+  // @rule 12
   it('is accepted only with the signatures of all: of this roster, on these disks', () => {
     const net = new Net();
     const a = net.start('a', { founding: CONFIG });
@@ -651,6 +655,7 @@ describe('a pod beside one that has a topology', () => {
     expect(a.store.readMeta('signature')).toBeUndefined();
   });
 
+  // @rule 12
   it('is told it even before it says who it is: any call is answered with the document', () => {
     const net = new Net();
     const c = net.start('c', { store: storeWith('c', topology) });
@@ -661,6 +666,7 @@ describe('a pod beside one that has a topology', () => {
     expect(net.tell(c, { name: 'a', ...NO_RING }, answer('a'))).toEqual([]);
   });
 
+  // @rule 12
   it('believes only a disk of that cluster: coordinators, and pods that never joined, outlive one that was wiped', () => {
     const net = new Net();
     const a = net.start('a', { founding: CONFIG });
@@ -683,6 +689,7 @@ describe('a pod beside one that has a topology', () => {
     expect(net.pod('z').node.readiness.ready).toBe(false);
   });
 
+  // @rule 12
   it('never signs once it held a topology, whatever it is configured to found', () => {
     const net = new Net();
     const store = storeWith('a', topologyOf(NAMES));
@@ -700,6 +707,7 @@ describe('a pod beside one that has a topology', () => {
     expect(other.readMeta('signature')).toBeUndefined();
   });
 
+  // @rule 12
   it('adopts it though it has signed a roster of its own: what was founded stands', () => {
     const net = new Net();
     const a = net.start('a', { founding: CONFIG });

@@ -132,6 +132,7 @@ describe('a write that a fallback takes for an owner', () => {
 });
 
 describe('an owner that is owed writes', () => {
+  // @rule 7
   it('says so with its answers, until it has them (rule 7)', () => {
     const { net, e } = withoutA();
     net.ask(e, lead(net, copyOf(1), { owedSlots: FOR_A }));
@@ -216,6 +217,7 @@ describe('a holder', () => {
     ]);
   });
 
+  // @rule 6
   it('that is full by bytes says busy to whatever adds to them, counting what it adds (rule 6)', () => {
     const { net, e } = withoutA({ hintBytesMax: 10_000 });
     const put = (n: number, bytes: number, key = KEY, context = emptyContext) => {
@@ -320,6 +322,7 @@ describe('a holder', () => {
     expect(answer?.kind === 'echoed' ? answer.hintsHeld[0]?.oldestAgeMs : 0).toBe(10 * 60_000);
   });
 
+  // @rule 6
   it('owes it to the slot’s next owner when the topology changes (rule 6)', () => {
     const { net, e } = withoutA();
     net.ask(e, lead(net, copyOf(1), { owedSlots: FOR_A }));
@@ -483,6 +486,7 @@ describe('hint messages that nobody should send', () => {
     expect(stored(a)).toEqual(after);
   });
 
+  // @rule 5
   it('an entry whose digest is not its state’s is neither merged nor acknowledged, and the others are', () => {
     const { net, a, page } = pulling();
     const good = entry(net, OTHER, 2);
@@ -502,6 +506,7 @@ describe('hint messages that nobody should send', () => {
     expect(a.store.count('rows')).toBe(1);
   });
 
+  // @rule 5
   it('an entry that needs what has not arrived is not acknowledged: its holder keeps it (rule 6)', () => {
     const { net, a, page } = pulling();
     const good = entry(net, OTHER, 2);

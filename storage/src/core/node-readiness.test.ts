@@ -258,6 +258,7 @@ describe('epochs', () => {
     expect(net.events('a')).not.toContain('topology_conflict');
   });
 
+  // @rule 11
   it('of another incarnation order nothing: its documents are never taken, and who tells them is told ours', () => {
     const net = readyNet(TOPOLOGY);
     const a = net.pod('a');
@@ -276,6 +277,7 @@ describe('epochs', () => {
     expect(net.tell(a, { name: 'b', ...from }, PING)).toEqual([{ kind: 'topologyAsk' }]);
   });
 
+  // @rule 11
   it('of another incarnation on which more pods act stop a disk of the former one, for as long as that is so', () => {
     const net = readyNet(TOPOLOGY, {}, ['a']);
     const a = net.pod('a');

@@ -32,6 +32,7 @@ describe('what is refused changes nothing, and says why and what time it is', ()
     }
   });
 
+  // @rule 15
   it('a request past its deadline, which is in this pod’s clock', () => {
     expectRefused({ reason: 'expired', more: ({ nowMs }) => ({ deadlineMs: nowMs - 1 }) });
     const { made, a } = five();

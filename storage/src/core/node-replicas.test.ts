@@ -61,6 +61,7 @@ describe('a lead', () => {
     expect(stored(a, OTHER).history.actors).toEqual([makeActor('a', a.boot, 2)]);
   });
 
+  // @rule 22
   it('of a write that is held says its dots; of one that is closed, all there is, so that copies can be proven', () => {
     const { made, a } = five();
     const [led] = made.ask(a, lead(made, copyOf(1)));
@@ -137,6 +138,7 @@ describe('a merge', () => {
     expect(writes(stored(a))).toEqual([1, 2]);
   });
 
+  // @rule 4
   it('with a dot of this very life that was never issued is refused, with an alarm', () => {
     const { made, a } = five();
     const state = { ...emptyState, history: historyOf([{ actor: makeActor('a', a.boot, 9), counter: 1 }]) };
@@ -147,6 +149,7 @@ describe('a merge', () => {
     expect(isUntouched(a)).toBe(true);
   });
 
+  // @rule 1
   it('in which a dot stands for two writes keeps both, with an alarm', () => {
     const { made, a } = five();
     const state = elsewhere(1);
@@ -317,6 +320,7 @@ describe('a key of which two sides of a partition filled the history', () => {
     ];
   };
 
+  // @rule 3
   it('is merged, read, answered to who repeats a closed write, and handed off, in parts', () => {
     const { made, a, e } = five();
     for (const side of sides()) {

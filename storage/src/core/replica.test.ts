@@ -42,6 +42,7 @@ describe('a lead', () => {
     expect(writes(a.state)).toEqual([1, 2, 3]);
   });
 
+  // @rule 4
   it('starts another actor for every key, so that no dot means two writes', () => {
     const a = new Replica('a');
     put(a, X);
@@ -129,6 +130,7 @@ describe('law 3: no dot is issued twice', () => {
     expect(writes(a.state)).toEqual([1, 2, 3, 4]);
   });
 
+  // @rule 4
   it('a row that was kept across a restart is not extended: its end is not provably clean', () => {
     const a = new Replica('a');
     put(a, X);
@@ -149,6 +151,7 @@ describe('law 3: no dot is issued twice', () => {
   });
 
   // Rule 4c. The row says that it issued dot 1 last, yet contains 3: it looks intact and is not.
+  // @rule 4
   it('after the merge the row contains its own higher counter, and a new serial starts', () => {
     const a = new Replica('a');
     put(a, X);
@@ -159,6 +162,7 @@ describe('law 3: no dot is issued twice', () => {
   });
 
   // The same, but it is the client's context that shows how far the actor had come.
+  // @rule 4
   it('a context in which its own actor is ahead of the row starts a new serial too', () => {
     const a = new Replica('a');
     const x = put(a, X);
@@ -169,6 +173,7 @@ describe('law 3: no dot is issued twice', () => {
   });
 
   // Only a reap round may do that, and there are none yet. A dot of such an actor may be known anywhere, but not here.
+  // @rule 4
   it('an actor that has left the history is never extended', () => {
     const a = new Replica('a');
     put(a, X);
@@ -176,6 +181,7 @@ describe('law 3: no dot is issued twice', () => {
     expect(put(a, Y).dots).toEqual([{ actor: makeActor('a', a.boot, 2), counter: 1 }]);
   });
 
+  // @rule 4
   it('an actor on a row that was damaged is never extended, also when a merge brings its dots back', () => {
     for (const isRepaired of [false, true]) {
       const a = new Replica('a');
@@ -248,6 +254,7 @@ describe('law 5: a sibling is a write, not a dot', () => {
     expect(a.state.closed).toEqual([X.writeId]);
   });
 
+  // @rule 1
   it('a second attempt where the write is held mints nothing and says the dots there are', () => {
     const a = new Replica('a');
     const { dots } = put(a, X);
@@ -258,6 +265,7 @@ describe('law 5: a sibling is a write, not a dot', () => {
     expect(again).not.toHaveProperty('row');
   });
 
+  // @rule 1
   it('a second attempt where the write is closed mints nothing and has no dot to say', () => {
     const a = new Replica('a');
     put(a, X);
@@ -328,6 +336,7 @@ describe('rule 2: an idempotency key', () => {
     expect([a.bytes, a.serial]).toEqual([before, 1]);
   });
 
+  // @rule 2
   it('is still known after its write was overwritten', () => {
     const a = new Replica('a');
     attempt(a, '1', 'v1');
@@ -358,6 +367,7 @@ describe('rule 19: the cap on siblings', () => {
     expect(put(a, Z).dots[0]?.counter).toBe(3);
   });
 
+  // @rule 19
   it('lets a put pass that resolves as many as it adds, even far above the cap', () => {
     const a = new Replica('a');
     for (let n = 1; n <= 9; n++) put(a, copyOf(n));
@@ -373,6 +383,7 @@ describe('rule 19: the cap on siblings', () => {
     expect(writes(a.state)).toEqual([11]);
   });
 
+  // @rule 19
   it('never stops a merge', () => {
     const [a, b] = [new Replica('a'), new Replica('b')];
     for (let n = 1; n <= 5; n++) put(a, copyOf(n));
@@ -486,6 +497,7 @@ describe('the cap on closed writes', () => {
     });
   });
 
+  // @rule 1
   it('never stops a merge, and a replica that merges made overfull takes what closes no more', () => {
     const a = full();
     const b = new Replica('b');
@@ -586,6 +598,7 @@ const foreign = (actor: string, counter: number): KeyState => ({
 });
 
 describe('the clone alarm', () => {
+  // @rule 4
   it('is raised for a dot of this very life that was never issued: by counter, by serial', () => {
     const a = new Replica('a');
     put(a, X);
@@ -596,6 +609,7 @@ describe('the clone alarm', () => {
     expect(a.bytes).toBe(before);
   });
 
+  // @rule 4
   it('is not raised for dots of an earlier life, of another node, or that were issued in this one', () => {
     const [a, b] = [new Replica('a'), new Replica('b')];
     const old = a.boot;
@@ -658,6 +672,7 @@ describe('a row', () => {
     expect(put(a, Z).dots).toEqual([{ actor: makeActor('a', a.boot, 1), counter: 2 }]);
   });
 
+  // @rule 1
   it('keeps what is known to be sole through leads and merges, outside its digest', () => {
     const [a, b] = [new Replica('a'), new Replica('b')];
     const x = put(a, X);

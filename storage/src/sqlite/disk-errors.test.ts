@@ -144,6 +144,7 @@ describe.skipIf(!canMount)('a full disk', () => {
 });
 
 describe.skipIf(!works('failing syncs are not tried', 'strace', '-V'))('a sync that fails', () => {
+  // @rule 20
   it('is no acknowledgement, and the process must end', () => {
     const path = join(directory, 'eio', 's.sqlite');
     const inject = 'inject=fsync,fdatasync:error=EIO:when=40';

@@ -90,6 +90,7 @@ describe('a pod whose disk is full', () => {
   });
 
   // verify_readonly, to the last byte: not even what is on the disk already can be written there again.
+  // @rule 20
   it('goes on being read when the commit that found it full was discarded', () => {
     const story = new Story({ seed: 5 });
     const { world, A } = story;

@@ -144,6 +144,7 @@ describe('a timeout', () => {
   });
 
   // verify_api_timeouts: nobody is given up for good who takes most of the time there is.
+  // @rule 7
   it('that slow replicas keep is not over before it is: all the same how slow they are, and who stands in', () => {
     for (const [storage, timeoutMs, delayMs] of [
       [5, 5_000, 2_600],

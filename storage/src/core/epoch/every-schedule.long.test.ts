@@ -49,6 +49,7 @@ describe('whatever the network does and whoever crashes when, at most one docume
     expect(found.decided).toBeGreaterThan(30_000);
   });
 
+  // @rule 11
   it('by three members who lose their disks and go on with empty ones', () => {
     const restart = ({ name }: EpochPod) => new EpochPod(name, diskWith(BASE, diskOf(`${name}-new`)));
     const found = explore(rulesOf(3, 2, { restart }));
@@ -61,6 +62,7 @@ describe('whatever the network does and whoever crashes when, at most one docume
 describe('two documents are chosen within a few steps', () => {
   const shortest = (rules: Rules) => explore(rules).violation;
 
+  // @rule 11
   it('if a disk keeps what was accepted and forgets what was promised', () => {
     const pods = NAMES.map((name) => new EpochPod(name, new ForgetsPromises(diskOf(name), CONTENT)));
     expect(shortest(rulesOf(2, 2, { pods }))).toEqual([
@@ -77,6 +79,7 @@ describe('two documents are chosen within a few steps', () => {
     ]);
   });
 
+  // @rule 11
   it('if votes went by name, so that a member votes again with an empty disk', () => {
     expect(shortest(rulesOf(2, 2, { restart: ({ name }) => podOf(name, BASE) }))).toEqual([
       'a proposes',

@@ -110,6 +110,7 @@ describe('with a majority alive', () => {
     );
   });
 
+  // @rule 11
   it('one whose disk takes two seconds for each commit has its plan chosen, and not the topology as it was', () => {
     for (let seed = 0; seed < 20; seed++) {
       const names = namesOf(5);
@@ -167,6 +168,7 @@ describe('a proposer that dies', () => {
     },
   );
 
+  // @rule 11
   it('with its document accepted by one other is succeeded by him, once he has a majority', () => {
     for (let seed = 0; seed < 50; seed++) {
       const names = namesOf(3);

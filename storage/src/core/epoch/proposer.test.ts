@@ -60,6 +60,7 @@ describe('a proposer', () => {
     expect(node.choice.proposal).toBe('running');
   });
 
+  // @rule 11
   it.each<[string, (of: Ballot) => EpochMessage]>([
     ['refuses', (of) => refused(of, ballot(1, 'b'))],
     ['asks itself', () => prepare(ballot(1, 'c'))],

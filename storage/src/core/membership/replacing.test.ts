@@ -61,6 +61,7 @@ function rowsReadOf(store: Store): () => number {
 }
 
 describe('a member that comes back with an empty disk (rule 13)', () => {
+  // @rule 13
   it('is named by an epoch, refilled from all others, and active by the next', () => {
     const net = withoutA();
     const a = startNew(net);
@@ -73,6 +74,7 @@ describe('a member that comes back with an empty disk (rule 13)', () => {
     expect(answer(net, a)).toMatchObject({ kind: 'found', as: 'owner', what: 'digest' });
   });
 
+  // @rule 13
   it('takes writes at once and vouches for nothing until it has everything', () => {
     const net = withoutA();
     net.loses = (_, to, message) => to === 'a' && isLedger(message);
@@ -255,6 +257,7 @@ describe('nobody else takes the place of a member', () => {
     expect(document(b).epoch).toBe(1);
   });
 
+  // @rule 13
   it('not a pod that has rows: what an old disk has may be superseded, and reaped', () => {
     const net = withoutA();
     const store = storeWith('z', ABC, new MemoryStore(NEW_DISK));

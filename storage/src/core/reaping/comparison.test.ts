@@ -24,6 +24,7 @@ function verdict(busyAt: Readonly<Record<string, string>>, other: Readonly<Recor
   return compareOwners(ring, told, busy)[0];
 }
 
+// @rule 8
 describe('owners that differed in a row when a reap round began', () => {
   it('count as equal when all of them have written that row since', () => {
     expect(verdict({ a: 'old', b: 'old', c: 'old' })).toBe('equal');

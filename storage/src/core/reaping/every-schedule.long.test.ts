@@ -250,12 +250,14 @@ function withFrame(frames: World['frames'], to: Node, epoch: number, state: numb
 
 describe('reap rounds, in every order of what can happen', () => {
   // 217,215 places each.
+  // @rule 8
   it.each([true, false])('bring nothing back and lose nothing (no twin: %s)', (sole) => {
     const model = new Model({ sole, lastEpoch: 5 });
     expect(model.run()).toBeGreaterThan(20_000);
     expect([...model.found]).toEqual([]);
   });
 
+  // @rule 8
   it.each(['refusal', 'fallbacks', 'changes'] as const)('would without the %s', (without) => {
     const model = new Model({ sole: true, lastEpoch: 3, without });
     model.run();
