@@ -1,11 +1,12 @@
 import { type DummyRuleMap, defineConfig } from 'oxlint';
 
 /**
- * Laws 1 and 2 as lint rules; scripts/lint.long.test.ts proves that they bite. Whatever is not listed as allowed is forbidden,
- * so a new global of Node and a new workspace start outside.
+ * Enforces design principles 1 (cores are pure) and 2 (imports go one way) of docs/internals/architecture.md.
+ * The rules are allow-lists, so a new Node global or workspace is forbidden until it is listed.
+ * tools/scripts/lint.long.test.ts checks that each rule rejects a violation.
  */
 
-/** Law 2, the import ladder: what the sources of each workspace may import of the others. */
+/** The workspaces that the source of each workspace may import. */
 const LADDER = {
   shared: [],
   api: ['shared'],
@@ -19,10 +20,10 @@ const LADDER = {
   cluster: ['shared', 'api', 'client', 'otel', 'storage', 'coordinator'],
 } as const satisfies Record<string, readonly string[]>;
 
-/** Folders beside the workspaces, which are tools around the product. */
-const ROOT_FOLDERS = ['bench', 'scripts', 'examples', 'docs'];
+/** Top-level folders that are not part of the product. */
+const ROOT_FOLDERS = ['tools', 'examples', 'docs'];
 
-/** Law 1: the globals whose results depend on their arguments alone. */
+/** Globals whose results depend only on their arguments. */
 const PURE_GLOBALS = new Set(
   (
     'Array ArrayBuffer BigInt BigInt64Array BigUint64Array Boolean DataView Error Float64Array Infinity Int32Array JSON ' +
@@ -31,7 +32,7 @@ const PURE_GLOBALS = new Set(
   ).split(' '),
 );
 
-/** Known to Node only inside a module, so not properties of `globalThis`. */
+/** Node provides these per module, so they are not properties of `globalThis`. */
 const MODULE_GLOBALS = ['require', 'module', 'exports', '__dirname', '__filename'];
 
 const IMPURE_GLOBALS = [...Object.getOwnPropertyNames(globalThis), ...MODULE_GLOBALS].filter(
@@ -47,7 +48,7 @@ function forbidImports(...patterns: Forbidden[]): DummyRuleMap {
   return { 'no-restricted-imports': ['error', { patterns }] };
 }
 
-/** The workspaces above and beside this one, and every way around their package names. */
+/** Forbids the workspaces that `LADDER` does not list, and relative paths that would bypass that check. */
 function ladder(workspace: keyof typeof LADDER): readonly Forbidden[] {
   const all = Object.keys(LADDER) as (keyof typeof LADDER)[];
   const below: readonly string[] = LADDER[workspace];
@@ -55,16 +56,16 @@ function ladder(workspace: keyof typeof LADDER): readonly Forbidden[] {
   return [
     {
       regex: `^@circlet/(${others})(/|$)`,
-      message: `law 2: ${workspace} may import ${below.join(', ') || 'no other workspace'}`,
+      message: `${workspace} may import ${below.join(', ') || 'no other workspace'}.`,
     },
     {
-      regex: `^\\..*/(${[...all, ...ROOT_FOLDERS].join('|')})/`,
-      message: 'law 2: another workspace is imported by its package name',
+      regex: `^\\..*/((${all.join('|')})/(src|bin|e2e)|${ROOT_FOLDERS.join('|')})/`,
+      message: 'Import another workspace by its package name.',
     },
-    { regex: '^\\./(.*/)?\\.\\./', message: 'law 2: a path goes up first, or not at all' },
+    { regex: '^\\./(.*/)?\\.\\./', message: 'Put all "../" segments at the start of the path.' },
     {
-      regex: '\\.(case|test)\\.ts$',
-      message: 'law 1: what tests share is allowed everything, so the product uses none of it',
+      regex: '/testing/|\\.test\\.ts$',
+      message: 'Product code must not import tests or test helpers, which are exempt from these rules.',
     },
   ];
 }
@@ -77,20 +78,29 @@ const PURE: DummyRuleMap = {
 
 const NO_NODE = {
   regex: '^node:',
-  message:
-    'law 2: the coordinator reaches Node through its folder node/, so that other runtimes have one place to match',
+  message: 'Import Node modules through node/, so that support for other runtimes stays in one folder.',
 };
 
-const NO_ADAPTERS = { regex: '/adapters/', message: 'law 2: adapters sit above the pure code' };
+const NO_ADAPTERS = { regex: '/adapters/', message: 'Pure code must not import adapters.' };
+
+const NO_POD = {
+  regex: '^(\\.\\./)+(pod|serve|main|options)\\.ts$',
+  message: 'This layer depends on a port, not on the pod that wires it up.',
+};
+
+const NO_HTTP = {
+  regex: '/http/',
+  message: 'service/ and auth/ are below the HTTP layer and must not import it.',
+};
 
 /** `above` matches the paths that lead out of the core. */
 function coreRules(workspace: 'storage' | 'coordinator', above: string): DummyRuleMap {
   return {
     ...PURE,
     ...forbidImports(
-      { regex: '^[^.@]|^@[^c]|^@c[^i]', message: 'law 1: a core reaches nothing outside itself and shared' },
-      { regex: '^@circlet/(api|otel|reconcile)', message: 'law 2: a core imports itself and shared' },
-      { regex: above, message: 'law 2: a core does not import the layers above it' },
+      { regex: '^[^.@]|^@[^c]|^@c[^i]', message: 'A core must not import packages or Node modules.' },
+      { regex: '^@circlet/(api|otel|reconcile)', message: 'A core may import only itself and shared.' },
+      { regex: above, message: 'A core must not import the layers above it.' },
       NO_ADAPTERS,
       ...ladder(workspace),
     ),
@@ -111,7 +121,7 @@ export default defineConfig({
     'typescript/no-unsafe-type-assertion': 'off',
     'unicorn/no-new-array': 'off',
   },
-  // A later override replaces an earlier one's rule whole: each names everything that holds in its folder.
+  // A later override replaces a rule's earlier options, so each override repeats all restrictions of its folder.
   overrides: [
     ...(Object.keys(LADDER) as (keyof typeof LADDER)[]).map((workspace) => ({
       files: [`${workspace}/src/**/*.ts`],
@@ -127,13 +137,13 @@ export default defineConfig({
       rules: {
         ...PURE,
         ...forbidImports(
-          { regex: '^[^.]', message: 'law 2: shared is pure and imports nothing but itself' },
+          { regex: '^[^.]', message: 'shared is pure and may import only itself.' },
           NO_ADAPTERS,
           ...ladder('shared'),
         ),
       },
     },
-    // The one place of shared that touches the world, for the hosts.
+    // Adapters are the only part of shared that does I/O.
     {
       files: ['shared/src/adapters/**/*.ts'],
       rules: {
@@ -145,40 +155,30 @@ export default defineConfig({
     },
     ...(['storage', 'coordinator'] as const).flatMap((workspace) => [
       { files: [`${workspace}/src/core/**/*.ts`], rules: coreRules(workspace, '^\\.\\./') },
-      // One folder down the way up leads into the core still.
+      // In a subfolder of a core, one "../" stays inside the core.
       { files: [`${workspace}/src/core/*/*.ts`], rules: coreRules(workspace, '^\\.\\./\\.\\./') },
     ]),
-    {
-      files: ['storage/src/sqlite/**/*.ts'],
-      rules: forbidImports(
-        { regex: '^\\.\\./[^/]+$', message: 'law 2: an engine knows the Store port, not the pod around it' },
-        ...ladder('storage'),
-      ),
-    },
+    { files: ['storage/src/sqlite/**/*.ts'], rules: forbidImports(NO_POD, ...ladder('storage')) },
     {
       files: ['coordinator/src/http/**/*.ts'],
-      rules: forbidImports(
-        {
-          regex: '^\\.\\./[^/]+$',
-          message: 'law 2: the HTTP layer knows the port of a coordinator, not the pod around it',
-        },
-        NO_NODE,
-        ...ladder('coordinator'),
-      ),
+      rules: forbidImports(NO_POD, NO_NODE, ...ladder('coordinator')),
     },
-    // Law 2: only the simulator imports both cores; whoever starts pods knows the pods.
+    {
+      files: ['coordinator/src/{service,auth}/**/*.ts'],
+      rules: forbidImports(NO_POD, NO_HTTP, NO_NODE, ...ladder('coordinator')),
+    },
     {
       files: ['cluster/src/**/*.ts'],
       rules: forbidImports(
         {
           regex: '^@circlet/(storage|coordinator)/core/',
-          message: 'law 2: only the simulator imports the cores of both pods',
+          message: 'Only the simulator imports both cores. Start pods through pod.ts.',
         },
         ...ladder('cluster'),
       ),
     },
     {
-      files: ['**/*.test.ts', '**/*.case.ts'],
+      files: ['**/*.test.ts', '*/testing/**/*.ts'],
       rules: {
         'oxc/no-async-await': 'off',
         'no-restricted-globals': 'off',

@@ -7,7 +7,7 @@ import { promisify } from 'node:util';
 import { freePorts } from '@circlet/cluster/free-ports.ts';
 import { startCluster, type TestCluster } from 'circlet/testing';
 import { afterAll, beforeAll, expect, it, onTestFinished } from 'vitest';
-import { findProgram } from '../scripts/ensure-programs.ts';
+import { findProgram } from '../tools/scripts/ensure-programs.ts';
 
 const ROOT = join(import.meta.dirname, '..');
 const directory = mkdtempSync(join(tmpdir(), 'circlet-getting-started-'));
@@ -16,20 +16,23 @@ let env: NodeJS.ProcessEnv;
 /** The page's shell blocks after the installation, each with the output that the page shows for it. */
 let steps: readonly { readonly command: string; readonly output: string | undefined }[];
 
-/** Stands in for step 1, with the sources instead of a tarball and with free ports, and saves the page's files. */
+/** Replaces step 1 of the page: links the sources instead of installing a tarball, uses free ports, and saves the page's files. */
 beforeAll(async () => {
   cluster = await startCluster();
   const [appPort] = await freePorts(1);
-  const page = readFileSync(join(import.meta.dirname, 'getting-started.md'), 'utf8').replaceAll(
-    /127\.0\.0\.1:8080|\b3000\b/g,
-    (address) => (address === '3000' ? String(appPort) : new URL(cluster.url).host),
-  );
+  const readWithTestPorts = (path: string) =>
+    readFileSync(join(ROOT, path), 'utf8').replaceAll(/127\.0\.0\.1:8080|\b3000\b/g, (address) =>
+      address === '3000' ? String(appPort) : new URL(cluster.url).host,
+    );
+  for (const file of ['wish.py', 'wish.go'])
+    writeFileSync(join(directory, file), readWithTestPorts(`examples/wishes/${file}`));
+  const page = readWithTestPorts('docs/getting-started.md');
   const blocks = [...page.matchAll(/^```(\w+)\n(.*?)^```$/gms)].map(([, language, text = '']) => ({
     language,
     text,
   }));
   for (const { text } of blocks) {
-    const [, file] = /^(?:\/\/|#) (\S+)\n/.exec(text) ?? [];
+    const [, file] = /^\/\/ (\S+)\n/.exec(text) ?? [];
     if (file !== undefined) writeFileSync(join(directory, file), text);
   }
   steps = blocks
@@ -64,25 +67,25 @@ async function run(command: string): Promise<string> {
   return stdout.trim();
 }
 
-it('the curl and JavaScript steps of the getting-started page print what it shows', async () => {
+it('every step of the getting-started page prints the output that the page shows', async () => {
   const server = spawn(process.execPath, ['server.js'], { cwd: directory, env });
   onTestFinished(() => void server.kill());
   expect(String(await once(server.stdout, 'data'))).toBe('listening\n');
-  const own = steps.filter(({ command }) => !/^(?:python3|go) /.test(command));
-  expect(own).toHaveLength(6);
-  for (const { command, output } of own)
+  expect(steps).toHaveLength(6);
+  // The only step without an output block is `node --test`.
+  for (const { command, output } of steps)
     expect(await run(command), command).toEqual(output ?? expect.stringMatching(/pass 1$/m));
 });
 
 it.for([
-  ['python3', ['bike'], 'piano'],
-  ['go', ['bike', 'piano'], 'tent'],
+  ['python3 wish.py', 'piano'],
+  ['go run wish.go', 'tent'],
 ] as const)(
-  'the %s program of the getting-started page changes a value, merges siblings and recreates a deleted key',
+  'the example "%s" recreates a deleted key, merges siblings and replaces a single value',
   { timeout: 180_000 },
-  async ([program, before, wish], { skip }) => {
+  async ([command, wish], { skip }) => {
+    const [program = ''] = command.split(' ');
     skip(findProgram(program) === undefined, `${program} is not installed`);
-    const { command = '', output } = steps.find((step) => step.command.startsWith(program)) ?? {};
     const key = `${cluster.url}/v1/kv/wishes/alice`;
     const put = (list: readonly string[]) => fetch(key, { method: 'PUT', body: JSON.stringify(list) });
     const stored = async () => (await fetch(key)).json();
@@ -91,12 +94,12 @@ it.for([
     await run(command);
     expect(await stored()).toEqual([wish]);
 
-    await put(before);
+    await put(['bike']);
     expect((await fetch(key)).status).toBe(300);
-    expect(await run(command)).toBe(output);
-    expect(await stored()).toEqual([...before, wish]);
+    await run(command);
+    expect(await stored()).toEqual(['bike', wish]);
 
-    expect(await run(command)).toBe(output);
-    expect(await stored()).toEqual([...before, wish]);
+    await run(command);
+    expect(await stored()).toEqual(['bike', wish]);
   },
 );

@@ -15,6 +15,6 @@ const SWITCHES = [
 const { env } = process;
 // From NODE_OPTIONS it is imported in the SDK's own thread too.
 if (isMainThread && env.OTEL_SDK_DISABLED !== 'true' && SWITCHES.some((name) => (env[name] ?? '') !== '')) {
-  const { startTraces } = await import('./src/start-traces.ts');
+  const { startTraces } = await import('./src/traces/start-traces.ts');
   await startTraces();
 }

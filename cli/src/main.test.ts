@@ -1,11 +1,11 @@
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, test } from 'vitest';
-import { runCli, startCli } from './cli.case.ts';
-import { problem, proxy, useCluster } from './cluster.case.ts';
-import { callCli } from './in-process.case.ts';
-import { EXIT, EXIT_CODES_HELP } from './exit-codes.ts';
-import { deadUrl, respond, silence } from './proxy.case.ts';
+import { runCli, startCli } from '../testing/cli.ts';
+import { problem, proxy, useCluster } from '../testing/cluster.ts';
+import { callCli } from '../testing/in-process.ts';
+import { EXIT, EXIT_CODES_HELP } from './output/exit-codes.ts';
+import { deadUrl, respond, silence } from '../testing/proxy.ts';
 
 useCluster();
 

@@ -1,9 +1,9 @@
 import { CommanderError } from 'commander';
-import { EXIT, type ExitCode } from './exit-codes.ts';
-import { Failure } from './failure.ts';
+import { EXIT, type ExitCode } from './output/exit-codes.ts';
+import { Failure } from './output/failure.ts';
 import { createProgram } from './program.ts';
-import { catchSignals } from './signals.ts';
-import { surviveClosedPipes, sayError } from './terminal.ts';
+import { catchSignals } from './support/signals.ts';
+import { surviveClosedPipes, sayError } from './output/terminal.ts';
 
 /** Turns whatever a command ended with into an exit code and at most one line. */
 function conclude(error: unknown): ExitCode {

@@ -5,13 +5,13 @@ import { connect } from '@circlet/client/index.ts';
 import * as fc from 'fast-check';
 import { expect, test } from 'vitest';
 import { fitted } from './changes/watch.ts';
-import { jsonOf, type Ran, runCli, startCli, temporaryFolder } from './cli.case.ts';
-import { bucket, cluster, problem, proxy, stored, texts, useCluster } from './cluster.case.ts';
-import { printable, printableJson } from './human.ts';
-import { callCli } from './in-process.case.ts';
-import { nameFault } from './names.ts';
-import { edit } from './proxy.case.ts';
-import { shellWord } from './shell.ts';
+import { jsonOf, type Ran, runCli, startCli, temporaryFolder } from '../testing/cli.ts';
+import { bucket, cluster, problem, proxy, stored, texts, useCluster } from '../testing/cluster.ts';
+import { printable, printableJson } from './output/human.ts';
+import { callCli } from '../testing/in-process.ts';
+import { nameFault } from './support/names.ts';
+import { edit } from '../testing/proxy.ts';
+import { shellWord } from './output/shell.ts';
 
 useCluster();
 

@@ -16,9 +16,9 @@ import { addReconcile } from './commands/reconcile.ts';
 import { addServers } from './commands/servers.ts';
 import { addStatus } from './commands/status.ts';
 import { addToken } from './commands/token.ts';
-import { EXIT_CODES_HELP } from './exit-codes.ts';
-import { addGlobalOptions } from './settings.ts';
-import { sayError } from './terminal.ts';
+import { EXIT_CODES_HELP } from './output/exit-codes.ts';
+import { addGlobalOptions } from './support/settings.ts';
+import { sayError } from './output/terminal.ts';
 
 /** The command line as a whole. It throws CommanderError instead of exiting. */
 export function createProgram(): Command {

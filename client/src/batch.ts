@@ -1,13 +1,13 @@
 import type * as wire from '@circlet/api/objects.ts';
 import { bodyBytes, toBase64, toUtf8 } from './bytes.ts';
 import { CircletError, invalidParameter, withOutcome } from './errors.ts';
-import type { Http } from './http.ts';
+import type { Http } from './transport/http.ts';
 import { keyPath } from './names.ts';
 import { quorumQuery } from './query.ts';
 import { batchResults } from './responses.ts';
-import { pause } from './retry.ts';
+import { pause } from './transport/retry.ts';
 import type { BatchOperation, CallOptions, ReadResult } from './types.ts';
-import { identifyWrite, type WriteIdentity } from './writes.ts';
+import { identifyWrite, type WriteIdentity } from './writes/writes.ts';
 
 /** The server's limits for one request. */
 export const BATCH_OPERATIONS_MAX = 256;

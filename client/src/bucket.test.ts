@@ -1,7 +1,7 @@
 import { inspect } from 'node:util';
 import { describe, expect, expectTypeOf, it } from 'vitest';
 import * as z from 'zod';
-import { all, clusterForFile, failureOf, newBucket, proxyTo, range, union } from './cluster.case.ts';
+import { all, clusterForFile, failureOf, newBucket, proxyTo, range, union } from '../testing/cluster.ts';
 import { BatchError, type BucketProperties, ConflictError, connect, ValueError } from './index.ts';
 
 const { url } = await clusterForFile({ reconcilers: new URL('../../examples/reconcilers', import.meta.url) });

@@ -9,11 +9,11 @@ import {
   ValueError,
   withOutcome,
 } from './errors.ts';
-import type { KeyQueue } from './key-queue.ts';
+import type { KeyQueue } from './writes/key-queue.ts';
 import { checkName, keyPath } from './names.ts';
 import { withDefaults } from './query.ts';
 import { beforeWrite, type RawClient } from './raw.ts';
-import { pause, type RetryPolicy } from './retry.ts';
+import { pause, type RetryPolicy } from './transport/retry.ts';
 import { asCircletError, type Session, type Write } from './session.ts';
 import type { CallOptions, QuorumOptions, ReadResult, Replicas, RequestOptions } from './types.ts';
 

@@ -1,9 +1,9 @@
 import { type Bucket, BucketHandle, type BucketOptions } from './bucket.ts';
 import { invalidParameter } from './errors.ts';
-import { fetchTransport } from './fetch-transport.ts';
-import { Http } from './http.ts';
-import { KeyQueue } from './key-queue.ts';
-import { nodeTransport } from './node-transport.ts';
+import { fetchTransport } from './transport/fetch-transport.ts';
+import { Http } from './transport/http.ts';
+import { KeyQueue } from './writes/key-queue.ts';
+import { nodeTransport } from './transport/node-transport.ts';
 import {
   BUCKET,
   BUCKET_CALLS,
@@ -14,9 +14,9 @@ import {
   withCheckedOptions,
 } from './options.ts';
 import { type RawClient, rawClient } from './raw.ts';
-import { type RetryOptions, RetryPolicy } from './retry.ts';
+import { type RetryOptions, RetryPolicy } from './transport/retry.ts';
 import { Session } from './session.ts';
-import type { Fetch, Transport } from './transport.ts';
+import type { Fetch, Transport } from './transport/transport.ts';
 import type { QuorumOptions } from './types.ts';
 
 export interface ConnectOptions extends QuorumOptions {

@@ -1,5 +1,5 @@
 import { expect, it } from 'vitest';
-import { all, clusterForFile, failureOf, newBucket, proxyTo, range } from './cluster.case.ts';
+import { all, clusterForFile, failureOf, newBucket, proxyTo, range } from '../testing/cluster.ts';
 import { type Bucket, BatchError, connect, type DeleteAllOptions } from './index.ts';
 
 const { url } = await clusterForFile();

@@ -10,7 +10,7 @@ import {
   proxyTo,
   QUICK_RETRY,
   textOf,
-} from './cluster.case.ts';
+} from '../testing/cluster.ts';
 import { type BatchError, type ConnectOptions, connect } from './index.ts';
 
 const cluster = await clusterForFile();

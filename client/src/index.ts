@@ -13,12 +13,12 @@ export {
   ValueError,
 } from './errors.ts';
 export type { RawClient } from './raw.ts';
-export type { RetryOptions } from './retry.ts';
+export type { RetryOptions } from './transport/retry.ts';
 export {
   type Fetch,
   type Transport,
   TransportError,
   type TransportRequest,
   type TransportResponse,
-} from './transport.ts';
+} from './transport/transport.ts';
 export type * from './types.ts';

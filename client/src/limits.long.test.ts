@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest';
-import { clusterForFile, failureOf, newBucket, range, union } from './cluster.case.ts';
+import { clusterForFile, failureOf, newBucket, range, union } from '../testing/cluster.ts';
 import { type BatchError, connect } from './index.ts';
 
 const { url } = await clusterForFile();

@@ -6,7 +6,7 @@ import {
   newBucket,
   proxyTo,
   QUICK_RETRY,
-} from './cluster.case.ts';
+} from '../testing/cluster.ts';
 import { connect } from './index.ts';
 
 const { url, adminUrl } = await clusterForFile();

@@ -1,7 +1,7 @@
 import type { Bucket, BucketOptions, KeysOptions, WriteOptions } from './bucket.ts';
 import { invalidParameter } from './errors.ts';
 import { beforeWrite, type RawClient } from './raw.ts';
-import type { RetryOptions } from './retry.ts';
+import type { RetryOptions } from './transport/retry.ts';
 import type { KeyPageOptions, RawPutOptions, RawRequest } from './types.ts';
 
 /** Refuses options that a call does not have. In JavaScript, `{ ttl: 60 }` or `keys('a')` would otherwise be ignored without a word. */

@@ -1,7 +1,7 @@
 import { fromUtf8, parseJson } from './bytes.ts';
 import { CircletError, type Outcome } from './errors.ts';
 import { isObject, mismatch, type Shape } from './shape.ts';
-import type { TransportResponse } from './transport.ts';
+import type { TransportResponse } from './transport/transport.ts';
 import type { Explanation } from './types.ts';
 
 /** 502 comes from a proxy while the coordinator behind it restarts. */

@@ -1,6 +1,6 @@
 import { inspect } from 'node:util';
 import { describe, expect, it } from 'vitest';
-import { clusterForFile, failureOf, newBucket, proxyTo, textOf } from './cluster.case.ts';
+import { clusterForFile, failureOf, newBucket, proxyTo, textOf } from '../testing/cluster.ts';
 import { CircletError, connect } from './index.ts';
 
 const { url, adminUrl } = await clusterForFile();

@@ -1,12 +1,12 @@
 import { runBatch } from './batch.ts';
 import { bodyBytes, toUtf8 } from './bytes.ts';
 import { type CircletError, invalidParameter, withOutcome } from './errors.ts';
-import type { Call, Http } from './http.ts';
+import type { Call, Http } from './transport/http.ts';
 import { bucketPath, keyPath } from './names.ts';
 import { queryOf, quorumQuery, withDefaults } from './query.ts';
 import { jsonOf, keyPage, readResult, writeResult } from './responses.ts';
 import type { Shape } from './shape.ts';
-import type { TransportResponse } from './transport.ts';
+import type { TransportResponse } from './transport/transport.ts';
 import type {
   BatchOperation,
   BucketInfo,
@@ -25,7 +25,7 @@ import type {
   RequestOptions,
   WriteResult,
 } from './types.ts';
-import { identifyWrite } from './writes.ts';
+import { identifyWrite } from './writes/writes.ts';
 
 /** The HTTP API as typed calls, with failover and retries. Values are bytes, and contexts are the caller's business. */
 export interface RawClient {

@@ -3,7 +3,7 @@ import { fromBase64, fromUtf8, parseJson } from './bytes.ts';
 import { CircletError, type Outcome, withOutcome } from './errors.ts';
 import { asExplanation, problemError, responseError } from './problems.ts';
 import { mismatch, type Shape } from './shape.ts';
-import type { TransportResponse } from './transport.ts';
+import type { TransportResponse } from './transport/transport.ts';
 import type { KeyPage, ReadResult, Sibling, WriteResult } from './types.ts';
 
 /** Turns responses into results. Another program may be listening at the URL, so nothing is taken on trust. */

@@ -10,16 +10,16 @@ import { promisify } from 'node:util';
 import { chromium } from 'playwright-core';
 import { build } from 'rolldown';
 import { afterAll, describe, expect, it, onTestFinished } from 'vitest';
-import { findProgram } from '../../scripts/ensure-programs.ts';
-import { clusterForFile, deadUrl, newBucket, proxyTo } from './cluster.case.ts';
-import type { Setup } from './scenario.case.ts';
+import { findProgram } from '../../tools/scripts/ensure-programs.ts';
+import { clusterForFile, deadUrl, newBucket, proxyTo } from '../testing/cluster.ts';
+import type { Setup } from '../testing/scenario.ts';
 
 const folder = mkdtempSync(join(tmpdir(), 'circlet-client-'));
 afterAll(() => rmSync(folder, { recursive: true }));
 
 const bundle = join(folder, 'scenario.mjs');
 await build({
-  input: join(import.meta.dirname, 'scenario.case.ts'),
+  input: join(import.meta.dirname, '../testing/scenario.ts'),
   platform: 'browser',
   output: { file: bundle },
 });

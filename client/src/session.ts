@@ -1,9 +1,9 @@
 import { CircletError } from './errors.ts';
-import type { SendOptions } from './http.ts';
+import type { SendOptions } from './transport/http.ts';
 import { keyPath } from './names.ts';
 import { withDefaults } from './query.ts';
 import type { RawClient } from './raw.ts';
-import { RecentMap } from './recent.ts';
+import { RecentMap } from './writes/recent.ts';
 import type { BatchDelete, BatchPut, CallOptions, ReadResult } from './types.ts';
 
 const KEYS_MAX = 1_000;

@@ -1,6 +1,6 @@
 import { expect, it, onTestFinished } from 'vitest';
 import { MemoryBus } from '@circlet/shared/adapters/memory-bus.ts';
-import { clientAt, preferenceList, textAt } from './client.case.ts';
+import { clientAt, preferenceList, textAt } from '../testing/client.ts';
 import { type EmbeddedOptions, startEmbedded } from './embedded.ts';
 
 const QUIET: EmbeddedOptions = {

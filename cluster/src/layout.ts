@@ -1,6 +1,6 @@
 import { readFileSync, renameSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import type { Role } from '@circlet/shared/machine.ts';
+import type { Role } from '@circlet/shared/host/machine.ts';
 import { freePorts, isFree } from './free-ports.ts';
 import type { NatsPorts } from './nats-server.ts';
 

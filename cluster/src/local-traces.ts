@@ -1,7 +1,7 @@
-import { exportTo, startReceiver } from '@circlet/otel/receiver/receiver.ts';
-import { TraceStore } from '@circlet/otel/receiver/trace-store.ts';
-import { tracesPage } from '@circlet/otel/receiver/traces-page.ts';
-import { startTraces } from '@circlet/otel/start-traces.ts';
+import { exportTo, startReceiver } from './trace-viewer/receiver.ts';
+import { TraceStore } from './trace-viewer/trace-store.ts';
+import { tracesPage } from './trace-viewer/traces-page.ts';
+import { startTraces } from '@circlet/otel/traces/start-traces.ts';
 
 /** `npm start -- --traces`: loaded only then. */
 export interface LocalTraces {

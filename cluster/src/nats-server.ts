@@ -1,6 +1,6 @@
 import { accessSync, constants } from 'node:fs';
 import { delimiter, join } from 'node:path';
-import type { Role } from '@circlet/shared/machine.ts';
+import type { Role } from '@circlet/shared/host/machine.ts';
 import { permissionsOf } from '@circlet/shared/protocol/permissions.ts';
 
 /** The nats-server binary: `CIRCLET_NATS_SERVER`, or the first one on the path. Debian puts it where users have no path. */

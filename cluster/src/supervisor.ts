@@ -6,7 +6,7 @@ import { promisify } from 'node:util';
 import type { HealthReport } from '@circlet/otel/health-server.ts';
 import { newSecrets } from '@circlet/shared/adapters/secrets.ts';
 import { NODE_NAME } from '@circlet/shared/causality/dot.ts';
-import type { Role } from '@circlet/shared/machine.ts';
+import type { Role } from '@circlet/shared/host/machine.ts';
 import { Child, type ChildSpec } from './child.ts';
 import { type Founded, foundedAt, jsonAt } from './founded.ts';
 import { freePorts } from './free-ports.ts';

@@ -1,7 +1,7 @@
 import { createInterface } from 'node:readline';
 import { coordinatorOptions } from '@circlet/coordinator/options.ts';
 import { must } from '@circlet/shared/assert.ts';
-import { OptionError } from '@circlet/shared/options.ts';
+import { OptionError } from '@circlet/shared/config/options.ts';
 import { type EmbeddedCluster, startEmbedded } from './embedded.ts';
 import type { Command, Reply } from './testing-messages.ts';
 import { VERSION } from './version.ts';

@@ -1,7 +1,7 @@
 import { execFile } from 'node:child_process';
 import { promisify } from 'node:util';
 import { expect, it } from 'vitest';
-import { findProgram } from '../../scripts/ensure-programs.ts';
+import { findProgram } from '../../tools/scripts/ensure-programs.ts';
 
 /** The second cluster is never stopped, and must not keep the program alive. */
 const PROGRAM = `

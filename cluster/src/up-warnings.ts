@@ -1,6 +1,6 @@
 import { coordinatorOptions } from '@circlet/coordinator/options.ts';
-import { unknownVariables } from '@circlet/shared/ignored-settings.ts';
-import type { Environment } from '@circlet/shared/options.ts';
+import { unknownVariables } from '@circlet/shared/config/ignored-settings.ts';
+import type { Environment } from '@circlet/shared/config/options.ts';
 import { tooFewMembers } from '@circlet/shared/ring/too-few-members.ts';
 import { storageOptions } from '@circlet/storage/options.ts';
 import type { Founded } from './founded.ts';

@@ -1,4 +1,4 @@
-import { givenOptions, readOptions } from '@circlet/shared/options.ts';
+import { givenOptions, readOptions } from '@circlet/shared/config/options.ts';
 import { expect, it } from 'vitest';
 import { ignoredAtStart } from './ignored-settings.ts';
 import { coordinatorOptions } from './options.ts';

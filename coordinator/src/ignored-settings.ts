@@ -1,7 +1,7 @@
-import { foundingOptions, ignoredNatsOptions } from '@circlet/shared/cluster-options.ts';
-import { type Ignored, ignoredOf, unknownVariables } from '@circlet/shared/ignored-settings.ts';
-import type { Environment, Given, OptionValues } from '@circlet/shared/options.ts';
-import { URL_START } from './access/url-start.ts';
+import { foundingOptions, ignoredNatsOptions } from '@circlet/shared/config/cluster-options.ts';
+import { type Ignored, ignoredOf, unknownVariables } from '@circlet/shared/config/ignored-settings.ts';
+import type { Environment, Given, OptionValues } from '@circlet/shared/config/options.ts';
+import { URL_START } from './auth/url-start.ts';
 import { existsSync } from './node/builtins.ts';
 import { coordinatorOptions } from './options.ts';
 

@@ -1,25 +1,25 @@
 import { connectNats } from '@circlet/shared/adapters/nats-transport.ts';
 import { readSecrets, SecretsError } from '@circlet/shared/adapters/secrets.ts';
 import { exitOnSignal, stopOnSignal } from '@circlet/shared/adapters/signals.ts';
-import { ignoredNotice } from '@circlet/shared/ignored-settings.ts';
-import type { Notice } from '@circlet/shared/machine.ts';
-import { natsCredentials } from '@circlet/shared/cluster-options.ts';
+import { ignoredNotice } from '@circlet/shared/config/ignored-settings.ts';
+import type { Notice } from '@circlet/shared/host/machine.ts';
+import { natsCredentials } from '@circlet/shared/config/cluster-options.ts';
 import {
   givenOptions,
   helpText,
   OptionError,
   type OptionValues,
   readOptions,
-} from '@circlet/shared/options.ts';
+} from '@circlet/shared/config/options.ts';
 import { isHealthy, serveHealth } from '@circlet/otel/health-server.ts';
-import { sendLastSpans } from '@circlet/otel/tracing.ts';
+import { sendLastSpans } from '@circlet/otel/traces/tracing.ts';
 import { createLogger, logNotice } from '@circlet/otel/log.ts';
 import { LogFloods } from '@circlet/otel/log-floods.ts';
-import { Telemetry } from '@circlet/otel/telemetry.ts';
-import { AccessError, watchAccess } from './access/access-file.ts';
-import { Gate } from './access/gate.ts';
-import { loadModules } from './buckets/modules.ts';
-import { WallClock } from './buckets/wall-clock.ts';
+import { Telemetry } from '@circlet/otel/metrics/telemetry.ts';
+import { AccessError, watchAccess } from './auth/access-file.ts';
+import { Gate } from './auth/authenticator.ts';
+import { loadModules } from './service/buckets/modules.ts';
+import { WallClock } from './service/buckets/wall-clock.ts';
 import { ignoredAtStart } from './ignored-settings.ts';
 import { readFileSync } from './node/builtins.ts';
 import { adminAddress, checkLoopback, coordinatorOptions } from './options.ts';
@@ -140,7 +140,7 @@ async function guardedBy(
   if (jwks !== '' && oidcIssuer === '') throw new OptionError('--oidc-jwks needs --oidc-issuer');
   const provider = { issuer: oidcIssuer, audience: oidcAudience, rolesClaim: oidcRolesClaim, jwks, log };
   // Only a coordinator that takes JWTs loads jose.
-  const issuer = oidcIssuer === '' ? undefined : new (await import('./access/issuer.ts')).Oidc(provider);
+  const issuer = oidcIssuer === '' ? undefined : new (await import('./auth/issuer.ts')).Oidc(provider);
   const gate = new Gate({ monotonicMs: () => performance.now(), wallClockMs: Date.now, issuer });
   const watch = watchAccess(options.accessFile, log, (access) => gate.adopt(access));
   return { gate, close: () => watch.close() };

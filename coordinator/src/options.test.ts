@@ -1,4 +1,4 @@
-import { OptionError, readOptions } from '@circlet/shared/options.ts';
+import { OptionError, readOptions } from '@circlet/shared/config/options.ts';
 import { expect, it } from 'vitest';
 import { adminAddress, checkLoopback, coordinatorOptions } from './options.ts';
 

@@ -1,5 +1,5 @@
-import { clusterOptions, metricsHost, podName } from '@circlet/shared/cluster-options.ts';
-import { integer, OptionError, text, words } from '@circlet/shared/options.ts';
+import { clusterOptions, metricsHost, podName } from '@circlet/shared/config/cluster-options.ts';
+import { integer, OptionError, text, words } from '@circlet/shared/config/options.ts';
 import { SIBLINGS_DEFAULT_MAX, SIBLINGS_MAX } from '@circlet/shared/protocol/limits.ts';
 
 const MEBIBYTE = 1024 * 1024;

@@ -1,13 +1,13 @@
 import { MemoryBus } from '@circlet/shared/adapters/memory-bus.ts';
 import type { HostEffect, HostEvent } from '@circlet/shared/host/host.ts';
-import type { Now } from '@circlet/shared/machine.ts';
+import type { Now } from '@circlet/shared/host/machine.ts';
 import { addressOf } from '@circlet/shared/protocol/frame.ts';
 import type { Message, MessageOf } from '@circlet/shared/protocol/message.ts';
 import { encodeTopology } from '@circlet/shared/ring/topology.ts';
 import { afterEach, expect, it, vi } from 'vitest';
-import { TOPOLOGY } from './core/scripted-desk.case.ts';
-import { pulse } from './http/memory-port.case.ts';
-import { hostStandIn, podOn, type StandIn } from './pod.case.ts';
+import { TOPOLOGY } from '../testing/scripted-env.ts';
+import { pulse } from '../testing/memory-port.ts';
+import { hostStandIn, podOn, type StandIn } from '../testing/pod.ts';
 
 const document = encodeTopology(TOPOLOGY);
 

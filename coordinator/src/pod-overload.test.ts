@@ -3,9 +3,9 @@ import { addressOf } from '@circlet/shared/protocol/frame.ts';
 import type { Message } from '@circlet/shared/protocol/message.ts';
 import { encodeTopology } from '@circlet/shared/ring/topology.ts';
 import { expect, it, onTestFinished, vi } from 'vitest';
-import { pulse } from './core/pulse.case.ts';
-import { KEY, OWNERS, QUORUM, TOPOLOGY } from './core/scripted-desk.case.ts';
-import { hostStandIn, podOn } from './pod.case.ts';
+import { pulse } from '../testing/node-report.ts';
+import { KEY, OWNERS, QUORUM, TOPOLOGY } from '../testing/scripted-env.ts';
+import { hostStandIn, podOn } from '../testing/pod.ts';
 
 /** A coordinator that takes 10 requests and 1,000 bytes, and owners that reply to each read as `reply` says. */
 async function rig(reply: (id: number) => Message | undefined) {

@@ -3,10 +3,10 @@ import type { HostEffect, HostEvent } from '@circlet/shared/host/host.ts';
 import { addressOf } from '@circlet/shared/protocol/frame.ts';
 import { encodeTopology, type Topology } from '@circlet/shared/ring/topology.ts';
 import { expect, it, onTestFinished, vi } from 'vitest';
-import { pulse } from './core/pulse.case.ts';
-import { KEY, OWNERS, QUORUM, TOPOLOGY } from './core/scripted-desk.case.ts';
-import { objectParams } from './http/quorum-params.ts';
-import { hostStandIn, podOn, type StandIn } from './pod.case.ts';
+import { pulse } from '../testing/node-report.ts';
+import { KEY, OWNERS, QUORUM, TOPOLOGY } from '../testing/scripted-env.ts';
+import { objectParams } from './http/parse/quorum-params.ts';
+import { hostStandIn, podOn, type StandIn } from '../testing/pod.ts';
 
 /** All that a storage pod says here is the topology, to whoever asks. */
 class Teller implements StandIn {

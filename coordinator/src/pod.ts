@@ -1,16 +1,16 @@
 import { identityOf, newBoot } from '@circlet/shared/adapters/identity.ts';
 import type { Secrets } from '@circlet/shared/adapters/secrets.ts';
 import { systemClock, systemScheduler } from '@circlet/shared/adapters/system-clock.ts';
-import type { Reading } from '@circlet/otel/instruments.ts';
-import { processTracer, serving } from '@circlet/otel/tracing.ts';
-import { trafficReadings } from '@circlet/otel/traffic-readings.ts';
+import type { Reading } from '@circlet/otel/metrics/instruments.ts';
+import { processTracer, serving } from '@circlet/otel/traces/tracing.ts';
+import { trafficReadings } from '@circlet/otel/metrics/traffic-metrics.ts';
 import { Host } from '@circlet/shared/host/host.ts';
 import type { Transport } from '@circlet/shared/host/ports.ts';
-import type { Notice } from '@circlet/shared/machine.ts';
+import type { Notice } from '@circlet/shared/host/machine.ts';
 import type { TopologyDigest } from '@circlet/shared/ring/topology.ts';
-import { ByteBudget } from './http/byte-budget.ts';
-import { clusterView } from './http/cluster-view.ts';
-import type { Change, ChangeAnswer, Untold } from './core/changes.ts';
+import { ByteBudget } from './service/byte-budget.ts';
+import { clusterView } from './service/cluster-view.ts';
+import type { Change, ChangeAnswer, Untold } from './core/admin/changes.ts';
 import {
   type Answer,
   type ClientAnswer,
@@ -26,16 +26,16 @@ import {
   type ListEvent,
   type LossEvent,
 } from './core/coordinator.ts';
-import type { Account, Step } from './core/account.ts';
-import { InFlight } from './core/in-flight.ts';
-import type { ListAnswer, ListRequest } from './core/listing.ts';
-import type { LossAnswer, LossRequest } from './core/losses.ts';
-import type { CoordinatorTimer } from './core/turn.ts';
-import type { AdminPort, ClusterView, CoordinatorPort, Submission } from './http/port.ts';
-import { RequestCount } from './http/request-count.ts';
-import { RequestFigures } from './http/request-figures.ts';
-import { withPassedOver } from './passed-over.ts';
-import { RequestTraces } from './request-traces.ts';
+import type { Account, Step } from './core/rpc/report.ts';
+import { InFlight } from './core/rpc/in-flight.ts';
+import type { ListAnswer, ListRequest } from './core/list/listing.ts';
+import type { LossAnswer, LossRequest } from './core/admin/hint-discards.ts';
+import type { CoordinatorTimer } from './core/step.ts';
+import type { AdminPort, ClusterView, CoordinatorPort, Submission } from './service/port.ts';
+import { RequestCount } from './service/request-count.ts';
+import { RequestFigures } from './telemetry/request-metrics.ts';
+import { withPassedOver } from './telemetry/skipped-nodes.ts';
+import { RequestTraces } from './telemetry/request-traces.ts';
 
 /** A coordinator pod without its HTTP server: the machine, the bus, and requests as promises. */
 export interface CoordinatorPodOptions extends Omit<CoordinatorOptions, 'clusterKey' | 'responses'> {

@@ -1,15 +1,15 @@
-import { newTraceId } from '@circlet/otel/span.ts';
+import { newTraceId } from '@circlet/otel/traces/span.ts';
 import type { Secrets } from '@circlet/shared/adapters/secrets.ts';
-import { processTracer } from '@circlet/otel/tracing.ts';
-import type { Notice } from '@circlet/shared/machine.ts';
-import type { Gate } from './access/gate.ts';
-import type { Reconcilers } from './buckets/reconcile.ts';
+import { processTracer } from '@circlet/otel/traces/tracing.ts';
+import type { Notice } from '@circlet/shared/host/machine.ts';
+import type { Gate } from './auth/authenticator.ts';
+import type { Reconcilers } from './service/buckets/reconcile.ts';
 import { createAdminApp } from './http/admin-app.ts';
 import { createApp } from './http/app.ts';
-import { Health } from './http/health.ts';
+import { Health } from './http/cluster/health.ts';
 import { randomBytes } from './node/builtins.ts';
 import { serveHttp, type Tls } from './node/server.ts';
-import { TRACE_HEADER } from './http/trace-id.ts';
+import { TRACE_HEADER } from './http/parse/trace-id.ts';
 import type { CoordinatorPod } from './pod.ts';
 
 /** A coordinator pod's HTTP API on a port: the same for a process of its own and for a cluster in one process. */

@@ -4,10 +4,10 @@ import { historyOf } from '@circlet/shared/causality/history.ts';
 import type { Sibling } from '@circlet/shared/causality/key-state.ts';
 import { sipKey } from '@circlet/shared/hash/siphash.ts';
 import { expect, it } from 'vitest';
-import { encodeBody } from './core/body.ts';
-import { etagOf } from './core/etag.ts';
-import { ContextTokens } from './http/context-token.ts';
-import { represent } from './http/representation.ts';
+import { encodeBody } from './core/request/body.ts';
+import { etagOf } from './core/request/etag.ts';
+import { ContextTokens } from './service/context-token.ts';
+import { represent } from './service/representation.ts';
 
 const etagKey = sipKey(new Uint8Array(16).fill(1));
 const contextKeys = new Map([['k1', sipKey(new Uint8Array(16).fill(2))]]);

@@ -14,19 +14,19 @@ import {
 import { tmpdir } from 'node:os';
 import { createServer } from 'node:https';
 import { join } from 'node:path';
-import { selfSigned } from '@circlet/shared/adapters/certificate.case.ts';
-import { clientAt, textOf } from '@circlet/cluster/client.case.ts';
+import { selfSigned } from '@circlet/shared/testing/certificate.ts';
+import { clientAt, textOf } from '@circlet/cluster/testing/client.ts';
 import { freePorts } from '@circlet/cluster/free-ports.ts';
 import { findNatsServer } from '@circlet/cluster/nats-server.ts';
-import { until, untilSucceeds } from '@circlet/cluster/until.case.ts';
-import { exportTo, startReceiver } from '@circlet/otel/receiver/receiver.ts';
-import { TraceStore } from '@circlet/otel/receiver/trace-store.ts';
+import { until, untilSucceeds } from '@circlet/cluster/testing/until.ts';
+import { exportTo, startReceiver } from '@circlet/cluster/trace-viewer/receiver.ts';
+import { TraceStore } from '@circlet/cluster/trace-viewer/trace-store.ts';
 import { must } from '@circlet/shared/assert.ts';
 import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vitest';
-import { manifestsIn, workloadsOf } from '../kustomize/manifests.case.ts';
+import { manifestsIn, workloadsOf } from '../testing/manifests.ts';
 import { writeSecrets } from '../kustomize/new-secrets.ts';
 import { renderedFile } from '../kustomize/render.ts';
-import { baseOfThisMachine } from './base.case.ts';
+import { baseOfThisMachine } from '../testing/base-image.ts';
 
 /** What the images may add to their base, in MB. */
 const OWN_MB_MAX = 70;

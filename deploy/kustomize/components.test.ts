@@ -4,7 +4,7 @@ import { must } from '@circlet/shared/assert.ts';
 import { BackendTLSPolicy, HTTPRoute } from '@kubernetes-models/gateway-api/gateway.networking.k8s.io/v1';
 import { PodMonitor } from '@kubernetes-models/prometheus-operator/monitoring.coreos.com/v1';
 import { describe, expect, it } from 'vitest';
-import { isSelected, type Manifest, manifestsIn, workloadsOf } from './manifests.case.ts';
+import { isSelected, type Manifest, manifestsIn, workloadsOf } from '../testing/manifests.ts';
 import { render, renderedFile } from './render.ts';
 
 const hasKubectl = spawnSync('kubectl', ['version', '--client']).status === 0;

@@ -2,14 +2,14 @@ import { once } from 'node:events';
 import { writeFileSync } from 'node:fs';
 import { type AddressInfo, connect, createServer } from 'node:net';
 import { join } from 'node:path';
-import { circlet } from '@circlet/cluster/circlet.case.ts';
-import { clientAt, textAt } from '@circlet/cluster/client.case.ts';
+import { circlet } from '@circlet/cluster/testing/circlet.ts';
+import { clientAt, textAt } from '@circlet/cluster/testing/client.ts';
 import { type LocalCluster, startLocalCluster } from '@circlet/cluster/local-cluster.ts';
-import { untilSucceeds } from '@circlet/cluster/until.case.ts';
+import { untilSucceeds } from '@circlet/cluster/testing/until.ts';
 import { must } from '@circlet/shared/assert.ts';
 import { BATCH_BYTES_MAX } from '@circlet/shared/protocol/limits.ts';
 import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vitest';
-import { ANNOTATED, NGINX, SHIPPED, startNginx } from './nginx.case.ts';
+import { ANNOTATED, NGINX, SHIPPED, startNginx } from '../testing/nginx.ts';
 
 if (NGINX === undefined) process.stderr.write('SKIPPED: the API behind nginx, which is not installed\n');
 

@@ -5,7 +5,7 @@ import { join } from 'node:path';
 import { must } from '@circlet/shared/assert.ts';
 import { findNatsServer } from '@circlet/cluster/nats-server.ts';
 import { coordinatorOptions } from '@circlet/coordinator/options.ts';
-import { helpText } from '@circlet/shared/options.ts';
+import { helpText } from '@circlet/shared/config/options.ts';
 import { permissionsOf } from '@circlet/shared/protocol/permissions.ts';
 import { storageOptions } from '@circlet/storage/options.ts';
 import { afterAll, describe, expect, it } from 'vitest';
@@ -17,7 +17,7 @@ import {
   manifestsIn,
   type Selector,
   workloadsOf,
-} from './manifests.case.ts';
+} from '../testing/manifests.ts';
 import { NATS_SERVERS, writeSecrets } from './new-secrets.ts';
 import { OVERLAYS, render, renderedFile } from './render.ts';
 

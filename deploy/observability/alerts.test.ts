@@ -5,7 +5,7 @@ import { join } from 'node:path';
 import { must } from '@circlet/shared/assert.ts';
 import { describe, expect, it, onTestFinished } from 'vitest';
 import { parse } from 'yaml';
-import { findProgram } from '../../scripts/ensure-programs.ts';
+import { findProgram } from '../../tools/scripts/ensure-programs.ts';
 import { ALERTS, DASHBOARDS } from './panels.ts';
 import { files } from './write.ts';
 

@@ -1,5 +1,5 @@
 import { readFileSync } from 'node:fs';
-import { INSTRUMENTS } from '@circlet/otel/instruments.ts';
+import { INSTRUMENTS } from '@circlet/otel/metrics/instruments.ts';
 import { describe, expect, it } from 'vitest';
 import { ALERTS, DASHBOARDS } from './panels.ts';
 import { files } from './write.ts';

@@ -1,7 +1,7 @@
 import { mergeStored, storedSample } from '@circlet/reconcile/stored.ts';
 import { must } from '@circlet/shared/assert.ts';
 import { Prng } from '@circlet/shared/prng.ts';
-import { Story, valueOf } from '@circlet/simulator/src/story.ts';
+import { Story, valueOf } from '@circlet/simulator/src/scenarios/story.ts';
 import { expect, it } from 'vitest';
 import { merge } from './json-union.ts';
 

@@ -1,6 +1,6 @@
 import { createServer, type Server } from 'node:http';
 import type { AddressInfo } from 'node:net';
-import type { Telemetry } from './telemetry.ts';
+import type { Telemetry } from './metrics/telemetry.ts';
 
 /**
  * The pod's own small port: health for Kubernetes, counts for Prometheus. It shares nothing with the public one, so it

@@ -3,7 +3,7 @@ import { expect, it } from 'vitest';
 
 const TWO_LINES = `
   import { createLogger } from './log.ts';
-  import { serving } from './tracing.ts';
+  import { serving } from './traces/tracing.ts';
   const logger = createLogger({ role: 'test', level: 'info' });
   await serving.run({ traceId: 't', spanId: 's' }, () => Promise.resolve().then(() => logger.info('within')));
   logger.info('outside');`;

@@ -1,5 +1,5 @@
 import { type DestinationStream, type Logger, pino } from 'pino';
-import { serving } from './tracing.ts';
+import { serving } from './traces/tracing.ts';
 
 /**
  * Structured logs: one JSON line for each notable thing. Never keys, values or tokens: the fields are those of a

@@ -1,7 +1,7 @@
-import { readOptions } from '@circlet/shared/options.ts';
+import { readOptions } from '@circlet/shared/config/options.ts';
 import { expect, it } from 'vitest';
 import { chosenEngine } from './chosen-engine.ts';
-import { StoreOutdated } from './core/store.ts';
+import { StoreOutdated } from './core/store/store.ts';
 import { storageOptions } from './options.ts';
 
 async function choose(flags: string, env = {}) {

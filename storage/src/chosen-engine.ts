@@ -1,4 +1,4 @@
-import { OptionError, type OptionValues } from '@circlet/shared/options.ts';
+import { OptionError, type OptionValues } from '@circlet/shared/config/options.ts';
 import type { OpenEngine } from './engines/engine.ts';
 import { memoryEngine } from './engines/memory.ts';
 import { DATA_DIR_HELP, type storageOptions } from './options.ts';

@@ -1,6 +1,6 @@
 import { sipKey } from '@circlet/shared/hash/siphash.ts';
-import { natsCredentials } from '@circlet/shared/cluster-options.ts';
-import { givenOptions, readOptions } from '@circlet/shared/options.ts';
+import { natsCredentials } from '@circlet/shared/config/cluster-options.ts';
+import { givenOptions, readOptions } from '@circlet/shared/config/options.ts';
 import { found } from '@circlet/shared/ring/founding.ts';
 import { expect, it } from 'vitest';
 import { ignoredAtStart, topologyWarnings } from './ignored-settings.ts';

@@ -1,12 +1,12 @@
-import { ignoredNatsOptions } from '@circlet/shared/cluster-options.ts';
+import { ignoredNatsOptions } from '@circlet/shared/config/cluster-options.ts';
 import {
   type Ignored,
   ignoredNotice,
   ignoredOf,
   unknownVariables,
-} from '@circlet/shared/ignored-settings.ts';
-import type { Notice } from '@circlet/shared/machine.ts';
-import type { Environment, Given, OptionValues } from '@circlet/shared/options.ts';
+} from '@circlet/shared/config/ignored-settings.ts';
+import type { Notice } from '@circlet/shared/host/machine.ts';
+import type { Environment, Given, OptionValues } from '@circlet/shared/config/options.ts';
 import { tooFewMembers } from '@circlet/shared/ring/too-few-members.ts';
 import type { Topology } from '@circlet/shared/ring/topology.ts';
 import { storageOptions } from './options.ts';

@@ -1,5 +1,10 @@
-import { clusterOptions, foundingOptions, metricsHost, podName } from '@circlet/shared/cluster-options.ts';
-import { flag, integer, text } from '@circlet/shared/options.ts';
+import {
+  clusterOptions,
+  foundingOptions,
+  metricsHost,
+  podName,
+} from '@circlet/shared/config/cluster-options.ts';
+import { flag, integer, text } from '@circlet/shared/config/options.ts';
 import { WEIGHT_MAX, ZONE } from '@circlet/shared/ring/topology.ts';
 
 export const DATA_DIR_HELP = 'Directory of this pod alone; it is created, and must survive restarts.';

@@ -1,14 +1,14 @@
 import { randomInt } from 'node:crypto';
-import type { Reading } from '@circlet/otel/instruments.ts';
-import { processTracer } from '@circlet/otel/tracing.ts';
-import { trafficReadings } from '@circlet/otel/traffic-readings.ts';
+import type { Reading } from '@circlet/otel/metrics/instruments.ts';
+import { processTracer } from '@circlet/otel/traces/tracing.ts';
+import { trafficReadings } from '@circlet/otel/metrics/traffic-metrics.ts';
 import { identityOf, newBoot } from '@circlet/shared/adapters/identity.ts';
 import { systemClock, systemScheduler } from '@circlet/shared/adapters/system-clock.ts';
 import type { Secrets } from '@circlet/shared/adapters/secrets.ts';
 import { AMOUNTS, DURATIONS, Histogram } from '@circlet/shared/histogram.ts';
 import { Host } from '@circlet/shared/host/host.ts';
 import type { Transport } from '@circlet/shared/host/ports.ts';
-import type { Notice } from '@circlet/shared/machine.ts';
+import type { Notice } from '@circlet/shared/host/machine.ts';
 import type { FoundingConfig } from '@circlet/shared/ring/founding.ts';
 import { markOf } from './backup/manifest.ts';
 import { PodBackups, type PodBackupsOptions } from './backup/pod-backups.ts';
@@ -16,8 +16,8 @@ import type { RepairOptions } from './core/anti-entropy/anti-entropy.ts';
 import type { StorageEvent, StorageTimer } from './core/effects.ts';
 import { StorageNode } from './core/node.ts';
 import type { Engine, OpenEngine } from './engines/engine.ts';
-import { readingsOf } from './readings.ts';
-import { ReplicaTraces } from './replica-traces.ts';
+import { readingsOf } from './telemetry/metrics.ts';
+import { ReplicaTraces } from './telemetry/replica-traces.ts';
 
 /** A storage pod: the machine, its storage engine and the bus, wired together. `main.ts` runs one in a process of its own. */
 export interface StoragePodOptions {

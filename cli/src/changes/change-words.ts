@@ -1,5 +1,5 @@
 import type { ChangeRequest } from '@circlet/api/changes.ts';
-import { usageFailure } from '../failure.ts';
+import { usageFailure } from '../output/failure.ts';
 
 /** A change as words of the command line, checked before anything is sent: `join n4 n5`, `replace n1 n4`, `weight n2=3`. */
 export const VERBS = ['join', 'leave', 'replace', 'weight'] as const;

@@ -1,7 +1,7 @@
 import { expect, test } from 'vitest';
-import type { Committed } from '../admin.ts';
+import type { Committed } from '../support/admin.ts';
 import { CircletError } from '@circlet/client/index.ts';
-import { EXIT } from '../exit-codes.ts';
+import { EXIT } from '../output/exit-codes.ts';
 import { untilChosen } from './chosen.ts';
 
 const proposed: Committed = { status: 'proposed', digest: 'd' };

@@ -1,7 +1,7 @@
 import { CircletError } from '@circlet/client/index.ts';
-import type { Committed } from '../admin.ts';
-import { EXIT } from '../exit-codes.ts';
-import { Failure } from '../failure.ts';
+import type { Committed } from '../support/admin.ts';
+import { EXIT } from '../output/exit-codes.ts';
+import { Failure } from '../output/failure.ts';
 
 /** Waits until what was proposed is chosen. A commit that is sent again is the same change, so every doubt is asked away. */
 export interface Patience {

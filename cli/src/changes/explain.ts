@@ -1,6 +1,6 @@
 import { CircletError } from '@circlet/client/index.ts';
-import { codeOf } from '../client-results.ts';
-import { Failure, exitOf, reasonOf, traceOf } from '../failure.ts';
+import { codeOf } from '../support/client-results.ts';
+import { Failure, exitOf, reasonOf, traceOf } from '../output/failure.ts';
 
 /** The same line as for other commands, with what an operator of members can do. */
 export async function explainingChange<T>(doing: string, work: Promise<T>, unsettled = ''): Promise<T> {

@@ -1,7 +1,7 @@
 import type { ChangeStatus } from '@circlet/api/changes.ts';
-import { formatDuration } from '../duration.ts';
-import { formatBytes, formatCount } from '../human.ts';
-import { type Column, formatTable } from '../table.ts';
+import { formatDuration } from '../output/duration.ts';
+import { formatBytes, formatCount } from '../output/human.ts';
+import { type Column, formatTable } from '../output/table.ts';
 
 type Receiver = ChangeStatus['nodes'][number];
 

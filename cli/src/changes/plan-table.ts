@@ -1,7 +1,7 @@
 import type { ChangeRequest, ChangePlan, TransferFigures } from '@circlet/api/changes.ts';
-import { formatDuration } from '../duration.ts';
-import { formatBytes, formatCount, plural, printable } from '../human.ts';
-import { type Column, formatTable } from '../table.ts';
+import { formatDuration } from '../output/duration.ts';
+import { formatBytes, formatCount, plural, printable } from '../output/human.ts';
+import { type Column, formatTable } from '../output/table.ts';
 
 /** What a plan would move, for people. */
 

@@ -1,9 +1,9 @@
 import type { ChangeStatus } from '@circlet/api/changes.ts';
-import type { AdminClient } from '../admin.ts';
-import { plural, printable } from '../human.ts';
-import { retry } from '../retry.ts';
-import { systemClock } from '../system-clock.ts';
-import { stdoutIsTerminal, stdoutSize, writeData } from '../terminal.ts';
+import type { AdminClient } from '../support/admin.ts';
+import { plural, printable } from '../output/human.ts';
+import { retry } from '../support/retry.ts';
+import { systemClock } from '../support/system-clock.ts';
+import { stdoutIsTerminal, stdoutSize, writeData } from '../output/terminal.ts';
 import { explainingChange } from './explain.ts';
 import { type Fill, FillProgress, fillLines, fillTable } from './fill-progress.ts';
 

@@ -11,8 +11,17 @@ import {
   useCluster,
   VALUE_BYTES_MAX,
   values,
-} from '../cluster.case.ts';
-import { afterForwarding, deadUrl, drop, edit, FaultProxy, listen, respond, silence } from '../proxy.case.ts';
+} from '../../testing/cluster.ts';
+import {
+  afterForwarding,
+  deadUrl,
+  drop,
+  edit,
+  FaultProxy,
+  listen,
+  respond,
+  silence,
+} from '../../testing/proxy.ts';
 import {
   CircletClient,
   CircletError,

@@ -1,12 +1,12 @@
-import { fetchTransport } from '@circlet/client/fetch-transport.ts';
-import { type Call, Http, type Reply } from '@circlet/client/http.ts';
+import { fetchTransport } from '@circlet/client/transport/fetch-transport.ts';
+import { type Call, Http, type Reply } from '@circlet/client/transport/http.ts';
 import * as Raw from '@circlet/client/index.ts';
-import { nodeTransport } from '@circlet/client/node-transport.ts';
+import { nodeTransport } from '@circlet/client/transport/node-transport.ts';
 import { rawClient } from '@circlet/client/raw.ts';
-import { RetryPolicy } from '@circlet/client/retry.ts';
-import { bufferOf } from '../client-results.ts';
-import { type Explained, explainRequest } from '../explained.ts';
-import { putBatch } from '../put-batch.ts';
+import { RetryPolicy } from '@circlet/client/transport/retry.ts';
+import { bufferOf } from '../support/client-results.ts';
+import { type Explained, explainRequest } from '../support/explained.ts';
+import { putBatch } from '../support/put-batch.ts';
 import { type CircletError, errorOf, UnexpectedAnswerError } from './errors.ts';
 import {
   type Bucket,

@@ -1,5 +1,5 @@
 import type * as Raw from '@circlet/client/index.ts';
-import { causeOf, codeOf } from '../client-results.ts';
+import { causeOf, codeOf } from '../support/client-results.ts';
 
 /**
  * Everything that can go wrong with a call, a class for each cause. `outcome` is the question a writer asks next:

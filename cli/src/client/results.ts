@@ -1,5 +1,5 @@
 import type * as Raw from '@circlet/client/index.ts';
-import { bufferOf, onlyValue, statusOf } from '../client-results.ts';
+import { bufferOf, onlyValue, statusOf } from '../support/client-results.ts';
 
 /** The results of `CircletClient`, made from those of `@circlet/client`. What the cluster does not know is undefined here, not null. */
 

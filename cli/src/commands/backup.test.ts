@@ -1,10 +1,10 @@
 import type { Backup } from '@circlet/api/backups.ts';
 import { describe, expect, test } from 'vitest';
-import { jsonOf, type Ran } from '../cli.case.ts';
-import { proxy, useCluster } from '../cluster.case.ts';
-import { callCli } from '../in-process.case.ts';
-import { EXIT } from '../exit-codes.ts';
-import { type Fault, respond } from '../proxy.case.ts';
+import { jsonOf, type Ran } from '../../testing/cli.ts';
+import { proxy, useCluster } from '../../testing/cluster.ts';
+import { callCli } from '../../testing/in-process.ts';
+import { EXIT } from '../output/exit-codes.ts';
+import { type Fault, respond } from '../../testing/proxy.ts';
 
 // A cluster in memory has no place for backups, so the proxy supplies the states of running ones.
 useCluster('adminUrl');

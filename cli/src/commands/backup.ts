@@ -1,16 +1,16 @@
 import type { Backup } from '@circlet/api/backups.ts';
 import type { Command } from 'commander';
-import { AdminClient, type AdminOptions } from '../admin.ts';
+import { AdminClient, type AdminOptions } from '../support/admin.ts';
 import { type Ended, makeBackups } from '../backups/make.ts';
 import { explainingChange } from '../changes/explain.ts';
-import { EXIT } from '../exit-codes.ts';
-import { Failure, usageFailure } from '../failure.ts';
-import { formatCount } from '../human.ts';
-import { addAdminOption } from '../settings.ts';
-import { onSignalSay } from '../signals.ts';
-import { systemClock } from '../system-clock.ts';
-import { type Column, formatTable } from '../table.ts';
-import { say, sayError, writeData, writeJson } from '../terminal.ts';
+import { EXIT } from '../output/exit-codes.ts';
+import { Failure, usageFailure } from '../output/failure.ts';
+import { formatCount } from '../output/human.ts';
+import { addAdminOption } from '../support/settings.ts';
+import { onSignalSay } from '../support/signals.ts';
+import { systemClock } from '../support/system-clock.ts';
+import { type Column, formatTable } from '../output/table.ts';
+import { say, sayError, writeData, writeJson } from '../output/terminal.ts';
 
 interface Options extends AdminOptions {
   readonly all?: true;

@@ -1,10 +1,10 @@
 import type { BucketList } from '@circlet/api/buckets.ts';
 import { expect, test } from 'vitest';
-import { jsonOf, type Ran } from '../cli.case.ts';
-import { bucket, cluster, proxy, useCluster } from '../cluster.case.ts';
-import { callCli } from '../in-process.case.ts';
-import { EXIT } from '../exit-codes.ts';
-import { edit } from '../proxy.case.ts';
+import { jsonOf, type Ran } from '../../testing/cli.ts';
+import { bucket, cluster, proxy, useCluster } from '../../testing/cluster.ts';
+import { callCli } from '../../testing/in-process.ts';
+import { EXIT } from '../output/exit-codes.ts';
+import { edit } from '../../testing/proxy.ts';
 
 useCluster();
 

@@ -1,12 +1,12 @@
 import type { BucketInfo } from '@circlet/client/index.ts';
 import type { Command } from 'commander';
-import { formatDuration } from '../duration.ts';
-import { explaining, usageFailure } from '../failure.ts';
-import { formatCount } from '../human.ts';
-import { clientFrom, type GlobalOptions } from '../settings.ts';
-import { type Column, formatTable } from '../table.ts';
-import { writeData, writeJson } from '../terminal.ts';
-import { checkedBucket } from './names.ts';
+import { formatDuration } from '../output/duration.ts';
+import { explaining, usageFailure } from '../output/failure.ts';
+import { formatCount } from '../output/human.ts';
+import { clientFrom, type GlobalOptions } from '../support/settings.ts';
+import { type Column, formatTable } from '../output/table.ts';
+import { writeData, writeJson } from '../output/terminal.ts';
+import { checkedBucket } from '../support/name-checks.ts';
 
 export function addBuckets(program: Command): void {
   const command = program

@@ -1,7 +1,7 @@
 import type { BatchAnswer, KeyPage } from '@circlet/api/objects.ts';
 import { connect, type RawClient } from '@circlet/client/index.ts';
 import { expect, test } from 'vitest';
-import { jsonOf, type Ran, runCli, startCli } from '../cli.case.ts';
+import { jsonOf, type Ran, runCli, startCli } from '../../testing/cli.ts';
 import {
   bucket,
   cluster,
@@ -12,9 +12,9 @@ import {
   stored,
   texts,
   useCluster,
-} from '../cluster.case.ts';
-import { callCli } from '../in-process.case.ts';
-import { afterForwarding, drop, edit, type Fault } from '../proxy.case.ts';
+} from '../../testing/cluster.ts';
+import { callCli } from '../../testing/in-process.ts';
+import { afterForwarding, drop, edit, type Fault } from '../../testing/proxy.ts';
 
 useCluster();
 

@@ -1,17 +1,17 @@
 import { CircletError, type KeyPage, type RawClient } from '@circlet/client/index.ts';
-import { deleteKeys } from '../delete-keys.ts';
-import { EXIT, type ExitCode } from '../exit-codes.ts';
-import { explain, explaining, exitOf, reasonOf, traceOf, usageFailure } from '../failure.ts';
-import { formatCount, plural } from '../human.ts';
-import { readLine } from '../input.ts';
-import { showLine } from '../progress-display.ts';
-import { Interrupted, retry, type RetryOptions } from '../retry.ts';
-import { clientFrom, type GlobalOptions, type QuorumOptions } from '../settings.ts';
-import { shellWord } from '../shell.ts';
-import { onFirstSignal, onSignalSay } from '../signals.ts';
-import { systemClock } from '../system-clock.ts';
-import { say, sayError, sayWarning, stderrIsTerminal, writeData, writeJson } from '../terminal.ts';
-import { exitFor } from './pages.ts';
+import { deleteKeys } from '../support/delete-keys.ts';
+import { EXIT, type ExitCode } from '../output/exit-codes.ts';
+import { explain, explaining, exitOf, reasonOf, traceOf, usageFailure } from '../output/failure.ts';
+import { formatCount, plural } from '../output/human.ts';
+import { readLine } from '../support/input.ts';
+import { showLine } from '../output/progress-display.ts';
+import { Interrupted, retry, type RetryOptions } from '../support/retry.ts';
+import { clientFrom, type GlobalOptions, type QuorumOptions } from '../support/settings.ts';
+import { shellWord } from '../output/shell.ts';
+import { onFirstSignal, onSignalSay } from '../support/signals.ts';
+import { systemClock } from '../support/system-clock.ts';
+import { say, sayError, sayWarning, stderrIsTerminal, writeData, writeJson } from '../output/terminal.ts';
+import { exitFor } from '../support/pages.ts';
 
 /** `circlet delete BUCKET --prefix P` and `--all`. It lists twice, to count and to delete, and holds one page at a time. */
 export interface BulkDeleteOptions extends GlobalOptions, QuorumOptions {

@@ -1,11 +1,11 @@
 import type { ChangePlan, ChangeProgress, ChangeStatus } from '@circlet/api/changes.ts';
 import { type EmbeddedCluster, startEmbedded } from '@circlet/cluster/embedded.ts';
 import { describe, expect, onTestFinished, test, vi } from 'vitest';
-import { jsonOf, type Ran, runCli } from '../cli.case.ts';
-import { cluster, problem, proxy, useCluster } from '../cluster.case.ts';
-import { callCli } from '../in-process.case.ts';
-import { EXIT } from '../exit-codes.ts';
-import { deadUrl, drop, type Fault, respond } from '../proxy.case.ts';
+import { jsonOf, type Ran, runCli } from '../../testing/cli.ts';
+import { cluster, problem, proxy, useCluster } from '../../testing/cluster.ts';
+import { callCli } from '../../testing/in-process.ts';
+import { EXIT } from '../output/exit-codes.ts';
+import { deadUrl, drop, type Fault, respond } from '../../testing/proxy.ts';
 
 /** Three members, and `storage-3`, which waits to be joined. */
 async function startWithSpare(): Promise<EmbeddedCluster> {

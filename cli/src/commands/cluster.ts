@@ -1,17 +1,17 @@
 import type { ChangePlan, ChangeRequest } from '@circlet/api/changes.ts';
 import { Argument, type Command } from 'commander';
-import { AdminClient, type AdminOptions } from '../admin.ts';
+import { AdminClient, type AdminOptions } from '../support/admin.ts';
 import { changeFrom, type Verb, VERBS } from '../changes/change-words.ts';
 import { OPEN, untilChosen } from '../changes/chosen.ts';
 import { explainingChange } from '../changes/explain.ts';
 import { leaveText, planText, secondsOf, secondsOfAll } from '../changes/plan-table.ts';
 import { watchMove } from '../changes/watch.ts';
-import { usageFailure } from '../failure.ts';
-import { addAdminOption, connectionArguments, parseEvery } from '../settings.ts';
-import { commandLine } from '../shell.ts';
-import { onSignalSay } from '../signals.ts';
-import { systemClock } from '../system-clock.ts';
-import { sayError, writeData, writeJson } from '../terminal.ts';
+import { usageFailure } from '../output/failure.ts';
+import { addAdminOption, connectionArguments, parseEvery } from '../support/settings.ts';
+import { commandLine } from '../output/shell.ts';
+import { onSignalSay } from '../support/signals.ts';
+import { systemClock } from '../support/system-clock.ts';
+import { sayError, writeData, writeJson } from '../output/terminal.ts';
 
 interface Options extends AdminOptions {
   readonly every?: number;

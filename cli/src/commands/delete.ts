@@ -1,14 +1,19 @@
 import type { Command } from 'commander';
-import { EXIT, type ExitCode } from '../exit-codes.ts';
-import { explaining, usageFailure } from '../failure.ts';
-import { addQuorumOptions, addRetryOption, clientFrom, parseHeaderText } from '../settings.ts';
-import { onSignalSay } from '../signals.ts';
-import { sayError } from '../terminal.ts';
+import { EXIT, type ExitCode } from '../output/exit-codes.ts';
+import { explaining, usageFailure } from '../output/failure.ts';
+import { addQuorumOptions, addRetryOption, clientFrom, parseHeaderText } from '../support/settings.ts';
+import { onSignalSay } from '../support/signals.ts';
+import { sayError } from '../output/terminal.ts';
 import { type BulkDeleteOptions, deleteInBulk } from './bulk-delete.ts';
-import { checkedBucket, checkedName } from './names.ts';
-import { patiently } from './patience.ts';
-import { addWriteNameOptions, repeatHintOf, type WriteNameOptions, writeNameOf } from './write-name.ts';
-import { writeWritten } from './written.ts';
+import { checkedBucket, checkedName } from '../support/name-checks.ts';
+import { patiently } from '../support/with-retry.ts';
+import {
+  addWriteNameOptions,
+  repeatHintOf,
+  type WriteNameOptions,
+  writeNameOf,
+} from '../support/idempotency-options.ts';
+import { writeWritten } from '../output/written.ts';
 
 interface Options extends BulkDeleteOptions, WriteNameOptions {
   readonly context?: string;

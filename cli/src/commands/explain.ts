@@ -1,24 +1,24 @@
 import type { Command } from 'commander';
-import { EXIT, type ExitCode } from '../exit-codes.ts';
+import { EXIT, type ExitCode } from '../output/exit-codes.ts';
 import {
   type Explained,
   type ExplainedCall,
   type ExplainedOperation,
   type Explanation,
   explainRequest,
-} from '../explained.ts';
-import { explaining } from '../failure.ts';
-import { plural } from '../human.ts';
+} from '../support/explained.ts';
+import { explaining } from '../output/failure.ts';
+import { plural } from '../output/human.ts';
 import {
   type GlobalOptions,
   type QuorumOptions,
   addQuorumOptions,
   clientFrom,
   parseHeaderText,
-} from '../settings.ts';
-import { type Column, formatTable } from '../table.ts';
-import { sayError, writeData, writeJson } from '../terminal.ts';
-import { checkedName } from './names.ts';
+} from '../support/settings.ts';
+import { type Column, formatTable } from '../output/table.ts';
+import { sayError, writeData, writeJson } from '../output/terminal.ts';
+import { checkedName } from '../support/name-checks.ts';
 
 interface Options extends GlobalOptions, QuorumOptions {
   readonly context?: string;

@@ -3,10 +3,10 @@ import { fileURLToPath } from 'node:url';
 import { connect, type RawClient } from '@circlet/client/index.ts';
 import * as fc from 'fast-check';
 import { afterEach, beforeEach, describe, expect, test } from 'vitest';
-import { jsonOf, type Ran, temporaryFolder } from '../cli.case.ts';
-import { bucket, cluster, overfill, problem, proxy, texts, useCluster } from '../cluster.case.ts';
-import { callCli } from '../in-process.case.ts';
-import { afterForwarding, drop } from '../proxy.case.ts';
+import { jsonOf, type Ran, temporaryFolder } from '../../testing/cli.ts';
+import { bucket, cluster, overfill, problem, proxy, texts, useCluster } from '../../testing/cluster.ts';
+import { callCli } from '../../testing/in-process.ts';
+import { afterForwarding, drop } from '../../testing/proxy.ts';
 
 useCluster();
 

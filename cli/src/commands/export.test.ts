@@ -2,10 +2,10 @@ import { readdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { dirname } from 'node:path';
 import type { KeyPage } from '@circlet/api/objects.ts';
 import { expect, test } from 'vitest';
-import { jsonOf, type Ran, runCli, temporaryFolder } from '../cli.case.ts';
-import { bucket, cluster, overfill, proxy, useCluster } from '../cluster.case.ts';
-import { callCli } from '../in-process.case.ts';
-import { edit } from '../proxy.case.ts';
+import { jsonOf, type Ran, runCli, temporaryFolder } from '../../testing/cli.ts';
+import { bucket, cluster, overfill, proxy, useCluster } from '../../testing/cluster.ts';
+import { callCli } from '../../testing/in-process.ts';
+import { edit } from '../../testing/proxy.ts';
 
 useCluster();
 

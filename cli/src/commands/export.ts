@@ -1,16 +1,23 @@
 import type { KeyPage, RawClient } from '@circlet/client/index.ts';
 import type { Command } from 'commander';
-import { EXIT, type ExitCode } from '../exit-codes.ts';
-import { exportLine } from '../export-format.ts';
-import { explaining } from '../failure.ts';
-import { plural, printableJson } from '../human.ts';
-import { type Display, showProgress } from '../import/display.ts';
-import { openOutputFile } from '../output-file.ts';
-import { clientFrom } from '../settings.ts';
-import { say, sayError, sayWarning, stdoutIsClosed, stdoutIsTerminal, writeData } from '../terminal.ts';
-import { checkedBucket } from './names.ts';
-import { patiently } from './patience.ts';
-import { addPagesOptions, eachPage, exitFor, type PagesOptions } from './pages.ts';
+import { EXIT, type ExitCode } from '../output/exit-codes.ts';
+import { exportLine } from '../output/export-format.ts';
+import { explaining } from '../output/failure.ts';
+import { plural, printableJson } from '../output/human.ts';
+import { type Display, showProgress } from '../import/report/display.ts';
+import { openOutputFile } from '../output/output-file.ts';
+import { clientFrom } from '../support/settings.ts';
+import {
+  say,
+  sayError,
+  sayWarning,
+  stdoutIsClosed,
+  stdoutIsTerminal,
+  writeData,
+} from '../output/terminal.ts';
+import { checkedBucket } from '../support/name-checks.ts';
+import { patiently } from '../support/with-retry.ts';
+import { addPagesOptions, eachPage, exitFor, type PagesOptions } from '../support/pages.ts';
 
 type KeyedObject = KeyPage['objects'][number];
 

@@ -1,9 +1,9 @@
 import { readFileSync } from 'node:fs';
 import { afterEach, beforeEach, expect, test } from 'vitest';
-import { type Ran, jsonOf, runCli, startCli, temporaryFolder } from '../cli.case.ts';
+import { type Ran, jsonOf, runCli, startCli, temporaryFolder } from '../../testing/cli.ts';
 import { CircletClient } from '../client/client.ts';
-import { bucket, cluster, problem, proxy, stopped, useCluster } from '../cluster.case.ts';
-import { callCli } from '../in-process.case.ts';
+import { bucket, cluster, problem, proxy, stopped, useCluster } from '../../testing/cluster.ts';
+import { callCli } from '../../testing/in-process.ts';
 
 useCluster();
 

@@ -1,10 +1,10 @@
 import type { ReadResult } from '@circlet/client/index.ts';
 import type { Command } from 'commander';
-import { bufferOf, onlyValue } from '../client-results.ts';
-import { EXIT, type ExitCode } from '../exit-codes.ts';
-import { explaining } from '../failure.ts';
-import { printableValue } from '../human.ts';
-import { writeOutputFile } from '../output-file.ts';
+import { bufferOf, onlyValue } from '../support/client-results.ts';
+import { EXIT, type ExitCode } from '../output/exit-codes.ts';
+import { explaining } from '../output/failure.ts';
+import { printableValue } from '../output/human.ts';
+import { writeOutputFile } from '../output/output-file.ts';
 import {
   type GlobalOptions,
   type QuorumOptions,
@@ -13,12 +13,12 @@ import {
   clientFrom,
   connectionArguments,
   parseHeaderText,
-} from '../settings.ts';
-import { commandLine } from '../shell.ts';
-import { say, sayError, stdoutIsTerminal, writeData, writeJson } from '../terminal.ts';
-import { checkedName } from './names.ts';
-import { patiently } from './patience.ts';
-import { siblingTable } from './sibling-table.ts';
+} from '../support/settings.ts';
+import { commandLine } from '../output/shell.ts';
+import { say, sayError, stdoutIsTerminal, writeData, writeJson } from '../output/terminal.ts';
+import { checkedName } from '../support/name-checks.ts';
+import { patiently } from '../support/with-retry.ts';
+import { siblingTable } from '../output/sibling-table.ts';
 
 interface Options extends GlobalOptions, QuorumOptions {
   readonly output?: string;

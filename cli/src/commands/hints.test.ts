@@ -1,11 +1,11 @@
 import type { HintList, HintLoss } from '@circlet/api/hints.ts';
 import { startCluster } from '@circlet/cluster/testing.ts';
 import { expect, test } from 'vitest';
-import { jsonOf, type Ran, runCli } from '../cli.case.ts';
-import { bucket, cluster, problem, proxy, stopped, useCluster } from '../cluster.case.ts';
-import { callCli } from '../in-process.case.ts';
-import { EXIT } from '../exit-codes.ts';
-import { type Fault, respond } from '../proxy.case.ts';
+import { jsonOf, type Ran, runCli } from '../../testing/cli.ts';
+import { bucket, cluster, problem, proxy, stopped, useCluster } from '../../testing/cluster.ts';
+import { callCli } from '../../testing/in-process.ts';
+import { EXIT } from '../output/exit-codes.ts';
+import { type Fault, respond } from '../../testing/proxy.ts';
 
 useCluster('adminUrl', () => startCluster({ replicaCount: 4 }));
 

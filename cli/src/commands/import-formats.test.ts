@@ -1,7 +1,7 @@
 import { gzipSync } from 'node:zlib';
 import { expect, test } from 'vitest';
-import { runCli, startCli } from '../cli.case.ts';
-import { bucket, proxy, stored, useCluster } from '../cluster.case.ts';
+import { runCli, startCli } from '../../testing/cli.ts';
+import { bucket, proxy, stored, useCluster } from '../../testing/cluster.ts';
 
 useCluster();
 

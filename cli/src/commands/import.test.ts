@@ -2,7 +2,7 @@ import type { IncomingHttpHeaders } from 'node:http';
 import { appendFileSync, closeSync, openSync, readFileSync, symlinkSync, writeFileSync } from 'node:fs';
 import type { BatchAnswer } from '@circlet/api/objects.ts';
 import { afterEach, beforeEach, expect, test } from 'vitest';
-import { type Ran, runCli, startCli, temporaryFolder } from '../cli.case.ts';
+import { type Ran, runCli, startCli, temporaryFolder } from '../../testing/cli.ts';
 import {
   bucket,
   cluster,
@@ -13,11 +13,19 @@ import {
   useCluster,
   VALUE_BYTES_MAX,
   valueCount,
-} from '../cluster.case.ts';
-import { callCli } from '../in-process.case.ts';
-import type { ErrorEntry } from '../import/errors-file.ts';
-import type { Report } from '../import/report.ts';
-import { afterForwarding, drop, edit, type Fault, FaultProxy, respond, silence } from '../proxy.case.ts';
+} from '../../testing/cluster.ts';
+import { callCli } from '../../testing/in-process.ts';
+import type { ErrorEntry } from '../import/report/errors-file.ts';
+import type { Report } from '../import/report/report.ts';
+import {
+  afterForwarding,
+  drop,
+  edit,
+  type Fault,
+  FaultProxy,
+  respond,
+  silence,
+} from '../../testing/proxy.ts';
 
 useCluster();
 

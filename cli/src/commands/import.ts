@@ -2,13 +2,13 @@ import { statSync } from 'node:fs';
 import { resolve } from 'node:path';
 import type { CircletError } from '@circlet/client/index.ts';
 import { type Command, Option } from 'commander';
-import { EXIT, type ExitCode } from '../exit-codes.ts';
-import { Failure, explain, usageFailure } from '../failure.ts';
-import { plural } from '../human.ts';
+import { EXIT, type ExitCode } from '../output/exit-codes.ts';
+import { Failure, explain, usageFailure } from '../output/failure.ts';
+import { plural } from '../output/human.ts';
 import { BATCH_OPERATIONS_MAX } from '../import/batches.ts';
-import { showProgress } from '../import/display.ts';
-import { ErrorsFile, errorEntry } from '../import/errors-file.ts';
-import { EXPORT_LINE_BYTES_MAX, NOT_AN_EXPORT, readExportLine } from '../import/export-line.ts';
+import { showProgress } from '../import/report/display.ts';
+import { ErrorsFile, errorEntry } from '../import/report/errors-file.ts';
+import { EXPORT_LINE_BYTES_MAX, NOT_AN_EXPORT, readExportLine } from '../import/read/export-line.ts';
 import { type Chunk, type Ending, Importer } from '../import/importer.ts';
 import {
   type Input,
@@ -16,14 +16,14 @@ import {
   type KeylessReader,
   addInputOptions,
   openInput,
-} from '../import/input.ts';
-import { type AnyRecord, InputError } from '../import/record.ts';
-import { formatReport, reportOf } from '../import/report.ts';
+} from '../import/read/input.ts';
+import { type AnyRecord, InputError } from '../import/read/record.ts';
+import { formatReport, reportOf } from '../import/report/report.ts';
 import { resumeCommand } from '../import/resume.ts';
 import { Sender, SUPERSEDED } from '../import/sender.ts';
-import { Tally } from '../import/tally.ts';
+import { Tally } from '../import/report/tally.ts';
 import { Target } from '../import/target.ts';
-import { Warnings } from '../import/warnings.ts';
+import { Warnings } from '../import/report/warnings.ts';
 import {
   type GlobalOptions,
   type QuorumOptions,
@@ -32,11 +32,11 @@ import {
   callOptionsFrom,
   clientFrom,
   wholeNumber,
-} from '../settings.ts';
-import { onFirstSignal } from '../signals.ts';
-import { systemClock } from '../system-clock.ts';
-import { say, sayError, sayWarning, writeData, writeJson } from '../terminal.ts';
-import { checkedBucket } from './names.ts';
+} from '../support/settings.ts';
+import { onFirstSignal } from '../support/signals.ts';
+import { systemClock } from '../support/system-clock.ts';
+import { say, sayError, sayWarning, writeData, writeJson } from '../output/terminal.ts';
+import { checkedBucket } from '../support/name-checks.ts';
 
 interface Options extends GlobalOptions, QuorumOptions, InputOptions {
   readonly concurrency?: number;

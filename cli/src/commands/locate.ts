@@ -1,13 +1,13 @@
 import type { KeyLocation } from '@circlet/client/index.ts';
 import type { Command } from 'commander';
-import { EXIT, type ExitCode } from '../exit-codes.ts';
-import { explaining } from '../failure.ts';
-import { printable } from '../human.ts';
-import { type GlobalOptions, clientFrom } from '../settings.ts';
-import { type Column, formatTable } from '../table.ts';
-import { paint, sayWarning, writeData, writeJson } from '../terminal.ts';
-import { busOutageOf } from './bus-outage.ts';
-import { checkedName } from './names.ts';
+import { EXIT, type ExitCode } from '../output/exit-codes.ts';
+import { explaining } from '../output/failure.ts';
+import { printable } from '../output/human.ts';
+import { type GlobalOptions, clientFrom } from '../support/settings.ts';
+import { type Column, formatTable } from '../output/table.ts';
+import { paint, sayWarning, writeData, writeJson } from '../output/terminal.ts';
+import { busOutageOf } from '../output/bus-outage.ts';
+import { checkedName } from '../support/name-checks.ts';
 
 export function addLocate(program: Command): void {
   const command = program

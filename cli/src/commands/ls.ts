@@ -1,11 +1,11 @@
 import type { Command } from 'commander';
-import { EXIT, type ExitCode } from '../exit-codes.ts';
-import { Failure, usageFailure } from '../failure.ts';
-import { plural, printable } from '../human.ts';
-import { clientFrom } from '../settings.ts';
-import { sayError, stdoutIsTerminal, writeData, writeJson } from '../terminal.ts';
-import { checkedBucket } from './names.ts';
-import { addPagesOptions, eachPage, exitFor, type PagesOptions } from './pages.ts';
+import { EXIT, type ExitCode } from '../output/exit-codes.ts';
+import { Failure, usageFailure } from '../output/failure.ts';
+import { plural, printable } from '../output/human.ts';
+import { clientFrom } from '../support/settings.ts';
+import { sayError, stdoutIsTerminal, writeData, writeJson } from '../output/terminal.ts';
+import { checkedBucket } from '../support/name-checks.ts';
+import { addPagesOptions, eachPage, exitFor, type PagesOptions } from '../support/pages.ts';
 
 interface Options extends PagesOptions {
   readonly null?: true;

@@ -1,6 +1,6 @@
 import { writeFileSync } from 'node:fs';
 import { expect, test } from 'vitest';
-import { type Ran, jsonOf, runCli, startCli, temporaryFolder } from '../cli.case.ts';
+import { type Ran, jsonOf, runCli, startCli, temporaryFolder } from '../../testing/cli.ts';
 import {
   bucket,
   overfill,
@@ -12,9 +12,9 @@ import {
   VALUE_BYTES_MAX,
   valueCount,
   values,
-} from '../cluster.case.ts';
-import { callCli } from '../in-process.case.ts';
-import { afterForwarding, drop, respond, silence } from '../proxy.case.ts';
+} from '../../testing/cluster.ts';
+import { callCli } from '../../testing/in-process.ts';
+import { afterForwarding, drop, respond, silence } from '../../testing/proxy.ts';
 
 useCluster();
 

@@ -1,9 +1,9 @@
 import { CircletError, type RawClient, type WriteResult } from '@circlet/client/index.ts';
 import type { Command } from 'commander';
-import { EXIT, type ExitCode } from '../exit-codes.ts';
-import { Failure, explain, explaining, usageFailure } from '../failure.ts';
-import { plural } from '../human.ts';
-import { readValue } from '../input.ts';
+import { EXIT, type ExitCode } from '../output/exit-codes.ts';
+import { Failure, explain, explaining, usageFailure } from '../output/failure.ts';
+import { plural } from '../output/human.ts';
+import { readValue } from '../support/input.ts';
 import {
   type GlobalOptions,
   type QuorumOptions,
@@ -14,19 +14,19 @@ import {
   parseHeaderText,
   parseMeta,
   parseTtl,
-} from '../settings.ts';
-import { onSignalSay } from '../signals.ts';
-import { sayError } from '../terminal.ts';
-import { checkedName } from './names.ts';
-import { patiently } from './patience.ts';
+} from '../support/settings.ts';
+import { onSignalSay } from '../support/signals.ts';
+import { sayError } from '../output/terminal.ts';
+import { checkedName } from '../support/name-checks.ts';
+import { patiently } from '../support/with-retry.ts';
 import {
   addWriteNameOptions,
   repeatHintOf,
   type WriteName,
   type WriteNameOptions,
   writeNameOf,
-} from './write-name.ts';
-import { writeWritten } from './written.ts';
+} from '../support/idempotency-options.ts';
+import { writeWritten } from '../output/written.ts';
 
 interface Options extends GlobalOptions, QuorumOptions, WriteNameOptions {
   readonly file?: string;

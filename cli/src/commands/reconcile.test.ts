@@ -1,7 +1,7 @@
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, test } from 'vitest';
-import { jsonOf, runCli, temporaryFolder } from '../cli.case.ts';
+import { jsonOf, runCli, temporaryFolder } from '../../testing/cli.ts';
 
 const CART = join(import.meta.dirname, '../../../examples/reconcilers/cart.ts');
 const FIRST = 'export const samples = ["tea", "cup"]; export const merge = ([first]) => first.value;';

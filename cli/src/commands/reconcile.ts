@@ -4,11 +4,11 @@ import type { Accepted } from '@circlet/reconcile/check.ts';
 import { moduleName } from '@circlet/reconcile/module-name.ts';
 import { checkFile } from '@circlet/reconcile/module-process.ts';
 import type { Command } from 'commander';
-import { EXIT } from '../exit-codes.ts';
-import { Failure, fileFailure, usageFailure } from '../failure.ts';
-import { plural } from '../human.ts';
-import type { GlobalOptions } from '../settings.ts';
-import { forStdout, sayWarning, writeData, writeJson } from '../terminal.ts';
+import { EXIT } from '../output/exit-codes.ts';
+import { Failure, fileFailure, usageFailure } from '../output/failure.ts';
+import { plural } from '../output/human.ts';
+import type { GlobalOptions } from '../support/settings.ts';
+import { forStdout, sayWarning, writeData, writeJson } from '../output/terminal.ts';
 
 export function addReconcile(program: Command): void {
   const reconcile = program

@@ -1,5 +1,5 @@
 import type { Command } from 'commander';
-import { usageFailure } from '../failure.ts';
+import { usageFailure } from '../output/failure.ts';
 
 const SERVERS = {
   dev: 'run a development cluster in this process: three storage pods and a coordinator',

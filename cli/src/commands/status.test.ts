@@ -1,9 +1,9 @@
 import type { ClusterSummary, KeyLocation, NodeList } from '@circlet/api/cluster.ts';
 import { expect, test } from 'vitest';
-import { type Ran, jsonOf, runCli } from '../cli.case.ts';
-import { cluster, proxy, stopped, useCluster } from '../cluster.case.ts';
-import { callCli } from '../in-process.case.ts';
-import { edit } from '../proxy.case.ts';
+import { type Ran, jsonOf, runCli } from '../../testing/cli.ts';
+import { cluster, proxy, stopped, useCluster } from '../../testing/cluster.ts';
+import { callCli } from '../../testing/in-process.ts';
+import { edit } from '../../testing/proxy.ts';
 
 useCluster();
 

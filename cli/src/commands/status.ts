@@ -1,15 +1,15 @@
 import type { ClusterInfo, NodeInfo } from '@circlet/client/index.ts';
 import type { Command } from 'commander';
-import { statusOf } from '../client-results.ts';
-import { formatDuration } from '../duration.ts';
-import { EXIT, type ExitCode } from '../exit-codes.ts';
-import { explaining } from '../failure.ts';
-import { formatBytes, formatCount, plural, printable } from '../human.ts';
-import { type GlobalOptions, clientFrom } from '../settings.ts';
-import { type Column, formatTable } from '../table.ts';
-import { paint, sayWarning, writeData, writeJson } from '../terminal.ts';
-import { busOutageOf } from './bus-outage.ts';
-import { reapLine } from './reap-line.ts';
+import { statusOf } from '../support/client-results.ts';
+import { formatDuration } from '../output/duration.ts';
+import { EXIT, type ExitCode } from '../output/exit-codes.ts';
+import { explaining } from '../output/failure.ts';
+import { formatBytes, formatCount, plural, printable } from '../output/human.ts';
+import { type GlobalOptions, clientFrom } from '../support/settings.ts';
+import { type Column, formatTable } from '../output/table.ts';
+import { paint, sayWarning, writeData, writeJson } from '../output/terminal.ts';
+import { busOutageOf } from '../output/bus-outage.ts';
+import { reapLine } from '../output/reap-line.ts';
 
 export function addStatus(program: Command): void {
   const command = program

@@ -1,6 +1,6 @@
 import { hash } from 'node:crypto';
 import { expect, test } from 'vitest';
-import { runCli } from '../cli.case.ts';
+import { runCli } from '../../testing/cli.ts';
 
 test('the entry for the access file is on a line of its own, to be copied', async () => {
   const { stdout, stderr } = await runCli(['token', 'me', '--may', 'read']);

@@ -1,8 +1,8 @@
 import { hash, randomBytes } from 'node:crypto';
 import { type Command, InvalidArgumentError } from 'commander';
-import { printableJson } from '../human.ts';
-import type { GlobalOptions } from '../settings.ts';
-import { say, writeData, writeJson } from '../terminal.ts';
+import { printableJson } from '../output/human.ts';
+import type { GlobalOptions } from '../support/settings.ts';
+import { say, writeData, writeJson } from '../output/terminal.ts';
 
 interface Options extends GlobalOptions {
   readonly bucket: readonly string[];

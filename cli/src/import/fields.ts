@@ -1,5 +1,5 @@
 import { isObject } from '@circlet/client/shape.ts';
-import { isJsonSpace } from './json-splitter.ts';
+import { isJsonSpace } from './read/json-splitter.ts';
 
 /**
  * Finds the field that `--key` or `--value` names: a field of the record itself, or a JSON pointer (RFC 6901) such as

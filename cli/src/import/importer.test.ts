@@ -1,11 +1,11 @@
 import { expect, test } from 'vitest';
 import { CircletError } from '@circlet/client/index.ts';
 import { problemError } from '@circlet/client/problems.ts';
-import { Interrupted, type RetryClock } from '../retry.ts';
+import { Interrupted, type RetryClock } from '../support/retry.ts';
 import { type Chunk, type ImportOptions, Importer } from './importer.ts';
-import type { AnyRecord } from './record.ts';
+import type { AnyRecord } from './read/record.ts';
 import type { Item, Send } from './sender.ts';
-import { Tally } from './tally.ts';
+import { Tally } from './report/tally.ts';
 
 /** Sleeps take a turn of the event loop, and as much virtual time as they say. */
 function virtualClock(): RetryClock {

@@ -1,12 +1,12 @@
 import { CircletError } from '@circlet/client/index.ts';
-import { codeOf } from '../client-results.ts';
-import { Interrupted, type RetryClock, retry } from '../retry.ts';
+import { codeOf } from '../support/client-results.ts';
+import { Interrupted, type RetryClock, retry } from '../support/retry.ts';
 import { BATCH_BYTES_MAX, Batches, operationBytes } from './batches.ts';
 import { Repeats, idempotencyKey, identityOf, keyDigest } from './idempotency.ts';
-import { type AnyRecord, type ImportRecord, putsOf } from './record.ts';
+import { type AnyRecord, type ImportRecord, putsOf } from './read/record.ts';
 import type { Item, Send, Sent } from './sender.ts';
 import { Slots } from './slots.ts';
-import type { Tally } from './tally.ts';
+import type { Tally } from './report/tally.ts';
 
 /**
  * Reads records and keeps a bounded number of them under way until each is settled: acknowledged, or failed and told

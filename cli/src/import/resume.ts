@@ -1,4 +1,4 @@
-import { shellWord } from '../shell.ts';
+import { shellWord } from '../output/shell.ts';
 
 /** The command line of an interrupted import, as one would type it to go on. */
 export function resumeCommand(args: readonly string[], skip: number | undefined): string {

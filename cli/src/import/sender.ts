@@ -8,7 +8,7 @@ import {
 import { withOutcome } from '@circlet/client/errors.ts';
 import { keyOver } from './idempotency.ts';
 import { Reads } from './reads.ts';
-import { type ImportRecord, type Put, putsOf } from './record.ts';
+import { type ImportRecord, type Put, putsOf } from './read/record.ts';
 import { expires, hidesSiblings, holdsAll, type Target } from './target.ts';
 import { orError, type Write, Writes, type Written } from './writes.ts';
 

@@ -6,9 +6,9 @@ import {
   type RawClient,
   type Sibling,
 } from '@circlet/client/index.ts';
-import { retry } from '../retry.ts';
-import { systemClock } from '../system-clock.ts';
-import type { Put } from './record.ts';
+import { retry } from '../support/retry.ts';
+import { systemClock } from '../support/system-clock.ts';
+import type { Put } from './read/record.ts';
 import { orError } from './writes.ts';
 
 /** The properties of the bucket that an import writes to. They are read once, when first needed. */

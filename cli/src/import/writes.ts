@@ -1,7 +1,7 @@
 import { type CallOptions, CircletError, type RawClient, type WriteResult } from '@circlet/client/index.ts';
-import { putBatch } from '../put-batch.ts';
+import { putBatch } from '../support/put-batch.ts';
 import { BATCH_BYTES_MAX, BATCH_OPERATIONS_MAX, operationBytes } from './batches.ts';
-import type { Put } from './record.ts';
+import type { Put } from './read/record.ts';
 
 export interface Write {
   readonly key: string;

@@ -1,10 +1,10 @@
 import type { Context } from '@circlet/shared/causality/context.ts';
 import type { KeyState, WriteId } from '@circlet/shared/causality/key-state.ts';
 import type { FullKey } from '@circlet/shared/ring/key.ts';
-import type { Account, Step } from './account.ts';
-import type { ChangeAnswer } from './changes.ts';
-import type { ListAnswer } from './listing.ts';
-import type { LossAnswer } from './losses.ts';
+import type { Account, Step } from './rpc/report.ts';
+import type { ChangeAnswer } from './admin/changes.ts';
+import type { ListAnswer } from './list/listing.ts';
+import type { LossAnswer } from './admin/hint-discards.ts';
 
 /** What a client asks of the coordinator, checked by the HTTP layer, and what it is told. */
 export interface Quorum {

@@ -2,7 +2,7 @@ import { must } from '@circlet/shared/assert.ts';
 import { historyOf } from '@circlet/shared/causality/history.ts';
 import type { KeyState, Sibling } from '@circlet/shared/causality/key-state.ts';
 import { decodeState, encodeState } from '@circlet/shared/causality/state-codec.ts';
-import { EVERY_STORAGE } from '@circlet/shared/machine.ts';
+import { EVERY_STORAGE } from '@circlet/shared/host/machine.ts';
 import type { FrameHeader } from '@circlet/shared/protocol/frame.ts';
 import type { Message, MessageKind } from '@circlet/shared/protocol/message.ts';
 import { NO_DIGEST, NO_STATE, type RefusalReason } from '@circlet/shared/protocol/replica.ts';
@@ -10,10 +10,19 @@ import { encodeTopology, NO_TOPOLOGY, NOBODY, Ring, type Topology } from '@circl
 import { describe, expect, it } from 'vitest';
 import type { Answer, GetRequest, WriteRequest } from './client.ts';
 import { Coordinator, type CoordinatorEvent } from './coordinator.ts';
-import { etagOf } from './etag.ts';
-import { pulse } from './pulse.case.ts';
-import { DIGEST_KEY, dotOf, idOf, KEY, QUORUM, sibling, stateWith, TOPOLOGY } from './scripted-desk.case.ts';
-import type { CoordinatorEffect, CoordinatorTimer } from './turn.ts';
+import { etagOf } from './request/etag.ts';
+import { pulse } from '../../testing/node-report.ts';
+import {
+  DIGEST_KEY,
+  dotOf,
+  idOf,
+  KEY,
+  QUORUM,
+  sibling,
+  stateWith,
+  TOPOLOGY,
+} from '../../testing/scripted-env.ts';
+import type { CoordinatorEffect, CoordinatorTimer } from './step.ts';
 
 type Of<K extends MessageKind> = Extract<Message, { kind: K }>;
 type Sent = Extract<CoordinatorEffect, { kind: 'send' }>;

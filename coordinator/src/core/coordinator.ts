@@ -1,19 +1,19 @@
 import { DecodeError } from '@circlet/shared/codec/bytes.ts';
 import type { SipKey } from '@circlet/shared/hash/siphash.ts';
 import type { HostEvent } from '@circlet/shared/host/host.ts';
-import { type Address, EVERY_STORAGE, type Machine, type Now } from '@circlet/shared/machine.ts';
+import { type Address, EVERY_STORAGE, type Machine, type Now } from '@circlet/shared/host/machine.ts';
 import type { FrameHeader } from '@circlet/shared/protocol/frame.ts';
 import type { Message } from '@circlet/shared/protocol/message.ts';
 import { NO_TOPOLOGY } from '@circlet/shared/ring/topology.ts';
-import { type ChangeRequest, Changes } from './changes.ts';
+import { type ChangeRequest, Changes } from './admin/changes.ts';
 import type { ClientRequest } from './client.ts';
-import { Listings, type ListRequest } from './listing.ts';
-import { Losses, type LossRequest } from './losses.ts';
-import { Membership } from './membership.ts';
-import { ECHO_RETRY_MS } from './node-view.ts';
-import { Operations } from './operations.ts';
-import { type RequestLimits, Requests } from './requests.ts';
-import { type CoordinatorEffect, type CoordinatorTimer, Turn } from './turn.ts';
+import { Listings, type ListRequest } from './list/listing.ts';
+import { Losses, type LossRequest } from './admin/hint-discards.ts';
+import { Membership } from './cluster/cluster-state.ts';
+import { ECHO_RETRY_MS } from './cluster/node-view.ts';
+import { Operations } from './rpc/operations.ts';
+import { type RequestLimits, Requests } from './request/requests.ts';
+import { type CoordinatorEffect, type CoordinatorTimer, Turn } from './step.ts';
 
 export interface RequestEvent {
   readonly kind: 'request';

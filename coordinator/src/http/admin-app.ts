@@ -1,12 +1,12 @@
-import type { Gate } from '../access/gate.ts';
-import type { Notice } from '@circlet/shared/machine.ts';
-import { BackupRequests } from './backups.ts';
-import { CHANGE_BYTES_MAX, ChangeRequests } from './changes.ts';
-import { HintRequests } from './hints.ts';
+import type { Gate } from '../auth/authenticator.ts';
+import type { Notice } from '@circlet/shared/host/machine.ts';
+import { BackupRequests } from './admin/backups.ts';
+import { CHANGE_BYTES_MAX, ChangeRequests } from './admin/changes.ts';
+import { HintRequests } from './admin/hints.ts';
 import { type App, mount } from './mount.ts';
-import type { AdminPort } from './port.ts';
+import type { AdminPort } from '../service/port.ts';
 import { ProblemReporter } from './problem-reporter.ts';
-import { BodyIntake } from './request-body.ts';
+import { BodyIntake } from './parse/request-body.ts';
 import { ADMIN_ROUTES } from './routes.ts';
 
 /** What operators change, on a listener of its own: nobody who may only read and write values can reach it. */

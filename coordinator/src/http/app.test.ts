@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest';
-import { problemOfResponse, testApp } from './app.case.ts';
+import { problemOfResponse, testApp } from '../../testing/app.ts';
 import { methodsOf, ROUTES } from './routes.ts';
 
 const TRACE = '4bf92f3577b34da6a3ce929d0e0e4736';

@@ -1,31 +1,31 @@
 import { assert } from '@circlet/shared/assert.ts';
-import type { Tracer } from '@circlet/otel/tracing.ts';
+import type { Tracer } from '@circlet/otel/traces/tracing.ts';
 import { latin1 } from '@circlet/shared/codec/bytes.ts';
-import type { Notice } from '@circlet/shared/machine.ts';
+import type { Notice } from '@circlet/shared/host/machine.ts';
 import type { SipKey } from '@circlet/shared/hash/siphash.ts';
 import { VALUE_BYTES_MAX } from '@circlet/shared/protocol/limits.ts';
-import type { Gate } from '../access/gate.ts';
-import { Buckets } from '../buckets/buckets.ts';
-import { NO_RECONCILERS, type Reconcilers } from '../buckets/reconcile.ts';
-import { WallClock } from '../buckets/wall-clock.ts';
-import { WriteNumbers } from '../core/write-numbers.ts';
-import type { OperationName, RequestFigures } from './request-figures.ts';
-import { Batch } from './batch.ts';
-import { BucketProperties } from './bucket-properties.ts';
-import { ByteBudget } from './byte-budget.ts';
-import { Cluster } from './cluster.ts';
-import { ContextTokens } from './context-token.ts';
+import type { Gate } from '../auth/authenticator.ts';
+import { Buckets } from '../service/buckets/buckets.ts';
+import { NO_RECONCILERS, type Reconcilers } from '../service/buckets/reconcile.ts';
+import { WallClock } from '../service/buckets/wall-clock.ts';
+import { WriteNumbers } from '../core/write/write-numbers.ts';
+import type { OperationName, RequestFigures } from '../telemetry/request-metrics.ts';
+import { Batch } from './kv/batch.ts';
+import { BucketProperties } from './kv/bucket-properties.ts';
+import { ByteBudget } from '../service/byte-budget.ts';
+import { Cluster } from './cluster/cluster.ts';
+import { ContextTokens } from '../service/context-token.ts';
 import { Cors } from './cors.ts';
-import { Health, healthReply } from './health.ts';
-import { isOfBucket, Keys } from './keys.ts';
-import { DEFAULT_HTTP_LIMITS, type HttpLimits } from './limits.ts';
+import { Health, healthReply } from './cluster/health.ts';
+import { isOfBucket, Keys } from './kv/keys.ts';
+import { DEFAULT_HTTP_LIMITS, type HttpLimits } from '../service/limits.ts';
 import { type App, type Handler, mount, type Watch } from './mount.ts';
-import { ObjectRequests, type ObjectRequestsOptions } from './object-requests.ts';
-import { Objects } from './objects.ts';
-import type { OpenApi } from './openapi.ts';
-import type { CoordinatorPort } from './port.ts';
+import { ObjectRequests, type ObjectRequestsOptions } from '../service/object-requests.ts';
+import { Objects } from './kv/objects.ts';
+import type { OpenApi } from './openapi/openapi.ts';
+import type { CoordinatorPort } from '../service/port.ts';
 import { ProblemReporter } from './problem-reporter.ts';
-import { BodyIntake } from './request-body.ts';
+import { BodyIntake } from './parse/request-body.ts';
 import { type RouteId, ROUTES } from './routes.ts';
 import { UnsentResponses } from './unsent.ts';
 
@@ -133,7 +133,8 @@ function handlersOf(
     locate: (call) => cluster.locate(call),
     ...healthHandlers(new Health(port.cluster, options.draining)),
     // Loaded on first use: it builds the schemas of all responses, which serving them does not need.
-    openapi: async () => (openapi ??= new (await import('./openapi.ts')).OpenApi(port.cluster)).document(),
+    openapi: async () =>
+      (openapi ??= new (await import('./openapi/openapi.ts')).OpenApi(port.cluster)).document(),
   };
 }
 

@@ -1,7 +1,7 @@
 import { describe, expect, it } from 'vitest';
-import { parseAccess } from '../access/access-file.ts';
-import { Gate } from '../access/gate.ts';
-import { testApp } from './app.case.ts';
+import { parseAccess } from '../auth/access-file.ts';
+import { Gate } from '../auth/authenticator.ts';
+import { testApp } from '../../testing/app.ts';
 
 const ORIGIN = 'https://app.example.org';
 const corsOrigins = ['http://localhost:5173', ORIGIN];

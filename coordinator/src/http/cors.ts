@@ -1,5 +1,5 @@
-import type { Call } from './call.ts';
-import type { Handled } from './problems.ts';
+import type { Call } from './request.ts';
+import type { Handled } from '../service/problems.ts';
 import type { HeaderFields } from './reply.ts';
 import { type AnyRoute, methodsOf } from './routes.ts';
 

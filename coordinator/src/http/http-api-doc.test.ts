@@ -1,9 +1,9 @@
 import { readFileSync } from 'node:fs';
 import { type ProblemCode, PROBLEMS } from '@circlet/api/codes.ts';
 import { describe, expect, it } from 'vitest';
-import { HEADERS } from './openapi-operations.ts';
-import { statusOf } from './problems.ts';
-import { rulesOf } from './quorum-params.ts';
+import { HEADERS } from './openapi/openapi-operations.ts';
+import { statusOf } from '../service/problems.ts';
+import { rulesOf } from './parse/quorum-params.ts';
 import { ADMIN_ROUTES, type AnyRoute, ROUTES } from './routes.ts';
 
 /** What people are told (docs/http-api.md) is what programs get. */

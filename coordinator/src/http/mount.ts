@@ -1,18 +1,18 @@
-import { newTraceId } from '@circlet/otel/span.ts';
-import { serving, type Tracer } from '@circlet/otel/tracing.ts';
+import { newTraceId } from '@circlet/otel/traces/span.ts';
+import { serving, type Tracer } from '@circlet/otel/traces/tracing.ts';
 import { type Context, Hono } from 'hono';
-import { NO_ROOM_FOR_RESPONSE } from './byte-budget.ts';
-import { type Bindings, type Call, callOf, routedPath } from './call.ts';
-import type { Gate } from '../access/gate.ts';
+import { NO_ROOM_FOR_RESPONSE } from '../service/byte-budget.ts';
+import { type Bindings, type Call, callOf, routedPath } from './request.ts';
+import type { Gate } from '../auth/authenticator.ts';
 import type { Cors } from './cors.ts';
 import type { ProblemReporter } from './problem-reporter.ts';
-import { type Handled, type Problem, problemOf, Refused } from './problems.ts';
+import { type Handled, type Problem, problemOf, Refused } from '../service/problems.ts';
 import { toResponse } from './reply.ts';
-import type { BodyIntake } from './request-body.ts';
-import { isOfBucket } from './keys.ts';
+import type { BodyIntake } from './parse/request-body.ts';
+import { isOfBucket } from './kv/keys.ts';
 import { type AnyRoute, patternOf, ROUTES } from './routes.ts';
 import { ServerSpans } from './server-spans.ts';
-import { TRACE_HEADER, traceIdOf } from './trace-id.ts';
+import { TRACE_HEADER, traceIdOf } from './parse/trace-id.ts';
 import type { UnsentResponses } from './unsent.ts';
 import { unrouted } from './unrouted.ts';
 

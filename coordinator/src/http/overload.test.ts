@@ -1,9 +1,9 @@
 import { connect } from 'node:net';
 import { describe, expect, it, onTestFinished } from 'vitest';
 import { overloaded } from '../core/client.ts';
-import { problemOfResponse, testApp } from './app.case.ts';
-import { ByteBudget } from './byte-budget.ts';
-import { RawClient } from '../node/raw-client.case.ts';
+import { problemOfResponse, testApp } from '../../testing/app.ts';
+import { ByteBudget } from '../service/byte-budget.ts';
+import { RawClient } from '../../testing/raw-client.ts';
 import { serveHttp } from '../node/server.ts';
 
 const MIB = 1024 * 1024;

@@ -1,9 +1,9 @@
 import type { ProblemBody } from '@circlet/api/problems.ts';
-import type { Notice } from '@circlet/shared/machine.ts';
-import type { Call } from './call.ts';
-import { withCause } from './outage.ts';
-import type { ClusterView } from './port.ts';
-import { type Problem, problemBody, problemReply, statusOf } from './problems.ts';
+import type { Notice } from '@circlet/shared/host/machine.ts';
+import type { Call } from './request.ts';
+import { withCause } from '../service/outage.ts';
+import type { ClusterView } from '../service/port.ts';
+import { type Problem, problemBody, problemReply, statusOf } from '../service/problems.ts';
 import type { HeaderFields, Reply } from './reply.ts';
 
 /**

@@ -1,9 +1,9 @@
-import { begin, nameOf, type Span } from '@circlet/otel/span.ts';
-import type { Tracer } from '@circlet/otel/tracing.ts';
+import { begin, nameOf, type Span } from '@circlet/otel/traces/span.ts';
+import type { Tracer } from '@circlet/otel/traces/tracing.ts';
 import { SpanKind } from '@opentelemetry/api';
-import type { Call } from './call.ts';
+import type { Call } from './request.ts';
 import type { AnyRoute } from './routes.ts';
-import { isSampled, parentIdOf } from './trace-id.ts';
+import { isSampled, parentIdOf } from './parse/trace-id.ts';
 
 /** The span of the HTTP server (OpenTelemetry's stable HTTP conventions), without the path and query: keys are in them. */
 export class ServerSpans {

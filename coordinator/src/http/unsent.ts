@@ -1,6 +1,6 @@
 import { SMALL_BYTES_MAX } from '@circlet/shared/protocol/limits.ts';
 import type { ServerResponse, Socket } from '../node/builtins.ts';
-import { type ByteBudget, Share } from './byte-budget.ts';
+import { type ByteBudget, Share } from '../service/byte-budget.ts';
 import type { Reply } from './reply.ts';
 
 /** Counts response bodies against a budget until the kernel has taken them, which a client that reads slowly can put off. */

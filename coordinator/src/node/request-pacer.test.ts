@@ -1,6 +1,6 @@
 import { setImmediate as iteration } from 'node:timers/promises';
 import { afterEach, expect, it, vi } from 'vitest';
-import { RequestCount } from '../http/request-count.ts';
+import { RequestCount } from '../service/request-count.ts';
 import { RequestPacer } from './request-pacer.ts';
 
 afterEach(() => void vi.useRealTimers());

@@ -1,4 +1,4 @@
-import type { RequestCount } from '../http/request-count.ts';
+import type { RequestCount } from '../service/request-count.ts';
 
 /**
  * Keeps iterations of the event loop short when thousands of connections are busy. Left alone, Node begins every request that is

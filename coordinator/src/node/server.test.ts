@@ -2,11 +2,11 @@ import { Agent, request as httpRequest } from 'node:http';
 import { connect } from 'node:net';
 import { afterEach, describe, expect, it, vi } from 'vitest';
 import { serveHealth } from '@circlet/otel/health-server.ts';
-import { Telemetry } from '@circlet/otel/telemetry.ts';
+import { Telemetry } from '@circlet/otel/metrics/telemetry.ts';
 import type { AppOptions } from '../http/app.ts';
-import { Health } from '../http/health.ts';
-import { type TestApp, testApp } from '../http/app.case.ts';
-import { type RawAnswer, RawClient } from './raw-client.case.ts';
+import { Health } from '../http/cluster/health.ts';
+import { type TestApp, testApp } from '../../testing/app.ts';
+import { type RawAnswer, RawClient } from '../../testing/raw-client.ts';
 import { DEFAULT_SERVER_BOUNDS, type HttpServer, type ServerBounds, serveHttp } from './server.ts';
 
 interface Running extends TestApp {

@@ -10,18 +10,18 @@ import { createServer as createSecureServer } from 'node:https';
 import type { Socket } from 'node:net';
 import { promisify } from 'node:util';
 import { getRequestListener, RequestError } from '@hono/node-server';
-import { newTraceId } from '@circlet/otel/span.ts';
+import { newTraceId } from '@circlet/otel/traces/span.ts';
 import { assert } from '@circlet/shared/assert.ts';
-import type { Notice } from '@circlet/shared/machine.ts';
+import type { Notice } from '@circlet/shared/host/machine.ts';
 import { BATCH_BYTES_MAX, TIMEOUT_MS_MAX, VALUE_BYTES_MAX } from '@circlet/shared/protocol/limits.ts';
 import type { App } from '../http/mount.ts';
-import { problemOf, problemReply, type ProblemWithHeaders } from '../http/problems.ts';
+import { problemOf, problemReply, type ProblemWithHeaders } from '../service/problems.ts';
 import { type HeaderFields, type Reply, toResponse } from '../http/reply.ts';
-import { invitations } from '../http/request-body.ts';
-import { RequestCount } from '../http/request-count.ts';
+import { invitations } from '../http/parse/request-body.ts';
+import { RequestCount } from '../service/request-count.ts';
 import { enforceBounds, IS_BUN, IS_NODE, joinRepeatedHeaders } from './other-runtimes.ts';
 import { RequestPacer } from './request-pacer.ts';
-import { TRACE_HEADER, traceIdOf } from '../http/trace-id.ts';
+import { TRACE_HEADER, traceIdOf } from '../http/parse/trace-id.ts';
 import { HEAD_TOO_LARGE, type ParserError, unparsed } from './unparsed.ts';
 
 /**

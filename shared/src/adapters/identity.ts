@@ -2,7 +2,7 @@ import { randomBytes } from 'node:crypto';
 import { latin1 } from '../codec/bytes.ts';
 import { type SipKey, siphash } from '../hash/siphash.ts';
 import type { Identity } from '../host/outbox.ts';
-import type { Role } from '../machine.ts';
+import type { Role } from '../host/machine.ts';
 
 /** 64 random bits: this life of the pod (law 3). Never read from disk. */
 export function newBoot(): string {

@@ -1,7 +1,7 @@
 import type { Transport, TransportListener } from '../host/ports.ts';
 import { PAYLOAD_BYTES_MAX } from '../protocol/limits.ts';
 import { listenSubjects } from '../protocol/subjects.ts';
-import type { Role } from '../machine.ts';
+import type { Role } from '../host/machine.ts';
 
 /** The embedded bus: every pod of a cluster in one process. Frames arrive in order, after the sender's turn. */
 export class MemoryBus {

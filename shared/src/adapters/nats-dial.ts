@@ -9,8 +9,8 @@ import {
   type NatsConnection,
   nkeyAuthenticator,
 } from '@nats-io/transport-node';
-import type { NatsCredentials } from '../cluster-options.ts';
-import type { Notice, Role } from '../machine.ts';
+import type { NatsCredentials } from '../config/cluster-options.ts';
+import type { Notice, Role } from '../host/machine.ts';
 import { PAYLOAD_BYTES_MAX } from '../protocol/limits.ts';
 
 /** How a pod gets a connection to one of the NATS servers. */

@@ -2,7 +2,7 @@ import * as fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { must } from '../assert.ts';
 import { DecodeError, Reader, toHex, Writer } from '../codec/bytes.ts';
-import { bitFlips, cuts, readOrRefusal } from '../codec/damage.case.ts';
+import { bitFlips, cuts, readOrRefusal } from '../../testing/corruption.ts';
 import {
   type Context,
   contextOf,
@@ -16,7 +16,7 @@ import {
   soleWrites,
 } from './context.ts';
 import { type Dot, makeActor } from './dot.ts';
-import { everyMerge, type Execution, execute, plans, writeIdOf } from './executions.case.ts';
+import { everyMerge, type Execution, execute, plans, writeIdOf } from '../../testing/executions.ts';
 import { covers, hasDot, historyOf } from './history.ts';
 import { emptyState, type KeyState, merge, only, type Sibling, type WriteId } from './key-state.ts';
 import { completed, partsOf } from './parts.ts';

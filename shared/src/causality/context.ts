@@ -2,7 +2,7 @@ import { assert } from '../assert.ts';
 import type { Reader, Writer } from '../codec/bytes.ts';
 import { bool, id, list, optional, struct, varint } from '../codec/schema.ts';
 import { CONTEXT_BYTES_MAX, SIBLINGS_MAX } from '../protocol/limits.ts';
-import { type Closed, compact, isClosed, sortedIds } from './closed.ts';
+import { type Closed, compact, isClosed, sortedIds } from './superseded-ids.ts';
 import type { Dot } from './dot.ts';
 import {
   common,

@@ -1,7 +1,7 @@
 import * as fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { DecodeError, Reader, toHex, Writer } from '../codec/bytes.ts';
-import { bitFlips, cuts, readOrRefusal } from '../codec/damage.case.ts';
+import { bitFlips, cuts, readOrRefusal } from '../../testing/corruption.ts';
 import { compareDots, type Dot, isActorOf, makeActor } from './dot.ts';
 import {
   covers,

@@ -16,7 +16,7 @@ import {
   statesOf,
   uncut,
   writeIdOf,
-} from './executions.case.ts';
+} from '../../testing/executions.ts';
 import { covers, hasDot, historyOf, lastCounter } from './history.ts';
 import {
   emptyState,

@@ -1,9 +1,9 @@
-import { type Closed, compact, isAmong, isClosed, unionOfSorted } from './closed.ts';
+import { type Closed, compact, isAmong, isClosed, unionOfSorted } from './superseded-ids.ts';
 import { type Dot, compareDots } from './dot.ts';
 import { emptyHistory, hasDot, type History, historyOf, union } from './history.ts';
 import type { WriteId } from './write-id.ts';
 
-export { isAmong, sortedIds } from './closed.ts';
+export { isAmong, sortedIds } from './superseded-ids.ts';
 export { WRITE_ID_BYTES, type WriteId } from './write-id.ts';
 
 /**

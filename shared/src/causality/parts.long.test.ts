@@ -18,7 +18,7 @@ import {
   shownBy,
   statesOf,
   writeIdOf,
-} from './executions.case.ts';
+} from '../../testing/executions.ts';
 import { hasDot, historyOf } from './history.ts';
 import {
   emptyState,

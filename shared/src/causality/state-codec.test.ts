@@ -1,12 +1,12 @@
 import * as fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { DecodeError, toHex } from '../codec/bytes.ts';
-import { bitFlips, cuts, readOrRefusal } from '../codec/damage.case.ts';
+import { bitFlips, cuts, readOrRefusal } from '../../testing/corruption.ts';
 import { sipKey } from '../hash/siphash.ts';
 import { BODY_BYTES_MAX } from '../protocol/limits.ts';
 import { delta, emptyContext } from './context.ts';
 import { makeActor } from './dot.ts';
-import { execute, plansWithLosses, statesOf } from './executions.case.ts';
+import { execute, plansWithLosses, statesOf } from '../../testing/executions.ts';
 import { type History, historyOf } from './history.ts';
 import { emptyState, type KeyState, merge, type Sibling, type WriteId } from './key-state.ts';
 import { decodeState, digestOf, encodeState, headSize } from './state-codec.ts';

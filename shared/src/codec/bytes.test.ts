@@ -1,7 +1,7 @@
 import * as fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { DecodeError, equalBytes, fromLatin1, latin1, Reader, toHex, Writer } from './bytes.ts';
-import { readOrRefusal } from './damage.case.ts';
+import { readOrRefusal } from '../../testing/corruption.ts';
 
 const integer = fc.oneof(fc.nat({ max: 300 }), fc.maxSafeNat());
 

@@ -1,7 +1,7 @@
 import * as fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { DecodeError, Reader, Writer } from './bytes.ts';
-import { cuts, readOrRefusal } from './damage.case.ts';
+import { cuts, readOrRefusal } from '../../testing/corruption.ts';
 import {
   ascii,
   bool,

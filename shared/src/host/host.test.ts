@@ -2,7 +2,18 @@ import * as fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { FRAME_BYTES_MAX } from '../protocol/limits.ts';
 import type { Message } from '../protocol/message.ts';
-import { bootOf, type Effect, echo, frameOf, MARK, merge, PEER, Rig, read, toP } from './rig.case.ts';
+import {
+  bootOf,
+  type Effect,
+  echo,
+  frameOf,
+  MARK,
+  merge,
+  PEER,
+  Rig,
+  read,
+  toP,
+} from '../../testing/host-rig.ts';
 
 const say = (event: string): Effect => ({ kind: 'notify', notice: { level: 'info', event } });
 const sendTo = (name: string, message: Message): Effect => ({

@@ -1,12 +1,12 @@
 import { DecodeError, Reader } from '../codec/bytes.ts';
-import type { Address, Machine, Notice, Notify, Now, Schedule, Send } from '../machine.ts';
+import type { Address, Machine, Notice, Notify, Now, Schedule, Send } from './machine.ts';
 import { addressOf, type FrameHeader, readHeader, readMessages } from '../protocol/frame.ts';
 import { isReplicaRequest, type Message, type ReplicaRequest } from '../protocol/message.ts';
 import { type Conversation, mayTakePart } from '../protocol/subjects.ts';
-import type { Onlooker } from './onlooker.ts';
+import type { Onlooker } from './observer.ts';
 import { type Identity, Outbox } from './outbox.ts';
 import type { Clock, Scheduler, Transaction, Transport } from './ports.ts';
-import { Received } from './received.ts';
+import { Received } from './replay-window.ts';
 import { TimerQueue } from './timer-queue.ts';
 import { Traffic } from './traffic.ts';
 

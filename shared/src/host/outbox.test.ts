@@ -5,7 +5,7 @@ import { FRAME_BYTES_MAX, FRAME_MESSAGES_MAX } from '../protocol/limits.ts';
 import { NO_TOPOLOGY } from '../ring/topology.ts';
 import { Outbox } from './outbox.ts';
 import { Traffic } from './traffic.ts';
-import { echo, MARK, merge, type SentFrame, toP } from './rig.case.ts';
+import { echo, MARK, merge, type SentFrame, toP } from '../../testing/host-rig.ts';
 
 function outbox(role: 'storage' | 'coordinator' = 'storage'): {
   readonly box: Outbox;

@@ -1,4 +1,4 @@
-import type { Address, Role } from '../machine.ts';
+import type { Address, Role } from './machine.ts';
 import { FrameBuilder } from '../protocol/frame.ts';
 import type { Message } from '../protocol/message.ts';
 import { subjectOf } from '../protocol/subjects.ts';

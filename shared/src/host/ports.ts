@@ -1,4 +1,4 @@
-import type { Now } from '../machine.ts';
+import type { Now } from './machine.ts';
 import type { Conversation } from '../protocol/subjects.ts';
 
 /** What a host needs from the outside. Real ones are in `adapters/`; the simulator brings its own. */

@@ -1,6 +1,6 @@
 import { describe, expect, it } from 'vitest';
 import { DecodeError, Reader, Writer } from '../codec/bytes.ts';
-import { bitFlips, cuts, readOrRefusal } from '../codec/damage.case.ts';
+import { bitFlips, cuts, readOrRefusal } from '../../testing/corruption.ts';
 import type { Infer, Schema } from '../codec/schema.ts';
 import {
   candidate,
@@ -12,7 +12,7 @@ import {
   filling,
   moved,
 } from './change.ts';
-import { DOCUMENT_BYTES_MAX } from './epoch.ts';
+import { DOCUMENT_BYTES_MAX } from './paxos.ts';
 import { FrameBuilder } from './frame.ts';
 
 function written<S extends Schema<unknown>>(schema: S, value: Infer<S>): Uint8Array {

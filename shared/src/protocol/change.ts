@@ -1,7 +1,7 @@
 import { nodeName } from '../causality/dot.ts';
 import { ascii, bool, bytes, type Infer, list, optional, struct, u8, varint, word } from '../codec/schema.ts';
 import { diskId, topologyDigest, zoneName } from '../ring/topology.ts';
-import { DOCUMENT_BYTES_MAX } from './epoch.ts';
+import { DOCUMENT_BYTES_MAX } from './paxos.ts';
 
 /**
  * How members come and go (rule 10):

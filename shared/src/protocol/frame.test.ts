@@ -2,12 +2,12 @@ import * as fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { must } from '../assert.ts';
 import { DecodeError, Reader } from '../codec/bytes.ts';
-import { bitFlips, cuts, readOrRefusal } from '../codec/damage.case.ts';
+import { bitFlips, cuts, readOrRefusal } from '../../testing/corruption.ts';
 import { NO_TOPOLOGY } from '../ring/topology.ts';
 import { addressOf, decodeFrame, FrameBuilder, type FrameHeader, readHeader } from './frame.ts';
 import { BODY_BYTES_MAX, CONTEXT_BYTES_MAX, FRAME_BYTES_MAX, FRAME_MESSAGES_MAX } from './limits.ts';
 import { type Message, type MessageKind, schemaByTag, schemaOf } from './message.ts';
-import { anyHeader, anyKinds, anyMessage } from './messages.case.ts';
+import { anyHeader, anyKinds, anyMessage } from '../../testing/messages.ts';
 import { PROTOCOL_VERSION } from './version.ts';
 
 const HEADER: FrameHeader = {

@@ -1,7 +1,7 @@
 import { DecodeError, Reader, Writer } from '../codec/bytes.ts';
 import { bootId, nodeName } from '../causality/dot.ts';
 import { id, optional, struct, u8, varint, word } from '../codec/schema.ts';
-import type { Address, Role } from '../machine.ts';
+import type { Address, Role } from '../host/machine.ts';
 import { topologyDigest } from '../ring/topology.ts';
 import { FRAME_BYTES_MAX, FRAME_MESSAGES_MAX } from './limits.ts';
 import { type Message, type MessageKind, schemaByTag, schemaOf } from './message.ts';

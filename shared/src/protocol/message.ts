@@ -8,15 +8,15 @@ import {
   epochPrepare,
   epochPromise,
   epochRefused,
-} from './epoch.ts';
+} from './paxos.ts';
 import { backupAsk } from './backup.ts';
 import { candidate, changeAsk, changeTold, moved } from './change.ts';
 import { foundingCall, foundingAnswer, topologyAsk, topologyTold } from './cluster.ts';
-import { echo, echoed, rerouted } from './echo.ts';
+import { echo, echoed, rerouted } from './heartbeat.ts';
 import { hintAck, hintOffer, hintPage, hintPull, hintRefused } from './hint.ts';
 import { list, listed } from './listing.ts';
-import { lossAsk, lossTold } from './loss.ts';
-import { swim } from './membership.ts';
+import { lossAsk, lossTold } from './hint-discard.ts';
+import { swim } from './swim.ts';
 import { reapBusy, reapCall, reapReady, reapTold } from './reaping.ts';
 import { refillAsk, refillTold, replace } from './refill.ts';
 import { found, lead, led, merge, merged, read, refused, sequencePassed } from './replica.ts';

@@ -1,4 +1,4 @@
-import type { Role } from '../machine.ts';
+import type { Role } from '../host/machine.ts';
 import { discoverSubject, everyPeer, everyReply, everyRequest, everyUndelivered } from './subjects.ts';
 
 /**

@@ -4,7 +4,7 @@ import { decodeFrame, FrameBuilder } from './frame.ts';
 import { wireLayout } from './message.ts';
 import previous from './previous-release.json' with { type: 'json' };
 
-// Pods of two releases meet while a cluster is upgraded. The file was made by the code of the older one: scripts/record-release.ts.
+// Pods of two releases meet while a cluster is upgraded. The file was made by the code of the older one: tools/scripts/record-release.ts.
 
 it('every message of the previous release has the tag and the layout that it had', () => {
   expect(wireLayout().split('\n')).toEqual(expect.arrayContaining(previous.layouts));

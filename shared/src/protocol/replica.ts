@@ -1,7 +1,7 @@
 import { actorId } from '../causality/dot.ts';
 import { contextSchema } from '../causality/context.ts';
 import { WRITE_ID_BYTES } from '../causality/key-state.ts';
-import { SOLE_MASK_BYTES_MAX } from '../causality/sole-mask.ts';
+import { SOLE_MASK_BYTES_MAX } from '../causality/single-attempt-mask.ts';
 import {
   binary,
   bool,

@@ -1,4 +1,4 @@
-import type { Address, Role } from '../machine.ts';
+import type { Address, Role } from '../host/machine.ts';
 
 /**
  * Every NATS subject is built here, from cluster ids and node names only, never from anything a user sent. The tokens

@@ -4,7 +4,7 @@ import { type Infer, id, list, struct, u8, varint } from '../codec/schema.ts';
 import { nodeName } from '../causality/dot.ts';
 import { type SipKey, siphash } from '../hash/siphash.ts';
 import { NODES_MAX } from '../protocol/limits.ts';
-import { planPlacement } from './planner.ts';
+import { planPlacement } from '../placement/planner.ts';
 import { clusterId, diskId, RESTORED_DISK, type Topology, zoneName } from './topology.ts';
 
 /**

@@ -1,7 +1,7 @@
 import { describe, expect, it } from 'vitest';
 import { must } from '../assert.ts';
 import { sipKey } from '../hash/siphash.ts';
-import { begun, finished, switched } from './change.ts';
+import { begun, finished, switched } from '../placement/change.ts';
 import { found } from './founding.ts';
 import { PreferenceLists } from './preference-list.ts';
 import { decodeTopology, NOBODY, Ring, type Topology } from './topology.ts';

@@ -1,7 +1,7 @@
 import { describe, expect, it } from 'vitest';
 import { must } from '../assert.ts';
 import { DecodeError } from '../codec/bytes.ts';
-import { bitFlips, cuts, readOrRefusal } from '../codec/damage.case.ts';
+import { bitFlips, cuts, readOrRefusal } from '../../testing/corruption.ts';
 import { sipKey } from '../hash/siphash.ts';
 import { NODES_MAX } from '../protocol/limits.ts';
 import { decodeTopology, encodeTopology, flawOf, NOBODY, Ring, type Topology } from './topology.ts';

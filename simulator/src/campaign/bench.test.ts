@@ -1,6 +1,6 @@
 import { expect, it } from 'vitest';
 import { bench } from './bench.ts';
-import { fakeOutcome, fakePlan } from './fakes.case.ts';
+import { fakeOutcome, fakePlan } from '../../testing/fakes.ts';
 
 const HOUR_MS = 3_600_000;
 

@@ -23,7 +23,7 @@ describe('a campaign', () => {
       jobs: 2,
       ledger: { path, commit: 'c0ffee' },
       again: false,
-      worker: new URL('fake-worker.case.ts', import.meta.url),
+      worker: new URL('../../testing/fake-worker.ts', import.meta.url),
       say: (line) => lines.push(line),
       progress: { write: () => true },
       interrupt: new AbortController().signal,

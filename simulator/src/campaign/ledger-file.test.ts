@@ -3,7 +3,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
 import { countsOf, totals } from './counts.ts';
-import { fakeOutcome, fakePlan } from './fakes.case.ts';
+import { fakeOutcome, fakePlan } from '../../testing/fakes.ts';
 import { append, type Entry, read, remaining } from './ledger-file.ts';
 import { runSeed } from './seed-result.ts';
 

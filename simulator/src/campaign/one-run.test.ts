@@ -2,7 +2,7 @@ import { existsSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
-import { fakeClientStep, fakeCrash, fakeOutcome, fakePlan } from './fakes.case.ts';
+import { fakeClientStep, fakeCrash, fakeOutcome, fakePlan } from '../../testing/fakes.ts';
 import { oneRun, type RunPlan } from './one-run.ts';
 import { readPlan } from './plan-file.ts';
 

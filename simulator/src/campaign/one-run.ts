@@ -1,6 +1,6 @@
 import type { Outcome } from '../swarm/outcome.ts';
 import type { Plan } from '../swarm/plan.ts';
-import { minimise } from './minimise.ts';
+import { minimise } from './shrink/minimise.ts';
 import { writePlan } from './plan-file.ts';
 import { outcomeLines, planLines } from './report.ts';
 

@@ -4,7 +4,7 @@ import { type PoolOptions, runChunks } from './pool.ts';
 import type { SeedRange } from './seed-range.ts';
 import type { SeedResult } from './seed-result.ts';
 
-const FAKE = new URL('fake-worker.case.ts', import.meta.url);
+const FAKE = new URL('../../testing/fake-worker.ts', import.meta.url);
 const never = new AbortController().signal;
 
 /** What ran, by seed, and which seeds each finished chunk had. */
@@ -98,7 +98,7 @@ describe('a pool of workers', () => {
   });
 
   it('says why a worker cannot start', async () => {
-    const worker = new URL('stillborn-worker.case.ts', import.meta.url);
+    const worker = new URL('../../testing/failing-worker.ts', import.meta.url);
     await expect(ran([{ from: 1, to: 10 }], { worker })).rejects.toThrow(
       'A worker cannot start (exit code 1, TypeError: nothing works here): mend that, and run again.',
     );

@@ -1,7 +1,7 @@
 import type { Message } from '@circlet/shared/protocol/message.ts';
 import { isReplicaRequest } from '@circlet/shared/protocol/message.ts';
-import { Pairs } from '../pairs.ts';
-import type { Frame } from '../tap.ts';
+import { Pairs } from '../world/pairs.ts';
+import type { Frame } from '../world/tap.ts';
 import type { Invariant } from './violation.ts';
 
 /** What coordinators ask of storage pods and are answered, as the bus carries it. */

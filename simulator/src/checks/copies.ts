@@ -1,8 +1,8 @@
 import { covers } from '@circlet/shared/causality/history.ts';
 import { type KeyState, merge } from '@circlet/shared/causality/key-state.ts';
 import { latin1 } from '@circlet/shared/codec/bytes.ts';
-import { decodeRow, stateOf } from '@circlet/storage/core/row.ts';
-import type { Table } from '@circlet/storage/core/store.ts';
+import { decodeRow, stateOf } from '@circlet/storage/core/store/row.ts';
+import type { Table } from '@circlet/storage/core/store/store.ts';
 import { Bits } from './bits.ts';
 import type { KeyLedger, WriteRecord } from './key-ledger.ts';
 import { keeps, Topologies } from './topologies.ts';

@@ -1,7 +1,7 @@
 import { emptyState, type KeyState } from '@circlet/shared/causality/key-state.ts';
 import { fromLatin1, latin1 } from '@circlet/shared/codec/bytes.ts';
 import { TIMEOUT_MS_MAX } from '@circlet/shared/protocol/limits.ts';
-import type { Locator, Table } from '@circlet/storage/core/store.ts';
+import type { Locator, Table } from '@circlet/storage/core/store/store.ts';
 import { closureOf, type Copies } from './copies.ts';
 import { ownersIn } from './topologies.ts';
 import type { WatchOptions } from './watch-options.ts';

@@ -1,11 +1,11 @@
 import { sipKey } from '@circlet/shared/hash/siphash.ts';
 import { prefixesOf, wholeVnode } from '@circlet/shared/merkle/range.ts';
-import { refilled, withDisk } from '@circlet/shared/ring/change.ts';
+import { refilled, withDisk } from '@circlet/shared/placement/change.ts';
 import { found } from '@circlet/shared/ring/founding.ts';
 import { positionOf, prefixOf, vnodeOf } from '@circlet/shared/ring/position.ts';
 import { Ring, type Topology } from '@circlet/shared/ring/topology.ts';
 import { describe, expect, it } from 'vitest';
-import { keyNamed } from '../story.ts';
+import { keyNamed } from '../scenarios/story.ts';
 import { Fillings } from './fillings.ts';
 import { Tellings } from './tellings.ts';
 

@@ -1,11 +1,11 @@
-import { compact, isAmong, unionOfSorted } from '@circlet/shared/causality/closed.ts';
+import { compact, isAmong, unionOfSorted } from '@circlet/shared/causality/superseded-ids.ts';
 import type { Dot } from '@circlet/shared/causality/dot.ts';
-import { fold } from '@circlet/shared/causality/fold.ts';
+import { fold } from '@circlet/shared/causality/prune.ts';
 import { covers, hasDot } from '@circlet/shared/causality/history.ts';
 import { emptyState, type KeyState, type Sibling } from '@circlet/shared/causality/key-state.ts';
 import { latin1 } from '@circlet/shared/codec/bytes.ts';
 import { rangeOf } from '@circlet/shared/merkle/range.ts';
-import type { Locator } from '@circlet/storage/core/store.ts';
+import type { Locator } from '@circlet/storage/core/store/store.ts';
 import type { Copies, Held } from './copies.ts';
 import type { WriteRecord } from './key-ledger.ts';
 import type { WatchOptions } from './watch-options.ts';

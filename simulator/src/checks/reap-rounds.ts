@@ -1,7 +1,7 @@
 import { covers } from '@circlet/shared/causality/history.ts';
 import { rangeOf } from '@circlet/shared/merkle/range.ts';
 import type { Ring } from '@circlet/shared/ring/topology.ts';
-import { locate } from '@circlet/storage/core/hint-ledger.ts';
+import { locate } from '@circlet/storage/core/hints/hint-ledger.ts';
 import type { Copies } from './copies.ts';
 import type { DamagedRows } from './damaged-rows.ts';
 import type { Losses } from './losses.ts';

@@ -1,11 +1,11 @@
 import { isEmptyState } from '@circlet/shared/causality/key-state.ts';
 import { latin1 } from '@circlet/shared/codec/bytes.ts';
-import type { Notice } from '@circlet/shared/machine.ts';
+import type { Notice } from '@circlet/shared/host/machine.ts';
 import { RESTORED_DISK, type Ring } from '@circlet/shared/ring/topology.ts';
 import { originOf } from '@circlet/storage/core/backup/pieces.ts';
-import { locate } from '@circlet/storage/core/hint-ledger.ts';
-import type { Locator, Store, Table } from '@circlet/storage/core/store.ts';
-import type { WorldWatch } from '../world-options.ts';
+import { locate } from '@circlet/storage/core/hints/hint-ledger.ts';
+import type { Locator, Store, Table } from '@circlet/storage/core/store/store.ts';
+import type { WorldWatch } from '../world/world-options.ts';
 import { Births } from './births.ts';
 import { Copies, type Held, heldIn, isCovered, type Shelf } from './copies.ts';
 import { DamagedRows } from './damaged-rows.ts';

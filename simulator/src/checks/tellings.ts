@@ -1,8 +1,8 @@
 import { latin1 } from '@circlet/shared/codec/bytes.ts';
 import type { Message, MessageKind } from '@circlet/shared/protocol/message.ts';
 import type { FullKey } from '@circlet/shared/ring/key.ts';
-import { Pairs } from '../pairs.ts';
-import type { Frame } from '../tap.ts';
+import { Pairs } from '../world/pairs.ts';
+import type { Frame } from '../world/tap.ts';
 
 /** What tells something, and the questions to it. Most frames have none of these, and need not be decoded. */
 export const TELLING: readonly MessageKind[] = [

@@ -16,52 +16,52 @@ export interface Mutant {
 }
 
 const HOST = 'shared/src/host/host.ts';
-const RECEIVED = 'shared/src/host/received.ts';
+const RECEIVED = 'shared/src/host/replay-window.ts';
 const KEY_STATE = 'shared/src/causality/key-state.ts';
 const HISTORY = 'shared/src/causality/history.ts';
 const CONTEXT = 'shared/src/causality/context.ts';
-const REPLICA = 'storage/src/core/replica.ts';
-const REPLICA_REQUESTS = 'storage/src/core/replica-requests.ts';
-const REPLICAS = 'storage/src/core/replicas.ts';
+const REPLICA = 'storage/src/core/replica/replica.ts';
+const REPLICA_REQUESTS = 'storage/src/core/replica/replica-requests.ts';
+const REPLICAS = 'storage/src/core/replica/replicas.ts';
 const NODE = 'storage/src/core/node.ts';
-const LEDGER = 'storage/src/core/hint-ledger.ts';
-const CHOICE = 'storage/src/core/epoch/choice.ts';
-const EXCHANGE = 'storage/src/core/hint-exchange.ts';
+const LEDGER = 'storage/src/core/hints/hint-ledger.ts';
+const CHOICE = 'storage/src/core/paxos/topology-paxos.ts';
+const EXCHANGE = 'storage/src/core/hints/hint-exchange.ts';
 const TREES = 'storage/src/core/anti-entropy/trees.ts';
-const PLACES = 'storage/src/core/anti-entropy/places.ts';
-const WALK = 'storage/src/core/anti-entropy/walk.ts';
-const REPAIRS = 'storage/src/core/anti-entropy/repairs.ts';
+const PLACES = 'storage/src/core/transfer/positions.ts';
+const WALK = 'storage/src/core/anti-entropy/merkle-exchange.ts';
+const REPAIRS = 'storage/src/core/scrub/repairs.ts';
 const ANTI_ENTROPY = 'storage/src/core/anti-entropy/anti-entropy.ts';
-const REFILL = 'storage/src/core/membership/refill.ts';
-const SUCCESSION = 'storage/src/core/membership/succession.ts';
-const MOVES = 'storage/src/core/membership/moves.ts';
-const SOURCES = 'storage/src/core/membership/sources.ts';
-const CLEARING = 'storage/src/core/membership/clearing.ts';
-const OWN_HINTS = 'storage/src/core/membership/own-hints.ts';
-const LEFTOVERS = 'storage/src/core/membership/leftovers.ts';
+const REFILL = 'storage/src/core/refill/refill.ts';
+const SUCCESSION = 'storage/src/core/reconfiguration/reconfiguration.ts';
+const MOVES = 'storage/src/core/reconfiguration/moves.ts';
+const SOURCES = 'storage/src/core/refill/sources.ts';
+const CLEARING = 'storage/src/core/refill/throttled-scan.ts';
+const OWN_HINTS = 'storage/src/core/hints/own-hints.ts';
+const LEFTOVERS = 'storage/src/core/refill/range-cleanup.ts';
 const REAPER = 'storage/src/core/reaping/reaper.ts';
-const MEMORY = 'storage/src/core/reaping/memory.ts';
-const FOLDS = 'storage/src/core/reaping/folds.ts';
+const MEMORY = 'storage/src/core/reaping/round-record.ts';
+const FOLDS = 'storage/src/core/reaping/pruner.ts';
 const EXPIRY = 'shared/src/causality/expiry.ts';
-const FOLD = 'shared/src/causality/fold.ts';
-const RESTORED_ROWS = 'storage/src/core/membership/restored-rows.ts';
-const COPIES = 'coordinator/src/core/copies.ts';
-const WRITE = 'coordinator/src/core/write.ts';
-const PLACEMENT = 'coordinator/src/core/placement.ts';
-const MINTED = 'coordinator/src/core/minted.ts';
-const READ = 'coordinator/src/core/read.ts';
-const REPLIES = 'coordinator/src/core/replies.ts';
-const READ_REPAIR = 'coordinator/src/core/read-repair.ts';
-const QUORUM = 'coordinator/src/core/quorum.ts';
-const LISTING = 'coordinator/src/core/listing.ts';
-const REQUESTS = 'coordinator/src/core/requests.ts';
-const PRECONDITION = 'coordinator/src/core/precondition.ts';
-const CLOSED = 'shared/src/causality/closed.ts';
+const FOLD = 'shared/src/causality/prune.ts';
+const RESTORED_ROWS = 'storage/src/core/refill/restored-rows.ts';
+const COPIES = 'coordinator/src/core/write/copies.ts';
+const WRITE = 'coordinator/src/core/write/write.ts';
+const PLACEMENT = 'coordinator/src/core/write/placement.ts';
+const MINTED = 'coordinator/src/core/write/minted.ts';
+const READ = 'coordinator/src/core/read/read.ts';
+const REPLIES = 'coordinator/src/core/read/replies.ts';
+const READ_REPAIR = 'coordinator/src/core/read/read-repair.ts';
+const QUORUM = 'coordinator/src/core/request/quorum.ts';
+const LISTING = 'coordinator/src/core/list/listing.ts';
+const REQUESTS = 'coordinator/src/core/request/requests.ts';
+const PRECONDITION = 'coordinator/src/core/request/precondition.ts';
+const CLOSED = 'shared/src/causality/superseded-ids.ts';
 const COMPARISON = 'storage/src/core/reaping/comparison.ts';
-const NODE_VIEW = 'coordinator/src/core/node-view.ts';
-const BUCKETS = 'coordinator/src/buckets/buckets.ts';
-const LAST_WRITE = 'coordinator/src/buckets/last-write.ts';
-const OBJECT_REQUESTS = 'coordinator/src/http/object-requests.ts';
+const NODE_VIEW = 'coordinator/src/core/cluster/node-view.ts';
+const BUCKETS = 'coordinator/src/service/buckets/buckets.ts';
+const LAST_WRITE = 'coordinator/src/service/buckets/last-write.ts';
+const OBJECT_REQUESTS = 'coordinator/src/service/object-requests.ts';
 
 export const MUTANTS: readonly Mutant[] = [
   // ---- the host ----
@@ -580,7 +580,7 @@ export const MUTANTS: readonly Mutant[] = [
   {
     name: 'refill-forgets-rows-that-differ',
     breaks: 'rule 13: only what is missing is told, not what the new disk has otherwise',
-    file: 'storage/src/core/membership/refill-answers.ts',
+    file: 'storage/src/core/refill/refill-server.ts',
     from: '    if (have.get(prefix) === shortHash(hash)) continue;',
     to: '    if (have.has(prefix)) continue;',
   },

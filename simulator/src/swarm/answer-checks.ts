@@ -3,10 +3,10 @@ import { must } from '@circlet/shared/assert.ts';
 import { asOf } from '@circlet/shared/causality/expiry.ts';
 import { liveSiblings, type Sibling } from '@circlet/shared/causality/key-state.ts';
 import { CLOCK_ERROR_MS } from '@circlet/shared/protocol/limits.ts';
-import type { Call } from '../call.ts';
+import type { Call } from '../world/call.ts';
 import type { HeldContext, ReadClaim, WriteRecord } from '../checks/key-ledger.ts';
 import { ownersIn } from '../checks/topologies.ts';
-import { valueOf } from '../story.ts';
+import { valueOf } from '../scenarios/story.ts';
 import type { ClientsOptions, Operation, PlanKey } from './operation.ts';
 import { clocksErrMs } from './plan.ts';
 

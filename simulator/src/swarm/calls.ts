@@ -1,7 +1,7 @@
-import { WINDOW_BYTES } from '@circlet/coordinator/core/admission.ts';
+import { WINDOW_BYTES } from '@circlet/coordinator/core/rpc/admission.ts';
 import { must } from '@circlet/shared/assert.ts';
-import type { Call } from '../call.ts';
-import type { Asking } from '../story.ts';
+import type { Call } from '../world/call.ts';
+import type { Asking } from '../scenarios/story.ts';
 import { nameOf } from './in-words.ts';
 import { mustSucceed } from './must-succeed.ts';
 import type { ClientsOptions, Operation } from './operation.ts';

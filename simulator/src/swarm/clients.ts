@@ -1,8 +1,8 @@
 import { must } from '@circlet/shared/assert.ts';
 import { TIMEOUT_MS_MIN } from '@circlet/shared/protocol/limits.ts';
-import type { Call } from '../call.ts';
+import type { Call } from '../world/call.ts';
 import type { HeldContext } from '../checks/key-ledger.ts';
-import { valueOf } from '../story.ts';
+import { valueOf } from '../scenarios/story.ts';
 import { AnswerChecks, type Claims } from './answer-checks.ts';
 import { Calls } from './calls.ts';
 import { TokenCheck } from './token-check.ts';

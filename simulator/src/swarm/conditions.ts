@@ -1,5 +1,5 @@
-import type { ClockSkew } from '../process.ts';
-import { DAY_MS } from '../world.ts';
+import type { ClockSkew } from '../world/process.ts';
+import { DAY_MS } from '../world/world.ts';
 import type { Plan } from './plan.ts';
 
 /** How long one hop of the plan's network takes, milliseconds. */

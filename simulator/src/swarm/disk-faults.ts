@@ -1,12 +1,12 @@
 import type { Message } from '@circlet/shared/protocol/message.ts';
 import type { FullKey } from '@circlet/shared/ring/key.ts';
-import { locate } from '@circlet/storage/core/hint-ledger.ts';
-import { RestoredRows } from '@circlet/storage/core/membership/restored-rows.ts';
+import { locate } from '@circlet/storage/core/hints/hint-ledger.ts';
+import { RestoredRows } from '@circlet/storage/core/refill/restored-rows.ts';
 import type { ReplicaWatch } from '../checks/replica-watch.ts';
-import type { Disk } from '../disk.ts';
-import { keyNamed } from '../story.ts';
-import type { Frame } from '../tap.ts';
-import type { World } from '../world.ts';
+import type { Disk } from '../world/disk.ts';
+import { keyNamed } from '../scenarios/story.ts';
+import type { Frame } from '../world/tap.ts';
+import type { World } from '../world/world.ts';
 import type { FaultStep, Plan } from './plan.ts';
 
 type Step<Name> = FaultStep & { readonly fault: Name };

@@ -1,6 +1,6 @@
 import { unreachable } from '@circlet/shared/assert.ts';
 import type { MessageKind } from '@circlet/shared/protocol/message.ts';
-import { DAY_MS } from '../world.ts';
+import { DAY_MS } from '../world/world.ts';
 import type { Draw } from './draw.ts';
 import type { Fault, FaultName, FaultStep, Network, Shape } from './plan.ts';
 

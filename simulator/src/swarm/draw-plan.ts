@@ -1,4 +1,4 @@
-import { DAY_MS } from '../world.ts';
+import { DAY_MS } from '../world/world.ts';
 import { Draw } from './draw.ts';
 import { felt, oldBackups, strandedHints, themeAt } from './draw-faults.ts';
 import type { BucketWorkload, ClientStep, FaultStep, Network, Plan, Shape, Verb } from './plan.ts';

@@ -1,6 +1,6 @@
 import { unreachable } from '@circlet/shared/assert.ts';
-import type { Weather } from '../virtual-bus.ts';
-import type { World } from '../world.ts';
+import type { Weather } from '../world/virtual-bus.ts';
+import type { World } from '../world/world.ts';
 import type { ReplicaWatch } from '../checks/replica-watch.ts';
 import { DiskFaults, type DiskStep } from './disk-faults.ts';
 import type { FaultName, FaultStep, Plan } from './plan.ts';

@@ -1,5 +1,5 @@
 import type { Answer } from '@circlet/coordinator/core/client.ts';
-import type { Asking } from '../story.ts';
+import type { Asking } from '../scenarios/story.ts';
 
 /** What a story says of how something is asked: all but its key, its context, its value and how long its client waits. */
 export function howAsked(asking: Asking): string {

@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest';
-import { fakeClientStep } from '../campaign/fakes.case.ts';
+import { fakeClientStep } from '../../testing/fakes.ts';
 import { inLanes } from './lanes.ts';
 
 describe('what is sent together', () => {

@@ -1,5 +1,5 @@
-import type { Untold } from '@circlet/coordinator/core/changes.ts';
-import type { ListAnswer } from '@circlet/coordinator/core/listing.ts';
+import type { Untold } from '@circlet/coordinator/core/admin/changes.ts';
+import type { ListAnswer } from '@circlet/coordinator/core/list/listing.ts';
 import { must } from '@circlet/shared/assert.ts';
 import { latin1 } from '@circlet/shared/codec/bytes.ts';
 import { behind, behindAll } from '@circlet/shared/protocol/listing.ts';

@@ -1,7 +1,7 @@
 import { isCut } from '@circlet/shared/causality/context.ts';
-import type { Call } from '../call.ts';
+import type { Call } from '../world/call.ts';
 import type { ReplicaWatch } from '../checks/replica-watch.ts';
-import type { Story } from '../story.ts';
+import type { Story } from '../scenarios/story.ts';
 import type { PlanKey } from './operation.ts';
 import type { Faults } from './faults.ts';
 import { type ClientStep, hasRoomForHints, type Plan } from './plan.ts';

@@ -3,7 +3,7 @@ import type { HeldContext, KeyLedger } from '../checks/key-ledger.ts';
 import type { ReplicaWatch } from '../checks/replica-watch.ts';
 import type { Tellings } from '../checks/tellings.ts';
 import type { Invariant } from '../checks/violation.ts';
-import type { Story } from '../story.ts';
+import type { Story } from '../scenarios/story.ts';
 import type { Faults } from './faults.ts';
 import type { ClientStep, Plan } from './plan.ts';
 

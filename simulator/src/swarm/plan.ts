@@ -1,5 +1,5 @@
 import type { RepairOptions } from '@circlet/storage/core/anti-entropy/anti-entropy.ts';
-import type { CrashPoint } from '../pods/pod.ts';
+import type { CrashPoint } from '../world/pods/pod.ts';
 import type { MessageKind } from '@circlet/shared/protocol/message.ts';
 
 /**

@@ -1,8 +1,8 @@
 import { decodeState } from '@circlet/shared/causality/state-codec.ts';
 import { latin1 } from '@circlet/shared/codec/bytes.ts';
 import type { Message } from '@circlet/shared/protocol/message.ts';
-import type { Frame } from '../tap.ts';
-import type { World } from '../world.ts';
+import type { Frame } from '../world/tap.ts';
+import type { World } from '../world/world.ts';
 import type { PlanKey } from './operation.ts';
 
 /** For a story: who led a write and who took a copy of it, as coordinators hear it, and whether that is a hint. */

@@ -1,5 +1,5 @@
-import { ContextTokens } from '@circlet/coordinator/http/context-token.ts';
-import { Refused } from '@circlet/coordinator/http/problems.ts';
+import { ContextTokens } from '@circlet/coordinator/service/context-token.ts';
+import { Refused } from '@circlet/coordinator/service/problems.ts';
 import type { Context } from '@circlet/shared/causality/context.ts';
 import type { ClientsOptions, Operation, PlanKey } from './operation.ts';
 

@@ -2,9 +2,9 @@ import type { Answer, Failure, Reading } from '@circlet/coordinator/core/client.
 import { must } from '@circlet/shared/assert.ts';
 import type { Message } from '@circlet/shared/protocol/message.ts';
 import type { Ring } from '@circlet/shared/ring/topology.ts';
-import type { Call } from '../call.ts';
+import type { Call } from '../world/call.ts';
 import type { HeldContext, KeyLedger, WriteRecord } from '../checks/key-ledger.ts';
-import type { Asking } from '../story.ts';
+import type { Asking } from '../scenarios/story.ts';
 import type { AnswerChecks, ClaimingWrite } from './answer-checks.ts';
 import type { Calls } from './calls.ts';
 import { howAsked } from './in-words.ts';

@@ -1,7 +1,7 @@
-import type { Notice } from '@circlet/shared/machine.ts';
+import type { Notice } from '@circlet/shared/host/machine.ts';
 import { type BackupState, NO_BACKUPS } from '@circlet/shared/protocol/backup.ts';
 import type { Backups } from '../core/backup/backups.ts';
-import type { Store } from '../core/store.ts';
+import type { Store } from '../core/store/store.ts';
 import { backupsIn, deleteCutShort, deleteOld, placeFor } from './backup-directory.ts';
 import type { Manifest } from './manifest.ts';
 import { writeBackup } from './write-backup.ts';

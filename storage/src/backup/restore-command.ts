@@ -2,7 +2,7 @@ import { existsSync } from 'node:fs';
 import { join } from 'node:path';
 import { identityOf } from '@circlet/shared/adapters/identity.ts';
 import { readSecrets } from '@circlet/shared/adapters/secrets.ts';
-import { OptionError, readOptions } from '@circlet/shared/options.ts';
+import { OptionError, readOptions } from '@circlet/shared/config/options.ts';
 import { restoreOptions } from '../options.ts';
 import { STORE_FILE } from '../sqlite/store-file.ts';
 import { fullerOf, newestIn } from './backup-directory.ts';

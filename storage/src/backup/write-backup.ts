@@ -3,7 +3,7 @@ import { basename, dirname, join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { crc32 } from 'node:zlib';
 import { piecesOf } from '../core/backup/pieces.ts';
-import type { Store } from '../core/store.ts';
+import type { Store } from '../core/store/store.ts';
 import { FORMAT, type Manifest, MANIFEST_FILE, ROWS_FILE } from './manifest.ts';
 
 /**

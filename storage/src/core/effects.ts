@@ -1,6 +1,6 @@
 import type { HostEffect, HostEvent } from '@circlet/shared/host/host.ts';
-import type { Address, Notice, Now } from '@circlet/shared/machine.ts';
-import type { SwimTimer } from '@circlet/shared/membership/contract.ts';
+import type { Address, Notice, Now } from '@circlet/shared/host/machine.ts';
+import type { SwimTimer } from '@circlet/shared/swim/contract.ts';
 import type { Message } from '@circlet/shared/protocol/message.ts';
 
 export type StorageTimer =

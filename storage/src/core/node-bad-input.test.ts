@@ -1,19 +1,19 @@
 import { isDeepStrictEqual } from 'node:util';
 import type { FrameHeader } from '@circlet/shared/protocol/frame.ts';
 import type { Message } from '@circlet/shared/protocol/message.ts';
-import { INCARNATION_JUMP_MAX } from '@circlet/shared/membership/member.ts';
+import { INCARNATION_JUMP_MAX } from '@circlet/shared/swim/member.ts';
 import { NO_TOPOLOGY } from '@circlet/shared/ring/topology.ts';
 import * as fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import type { StorageEvent } from './effects.ts';
-import { MemoryStore } from './memory-store.ts';
-import { messages, type Sender, senders } from './messages.case.ts';
-import { copyOf } from './one-key.case.ts';
-import { type Pod, readyNet, ring, wired } from './pods.case.ts';
-import { FIVE, five, isUntouched, lead, read } from './requests.case.ts';
-import { keyOf, ownersOf } from './ring.case.ts';
-import { decodeRow } from './row.ts';
-import type { Limits, Locator, Lookup, Part, Table } from './store.ts';
+import { MemoryStore } from './store/memory-store.ts';
+import { messages, type Sender, senders } from '../../testing/messages.ts';
+import { copyOf } from '../../testing/one-key.ts';
+import { type Pod, readyNet, ring, wired } from '../../testing/pods.ts';
+import { FIVE, five, isUntouched, lead, read } from '../../testing/requests.ts';
+import { keyOf, ownersOf } from '../../testing/ring.ts';
+import { decodeRow } from './store/row.ts';
+import type { Limits, Locator, Lookup, Part, Table } from './store/store.ts';
 
 const MEMBERS = FIVE.members.map(({ name }) => name);
 

@@ -11,11 +11,11 @@ import {
 import { decodeTopology, encodeTopology, type Topology } from '@circlet/shared/ring/topology.ts';
 import * as fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
-import { type Crash, FoundingWorld } from './founding-world.case.ts';
-import { MemoryStore } from './memory-store.ts';
-import { DIGEST_KEY } from './one-key.case.ts';
-import { configOf, Net, NO_RING, type Pod, ring, storeWith } from './pods.case.ts';
-import { diskOf, topologyOf } from './ring.case.ts';
+import { type Crash, FoundingWorld } from '../../testing/founding-world.ts';
+import { MemoryStore } from './store/memory-store.ts';
+import { DIGEST_KEY } from '../../testing/one-key.ts';
+import { configOf, Net, NO_RING, type Pod, ring, storeWith } from '../../testing/pods.ts';
+import { diskOf, topologyOf } from '../../testing/ring.ts';
 
 const NAMES = ['a', 'b', 'c'];
 const CONFIG = configOf(...NAMES);

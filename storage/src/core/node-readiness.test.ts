@@ -2,9 +2,9 @@ import { encodeTopology, NO_TOPOLOGY } from '@circlet/shared/ring/topology.ts';
 import { NO_BACKUPS } from '@circlet/shared/protocol/backup.ts';
 import type { Message } from '@circlet/shared/protocol/message.ts';
 import { describe, expect, it } from 'vitest';
-import { MemoryStore } from './memory-store.ts';
-import { Net, type Pod, readyNet, ring, storeWith } from './pods.case.ts';
-import { diskOf, topologyOf } from './ring.case.ts';
+import { MemoryStore } from './store/memory-store.ts';
+import { Net, type Pod, readyNet, ring, storeWith } from '../../testing/pods.ts';
+import { diskOf, topologyOf } from '../../testing/ring.ts';
 
 const TOPOLOGY = topologyOf(['a', 'b', 'c']);
 /** Of a cluster that was wiped, or of the one that was founded since: which of them is which shows in who is there. */

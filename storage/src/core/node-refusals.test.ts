@@ -3,9 +3,19 @@ import { TIMEOUT_MS_MAX } from '@circlet/shared/protocol/limits.ts';
 import type { RefusalReason } from '@circlet/shared/protocol/replica.ts';
 import { encodeTopology, NO_TOPOLOGY } from '@circlet/shared/ring/topology.ts';
 import { describe, expect, it } from 'vitest';
-import { copyOf } from './one-key.case.ts';
-import type { Net, Pod } from './pods.case.ts';
-import { each, elsewhere, FIVE, five, isUntouched, lead, merge, read, refusals } from './requests.case.ts';
+import { copyOf } from '../../testing/one-key.ts';
+import type { Net, Pod } from '../../testing/pods.ts';
+import {
+  each,
+  elsewhere,
+  FIVE,
+  five,
+  isUntouched,
+  lead,
+  merge,
+  read,
+  refusals,
+} from '../../testing/requests.ts';
 
 interface Refused {
   readonly reason: RefusalReason;

@@ -14,9 +14,9 @@ import {
 import type { MessageOf } from '@circlet/shared/protocol/message.ts';
 import { NO_DIGEST } from '@circlet/shared/protocol/replica.ts';
 import { describe, expect, it } from 'vitest';
-import { locate } from './hint-ledger.ts';
-import { copyOf, writes } from './one-key.case.ts';
-import { damage, type Net, type Pod, readyNet } from './pods.case.ts';
+import { locate } from './hints/hint-ledger.ts';
+import { copyOf, writes } from '../../testing/one-key.ts';
+import { damage, type Net, type Pod, readyNet } from '../../testing/pods.ts';
 import {
   elsewhere,
   five,
@@ -28,8 +28,8 @@ import {
   read,
   refusals,
   stored,
-} from './requests.case.ts';
-import { topologyOf } from './ring.case.ts';
+} from '../../testing/requests.ts';
+import { topologyOf } from '../../testing/ring.ts';
 
 const keyed = (content: string) => copyOf(1, { writeId: '--------'.concat(content.padEnd(8, '.')) });
 

@@ -1,12 +1,12 @@
 import { DecodeError } from '@circlet/shared/codec/bytes.ts';
-import type { Machine, Now } from '@circlet/shared/machine.ts';
+import type { Machine, Now } from '@circlet/shared/host/machine.ts';
 import { Prng } from '@circlet/shared/prng.ts';
 import { addressOf, type FrameHeader } from '@circlet/shared/protocol/frame.ts';
 import { NO_BACKUPS } from '@circlet/shared/protocol/backup.ts';
-import type { Echoed } from '@circlet/shared/protocol/echo.ts';
-import type { EpochMessage } from '@circlet/shared/protocol/epoch.ts';
+import type { Echoed } from '@circlet/shared/protocol/heartbeat.ts';
+import type { EpochMessage } from '@circlet/shared/protocol/paxos.ts';
 import { isReplicaRequest, type Message, type MessageOf } from '@circlet/shared/protocol/message.ts';
-import { hasLeft } from '@circlet/shared/ring/change.ts';
+import { hasLeft } from '@circlet/shared/placement/change.ts';
 import { decodeTopology, NO_TOPOLOGY, Ring, type Topology } from '@circlet/shared/ring/topology.ts';
 import { AntiEntropy, type AntiEntropyOptions, isAntiEntropyMessage } from './anti-entropy/anti-entropy.ts';
 import {
@@ -19,22 +19,22 @@ import {
   type Turn,
 } from './effects.ts';
 import type { Backups } from './backup/backups.ts';
-import { Bootstrap, type BootstrapOptions } from './bootstrap.ts';
-import { Coordinators } from './coordinators.ts';
-import { Gossip } from './gossip.ts';
-import { HintExchange, isHintMessage } from './hint-exchange.ts';
-import { HintLedger } from './hint-ledger.ts';
-import { Drain } from './membership/drain.ts';
-import { HintLoss } from './hint-loss.ts';
-import { isEpochMessage, isSuccessionMessage, Succession } from './membership/succession.ts';
-import { Readiness } from './readiness.ts';
-import { Folds } from './reaping/folds.ts';
+import { Bootstrap, type BootstrapOptions } from './cluster/bootstrap.ts';
+import { Coordinators } from './cluster/coordinators.ts';
+import { Gossip } from './cluster/gossip.ts';
+import { HintExchange, isHintMessage } from './hints/hint-exchange.ts';
+import { HintLedger } from './hints/hint-ledger.ts';
+import { Drain } from './reconfiguration/drain.ts';
+import { HintLoss } from './hints/hint-discard.ts';
+import { isEpochMessage, isSuccessionMessage, Succession } from './reconfiguration/reconfiguration.ts';
+import { Readiness } from './cluster/readiness.ts';
+import { Folds } from './reaping/pruner.ts';
 import { type Condition, isReapMessage, Reaper } from './reaping/reaper.ts';
-import { ReplicaRequests } from './replica-requests.ts';
-import { Replicas, type ReplicasOptions } from './replicas.ts';
-import { Standing } from './standing.ts';
-import type { Store } from './store.ts';
-import { TopologyExchange } from './topology-exchange.ts';
+import { ReplicaRequests } from './replica/replica-requests.ts';
+import { Replicas, type ReplicasOptions } from './replica/replicas.ts';
+import { Standing } from './cluster/split-brain-guard.ts';
+import type { Store } from './store/store.ts';
+import { TopologyExchange } from './cluster/topology-exchange.ts';
 
 /**
  * The storage pod's machine: replicas, hints, gossip and the way into a cluster.

@@ -1,5 +1,5 @@
-import type { Notice } from '@circlet/shared/machine.ts';
-import type { Store } from '../core/store.ts';
+import type { Notice } from '@circlet/shared/host/machine.ts';
+import type { Store } from '../core/store/store.ts';
 
 /** All that a storage pod needs from a storage engine: the store that its core uses, and what it takes to run that store. */
 export interface Engine {

@@ -1,6 +1,6 @@
 import { randomBytes } from 'node:crypto';
-import { MemoryStore } from '../core/memory-store.ts';
-import { StoreOutdated } from '../core/store.ts';
+import { MemoryStore } from '../core/store/memory-store.ts';
+import { StoreOutdated } from '../core/store/store.ts';
 import type { OpenEngine } from './engine.ts';
 
 /**

@@ -1,9 +1,9 @@
 import { statfsSync } from 'node:fs';
 import { join } from 'node:path';
-import type { Notice } from '@circlet/shared/machine.ts';
+import type { Notice } from '@circlet/shared/host/machine.ts';
 import { isDiskFull, isFatalStoreError, quotaAsFull } from '../sqlite/errors.ts';
 import { availableBytes } from '../sqlite/no-room.ts';
-import { openOrSetAside, remember } from '../sqlite/set-aside.ts';
+import { openOrSetAside, remember } from '../sqlite/integrity/quarantine.ts';
 import { SqliteStore } from '../sqlite/sqlite-store.ts';
 import { STORE_FILE } from '../sqlite/store-file.ts';
 import type { Engine, OpenEngine } from './engine.ts';

@@ -3,7 +3,7 @@ import { createServer, type Server } from 'node:https';
 import type { AddressInfo } from 'node:net';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { selfSigned } from '@circlet/shared/adapters/certificate.case.ts';
+import { selfSigned } from '@circlet/shared/testing/certificate.ts';
 import { afterAll, beforeAll, expect, it } from 'vitest';
 import { isScaledAway } from './scale.ts';
 

@@ -4,8 +4,8 @@ import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { Prng } from '@circlet/shared/prng.ts';
 import { describe, expect, it } from 'vitest';
-import { ackedIn, present } from './committer.case.ts';
-import { COMMITTER, scratch, works } from './scratch.case.ts';
+import { ackedIn, present } from '../../testing/sqlite/committer.ts';
+import { COMMITTER, scratch, works } from '../../testing/sqlite/scratch.ts';
 import { SqliteStore } from './sqlite-store.ts';
 
 const directory = scratch();

@@ -2,12 +2,12 @@ import { spawnSync } from 'node:child_process';
 import { mkdirSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, describe, expect, it, vi } from 'vitest';
-import { bytes, everything, got, put, turn } from '../core/store.case.ts';
-import { ackedIn, locatorOf, present, valueOf } from './committer.case.ts';
-import { COMMITTER, scratch, works } from './scratch.case.ts';
+import { bytes, everything, got, put, turn } from '../../testing/store-conformance.ts';
+import { ackedIn, locatorOf, present, valueOf } from '../../testing/sqlite/committer.ts';
+import { COMMITTER, scratch, works } from '../../testing/sqlite/scratch.ts';
 import { isDiskFull, isFatalStoreError } from './errors.ts';
-import { KeptRecords, keptOf } from './kept-records.ts';
-import { LogEnd } from './log-end.ts';
+import { KeptRecords, keptOf } from './integrity/meta-mirror.ts';
+import { LogEnd } from './integrity/wal-watermark.ts';
 import { availableBytes } from './no-room.ts';
 import { SqliteStore } from './sqlite-store.ts';
 

@@ -1,6 +1,6 @@
 import { accessSync, constants } from 'node:fs';
 import { dirname } from 'node:path';
-import { StoreOutdated } from '../core/store.ts';
+import { StoreOutdated } from '../core/store/store.ts';
 import { isNoRoom, lacksRoomBeside } from './no-room.ts';
 
 /** SQLite primary result codes after which nothing this process knows of the file can be trusted. */

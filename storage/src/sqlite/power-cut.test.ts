@@ -1,9 +1,9 @@
 import { join } from 'node:path';
 import { Prng } from '@circlet/shared/prng.ts';
 import { describe, expect, it } from 'vitest';
-import { present } from './committer.case.ts';
-import { afterCut, type Call, restore, traced } from './power-cut.case.ts';
-import { scratch, works } from './scratch.case.ts';
+import { present } from '../../testing/sqlite/committer.ts';
+import { afterCut, type Call, restore, traced } from '../../testing/sqlite/power-cut.ts';
+import { scratch, works } from '../../testing/sqlite/scratch.ts';
 import { SqliteStore } from './sqlite-store.ts';
 
 const WRITES = 120;

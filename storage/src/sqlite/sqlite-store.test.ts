@@ -4,12 +4,12 @@ import { join } from 'node:path';
 import { DatabaseSync } from 'node:sqlite';
 import { assert } from '@circlet/shared/assert.ts';
 import { describe, expect, it } from 'vitest';
-import { fill, firstWrongLeaf, keysOf } from '../core/anti-entropy/rows.case.ts';
+import { fill, firstWrongLeaf, keysOf } from '../../testing/rows.ts';
 import { Trees } from '../core/anti-entropy/trees.ts';
-import { at, bytes, conforms, everything, got, put, turn } from '../core/store.case.ts';
-import type { Locator, Store, Table } from '../core/store.ts';
-import { inside } from './inside.case.ts';
-import { COMMITTER, scratch } from './scratch.case.ts';
+import { at, bytes, conforms, everything, got, put, turn } from '../../testing/store-conformance.ts';
+import type { Locator, Store, Table } from '../core/store/store.ts';
+import { inside } from '../../testing/sqlite/inside.ts';
+import { COMMITTER, scratch } from '../../testing/sqlite/scratch.ts';
 import { isFatalStoreError, StoreUnusable } from './errors.ts';
 import { SqliteStore } from './sqlite-store.ts';
 

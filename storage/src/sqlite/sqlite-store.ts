@@ -15,14 +15,14 @@ import {
   RING_END,
   type Store,
   type Table,
-} from '../core/store.ts';
+} from '../core/store/store.ts';
 import { type ChainEntry, decodeChain, encodeChain, withEntry, withoutKey } from './chain.ts';
 import { asStoreError, isDiskFull, quotaAsFull, StoreDamaged, StoreUnusable, whyUnusable } from './errors.ts';
 import { FileSize } from './file-size.ts';
-import { KeptRecords, keptOf } from './kept-records.ts';
-import { LogEnd } from './log-end.ts';
-import { Neighbours } from './neighbours.ts';
-import { sealed, unsealed } from './sealed.ts';
+import { KeptRecords, keptOf } from './integrity/meta-mirror.ts';
+import { LogEnd } from './integrity/wal-watermark.ts';
+import { Neighbours } from './integrity/btree-order-check.ts';
+import { sealed, unsealed } from './integrity/checksum.ts';
 import { isNewStore, markStore, pragma } from './store-format.ts';
 import { StoreLock } from './store-lock.ts';
 

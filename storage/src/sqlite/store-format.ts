@@ -1,6 +1,6 @@
 import type { DatabaseSync } from 'node:sqlite';
 import { StoreDamaged, StoreUnusable } from './errors.ts';
-import { sealed, unsealed } from './sealed.ts';
+import { sealed, unsealed } from './integrity/checksum.ts';
 
 /**
  * Whose file it is and of which format stands in its header, which no checksum covers, and once more in a record within:

@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest';
-import { keyNamed, Story } from '../../story.ts';
+import { keyNamed, Story } from '../story.ts';
 
 describe('a handoff out of a store with damaged rows', () => {
   // verify_corruption_filtering: bad data is not handed off, and does not hold up the good data behind it.

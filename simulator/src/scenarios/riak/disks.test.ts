@@ -1,8 +1,8 @@
-import { MemoryStore } from '@circlet/storage/core/memory-store.ts';
-import type { Table } from '@circlet/storage/core/store.ts';
+import { MemoryStore } from '@circlet/storage/core/store/memory-store.ts';
+import type { Table } from '@circlet/storage/core/store/store.ts';
 import { describe, expect, it } from 'vitest';
-import type { NewDisk } from '../../disk.ts';
-import { keyNamed, Story } from '../../story.ts';
+import type { NewDisk } from '../../world/disk.ts';
+import { keyNamed, Story } from '../story.ts';
 
 const keys = Array.from({ length: 40 }, (_, i) => keyNamed(`key ${i}`));
 

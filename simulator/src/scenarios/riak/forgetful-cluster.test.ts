@@ -11,9 +11,9 @@ import { decodeState } from '@circlet/shared/causality/state-codec.ts';
 import { latin1 } from '@circlet/shared/codec/bytes.ts';
 import type { Message } from '@circlet/shared/protocol/message.ts';
 import { describe, expect, it } from 'vitest';
-import type { Call } from '../../call.ts';
-import type { Disk } from '../../disk.ts';
-import { Story } from '../../story.ts';
+import type { Call } from '../../world/call.ts';
+import type { Disk } from '../../world/disk.ts';
+import { Story } from '../story.ts';
 
 /** A context in a client's hands, and the writes that its holder was shown. */
 interface Held {

@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest';
-import { World } from '../../world.ts';
+import { World } from '../../world/world.ts';
 
 /** What a pod says of another in its last echo. */
 function says(world: World, of: string, about: string): string | undefined {

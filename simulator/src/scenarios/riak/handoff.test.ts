@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest';
-import { keyNamed, Story } from '../../story.ts';
+import { keyNamed, Story } from '../story.ts';
 
 const filler = 'x'.repeat(20_000);
 const keys = Array.from({ length: 300 }, (_, i) => keyNamed(`key ${i}`));

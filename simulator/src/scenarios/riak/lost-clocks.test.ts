@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest';
-import { keyNamed, Story } from '../../story.ts';
+import { keyNamed, Story } from '../story.ts';
 
 /** What makes a pod forget a key that it led writes of, and go on leading. Its disk is taken when it had nothing yet. */
 const FORGETTING = {

@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest';
-import { Story } from '../../story.ts';
+import { Story } from '../story.ts';
 
 const strict = { sloppy: false };
 

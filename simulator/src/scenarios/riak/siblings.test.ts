@@ -1,6 +1,6 @@
 import { describe, expect, it } from 'vitest';
 import { sameHistory } from '@circlet/shared/causality/history.ts';
-import { Story } from '../../story.ts';
+import { Story } from '../story.ts';
 
 describe('two clients that write one key in turn', () => {
   // sibling_explosion: 99 interleaved writes, each over its client's own last one, must end at 2 siblings, not 99.

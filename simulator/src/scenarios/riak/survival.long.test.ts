@@ -1,6 +1,6 @@
 import { describe, expect, it } from 'vitest';
-import type { Call } from '../../call.ts';
-import { keyNamed, Story } from '../../story.ts';
+import type { Call } from '../../world/call.ts';
+import { keyNamed, Story } from '../story.ts';
 
 const keys = Array.from({ length: 30 }, (_, i) => keyNamed(`key ${i}`));
 

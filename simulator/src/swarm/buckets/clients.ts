@@ -1,6 +1,6 @@
 import { must } from '@circlet/shared/assert.ts';
 import type { Blame } from '../../checks/key-ledger.ts';
-import type { World } from '../../world.ts';
+import type { World } from '../../world/world.ts';
 import { type BucketWorkload, type ClientStep, clocksErrMs, type Plan } from '../plan.ts';
 import type { Exchange, Gateways } from './gateways.ts';
 import { type HttpRead, type HttpWrite, KeyHistory } from './history.ts';

@@ -1,13 +1,13 @@
 import { setImmediate } from 'node:timers/promises';
 import type { ClientAnswer } from '@circlet/coordinator/core/client.ts';
 import { createApp } from '@circlet/coordinator/http/app.ts';
-import { clusterView } from '@circlet/coordinator/http/cluster-view.ts';
+import { clusterView } from '@circlet/coordinator/service/cluster-view.ts';
 import type { App } from '@circlet/coordinator/http/mount.ts';
-import type { Submission } from '@circlet/coordinator/http/port.ts';
+import type { Submission } from '@circlet/coordinator/service/port.ts';
 import { latin1 } from '@circlet/shared/codec/bytes.ts';
 import { splitKey } from '@circlet/shared/ring/key.ts';
-import type { Story } from '../../story.ts';
-import type { World } from '../../world.ts';
+import type { Story } from '../../scenarios/story.ts';
+import type { World } from '../../world/world.ts';
 
 /** An HTTP response, or the lack of one, with what the checks need to know about how it came about. */
 export interface Exchange {

@@ -3,7 +3,7 @@ import type { Blame } from '../../checks/key-ledger.ts';
 import { ReplicaWatch } from '../../checks/replica-watch.ts';
 import { Tellings } from '../../checks/tellings.ts';
 import type { Violation } from '../../checks/violation.ts';
-import { Story } from '../../story.ts';
+import { Story } from '../../scenarios/story.ts';
 import { hopIn, skewIn } from '../conditions.ts';
 import { Faults } from '../faults.ts';
 import type { BucketWorkload, Plan, Step } from '../plan.ts';

@@ -4,13 +4,13 @@ import { type Message, schemaOf } from '@circlet/shared/protocol/message.ts';
 import { prefixOf, positionOf } from '@circlet/shared/ring/position.ts';
 import * as fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
-import { locate } from '../hint-ledger.ts';
+import { locate } from '../hints/hint-ledger.ts';
 import { AntiEntropy } from './anti-entropy.ts';
-import { copyOf, put, Replica, seen } from '../one-key.case.ts';
-import { damage, type Net, type Pod, readyNet, ring, storeWith } from '../pods.case.ts';
-import { lead, read } from '../requests.case.ts';
-import { topologyOf } from '../ring.case.ts';
-import { HEALABLE_MS } from '../replica.ts';
+import { copyOf, put, Replica, seen } from '../../../testing/one-key.ts';
+import { damage, type Net, type Pod, readyNet, ring, storeWith } from '../../../testing/pods.ts';
+import { lead, read } from '../../../testing/requests.ts';
+import { topologyOf } from '../../../testing/ring.ts';
+import { HEALABLE_MS } from '../replica/replica.ts';
 import {
   entriesTold,
   fill,
@@ -22,7 +22,7 @@ import {
   stateOfBytes,
   stateWith,
   traffic,
-} from './rows.case.ts';
+} from '../../../testing/rows.ts';
 
 /** Three owners of everything. */
 const ABC = topologyOf(['a', 'b', 'c']);

@@ -4,15 +4,15 @@ import type { Message, MessageOf } from '@circlet/shared/protocol/message.ts';
 import { isPage } from '@circlet/shared/protocol/state-part.ts';
 import type { Ring } from '@circlet/shared/ring/topology.ts';
 import { after, notice, toPeer, type Turn } from '../effects.ts';
-import type { Folds } from '../reaping/folds.ts';
-import type { Replicas } from '../replicas.ts';
-import { RING_END, type Store } from '../store.ts';
-import { Budget, STEP_MS } from './budget.ts';
-import { rowsAt } from './places.ts';
-import { type Asked, Repairs } from './repairs.ts';
-import { isSuspect, Scrub } from './scrub.ts';
+import type { Folds } from '../reaping/pruner.ts';
+import type { Replicas } from '../replica/replicas.ts';
+import { RING_END, type Store } from '../store/store.ts';
+import { Budget, STEP_MS } from '../transfer/budget.ts';
+import { rowsAt } from '../transfer/positions.ts';
+import { type Asked, Repairs } from '../scrub/repairs.ts';
+import { isSuspect, Scrub } from '../scrub/scrub.ts';
 import { Trees } from './trees.ts';
-import { type TreeMessage, Walk } from './walk.ts';
+import { type TreeMessage, Walk } from './merkle-exchange.ts';
 
 export type AntiEntropyMessage = TreeMessage | MessageOf<'rowsAsk'> | MessageOf<'rowsTold'>;
 

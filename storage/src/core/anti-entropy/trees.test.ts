@@ -6,11 +6,19 @@ import { Prng } from '@circlet/shared/prng.ts';
 import { vnodeOf, positionOf } from '@circlet/shared/ring/position.ts';
 import * as fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
-import { locate } from '../hint-ledger.ts';
-import { MemoryStore } from '../memory-store.ts';
-import { decodeRow, type Row } from '../row.ts';
-import type { Locator, Store } from '../store.ts';
-import { fill, firstWrongLeaf, keysOf, putRow, readsOf, stateOfBytes, stateWith } from './rows.case.ts';
+import { locate } from '../hints/hint-ledger.ts';
+import { MemoryStore } from '../store/memory-store.ts';
+import { decodeRow, type Row } from '../store/row.ts';
+import type { Locator, Store } from '../store/store.ts';
+import {
+  fill,
+  firstWrongLeaf,
+  keysOf,
+  putRow,
+  readsOf,
+  stateOfBytes,
+  stateWith,
+} from '../../../testing/rows.ts';
 import { Trees } from './trees.ts';
 
 const VNODES = 4;

@@ -5,8 +5,8 @@ import { isNothing, NOTHING, rowHash, wholeHash, xor } from '@circlet/shared/mer
 import { prefixesOf, type Range, rangeOf } from '@circlet/shared/merkle/range.ts';
 import { LEAVES, MerkleTree, TREE_DEPTH } from '@circlet/shared/merkle/tree.ts';
 import { VNODES_MAX } from '@circlet/shared/ring/position.ts';
-import { decodeRow, type Row } from '../row.ts';
-import { type Entry, justBefore, type Locator, RING_END, type Store } from '../store.ts';
+import { decodeRow, type Row } from '../store/row.ts';
+import { type Entry, justBefore, type Locator, RING_END, type Store } from '../store/store.ts';
 
 /**
  * The Merkle trees of all vnodes, in step with the table of rows: whoever writes a row says so in the same turn. They live in

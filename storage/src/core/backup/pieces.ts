@@ -4,11 +4,11 @@ import { bytes, id, type Infer, list, optional, struct, varint, word } from '@ci
 import type { SipKey } from '@circlet/shared/hash/siphash.ts';
 import { FULL_KEY_BYTES_MAX } from '@circlet/shared/protocol/limits.ts';
 import { decodeTopology } from '@circlet/shared/ring/topology.ts';
-import { lastRound } from '../reaping/memory.ts';
-import { OWES_NOTHING } from '../replica.ts';
-import { decodeRow, encodeRow, type Row, seal, stateOf } from '../row.ts';
-import { soleOf } from '@circlet/shared/causality/sole-mask.ts';
-import type { Locator, Store, Table } from '../store.ts';
+import { lastRound } from '../reaping/round-record.ts';
+import { OWES_NOTHING } from '../replica/replica.ts';
+import { decodeRow, encodeRow, type Row, seal, stateOf } from '../store/row.ts';
+import { soleOf } from '@circlet/shared/causality/single-attempt-mask.ts';
+import type { Locator, Store, Table } from '../store/store.ts';
 
 /**
  * What a backup holds: every row and hint of one store, in pieces of some hundred kilobytes, each read in one go and written

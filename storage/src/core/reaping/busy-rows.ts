@@ -1,12 +1,12 @@
-import type { ClosedAtCut } from '@circlet/shared/causality/fold.ts';
+import type { ClosedAtCut } from '@circlet/shared/causality/prune.ts';
 import { fromLatin1, latin1 } from '@circlet/shared/codec/bytes.ts';
 import { type SipKey, siphash } from '@circlet/shared/hash/siphash.ts';
 import { NOTHING_WHOLE, rowHash, wholeHash } from '@circlet/shared/merkle/hash.ts';
 import { rangeOf } from '@circlet/shared/merkle/range.ts';
 import { BUSY_ROWS_MAX, type BusyRow } from '@circlet/shared/protocol/reaping.ts';
-import type { Before } from '../replica.ts';
-import { stateOf } from '../row.ts';
-import type { Locator } from '../store.ts';
+import type { Before } from '../replica/replica.ts';
+import { stateOf } from '../store/row.ts';
+import type { Locator } from '../store/store.ts';
 
 interface AtCut {
   readonly vnode: number;

@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest';
-import { ringOf } from '../ring.case.ts';
+import { ringOf } from '../../../testing/ring.ts';
 import { compareOwners } from './comparison.ts';
 
 const ring = ringOf(['a', 'b', 'c']);

@@ -1,6 +1,6 @@
 import { must } from '@circlet/shared/assert.ts';
 import { contextOf, delta, emptyContext } from '@circlet/shared/causality/context.ts';
-import { fold } from '@circlet/shared/causality/fold.ts';
+import { fold } from '@circlet/shared/causality/prune.ts';
 import { emptyState, type KeyState, merge, type Sibling } from '@circlet/shared/causality/key-state.ts';
 import { encodeState } from '@circlet/shared/causality/state-codec.ts';
 import { latin1 } from '@circlet/shared/codec/bytes.ts';

@@ -1,10 +1,10 @@
 import { CLOCK_ERROR_MS } from '@circlet/shared/protocol/limits.ts';
 import type { ReapReady } from '@circlet/shared/protocol/reaping.ts';
 import { describe, expect, it } from 'vitest';
-import { HEALABLE_MS } from '../replica.ts';
-import { copyOf } from '../one-key.case.ts';
-import { type Net, readyNet, storeWith } from '../pods.case.ts';
-import { FIVE, lead } from '../requests.case.ts';
+import { HEALABLE_MS } from '../replica/replica.ts';
+import { copyOf } from '../../../testing/one-key.ts';
+import { type Net, readyNet, storeWith } from '../../../testing/pods.ts';
+import { FIVE, lead } from '../../../testing/requests.ts';
 
 const repair = { everyMs: 3_000, bytesPerSecond: 8e6, scrubRowsPerSecond: 100, reapEveryMs: 60_000 };
 const READY: ReapReady = { waitsFor: 'nothing', dead: 0 };

@@ -2,7 +2,7 @@ import { wholeHash, isNothing } from '@circlet/shared/merkle/hash.ts';
 import { rangeOf, wholeVnode } from '@circlet/shared/merkle/range.ts';
 import { Writer } from '@circlet/shared/codec/bytes.ts';
 import type { SipKey } from '@circlet/shared/hash/siphash.ts';
-import type { Liveness } from '@circlet/shared/membership/member.ts';
+import type { Liveness } from '@circlet/shared/swim/member.ts';
 import type { FrameHeader } from '@circlet/shared/protocol/frame.ts';
 import { CLOCK_ERROR_MS } from '@circlet/shared/protocol/limits.ts';
 import type { Message } from '@circlet/shared/protocol/message.ts';
@@ -10,11 +10,11 @@ import type { BusyRow, Obstacle, ReapReady, ReapTold } from '@circlet/shared/pro
 import { type Ring, successorOf, type Topology } from '@circlet/shared/ring/topology.ts';
 import type { Trees } from '../anti-entropy/trees.ts';
 import { toPeer, type Turn } from '../effects.ts';
-import { HEALABLE_MS } from '../replica.ts';
-import type { Store } from '../store.ts';
+import { HEALABLE_MS } from '../replica/replica.ts';
+import type { Store } from '../store/store.ts';
 import { compareOwners } from './comparison.ts';
-import type { Folds } from './folds.ts';
-import { ReapMemory } from './memory.ts';
+import type { Folds } from './pruner.ts';
+import { ReapMemory } from './round-record.ts';
 
 export type ReapMessage = Extract<Message, { readonly kind: `reap${string}` }>;
 

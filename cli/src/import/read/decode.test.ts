@@ -1,0 +1,38 @@
+import { Readable } from 'node:stream';
+import { gzipSync } from 'node:zlib';
+import { expect, test } from 'vitest';
+import { decode } from './decode.ts';
+import { Remarks } from '../report/remarks.ts';
+
+/** Decodes as from a pipe that delivers one byte at a time. */
+async function trickle(bytes: Buffer, into: Buffer[] = []): Promise<string> {
+  const pipe = Readable.from([...bytes].map((byte) => Buffer.of(byte)));
+  for await (const text of decode(pipe, { encoding: undefined, judge: 'early' }, new Remarks()))
+    into.push(text);
+  return Buffer.concat(into).toString();
+}
+
+const TEXT = 'a😀\n\uFEFFé€';
+
+test.each([
+  ['UTF-8', Buffer.from(TEXT)],
+  ['UTF-8 with a byte order mark', Buffer.from(`\uFEFF${TEXT}`)],
+  ['UTF-16', Buffer.from(`\uFEFF${TEXT}`, 'utf16le')],
+  ['gzip', gzipSync(`\uFEFF${TEXT}`)],
+])('%s from a pipe may arrive byte by byte', async (_, bytes) => {
+  expect(await trickle(bytes)).toBe(TEXT);
+});
+
+test('a pipe in another encoding stops before the end of the first line that shows it', async () => {
+  const passed: Buffer[] = [];
+  await expect(trickle(Buffer.from('id\n1\nZü\n2\n', 'latin1'), passed)).rejects.toThrow(
+    /line 3 .*--encoding/,
+  );
+  expect(Buffer.concat(passed).toString('latin1')).toBe('id\n1\nZü');
+});
+
+test('gzip from a pipe that is cut off anywhere is an error', async () => {
+  const whole = gzipSync('id\n1\n');
+  for (let length = 2; length < whole.length; length++)
+    await expect(trickle(whole.subarray(0, length))).rejects.toThrow('gzip data is cut off');
+});

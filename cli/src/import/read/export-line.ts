@@ -1,0 +1,164 @@
+import { isUtf8 } from 'node:buffer';
+import { isObject } from '@circlet/client/shape.ts';
+import { isJsonType, onOneLine } from '../../output/export-format.ts';
+import { membersOf, partsOf } from './json-parts.ts';
+import { type ImportRecord, JSON_TYPE, keyFault, type Put, TEXT_TYPE } from './record.ts';
+
+/** Reads the lines that `export-format.ts` writes, and those of earlier releases. */
+
+/** A response holds 8 MiB of a key's siblings, and JSON may turn a byte of text into six. */
+export const EXPORT_LINE_BYTES_MAX = 64 * 1024 * 1024;
+
+/** The reason given for a record of another kind of file. */
+export const NOT_AN_EXPORT = 'not a line that "circlet export" wrote; for other records, give --key';
+
+type Fields = Readonly<Record<string, unknown>>;
+type Made = Pick<ImportRecord, 'key' | 'value' | 'contentType' | 'exported'>;
+
+const VALUE_FIELDS = ['contentType', 'meta', 'ttlSeconds', 'value', 'valueText', 'valueBase64'];
+const SINGLE_FIELDS = ['key', ...VALUE_FIELDS];
+const SIBLINGS_FIELDS = ['key', 'siblings'];
+
+class Malformed extends Error {}
+
+/** What to store for the line, or why it cannot be stored. */
+export function readExportLine(bytes: Buffer): Made | string {
+  try {
+    if (!isUtf8(bytes)) throw new Malformed('not valid UTF-8, or cut off within a character');
+    const text = bytes.toString();
+    const line = parsed(text);
+    if (line === undefined) {
+      throw new Malformed(
+        text.startsWith('{"key":')
+          ? 'not valid JSON: the line is cut off or damaged, so the export is not whole'
+          : 'not valid JSON',
+      );
+    }
+    if (!isExportLine(line)) return NOT_AN_EXPORT;
+    return keyFault(line.key) ?? recordOf(line, text);
+  } catch (error) {
+    if (error instanceof Malformed) return error.message;
+    throw error;
+  }
+}
+
+/** What is lost of an exported line when only its `value` is stored. Nothing for any other record. */
+export function lostWithValueAlone(bytes: Buffer): string[] {
+  const line = parsed(bytes.toString());
+  if (!isExportLine(line)) return [];
+  const { value, contentType, meta, ttlSeconds, valueText, valueBase64, siblings } = line;
+  if (siblings !== undefined) return ['siblings'];
+  if (valueBase64 !== undefined) return ['binary values'];
+  const isString = typeof value === 'string';
+  const lost = {
+    'content types': contentType !== (isString ? TEXT_TYPE : JSON_TYPE),
+    metadata: meta !== undefined,
+    TTLs: ttlSeconds !== undefined,
+    'exact bytes': valueText !== undefined || (isString && isJsonType(String(contentType))),
+  };
+  return Object.entries(lost).flatMap(([what, isLost]) => (isLost ? [what] : []));
+}
+
+function isExportLine(line: unknown): line is Fields & { readonly key: string } {
+  if (!isObject(line) || typeof line['key'] !== 'string') return false;
+  return typeof line['contentType'] === 'string' || Array.isArray(line['siblings']);
+}
+
+function recordOf(line: Fields & { readonly key: string }, text: string): Made {
+  const { key, siblings, siblingsOmitted } = line;
+  if (siblingsOmitted !== undefined) {
+    throw new Malformed(
+      'the export left out some siblings of this key ("siblingsOmitted"); remove that field to import the others',
+    );
+  }
+  checkFields(line, Array.isArray(siblings) ? SIBLINGS_FIELDS : SINGLE_FIELDS);
+  const puts = Array.isArray(siblings) ? livePuts(siblings, text) : [putOf(line, text)];
+  const [first] = puts;
+  if (first === undefined) throw new Malformed('"siblings" holds no value');
+  const deletes = Array.isArray(siblings) ? siblings.length - puts.length : 0;
+  return { key, value: first.value, contentType: first.contentType, exported: { puts, deletes } };
+}
+
+function livePuts(siblings: readonly unknown[], line: string): Put[] {
+  const texts = partsOf(membersOf(line).get('siblings') ?? '');
+  return siblings.flatMap((sibling, i) => {
+    if (!isObject(sibling)) throw new Malformed('a sibling is not an object');
+    const isDelete = sibling['deleted'] === true;
+    checkFields(sibling, isDelete ? ['deleted'] : VALUE_FIELDS);
+    return isDelete ? [] : [putOf(sibling, texts[i] ?? '')];
+  });
+}
+
+function checkFields(fields: Fields, known: readonly string[]): void {
+  const unknown = Object.keys(fields).find((name) => !known.includes(name));
+  if (unknown !== undefined)
+    throw new Malformed(`field "${unknown}" does not belong there, and would be lost`);
+}
+
+/** The server's limits. It would refuse such a value too, but as an invalid parameter, which ends the whole import. */
+const TTL_SECONDS_MAX = 10 * 366 * 86_400;
+const CONTENT_TYPE_BYTES_MAX = 256;
+const META_BYTES_MAX = 4096;
+const HEADER_NAME = /^[a-z0-9!#$%&'*+.^_`|~-]+$/;
+const HEADER_TEXT = /^(?![ \t])[\t\x20-\x7e\x80-\xff]*(?<![ \t])$/;
+
+function putOf(fields: Fields, text: string): Put {
+  const { contentType, meta = {}, ttlSeconds } = fields;
+  if (!isHeaderText(contentType) || contentType === '' || contentType.length > CONTENT_TYPE_BYTES_MAX)
+    throw new Malformed(`"contentType" is not 1 to ${CONTENT_TYPE_BYTES_MAX} characters that fit a header`);
+  if (!isMeta(meta))
+    throw new Malformed('"meta" is not at most 4 KiB of lower-case names and strings that fit headers');
+  if (ttlSeconds !== undefined && !(Number.isInteger(ttlSeconds) && Number(ttlSeconds) > 0))
+    throw new Malformed('"ttlSeconds" is not a whole number above 0');
+  // 0 overrides the bucket's default. A clock that runs behind can report more time left than a put may ask for.
+  const ttl = Math.min(Number(ttlSeconds ?? 0), TTL_SECONDS_MAX);
+  return { value: bytesOf(fields, text, contentType), contentType, meta, ttlSeconds: ttl };
+}
+
+function isHeaderText(text: unknown): text is string {
+  return typeof text === 'string' && HEADER_TEXT.test(text);
+}
+
+function isMeta(meta: unknown): meta is Record<string, string> {
+  if (!isObject(meta)) return false;
+  const entries = Object.entries(meta);
+  return (
+    entries.every(([name, text]) => HEADER_NAME.test(name) && isHeaderText(text)) &&
+    entries.flat().join('').length <= META_BYTES_MAX
+  );
+}
+
+function bytesOf({ value, valueText, valueBase64 }: Fields, text: string, contentType: string): Buffer {
+  if (valueBase64 !== undefined) {
+    if (value !== undefined || valueText !== undefined)
+      throw new Malformed('"valueBase64" stands beside another value');
+    const bytes = typeof valueBase64 === 'string' ? Buffer.from(valueBase64, 'base64') : undefined;
+    // The decoder skips what is not base64.
+    if (bytes === undefined || bytes.toString('base64') !== valueBase64)
+      throw new Malformed('"valueBase64" is not base64');
+    return bytes;
+  }
+  if (value === undefined) throw new Malformed('"value" and "valueBase64" are both missing');
+  const json = isJsonType(contentType) ? membersOf(text).get('value') : undefined;
+  const exact = valueText ?? json ?? value;
+  if (typeof exact !== 'string' || !exact.isWellFormed())
+    throw new Malformed(
+      `"${valueText === undefined ? 'value' : 'valueText'}" is not a string of valid Unicode`,
+    );
+  const agrees =
+    valueText === undefined ||
+    exact === value ||
+    onOneLine(exact) === json ||
+    JSON.stringify(parsed(exact)) === JSON.stringify(value);
+  if (!agrees) throw new Malformed('"value" differs from "valueText"; remove "valueText" to store "value"');
+  return Buffer.from(exact);
+}
+
+function parsed(text: string): unknown {
+  try {
+    return JSON.parse(text);
+  } catch (error) {
+    if (error instanceof SyntaxError) return undefined;
+    throw error;
+  }
+}

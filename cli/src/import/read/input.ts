@@ -1,0 +1,117 @@
+import { type Command, InvalidArgumentError, Option } from 'commander';
+import { usageFailure } from '../../output/failure.ts';
+import { wholeNumber } from '../../support/settings.ts';
+import type { Chunk } from '../importer.ts';
+import type { KeylessReader } from './json-reader.ts';
+import type { InputSummary } from '../report/remarks.ts';
+
+export type { InputSummary, KeylessReader };
+
+const FORMATS = ['ndjson', 'json', 'csv', 'tsv'] as const;
+export type Format = (typeof FORMATS)[number];
+
+/** The options of `import` that say how to read its file. */
+export interface InputOptions {
+  readonly key?: string;
+  readonly value?: string;
+  readonly format?: Format;
+  readonly encoding?: string;
+  readonly separator?: string;
+  readonly headerLine?: number;
+  readonly trim?: boolean;
+  readonly quotes?: boolean;
+}
+
+export interface Input {
+  /** Undefined for a pipe. */
+  readonly totalBytes: number | undefined;
+  /** Throws an InputError when the rest of the input cannot be read, possibly after some records. */
+  chunks(halted: AbortSignal): AsyncGenerator<Chunk>;
+  /** Describes the part of the input that has been read so far. */
+  summary(): InputSummary;
+}
+
+export function addInputOptions(command: Command): void {
+  command
+    .option('--key <field>', 'field or column that holds the key; for JSON also a pointer such as /a/b')
+    .option('--value <field>', 'store this field or column instead of the whole record')
+    .addOption(
+      new Option('--format <format>', 'format of the input (default: by the name of the file)').choices(
+        FORMATS,
+      ),
+    )
+    .option(
+      '--encoding <name>',
+      'such as windows-1252 (default: by the byte order mark, else utf-8)',
+      parseEncoding,
+    )
+    .option(
+      '--separator <character>',
+      'CSV: a character, or comma, semicolon, tab or pipe (default: by the header)',
+      parseSeparator,
+    )
+    .option(
+      '--header-line <n>',
+      'CSV: the line that names the columns (default: the first with the key column)',
+      wholeNumber(1, 10_000),
+    )
+    .option('--trim', 'CSV: remove spaces around fields (default: if the header has them)')
+    .option('--no-trim', 'CSV: keep spaces around fields')
+    .option('--no-quotes', 'CSV: read " as an ordinary character');
+}
+
+function parseEncoding(name: string): string {
+  try {
+    return new TextDecoder(name).encoding;
+  } catch (error) {
+    if (!(error instanceof RangeError)) throw error;
+    throw new InvalidArgumentError(
+      'Give an encoding such as utf-8, utf-16le, windows-1252, macintosh or shift_jis.',
+    );
+  }
+}
+
+const SEPARATOR_NAMES = new Map([
+  ['comma', ','],
+  ['semicolon', ';'],
+  ['pipe', '|'],
+  ['tab', '\t'],
+  [String.raw`\t`, '\t'],
+]);
+
+function parseSeparator(text: string): string {
+  const separator = SEPARATOR_NAMES.get(text) ?? text;
+  if (separator.length === 1 && Buffer.byteLength(separator) === 1 && !'"\r\n'.includes(separator))
+    return separator;
+  throw new InvalidArgumentError(
+    'Give comma, semicolon, tab, pipe, or one ASCII character other than a quote.',
+  );
+}
+
+/** Without `options.key`, the input must be JSON, and `keyless` reads each of its records. */
+export async function openInput(
+  path: string,
+  options: InputOptions,
+  keyless?: KeylessReader,
+): Promise<Input> {
+  const format = formatOf(path, options);
+  const { separator, headerLine, trim, quotes } = options;
+  if (format.endsWith('json') && ((separator ?? headerLine ?? trim) !== undefined || quotes === false))
+    throw usageFailure(
+      '--separator, --header-line, --trim and --no-quotes are for CSV. Leave them out, or give --format csv.',
+    );
+  // Loaded on first use, so that the other commands start without the parsers.
+  const { readInput } = await import('./read-input.ts');
+  return await readInput(path, { ...options, format }, keyless);
+}
+
+function formatOf(path: string, { key, format }: InputOptions): Format {
+  if (format !== undefined) return format;
+  const name = path.toLowerCase().replace(/\.gz$/, '');
+  if (name.endsWith('.csv')) return 'csv';
+  if (/\.(tsv|tab)$/.test(name)) return 'tsv';
+  if (key === undefined || /\.(ndjson|jsonl|json)$/.test(name)) return 'ndjson';
+  throw usageFailure(
+    `the format of ${path} is not clear from its name. Give --format ndjson, json, csv or tsv.`,
+  );
+}

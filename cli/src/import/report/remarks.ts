@@ -1,0 +1,57 @@
+import { plural } from '../../output/human.ts';
+
+/** How the input was read, and what was left out of it. */
+export interface InputSummary {
+  readonly format: 'ndjson' | 'json' | 'csv';
+  readonly encoding: string;
+  readonly gzip: boolean;
+  /** Null for JSON. */
+  readonly separator: string | null;
+  readonly blankRows: number;
+  /** Lines above the header of a table. */
+  readonly titleLines: number;
+  /** Sentences for the user, without the final period: what was skipped or assumed. Empty for a plain file. */
+  readonly notes: readonly string[];
+  /** The same, for what may not be what the user wants. */
+  readonly warnings: readonly string[];
+}
+
+/** Each stage of reading writes here what it skipped or assumed. */
+export class Remarks {
+  format: InputSummary['format'] = 'ndjson';
+  encoding = 'utf-8';
+  gzip = false;
+  separator: string | null = null;
+  blankRows = 0;
+  titleLines = 0;
+  readonly notes: string[] = [];
+  readonly warnings: string[] = [];
+  readonly #rows = new Map<string, { readonly firstLine: number; count: number }>();
+
+  /** Counts a row that has an oddity. All rows with the same `text` make one warning. */
+  warnOfRow(line: number, text: string): void {
+    const seen = this.#rows.get(text);
+    if (seen === undefined) this.#rows.set(text, { firstLine: line, count: 1 });
+    else seen.count++;
+  }
+
+  summary(): InputSummary {
+    const { format, encoding, gzip, separator, blankRows, titleLines } = this;
+    const notes = [...this.notes];
+    if (blankRows > 0 && format === 'csv') notes.push(`Skipped ${plural(blankRows, 'blank row')}`);
+    const rows = [...this.#rows].map(
+      ([text, { firstLine, count }]) =>
+        `line ${firstLine}${count === 1 ? '' : ` and ${plural(count - 1, 'other')}`}: ${text}`,
+    );
+    return {
+      format,
+      encoding,
+      gzip,
+      separator,
+      blankRows,
+      titleLines,
+      notes,
+      warnings: [...this.warnings, ...rows],
+    };
+  }
+}

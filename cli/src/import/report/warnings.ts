@@ -1,0 +1,87 @@
+import type { RawClient } from '@circlet/client/index.ts';
+import { reasonOf } from '../../output/failure.ts';
+import { formatCount, plural } from '../../output/human.ts';
+import { lostWithValueAlone } from '../read/export-line.ts';
+import { type AnyRecord, hasSiblings, type ImportRecord } from '../read/record.ts';
+import { Sample } from '../read/sample.ts';
+import type { Tally } from './tally.ts';
+import { hidesSiblings, type Target } from '../target.ts';
+
+export interface WarningsOptions {
+  readonly client: RawClient;
+  readonly bucket: string;
+  readonly target: Target;
+  readonly tally: Tally;
+  /** The import adds its values to those that are there. */
+  readonly isAdding: boolean;
+  /** `--key key --value value`, which is how earlier releases read an export. */
+  readonly isValueAlone: boolean;
+}
+
+/** Finds what an import did that its user may not expect, though every record was stored. */
+export class Warnings {
+  readonly #options: WarningsOptions;
+  readonly #sample = new Sample();
+  readonly #lost = new Map<string, number>();
+  #withSiblings = 0;
+
+  constructor(options: WarningsOptions) {
+    this.#options = options;
+  }
+
+  stored(record: ImportRecord): void {
+    if (this.#options.isAdding) this.#sample.add(record);
+    if (hasSiblings(record)) this.#withSiblings++;
+    this.#countLost(record);
+  }
+
+  failed(record: AnyRecord): void {
+    if (record.kind === 'malformed') this.#countLost(record);
+  }
+
+  #countLost({ source }: AnyRecord): void {
+    if (!this.#options.isValueAlone) return;
+    for (const what of lostWithValueAlone(source)) this.#lost.set(what, (this.#lost.get(what) ?? 0) + 1);
+  }
+
+  /** Only an import that has finished spends a request on reading a sample of its keys. */
+  async all(isFinished: boolean): Promise<string[]> {
+    const { target, tally, bucket } = this.#options;
+    const lost = [...this.#lost].map(([what, count]) => `${what} (${plural(count, 'record')})`);
+    const warnings = [
+      isFinished && tally.read === 0 && 'the input holds no records, so nothing was imported.',
+      isFinished &&
+        tally.read > 0 &&
+        tally.skipped === tally.read &&
+        `--skip passed over all ${plural(tally.read, 'record')}, so nothing was imported.`,
+      lost.length > 0 &&
+        `this is an export, and --key key --value value drops its ${lost.join(', ')}. Leave out both options to import all of it.`,
+      await this.#hiddenSiblings(),
+      isFinished && (await this.#newSiblings()),
+      tally.unchecked > 0 &&
+        `${plural(tally.unchecked, 'record')} with a TTL could not be read back, because the token may not read ${bucket}. One that an earlier import stored, and that has expired since, is not stored again.`,
+      target.unreadable !== undefined &&
+        `cannot read the properties of ${bucket}, so its TTL and reconcile were not considered: ${reasonOf(target.unreadable)}.`,
+    ];
+    return warnings.filter((warning) => warning !== false);
+  }
+
+  async #hiddenSiblings(): Promise<string | false> {
+    if (this.#withSiblings === 0) return false;
+    const { target, bucket } = this.#options;
+    const properties = await target.properties();
+    const effect = properties.reconcile === 'lww' ? 'keeps one value and drops the others' : 'merges them';
+    return (
+      hidesSiblings(properties) &&
+      `${plural(this.#withSiblings, 'key has', 'keys have')} siblings in the export, but ${bucket} has reconcile=${properties.reconcile}, which ${effect}. To keep them, import into a bucket with reconcile=siblings.`
+    );
+  }
+
+  async #newSiblings(): Promise<string | false> {
+    const { keys, withSiblings } = await this.#sample.check(this.#options.client, this.#options.bucket);
+    return (
+      withSiblings > 0 &&
+      `${formatCount(withSiblings)} of ${plural(keys, 'key')} checked now ${withSiblings === 1 ? 'has' : 'have'} siblings: the import added its value beside another value or a delete. Import with --replace to keep only the imported value.`
+    );
+  }
+}

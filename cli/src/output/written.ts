@@ -1,0 +1,23 @@
+import type { WriteResult } from '@circlet/client/index.ts';
+import { Failure } from './failure.ts';
+import { writeJson } from './terminal.ts';
+
+/** What `put` and `delete` print with `-o json`. */
+export async function writeWritten(
+  bucket: string,
+  key: string,
+  { context, etag }: WriteResult,
+  idempotencyKey: string | undefined,
+): Promise<void> {
+  await writeJson({
+    bucket,
+    key,
+    context: context ?? null,
+    etag: etag ?? null,
+    idempotencyKey: idempotencyKey ?? null,
+  }).catch((error: unknown) => {
+    throw error instanceof Failure
+      ? new Failure(`${error.message} The cluster has made the change.`, error.exit)
+      : error;
+  });
+}

@@ -1,0 +1,128 @@
+import type { Backup, BackupList } from '@circlet/api/backups.ts';
+import type { ChangePlan, ChangeProgress, ChangeRequest, ChangeStatus } from '@circlet/api/changes.ts';
+import type { HintList, HintLoss, HintPair } from '@circlet/api/hints.ts';
+import { CircletError, connect, type RawClient, type RawRequest } from '@circlet/client/index.ts';
+import { jsonOf } from '@circlet/client/responses.ts';
+import type { Shape } from '@circlet/client/shape.ts';
+import { UNAVAILABLE_STATUS } from '../output/failure.ts';
+import { type GlobalOptions, tokenFrom } from './settings.ts';
+
+/** The options of commands that use the admin listener. */
+export interface AdminOptions extends GlobalOptions {
+  readonly admin: string;
+}
+
+export type Committed =
+  | (ChangeProgress & { readonly status: 'proposed' })
+  | (ChangeProgress & { readonly status: 'chosen'; readonly epoch: number });
+
+export type ShownLoss = HintLoss & { readonly oldestAgeMs: number };
+
+/** A coordinator asks members for up to 10 s, and twice to cancel. The client waits two seconds longer than this. */
+const TIMEOUT_MS = 23_000;
+
+const TRANSFERS: Shape = [{ 'from?': 'string', to: 'string', vnodes: 'number', 'bytes?': 'number' }];
+const PLAN: Shape = {
+  digest: 'string',
+  epoch: 'number',
+  transfers: TRANSFERS,
+  givenUp: [{ node: 'string' }],
+  waitsFor: ['string'],
+};
+const PROGRESS: Shape = { status: 'string', digest: 'string', 'epoch?': 'number' };
+const MOVE: Shape = {
+  epoch: 'number',
+  waitsFor: ['string'],
+  full: ['string'],
+  later: 'number',
+  nodes: [{ name: 'string' }],
+};
+const HINTS: Shape = {
+  hints: [{ holder: 'string', target: 'string', keys: 'number', bytes: 'number', oldestAgeMs: 'number' }],
+  omitted: 'number',
+  unheard: ['string'],
+};
+const LOSS = { status: 'string', look: 'number', keys: 'number', bytes: 'number' } as const;
+const BACKUP: Shape = { name: 'string', status: 'string', copied: 'number', of: 'number' };
+
+/** The admin listener of one coordinator as typed calls. A commit names its plan by digest, so every call may be repeated. */
+export class AdminClient {
+  readonly #raw: RawClient;
+
+  constructor(options: AdminOptions) {
+    this.#raw = connect({
+      url: options.admin,
+      token: tokenFrom(options),
+      timeoutMs: TIMEOUT_MS,
+      retry: false,
+    }).raw;
+  }
+
+  async plan(change: ChangeRequest): Promise<ChangePlan> {
+    return await this.#call('POST', '/v1/changes', PLAN, change);
+  }
+
+  /** With `losesData`, the hints that the plan lists as given up may be lost. */
+  async commit(change: ChangeRequest, digest: string, losesData = false): Promise<Committed> {
+    const body = losesData ? { ...change, loseData: true } : change;
+    const path = `/v1/changes/${encodeURIComponent(digest)}`;
+    return withStatus(await this.#call<Committed>('POST', path, PROGRESS, body), 'proposed', 'chosen');
+  }
+
+  async cancel(): Promise<Committed> {
+    return withStatus(await this.#call<Committed>('DELETE', '/v1/changes', PROGRESS), 'proposed', 'chosen');
+  }
+
+  async move(): Promise<ChangeStatus> {
+    return await this.#call('GET', '/v1/changes', MOVE);
+  }
+
+  async hints(): Promise<HintList> {
+    return await this.#call('GET', '/v1/hints', HINTS);
+  }
+
+  /** What would be lost if the holder discarded its hints for the target. */
+  async showLoss(pair: HintPair): Promise<ShownLoss> {
+    return await this.#call('POST', '/v1/hints/losses', { ...LOSS, oldestAgeMs: 'number' }, pair);
+  }
+
+  /** Discards some of what was shown. Repeat it until the status is `lost`. */
+  async lose(pair: HintPair, look: number): Promise<HintLoss> {
+    return withStatus(
+      await this.#call<HintLoss>('POST', `/v1/hints/losses/${look}`, LOSS, pair),
+      'losing',
+      'lost',
+    );
+  }
+
+  async backups(): Promise<readonly Backup[]> {
+    return (await this.#call<BackupList>('GET', '/v1/backups', { nodes: [BACKUP] })).nodes;
+  }
+
+  /** Asks the pod to begin a backup, unless it is making one. {@link backups} shows the result. */
+  async backUp(name: string): Promise<void> {
+    await this.#call('POST', `/v1/backups/${encodeURIComponent(name)}`, BACKUP);
+  }
+
+  async #call<T>(method: RawRequest['method'], path: string, shape: Shape, body?: unknown): Promise<T> {
+    const json =
+      body === undefined
+        ? {}
+        : { headers: { 'content-type': 'application/json' }, body: JSON.stringify(body) };
+    try {
+      return jsonOf(await this.#raw.request({ method, path, ...json }), shape) as T;
+    } catch (error) {
+      if (!(error instanceof CircletError) || error.problem === undefined) throw error;
+      // The client takes a POST for a write, and would have a 500 retried because its outcome is unknown.
+      const { code, status = 0, traceId, retryAfterMs, problem } = error;
+      const retryable = UNAVAILABLE_STATUS.has(status);
+      throw new CircletError(error.message, { code, status, traceId, retryAfterMs, problem, retryable });
+    }
+  }
+}
+
+/** Callers repeat a request until its status is the last one, so an unknown status must not pass. */
+function withStatus<T extends { readonly status: string }>(response: T, pending: string, done: string): T {
+  if (response.status === pending || response.status === done) return response;
+  throw new CircletError(`"status" is neither ${pending} nor ${done}`, { code: 'unexpected_response' });
+}

@@ -1,0 +1,50 @@
+import { abortable } from './abort.ts';
+import { invalidParameter } from '../errors.ts';
+
+export interface RetryOptions {
+  /** Attempts at one request, including the first: 6 by default. Every URL is tried even if there are more. */
+  readonly attempts?: number | undefined;
+  /** The longest wait before the first retry, 100 by default. It doubles with each retry. */
+  readonly baseDelayMs?: number | undefined;
+  /** The limit of that doubling, 2,000 by default. `Retry-After` is added to it. */
+  readonly maxDelayMs?: number | undefined;
+}
+
+/** The caller gets the error, with `retryAfterMs`, instead of a longer wait. */
+const RETRY_AFTER_MS_MAX = 30_000;
+
+export class RetryPolicy {
+  readonly #attempts: number;
+  readonly #baseDelayMs: number;
+  readonly #maxDelayMs: number;
+
+  constructor(options: RetryOptions | false = {}) {
+    const { attempts = 6, baseDelayMs = 100, maxDelayMs = 2_000 } = options || { attempts: 1 };
+    if (!(attempts >= 1)) throw invalidParameter('retry.attempts must be at least 1.');
+    if (!(baseDelayMs >= 0 && maxDelayMs >= 0))
+      throw invalidParameter('retry.baseDelayMs and retry.maxDelayMs must be 0 or more.');
+    this.#attempts = attempts;
+    this.#baseDelayMs = baseDelayMs;
+    this.#maxDelayMs = maxDelayMs;
+  }
+
+  get enabled(): boolean {
+    return this.#attempts > 1;
+  }
+
+  /** How long to wait after this many failed attempts. Undefined means to give up. */
+  delayMs(failures: number, retryAfterMs = 0): number | undefined {
+    if (failures >= this.#attempts || retryAfterMs > RETRY_AFTER_MS_MAX) return undefined;
+    const ceilingMs = Math.min(this.#maxDelayMs, this.#baseDelayMs * 2 ** (failures - 1));
+    return retryAfterMs + (ceilingMs * (1 + Math.random())) / 2;
+  }
+}
+
+export async function pause(ms: number, signal: AbortSignal | undefined): Promise<void> {
+  let timer: ReturnType<typeof setTimeout> | undefined;
+  try {
+    await abortable(new Promise((resolve) => (timer = setTimeout(resolve, ms))), signal);
+  } finally {
+    clearTimeout(timer);
+  }
+}

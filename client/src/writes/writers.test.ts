@@ -1,0 +1,61 @@
+import { describe, expect, it } from 'vitest';
+import { clusterForFile, newBucket } from '../../testing/cluster.ts';
+import { connect, type Transport } from '../index.ts';
+import { nodeTransport } from '../transport/node-transport.ts';
+import { Writers } from './writers.ts';
+
+const { url } = await clusterForFile();
+
+describe('sequence numbers', () => {
+  it('never repeat for a key, though its counter was dropped in between', () => {
+    const writers = new Writers(2);
+    const highest = new Map<string, number>();
+    for (const key of 'aaaaabcabbbbbbbbcadacbd') {
+      const lease = writers.lease(key);
+      lease.release();
+      expect(lease.sequence).toBeGreaterThan(highest.get(key) ?? 0);
+      highest.set(key, lease.sequence);
+    }
+  });
+
+  it('come from another writer while a write of the key is in flight', () => {
+    const writers = new Writers(10);
+    const first = writers.lease('k');
+    expect(writers.lease('k').idempotencyKey).not.toBe(first.idempotencyKey);
+    first.release();
+    expect(writers.lease('k')).toMatchObject({ idempotencyKey: first.idempotencyKey, sequence: 2 });
+  });
+
+  it('stay consecutive under one writer over 2,000 alternating rewrites of four keys by short-lived clients', async () => {
+    const name = newBucket();
+    const writers = new Set<string | undefined>();
+    const sequences = new Map<string, number[]>();
+    const real = nodeTransport() as Transport;
+    const transport: Transport = {
+      send(request) {
+        const { method, path, headers } = request;
+        if (method === 'PUT') {
+          writers.add(headers['idempotency-key']);
+          sequences.set(path, [...(sequences.get(path) ?? []), Number(headers['circlet-sequence'])]);
+        }
+        return real.send(request);
+      },
+    };
+    const keys = ['a', 'b', 'c', 'd'];
+    const rewrite = async (rounds: number) => {
+      for (let round = 0; round < rounds; round++) {
+        const numbers = connect({ url, transport }).bucket<number>(name);
+        await Promise.all(keys.map((key) => numbers.update(key, (n = 0) => n + 1)));
+      }
+      return (await connect({ url }).raw.get(name, 'a')).context?.length ?? 0;
+    };
+    const early = await rewrite(20);
+    const late = await rewrite(480);
+    expect([...(await connect({ url }).bucket(name).getMany(keys)).values()]).toEqual([500, 500, 500, 500]);
+    expect(writers.size).toBe(1);
+    for (const numbers of sequences.values())
+      expect(numbers).toEqual(Array.from({ length: 500 }, (_, i) => i + 1));
+    // The context carries what the key remembers of past writes.
+    expect(late).toBeLessThan(early + 64);
+  });
+});

@@ -1,0 +1,96 @@
+import { CircletError, ConflictError, connect } from '../src/index.ts';
+
+/** What `runtimes.long.test.ts` runs in every runtime. It may use only what all of them have. */
+export interface Setup {
+  readonly url: string;
+  /** Nothing listens here. */
+  readonly deadUrl: string;
+  /** A proxy that loses the first two responses to a PUT, and never responds to a DELETE. */
+  readonly faultyUrl: string;
+  readonly bucket: string;
+}
+
+// Workers forbid timers, random numbers and I/O while a module loads.
+connect({ url: 'http://127.0.0.1' }).bucket('created-on-load');
+
+async function failureOf(call: Promise<unknown>): Promise<CircletError> {
+  const error = await call.then(
+    () => new Error('the call succeeded'),
+    (thrown: unknown) => thrown,
+  );
+  if (error instanceof CircletError) return error;
+  throw error;
+}
+
+/** Returns what it observed, as JSON for the test to compare. */
+export async function run({ url, deadUrl, faultyUrl, bucket }: Setup): Promise<Record<string, unknown>> {
+  const circlet = connect({ url: [deadUrl, url], token: () => 'a-token' });
+  const { raw } = circlet;
+  const values = circlet.bucket(bucket);
+  const other = connect({ url }).bucket(bucket);
+  const seen: Record<string, unknown> = {};
+
+  // The other client sends the same request each time, so a cache would answer it.
+  const history = [await other.get('k')];
+  for (const value of [{ city: 'Zürich 🏔' }, 'second', undefined, 'third']) {
+    await (value === undefined ? values.delete('k') : values.set('k', value));
+    history.push(await other.get('k'));
+  }
+  seen['history'] = history.map((value) => value ?? 'missing');
+
+  const numbers = circlet.bucket<number>(bucket, { merge: (siblings) => Math.max(...siblings) });
+  const { signal } = new AbortController();
+  await Promise.all(Array.from({ length: 20 }, () => numbers.update('count', (n = 0) => n + 1, { signal })));
+  seen['count'] = await numbers.get('count');
+
+  await raw.put(bucket, 'count', '30');
+  const conflict = await failureOf(values.get('count'));
+  seen['siblings'] =
+    conflict instanceof ConflictError && (conflict.values as number[]).toSorted((a, b) => a - b);
+  seen['merged'] = await numbers.get('count');
+
+  const texts = circlet.bucket(`${bucket}-keys`, { format: 'text' });
+  for (const key of ['%', '%2E%2E', '../x', 'a b', 'a/b', 'é']) await texts.set(key, key);
+  const keys: string[] = [];
+  for await (const key of texts.keys()) keys.push(key);
+  seen['keys'] = keys;
+  seen['dotKey'] = (await failureOf(texts.set('..', ''))).code;
+
+  const files = circlet.bucket(`${bucket}-files`, { format: 'bytes' });
+  const large = Uint8Array.from({ length: 400_000 }, (_, i) => i % 251);
+  await files.setMany([['large', large]]);
+  await files.set('empty', new Uint8Array());
+  const copies = [await files.get('large'), (await files.getMany(['large'])).get('large')];
+  seen['bytes'] = copies.map(
+    (copy) => copy?.length === large.length && large.every((byte, i) => byte === copy[i]),
+  );
+  seen['empty'] = (await files.get('empty'))?.length;
+
+  const traceparent = `00-${'a'.repeat(32)}-${'b'.repeat(16)}-01`;
+  const written = await raw.put(bucket, 'meta', 'v', {
+    meta: { source: 'signup' },
+    ttlSeconds: 500,
+    traceparent,
+  });
+  const { siblings, etag, explanation } = await raw.get(bucket, 'meta', { explain: true });
+  seen['headers'] = {
+    traceId: written.traceId,
+    sameEtag: etag !== undefined && etag === written.etag,
+    meta: siblings[0]?.meta,
+    expires: (siblings[0]?.ttlSeconds ?? 0) > 400,
+    explained: explanation?.operations[0]?.does,
+  };
+  const { code, outcome, traceId } = await failureOf(
+    raw.put(bucket, 'meta', 'v', { ifAbsent: true, traceparent }),
+  );
+  seen['problem'] = { code, outcome, traceId };
+
+  const faulty = connect({ url: faultyUrl }).bucket<number>(bucket);
+  await faulty.update('retried', (n = 0) => n + 1);
+  seen['retried'] = await other.get('retried');
+  seen['aborted'] = (await failureOf(faulty.delete('retried', { signal: AbortSignal.timeout(1_000) }))).code;
+
+  const dead = await failureOf(connect({ url: deadUrl, retry: false }).raw.put(bucket, 'private-key', 'v'));
+  seen['dead'] = { code: dead.code, namesKey: dead.message.includes('private-key') };
+  return seen;
+}

@@ -1,0 +1,195 @@
+import { execFile } from 'node:child_process';
+import { hash } from 'node:crypto';
+import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { promisify } from 'node:util';
+import type { Role } from '@circlet/shared/host/machine.ts';
+import { subjectOf, undeliveredPrefix } from '@circlet/shared/protocol/subjects.ts';
+import { connect, type NatsConnection, nkeyAuthenticator, nkeys } from '@nats-io/transport-node';
+import { afterAll, beforeAll, describe, expect, it } from 'vitest';
+import { clientAt, textOf } from '../testing/client.ts';
+import { type LocalCluster, startLocalCluster } from '../src/local-cluster.ts';
+import { natsAuthorization } from '../src/nats-server.ts';
+import { until, untilSucceeds } from '../testing/until.ts';
+
+/** A cluster that lets in whom it knows: clients by tokens, pods by nkeys of their roles. */
+const folder = mkdtempSync(join(tmpdir(), 'circlet-credentials-'));
+const file = (name: string, text: string) => {
+  const path = join(folder, name);
+  writeFileSync(path, text, { mode: 0o600 });
+  return path;
+};
+const users = { storage: nkeys.createUser(), coordinator: nkeys.createUser() };
+const seeds = {
+  storage: new TextDecoder().decode(users.storage.getSeed()),
+  coordinator: new TextDecoder().decode(users.coordinator.getSeed()),
+};
+const grants = [{ buckets: ['*'], may: ['read', 'write'] }];
+const access = { tokens: [{ name: 'app', sha256: hash('sha256', 'secret', 'hex'), grants }] };
+const envOf = (role: Role) => ({
+  CIRCLET_INSECURE_DEV: 'false',
+  CIRCLET_NATS_NKEY_FILE: file(role, `${seeds[role]}\n`),
+});
+
+let cluster: LocalCluster;
+let url: string;
+
+beforeAll(async () => {
+  cluster = await startLocalCluster({
+    natsAuthorization: natsAuthorization('local', {
+      storage: users.storage.getPublicKey(),
+      coordinator: users.coordinator.getPublicKey(),
+    }),
+    envOfRole: {
+      storage: envOf('storage'),
+      coordinator: {
+        ...envOf('coordinator'),
+        CIRCLET_ACCESS_FILE: file('access.json', JSON.stringify(access)),
+      },
+    },
+  });
+  [url = ''] = cluster.urls;
+});
+
+afterAll(async () => {
+  await cluster.down();
+  rmSync(folder, { recursive: true });
+});
+
+it('a client with a token reads and writes, and one without does neither', async () => {
+  await clientAt(url, 'secret').put('b', 'k', 'v');
+  expect(textOf(await clientAt(url, 'secret').get('b', 'k'))).toBe('v');
+  await expect(clientAt(url).put('b', 'k', 'v')).rejects.toMatchObject({ code: 'unauthorized' });
+  await expect(clientAt(url).get('b', 'k')).rejects.toMatchObject({ code: 'unauthorized' });
+});
+
+it('the command line shows its token, and makes new ones', async () => {
+  const cli = join(import.meta.dirname, '../../cli/bin/circlet.mjs');
+  const run = (args: readonly string[], token: string) =>
+    promisify(execFile)(process.execPath, [cli, '--url', url, ...args], {
+      env: { ...process.env, CIRCLET_TOKEN: token },
+    });
+  const { stdout } = await run(
+    ['token', 'shop', '--bucket', 'carts', '--may', 'read,list', '-o', 'json'],
+    '',
+  );
+  const { token, entry } = JSON.parse(stdout) as {
+    readonly token: string;
+    readonly entry: { readonly sha256: string };
+  };
+  expect(entry).toEqual({
+    name: 'shop',
+    sha256: hash('sha256', token, 'hex'),
+    grants: [{ buckets: ['carts'], may: ['read', 'list'] }],
+  });
+  await run(['put', 'b', 'by-cli', 'v'], 'secret');
+  expect((await run(['get', 'b', 'by-cli'], 'secret')).stdout).toBe('v');
+  await expect(run(['get', 'b', 'by-cli'], token)).rejects.toMatchObject({ code: 1 });
+  // Everybody who asks within two seconds of the change is let in or not; then everybody is.
+  file('access.json', JSON.stringify({ tokens: [...access.tokens, { ...entry, name: 'shop' }] }));
+  await until('the new token is known', async () => {
+    await run(['ls', 'carts'], token);
+    return true;
+  });
+});
+
+it('the admin listener is for those with "admin" of all buckets', async () => {
+  const admin = `http://127.0.0.1:${cluster.layout.coordinators[0]?.adminPort}`;
+  const hints = { path: '/v1/hints' };
+  await expect(clientAt(admin).request(hints)).rejects.toMatchObject({ code: 'unauthorized' });
+  await expect(clientAt(admin, 'secret').request(hints)).rejects.toMatchObject({ code: 'forbidden' });
+});
+
+describe('on the bus', () => {
+  const at = () => `nats://127.0.0.1:${cluster.layout.nats[0]?.ports.client}`;
+  const as = (role: Role): Promise<NatsConnection> =>
+    connect({
+      servers: at(),
+      authenticator: nkeyAuthenticator(new TextEncoder().encode(seeds[role])),
+      maxReconnectAttempts: 0,
+    });
+
+  /** Whether the server lets it be done. */
+  async function isLet(role: Role, what: 'publish' | 'subscribe', subject: string): Promise<boolean> {
+    const connection = await as(role);
+    const refused = (async () => {
+      for await (const status of connection.status()) if (status.type === 'error') return true;
+      return false;
+    })();
+    if (what === 'publish') connection.publish(subject, new Uint8Array(1));
+    else connection.subscribe(subject, { callback: () => undefined });
+    await connection.flush();
+    await connection.close();
+    return !(await refused);
+  }
+
+  const to = (from: Role, role: Role, name: string) => subjectOf('local', from, { role, name });
+
+  it('nobody is let in without a credential', async () => {
+    await expect(connect({ servers: at(), maxReconnectAttempts: 0 })).rejects.toThrow(/authorization/i);
+  });
+
+  it.each([
+    ['storage', 'publish', to('storage', 'storage', 'storage-1'), true],
+    ['storage', 'publish', to('storage', 'coordinator', 'coordinator-0'), true],
+    ['storage', 'publish', to('coordinator', 'storage', 'storage-1'), false],
+    ['storage', 'publish', to('storage', 'storage', 'storage-1').replace('local', 'other'), false],
+    ['storage', 'publish', `${undeliveredPrefix('local', 'coordinator', 'coordinator-0')}1`, false],
+    ['storage', 'publish', `${undeliveredPrefix('local', 'storage', 'storage-1')}1`, false],
+    ['storage', 'publish', '_INBOX.x', false],
+    ['storage', 'subscribe', to('storage', 'coordinator', 'coordinator-0'), false],
+    ['storage', 'subscribe', `${undeliveredPrefix('local', 'coordinator', 'coordinator-0')}*`, false],
+    ['storage', 'subscribe', '>', false],
+    ['coordinator', 'publish', to('coordinator', 'storage', 'storage-1'), true],
+    ['coordinator', 'publish', to('storage', 'storage', 'storage-1'), false],
+    ['coordinator', 'publish', to('storage', 'coordinator', 'coordinator-1'), false],
+    ['coordinator', 'subscribe', to('coordinator', 'storage', 'storage-1'), false],
+    ['coordinator', 'subscribe', 'circlet.>', false],
+  ] as const)('the credential of a %s may %s %s: %s', async (role, what, subject, may) => {
+    expect(await isLet(role, what, subject)).toBe(may);
+  });
+});
+
+it.each(['storage', 'coordinator'])('a %s pod without credentials says what it needs', async (role) => {
+  const entry = join(import.meta.dirname, `../../${role}/bin/${role}.mjs`);
+  const args = ['--name', 'x', '--secrets-file', cluster.layout.secretsFile, '--data-dir', folder];
+  const ran = promisify(execFile)(process.execPath, [entry, ...args.slice(0, role === 'storage' ? 6 : 4)]);
+  await expect(ran).rejects.toMatchObject({
+    code: 78,
+    stderr: expect.stringMatching(/^circlet-\w+: --nats-nkey-file is needed: .*--insecure-dev\n$/) as string,
+  });
+});
+
+it('why a quorum was not met is explained to those with "admin" alone, and once in a batch', async () => {
+  const boss = {
+    name: 'boss',
+    sha256: hash('sha256', 'boss', 'hex'),
+    grants: [{ buckets: ['b'], may: ['read', 'admin'] }],
+  };
+  file('access.json', JSON.stringify({ tokens: [...access.tokens, boss] }));
+  await untilSucceeds('the new token is known', async () =>
+    textOf(await clientAt(url, 'boss').get('b', 'k')),
+  );
+  await cluster.supervisor.kill('storage-0');
+  const operations = ['k', 'l'].map((key) => ({ op: 'get', bucket: 'b', key }));
+  for (const [token, explanations] of [
+    ['secret', 0],
+    ['boss', 1],
+  ] as const) {
+    const headers = { authorization: `Bearer ${token}`, 'content-type': 'application/json' };
+    const answers = [
+      await fetch(`${url}/v1/kv/b/k?r=3&pr=3`, { headers }),
+      await fetch(`${url}/v1/batch?r=3&pr=3`, {
+        method: 'POST',
+        body: JSON.stringify({ operations }),
+        headers,
+      }),
+    ];
+    for (const answer of answers) {
+      const body = await answer.text();
+      expect(body).toContain('quorum_unavailable');
+      expect(body.split('"explain"').length - 1).toBe(explanations);
+    }
+  }
+});

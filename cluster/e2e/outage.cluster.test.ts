@@ -1,0 +1,100 @@
+import type { QuorumOptions } from '@circlet/client/index.ts';
+import { expect, it, onTestFinished, vi } from 'vitest';
+import { circletSays } from '../testing/circlet.ts';
+import { clientAt, failureOf, textAt } from '../testing/client.ts';
+import { startLocalCluster } from '../src/local-cluster.ts';
+import { until } from '../testing/until.ts';
+
+async function started(shape: Parameters<typeof startLocalCluster>[0]) {
+  const cluster = await startLocalCluster(shape);
+  onTestFinished(() => cluster.down());
+  let keys = 0;
+  /** Resolves to the error of the write, if it has one. */
+  const put = (quorum: QuorumOptions = {}, url = cluster.urls[0]) =>
+    failureOf(clientAt(url).put('b', `k${keys++}`, 'v', quorum));
+  return { cluster, put };
+}
+
+it('the first request after a cluster, a storage pod or a coordinator is ready reaches every replica', async () => {
+  const { cluster, put } = await started({ nats: 2, coordinators: 2 });
+  for (const url of cluster.urls) expect(await put({ w: 'all' }, url)).toBeUndefined();
+  for (const name of ['storage-0', 'storage-1', 'coordinator-0', 'storage-2', 'coordinator-0']) {
+    await cluster.supervisor.kill(name);
+    await cluster.supervisor.start(name);
+    expect(await put({ w: 'all' }), name).toBeUndefined();
+  }
+});
+
+it('a coordinator that starts while a storage pod is down becomes ready and takes writes', async () => {
+  const { cluster, put } = await started({});
+  await cluster.supervisor.kill('storage-1');
+  await cluster.supervisor.kill('coordinator-0');
+  await cluster.supervisor.start('coordinator-0');
+  expect(await put()).toBeUndefined();
+  expect(await put({ w: 'all' })).toMatchObject({
+    code: 'quorum_unavailable',
+    problem: { reason: 'nodes_down' },
+  });
+});
+
+it('a pause of NATS does not fail the first write of a coordinator, and its death is named as the cause', async () => {
+  const { cluster, put } = await started({});
+  const nats = cluster.pid('nats-0');
+  process.kill(nats, 'SIGSTOP');
+  setTimeout(() => process.kill(nats, 'SIGCONT'), 700);
+  expect(await put()).toBeUndefined();
+
+  await cluster.supervisor.kill('nats-0');
+  await until('a write names the bus', async () => (await put())?.problem?.reason === 'bus_down');
+  await expect(circletSays(cluster, 'status')).rejects.toMatchObject({
+    code: 6,
+    stderr: expect.stringMatching(/^circlet: Writes fail \(bus_down\)\. [^\n]*NATS[^\n]*\n$/),
+  });
+  await cluster.supervisor.start('nats-0');
+  await until('it is ready', async () => (await fetch(`${cluster.urls[0]}/healthz/ready`)).status === 200);
+  expect(await put()).toBeUndefined();
+});
+
+it('one storage pod for three replicas is named as the cause by a write and by "circlet status"', async () => {
+  const { cluster, put } = await started({ storage: 1 });
+  expect(await put()).toMatchObject({ code: 'quorum_unavailable', problem: { reason: 'too_few_members' } });
+  await expect(circletSays(cluster, 'status')).rejects.toMatchObject({
+    code: 6,
+    stderr: expect.stringContaining('1 storage pod for 3 replicas'),
+  });
+  expect(await put({ w: 1 })).toBeUndefined();
+});
+
+it('requests with a timeout of 5 s outlast a pause of 3 s of the only NATS server', async () => {
+  const { cluster, put } = await started({});
+  expect(await put()).toBeUndefined();
+  const nats = cluster.pid('nats-0');
+  process.kill(nats, 'SIGSTOP');
+  setTimeout(() => process.kill(nats, 'SIGCONT'), 3_100);
+  const answers = await Promise.all([put(), put({ w: 'all' }), textAt(cluster.urls[0], 'b', 'k0')]);
+  expect(answers).toEqual([undefined, undefined, 'v']);
+});
+
+it('pods that start while NATS is down answer their probes, name NATS, and serve once it is there', async () => {
+  const { cluster, put } = await started({});
+  const { supervisor, layout } = cluster;
+  const pods = [layout.coordinators[0]!, layout.storage[0]!];
+  for (const name of ['nats-0', ...pods.map((pod) => pod.name)]) await supervisor.kill(name);
+  const starts = Promise.allSettled(pods.map(({ name }) => supervisor.start(name)));
+  for (const { name, metricsPort } of pods) {
+    const get = (path: string) => fetch(`http://127.0.0.1:${metricsPort}${path}`);
+    await vi.waitFor(async () => expect((await get('/healthz/live')).status, name).toBe(200), 15_000);
+    expect((await get('/metrics')).status).toBe(200);
+    const ready = await get('/healthz/ready');
+    expect(ready.status).toBe(503);
+    expect(JSON.parse(await ready.text()).checks.bus).toBe('not connected to NATS');
+  }
+  expect(await put()).toMatchObject({ status: 503, problem: { reason: 'bus_down' } });
+  await expect(circletSays(cluster, 'status')).rejects.toMatchObject({
+    code: 5,
+    stderr: expect.stringContaining('reaches no NATS server'),
+  });
+  await supervisor.start('nats-0');
+  expect(await starts).toEqual(pods.map(() => ({ status: 'fulfilled' })));
+  await until('a write reaches every replica', async () => (await put({ w: 'all' })) === undefined);
+});

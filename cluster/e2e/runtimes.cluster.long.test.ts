@@ -1,0 +1,199 @@
+import { copyFileSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
+import { connect } from 'node:net';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { exportTo, type Receiver, startReceiver } from '../src/trace-viewer/receiver.ts';
+import { TraceStore } from '../src/trace-viewer/trace-store.ts';
+import { afterAll, beforeAll, describe, expect, it, onTestFinished, vi } from 'vitest';
+import { bundle } from '../../tools/scripts/build/bundle.ts';
+import { findProgram } from '../../tools/scripts/ensure-programs.ts';
+import { type CoordinatorProcess, startCoordinator } from '../testing/coordinator-process.ts';
+import { type LocalCluster, startLocalCluster } from '../src/local-cluster.ts';
+
+/** The packaged coordinator on Deno and on Bun, each beside storage pods and a coordinator on Node. */
+const ROOT = join(import.meta.dirname, '../..');
+const REGISTER = 'otel/register.mjs';
+const COORDINATOR = 'coordinator/bin/coordinator.mjs';
+const entryIn = (root: string) => ['--preload', join(root, REGISTER), join(root, COORDINATOR)];
+const POLL = { timeout: 30_000 };
+
+/** Passes the check of its samples, and never returns for the key `hangs`. */
+const HANGS = `
+export const samples = [1, 2];
+export const merge = (siblings, { key }) => {
+  while (key === 'hangs');
+  return Math.max(...siblings.map((sibling) => sibling.json()));
+};`;
+
+const traces = new TraceStore();
+let receiver: Receiver;
+let cluster: LocalCluster;
+let reconcilers: string;
+let dist: string;
+
+beforeAll(async () => {
+  reconcilers = mkdtempSync(join(tmpdir(), 'circlet-reconcilers-'));
+  copyFileSync(join(ROOT, 'examples/reconcilers/max-number.ts'), join(reconcilers, 'max-number.ts'));
+  writeFileSync(join(reconcilers, 'hangs.mjs'), HANGS);
+  dist = mkdtempSync(join(tmpdir(), 'circlet-dist-'));
+  await bundle({ [REGISTER]: REGISTER, [COORDINATOR]: COORDINATOR }, dist, 'node');
+  writeFileSync(join(dist, 'package.json'), '{ "type": "module" }');
+  receiver = await startReceiver(traces);
+  cluster = await startLocalCluster({});
+});
+
+afterAll(async () => {
+  await cluster.down();
+  receiver.close();
+  for (const directory of [reconcilers, dist]) rmSync(directory, { recursive: true });
+});
+
+/** A connection that sends these bytes, and what has come back on it. */
+function raw(port: number, bytes: string) {
+  const socket = connect(port, '127.0.0.1');
+  const seen = { text: '', socket };
+  socket.on('data', (chunk) => (seen.text += chunk.toString()));
+  // A reset is one way to be closed, which `socket.closed` shows.
+  socket.on('error', () => undefined).write(bytes);
+  return seen;
+}
+
+describe.each([
+  ['deno', ['run', '--allow-all']],
+  ['bun', []],
+] as const)('a coordinator on %s', (runtime, flags) => {
+  const program = findProgram(runtime);
+
+  describe.skipIf(program === undefined)(`(needs ${runtime})`, () => {
+    let edge: CoordinatorProcess;
+    const at = (path: string, init?: RequestInit) => fetch(`${edge.url}${path}`, init);
+    const put = async (
+      path: string,
+      body: string | Uint8Array<ArrayBuffer>,
+      headers: Record<string, string> = {},
+    ) =>
+      (await at(path, { method: 'PUT', body, headers: { 'content-type': 'application/json', ...headers } }))
+        .status;
+    const kv = `/v1/kv/${runtime}`;
+
+    beforeAll(async () => {
+      // Spans wait for a minute, so only a clean stop sends them.
+      const env = {
+        ...exportTo(receiver),
+        OTEL_BSP_SCHEDULE_DELAY: '60000',
+        CIRCLET_RECONCILERS: reconcilers,
+      };
+      edge = await startCoordinator(cluster, runtime, [program ?? '', ...flags, ...entryIn(dist)], env);
+      await vi.waitFor(async () => {
+        const ready = await at('/healthz/ready').catch(String);
+        if (typeof ready === 'string' || !ready.ok) throw new Error(`not ready:\n${edge.output()}`);
+      }, POLL);
+    });
+
+    afterAll(() => edge.child.stop(0));
+
+    it('shows siblings, and accepts a context from a coordinator on Node', async () => {
+      expect([await put(`${kv}/k`, '1'), await put(`${kv}/k`, '2')]).toEqual([204, 204]);
+      const both = await at(`${kv}/k`, { headers: { accept: 'application/json' } });
+      expect([both.status, await both.json()]).toMatchObject([300, { siblings: [{}, {}] }]);
+      const context = (await fetch(`${cluster.urls[0]}${kv}/k`)).headers.get('circlet-context') ?? '';
+      expect(await put(`${kv}/k`, '3', { 'circlet-context': context })).toBe(204);
+      expect(await (await at(`${kv}/k`)).text()).toBe('3');
+      expect((await at(`${kv}/k`, { method: 'DELETE' })).status).toBe(204);
+      expect((await at(`${kv}/k`)).status).toBe(404);
+    });
+
+    it('also runs from the sources of a checkout', async () => {
+      const commandLine = [program ?? '', ...flags, ...entryIn(ROOT)];
+      const { child, url } = await startCoordinator(cluster, `${runtime}-sources`, commandLine, {});
+      onTestFinished(() => child.stop(15_000));
+      await expect.poll(async () => (await fetch(`${url}${kv}/missing`)).status, POLL).toBe(404);
+    });
+
+    it('stores a value of 400 kB, and refuses one over the limit', async () => {
+      const value = Uint8Array.from({ length: 400_000 }, (_, i) => i % 251);
+      expect(await put(`${kv}/large`, value)).toBe(204);
+      expect(Buffer.from(value).equals(await (await at(`${kv}/large`)).bytes())).toBe(true);
+      expect(await put(`${kv}/large`, new Uint8Array(600_000))).toBe(413);
+    });
+
+    it('serves batches, listings, metrics and the admin listener', async () => {
+      const operations = ['b1', 'b2'].map((key) => ({
+        op: 'put',
+        bucket: runtime,
+        key,
+        valueBase64: 'MQ==',
+      }));
+      const batch = await at('/v1/batch?w=all', { method: 'POST', body: JSON.stringify({ operations }) });
+      expect(await batch.json()).toMatchObject({ results: [{ status: 204 }, { status: 204 }] });
+      expect(await (await at(`${kv}?prefix=b`)).json()).toMatchObject({ keys: ['b1', 'b2'] });
+      expect(await (await fetch(`${edge.metricsUrl}/metrics`)).text()).toMatch(/^circlet_ready 1$/m);
+      expect(await (await fetch(`${edge.adminUrl}/v1/hints`)).json()).toMatchObject({ omitted: 0 });
+    });
+
+    it('merges siblings with a reconciler, and restarts one that hangs', async () => {
+      const read = async (reconcile: string, key: string) => {
+        const bucket = `${runtime}-${reconcile}`;
+        expect(await put(`/v1/buckets/${bucket}`, JSON.stringify({ reconcile }))).toBe(200);
+        for (const value of ['7', '5']) await put(`/v1/kv/${bucket}/${key}`, value);
+        const response = await at(`/v1/kv/${bucket}/${key}`);
+        return response.headers.get('circlet-conflict') ?? (await response.text());
+      };
+      await expect.poll(() => read('max-number', 'k'), POLL).toBe('7');
+      expect(await read('hangs', 'hangs')).toMatch(/^reconciler_failed: .* took too long/);
+      await expect.poll(() => read('hangs', 'k'), POLL).toBe('7');
+    });
+
+    it('answers 400 to what is not HTTP and to a repeated header, and keeps serving', async () => {
+      const repeated = `PUT ${kv}/ttl HTTP/1.1\r\nHost: x\r\nCirclet-TTL: 5\r\nCirclet-TTL: 6\r\nContent-Length: 1\r\n\r\n1`;
+      for (const bytes of ['GET / HTTP/1.1\r\nno colon\r\n\r\n', repeated]) {
+        const connection = raw(edge.port, bytes);
+        await expect.poll(() => connection.text, POLL).toMatch(/^HTTP\/1.1 400 /);
+        connection.socket.destroy();
+      }
+      expect((await at('/healthz/ready')).status).toBe(200);
+    });
+
+    it('closes a silent connection and one whose body never ends, and keeps an older one that is in use', async () => {
+      const request = 'GET /healthz/live HTTP/1.1\r\nHost: x\r\n\r\n';
+      const used = raw(edge.port, request);
+      const slow = [
+        raw(edge.port, ''),
+        raw(edge.port, `PUT ${kv}/slow HTTP/1.1\r\nHost: x\r\nContent-Length: 9\r\n\r\n1`),
+      ];
+      await expect.poll(() => slow.map(({ socket }) => socket.closed), POLL).toEqual([true, true]);
+      used.socket.write(request);
+      await expect
+        .poll(() => used.text.match(/HTTP\/1.1 \d+/g), POLL)
+        .toEqual(['HTTP/1.1 200', 'HTTP/1.1 200']);
+      used.socket.destroy();
+    });
+
+    it('finishes a write on SIGTERM, sends its last spans, and exits with 0 and a clean log', async () => {
+      const traceId = Buffer.from(runtime).toString('hex').padStart(32, '0');
+      await put(`${kv}/traced`, '1', { traceparent: `00-${traceId}-00000000000000aa-01` });
+      const write = raw(
+        edge.port,
+        `PUT ${kv}/last HTTP/1.1\r\nHost: x\r\nExpect: 100-continue\r\nContent-Length: 1\r\n\r\n`,
+      );
+      await expect.poll(() => write.text, POLL).toContain('HTTP/1.1 100');
+      const stopped = edge.child.stop(15_000);
+      await expect.poll(async () => (await fetch(`${edge.metricsUrl}/healthz/ready`)).status, POLL).toBe(503);
+      write.socket.write('1');
+      await stopped;
+      expect(write.text).toContain('HTTP/1.1 204');
+      expect(edge.child.exitCode).toBe(0);
+      expect(traces.trace(traceId).map(({ service, name }) => `${service} ${name}`)).toEqual(
+        expect.arrayContaining([
+          'circlet-coordinator PUT /v1/kv/{bucket}/{key}',
+          'circlet-coordinator write',
+        ]),
+      );
+      const lines = edge.output().trimEnd().split('\n');
+      expect(lines.filter((line) => !line.startsWith('{') || /"error"|spans_not_sent/.test(line))).toEqual(
+        [],
+      );
+      expect(lines.at(-1)).toContain('"stopped"');
+    });
+  });
+});

@@ -1,0 +1,63 @@
+import { must } from '@circlet/shared/assert.ts';
+import { afterAll, beforeAll, expect, it } from 'vitest';
+import { clientAt, textAt, textsOf } from '../testing/client.ts';
+import { type LocalCluster, startLocalCluster } from '../src/local-cluster.ts';
+import { until } from '../testing/until.ts';
+
+let cluster: LocalCluster;
+beforeAll(async () => {
+  cluster = await startLocalCluster({ storage: 3, coordinators: 2 });
+});
+afterAll(() => cluster.down());
+
+it('two clients that do 1,000 read-modify-writes on one key through two coordinators never see more than two siblings', async () => {
+  const seen: number[] = [];
+  const client = async (url: string): Promise<void> => {
+    for (let i = 0; i < 1_000; i++) {
+      const { siblings, context } = await clientAt(url).get('counters', 'one');
+      seen.push(siblings.length);
+      await clientAt(url).put('counters', 'one', String(i), { context });
+    }
+  };
+  await Promise.all(cluster.urls.map(client));
+  expect(Math.max(...seen)).toBeLessThanOrEqual(2);
+});
+
+it('n blind puts give exactly n siblings', async () => {
+  const [url = ''] = cluster.urls;
+  const n = 60;
+  await Promise.all(
+    Array.from({ length: n }, (_, i) => clientAt(cluster.urls[i % 2]).put('blind', 'one', `value ${i}`)),
+  );
+  await until('all of them are seen', async () => {
+    const values = textsOf(await clientAt(url).get('blind', 'one', { r: 'all' }));
+    expect(values.length).toBeLessThanOrEqual(n);
+    return values.length === n && new Set(values).size === n;
+  });
+});
+
+it('a client that sends its context with a read gets an answer at least that new through any coordinator', async () => {
+  const [first = '', second = ''] = cluster.urls;
+  let context: string | undefined;
+  for (let i = 0; i < 100; i++) {
+    ({ context } = await clientAt(first).put('session', 'mine', `value ${i}`, { w: 1, context }));
+    expect(await textAt(second, 'session', 'mine', { r: 1, context })).toBe(`value ${i}`);
+  }
+});
+
+it('a write that reads first may be sent again through another coordinator: it passes, and spares what was written since', async () => {
+  const [first, second] = [clientAt(cluster.urls[0]), clientAt(cluster.urls[1])];
+  const key = ['again', 'one'] as const;
+  const create = { ifAbsent: true, idempotencyKey: 'create' };
+  await first.put(...key, 'mine', create);
+  const again = await second.put(...key, 'mine', create);
+  await expect(second.put(...key, 'theirs', { ifAbsent: true })).rejects.toMatchObject({
+    code: 'precondition_failed',
+  });
+  await expect(first.delete(...key, { idempotencyKey: 'remove' })).rejects.toMatchObject({ status: 400 });
+  const removal = { idempotencyKey: 'remove', context: must(again.context, 'of the write') };
+  await first.delete(...key, removal);
+  await first.put(...key, 'newer');
+  await second.delete(...key, removal);
+  expect(textsOf(await second.get(...key))).toContain('newer');
+});

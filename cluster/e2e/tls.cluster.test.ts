@@ -1,0 +1,75 @@
+import { execFile } from 'node:child_process';
+import { once } from 'node:events';
+import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { connect } from 'node:net';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { promisify } from 'node:util';
+import { selfSigned } from '@circlet/shared/testing/certificate.ts';
+import { nkeys } from '@nats-io/transport-node';
+import { afterAll, beforeAll, expect, it } from 'vitest';
+import { type LocalCluster, startLocalCluster } from '../src/local-cluster.ts';
+import { until } from '../testing/until.ts';
+
+/** As with the components `https` and `nats-tls`. */
+const folder = mkdtempSync(join(tmpdir(), 'circlet-tls-'));
+const { certFile, keyFile, cert, key } = selfSigned(folder);
+let cluster: LocalCluster;
+const logOf = (pod: string) => readFileSync(join(cluster.layout.shape.dataDir, `logs/${pod}.log`), 'utf8');
+
+beforeAll(async () => {
+  const user = nkeys.createUser();
+  writeFileSync(join(folder, 'seed'), user.getSeed());
+  cluster = await startLocalCluster({
+    natsAuthorization: `authorization { users: [{ nkey: ${user.getPublicKey()} }] }
+tls { cert_file: "${certFile}", key_file: "${keyFile}", ca_file: "${certFile}", verify: true }\n`,
+    env: {
+      CIRCLET_NATS_NKEY_FILE: join(folder, 'seed'),
+      CIRCLET_NATS_CA_FILE: certFile,
+      CIRCLET_NATS_CERT_FILE: certFile,
+      CIRCLET_NATS_KEY_FILE: keyFile,
+    },
+    envOfRole: {
+      storage: {},
+      coordinator: {
+        CIRCLET_TLS_CERT_FILE: certFile,
+        CIRCLET_TLS_KEY_FILE: keyFile,
+        OTEL_TRACES_EXPORTER: 'console',
+      },
+    },
+  });
+});
+
+afterAll(async () => {
+  await cluster.down();
+  rmSync(folder, { recursive: true });
+});
+
+it('a value is written and read with every hop encrypted', async () => {
+  const cli = [
+    join(import.meta.dirname, '../../cli/bin/circlet.mjs'),
+    '--url',
+    `https://localhost:${cluster.layout.shape.port}`,
+  ];
+  const run = (...args: readonly string[]) =>
+    promisify(execFile)(process.execPath, [...cli, ...args], { env: { NODE_EXTRA_CA_CERTS: certFile } });
+  await run('put', 'b', 'k', 'v');
+  expect((await run('get', 'b', 'k')).stdout).toBe('v');
+  await expect.poll(() => logOf('coordinator-0'), { timeout: 10_000 }).toMatch(/url\.scheme.*https/);
+});
+
+it('who connects and never shakes hands is hung up on within 15 s', async () => {
+  const socket = connect(cluster.layout.shape.port, '127.0.0.1').resume();
+  await once(socket, 'close', { signal: AbortSignal.timeout(15_000) });
+  expect(socket.bytesRead).toBe(0);
+});
+
+it('a pod with the wrong certificate says so, and comes up when it has the right one', async () => {
+  await cluster.supervisor.stop('storage-0');
+  selfSigned(folder);
+  const started = cluster.supervisor.start('storage-0');
+  await until('it says why', () => Promise.resolve(/certificate.*nats_unreachable/.test(logOf('storage-0'))));
+  writeFileSync(certFile, cert);
+  writeFileSync(keyFile, key);
+  await expect(started).resolves.toBeUndefined();
+});

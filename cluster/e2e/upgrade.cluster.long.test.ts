@@ -1,0 +1,82 @@
+import { execFileSync, spawnSync } from 'node:child_process';
+import { mkdirSync, mkdtempSync, readdirSync, readFileSync, rmSync, symlinkSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { expect, it, onTestFinished } from 'vitest';
+import { clientAt } from '../testing/client.ts';
+import { Load } from '../testing/load.ts';
+import { startLocalCluster } from '../src/local-cluster.ts';
+import { until, untilSucceeds } from '../testing/until.ts';
+
+const ROOT = join(import.meta.dirname, '../..');
+const { commit } = JSON.parse(
+  readFileSync(join(ROOT, 'shared/src/protocol/previous-release.json'), 'utf8'),
+) as {
+  readonly commit: string;
+};
+const hasHistory = spawnSync('git', ['cat-file', '-e', commit], { cwd: ROOT }).status === 0;
+if (!hasHistory)
+  process.stderr.write(`SKIPPED: the upgrade of real pods, as this checkout lacks commit ${commit}\n`);
+
+/** With its own workspaces, and our copies of everybody else's packages. */
+function previousReleaseIn(folder: string): string {
+  const root = join(folder, 'previous');
+  mkdirSync(join(root, 'node_modules/@circlet'), { recursive: true });
+  execFileSync('git', ['archive', '--output', `${root}.tar`, commit], { cwd: ROOT });
+  execFileSync('tar', ['-xf', `${root}.tar`, '-C', root]);
+  symlinkSync(join(ROOT, 'node_modules'), join(folder, 'node_modules'));
+  for (const workspace of readdirSync(join(ROOT, 'node_modules/@circlet')))
+    symlinkSync(join(root, workspace), join(root, 'node_modules/@circlet', workspace));
+  return root;
+}
+
+it.runIf(hasHistory)(
+  'a cluster is upgraded pod by pod, and taken back, while clients read and write',
+  async () => {
+    const folder = mkdtempSync(join(tmpdir(), 'circlet-upgrade-'));
+    onTestFinished(() => rmSync(folder, { recursive: true }));
+    const previous = previousReleaseIn(folder);
+    // As the tag of an image: a pod runs what this names when it starts.
+    const root = join(folder, 'release');
+    symlinkSync(previous, root);
+    // Everything is traced, so that older pods are sent a message which they do not know.
+    const env = { OTEL_EXPORTER_OTLP_ENDPOINT: 'http://127.0.0.1:1' };
+    const cluster = await startLocalCluster({
+      root,
+      coordinators: 2,
+      envOfRole: { coordinator: env, storage: {} },
+    });
+    onTestFinished(() => cluster.down());
+    const load = new Load(cluster.urls);
+    onTestFinished(() => load.stop());
+    const pods = ['coordinator-0', 'storage-2', 'storage-1', 'storage-0', 'coordinator-1'];
+
+    for (const [release, rolled] of [
+      [ROOT, pods],
+      [previous, pods.slice(0, 2)],
+    ] as const) {
+      rmSync(root);
+      symlinkSync(release, root);
+      for (const pod of rolled) {
+        await cluster.supervisor.stop(pod);
+        await cluster.supervisor.start(pod);
+        for (const url of cluster.urls)
+          await untilSucceeds(`all three take a write after ${pod}`, () =>
+            clientAt(url).put('b', pod, 'v', { pw: 3, w: 3 }),
+          );
+        const { asked } = load;
+        await until('clients go on', async () => load.asked > asked + 100);
+        // These clients also ask a coordinator that is not ready, which a Service would not.
+        const failed = load.failed.splice(0);
+        expect(pod.startsWith('storage') ? failed : [], pod).toEqual([]);
+      }
+    }
+
+    await load.stop();
+    await load.check();
+    for (const pod of pods)
+      expect(readFileSync(join(cluster.layout.shape.dataDir, `logs/${pod}.log`), 'utf8')).not.toContain(
+        'bad_frame',
+      );
+  },
+);

@@ -1,0 +1,94 @@
+import { setTimeout as delay } from 'node:timers/promises';
+import { clientAt, failureOf, nodes } from './client.ts';
+import type { LocalCluster } from '../src/local-cluster.ts';
+import { until } from './until.ts';
+
+/** Faults of one NATS server under load, for a test and a benchmark. */
+export interface Request {
+  /** Undefined when it succeeded. */
+  readonly failure: string | undefined;
+  readonly tookMs: number;
+}
+
+let lastKey = 0;
+
+/** The requests that began while the server was stopped with SIGSTOP. */
+export async function freezeUnderLoad(
+  cluster: LocalCluster,
+  server: string,
+  forMs: number,
+  perSecond: number,
+): Promise<readonly Request[]> {
+  const pid = cluster.pid(server);
+  const requests = await underLoad(cluster, perSecond, async () => {
+    process.kill(pid, 'SIGSTOP');
+    await delay(forMs);
+    process.kill(pid, 'SIGCONT');
+  });
+  await allAlive(cluster);
+  return requests;
+}
+
+/** The requests that began while the server was replaced as its manifest does it: lame-duck mode, exit, a new process. */
+export async function replaceUnderLoad(
+  cluster: LocalCluster,
+  server: string,
+  perSecond: number,
+): Promise<readonly Request[]> {
+  const pid = cluster.pid(server);
+  const requests = await underLoad(cluster, perSecond, async () => {
+    process.kill(pid, 'SIGUSR2');
+    await until(`${server} has ended`, () => Promise.resolve(!cluster.pids().includes(pid)), 60_000);
+    await cluster.supervisor.start(server);
+    await delay(ROUTES_MS);
+  });
+  await allAlive(cluster);
+  return requests;
+}
+
+/** The load goes on while the new server joins the others, which retry a route once a second. */
+const ROUTES_MS = 1_500;
+const WARM_UP_MS = 500;
+
+/** Puts and gets in turn at a fixed rate, so that slow answers do not thin out the requests that meet the fault. */
+async function underLoad(
+  { urls }: LocalCluster,
+  perSecond: number,
+  fault: () => Promise<void>,
+): Promise<readonly Request[]> {
+  const requests: Promise<Request>[] = [];
+  const beganMs = performance.now();
+  const ticker = setInterval(() => {
+    // Computed once a tick: on a machine too slow for the rate, the loop would never catch up with the clock.
+    const due = ((performance.now() - beganMs) * perSecond) / 1000;
+    while (requests.length < due) {
+      const url = urls[Math.floor(requests.length / 2) % urls.length] ?? '';
+      requests.push(requests.length % 2 === 0 ? send('PUT', url, ++lastKey) : send('GET', url, lastKey - 20));
+    }
+  }, 5);
+  try {
+    await delay(WARM_UP_MS);
+    const before = requests.length;
+    await fault();
+    clearInterval(ticker);
+    return (await Promise.all(requests)).slice(before);
+  } finally {
+    clearInterval(ticker);
+  }
+}
+
+async function send(method: 'PUT' | 'GET', url: string, key: number): Promise<Request> {
+  const beganMs = performance.now();
+  const client = clientAt(url);
+  const error = await failureOf(
+    method === 'PUT' ? client.put('load', `k${key}`, 'v'.repeat(256)) : client.get('load', `k${key}`),
+  );
+  return { failure: error && `${method} ${error.status} ${error.code}`, tookMs: performance.now() - beganMs };
+}
+
+async function allAlive({ urls }: LocalCluster): Promise<void> {
+  for (const url of urls)
+    await until('all nodes are alive', async () =>
+      (await nodes(url)).every(({ status }) => status === 'alive'),
+    );
+}

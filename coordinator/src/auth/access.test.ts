@@ -1,0 +1,229 @@
+import { hash } from 'node:crypto';
+import { mkdtempSync, renameSync, rmSync, writeFileSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import type { Notice } from '@circlet/shared/host/machine.ts';
+import { describe, expect, it } from 'vitest';
+import { type TestApp, testApp } from '../../testing/app.ts';
+import { type Access, AccessError, parseAccess, watchAccess } from './access-file.ts';
+import { Allowance } from './rate-limit.ts';
+import { Gate } from './authenticator.ts';
+import { Principal } from './principal.ts';
+
+const sha256 = (text: string) => hash('sha256', text, 'hex');
+
+const ACCESS = {
+  tokens: [
+    { name: 'reader', sha256: sha256('r'), grants: [{ buckets: ['carts'], may: ['read'] }] },
+    { name: 'writer', sha256: sha256('w'), grants: [{ buckets: ['carts', 'user-*'], may: ['write'] }] },
+    { name: 'lister', sha256: sha256('l'), grants: [{ buckets: ['carts'], may: ['list'] }] },
+    { name: 'owner', sha256: sha256('o'), grants: [{ buckets: ['carts'], may: ['read', 'write', 'admin'] }] },
+    {
+      name: 'slow',
+      sha256: sha256('s'),
+      grants: [{ buckets: ['*'], may: ['read'] }],
+      requestsPerSecond: 2,
+    },
+  ],
+  roles: [{ name: 'analysts', grants: [{ buckets: ['carts'], may: ['read'] }] }],
+};
+const access = (): Access => parseAccess(JSON.stringify(ACCESS));
+
+describe('a principal', () => {
+  const principal = new Principal('p', [
+    { buckets: ['carts', 'user-*'], may: ['read'] },
+    { buckets: ['logs'], may: ['write'] },
+  ]);
+
+  it.each([
+    ['read', 'carts', true],
+    ['read', 'carts2', false],
+    ['read', 'user-', true],
+    ['read', 'user-1', true],
+    ['read', 'user', false],
+    ['read', 'logs', false],
+    ['write', 'logs', true],
+    ['write', 'carts', false],
+    ['admin', 'logs', false],
+  ] as const)('may %s %s: %s', (right, bucket, may) => {
+    expect(principal.may(right, bucket)).toBe(may);
+  });
+});
+
+describe('the file of who may do what', () => {
+  it.each([
+    ['nothing', 'not JSON'],
+    ['{"tokens": [{"name": "a"}]}', 'tokens.0.sha256'],
+    ['{"tokens": [], "users": []}', 'users'],
+    ['{}', 'tokens'],
+    [JSON.stringify({ tokens: [ACCESS.tokens[0], { ...ACCESS.tokens[0], name: 'same' }] }), 'another'],
+    [JSON.stringify({ tokens: [{ ...ACCESS.tokens[0], name: 'jwt:ann' }] }), 'jwt:'],
+    [JSON.stringify({ ...ACCESS, tokens: [ACCESS.tokens[0], ACCESS.tokens[0]] }), 'twice'],
+  ])('is refused when it is %s', (text, why) => {
+    expect(() => parseAccess(text)).toThrow(AccessError);
+    expect(() => parseAccess(text)).toThrow(why);
+  });
+
+  it('is read again when it changes, and a mistake in it changes nothing', async () => {
+    const directory = mkdtempSync(join(tmpdir(), 'circlet-access-'));
+    const path = join(directory, 'access.json');
+    writeFileSync(path, JSON.stringify(ACCESS));
+    const seen: number[] = [];
+    const log: Notice[] = [];
+    const watch = watchAccess(
+      path,
+      (notice) => log.push(notice),
+      ({ tokens }) => seen.push(tokens.size),
+    );
+    const until = async (holds: () => boolean) => {
+      for (let i = 0; i < 200 && !holds(); i++) await new Promise((wake) => setTimeout(wake, 50));
+      expect(holds()).toBe(true);
+    };
+    try {
+      expect(seen).toEqual([5]);
+      // As a mounted Secret does: another file takes its place.
+      const replace = (text: string) => {
+        writeFileSync(`${path}.new`, text);
+        renameSync(`${path}.new`, path);
+      };
+      replace('{');
+      await until(() => log.length === 1);
+      expect([log[0]?.event, seen]).toEqual(['access_file_unusable', [5]]);
+      replace(JSON.stringify({ tokens: ACCESS.tokens.slice(1) }));
+      await until(() => seen.length === 2);
+      expect(seen).toEqual([5, 4]);
+    } finally {
+      watch.close();
+      rmSync(directory, { recursive: true });
+    }
+  });
+});
+
+it('an allowance is for a second at most, and says how long to wait', () => {
+  const allowance = new Allowance(2, 0);
+  expect([allowance.take(0), allowance.take(0), allowance.take(0)]).toEqual([0, 0, 500]);
+  expect([allowance.take(250), allowance.take(500), allowance.take(500)]).toEqual([250, 0, 500]);
+  expect([allowance.take(99_000), allowance.take(99_000), allowance.take(99_000)]).toEqual([0, 0, 500]);
+});
+
+function guarded(): TestApp {
+  const clock = { ms: 0 };
+  const gate = new Gate({ monotonicMs: () => clock.ms, wallClockMs: () => Date.now() });
+  gate.adopt(access());
+  return testApp({ gate });
+}
+
+async function ask(test: TestApp, token: string | undefined, line: string, body?: string): Promise<number> {
+  const [method = '', path = ''] = line.split(' ');
+  const answer = await test.app.request(`http://localhost${path}`, {
+    method,
+    headers: token === undefined ? {} : { authorization: `Bearer ${token}` },
+    ...(body === undefined ? {} : { body }),
+  });
+  return answer.status;
+}
+
+describe('a coordinator with credentials', () => {
+  it('answers nobody without them but where its health and its API are told', async () => {
+    const test = guarded();
+    for (const line of ['GET /v1/kv/carts/1', 'PUT /v1/kv/carts/1', 'GET /v1/cluster', 'GET /v1/buckets'])
+      for (const token of [undefined, 'x', 'r r'])
+        expect([line, token, await ask(test, token, line, line.startsWith('PUT') ? 'v' : undefined)]).toEqual(
+          [line, token, 401],
+        );
+    const answer = await test.app.request('http://localhost/v1/cluster');
+    expect(answer.headers.get('www-authenticate')).toBe('Bearer');
+    expect(await ask(test, undefined, 'GET /healthz/live')).toBe(200);
+    expect(await ask(test, undefined, 'GET /openapi.json')).toBe(200);
+    expect(await ask(test, undefined, 'GET /nothing')).toBe(404);
+  });
+
+  it.each([
+    ['w', 'PUT /v1/kv/carts/1', 204],
+    ['w', 'PUT /v1/kv/user-7/1', 204],
+    ['w', 'PUT /v1/kv/carts/1?returnvalue=1', 403],
+    ['r', 'GET /v1/cluster', 200],
+    ['r', 'GET /v1/cluster/nodes', 403],
+    ['r', 'GET /v1/cluster/ring', 403],
+    ['w', 'PUT /v1/kv/logs/1', 403],
+    ['w', 'GET /v1/kv/carts/1', 403],
+    ['w', 'DELETE /v1/kv/carts/1', 204],
+    ['r', 'GET /v1/kv/carts/1', 404],
+    ['r', 'GET /v1/kv/carts/1?explain=1', 403],
+    ['o', 'GET /v1/kv/carts/1?explain=1', 404],
+    ['r', 'GET /v1/kv/logs/1', 403],
+    ['r', 'HEAD /v1/kv/logs/1', 403],
+    ['r', 'PUT /v1/kv/carts/1', 403],
+    ['r', 'DELETE /v1/kv/carts/1', 403],
+    ['r', 'GET /v1/kv/carts', 403],
+    ['r', 'GET /v1/cluster/locate/logs/1', 403],
+    ['r', 'GET /v1/cluster/locate/carts/1', 200],
+    ['r', 'GET /v1/buckets/logs', 403],
+    ['r', 'GET /v1/buckets/carts', 200],
+    ['r', 'PUT /v1/buckets/carts', 403],
+    ['l', 'GET /v1/kv/carts', 200],
+    ['l', 'GET /v1/kv/carts?values=1', 403],
+    ['l', 'GET /v1/kv/carts/1', 403],
+    ['r', 'GET /v1/kv/%63arts/1', 404],
+    ['r', 'GET /v1/kv/carts%2F..%2Flogs/1', 403],
+  ])('lets %s do %s: %i', async (token, line, status) => {
+    const body = line.startsWith('PUT /v1/kv') ? 'v' : line.startsWith('PUT') ? '{}' : undefined;
+    expect(await ask(guarded(), token, line, body)).toBe(status);
+  });
+
+  it('looks at each operation of a batch', async () => {
+    const { app } = guarded();
+    const operations = [
+      { op: 'put', bucket: 'carts', key: 'a', valueBase64: 'dg==' },
+      { op: 'put', bucket: 'logs', key: 'a', valueBase64: 'dg==' },
+      { op: 'get', bucket: 'carts', key: 'a' },
+    ];
+    const answer = await app.request('http://localhost/v1/batch', {
+      method: 'POST',
+      headers: { authorization: 'Bearer w', 'content-type': 'application/json' },
+      body: JSON.stringify({ operations }),
+    });
+    const { results } = (await answer.json()) as { readonly results: readonly { readonly status: number }[] };
+    expect(results.map(({ status }) => status)).toEqual([204, 403, 403]);
+  });
+
+  it('takes so many requests a second of a bearer, and says when to ask again', async () => {
+    const test = guarded();
+    const asked = [1, 2, 3].map(() => ask(test, 's', 'GET /v1/kv/carts/1'));
+    expect(await Promise.all(asked)).toEqual([404, 404, 429]);
+    expect(await ask(test, 'r', 'GET /v1/kv/carts/1')).toBe(404);
+  });
+
+  it('counts the requests of a bearer, however its token is written', async () => {
+    const { app } = guarded();
+    const asked = ['Bearer', 'bearer', 'BEARER', 'bEaReR'].map(
+      async (scheme) =>
+        await app.request('http://localhost/v1/kv/carts/1', { headers: { authorization: `${scheme} s` } }),
+    );
+    expect((await Promise.all(asked)).map(({ status }) => status)).toEqual([404, 404, 429, 429]);
+  });
+
+  it('does not tell who may only write what is there', async () => {
+    const { app } = guarded();
+    for (const condition of ['if-match', 'if-none-match']) {
+      const headers = { authorization: 'Bearer w', [condition]: '*' };
+      const answer = await app.request('http://localhost/v1/kv/carts/1', {
+        method: 'PUT',
+        headers,
+        body: 'v',
+      });
+      expect(answer.status).toBe(403);
+    }
+  });
+
+  it('takes the same Idempotency-Key of two bearers for two writes', async () => {
+    const { app } = guarded();
+    const put = (token: string, body: string) =>
+      app.request('http://localhost/v1/kv/carts/1', {
+        method: 'PUT',
+        headers: { authorization: `Bearer ${token}`, 'idempotency-key': 'k' },
+        body,
+      });
+    expect([(await put('w', 'a')).status, (await put('o', 'b')).status]).toEqual([204, 204]);
+  });
+});

@@ -1,0 +1,83 @@
+import { decodeJwt, errors, jwtVerify } from 'jose';
+import { isDistributed, rolesIn } from './claims.ts';
+import type { Issuer, Verdict } from './authenticator.ts';
+import { FETCH_GAP_MS, FRESH_MS, type KeySet, ProviderKeys, type ProviderOptions } from './provider-keys.ts';
+
+/** Verifies the JWTs of an OpenID Connect provider. Each refusal is logged with the claim that failed, and nothing of the token. */
+export interface OidcOptions extends ProviderOptions {
+  readonly audience: string;
+  /** The claim that lists roles, such as `groups` or `realm_access.roles`. */
+  readonly rolesClaim: string;
+}
+
+const CLOCK_SECONDS_OFF = 30;
+const UNAVAILABLE: Verdict = { kind: 'unavailable', retryAfterMs: FETCH_GAP_MS };
+
+export class Oidc implements Issuer {
+  private readonly options: OidcOptions;
+  private readonly keys: ProviderKeys;
+
+  constructor(options: OidcOptions) {
+    this.options = options;
+    this.keys = new ProviderKeys(options);
+  }
+
+  async verify(token: string, isRole: (name: string) => boolean): Promise<Verdict> {
+    try {
+      const { iss = '' } = decodeJwt(token);
+      const keys = await this.keys.current();
+      if (keys === undefined) return UNAVAILABLE;
+      // Before the signature: a token of another provider has an unknown key too, but that is not its mistake.
+      if (!keys.issuers.includes(iss))
+        return this.refuse('invalid', 'iss', 'mismatch', keys.issuers.join(' '));
+      return await this.verifyWith(keys, token, isRole).catch(async (error: unknown) => {
+        if (!(error instanceof errors.JWKSNoMatchingKey)) throw error;
+        const newer = await this.keys.fetched();
+        return newer === undefined ? UNAVAILABLE : await this.verifyWith(newer, token, isRole);
+      });
+    } catch (error) {
+      if (!(error instanceof errors.JOSEError)) throw error;
+      const [claim, reason] = flawOf(error);
+      return this.refuse('invalid', claim, reason, claim === 'aud' ? this.options.audience : undefined);
+    }
+  }
+
+  private async verifyWith(keys: KeySet, token: string, isRole: (name: string) => boolean): Promise<Verdict> {
+    const { audience, rolesClaim } = this.options;
+    const { payload } = await jwtVerify(token, keys.find, {
+      issuer: [...keys.issuers],
+      audience,
+      clockTolerance: CLOCK_SECONDS_OFF,
+      requiredClaims: ['sub', 'exp'],
+    });
+    const roles = rolesIn(payload, rolesClaim)?.filter(isRole);
+    if (roles === undefined)
+      return this.refuse(
+        'no_role',
+        rolesClaim,
+        isDistributed(payload, rolesClaim) ? 'distributed' : 'missing',
+      );
+    if (roles.length === 0) return this.refuse('no_role', rolesClaim, 'no_known_role');
+    const { sub: subject = '', exp = 0 } = payload;
+    return { kind: 'valid', subject, roles, untilMs: Math.min(exp * 1000, Date.now() + FRESH_MS) };
+  }
+
+  private refuse(kind: 'invalid' | 'no_role', claim: string, reason: string, expected?: string): Verdict {
+    const fields = { claim, reason, ...(expected === undefined ? {} : { expected }) };
+    this.options.log({ level: 'info', event: 'token_refused', fields });
+    return { kind };
+  }
+}
+
+function flawOf(error: errors.JOSEError): readonly [claim: string, reason: string] {
+  if (error instanceof errors.JWTExpired) return [error.claim, 'expired'];
+  if (error instanceof errors.JWTClaimValidationFailed) {
+    if (error.reason !== 'check_failed') return [error.claim, error.reason];
+    return [error.claim, error.claim === 'nbf' ? 'not_yet_valid' : 'mismatch'];
+  }
+  if (error instanceof errors.JWKSNoMatchingKey) return ['kid', 'unknown_key'];
+  if (error instanceof errors.JWKSMultipleMatchingKeys) return ['kid', 'ambiguous'];
+  if (error instanceof errors.JWSSignatureVerificationFailed) return ['signature', 'mismatch'];
+  if (error instanceof errors.JOSENotSupported) return ['alg', 'unsupported'];
+  return ['token', 'malformed'];
+}

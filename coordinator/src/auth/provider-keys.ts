@@ -1,0 +1,131 @@
+import type { Notice } from '@circlet/shared/host/machine.ts';
+import { createLocalJWKSet, type JSONWebKeySet, type JWTVerifyGetKey } from 'jose';
+import { readFile, sleep } from '../node/builtins.ts';
+import { URL_START } from './url-start.ts';
+
+/** The signing keys of an OpenID Connect provider: fetched when first needed, and kept through its outages. */
+export interface ProviderOptions {
+  readonly issuer: string;
+  /** File or URL of the key set. Empty: the provider's discovery document names it. */
+  readonly jwks?: string;
+  readonly log: (notice: Notice) => void;
+  /** Default {@link FETCH_GAP_MS}. */
+  readonly fetchGapMs?: number;
+}
+
+export interface KeySet {
+  readonly find: JWTVerifyGetKey;
+  /** What `iss` may be: the configured issuer, and the provider's own spelling of it. */
+  readonly issuers: readonly string[];
+  readonly fetchedAtMs: number;
+}
+
+/** The least time between two fetches, however many tokens name unknown keys. */
+export const FETCH_GAP_MS = 2_000;
+/** Keys are fetched again after this long, so that a withdrawn one stops working. */
+export const FRESH_MS = 5 * 60_000;
+/** Keys stay valid for this long while the provider is unreachable. */
+const KEYS_MS = 24 * 3_600_000;
+const FETCH_MS_MAX = 5_000;
+
+export class ProviderKeys {
+  private readonly options: ProviderOptions;
+  private keys: KeySet | undefined;
+  private location: Location | undefined;
+  private fetching: Promise<KeySet | undefined> | undefined;
+  private renewal: Promise<unknown> | undefined;
+  private renewAtMs = 0;
+  private last = { endedMs: Number.NEGATIVE_INFINITY, hasFailed: false };
+
+  constructor(options: ProviderOptions) {
+    this.options = options;
+  }
+
+  /** Undefined when the provider is unreachable and no keys are cached. */
+  async current(): Promise<KeySet | undefined> {
+    if (this.keys === undefined || Date.now() - this.keys.fetchedAtMs > KEYS_MS) return await this.fetched();
+    if (Date.now() >= this.renewAtMs) {
+      this.renewAtMs = Date.now() + FRESH_MS;
+      this.renewal = this.fetched();
+    }
+    await this.renewal;
+    return this.keys;
+  }
+
+  /** The keys as the provider has them now, or undefined when it is unreachable. Callers share one fetch. */
+  fetched(): Promise<KeySet | undefined> {
+    return (this.fetching ??= this.fetchAfterGap().finally(() => {
+      this.fetching = undefined;
+    }));
+  }
+
+  private async fetchAfterGap(): Promise<KeySet | undefined> {
+    const { log, fetchGapMs = FETCH_GAP_MS } = this.options;
+    const waitMs = this.last.endedMs + fetchGapMs - performance.now();
+    if (waitMs > 0) {
+      if (this.last.hasFailed) return undefined;
+      await sleep(waitMs);
+    }
+    try {
+      const { jwks, issuers } = (this.location ??= await locate(this.options));
+      const find = createLocalJWKSet((await readJson(jwks)) as JSONWebKeySet);
+      this.keys = { find, issuers, fetchedAtMs: Date.now() };
+      this.renewAtMs = Date.now() + FRESH_MS;
+      this.last = { endedMs: performance.now(), hasFailed: false };
+      return this.keys;
+    } catch (error) {
+      this.last = { endedMs: performance.now(), hasFailed: true };
+      log({ level: 'warn', event: 'issuer_unreachable', fields: { reason: reasonOf(error) } });
+      return undefined;
+    }
+  }
+}
+
+interface Location {
+  readonly jwks: string;
+  readonly issuers: readonly string[];
+}
+
+const withoutSlash = (url: string) => url.replace(/\/$/, '');
+
+async function locate({ issuer, jwks = '', log }: ProviderOptions): Promise<Location> {
+  if (jwks !== '') return { jwks, issuers: [issuer] };
+  const base = withoutSlash(issuer);
+  const document = (await readJson(`${base}/.well-known/openid-configuration`)) as {
+    readonly issuer?: unknown;
+    readonly jwks_uri?: unknown;
+  } | null;
+  const { issuer: published, jwks_uri: url } = document ?? {};
+  if (typeof url !== 'string' || !(base.startsWith('https:') ? /^https:\/\// : URL_START).test(url))
+    throw new Error('the discovery document names no jwks_uri in https');
+  if (typeof published !== 'string') return { jwks: url, issuers: [issuer] };
+  if (withoutSlash(published) === base) return { jwks: url, issuers: [...new Set([issuer, published])] };
+  log({ level: 'warn', event: 'issuer_mismatch', fields: { configured: issuer, published } });
+  return { jwks: url, issuers: [issuer] };
+}
+
+async function readJson(source: string): Promise<unknown> {
+  const text = URL_START.test(source) ? await download(source) : await readFile(source, 'utf8');
+  try {
+    return JSON.parse(text);
+  } catch {
+    // The parser's message quotes the text, and a file named by mistake may hold a secret.
+    throw new Error(`${source} is not JSON`);
+  }
+}
+
+async function download(url: string): Promise<string> {
+  const answer = await fetch(url, { signal: AbortSignal.timeout(FETCH_MS_MAX), redirect: 'manual' });
+  const text = await answer.text();
+  if (answer.ok) return text;
+  const needsCredentials = answer.status === 401 || answer.status === 403;
+  throw new Error(
+    `${url} answers ${answer.status}${needsCredentials ? ': give the keys with --oidc-jwks' : ''}`,
+  );
+}
+
+/** `fetch` says only "fetch failed"; the cause names the refused connection or the unknown certificate. */
+function reasonOf(error: unknown): string {
+  if (!(error instanceof Error)) return String(error);
+  return error.cause instanceof Error ? `${error.message}: ${error.cause.message}` : error.message;
+}

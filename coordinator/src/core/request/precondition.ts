@@ -1,0 +1,23 @@
+import { asOf } from '@circlet/shared/causality/expiry.ts';
+import { liveSiblings } from '@circlet/shared/causality/key-state.ts';
+import type { SipKey } from '@circlet/shared/hash/siphash.ts';
+import type { Condition, Failure, Reading } from '../client.ts';
+import { etagOf } from './etag.ts';
+
+/** What speaks against a write: the tag of what was read is not the one that it is to replace (protocol.md, rule 17). */
+export function brokenCondition(
+  key: SipKey,
+  condition: Condition | undefined,
+  { state, atMs }: Reading,
+): Failure | undefined {
+  if (condition === undefined) return undefined;
+  const ids = state.siblings.map(({ writeId }) => writeId);
+  const etag = liveSiblings(asOf(state, atMs)).length > 0 ? etagOf(key, ids) : undefined;
+  const holds =
+    condition.kind === 'absent' ? etag === undefined : etag !== undefined && matches(condition.etags, etag);
+  return holds ? undefined : { code: 'precondition_failed', etag };
+}
+
+function matches(wanted: readonly string[], etag: string): boolean {
+  return wanted.includes('*') || wanted.includes(etag);
+}

@@ -1,0 +1,100 @@
+import { describe, expect, it } from 'vitest';
+import { Admission, LargeKeys, WINDOW_BYTES } from './admission.ts';
+import { Turn } from '../step.ts';
+
+const MIB = 1024 * 1024;
+
+function rig(bytesMax: number) {
+  const turn = new Turn();
+  const admission = new Admission(turn, bytesMax);
+  const running = new Map<string, () => void>();
+  const refused: string[] = [];
+  const enter = (name: string, bytes: number, otherBytes = 0) =>
+    admission.enter(
+      {
+        bytes,
+        deadlineMs: turn.nowMs + 5_000,
+        start: (finished) => running.set(name, finished),
+        refuse: () => refused.push(name),
+      },
+      otherBytes,
+    );
+  const finish = (name: string) => {
+    running.get(name)?.();
+    running.delete(name);
+  };
+  const at = (monoMs: number) => turn.begin({ monoMs, wallMs: 0 });
+  return { turn, admission, running, refused, enter, finish, at };
+}
+
+describe('the admission of large transfers', () => {
+  it('starts those that fit the window, queues the rest of the budget in order, and refuses the others at once', () => {
+    const { admission, running, refused, enter, finish } = rig(2 * WINDOW_BYTES);
+    for (const name of 'abcde') enter(name, WINDOW_BYTES / 2);
+    expect([[...running.keys()], refused]).toEqual([['a', 'b'], ['e']]);
+    finish('b');
+    expect([...running.keys()]).toEqual(['a', 'c']);
+    for (const name of 'acd') finish(name);
+    expect(admission.bytes).toBe(0);
+  });
+
+  it('counts bytes that are held elsewhere against the budget', () => {
+    const { refused, enter } = rig(2 * MIB);
+    enter('a', MIB, MIB + 1);
+    enter('b', MIB, MIB);
+    expect(refused).toEqual(['a']);
+  });
+
+  it('admits a transfer that is larger than the whole budget when it is alone', () => {
+    const { running, refused, enter } = rig(MIB);
+    enter('a', 8 * MIB);
+    enter('b', 8 * MIB);
+    expect([[...running.keys()], refused]).toEqual([['a'], ['b']]);
+  });
+
+  it('refuses a transfer that has waited for half of its time, and gives its bytes back', () => {
+    const { turn, admission, running, refused, enter, finish, at } = rig(64 * MIB);
+    enter('a', WINDOW_BYTES);
+    enter('b', MIB);
+    const [wake] = turn.effects;
+    if (wake?.kind !== 'schedule' || wake.timer.kind !== 'admission') throw new Error('no timer was set');
+    expect(wake.afterMs).toBe(2_500);
+    at(2_500);
+    admission.expire(wake.timer.id);
+    finish('a');
+    expect([running.size, refused, admission.bytes]).toEqual([0, ['b'], 0]);
+  });
+
+  it('refuses at once behind a queue that does not move', () => {
+    const { refused, enter, at } = rig(64 * MIB);
+    enter('a', WINDOW_BYTES);
+    enter('b', MIB);
+    at(1_000);
+    enter('c', MIB);
+    at(2_100);
+    enter('d', MIB);
+    expect(refused).toEqual(['d']);
+  });
+
+  it('gets through a long queue of operations that fail as they start', () => {
+    const { admission, enter, finish } = rig(1024 * MIB);
+    enter('a', WINDOW_BYTES);
+    const failing = {
+      bytes: 20_000,
+      deadlineMs: 5_000,
+      start: (end: () => void) => end(),
+      refuse: () => expect.fail('refused'),
+    };
+    for (let i = 0; i < 20_000; i++) admission.enter(failing, 0);
+    finish('a');
+    expect(admission.bytes).toBe(0);
+  });
+});
+
+const keyOf = (n: number) => Buffer.from(`key ${n}`);
+
+it('the sizes of only the latest 4,096 large keys are kept', () => {
+  const keys = new LargeKeys();
+  for (let n = 0; n <= 4_096; n++) keys.learn(keyOf(n), MIB + n);
+  expect([0, 1, 4_096].map((n) => keys.bytesOf(keyOf(n)))).toEqual([undefined, MIB + 1, MIB + 4_096]);
+});

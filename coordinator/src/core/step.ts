@@ -1,0 +1,50 @@
+import type { HostEffect } from '@circlet/shared/host/host.ts';
+import type { Address, Notice, Now } from '@circlet/shared/host/machine.ts';
+import type { Message } from '@circlet/shared/protocol/message.ts';
+import type { Answer } from './client.ts';
+
+export type CoordinatorTimer =
+  | { readonly kind: 'echo' }
+  | { readonly kind: 'admission'; readonly id: number }
+  | { readonly kind: 'change'; readonly turn: number }
+  | { readonly kind: 'loss'; readonly messageId: number }
+  | { readonly kind: 'operations'; readonly atMs: number };
+
+export type CoordinatorEffect = HostEffect<CoordinatorTimer, Answer>;
+
+/** The event that is being handled: when it came, and what comes of it. All parts of the machine share one. */
+export class Turn {
+  now: Now = { monoMs: 0, wallMs: 0 };
+  effects: CoordinatorEffect[] = [];
+  private lastId = 0;
+
+  begin(now: Now): void {
+    this.now = now;
+    this.effects = [];
+  }
+
+  get nowMs(): number {
+    return this.now.monoMs;
+  }
+
+  /** For a message or an operation: no other of this process has it. */
+  nextId(): number {
+    return ++this.lastId;
+  }
+
+  send(to: Address, message: Message): void {
+    this.effects.push({ kind: 'send', to, message });
+  }
+
+  wake(afterMs: number, timer: CoordinatorTimer): void {
+    this.effects.push({ kind: 'schedule', afterMs, timer });
+  }
+
+  respond(id: number, answer: Answer): void {
+    this.effects.push({ kind: 'respond', id, answer });
+  }
+
+  notify(level: Notice['level'], event: string, fields: Notice['fields'] = {}): void {
+    this.effects.push({ kind: 'notify', notice: { level, event, fields } });
+  }
+}

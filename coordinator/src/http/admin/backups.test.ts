@@ -1,0 +1,80 @@
+import { backupsSchema } from '@circlet/api/backups.ts';
+import { begun } from '@circlet/shared/placement/change.ts';
+import type { Topology } from '@circlet/shared/ring/topology.ts';
+import { describe, expect, it } from 'vitest';
+import { AdminTest } from '../../../testing/admin-app.ts';
+import { problemOfResponse } from '../../../testing/app.ts';
+import { pulse, TOPOLOGY } from '../../../testing/memory-port.ts';
+
+const BEGUN_MS = Date.parse('2026-12-17T06:00:00Z');
+const RUNNING = { status: 'running', begunMs: BEGUN_MS, copied: 5, of: 9, reason: '', wholeMs: 0 } as const;
+const ACTIVE: Topology = {
+  ...TOPOLOGY,
+  members: TOPOLOGY.members.map((of) => ({ ...of, state: 'active' as const })),
+};
+
+function withBackups(): AdminTest {
+  const test = new AdminTest();
+  test.act(ACTIVE);
+  test.cluster.status.set('node-1', { reachable: true, pulse: pulse({ backup: RUNNING }) });
+  test.cluster.status.set('node-2', { reachable: true, pulse: pulse({}) });
+  test.cluster.status.set('node-3', { reachable: false, pulse: pulse({ backup: RUNNING }) });
+  return test;
+}
+
+describe('GET /v1/backups', () => {
+  it('shows what each storage pod says of its backups, and nothing of one that cannot be heard', async () => {
+    const answer = await withBackups().send('GET', '/v1/backups');
+    expect(answer.status).toBe(200);
+    const { nodes } = backupsSchema.strict().parse(await answer.json());
+    expect(nodes.slice(0, 3)).toEqual([
+      {
+        name: 'node-1',
+        status: 'running',
+        begun: '2026-12-17T06:00:00.000Z',
+        copied: 5,
+        of: 9,
+        reason: null,
+        whole: null,
+      },
+      { name: 'node-2', status: 'off', begun: null, copied: 0, of: 0, reason: null, whole: null },
+      { name: 'node-3', status: 'unknown', begun: null, copied: 0, of: 0, reason: null, whole: null },
+    ]);
+  });
+});
+
+describe('POST /v1/backups/{node}', () => {
+  it('asks that pod', async () => {
+    const test = withBackups();
+    const answer = await test.send('POST', '/v1/backups/node-1');
+    expect([answer.status, test.backedUp]).toEqual([202, ['node-1']]);
+  });
+
+  it.each([
+    ['node-2', 'start it with --backup-dir'],
+    ['node-3', 'is down, not ready or cannot be reached'],
+  ])('is 409 for %s, which could not make one', async (name, why) => {
+    const test = withBackups();
+    const problem = await problemOfResponse(await test.send('POST', `/v1/backups/${name}`));
+    expect(problem).toMatchObject({ status: 409, code: 'backup_refused', outcome: 'none' });
+    expect(problem.detail).toContain(why);
+    expect(test.backedUp).toEqual([]);
+  });
+
+  it('is 409 for a pod that is being refilled: its backup would lack most', async () => {
+    const test = withBackups();
+    const by = { name: 'node-9', disk: 'f'.repeat(32), zone: 'z', weight: 1 };
+    test.act(begun(ACTIVE, { kind: 'replace', name: 'node-1', by, isDead: true }));
+    test.cluster.status.set('node-9', { reachable: true, pulse: pulse({ backup: RUNNING }) });
+    const problem = await problemOfResponse(await test.send('POST', '/v1/backups/node-9'));
+    expect(problem.detail).toContain('is refilling');
+  });
+
+  it('is 400 for a name that no pod has, and for a web page', async () => {
+    const test = withBackups();
+    expect((await test.send('POST', '/v1/backups/nobody')).status).toBe(400);
+    expect((await test.send('POST', '/v1/backups/', undefined)).status).toBe(400);
+    const page = await test.send('POST', '/v1/backups/node-1', undefined, { origin: 'http://evil.example' });
+    expect([page.status, test.backedUp]).toEqual([400, []]);
+  });
+});

@@ -1,0 +1,68 @@
+import type { HealthBody } from '@circlet/api/health.ts';
+import { type Health as PodHealth, type HealthReport, isHealthy, OK } from '@circlet/otel/health-server.ts';
+import type { ClusterView } from '../../service/port.ts';
+import { freshReply, type Reply } from '../reply.ts';
+
+/**
+ * Three questions of a supervisor, which it must not mix up: has it started, is it stuck, may it have traffic. Only the
+ * last depends on others: were `live` to fail with the bus, a supervisor would restart every coordinator in turn.
+ */
+export class Health implements PodHealth {
+  private readonly view: ClusterView;
+  private readonly draining: () => boolean;
+  private started = false;
+
+  constructor(view: ClusterView, draining: () => boolean) {
+    this.view = view;
+    this.draining = draining;
+  }
+
+  startup(): HealthReport {
+    // Once started it stays so: a bus that goes away later is a matter of readiness.
+    this.started ||= this.view.ring !== undefined;
+    return { checks: { topology: this.started ? OK : NO_TOPOLOGY } };
+  }
+
+  /** That this runs at all is the check: the event loop turns. */
+  live(): HealthReport {
+    return { checks: { eventLoop: OK } };
+  }
+
+  ready(): HealthReport {
+    const { ring, connected, busFault, isSettled } = this.view;
+    const members = ring?.topology.members.map(({ name }) => name) ?? [];
+    const unusable = members.filter((name) => !this.isUsable(name));
+    const isAnyUsable = unusable.length < members.length;
+    const isRefused = busFault === 'refused' && !(connected && isAnyUsable);
+    const isFrozen = busFault === 'stalled' && !isAnyUsable;
+    const link = isFrozen ? 'NATS does not answer' : OK;
+    const bus = connected ? link : 'not connected to NATS';
+    const storage = isSettled ? OK : 'waiting for the other storage pods';
+    return {
+      checks: {
+        topology: ring === undefined ? NO_TOPOLOGY : OK,
+        bus: isRefused ? 'refused by NATS: see the log' : bus,
+        storage: isAnyUsable ? storage : 'no storage pod can be used',
+        draining: this.draining() ? 'shutting down' : OK,
+      },
+      ...(unusable.length > 0 && { unusable }),
+    };
+  }
+
+  private isUsable(name: string): boolean {
+    const { reachable, pulse } = this.view.node(name);
+    return reachable && pulse?.ready === true;
+  }
+}
+
+const NO_TOPOLOGY = 'no topology learnt yet';
+
+/** The answer on the public port; the pod's own port gives the same. */
+export function healthReply(report: HealthReport): Reply {
+  const healthy = isHealthy(report);
+  const body: HealthBody = {
+    status: healthy ? OK : 'failing',
+    checks: { ...report.checks },
+  };
+  return freshReply(healthy ? 200 : 503, body);
+}

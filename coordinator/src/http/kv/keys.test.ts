@@ -1,0 +1,132 @@
+import { describe, expect, it } from 'vitest';
+import { problemOfResponse, type TestApp, testApp } from '../../../testing/app.ts';
+
+const put = ({ app }: TestApp, key: string, value = key, headers: Record<string, string> = {}) =>
+  app.request(`/v1/kv/b/${encodeURIComponent(key)}`, { method: 'PUT', body: value, headers });
+
+async function page({ app }: TestApp, query = '', bucket = 'b') {
+  const response = await app.request(`/v1/kv/${bucket}${query}`);
+  if (response.status !== 200) throw new Error(`${response.status} ${await response.text()}`);
+  return JSON.parse(await response.text());
+}
+
+async function filled(...keys: readonly string[]): Promise<TestApp> {
+  const test = testApp();
+  for (const key of keys) await put(test, key);
+  return test;
+}
+
+describe('the keys of a bucket', () => {
+  it('come in the order of their bytes, with nothing of other buckets', async () => {
+    const test = await filled('b', 'é', 'a/b', 'a', 'Z', '😀', 'a b');
+    await test.app.request('/v1/kv/bb/other', { method: 'PUT', body: '' });
+    expect(await page(test)).toEqual({
+      bucket: 'b',
+      keys: ['Z', 'a', 'a b', 'a/b', 'b', 'é', '😀'],
+      cursor: null,
+      complete: true,
+      missing: [],
+    });
+    expect(await page(test, '', 'nobody')).toMatchObject({ keys: [], cursor: null });
+  });
+
+  it('come page by page, each once, whatever is written and deleted between', async () => {
+    const names = Array.from({ length: 50 }, (_, i) => `k${i + 10}`);
+    const test = await filled(...names);
+    const seen: string[] = [];
+    for (let cursor: string | null = ''; cursor !== null; ) {
+      const of = await page(test, `?limit=7${cursor === '' ? '' : `&cursor=${cursor}`}`);
+      seen.push(...of.keys);
+      ({ cursor } = of);
+      await put(test, 'k0');
+      await test.app.request(`/v1/kv/b/${of.keys[0]}`, { method: 'DELETE' });
+    }
+    expect(seen).toEqual(names);
+  });
+
+  it('can be those with a prefix, also one outside ASCII', async () => {
+    const test = await filled('user:1', 'user:2', 'users', 'übung', 'ü', 'v');
+    expect((await page(test, '?prefix=user%3A')).keys).toEqual(['user:1', 'user:2']);
+    expect((await page(test, '?prefix=%C3%BC')).keys).toEqual(['ü', 'übung']);
+    expect((await page(test, '?prefix=none')).keys).toEqual([]);
+  });
+
+  it('leave out what is deleted or has expired, also where it takes a read', async () => {
+    const test = await filled('gone', 'there', 'two');
+    await test.app.request('/v1/kv/b/gone', { method: 'DELETE' });
+    await put(test, 'brief', 'v', { 'circlet-ttl': '60' });
+    await put(test, 'two', 'beside');
+    expect((await page(test)).keys).toEqual(['brief', 'there', 'two']);
+    test.clock.ms += 60_000;
+    expect((await page(test)).keys).toEqual(['there', 'two']);
+  });
+
+  it('come with their values as a batch has them', async () => {
+    const test = testApp();
+    await put(test, 'one', 'v', { 'content-type': 'text/plain', 'circlet-meta-a': 'b' });
+    await put(test, 'two', 'x');
+    await put(test, 'two', 'y');
+    const { keys, objects } = await page(test, '?values=1');
+    expect(keys).toBeUndefined();
+    expect(objects).toMatchObject([
+      { key: 'one', status: 200, contentType: 'text/plain', meta: { a: 'b' }, valueBase64: 'dg==' },
+      { key: 'two', status: 300, siblings: [{ deleted: false }, { deleted: false }] },
+    ]);
+    expect(objects[0].context).toMatch(/^[\w-]+$/);
+  });
+
+  it('come with no more values than a page may have, all siblings counted', async () => {
+    const test = testApp();
+    const value = 'v'.repeat(300_000);
+    const names = Array.from({ length: 12 }, (_, i) => `k${i + 10}`);
+    for (const name of names) for (let i = 0; i < 3; i++) await put(test, name, value);
+    const seen: string[] = [];
+    for (let cursor: string | null = ''; cursor !== null; ) {
+      const of = await page(test, `?values=1${cursor === '' ? '' : `&cursor=${cursor}`}`);
+      expect(JSON.stringify(of).length).toBeLessThan(10_000_000);
+      seen.push(...of.objects.map(({ key }: { key: string }) => key));
+      ({ cursor } = of);
+    }
+    expect(seen).toEqual(names);
+  });
+
+  it('end before those for which there is no time any more, and say nothing bad of their owners', async () => {
+    const names = Array.from({ length: 500 }, (_, i) => `k${i + 100}`);
+    const test = await filled(...names, ...names);
+    const { port, clock } = test;
+    const submit = port.submit.bind(port);
+    // Each get takes 4 ms.
+    port.submit = async (request) => {
+      clock.ms += 4;
+      return await submit(request);
+    };
+    const first = await page(test, '?timeout=1000');
+    expect(first).toMatchObject({ complete: true });
+    expect(first.keys.length).toBeLessThan(500);
+    const { keys } = await page(test, `?timeout=10000&cursor=${first.cursor}`);
+    expect([...first.keys, ...keys]).toEqual(names);
+  });
+
+  it('say what is missing', async () => {
+    const test = await filled('a');
+    test.port.missing = [3, 5];
+    expect(await page(test)).toMatchObject({ keys: ['a'], complete: false, missing: [3, 5] });
+  });
+
+  it.each([
+    '?limit=0',
+    '?limit=10001',
+    '?limit=1.5',
+    '?values=2',
+    '?r=9',
+    '?cursor=',
+    '?cursor=%2F',
+    '?prefix=%FF',
+    `?prefix=${'x'.repeat(1025)}`,
+    '?prefix=%00',
+    '?w=1',
+  ])('are not told for %s', async (query) => {
+    const { status, code } = await problemOfResponse(await testApp().app.request(`/v1/kv/b${query}`));
+    expect([status, code]).toEqual([400, 'invalid_parameter']);
+  });
+});

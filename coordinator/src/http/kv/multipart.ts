@@ -1,0 +1,52 @@
+import { httpDate } from '../parse/http-date.ts';
+import { META_HEADER, TTL_HEADER } from '../parse/object-headers.ts';
+import type { Part } from '../../service/representation.ts';
+
+/**
+ * Several siblings as `multipart/mixed` (RFC 2046, section 5.1), each part with the headers that a get of it alone would
+ * have. Values are any bytes, so the boundary is drawn at random and then looked for in every part: it occurs in none.
+ */
+export interface Multipart {
+  readonly contentType: string;
+  readonly body: Uint8Array;
+}
+
+/**
+ * `advice` is for a person who sees the body alone, as with `curl`. It goes into a header of the first part and not into a
+ * preamble, which some parsers take for a malformed part.
+ */
+export function multipart(
+  parts: readonly Part[],
+  randomBytes: (n: number) => Uint8Array,
+  advice = '',
+): Multipart {
+  const boundary = boundaryFor(parts, randomBytes);
+  const description = advice && `Content-Description: ${parts.length} concurrent values. ${advice}\r\n`;
+  const chunks = parts.flatMap((part, index) => [
+    Buffer.from(`--${boundary}\r\n${index === 0 ? description : ''}${headOf(part)}\r\n`, 'latin1'),
+    part.value,
+    CRLF,
+  ]);
+  chunks.push(Buffer.from(`--${boundary}--\r\n`, 'latin1'));
+  return { contentType: `multipart/mixed; boundary=${boundary}`, body: Buffer.concat(chunks) };
+}
+
+const CRLF = Buffer.from('\r\n');
+
+function headOf({ contentType, meta, etag, writtenAtMs, ttlSeconds, deleted }: Part): string {
+  let head = deleted ? 'Circlet-Deleted: true\r\n' : `Content-Type: ${contentType}\r\n`;
+  if (ttlSeconds !== undefined) head += `${TTL_HEADER}: ${ttlSeconds}\r\n`;
+  for (const [name, value] of meta) head += `${META_HEADER}${name}: ${value}\r\n`;
+  return `${head}ETag: ${etag}\r\nLast-Modified: ${httpDate(writtenAtMs)}\r\n`;
+}
+
+function boundaryFor(parts: readonly Part[], randomBytes: (n: number) => Uint8Array): string {
+  for (;;) {
+    const boundary = `circlet-${Buffer.from(randomBytes(16)).toString('hex')}`;
+    // Each part is sent as it is, so a boundary that is in none of them cannot be mistaken.
+    const occurs = parts.some(({ value }) =>
+      Buffer.from(value.buffer, value.byteOffset, value.length).includes(boundary),
+    );
+    if (!occurs) return boundary;
+  }
+}

@@ -1,0 +1,34 @@
+import { expect, it } from 'vitest';
+import { testApp } from '../../../testing/app.ts';
+
+it.each([
+  ['prefix=New+Y', ['New+York'], expect.stringContaining('read as a plus')],
+  ['limit=9&prefix=New+Y', ['New+York'], expect.stringContaining('read as a plus')],
+  ['prefix=New%2BY', ['New+York'], undefined],
+  ['prefix=New%20Y', ['New York'], undefined],
+])(
+  'a listing warns only of a bare plus in its prefix, which stays a plus: %s',
+  async (query, keys, warning) => {
+    const { app } = testApp();
+    for (const key of ['New%20York', 'New+York'])
+      await app.request(`/v1/kv/b/${key}`, { method: 'PUT', body: '' });
+    const page = JSON.parse(await (await app.request(`/v1/kv/b?${query}`)).text());
+    expect([page.keys, page.warning]).toEqual([keys, warning]);
+  },
+);
+
+const names = (count: number) => Array.from({ length: count }, (_, i) => `n-${i}`);
+
+it.each([
+  ['a name with an underscore', ['user_id'], ['meta_name']],
+  ['a name with a dot', ['ok', 'a.b'], ['meta_name']],
+  ['64 plain names', names(64), undefined],
+  ['65 plain names', names(65), ['meta_count']],
+  ['both flaws', [...names(64), 'a_b'], ['meta_name', 'meta_count']],
+])('a put stores metadata with %s, and warns if it is not portable', async (_, meta, warnings) => {
+  const { app } = testApp();
+  const headers = Object.fromEntries(meta.map((name) => [`circlet-meta-${name}`, 'v']));
+  const put = await app.request('/v1/kv/b/k', { method: 'PUT', body: '', headers });
+  expect([put.status, put.headers.get('circlet-warning')?.match(/meta_\w+/g)]).toEqual([204, warnings]);
+  expect(Object.fromEntries((await app.request('/v1/kv/b/k')).headers)).toMatchObject(headers);
+});

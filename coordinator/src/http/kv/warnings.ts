@@ -1,0 +1,25 @@
+import type { Body } from '../../core/request/body.ts';
+
+/** Requests that are valid and are served, but that common proxies and clients get wrong. No warning quotes the request. */
+export const WARNING_HEADER = 'Circlet-Warning';
+
+/** Python's `http.client` reads at most 100 headers, and a response has others beside its metadata. */
+const PORTABLE_META_NAMES_MAX = 64;
+
+export function metaWarning(meta: Body['meta']): string | undefined {
+  const warnings = [];
+  if (meta.some(([name]) => !/^[a-z0-9-]+$/.test(name)))
+    warnings.push('meta_name: nginx drops metadata whose name has anything but letters, digits and dashes');
+  if (meta.length > PORTABLE_META_NAMES_MAX)
+    warnings.push(
+      `meta_count: some clients cannot read a value with more than ${PORTABLE_META_NAMES_MAX} metadata names`,
+    );
+  return warnings.length === 0 ? undefined : warnings.join('; ');
+}
+
+/** `query` is still percent-encoded. Form encoders write a space as `+`, and Circlet reads that as a plus. */
+export function prefixWarning(query: string): string | undefined {
+  return /(?:^|&)prefix=[^&]*\+/.test(query)
+    ? 'The "+" in prefix was read as a plus, not as a space. Write a space as %20 and a plus as %2B.'
+    : undefined;
+}

@@ -1,0 +1,84 @@
+import { describe, expect, it } from 'vitest';
+import { NodeView } from '../../core/cluster/node-view.ts';
+import { MemoryCluster, NODES, pulse } from '../../../testing/memory-port.ts';
+import { WallClock } from './wall-clock.ts';
+
+const TRUE_MS = 1.8e12;
+
+/** A coordinator whose clock is `aheadMs` ahead, and storage pods with right clocks. */
+function coordinator(aheadMs: number) {
+  const time = { ms: 0, aheadMs };
+  const view = new MemoryCluster();
+  const nodes = NODES.map((name) => new NodeView(name));
+  const clock = new WallClock({
+    view,
+    wallClockMs: () => TRUE_MS + time.ms + time.aheadMs,
+    monotonicMs: () => time.ms,
+  });
+  const echo = (thereMs: number, backMs: number) => {
+    const sent = { sentMs: time.ms, monoMs: 77_000 + time.ms + thereMs, wallMs: TRUE_MS + time.ms + thereMs };
+    time.ms += thereMs + backMs;
+    for (const node of nodes) {
+      node.echoed(pulse(sent), time.ms);
+      view.status.set(node.name, { reachable: true, pulse: node.pulse, wallClock: node.wallClock });
+    }
+  };
+  return { time, view, clock, echo, errorMs: () => clock.nowMs - TRUE_MS - time.ms };
+}
+
+describe('the wall clock of a coordinator', () => {
+  it.each([
+    [1_100, 1],
+    [1, 1_100],
+    [30_000, 1],
+  ])('is not taken for off when echoes take %i ms there and %i ms back', (thereMs, backMs) => {
+    for (const quickBefore of [0, 1]) {
+      const { clock, echo, errorMs } = coordinator(0);
+      if (quickBefore > 0) echo(1, 1);
+      for (let i = 0; i < 12; i++) {
+        echo(thereMs, backMs);
+        expect(() => clock.check()).not.toThrow();
+        expect(errorMs()).toBe(0);
+      }
+    }
+  });
+
+  it.each([600, -600])('is still known to be %i ms off while echoes are slow', (aheadMs) => {
+    const { clock, echo, errorMs } = coordinator(aheadMs);
+    echo(1, 1);
+    echo(3_000, 1);
+    expect(() => clock.check()).toThrow('clock_off');
+    expect(Math.abs(errorMs())).toBeLessThan(2);
+    expect(clock.offsetMs).toBeCloseTo(aheadMs, -1);
+  });
+
+  it('is corrected from the moment when it is set wrong, and until it is set right', () => {
+    const { time, echo, errorMs } = coordinator(0);
+    echo(1, 1);
+    for (const aheadMs of [0, 3_600_000, 0]) {
+      time.aheadMs = aheadMs;
+      expect(Math.abs(errorMs())).toBeLessThan(2);
+    }
+  });
+
+  it('stays corrected while no storage pod is heard', () => {
+    const { time, view, echo, errorMs } = coordinator(3_600_000);
+    echo(1, 1);
+    errorMs();
+    view.status.clear();
+    time.ms += 5_000;
+    expect(Math.abs(errorMs())).toBeLessThan(2);
+  });
+
+  it('is not off when it differs from only one of two storage pods', () => {
+    const { view, clock } = coordinator(0);
+    view.status.clear();
+    for (const [i, offsetMs] of [TRUE_MS, TRUE_MS - 60_000].entries())
+      view.status.set(NODES[i] ?? '', {
+        reachable: true,
+        pulse: undefined,
+        wallClock: { offsetMs, errorMs: 1 },
+      });
+    expect(() => clock.check()).not.toThrow();
+  });
+});

@@ -1,0 +1,104 @@
+import { clusterSchema, nodesSchema } from '@circlet/api/cluster.ts';
+import { Ring } from '@circlet/shared/ring/topology.ts';
+import { expect, it } from 'vitest';
+import { problemOfResponse, testApp } from '../../testing/app.ts';
+import { CLUSTER_KEY, type MemoryCluster, NODES, pulse, TOPOLOGY } from '../../testing/memory-port.ts';
+
+const FULL = { reachable: true, pulse: pulse({ writable: false }) };
+const STARTING = { reachable: true, pulse: pulse({ ready: false }) };
+const ALONE = { ...TOPOLOGY, members: TOPOLOGY.members.slice(0, 1), owners: TOPOLOGY.owners.map(() => [0]) };
+
+/** An app whose requests fail for want of replicas, in a cluster that is broken like this. */
+function broken(breakIt: (cluster: MemoryCluster) => unknown) {
+  const { app, port } = testApp();
+  port.up = 1;
+  breakIt(port.cluster);
+  return {
+    app,
+    put: async () => await problemOfResponse(await app.request('/v1/kv/b/k', { method: 'PUT', body: 'v' })),
+    summary: async () => clusterSchema.parse(await (await app.request('/v1/cluster')).json()),
+  };
+}
+
+it.each<[string, string, (cluster: MemoryCluster) => unknown]>([
+  ['bus_down', 'no NATS server', (cluster) => (cluster.connected = false)],
+  ['bus_down', 'storage pods is unknown', (cluster) => (cluster.busFault = 'stalled')],
+  [
+    'bus_refused',
+    '--cluster',
+    (cluster) => Object.assign(cluster, { connected: false, busFault: 'refused' }),
+  ],
+  [
+    'too_few_members',
+    '1 storage pod for 3 replicas',
+    (cluster) => (cluster.ring = new Ring(ALONE, CLUSTER_KEY)),
+  ],
+  ['nodes_down', '4 do not answer', ({ status }) => status.clear()],
+  ['nodes_not_ready', '4 are not ready', ({ status }) => NODES.map((name) => status.set(name, STARTING))],
+  [
+    'disk_full',
+    '2 have full disks and 1 does not answer',
+    ({ status }) => status.set('node-1', FULL).set('node-2', FULL).delete('node-3'),
+  ],
+])('a failed write and /v1/cluster both give the reason %s and say "%s"', async (reason, words, breakIt) => {
+  const { put, summary } = broken(breakIt);
+  const cause = { reason, detail: expect.stringContaining(words) };
+  expect(await put()).toMatchObject({ code: 'quorum_unavailable', outcome: 'none', ...cause });
+  expect((await summary()).outage).toEqual(cause);
+});
+
+it('a cluster that still has a write quorum has no outage, and a failed write names the pods that are missing', async () => {
+  const { put, summary } = broken(({ status }) => status.set('node-1', FULL).delete('node-2'));
+  expect((await summary()).outage).toBeUndefined();
+  expect(await put()).toMatchObject({ reason: 'nodes_down' });
+});
+
+it('a full disk is shown on its node, and is not given as the cause of a failed read', async () => {
+  const { app } = broken(({ status }) => status.set('node-1', FULL));
+  const { nodes } = nodesSchema.parse(await (await app.request('/v1/cluster/nodes')).json());
+  expect(nodes.map(({ diskFull }) => diskFull)).toEqual([true, undefined, undefined, undefined]);
+  expect(await problemOfResponse(await app.request('/v1/kv/b/k?r=2'))).not.toHaveProperty('reason');
+});
+
+it.each([
+  ['no_topology', undefined],
+  ['bus_refused', 'refused'],
+] as const)('a coordinator without a topology gives the reason %s', async (reason, busFault) => {
+  const { app } = broken((cluster) => Object.assign(cluster, { ring: undefined, busFault }));
+  expect(await problemOfResponse(await app.request('/v1/cluster'))).toMatchObject({
+    code: 'not_ready',
+    reason,
+  });
+});
+
+it('a failed operation of a batch has the reason too', async () => {
+  const { app } = broken((cluster) => (cluster.connected = false));
+  const body = JSON.stringify({ operations: [{ op: 'put', bucket: 'b', key: 'k', valueBase64: '' }] });
+  const answer = await app.request('/v1/batch', {
+    method: 'POST',
+    body,
+    headers: { 'content-type': 'application/json' },
+  });
+  expect(await answer.json()).toMatchObject({ results: [{ problem: { reason: 'bus_down' } }] });
+});
+
+it.each<[string, (cluster: MemoryCluster) => unknown]>([
+  ['bus_down', () => undefined],
+  ['bus_down', ({ status }) => status.clear()],
+  ['bus_down', ({ status }) => NODES.map((name) => status.set(name, STARTING))],
+  ['disk_full', ({ status }) => NODES.map((name) => status.set(name, FULL))],
+])(
+  'just after an outage of NATS, only a full disk is blamed on the storage pods (%#: %s)',
+  async (reason, breakIt) => {
+    const { put } = broken((cluster) => {
+      cluster.busFault = 'recovering';
+      breakIt(cluster);
+    });
+    expect(await put()).toMatchObject({ reason });
+  },
+);
+
+it('a cluster that has its write quorum back after an outage of NATS has no outage', async () => {
+  const { summary } = broken((cluster) => (cluster.busFault = 'recovering'));
+  expect((await summary()).outage).toBeUndefined();
+});

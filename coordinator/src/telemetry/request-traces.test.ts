@@ -1,0 +1,163 @@
+import { AS_NOTED, replay } from '@circlet/otel/traces/replay.ts';
+import { Sampler } from '@circlet/otel/traces/sampler.ts';
+import { begin } from '@circlet/otel/traces/span.ts';
+import type { Tracer } from '@circlet/otel/traces/tracing.ts';
+import { type HrTime, SpanKind } from '@opentelemetry/api';
+import { InMemorySpanExporter, SimpleSpanProcessor, TracerProvider } from '@opentelemetry/sdk-trace';
+import { beforeEach, describe, expect, it, vi } from 'vitest';
+import type { Account, Asked, Step } from '../core/rpc/report.ts';
+import type { Question } from '../core/rpc/operation.ts';
+import { RequestTraces } from './request-traces.ts';
+
+const exporter = new InMemorySpanExporter();
+const provider = new TracerProvider({ ...AS_NOTED, spanProcessors: [new SimpleSpanProcessor({ exporter })] });
+const tracer: Tracer = {
+  sampler: new Sampler({}),
+  end: (span) => replay(provider.getTracer('test'), span, performance.timeOrigin),
+};
+let traces: RequestTraces;
+const parent = begin('PUT', SpanKind.SERVER, { traceId: 'f'.repeat(32) }, {});
+
+beforeEach(() => {
+  exporter.reset();
+  traces = new RequestTraces(tracer);
+  traces.follow(1, parent);
+});
+
+const account: Account = {
+  does: 'read',
+  epoch: 1,
+  vnode: 2,
+  replicas: 3,
+  quorum: { r: 2, rIsFirm: true, w: 2, pr: 0, pw: 0, sloppy: true, timeoutMs: 100 },
+  nodes: [
+    { node: 'a', role: 'owner', skipped: undefined },
+    { node: 'b', role: 'owner', skipped: 'missing' },
+    { node: 'c', role: 'fallback', skipped: undefined },
+  ],
+  calls: [],
+  repairs: [],
+};
+
+const read: Question = { kind: 'read', key: new Uint8Array(1), want: 'state' };
+const merge: Question = {
+  kind: 'merge',
+  key: new Uint8Array(1),
+  owedSlots: 0,
+  sole: [],
+  heals: false,
+  requires: [],
+  state: new Uint8Array(0),
+};
+
+function asked(id: number, node: string, question: Question, outcome?: Asked['outcome']): Asked {
+  return { id, node, question, deadlineMs: 100, sentMs: 0, heardMs: undefined, outcome };
+}
+
+type Told = Step extends infer S ? (S extends Step ? Omit<S, 'kind' | 'operation'> : never) : never;
+const tell = (told: Told) => traces.told(1, { kind: 'step', operation: 9, ...told });
+
+const spans = () =>
+  exporter.getFinishedSpans().map(({ name, attributes, parentSpanContext, links, status }) => ({
+    name,
+    attributes,
+    parent: parentSpanContext?.spanId,
+    links: links.map((link) => link.context.spanId),
+    status: status.message,
+  }));
+
+describe('the spans of a request', () => {
+  it('are below that of the server, and a question takes its own along', () => {
+    tell({ step: 'begun', account });
+    tell({ step: 'asked', asked: asked(5, 'a', read) });
+    const travels = traces.before({ kind: 'echo', id: 5, sentMs: 0 });
+    expect(travels).toMatchObject({ kind: 'traced' });
+    expect(travels?.traceId).toHaveLength(16);
+    // Once: the same message, sent again, has a span of its own.
+    expect(traces.before({ kind: 'echo', id: 5, sentMs: 0 })).toBeUndefined();
+    tell({ step: 'heard', asked: asked(5, 'a', read, 'busy') });
+    tell({ step: 'settled', as: 'met' });
+    tell({ step: 'over' });
+    const [call, operation] = spans();
+    expect(operation).toMatchObject({ name: 'read', parent: parent.spanId });
+    expect(operation?.attributes).toMatchObject({
+      'circlet.preference_list': ['a', 'b'],
+      'circlet.skipped': ['b missing'],
+    });
+    expect(call).toMatchObject({ name: 'read a', status: 'busy' });
+    expect(call?.attributes).toMatchObject({ 'circlet.replica.role': 'owner', 'circlet.outcome': 'busy' });
+  });
+
+  it('of what comes after there was enough say so', () => {
+    tell({ step: 'begun', account });
+    tell({ step: 'asked', asked: asked(5, 'a', read) });
+    tell({ step: 'asked', asked: asked(6, 'c', read) });
+    tell({ step: 'settled', as: 'met' });
+    traces.answered(1);
+    tell({ step: 'heard', asked: asked(5, 'a', read, 'expired') });
+    tell({ step: 'over' });
+    // The request is over and forgotten, and a slow one is told from one that is gone.
+    tell({ step: 'heard', asked: asked(6, 'c', read, 'busy') });
+    const [late, , latest] = spans();
+    expect([late, latest].map((span) => span?.attributes)).toMatchObject([
+      { 'circlet.late': true, 'circlet.outcome': 'expired' },
+      { 'circlet.late': true, 'circlet.outcome': 'busy' },
+    ]);
+    expect(spans()).toHaveLength(3);
+  });
+
+  it.each([
+    { as: 'met', event: 'quorum met', status: undefined },
+    { as: 'gaveWay', event: 'answered with fewer', status: undefined },
+    { as: 'timeout', event: undefined, status: 'quorum not met' },
+    // Enough replicas answered, and said no.
+    { as: 'precondition_failed', event: undefined, status: undefined },
+  ] as const)('say what came of it: $as', ({ as, event, status }) => {
+    tell({ step: 'begun', account });
+    tell({ step: 'settled', as });
+    tell({ step: 'over' });
+    const [span] = exporter.getFinishedSpans();
+    expect([span?.events[0]?.name, span?.status.message]).toEqual([event, status]);
+  });
+
+  it('of whoever never answers end some seconds later', () => {
+    vi.useFakeTimers();
+    try {
+      tell({ step: 'begun', account });
+      tell({ step: 'asked', asked: asked(5, 'a', read) });
+      tell({ step: 'over' });
+      expect(spans()).toHaveLength(1);
+      vi.advanceTimersByTime(10_000);
+      expect(spans()[1]?.attributes).toMatchObject({ 'circlet.outcome': 'none' });
+    } finally {
+      vi.useRealTimers();
+    }
+  });
+
+  it('of a read repair are a trace of their own, linked to the read', () => {
+    tell({ step: 'begun', account });
+    tell({ step: 'settled', as: 'met' });
+    tell({ step: 'asked', asked: asked(7, 'a', merge) });
+    tell({ step: 'heard', asked: asked(7, 'a', merge, 'busy') });
+    tell({ step: 'over' });
+    const all = spans();
+    const readSpan = exporter.getFinishedSpans().find(({ name }) => name === 'read');
+    const repair = exporter.getFinishedSpans().find(({ name }) => name === 'read repair');
+    expect(all.map(({ name }) => name)).toEqual(['merge a', 'read repair', 'read']);
+    expect(repair?.links.map((link) => link.context)).toEqual([readSpan?.spanContext()]);
+    expect(repair?.spanContext().traceId).not.toBe(readSpan?.spanContext().traceId);
+    expect(all[0]?.parent).toBe(repair?.spanContext().spanId);
+  });
+
+  it('end when the machine is discarded, and nothing is told of others', () => {
+    tell({ step: 'begun', account });
+    tell({ step: 'asked', asked: asked(5, 'a', read) });
+    traces.told(2, { kind: 'step', step: 'begun', operation: 1, account });
+    traces.discarded();
+    expect(spans().map(({ name }) => name)).toEqual(['read a', 'read']);
+    tell({ step: 'over' });
+    expect(spans()).toHaveLength(2);
+    const times: readonly HrTime[] = exporter.getFinishedSpans().map(({ endTime }) => endTime);
+    expect(times.every(([seconds]) => seconds > 0)).toBe(true);
+  });
+});

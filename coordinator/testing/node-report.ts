@@ -1,0 +1,31 @@
+import { NO_BACKUPS } from '@circlet/shared/protocol/backup.ts';
+import type { Echoed } from '@circlet/shared/protocol/heartbeat.ts';
+
+/** What an empty storage pod that is ready says of itself. */
+export function pulse(fields: Partial<Echoed> = {}): Echoed {
+  return {
+    id: 0,
+    sentMs: 0,
+    monoMs: 0,
+    wallMs: 0,
+    ready: true,
+    writable: true,
+    version: '1',
+    keys: 0,
+    bytes: 0,
+    hintsHeld: [],
+    members: [],
+    filling: { left: 0, of: 0, bytes: 0 },
+    backup: NO_BACKUPS,
+    reaping: { waitsFor: 'nothing', dead: 0 },
+    ...fields,
+  };
+}
+
+/** What a pod holds for another. */
+export function hintsFor(
+  target: string,
+  fields: Partial<Echoed['hintsHeld'][number]> = {},
+): Echoed['hintsHeld'][number] {
+  return { target, keys: 1, bytes: 100, oldestAgeMs: 0, setback: undefined, ...fields };
+}

@@ -1,0 +1,55 @@
+import { afterEach, expect, it } from 'vitest';
+import { type Health, type HealthServer, serveHealth } from '../health-server.ts';
+import { Telemetry } from './telemetry.ts';
+
+const report = () => ({ checks: {} });
+const HEALTH: Health = { startup: report, live: report, ready: report };
+let server: HealthServer;
+
+afterEach(() => server.close());
+
+async function scrape(): Promise<{ readonly status: number; readonly text: string }> {
+  const answer = await fetch(`http://127.0.0.1:${server.port}/metrics`);
+  return { status: answer.status, text: await answer.text() };
+}
+
+it('the metrics port shows events by name, and gauges as they are at that moment', async () => {
+  const telemetry = new Telemetry();
+  let hints = 3;
+  telemetry.observe(() => [
+    { name: 'circlet.hint.count', value: hints },
+    { name: 'circlet.reap.blocked', value: 1, attributes: { 'circlet.reap.obstacle': 'hints' } },
+  ]);
+  telemetry.count({ event: 'bad_frame', level: 'info' });
+  telemetry.count({ event: 'bad_frame', level: 'info' });
+  server = await serveHealth(HEALTH, telemetry, '127.0.0.1', 0);
+  const { status, text } = await scrape();
+  expect(status).toBe(200);
+  const lines = text.split('\n');
+  expect(lines).toContain('circlet_events_total{event="bad_frame",level="info"} 2');
+  expect(lines).toContain('circlet_hint_count 3');
+  expect(lines).toContain('circlet_reap_blocked{circlet_reap_obstacle="hints"} 1');
+  expect(text).toMatch(/^process_resident_memory_bytes \d{7,}$/m);
+  expect(text).toMatch(/^nodejs_memory_bytes\{kind="heap_used"\} \d{6,}$/m);
+  hints = 0;
+  expect((await scrape()).text).toContain('\ncirclet_hint_count 0\n');
+});
+
+it('gauges that cannot be read take nothing else with them, and are counted', async () => {
+  const telemetry = new Telemetry();
+  telemetry.observe(() => {
+    throw new Error('the store is closed');
+  });
+  telemetry.count({ event: 'started', level: 'info' });
+  server = await serveHealth(HEALTH, telemetry, '127.0.0.1', 0);
+  const first = await scrape();
+  expect([first.status, first.text.includes('circlet_hint_count')]).toEqual([200, false]);
+  expect(first.text).toContain('event="started"');
+  expect((await scrape()).text).toContain('circlet_events_total{event="gauges_unreadable",level="warn"} 1');
+});
+
+it('an error while metrics are collected is a 500, and the pod goes on', async () => {
+  const broken = Object.assign(new Telemetry(), { prometheus: () => Promise.reject(new Error('no reader')) });
+  server = await serveHealth(HEALTH, broken, '127.0.0.1', 0);
+  expect(await scrape()).toEqual({ status: 500, text: 'Error: no reader\n' });
+});

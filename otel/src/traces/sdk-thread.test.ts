@@ -1,0 +1,101 @@
+import { SpanKind } from '@opentelemetry/api';
+import { describe, expect, it, onTestFinished, vi } from 'vitest';
+import { exportTo, startReceiver } from '@circlet/cluster/trace-viewer/receiver.ts';
+import { TraceStore } from '@circlet/cluster/trace-viewer/trace-store.ts';
+import { SdkThread } from './sdk-thread.ts';
+import { begin } from './span.ts';
+
+const WITHIN_MS = 20_000;
+
+/** It sends when a batch is full or it is stopped. */
+async function started(env: NodeJS.ProcessEnv = {}) {
+  const store = new TraceStore(10_000);
+  const receiver = await startReceiver(store);
+  const warn = vi.fn<(...line: unknown[]) => void>();
+  const quiet = {
+    OTEL_METRICS_EXPORTER: 'none',
+    OTEL_LOGS_EXPORTER: 'none',
+    OTEL_BSP_SCHEDULE_DELAY: '600000',
+  };
+  const thread = new SdkThread({ ...exportTo(receiver), ...quiet, ...env }, { warn });
+  onTestFinished(async () => {
+    await thread.stop(WITHIN_MS);
+    receiver.close();
+  });
+  const end = (count: number) => {
+    for (let i = 1; i <= count; i++)
+      thread.end(
+        begin(
+          's',
+          SpanKind.INTERNAL,
+          { traceId: `${i}`.padStart(32, '0') },
+          { word: 'whole', none: undefined },
+        ),
+      );
+  };
+  return {
+    thread,
+    end,
+    arrived: () => store.all().flat(),
+    warned: () => warn.mock.calls.map(([, event]) => event),
+  };
+}
+
+describe('the thread of the SDK', { timeout: 3 * WITHIN_MS }, () => {
+  it('sends all of a burst, and the rest when it stops', async () => {
+    const { thread, end, arrived, warned } = await started();
+    end(6_000);
+    expect(await thread.isOn).toBe(true);
+    await thread.stop(WITHIN_MS);
+    expect([arrived().length, warned()]).toEqual([6_000, []]);
+  });
+
+  it('is given no more than its queue holds while it is busy, which is said once', async () => {
+    const { thread, end, arrived, warned } = await started({ OTEL_BSP_MAX_QUEUE_SIZE: '10' });
+    end(100);
+    await thread.stop(WITHIN_MS);
+    expect([arrived().length, warned()]).toEqual([10, ['spans_not_sent']]);
+  });
+
+  it('has room again for as many as it has sent', async () => {
+    const { end, arrived } = await started({ OTEL_BSP_MAX_QUEUE_SIZE: '40' });
+    for (const total of [40, 80, 120]) {
+      end(40);
+      await vi.waitFor(() => expect(arrived()).toHaveLength(total), WITHIN_MS);
+    }
+  });
+
+  it('tells times by the wall clock, also when that was set', async () => {
+    const { thread, end, arrived } = await started();
+    const wallMs = Date.now() + 3_600_000;
+    const now = vi.spyOn(Date, 'now').mockReturnValue(wallMs);
+    end(1);
+    const stopped = thread.stop(WITHIN_MS);
+    now.mockRestore();
+    await stopped;
+    expect(Math.abs((arrived()[0]?.startMs ?? 0) - wallMs)).toBeLessThan(5_000);
+  });
+
+  it.each([{ OTEL_TRACES_EXPORTER: 'none' }, { OTEL_SDK_DISABLED: 'TRUE' }])(
+    'is off with %j',
+    async (env) => {
+      const { thread } = await started(env);
+      expect(await thread.isOn).toBe(false);
+    },
+  );
+
+  it.each([
+    [{}, 'whole'],
+    [{ OTEL_ATTRIBUTE_VALUE_LENGTH_LIMIT: '3' }, 'who'],
+  ])('sends the attributes that are defined, within the limits %j', async (env, word) => {
+    const { thread, end, arrived } = await started(env);
+    end(1);
+    await thread.stop(WITHIN_MS);
+    expect(arrived()[0]?.attributes).toStrictEqual({ word });
+  });
+
+  it('warns of a sampler that it does not know', async () => {
+    const { warned } = await started({ OTEL_TRACES_SAMPLER: 'sometimes' });
+    expect(warned()).toEqual(['sampler_not_understood']);
+  });
+});

@@ -1,0 +1,25 @@
+import * as fc from 'fast-check';
+import { expect, it } from 'vitest';
+import type { Sibling } from './key-state.ts';
+import { soleMask, soleOf } from './single-attempt-mask.ts';
+
+const siblingOf = (i: number): Sibling => ({
+  writeId: String(i).padStart(16, '.'),
+  dots: [],
+  deleted: false,
+  writtenAtMs: 0,
+  check: 0,
+  body: new Uint8Array(0),
+});
+
+it('names the siblings that it was made for, however many there are', () => {
+  fc.assert(
+    fc.property(fc.array(fc.boolean(), { maxLength: 200 }), (marks) => {
+      const siblings = marks.map((_, i) => siblingOf(i));
+      const sole = siblings.filter((_, i) => marks[i]).map(({ writeId }) => writeId);
+      const mask = soleMask({ siblings }, new Set(sole));
+      expect(soleOf({ siblings }, mask)).toEqual(sole);
+      expect(mask.endsWith('\0')).toBe(false);
+    }),
+  );
+});

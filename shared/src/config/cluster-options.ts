@@ -1,0 +1,150 @@
+import { CLUSTER_ID, WEIGHT_MAX, ZONE } from '../ring/topology.ts';
+import { NODE_NAME } from '../causality/dot.ts';
+import { type Ignored, ignoredOf } from './ignored-settings.ts';
+import { flag, type Given, integer, OptionError, type OptionValues, text, words } from './options.ts';
+import { REPLICAS_MAX } from '../protocol/limits.ts';
+import type { FoundingConfig, FoundingMember } from '../ring/founding.ts';
+import { VNODES_MAX } from '../ring/position.ts';
+
+/** What every pod must be told, and told alike. */
+export const clusterOptions = {
+  cluster: text({
+    pattern: CLUSTER_ID,
+    expected: 'lower-case letters, digits and dashes, 32 at most',
+    fallback: 'circlet',
+    scope: 'cluster',
+    help: 'Cluster id. Two clusters that share a NATS must have different ones.',
+  }),
+  secretsFile: text({
+    scope: 'cluster',
+    help: 'File with the cluster key and the context keys; the same content in every pod (docs/operations/security.md).',
+  }),
+  natsServers: words({
+    fallback: ['nats://127.0.0.1:4222'],
+    help: 'NATS servers, comma-separated. Any of them is enough to start.',
+  }),
+  natsNkeyFile: text({
+    fallback: '',
+    help: "File with the seed of an nkey that NATS knows for this pod's role (docs/operations/security.md).",
+  }),
+  natsCaFile: text({
+    fallback: '',
+    help: 'File with the certificates that vouch for the NATS servers. Empty: the connection is not encrypted.',
+  }),
+  natsCertFile: text({ fallback: '', help: 'File with the certificate that is shown to the NATS servers.' }),
+  natsKeyFile: text({ fallback: '', help: 'File with the key of that certificate.' }),
+  insecureDev: flag({
+    help: 'Run without credentials: no HTTP authentication, no NATS credentials. HTTP then binds to loopback only.',
+  }),
+  logLevel: text({
+    pattern: /^(?:trace|debug|info|warn|error|silent)$/,
+    expected: 'trace, debug, info, warn, error or silent',
+    fallback: 'info',
+    help: 'Least severe level that is logged.',
+  }),
+} as const;
+
+/** Files that prove to the bus who a pod is; see `adapters/nats-transport.ts`. */
+export interface NatsCredentials {
+  readonly nkeyFile: string;
+  readonly caFile: string | undefined;
+  readonly certFile: string | undefined;
+  readonly keyFile: string | undefined;
+}
+
+export const podName = text({
+  pattern: NODE_NAME,
+  expected: 'a DNS label: lower-case letters, digits and dashes, 63 at most',
+  help: 'Name of this pod, stable over restarts: a node is known by it, never by its address.',
+});
+
+export const metricsHost = text({
+  fallback: '127.0.0.1',
+  help: 'Address for health and metrics. They need no credentials: let nobody but probes and Prometheus reach another one than loopback.',
+});
+
+/** What decides the ring. Only storage pods found a cluster; all others learn the result. */
+export const foundingOptions = {
+  initialMembers: words({
+    fallback: [],
+    scope: 'cluster',
+    help: 'The storage pods that found the cluster, as name[=zone[:weight]], comma-separated. Empty: join an existing one only.',
+  }),
+  vnodes: integer({
+    min: 1,
+    max: VNODES_MAX,
+    fallback: 256,
+    scope: 'cluster',
+    help: 'Parts of the ring, a power of two, fixed for the life of the cluster: at least ten for each node you may ever have.',
+  }),
+  replicas: integer({
+    min: 1,
+    max: REPLICAS_MAX,
+    fallback: 3,
+    scope: 'cluster',
+    help: 'Copies of every key (N).',
+  }),
+} as const;
+
+const file = (path: string) => (path === '' ? undefined : path);
+
+/** Undefined with `--insecure-dev` alone. Throws {@link OptionError}. */
+export function natsCredentials(
+  of: Pick<
+    OptionValues<typeof clusterOptions>,
+    'insecureDev' | 'natsNkeyFile' | 'natsCaFile' | 'natsCertFile' | 'natsKeyFile'
+  >,
+): NatsCredentials | undefined {
+  const nkeyFile = file(of.natsNkeyFile);
+  if (nkeyFile === undefined) {
+    if (of.insecureDev) return undefined;
+    throw new OptionError(
+      '--nats-nkey-file is needed: the bus has to know this pod. To run without credentials, on loopback only, give --insecure-dev',
+    );
+  }
+  if ((of.natsCertFile === '') !== (of.natsKeyFile === ''))
+    throw new OptionError('--nats-cert-file and --nats-key-file go together: give both, or none');
+  return {
+    nkeyFile,
+    caFile: file(of.natsCaFile),
+    certFile: file(of.natsCertFile),
+    keyFile: file(of.natsKeyFile),
+  };
+}
+
+export function ignoredNatsOptions(
+  { natsNkeyFile }: Pick<OptionValues<typeof clusterOptions>, 'natsNkeyFile'>,
+  given: Given<typeof clusterOptions>,
+): readonly Ignored[] {
+  if (natsNkeyFile !== '') return [];
+  const why = 'without --nats-nkey-file the pod connects to NATS with no credentials and no certificates';
+  return ignoredOf(given, ['natsCaFile', 'natsCertFile', 'natsKeyFile'], why);
+}
+
+/** Undefined when no initial members are configured. Throws OptionError. */
+export function foundingConfig(
+  cluster: string,
+  initialMembers: readonly string[],
+  vnodes: number,
+  replicas: number,
+): FoundingConfig | undefined {
+  if (initialMembers.length === 0) return undefined;
+  if ((vnodes & (vnodes - 1)) !== 0)
+    throw new OptionError(`--vnodes: expected a power of two, not ${vnodes}`);
+  const members = initialMembers.map(parseMember).toSorted((a, b) => (a.name < b.name ? -1 : 1));
+  const twice = members.find((member, i) => member.name === members[i - 1]?.name);
+  if (twice !== undefined) throw new OptionError(`--initial-members: ${twice.name} is there twice`);
+  return { cluster, vnodes, replicas, members };
+}
+
+function parseMember(word: string): FoundingMember {
+  const [, name = '', zone = 'default', weightText = '1'] =
+    /^([^=]+)(?:=([^:]+)(?::(\d+))?)?$/.exec(word) ?? [];
+  const weight = Number(weightText);
+  if (!NODE_NAME.test(name) || !ZONE.test(zone) || weight < 1 || weight > WEIGHT_MAX) {
+    throw new OptionError(
+      `--initial-members: expected name[=zone[:weight]] with a weight from 1 to ${WEIGHT_MAX}, not "${word}"`,
+    );
+  }
+  return { name, zone, weight };
+}

@@ -1,0 +1,505 @@
+import { describe, expect, it } from 'vitest';
+import { must } from '../assert.ts';
+import { DOCUMENT_BYTES_MAX } from '../protocol/paxos.ts';
+import { NODES_MAX, REPLICAS_MAX } from '../protocol/limits.ts';
+import {
+  carried,
+  clusterOf,
+  course,
+  disk,
+  documentsOf,
+  membersOf,
+  ownersOf,
+  pod,
+  secondsOf,
+  everyCourse,
+} from '../../testing/topology-changes.ts';
+import {
+  begun,
+  type Candidate,
+  cancelled,
+  type Change,
+  ChangeRefused,
+  finished,
+  refilled,
+  switched,
+  transfersOf,
+  withDisk,
+} from './change.ts';
+import { VNODES_MAX } from '../ring/position.ts';
+import { decodeTopology, encodeTopology, type Topology } from '../ring/topology.ts';
+
+function reasonOf(make: () => unknown): string {
+  try {
+    make();
+  } catch (error) {
+    if (!(error instanceof ChangeRefused)) throw error;
+    return error.message;
+  }
+  throw new Error('was not refused');
+}
+
+describe('a cluster with fewer members than copies', () => {
+  it('grows: a slot is added for each that joins, and the new one is read when it has everything', () => {
+    const one = clusterOf(1);
+    const two = course(one, { kind: 'join', members: [pod('b')] });
+    expect(ownersOf(two.filling)).toEqual(Array.from({ length: 16 }, () => ['a']));
+    expect(secondsOf(two.filling)).toEqual(Array.from({ length: 16 }, () => [undefined, 'b']));
+    expect(transfersOf(two.filling)[3]).toEqual({ vnode: 3, slot: 1, from: undefined, to: 'b' });
+    expect(ownersOf(two.switching)).toEqual(Array.from({ length: 16 }, () => ['a', 'b']));
+    expect(secondsOf(two.switching)).toEqual(Array.from({ length: 16 }, () => [undefined, undefined]));
+
+    const three = course(two.after, { kind: 'join', members: [pod('c')] });
+    expect(secondsOf(three.filling)[0]).toEqual([undefined, undefined, 'c']);
+    expect(ownersOf(three.after)).toEqual(Array.from({ length: 16 }, () => ['a', 'b', 'c']));
+    const four = course(three.after, { kind: 'join', members: [pod('d')] });
+    expect(four.after.owners.every((row) => row.length === 3)).toBe(true);
+  });
+
+  it('grows by several at once, by slots that are added and slots that are handed on', () => {
+    const { filling, after } = course(clusterOf(2), { kind: 'join', members: [pod('c'), pod('d')] });
+    const transfers = transfersOf(filling);
+    expect(filling.move?.seconds.every((row) => row.length === 3)).toBe(true);
+    expect(transfers.filter(({ from }) => from === undefined)).toHaveLength(16);
+    expect(transfers.filter(({ from }) => from !== undefined).length).toBeGreaterThan(0);
+    const held = membersOf(after).map((name) => ownersOf(after).filter((row) => row.includes(name)).length);
+    expect(held).toEqual([12, 12, 12, 12]);
+  });
+
+  it('is as it was when its growth is cancelled', () => {
+    const two = clusterOf(2);
+    const filling = begun(two, { kind: 'join', members: [pod('c')] });
+    expect(cancelled(filling)).toEqual({ ...two, epoch: 3 });
+  });
+
+  it('is not left by any', () => {
+    expect(reasonOf(() => begun(clusterOf(2), { kind: 'leave', names: ['a'] }))).toBe(
+      '1 member would be left for 2 copies of each key: let others join first',
+    );
+  });
+});
+
+describe('a weight', () => {
+  it('gives a member more, and takes it away again', () => {
+    const four = clusterOf(4, { replicas: 1 });
+    const heavier = course(four, { kind: 'weight', name: 'b', weight: 3 });
+    const held = (topology: Topology) => ownersOf(topology).filter(([name]) => name === 'b').length;
+    expect(held(heavier.after)).toBe(8);
+    const lighter = course(heavier.after, { kind: 'weight', name: 'b', weight: 1 });
+    expect(held(lighter.after)).toBe(4);
+    expect(lighter.after.members).toEqual(four.members);
+  });
+
+  it('that moves nothing is one step, and needs nobody to be ready', () => {
+    const three = clusterOf(3);
+    expect(begun(three, { kind: 'weight', name: 'b', weight: 3 })).toEqual({
+      ...three,
+      epoch: 2,
+      members: three.members.map((of) => (of.name === 'b' ? { ...of, weight: 3 } : of)),
+    });
+  });
+});
+
+describe('a member without slots', () => {
+  // Of one vnode with one copy, one of the two has nothing.
+  const two = clusterOf(2, { vnodes: 1, replicas: 1 });
+  const [[owner] = []] = ownersOf(two);
+  const idle = must(
+    membersOf(two).find((name) => name !== owner),
+    'one without',
+  );
+
+  it.each<[string, Change]>([
+    ['leaves', { kind: 'leave', names: [idle] }],
+    ['is replaced', { kind: 'replace', name: idle, by: pod('n'), isDead: false }],
+    ['joins', { kind: 'join', members: [pod('n')] }],
+  ])('%s in as many steps as any other, since others have to hear of it', (_, change) => {
+    const { filling, after } = course(two, change);
+    expect(transfersOf(filling)).toEqual([]);
+    expect(ownersOf(after)).toEqual(ownersOf(two));
+  });
+
+  it('is replaced when it is dead: nobody misses a copy', () => {
+    const after = begun(two, { kind: 'replace', name: idle, by: pod('n'), isDead: true });
+    expect(membersOf(after)).toEqual([must(owner, 'an owner'), 'n']);
+  });
+});
+
+describe('a dead member is replaced while slots move', () => {
+  const by = pod('new', { disk: disk(2 ** 31) });
+  const renamed = (rows: readonly (readonly (string | undefined)[])[], name: string) =>
+    rows.map((row) => row.map((of) => (of === name ? by.name : of)));
+
+  // @rule 10
+  it('by one that has its slots, and the change goes on', () => {
+    let replaced = 0;
+    everyCourse(({ waves }) => {
+      for (const document of waves.flatMap(({ filling, switching }) => [filling, switching])) {
+        for (const { name, state } of document.members) {
+          let after: Topology;
+          try {
+            after = begun(document, { kind: 'replace', name, by, isDead: true });
+          } catch (error) {
+            expect((error as Error).message).toMatch(/has the only copy/);
+            continue;
+          }
+          replaced++;
+          expect(after.epoch).toBe(document.epoch + 1);
+          expect(ownersOf(after)).toEqual(renamed(ownersOf(document), name));
+          expect(secondsOf(after)).toEqual(renamed(secondsOf(document), name));
+          const isRead =
+            state !== 'joining' &&
+            // Some may not have heard yet that it is read no more.
+            (state !== 'leaving' ||
+              [...ownersOf(document), ...secondsOf(document)].some((row) => row.includes(name)));
+          expect(after.members.find((of) => of.name === by.name)).toEqual({
+            ...by,
+            state: isRead ? 'refilling' : state,
+          });
+        }
+      }
+    });
+    expect(replaced).toBeGreaterThan(500);
+  });
+
+  it('and is a member after a cancel when the dead one would be', () => {
+    const before = clusterOf(4);
+    const filling = begun(before, { kind: 'join', members: [pod('n')] });
+    const after = (name: string) =>
+      membersOf(cancelled(begun(filling, { kind: 'replace', name, by, isDead: true })));
+    expect(after('n')).toEqual(['a', 'b', 'c', 'd']);
+    expect(after('b')).toEqual(['a', 'c', 'd', 'new']);
+  });
+
+  it('only when somebody else has whole what it had: the old owner, of a slot that has moved', () => {
+    const filling = begun(clusterOf(3, { replicas: 1 }), { kind: 'join', members: [pod('n')] });
+    const dead = (name: string): Change => ({ kind: 'replace', name, by, isDead: true });
+    expect(reasonOf(() => begun(filling, dead('a')))).toMatch(/only copy/);
+    expect(membersOf(begun(switched(filling), dead('n')))).toEqual(['a', 'b', 'c', 'new']);
+  });
+});
+
+describe('a disk that is lost while slots move', () => {
+  const emptied = (topology: Topology, name: string, state: 'refilling' | 'active'): Topology => ({
+    ...topology,
+    epoch: topology.epoch + 1,
+    members: topology.members.map((of) => (of.name === name ? { ...of, disk: disk(77), state } : of)),
+  });
+
+  it.each(['refilling', 'active'] as const)(
+    'and was that of one who joins: it is no member after a cancel, also when it is %s by now',
+    (state) => {
+      for (const count of [1, 2, 5]) {
+        const before = clusterOf(count);
+        const filling = begun(before, { kind: 'join', members: [pod('n')] });
+        const { epoch, ...rest } = cancelled(emptied(filling, 'n', state));
+        expect({ ...rest, epoch: 1 }).toEqual(before);
+        expect(epoch).toBe(4);
+      }
+    },
+  );
+});
+
+describe('a change is refused', () => {
+  const four = clusterOf(4);
+  const filling = begun(four, { kind: 'join', members: [pod('n')] });
+  const refilling = begun(four, { kind: 'replace', name: 'd', by: pod('n'), isDead: true });
+  const join = (...members: readonly Candidate[]): Change => ({ kind: 'join', members });
+  const leave = (...names: readonly string[]): Change => ({ kind: 'leave', names });
+  const replace = (name: string, by: Candidate, isDead = false): Change => ({
+    kind: 'replace',
+    name,
+    by,
+    isDead,
+  });
+  const weight = (name: string, to: number): Change => ({ kind: 'weight', name, weight: to });
+  const full = crowd(NODES_MAX, 8);
+  const [first = ''] = membersOf(full);
+
+  it.each<[string, Topology, Change, string]>([
+    ['nobody joins', four, join(), 'name the pods that are to join'],
+    ['nobody leaves', four, leave(), 'name the members that are to leave'],
+    ['a member joins', four, join(pod('n'), pod('b')), 'b is a member already'],
+    ['a pod joins twice', four, join(pod('n'), pod('n', { disk: disk(9) })), 'n is named twice'],
+    [
+      'two pods join with one disk',
+      four,
+      join(pod('n'), pod('o', { disk: pod('n').disk })),
+      'n and o have the same disk',
+    ],
+    [
+      'a pod joins with the disk of a member',
+      four,
+      join(pod('n', { disk: disk(2) })),
+      'n has the disk of b, which is a member',
+    ],
+    [
+      'a pod joins without weight',
+      four,
+      join(pod('n', { weight: 0 })),
+      'n cannot have weight 0: it is a whole number of 1 to 64',
+    ],
+    [
+      'a pod joins with too much weight',
+      four,
+      join(pod('n', { weight: 65 })),
+      'n cannot have weight 65: it is a whole number of 1 to 64',
+    ],
+    [
+      'more members than there can be',
+      full,
+      join(pod('n'), pod('o')),
+      'there would be 257 members, and a cluster has at most 255',
+    ],
+    ['a stranger leaves', four, leave('a', 'n'), 'n is not a member'],
+    ['a member leaves twice', four, leave('a', 'a'), 'a is named twice'],
+    [
+      'too many leave',
+      four,
+      leave('a', 'b'),
+      '2 members would be left for 3 copies of each key: let others join first',
+    ],
+    [
+      'all leave',
+      four,
+      leave('a', 'b', 'c', 'd'),
+      'no members would be left for 3 copies of each key: let others join first',
+    ],
+    [
+      'the last leaves',
+      clusterOf(1),
+      leave('a'),
+      'no members would be left for 1 copy of each key: let others join first',
+    ],
+    ['a stranger is replaced', four, replace('x', pod('n')), 'x is not a member'],
+    ['a dead stranger is replaced', four, replace('x', pod('n'), true), 'x is not a member'],
+    [
+      'a member is replaced by itself',
+      four,
+      replace('a', pod('a', { disk: disk(9) })),
+      'a cannot take its own place',
+    ],
+    [
+      'a dead member is replaced by itself',
+      four,
+      replace('a', pod('a', { disk: disk(9) }), true),
+      'a cannot take its own place',
+    ],
+    ['a member is replaced by another', four, replace('a', pod('b')), 'b is a member already'],
+    ['a dead member is replaced by another', four, replace('a', pod('b'), true), 'b is a member already'],
+    [
+      'a member is replaced on its own disk',
+      four,
+      replace('a', pod('n', { disk: disk(1) })),
+      'n has the disk of a, which is a member',
+    ],
+    [
+      'a dead member is replaced on its own disk',
+      four,
+      replace('a', pod('n', { disk: disk(1) }), true),
+      'n has the disk of a, which is a member',
+    ],
+    [
+      'a member of a full cluster is replaced',
+      full,
+      replace(first, pod('n')),
+      `a cluster has at most 255 members, and n would be one more until ${first} has left`,
+    ],
+    [
+      'a dead sole member is replaced',
+      clusterOf(1),
+      replace('a', pod('n'), true),
+      'a has the only copy of some keys, and is down: start it, and replace it while it is up',
+    ],
+    [
+      'a dead member with only copies is replaced',
+      clusterOf(3, { replicas: 1 }),
+      replace('a', pod('n'), true),
+      'a has the only copy of some keys, and is down: start it, and replace it while it is up',
+    ],
+    ['a stranger has a weight', four, weight('n', 2), 'n is not a member'],
+    ['a weight is as it was', four, weight('b', 1), 'b has weight 1 already'],
+    ['a weight is 0', four, weight('b', 0), 'b cannot have weight 0: it is a whole number of 1 to 64'],
+    [
+      'a weight is too large',
+      four,
+      weight('b', 255),
+      'b cannot have weight 255: it is a whole number of 1 to 64',
+    ],
+    [
+      'another is filling',
+      filling,
+      leave('a'),
+      'another change is under way: wait until it is done, or cancel it',
+    ],
+    [
+      'another is switching',
+      switched(filling),
+      leave('a'),
+      'another change is under way: wait until it is done, and replace whoever is down for good',
+    ],
+    [
+      'a dead member is replaced whose keys the others have not got back yet',
+      begun(clusterOf(2), replace('a', pod('n'), true)),
+      replace('b', pod('o'), true),
+      'b has the only copy of some keys, and is down: start it, and replace it while it is up',
+    ],
+    ['a member is refilling', refilling, join(pod('o')), 'n is being refilled: wait until it is done'],
+  ])('when %s', (_, topology, change, reason) => {
+    expect(reasonOf(() => begun(topology, change))).toBe(reason);
+    expect(carried(reason)).toBe(reason);
+  });
+
+  it('and so is to cancel what is not under way, or what is read already', () => {
+    expect(reasonOf(() => cancelled(four))).toBe('no change is under way');
+    const late = 'the new owners are read already: wait until it is done, and turn it back by another change';
+    expect(reasonOf(() => cancelled(switched(filling)))).toBe(late);
+    expect(carried(late)).toBe(late);
+  });
+
+  it('in words that fit also when the names are the longest', () => {
+    const [long, other] = ['x'.repeat(63), 'y'.repeat(63)];
+    const config = clusterOf(3);
+    const members = config.members.map((of, i) => ({ ...of, name: i === 2 ? long : of.name }));
+    const of = { ...config, members };
+    const crowded = crowd(NODES_MAX, 8, (i) => `${'v'.repeat(60)}${String(i).padStart(3, '0')}`);
+    const reasons = [
+      () => begun(of, leave(long, long)),
+      () => begun(of, leave(other)),
+      () => begun(of, join(pod(long))),
+      () => begun(of, join(pod(other, { disk: disk(3) }))),
+      () => begun(of, join(pod(other, { weight: -1.797e308 }))),
+      () => begun(of, join(pod(other), pod('o', { disk: pod(other).disk }))),
+      () => begun(of, replace(long, pod(long))),
+      () => begun(clusterOfOne(long), replace(long, pod(other), true)),
+      () => begun(of, weight(long, 0)),
+      () => begun(of, weight(long, 1)),
+      () => begun(crowded, replace(must(membersOf(crowded)[0], 'one'), pod(other))),
+    ].map(reasonOf);
+    for (const reason of reasons) expect(carried(reason)).toBe(reason);
+  });
+
+  it('steps that do not follow are our own mistake', () => {
+    expect(() => switched(four)).toThrow('only what is filled is switched to');
+    expect(() => switched(switched(filling))).toThrow('only what is filled is switched to');
+    expect(() => finished(filling)).toThrow('only what was switched to is finished');
+    expect(() => finished(four)).toThrow('only what was switched to is finished');
+  });
+});
+
+it('a member that owns nothing yet, and loses its disk while others join, does not leave for that', () => {
+  const before = clusterOf(6, { vnodes: 4, replicas: 1 });
+  const idle = must(
+    before.members.find((_, i) => !before.owners.some((row) => row.includes(i))),
+    'six members for four vnodes',
+  ).name;
+  const joining = begun(before, { kind: 'join', members: [pod('x', { weight: 4 })] });
+  const after = refilled(withDisk(joining, idle, disk(77)), idle);
+  expect(after.members.find(({ name }) => name === idle)?.state).toBe('active');
+});
+
+it('members that stand in other zones than was known: copies move only where they share one', () => {
+  const before = clusterOf(6);
+  expect(new Set(before.members.map(({ zone }) => zone)).size).toBe(1);
+  const of = before.members.map(({ name }, i) => ({ name, zone: ['x', 'y', 'z'][i % 3] ?? '' }));
+  const { after, waves } = course(before, { kind: 'zones', of });
+  expect(after.members.map(({ name, zone }) => ({ name, zone }))).toEqual(of);
+  const zonesOf = (row: readonly number[]) => new Set(row.map((i) => after.members[i]?.zone)).size;
+  expect(after.owners.map(zonesOf)).toEqual(after.owners.map(() => 3));
+  const shared = before.owners.map((row) => 3 - zonesOf(row)).reduce((sum, n) => sum + n, 0);
+  const moved = waves.flatMap(({ filling }) => transfersOf(filling).filter(({ from }) => from !== undefined));
+  expect(shared).toBeGreaterThan(0);
+  expect(moved).toHaveLength(shared);
+  // They are all where they should be, or it would be asked for again.
+  expect(begun(after, { kind: 'zones', of }).move).toBeUndefined();
+  expect(reasonOf(() => begun(after, { kind: 'zones', of: [{ name: 'nobody', zone: 'x' }] }))).toMatch(
+    /not a member/,
+  );
+});
+
+describe('n takes the place of a', () => {
+  const filling = (replicas: number) =>
+    begun(clusterOf(3, { replicas }), { kind: 'replace', name: 'a', by: pod('n'), isDead: false });
+  const lost = ({ lost: epochs }: Topology) => epochs.filter((epoch) => epoch > 0);
+
+  it.each([1, 2, 3])('and all owners but a lose their disks: a is not replaced as a dead one (N=%i)', (N) => {
+    const gone = ['n', 'b', 'c'].slice(0, N);
+    const after = gone.reduce((of, name, i) => withDisk(of, name, disk(77 + i)), switched(filling(N)));
+    expect(lost(after)).toEqual([]);
+    const by = pod('x', { disk: disk(99) });
+    expect(() => begun(after, { kind: 'replace', name: 'a', by, isDead: true })).toThrow(/only copy/);
+  });
+
+  it('and has everything when a loses its disk: what counts as the loss is that of its own', () => {
+    const first = withDisk(filling(1), 'a', disk(77));
+    const second = withDisk(first, 'n', disk(78));
+    expect(new Set(lost(second))).toEqual(new Set([second.epoch]));
+  });
+});
+
+it('a change that would take everything from a member is refused: it would be taken for one that leaves', () => {
+  const few = clusterOf(4, { vnodes: 4, replicas: 1 });
+  expect(reasonOf(() => begun(few, { kind: 'weight', name: 'a', weight: 64 }))).toMatch(/own nothing/);
+});
+
+function clusterOfOne(name: string): Topology {
+  const one = clusterOf(1);
+  return { ...one, members: one.members.map((of) => ({ ...of, name })) };
+}
+
+/** Many members with round robin for a placement, since planning one is not the point. */
+function crowd(count: number, vnodes: number, nameOf = (i: number) => `node-${String(i).padStart(3, '0')}`) {
+  const topology: Topology = {
+    cluster: 'c'.repeat(32),
+    incarnation: 'incarnation-0001',
+    epoch: 2 ** 40,
+    replicas: REPLICAS_MAX,
+    members: Array.from({ length: count }, (_, i) => ({
+      name: nameOf(i),
+      disk: disk(i + 1),
+      zone: 'z'.repeat(63),
+      weight: 1,
+      state: 'active' as const,
+    })),
+    owners: Array.from({ length: vnodes }, (_, vnode) =>
+      Array.from({ length: REPLICAS_MAX }, (__, slot) => (vnode * REPLICAS_MAX + slot) % count),
+    ),
+    move: undefined,
+    reaping: undefined,
+    reaped: undefined,
+    lost: [],
+  };
+  return topology;
+}
+
+describe('the largest cluster', { timeout: 60_000 }, () => {
+  const longName = (i: number) => `${'v'.repeat(60)}${String(i).padStart(3, '0')}`;
+
+  it('is reached, changed and left by half of it with documents that fit', () => {
+    const before = crowd(NODES_MAX - 32, VNODES_MAX, longName);
+    const comers = Array.from({ length: 32 }, (_, i) =>
+      pod(longName(NODES_MAX - 32 + i), { disk: disk(5000 + i), zone: 'z'.repeat(63) }),
+    );
+    const grown = course(before, { kind: 'join', members: comers });
+    expect(grown.after.members).toHaveLength(NODES_MAX);
+    const names = membersOf(grown.after).filter((_, i) => i % 2 === 0);
+    const halved = course(grown.after, { kind: 'leave', names });
+    expect(halved.after.members).toHaveLength(127);
+    for (const of of [grown, halved]) {
+      for (const document of documentsOf(of)) {
+        const bytes = encodeTopology(document);
+        expect(bytes.length).toBeLessThan(DOCUMENT_BYTES_MAX);
+        expect(decodeTopology(bytes)).toEqual(document);
+      }
+    }
+  });
+});
+
+describe('speed', () => {
+  // Measured: 15 ms. It is planned within one turn of a pod that serves requests.
+  it('plans a tenth member of 256 vnodes while nobody notices', { timeout: 1000 }, () => {
+    const nine = clusterOf(9, { vnodes: 256 });
+    const filling = begun(nine, { kind: 'join', members: [pod('n')] });
+    expect(transfersOf(filling)).toHaveLength(76);
+  });
+});

@@ -1,0 +1,72 @@
+import { describe, expect, it } from 'vitest';
+import { Census } from './topology-sightings.ts';
+import type { Topology } from './topology.ts';
+
+/** As many voters as there are letters, and one that is joining. */
+function cluster(incarnation: string, names: string): Topology {
+  const members = `${names}z`.split('').map((name, i) => ({
+    name,
+    disk: i.toString(16).repeat(32),
+    zone: 'z',
+    weight: 1,
+    state: name === 'z' ? ('joining' as const) : ('active' as const),
+  }));
+  return {
+    cluster: 'test',
+    incarnation,
+    epoch: 1,
+    replicas: 1,
+    members,
+    owners: [[0]],
+    move: undefined,
+    reaping: undefined,
+    reaped: undefined,
+    lost: [],
+  };
+}
+
+const [OLD, NEW] = [cluster('old', 'abc'), cluster('new', 'abc')];
+
+/** `old: 'ab'` are those who act on the old one. */
+function heard(acts: Readonly<Record<string, string>>, atMs = 0): Census {
+  const census = new Census();
+  for (const [incarnation, names] of Object.entries(acts))
+    for (const name of names.split('')) census.heard(name, incarnation, `${incarnation} 1`, atMs);
+  return census;
+}
+
+describe('of two clusters with one name', () => {
+  it('the one gives way on which fewer pods act, to a majority of the other', () => {
+    expect(heard({ old: 'a', new: 'bc' }).isOutnumbered(OLD, NEW, 0)).toBe(true);
+    expect(heard({ old: 'a', new: 'bc' }).isOutnumbered(NEW, OLD, 0)).toBe(false);
+    expect(heard({ new: 'b' }).isOutnumbered(OLD, NEW, 0)).toBe(false);
+    expect(heard({ new: 'bz' }).isOutnumbered(OLD, NEW, 0)).toBe(false);
+  });
+
+  it('neither gives way to as many, though these are all of its members: that could go to and fro', () => {
+    const alone = cluster('old', 'a');
+    expect(heard({ old: 'a', new: 'b' }).isOutnumbered(NEW, alone, 0)).toBe(false);
+    expect(heard({ old: 'a', new: 'bc' }).isOutnumbered(alone, NEW, 0)).toBe(true);
+  });
+
+  it('a pod counts for the one on which it was heard to act last, for as long as is asked for', () => {
+    const census = heard({ old: 'abc' }, 1_000);
+    for (const name of ['a', 'b']) census.heard(name, 'new', 'new 1', 2_000);
+    expect(census.isOutnumbered(OLD, NEW, 2_000)).toBe(true);
+    expect(census.isAlive(NEW, 2_001)).toBe(false);
+    census.heard('a', 'new', 'new 1', 3_000);
+    census.heard('b', 'new', 'new 2', 3_000);
+    expect(census.isAlive(NEW, 3_000)).toBe(true);
+  });
+
+  it('the incarnation is known of a topology that was told, and of no later one', () => {
+    const census = heard({ old: 'a' }, 1_000);
+    expect(census.incarnationOf('a', 'old 1', 1_000)).toBe('old');
+    for (const [name, topology, sinceMs] of [
+      ['a', 'old 2', 0],
+      ['b', 'old 1', 0],
+      ['a', 'old 1', 1_001],
+    ] as const)
+      expect(census.incarnationOf(name, topology, sinceMs)).toBeUndefined();
+  });
+});

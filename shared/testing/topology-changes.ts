@@ -1,0 +1,212 @@
+import * as fc from 'fast-check';
+import { expect } from 'vitest';
+import { must } from '../src/assert.ts';
+import { Reader, Writer } from '../src/codec/bytes.ts';
+import { sipKey } from '../src/hash/siphash.ts';
+import { changeTold } from '../src/protocol/change.ts';
+import {
+  begun,
+  type Candidate,
+  type Change,
+  ChangeRefused,
+  finished,
+  switched,
+} from '../src/placement/change.ts';
+import { found } from '../src/ring/founding.ts';
+import { planPlacement } from '../src/placement/planner.ts';
+import { NOBODY, type Topology } from '../src/ring/topology.ts';
+
+/** Clusters to change, and changes from their beginning to their end. */
+const KEY = sipKey(new Uint8Array(16));
+export const disk = (n: number) => n.toString(16).padStart(32, '0');
+export const pod = (name: string, more: Partial<Candidate> = {}): Candidate => ({
+  name,
+  disk: disk(1000 + (Number.parseInt(name, 36) || 0)),
+  zone: 'z',
+  weight: 1,
+  ...more,
+});
+
+/** Epoch 1 of members a, b, c, ... */
+export function clusterOf(count: number, size: { vnodes?: number; replicas?: number } = {}): Topology {
+  const members = Array.from({ length: count }, (_, i) => ({
+    name: String.fromCharCode(97 + i),
+    zone: 'z',
+    weight: 1,
+  }));
+  const config = { cluster: 'circlet', vnodes: 16, replicas: 3, ...size, members };
+  return found(
+    KEY,
+    config,
+    members.map((_, i) => disk(i + 1)),
+  );
+}
+
+const namesIn = ({ members }: Topology, row: readonly number[]) =>
+  row.map((index) => (index === NOBODY ? undefined : must(members[index], 'a member').name));
+export const ownersOf = (topology: Topology) => topology.owners.map((row) => namesIn(topology, row));
+export const secondsOf = (topology: Topology) =>
+  topology.move?.seconds.map((row) => namesIn(topology, row)) ?? [];
+export const membersOf = ({ members }: Topology) => members.map(({ name }) => name);
+
+/** A change from its beginning to its end. */
+export interface Course {
+  readonly change: Change;
+  readonly before: Topology;
+  /** Those of the first wave. */
+  readonly filling: Topology;
+  readonly switching: Topology;
+  readonly waves: readonly Wave[];
+  readonly after: Topology;
+}
+
+interface Wave {
+  readonly before: Topology;
+  readonly filling: Topology;
+  readonly switching: Topology;
+  readonly after: Topology;
+}
+
+export function course(before: Topology, change: Change): Course {
+  const first = waveOf(before, begun(before, change));
+  const waves = [first];
+  let last = first;
+  while (last.after.move !== undefined) {
+    last = waveOf(last.switching, last.after);
+    waves.push(last);
+  }
+  return { change, before, filling: first.filling, switching: first.switching, waves, after: last.after };
+}
+
+function waveOf(before: Topology, filling: Topology): Wave {
+  const switching = switched(filling);
+  return { before, filling, switching, after: finished(switching) };
+}
+
+export const documentsOf = ({ waves, after }: Course) => [
+  ...waves.flatMap(({ filling, switching }) => [filling, switching]),
+  after,
+];
+
+/** What the planner would give those who stay. */
+export function planned(
+  before: Topology,
+  staying: readonly string[],
+  from: Topology,
+): (string | undefined)[][] {
+  const members = from.members.filter(({ name }) => staying.includes(name));
+  const size = { vnodes: before.owners.length, replicas: before.replicas };
+  const owners = ownersOf(before).map((row) => row.map((name) => must(name, 'an owner')));
+  return planPlacement(owners, members, size).map((row) => [...row]);
+}
+
+export const refilled = (topology: Topology): Topology => ({
+  ...topology,
+  epoch: topology.epoch + 1,
+  members: topology.members.map((of) =>
+    of.state === 'refilling' ? { ...of, state: 'active' as const } : of,
+  ),
+});
+
+/** The reason as it comes out of a `changeTold`. */
+export function carried(reason: string): string {
+  const writer = new Writer();
+  const told = { id: 1, status: 'refused' as const, digest: '0'.repeat(16), document: new Uint8Array(0) };
+  changeTold.write(writer, { ...told, reason });
+  return changeTold.read(new Reader(writer.finish())).reason;
+}
+
+// ---- clusters that live: a change follows another ----
+
+export const NAMES = ['a', 'b', 'c', 'd', 'e', 'f', 'g', 'h', 'i', 'j'];
+export const anyName = fc.constantFrom(...NAMES);
+const oftenAMember = fc.constantFrom(...NAMES.slice(0, 5));
+const aWeight = fc.integer({ min: 1, max: 4 });
+const aPod = fc
+  .record({ name: anyName, zone: fc.constantFrom('x', 'y', 'z'), weight: aWeight, serial: fc.nat(2 ** 30) })
+  .map(({ serial, ...of }) => ({ ...of, disk: disk(serial) }));
+const aChange: fc.Arbitrary<Change> = fc.oneof(
+  fc.record({
+    kind: fc.constant('join' as const),
+    members: fc.uniqueArray(aPod, { minLength: 1, maxLength: 3, selector: ({ name }) => name }),
+  }),
+  fc.record({
+    kind: fc.constant('leave' as const),
+    names: fc.uniqueArray(oftenAMember, { minLength: 1, maxLength: 2 }),
+  }),
+  fc.record({ kind: fc.constant('replace' as const), name: oftenAMember, by: aPod, isDead: fc.boolean() }),
+  fc.record({ kind: fc.constant('weight' as const), name: oftenAMember, weight: aWeight }),
+);
+
+export const aCluster = fc
+  .record({
+    vnodes: fc.constantFrom(1, 2, 8, 32),
+    replicas: fc.integer({ min: 1, max: 5 }),
+    members: fc.uniqueArray(aPod, { minLength: 1, maxLength: 7, selector: ({ name }) => name, size: 'max' }),
+  })
+  .map(({ members, ...size }) => {
+    const inOrder = members.toSorted((a, b) => (a.name < b.name ? -1 : 1));
+    return found(
+      KEY,
+      { cluster: 'circlet', ...size, members: inOrder },
+      inOrder.map((of) => of.disk),
+    );
+  });
+
+export const aLife = fc.record({
+  cluster: aCluster,
+  changes: fc.array(aChange, { minLength: 1, maxLength: 8, size: 'max' }),
+});
+
+interface Seen {
+  readonly courses: readonly Course[];
+  /** Those of a dead member, and of a weight that moves nothing: they need one step. */
+  readonly leaps: readonly { readonly change: Change; readonly before: Topology; readonly after: Topology }[];
+  readonly refusals: readonly string[];
+}
+
+export function live({ cluster, changes }: { cluster: Topology; changes: readonly Change[] }): Seen {
+  const courses: Course[] = [];
+  const leaps: { change: Change; before: Topology; after: Topology }[] = [];
+  const refusals: string[] = [];
+  let topology = cluster;
+  for (const change of changes) {
+    const before = topology;
+    let first: Topology;
+    try {
+      first = begun(before, change);
+    } catch (error) {
+      if (!(error instanceof ChangeRefused)) throw error;
+      refusals.push(error.message);
+      continue;
+    }
+    if (first.move === undefined) {
+      leaps.push({ change, before, after: first });
+      topology = refilled(first);
+    } else {
+      const of = course(before, change);
+      courses.push(of);
+      topology = of.after;
+    }
+  }
+  return { courses, leaps, refusals };
+}
+
+const KINDS: readonly Change['kind'][] = ['join', 'leave', 'replace', 'weight'];
+
+/** Checks every course of many lives, and that there were enough of them. */
+export function everyCourse(check: (of: Course) => void, kinds = KINDS): void {
+  let count = 0;
+  fc.assert(
+    fc.property(aLife, (life) => {
+      for (const of of live(life).courses) {
+        if (!kinds.includes(of.change.kind)) continue;
+        count++;
+        check(of);
+      }
+    }),
+    { numRuns: 1200 / kinds.length },
+  );
+  // Of all four kinds there are about 243, give or take 16: a bound of 200 failed by chance.
+  expect(count).toBeGreaterThan(40 * kinds.length);
+}

@@ -1,0 +1,150 @@
+import { decodeTopology } from '@circlet/shared/ring/topology.ts';
+import { describe, expect, it } from 'vitest';
+import type { Disk } from '../../world/disk.ts';
+import { Story } from '../story.ts';
+
+/**
+ * A cluster that went some epochs and was wiped; one of its disks was put aside. p never restarts, so it knows that cluster yet
+ * while another one of the same name is founded.
+ */
+function wiped(
+  seed: number,
+  storage = 3,
+): { readonly story: Story; readonly old: Disk; readonly epoch: number } {
+  const story = new Story({ seed, storage });
+  const { world, A } = story;
+  story.written(story.put('p', 'old', { w: 3 }));
+  for (const weight of [2, 3]) {
+    expect(world.operator.change('n1', { verb: 'weight', names: ['n1'], weight })).toBeUndefined();
+    world.run(10_000);
+  }
+  const epoch = epochsOf(story)['p'] ?? 0;
+  expect(epoch).toBeGreaterThanOrEqual(3);
+  for (const id of [...world.storage, 'q']) world.crash(id);
+  const old = world.backup(A);
+  for (const id of world.storage) world.wipe(id);
+  return { story, old, epoch };
+}
+
+function foundedAnew({ world }: Story): void {
+  for (const id of [...world.storage, 'q']) world.start(id);
+  world.run(10_000);
+}
+
+/** A pod of the new cluster is started on a disk of the former one. */
+function comesBack({ world, A }: Story, old: Disk): void {
+  world.crash(A);
+  world.replaceDisk(A, old);
+  world.start(A);
+}
+
+function epochsOf({ world }: Story): Readonly<Record<string, number | undefined>> {
+  const kept = world.storage.map((id) => {
+    const document = world.store(id).readMeta('topology');
+    return [id, document && decodeTopology(document).epoch] as const;
+  });
+  const learnt = world.coordinators.map((id) => [id, world.coordinator(id).ring?.topology.epoch] as const);
+  return Object.fromEntries([...kept, ...learnt]);
+}
+
+// @rule 11
+describe('a cluster that is founded where one of the same name had come to epoch 3 (rule 11)', () => {
+  // @rule 12
+  it('is not taken over by a coordinator that knows the old one, which learns the new one', () => {
+    const { story } = wiped(1);
+    const { world } = story;
+    for (const id of world.storage) world.start(id);
+    // Its frames come before there is a topology, and with every one a pod may ask for the one that it knows.
+    for (let i = 0; i < 40; i++) {
+      story.put('p', 'lost', { timeoutMs: 100 });
+      world.run(50);
+    }
+    world.start('q');
+    world.run(10_000);
+    expect(epochsOf(story)).toEqual({ n1: 1, n2: 1, n3: 1, p: 1, q: 1 });
+    story.written(story.put('p', 'new', { w: 3, sloppy: false }));
+    expect(story.found(story.get('q')).values).not.toContain('old');
+  });
+
+  it('loses no coordinator to one old disk, which serves nothing and says what to do', () => {
+    const { story, old, epoch } = wiped(2);
+    const { world, A, B, C } = story;
+    foundedAnew(story);
+    story.written(story.put('p', 'new', { w: 3, sloppy: false }));
+    const replaced = world.noticesOf('topology_replaced');
+    comesBack(story, old);
+    for (let i = 0; i < 200; i++) {
+      for (const via of world.coordinators)
+        expect(story.found(story.get(via, { r: 1 })).values).toEqual(['new']);
+      world.run(100);
+    }
+    expect(epochsOf(story)).toEqual({ n1: 1, n2: 1, n3: 1, p: 1, q: 1, [A]: epoch });
+    expect(world.noticesOf('topology_replaced')).toBe(replaced);
+    expect(world.node(A).readiness).toMatchObject({ ready: false, checks: { current: false } });
+    expect(world.alarms.filter(({ notice }) => notice.event === 'disk_of_former_cluster')).toMatchObject([
+      {
+        pod: A,
+        notice: { fields: { reason: expect.stringContaining('start it with an empty data directory') } },
+      },
+    ]);
+    for (const id of [B, C]) expect(world.node(id).readiness.ready).toBe(true);
+    // As it was told to.
+    world.crash(A);
+    world.wipe(A);
+    world.start(A);
+    expect(
+      world.until(() => story.holds(A).includes('new') && world.usable('p').length === 3, 60_000),
+    ).toBeDefined();
+    expect(story.holds(A)).toEqual(['new']);
+  });
+
+  it('gets back a coordinator that heard the old disk first, and keeps it', () => {
+    const { story, old, epoch } = wiped(3);
+    const { world, B, C } = story;
+    foundedAnew(story);
+    story.written(story.put('p', 'new', { w: 3, sloppy: false }));
+    comesBack(story, old);
+    world.crash('q');
+    world.cut('q', [B, C]);
+    world.start('q');
+    world.run(5_000);
+    expect(epochsOf(story)['q']).toBe(epoch);
+    expect(story.answer(story.get('q', { r: 1, timeoutMs: 500 })).kind).toBe('failed');
+    world.heal();
+    world.run(5_000);
+    expect(epochsOf(story)['q']).toBe(1);
+    // Cut off from the living for longer than it takes to doubt them, it hears nothing but the old disk.
+    world.cut('q', [B, C]);
+    world.run(20_000);
+    expect(epochsOf(story)['q']).toBe(1);
+    world.heal();
+    world.run(5_000);
+    expect(story.found(story.get('q')).values).toEqual(['new']);
+  });
+
+  it('gets back a pod that lost its disk and heard the old one first', () => {
+    const { story, old, epoch } = wiped(4, 5);
+    const { world, A, B } = story;
+    foundedAnew(story);
+    story.written(story.put('p', 'new', { w: 3, sloppy: false }));
+    comesBack(story, old);
+    world.crash(B);
+    world.wipe(B);
+    world.cut(
+      B,
+      world.storage.filter((id) => id !== A && id !== B),
+    );
+    world.start(B);
+    world.run(5_000);
+    expect(epochsOf(story)[B]).toBe(epoch);
+    world.heal();
+    world.run(10_000);
+    expect(epochsOf(story)[B]).toBeLessThan(epoch);
+    world.crash(A);
+    world.wipe(A);
+    world.start(A);
+    const isWhole = () => [A, B].every((id) => world.memberState(id) === 'active');
+    expect(world.until(isWhole, 120_000)).toBeDefined();
+    for (const id of [A, B]) expect(story.holds(id)).toEqual(['new']);
+  });
+});

@@ -1,0 +1,78 @@
+import { must } from '@circlet/shared/assert.ts';
+import { describe, expect, it } from 'vitest';
+import { slotsOf } from '../../checks/topologies.ts';
+import { keyNamed, Story } from '../story.ts';
+
+const strict = { sloppy: false };
+const keys = Array.from({ length: 60 }, (_, i) => keyNamed(`k${i}`));
+
+/** n4 takes the key's slot from n1, and has fetched all that there is. The next step waits. */
+function stoppedIn(phase: 'filling' | 'switching') {
+  const story = new Story({ seed: 1, storage: 3 });
+  const { world } = story;
+  world.addStorage('n4', 'n4');
+  world.start('n4');
+  world.run(3_000);
+  expect(world.operator.change('n1', { verb: 'join', names: ['n4'] })).toBeUndefined();
+  expect(world.until(() => world.newest?.move?.phase === phase, 60_000)).toBeDefined();
+  const nextStep = world.tap({ kind: 'epochPrepare' }, 'drop');
+  world.run(10_000);
+  const ring = must(world.coordinator('p').ring, 'p knows the cluster');
+  const key = must(
+    keys.find((each) =>
+      slotsOf(ring, each).some(({ owner, second }) => [owner, second].includes('n1') && second !== undefined),
+    ),
+    'n4 takes a slot from n1',
+  );
+  return { story, world, key, nextStep };
+}
+
+// @rule 10
+describe('a write that the new owner of a slot misses after it was filled (rule 10)', () => {
+  it('is found by every quorum, though one of the two who acknowledged it loses its disk (seed 928394)', () => {
+    const { story, world, key, nextStep } = stoppedIn('filling');
+    const unfed = world.tap(
+      { to: 'n4', kind: ['lead', 'merge', 'hintPage', 'rowsTold', 'refillTold'] },
+      'drop',
+    );
+    story.written(story.put('p', 'X', { key, ...strict }));
+    world.crash('n3');
+    world.wipe('n3');
+    expect(world.newest?.move?.phase).toBe('filling');
+    nextStep.stop();
+    expect(world.until(() => world.newest?.move?.phase === 'switching', 60_000)).toBeDefined();
+
+    // Of those who are read, n2 alone has it now. The other two are no quorum that could say "not found".
+    expect(story.row('n4', 'rows', key)).toBeUndefined();
+    const unasked = world.tap({ to: 'n2', kind: 'read' }, 'drop');
+    const unfilled = world.tap({ to: 'n3', kind: ['rowsTold', 'refillTold'] }, 'drop');
+    world.start('n3');
+    expect(world.until(() => world.memberState('n3') === 'refilling', 60_000)).toBeDefined();
+    world.run(2_000);
+    expect(story.answer(story.get('q', { key, ...strict })).kind).toBe('failed');
+
+    for (const tap of [unfed, unasked, unfilled]) tap.stop();
+    expect(world.until(() => world.newest?.move === undefined, 120_000)).toBeDefined();
+    for (const owner of ['n2', 'n3', 'n4']) expect(story.row(owner, 'rows', key)).toBeDefined();
+    expect(story.found(story.get('q', { key, ...strict })).values).toEqual(['X']);
+  });
+
+  it('outlives the loss of one of those disks when the old owner drops its row', () => {
+    const { story, world, key, nextStep } = stoppedIn('switching');
+    const unfed = world.tap({ to: 'n4', kind: ['lead', 'merge', 'hintPage', 'rowsTold'] }, 'drop');
+    story.written(story.put('p', 'X', { key, ...strict }));
+    world.crash('p');
+    world.run(50);
+    expect(['n1', 'n4'].map((node) => story.holds(node, key))).toEqual([['X'], []]);
+    world.crash('n3');
+    world.wipe('n3');
+    nextStep.stop();
+    expect(world.until(() => story.row('n1', 'rows', key) === undefined, 60_000)).toBeDefined();
+    unfed.stop();
+    world.start('n3');
+    expect(world.until(() => world.memberState('n3') === 'active', 120_000)).toBeDefined();
+    world.crash('n2');
+    world.run(5_000);
+    expect(story.found(story.get('q', { key, ...strict })).values).toEqual(['X']);
+  });
+});

@@ -1,0 +1,59 @@
+import type { Context } from '@circlet/shared/causality/context.ts';
+import { expect, it } from 'vitest';
+import type { Call } from '../../world/call.ts';
+import { keyNamed, Story } from '../story.ts';
+
+const DAY_MS = 86_400_000;
+const KEYS = Array.from({ length: 24 }, (_, i) => keyNamed(`k${i}`));
+const isDeleted = (i: number) => i % 4 === 0;
+
+it('a copy of yesterday, restored under load, takes no newer write away and brings nothing back', () => {
+  const story = new Story({
+    seed: 4,
+    storage: 4,
+    repair: { everyMs: 5_000, bytesPerSecond: 2 ** 20, scrubRowsPerSecond: 500, reapEveryMs: 100_000 },
+  });
+  const { world, A } = story;
+  const contexts = KEYS.map((key) => story.written(story.put('p', 'yesterday', { key, w: 3 })));
+  const backup = world.backedUp(A);
+  KEYS.forEach((key, i) => {
+    const asking = { key, w: 3, context: contexts[i] as Context };
+    contexts[i] = story.written(isDeleted(i) ? story.remove('p', asking) : story.put('p', 'today', asking));
+  });
+  for (const id of [...world.storage, 'p']) world.stepClock(id, DAY_MS);
+  // What was deleted is forgotten: nothing but the restored pod remembers that there was something.
+  expect(world.until(() => world.newest?.reaped !== undefined, 400_000)).toBeDefined();
+
+  const last = new Map<number, Call>();
+  const values = new Map<number, string>();
+  const write = (n: number) => {
+    const i = n % KEYS.length;
+    const before = last.get(i);
+    if (isDeleted(i) || before?.isOver === false) return;
+    const context = before === undefined ? contexts[i] : story.written(before);
+    values.set(i, `load ${n}`);
+    last.set(i, story.put('p', `load ${n}`, { key: KEYS[i] ?? story.key, ...(context && { context }) }));
+  };
+  let written = 0;
+  const loadFor = (ms: number) => {
+    for (const end = written + ms / 50; written < end; written++) {
+      write(written);
+      world.run(50);
+    }
+  };
+  loadFor(2_000);
+  world.crash(A);
+  loadFor(2_000);
+  world.restore(A, backup);
+  world.start(A);
+  loadFor(30_000);
+  expect(world.until(() => world.memberState(A) === 'active', 300_000)).toBeDefined();
+  loadFor(2_000);
+
+  KEYS.forEach((key, i) => {
+    const call = last.get(i);
+    if (call !== undefined) story.written(call);
+    expect(story.found(story.get('p', { key, r: 3 })).values).toEqual(isDeleted(i) ? [] : [values.get(i)]);
+  });
+  expect(written).toBeGreaterThan(700);
+});

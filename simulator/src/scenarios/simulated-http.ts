@@ -1,0 +1,57 @@
+import { setImmediate } from 'node:timers/promises';
+import { clusterView } from '@circlet/coordinator/service/cluster-view.ts';
+import { createApp } from '@circlet/coordinator/http/app.ts';
+import type { App } from '@circlet/coordinator/http/mount.ts';
+import type { ClientAnswer } from '@circlet/coordinator/core/client.ts';
+import type { CoordinatorPort } from '@circlet/coordinator/service/port.ts';
+import { must } from '@circlet/shared/assert.ts';
+import { sipKey } from '@circlet/shared/hash/siphash.ts';
+import type { Story } from './story.ts';
+import type { World } from '../world/world.ts';
+
+const CONTEXT_KEYS = new Map([['k1', sipKey(new Uint8Array(16).fill(1))]]);
+
+/** The HTTP surface that ships, of a simulated coordinator. */
+export class SimulatedHttp {
+  private readonly world: World;
+  private readonly app: App;
+
+  constructor(story: Story, coordinator: string) {
+    const { world } = story;
+    this.world = world;
+    this.app = createApp({
+      port: portOf(world, coordinator),
+      clusterKey: world.clusterKey,
+      contextKeys: CONTEXT_KEYS,
+      signWith: 'k1',
+      wallClockMs: () => story.wallMs,
+      monotonicMs: () => world.nowMs,
+      randomBytes: (n) => Uint8Array.from({ length: n }, () => world.random.u32() & 0xff),
+      draining: () => false,
+      log: () => undefined,
+    });
+  }
+
+  /** Time goes on until there is an answer. */
+  async request(path: string, init?: RequestInit): Promise<Response> {
+    const answer = Promise.resolve(this.app.request(path, init));
+    for (;;) {
+      const first = await Promise.race([answer, setImmediate(undefined)]);
+      if (first !== undefined) return first;
+      this.world.run(1);
+    }
+  }
+}
+
+function portOf(world: World, coordinator: string): CoordinatorPort {
+  return {
+    cluster: clusterView('simulated', '0', () => world.coordinator(coordinator)),
+    submit: async (request) =>
+      await new Promise((resolve) => {
+        world.ask(coordinator, request, ({ answer }) =>
+          resolve(must(answer, 'a call that is over was answered') as ClientAnswer),
+        );
+      }),
+    list: async (request) => await new Promise((resolve) => world.list(coordinator, request, resolve)),
+  };
+}

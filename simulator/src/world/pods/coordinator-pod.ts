@@ -1,0 +1,60 @@
+import type { Answer } from '@circlet/coordinator/core/client.ts';
+import { Coordinator, type CoordinatorEvent } from '@circlet/coordinator/core/coordinator.ts';
+import type { CoordinatorTimer } from '@circlet/coordinator/core/step.ts';
+import { Host } from '@circlet/shared/host/host.ts';
+import { SIBLINGS_DEFAULT_MAX } from '@circlet/shared/protocol/limits.ts';
+import type { Process } from '../process.ts';
+import { Crash, identityOf, Pod } from './pod.ts';
+import { CLUSTER } from './surroundings.ts';
+
+export class CoordinatorPod extends Pod {
+  readonly role = 'coordinator';
+  host: Host<CoordinatorEvent, CoordinatorTimer, Answer> | undefined;
+  machine: Coordinator | undefined;
+
+  /** Storage pods to which it would send work now. */
+  get usable(): readonly string[] {
+    const { process, machine } = this;
+    const monoMs = process?.clock.now().monoMs ?? 0;
+    const members = machine?.membership.ring?.topology.members ?? [];
+    return members.map(({ name }) => name).filter((name) => machine?.membership.node(name).isUsable(monoMs));
+  }
+
+  protected override begin(process: Process): void {
+    const { options, clusterKey, random, answered } = this.around;
+    const identity = identityOf('coordinator', this.name, random);
+    this.host = new Host<CoordinatorEvent, CoordinatorTimer, Answer>({
+      ...this.hostOptions(process, identity),
+      build: () => {
+        this.machine = new Coordinator({
+          cluster: CLUSTER,
+          clusterKey,
+          requestsMax: options.requestsMax ?? 100_000,
+          bytesMax: options.bytesMax ?? 2 ** 32,
+          smallBytesMax: options.smallBytesMax,
+          siblingsMax: options.siblingsMax ?? SIBLINGS_DEFAULT_MAX,
+        });
+        return this.machine;
+      },
+      respond: answered,
+      // It has nothing to commit, and can still die with all that its turn was about to send.
+      transaction: {
+        begin: () => undefined,
+        commit: () => {
+          if (this.crashPoint !== undefined) this.die();
+        },
+        rollback: () => undefined,
+      },
+      isFatal: (error) => error instanceof Crash,
+      fatal: () => this.crash(),
+    });
+  }
+
+  protected override finish(): void {
+    this.host?.stop();
+  }
+
+  protected override ended(): void {
+    this.host = this.machine = undefined;
+  }
+}

@@ -1,0 +1,25 @@
+import type { Answer } from '@circlet/coordinator/core/client.ts';
+import type { SipKey } from '@circlet/shared/hash/siphash.ts';
+import type { Notice } from '@circlet/shared/host/machine.ts';
+import type { Prng } from '@circlet/shared/prng.ts';
+import type { FoundingConfig } from '@circlet/shared/ring/founding.ts';
+import type { Trace } from '../trace.ts';
+import type { VirtualBus } from '../virtual-bus.ts';
+import type { VirtualTime } from '../virtual-time.ts';
+import type { WorldOptions } from '../world-options.ts';
+
+/** What a pod has around it, and whom it tells what it does. */
+export interface Surroundings {
+  readonly time: VirtualTime;
+  readonly bus: VirtualBus;
+  readonly trace: Trace;
+  readonly random: Prng;
+  readonly clusterKey: SipKey;
+  readonly founding: FoundingConfig;
+  readonly options: WorldOptions;
+  readonly noticed: (pod: string, notice: Notice) => void;
+  readonly answered: (call: number, answer: Answer) => void;
+}
+
+export const CLUSTER = 'sim';
+export const CLUSTER_MARK = 'sim-mark';

@@ -1,0 +1,77 @@
+import type { SipKey } from '@circlet/shared/hash/siphash.ts';
+import { EVERY_STORAGE } from '@circlet/shared/host/machine.ts';
+import { addressOf, type FrameHeader } from '@circlet/shared/protocol/frame.ts';
+import type { MessageOf } from '@circlet/shared/protocol/message.ts';
+import type { FoundingConfig } from '@circlet/shared/ring/founding.ts';
+import type { Topology } from '@circlet/shared/ring/topology.ts';
+import { notice, send, toPeer, type Turn } from '../effects.ts';
+import { Founding, FoundingRefused } from './founding.ts';
+import type { Store } from '../store/store.ts';
+
+export interface BootstrapOptions {
+  readonly name: string;
+  readonly clusterKey: SipKey;
+  readonly store: Store;
+  /** The configured initial members; undefined for a pod that can only join. */
+  readonly founding: FoundingConfig | undefined;
+}
+
+/**
+ * How a pod without a topology comes to one: it asks for the one there is, and meanwhile founds one with the initial members,
+ * which all of them must have signed.
+ */
+export class Bootstrap {
+  private readonly options: BootstrapOptions;
+  private founding: Founding | undefined;
+  private calls = 0;
+
+  constructor(options: BootstrapOptions) {
+    this.options = options;
+  }
+
+  begin(turn: Turn): void {
+    const { founding, store, clusterKey, name } = this.options;
+    if (founding === undefined) return;
+    try {
+      this.founding = new Founding(store, clusterKey, founding, name);
+    } catch (error) {
+      if (!(error instanceof FoundingRefused)) throw error;
+      turn.effects.push(notice('alarm', 'founding_refused', { reason: error.message }));
+    }
+  }
+
+  /** The topology that was founded, when it was. */
+  call(turn: Turn): Topology | undefined {
+    const { founding } = this;
+    turn.effects.push(send(EVERY_STORAGE, { kind: 'topologyAsk' }));
+    this.calls++;
+    if (founding === undefined) return undefined;
+    for (const other of founding.others) {
+      turn.effects.push(toPeer(other, { kind: 'foundingCall', presence: founding.presence }));
+    }
+    return this.founded(founding);
+  }
+
+  heard(
+    turn: Turn,
+    from: FrameHeader,
+    { kind, presence }: MessageOf<'foundingCall'> | MessageOf<'foundingAnswer'>,
+  ): Topology | undefined {
+    const { founding } = this;
+    if (founding === undefined) return undefined;
+    const verdict = founding.hear(from.name, presence);
+    if (verdict !== 'taken')
+      turn.effects.push(notice('warn', 'founding_mismatch', { from: from.name, reason: verdict }));
+    if (verdict !== 'forged' && kind === 'foundingCall')
+      turn.effects.push(send(addressOf(from), { kind: 'foundingAnswer', presence: founding.presence }));
+    return this.founded(founding);
+  }
+
+  /** A sole founder waits for no signature, and would have founded before the members of its cluster could answer. */
+  private founded(founding: Founding): Topology | undefined {
+    return founding.others.length === 0 && this.calls <= CALLS_UNANSWERED ? undefined : founding.topology();
+  }
+}
+
+/** About a second. */
+const CALLS_UNANSWERED = 5;

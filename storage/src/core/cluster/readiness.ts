@@ -1,0 +1,111 @@
+import type { Ring } from '@circlet/shared/ring/topology.ts';
+import { after, notice, send, type Turn } from '../effects.ts';
+import type { Standing } from './split-brain-guard.ts';
+
+const ECHO_RETRY_MS = 100;
+/** A survivor of a whole-cluster outage must not wait for peers that are gone. */
+const PEER_ECHO_WAIT_MS = 2_000;
+
+/**
+ * Whether this pod is to be sent work: it is a member, may act on its topology ({@link Standing}), and is reached.
+ *
+ *     connected --our own echo came back through the bus--> reached by ourselves --by a peer, or 2 s passed--> reached
+ */
+export class Readiness {
+  isConnected = false;
+  /** It is asked at any time: that of the last event. */
+  private readonly turn: Turn;
+  private readonly self: string;
+  private readonly standing: Standing;
+  private readonly peerWaitMs: number;
+  private ring: Ring | undefined;
+  private isMember = false;
+  /** When our own echo came back. */
+  private echoedAtMs: number | undefined;
+  private peerHeard = false;
+  private isOpen = true;
+  private wasReady = false;
+
+  constructor(turn: Turn, self: string, standing: Standing, peerWaitMs = PEER_ECHO_WAIT_MS) {
+    this.peerWaitMs = peerWaitMs;
+    this.turn = turn;
+    this.self = self;
+    this.standing = standing;
+  }
+
+  get ready(): boolean {
+    const { isConflicted, isFormer } = this.standing;
+    return this.isMember && this.isOpen && this.isConnected && this.hasEcho && !isConflicted && !isFormer;
+  }
+
+  /** All that it takes, for the health endpoint. */
+  get checks(): Readonly<Record<string, boolean>> {
+    return {
+      topology: this.ring !== undefined,
+      member: this.isMember,
+      sorted: this.isOpen,
+      bus: this.isConnected,
+      echo: this.hasEcho,
+      consistent: !this.standing.isConflicted,
+      current: !this.standing.isFormer,
+    };
+  }
+
+  private get hasEcho(): boolean {
+    if (this.echoedAtMs === undefined) return false;
+    const isAlone = this.ring?.topology.members.length === 1;
+    return isAlone || this.peerHeard || this.turn.now.monoMs - this.echoedAtMs >= this.peerWaitMs;
+  }
+
+  adopt(ring: Ring, isMember: boolean): void {
+    this.ring = ring;
+    this.isMember = isMember;
+    this.proveReach();
+  }
+
+  /** False while what a backup has brought is not sorted. */
+  open(isOpen: boolean): void {
+    this.isOpen = isOpen;
+    this.observe();
+  }
+
+  bus(isUp: boolean): void {
+    this.isConnected = isUp;
+    this.echoedAtMs = undefined;
+    this.peerHeard = false;
+    this.observe();
+  }
+
+  /** An echo to ourselves: what we subscribed to is reachable through the bus, not only connected to it. */
+  proveReach(): void {
+    const { effects, now } = this.turn;
+    if (!this.isConnected || this.ring === undefined) return;
+    const self = { role: 'storage' as const, name: this.self };
+    effects.push(send(self, { kind: 'echo', id: 0, sentMs: Math.floor(now.monoMs) }));
+    effects.push(after(ECHO_RETRY_MS, { kind: 'readiness' }));
+  }
+
+  echoed(): void {
+    this.echoedAtMs ??= this.turn.now.monoMs;
+    this.observe();
+  }
+
+  heardPeer(): void {
+    this.peerHeard = true;
+    this.observe();
+  }
+
+  check(): void {
+    if (this.echoedAtMs === undefined) this.proveReach();
+    else if (!this.hasEcho) this.turn.effects.push(after(ECHO_RETRY_MS, { kind: 'readiness' }));
+    this.observe();
+  }
+
+  /** Says so when it has changed. */
+  observe(): void {
+    const { ready } = this;
+    if (ready === this.wasReady) return;
+    this.wasReady = ready;
+    this.turn.effects.push(notice('info', ready ? 'ready' : 'not_ready'));
+  }
+}

@@ -1,0 +1,403 @@
+import { unreachable } from '@circlet/shared/assert.ts';
+import type { Liveness } from '@circlet/shared/swim/member.ts';
+import type { SipKey } from '@circlet/shared/hash/siphash.ts';
+import { Prng } from '@circlet/shared/prng.ts';
+import type { Filling } from '@circlet/shared/protocol/change.ts';
+import { addressOf, type FrameHeader } from '@circlet/shared/protocol/frame.ts';
+import type { EpochMessage } from '@circlet/shared/protocol/paxos.ts';
+import type { Message, MessageOf } from '@circlet/shared/protocol/message.ts';
+import type { RefillAsk } from '@circlet/shared/protocol/refill.ts';
+import { begun, ChangeRefused, refilled, withDisk } from '@circlet/shared/placement/change.ts';
+import type { Member, Ring, Topology } from '@circlet/shared/ring/topology.ts';
+import type { Trees } from '../anti-entropy/trees.ts';
+import { notice, send, toPeer, type Turn } from '../effects.ts';
+import { EpochChoice } from '../paxos/topology-paxos.ts';
+import type { Outcome } from '../paxos/contract.ts';
+import type { Gossip } from '../cluster/gossip.ts';
+import type { Folds } from '../reaping/pruner.ts';
+import type { Replicas } from '../replica/replicas.ts';
+import type { Store } from '../store/store.ts';
+import { type Called, CALLS_PER_TICK, Changes, ZONE_UNKNOWN } from './changes.ts';
+import { Leftovers } from '../refill/range-cleanup.ts';
+import { Moves } from './moves.ts';
+import { OwnHints } from '../hints/own-hints.ts';
+import { Recall } from '../refill/wal-loss-recovery.ts';
+import { Refill } from '../refill/refill.ts';
+import { checkRefillAsk, tellForRefill } from '../refill/refill-server.ts';
+import { RestoredRows } from '../refill/restored-rows.ts';
+import { Steps } from '../refill/refill-scheduler.ts';
+
+export type SuccessionMessage =
+  | MessageOf<'replace'>
+  | MessageOf<'refillAsk'>
+  | MessageOf<'refillTold'>
+  | Called
+  | MessageOf<'moved'>;
+
+export function isEpochMessage(message: Message): message is EpochMessage {
+  return message.kind.startsWith('epoch');
+}
+
+const KINDS: readonly Message['kind'][] = [
+  'replace',
+  'refillAsk',
+  'refillTold',
+  'candidate',
+  'volunteer',
+  'moved',
+];
+
+export function isSuccessionMessage(message: Message): message is SuccessionMessage {
+  return KINDS.includes(message.kind);
+}
+
+export interface SuccessionOptions {
+  readonly name: string;
+  readonly store: Store;
+  readonly seed: number;
+  readonly clusterKey: SipKey;
+  /** Where this pod stands and how much it is to have, when it is to join. */
+  readonly joins: { readonly zone: string; readonly weight: number; readonly isEager?: boolean };
+  readonly repair: { readonly bytesPerSecond: number } | undefined;
+}
+
+/** Of the hints held here, and of rows that went bad, what a move has to wait for. */
+export interface HintsHeld {
+  readonly held: number;
+  readonly holdsUpMove: boolean;
+  /** Whoever is about to drop his may have the only copies that are left. */
+  readonly lacksRows: boolean;
+}
+
+/**
+ * This node's part in what comes after its topology: it votes (`epoch/`), has a member whose disk was lost replaced, plans what
+ * operators want and takes it from step to step, and fetches what it is to have. What a pod with an empty disk goes through:
+ *
+ *     its name is known    calls until it is named --epoch--> refilling --everything is here, epoch--> active
+ *     its name is not      calls until somebody has it join --epoch--> joining --everything is here, epoch--> active
+ */
+export class Succession {
+  private readonly options: SuccessionOptions;
+  private readonly replicas: Replicas;
+  private readonly folds: Folds;
+  private readonly choice: EpochChoice;
+  private readonly prng: Prng;
+  private readonly steps: Steps;
+  private readonly recall: Recall;
+  /** The questions of each member's refills that were answered last, the oldest first. */
+  private readonly answered = new Map<string, readonly number[]>();
+  private ring: Ring | undefined;
+  private trees: Trees | undefined;
+  private refill: Refill | undefined;
+  private moves: Moves | undefined;
+  private leftovers: Leftovers | undefined;
+  private ownHints: OwnHints | undefined;
+  private restored: RestoredRows | undefined;
+  private readonly changes: Changes;
+  /** It is to go for good, and must not be taken in again meanwhile. */
+  isGoing = false;
+  private called = 0;
+  private askedLast = 0;
+
+  constructor(options: SuccessionOptions, replicas: Replicas, folds: Folds) {
+    this.options = options;
+    this.replicas = replicas;
+    this.folds = folds;
+    this.steps = new Steps(this.bytesPerSecond);
+    // Draws of its own: what others draw does not depend on what is voted on.
+    this.prng = new Prng(options.seed ^ 0x5ccede);
+    this.changes = new Changes(options.clusterKey);
+    this.recall = new Recall(options.store, replicas);
+    this.choice = new EpochChoice({ store: options.store, self: options.name, random: this.prng.next });
+  }
+
+  adopt(ring: Ring, trees: Trees, { now }: Turn): void {
+    this.ring = ring;
+    this.trees = trees;
+    this.steps.clear();
+    this.choice.adopt(ring, now.monoMs);
+    this.changes.adopt(ring);
+    const { name, store } = this.options;
+    const fetches = this.isMember && (this.self?.state === 'refilling' || ring.isMoving);
+    this.refill = fetches ? this.newRefill(ring, trees, false) : undefined;
+    this.recall.adopt();
+    this.moves = this.isMember && ring.isMoving ? new Moves(name, ring) : undefined;
+    const isRestored = this.self !== undefined && RestoredRows.areIn(store, this.isMember);
+    this.restored = isRestored ? new RestoredRows(name, store, this.replicas, ring) : undefined;
+    // A disk that is no member's keeps what it has: nobody has proved that it is wanted no more.
+    const hasLeftovers = this.isMember && !isRestored;
+    this.leftovers = hasLeftovers ? new Leftovers(name, store, this.replicas, ring) : undefined;
+    const { hints } = this.replicas;
+    const mayHold = this.isMember && hints !== undefined;
+    this.ownHints = mayHold ? new OwnHints(name, store, this.replicas, hints, ring) : undefined;
+  }
+
+  /** For operators. */
+  get progress(): Filling {
+    return this.refill?.progress ?? { left: 0, of: 0, bytes: 0 };
+  }
+
+  /** It has all that it is to vouch for. */
+  get isWhole(): boolean {
+    return this.isMember && (this.self?.state === 'active' || this.self?.state === 'leaving');
+  }
+
+  /** What a backup has brought is not sorted yet: nobody may be told of any row, nor any be written. */
+  get isClosed(): boolean {
+    return this.isMember && this.restored?.areOfToday === false;
+  }
+
+  /** Once a second. What it returns was chosen and is to be adopted. */
+  tick(
+    turn: Turn,
+    hints: HintsHeld,
+    { status, isThere }: Pick<Gossip, 'status' | 'isThere'>,
+  ): Topology | undefined {
+    const { ring, refill, choice } = this;
+    if (ring === undefined) return undefined;
+    if (!this.isMember) {
+      this.askForTopology(turn, ring);
+      if (this.self !== undefined) this.callForReplacement(turn, ring);
+      else if (this.isEmpty) this.call(turn, ring);
+      return undefined;
+    }
+    this.restored?.tick(turn, isThere);
+    if (this.isClosed) return this.came(turn, choice.tick(turn.now.monoMs));
+    this.leftovers?.tick();
+    this.ownHints?.tick(turn);
+    refill?.tick(turn, (name) => status(name) === 'alive');
+    const { trees } = this;
+    if (refill?.isDone !== false && trees !== undefined)
+      this.recall.tick(turn, status, () => this.newRefill(ring, trees, true));
+    const isFilled = refill?.isDone !== false && !this.replicas.mayLack && this.restored?.areSorted !== false;
+    const isFree = choice.proposal !== 'running';
+    if (this.self?.state === 'refilling' && isFilled && isFree) {
+      turn.effects.push(notice('info', 'refilled'));
+      return this.put(turn, refilled(ring.topology, this.options.name));
+    }
+    const isFreeOfHints =
+      this.ownHints?.areTaken !== false &&
+      !hints.holdsUpMove &&
+      (this.self?.state !== 'leaving' || hints.held === 0);
+    const next = this.moves?.tick(turn, isFilled && isFreeOfHints && !hints.lacksRows, status);
+    if (next !== undefined && isFree) return this.put(turn, next);
+    if (this.isElsewhere) this.call(turn, ring);
+    const wanted = isFree ? this.unasked(turn, ring, status) : undefined;
+    if (wanted !== undefined) return this.put(turn, wanted);
+    return this.came(turn, choice.tick(turn.now.monoMs));
+  }
+
+  /** The time of a step of refills has come. */
+  step(turn: Turn, dueMs: number): void {
+    this.steps.step(turn, dueMs);
+  }
+
+  /** About a topology that need not be ours: the message says which. Throws {@link DecodeError} before any change. */
+  vote(
+    turn: Turn,
+    from: string,
+    message: EpochMessage,
+  ): { chosen: Topology | undefined; isBehind: boolean; isAhead: boolean } {
+    const { verdict, ...outcome } = this.choice.receive(from, message, turn.now.monoMs);
+    const chosen = this.came(turn, outcome);
+    return {
+      chosen,
+      isBehind: verdict === 'behind',
+      isAhead: verdict === 'ahead' || verdict === 'other_topology',
+    };
+  }
+
+  /** In our topology. Throws {@link DecodeError} before anything is changed. */
+  receive(
+    turn: Turn,
+    { name: from, boot }: FrameHeader,
+    message: SuccessionMessage,
+    status: (name: string) => Liveness | undefined,
+  ): Topology | undefined {
+    const { ring } = this;
+    if (ring === undefined || !this.isMember) return undefined;
+    switch (message.kind) {
+      case 'replace':
+        return this.replace(turn, ring, from, message.disk, status);
+      case 'refillAsk':
+        checkRefillAsk(ring, this.options.name, from, message);
+        // It is asked again, and then has no more than the other owners.
+        if (!this.folds.isRunning) this.steps.do(turn, from, (then) => this.tell(then, ring, from, message));
+        return undefined;
+      case 'refillTold':
+        (this.refill?.isDone === false ? this.refill : this.recall).told(turn, from, boot, message);
+        return undefined;
+      case 'candidate':
+      case 'volunteer':
+        this.changes.called(from, message, turn.now.monoMs);
+        return undefined;
+      case 'moved':
+        this.moves?.heard(from, message.isDone, turn.now.monoMs);
+        return undefined;
+      default:
+        return unreachable(message);
+    }
+  }
+
+  private tell(turn: Turn, { vnodes }: Ring, to: string, ask: RefillAsk): void {
+    const { steps, trees, bytesPerSecond } = this;
+    // Who asks again has a new id. Pages of two answers to a late copy would pass for one answer.
+    const answered = this.answered.get(to) ?? [];
+    if (trees === undefined || answered.includes(ask.id)) return;
+    this.answered.set(to, [...answered.slice(1 - ANSWERED_MAX), ask.id]);
+    const asked = { store: this.options.store, trees, vnodes, budget: steps.budget, bytesPerSecond };
+    for (const told of tellForRefill(asked, ask)) turn.effects.push(toPeer(to, told));
+  }
+
+  /** An operator asks, through a coordinator. */
+  asked(
+    turn: Turn,
+    from: FrameHeader,
+    ask: MessageOf<'changeAsk'>,
+    status: (name: string) => Liveness | undefined,
+  ): Topology | undefined {
+    if (!this.isMember) return undefined;
+    const isRunning = this.choice.proposal === 'running';
+    const { answer, proposes } = this.changes.asked(ask, turn.now.monoMs, status, isRunning);
+    turn.effects.push(send(addressOf(from), { kind: 'changeTold', id: ask.id, ...answer }));
+    return proposes === undefined ? undefined : this.put(turn, proposes);
+  }
+
+  /** One member does it, so that they do not outbid each other: the first by name. Only when all are there, or the move could not end. */
+  private unasked(
+    turn: Turn,
+    { topology }: Ring,
+    status: (name: string) => Liveness | undefined,
+  ): Topology | undefined {
+    if (topology.members[0]?.name !== this.options.name) return undefined;
+    if (topology.members.slice(1).some(({ name }) => status(name) !== 'alive')) return undefined;
+    try {
+      return this.changes.unasked(turn.now.monoMs);
+    } catch (error) {
+      // Something else is under way: they call on.
+      if (!(error instanceof ChangeRefused)) throw error;
+      return undefined;
+    }
+  }
+
+  /** Has this node leave. Throws {@link ChangeRefused}. */
+  leave(turn: Turn): Topology | undefined {
+    const { ring, choice } = this;
+    if (ring === undefined || !this.isMember || choice.proposal === 'running') return undefined;
+    return this.put(turn, begun(ring.topology, { kind: 'leave', names: [this.options.name] }));
+  }
+
+  private get self(): Member | undefined {
+    return this.ring?.member(this.options.name);
+  }
+
+  private get isMember(): boolean {
+    return this.self?.disk === this.options.store.disk;
+  }
+
+  /** Has nothing but what a backup may have brought, and no part in its topology. */
+  get isFree(): boolean {
+    return !this.isMember && (this.isEmpty || RestoredRows.areIn(this.options.store, false));
+  }
+
+  /** And can be filled. */
+  private get isEmpty(): boolean {
+    const { store } = this.options;
+    return !store.readOnly && store.count('rows') + store.count('hints') === 0;
+  }
+
+  private get bytesPerSecond(): number {
+    return this.options.repair?.bytesPerSecond ?? REFILL_BYTES_PER_SECOND;
+  }
+
+  private newRefill(ring: Ring, trees: Trees, fromAll: boolean): Refill {
+    const { name, store } = this.options;
+    return new Refill(
+      { name, store, trees, steps: this.steps, fromAll },
+      this.replicas,
+      ring,
+      Math.floor(this.prng.next() * 2 ** 40),
+    );
+  }
+
+  /** Nobody has a reason to tell a pod that is no member, and what it knows may be of a cluster that is gone. */
+  private askForTopology(turn: Turn, { topology: { members } }: Ring): void {
+    const member = members[this.askedLast++ % members.length];
+    if (member !== undefined && member.name !== this.options.name)
+      turn.effects.push(toPeer(member.name, { kind: 'topologyAsk' }));
+  }
+
+  // ---- a lost disk ----
+
+  /**
+   * Our name is known with another disk. Only a pod that has nothing may take its place, or nothing but what a backup brought:
+   * what an old disk has is not wanted.
+   */
+  private callForReplacement(turn: Turn, ring: Ring): void {
+    const { store, name } = this.options;
+    const isRestored = this.restored !== undefined && !store.readOnly;
+    if (this.self === undefined || !(this.isEmpty || isRestored)) return;
+    const others = ring.topology.members.filter((member) => member.name !== name);
+    const other = others[this.called++ % others.length];
+    if (other !== undefined) turn.effects.push(toPeer(other.name, { kind: 'replace', disk: store.disk }));
+  }
+
+  /** Founders are not told where they will stand, and a volume can come up again in another zone. */
+  private get isElsewhere(): boolean {
+    const { zone, isEager } = this.options.joins;
+    return isEager === true && zone !== ZONE_UNKNOWN && zone !== this.self?.zone;
+  }
+
+  /** Whoever may take us in, or be asked to, learns of us, some each second. */
+  private call(turn: Turn, { topology: { members } }: Ring): void {
+    const { name, store, joins } = this.options;
+    const kind = joins.isEager === true && !this.isGoing ? 'volunteer' : 'candidate';
+    const candidate: Called = { kind, disk: store.disk, zone: joins.zone, weight: joins.weight };
+    if (this.isMember) this.changes.called(name, candidate, turn.now.monoMs);
+    for (let i = 0; i < Math.min(members.length, CALLS_PER_TICK); i++) {
+      const member = members[this.called++ % members.length];
+      if (member !== undefined && member.name !== name) turn.effects.push(toPeer(member.name, candidate));
+    }
+  }
+
+  /** The pod that had the name must have been silent for long: then whatever it holds is fenced by the epoch. */
+  private replace(
+    turn: Turn,
+    ring: Ring,
+    name: string,
+    disk: string,
+    status: (name: string) => Liveness | undefined,
+  ): Topology | undefined {
+    const member = ring.member(name);
+    if (member === undefined || member.disk === disk || this.choice.proposal === 'running') return undefined;
+    if (status(name) !== 'down') return undefined;
+    turn.effects.push(notice('warn', 'disk_replaced', { member: name }));
+    return this.put(turn, withDisk(ring.topology, name, disk));
+  }
+
+  /** Has what others decide on chosen too, when nothing else is being chosen. */
+  propose(turn: Turn, next: Topology): Topology | undefined {
+    return this.choice.proposal === 'running' ? undefined : this.put(turn, next);
+  }
+
+  private put(turn: Turn, next: Topology): Topology | undefined {
+    const { refused, ...outcome } = this.choice.propose(next, turn.now.monoMs);
+    if (refused !== undefined)
+      turn.effects.push(
+        notice('warn', 'proposal_refused', {
+          reason: typeof refused === 'string' ? refused : refused.unsound,
+        }),
+      );
+    return this.came(turn, outcome);
+  }
+
+  private came(turn: Turn, { letters, chosen }: Outcome): Topology | undefined {
+    for (const { to, message } of letters) turn.effects.push(send({ role: 'storage', name: to }, message));
+    // It is told again when there is room.
+    return this.options.store.readOnly ? undefined : chosen;
+  }
+}
+
+const REFILL_BYTES_PER_SECOND = 8 * 1024 * 1024;
+/** So many late copies of other questions would have to come between two of the one that is open. */
+const ANSWERED_MAX = 256;

@@ -1,0 +1,23 @@
+import { describe, expect, it } from 'vitest';
+import { fill, keysOf, readsOf, REPAIR, stateOfBytes } from '../../../testing/rows.ts';
+import { locate } from '../hints/hint-ledger.ts';
+import { readyNet, storeWith } from '../../../testing/pods.ts';
+import { ownersOf, ringOf, topologyOf } from '../../../testing/ring.ts';
+
+const NAMES = ['a', 'b', 'c', 'd'];
+const KEYS = keysOf(240);
+
+describe('rows that a member keeps no more', () => {
+  it('are dropped, and no others, some megabytes a turn however large they are: requests wait for that long', () => {
+    const net = readyNet(topologyOf(NAMES), {}, []);
+    const store = storeWith('a', topologyOf(NAMES));
+    fill(store, KEYS, stateOfBytes(400_000));
+    const reads = readsOf(store);
+    net.start('a', { store, repair: { ...REPAIR, everyMs: 1e9 } });
+    net.run(60_000);
+    const isKept = KEYS.filter((key) => ownersOf(ringOf(NAMES), key).includes('a'));
+    expect(isKept.length).toBeLessThan(KEYS.length - 30);
+    expect(KEYS.filter((key) => store.get('rows', locate(key)).kind === 'found')).toEqual(isKept);
+    expect(reads.mostInATurn).toBeLessThan(8_000_000);
+  });
+});

@@ -1,0 +1,51 @@
+import { beforeEach, describe, expect, it } from 'vitest';
+import type { Turn } from '../effects.ts';
+import { Steps } from './refill-scheduler.ts';
+
+describe('refills, on both sides', () => {
+  let steps: Steps;
+  let turn: Turn;
+  let done: string[];
+
+  beforeEach(() => {
+    steps = new Steps(1024 * 1024);
+    turn = { now: { monoMs: 10_000, wallMs: 0 }, effects: [] };
+    done = [];
+  });
+
+  const ask = (node: string, what = node) => steps.do(turn, node, () => void done.push(what));
+  const step = (lateMs: number) => steps.step(turn, turn.now.monoMs - lateMs);
+
+  it('stand still while requests wait, and go on a little when that does not end', () => {
+    step(100);
+    ask('b');
+    for (let ms = 0; ms < 900; ms += 50) {
+      expect(done).toEqual([]);
+      turn = { ...turn, now: { monoMs: turn.now.monoMs + 50, wallMs: 0 } };
+      step(100);
+    }
+    expect(done).toEqual(['b']);
+    step(0);
+    ask('b');
+    expect(done).toEqual(['b', 'b']);
+  });
+
+  it('take turns, and each node has one question waiting: its last', () => {
+    for (const what of ['first', 'second']) ask('b', what);
+    ask('c');
+    step(0);
+    expect(done).toEqual(['second', 'c']);
+  });
+
+  it('make up for what was sent too much, at the rate that is set, and then rest', () => {
+    step(0);
+    steps.budget.bytes = -100 * 1024;
+    ask('b');
+    let waited = 0;
+    for (; done.length === 0; waited++) step(0);
+    expect(waited * 25).toBe(100);
+    turn.effects.length = 0;
+    step(0);
+    expect(turn.effects).toEqual([]);
+  });
+});

@@ -1,0 +1,44 @@
+import { DatabaseSync } from 'node:sqlite';
+import { join } from 'node:path';
+import { behindAll } from '@circlet/shared/protocol/listing.ts';
+import { expect, it } from 'vitest';
+import { fill, keysOf } from '../../testing/rows.ts';
+import { Scrub } from '../core/scrub/scrub.ts';
+import { Trees } from '../core/anti-entropy/trees.ts';
+import { scratch } from '../../testing/sqlite/scratch.ts';
+import { SqliteStore } from './sqlite-store.ts';
+
+const KEYS = keysOf(300);
+const FIRST = new Uint8Array(0);
+const LAST = behindAll(Uint8Array.of(0xfe));
+
+// No checksum covers the names, and a listing that asks one owner would leave the key out.
+it('a name that a disk has changed is found by the scrub, and given back', () => {
+  const path = join(scratch(), 'store.sqlite');
+  const open = () => new SqliteStore({ path, cacheKiB: 1024 });
+  const before = open();
+  fill(before, KEYS);
+  const names = before.names(FIRST, LAST, 1_000);
+  expect(names).toHaveLength(KEYS.length);
+  before.close();
+
+  const database = new DatabaseSync(path);
+  const [one, other] = [names[100]?.key, names[200]?.key] as [Uint8Array, Uint8Array];
+  database.prepare('UPDATE names SET key = ? WHERE key = ?').run(Uint8Array.of(...one, 7), one);
+  database.prepare('UPDATE names SET h = h + 1 WHERE key = ?').run(other);
+  database.close();
+
+  const store = open();
+  const trees = new Trees(store, 1);
+  while (!trees.isComplete) trees.build(1_000);
+  const scrubbed = (monoMs: number) => new Scrub(store, trees, 1).step(1_000, { monoMs, wallMs: 0 });
+  const { unnamed, suspects } = scrubbed(0);
+  expect([unnamed.length, suspects]).toEqual([2, []]);
+  store.begin();
+  for (const at of unnamed) store.name(at);
+  store.commit();
+  expect(scrubbed(0).unnamed).toEqual([]);
+  // The one that the disk has made up leads nowhere.
+  expect(store.names(FIRST, LAST, 1_000)).toEqual(expect.arrayContaining([...names]));
+  store.close();
+});

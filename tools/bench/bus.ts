@@ -1,0 +1,33 @@
+import { Command } from 'commander';
+import { freezeUnderLoad, replaceUnderLoad, type Request } from '@circlet/cluster/testing/bus-faults.ts';
+import { startLocalCluster } from '@circlet/cluster/local-cluster.ts';
+
+/**
+ * `npm run bench:bus`: what requests pay when one NATS server of three freezes or is replaced (3 storage pods, 2 coordinators, N=3).
+ * Pods choose their servers at random, so each server has its turn.
+ */
+const { rate, seconds } = new Command('bench:bus')
+  .option('--rate <n>', 'requests a second, half of them puts', Number, 200)
+  .option('--seconds <n>', 'how long a server is frozen', Number, 10)
+  .parse()
+  .opts<{ rate: number; seconds: number }>();
+
+function report(what: string, requests: readonly Request[]): void {
+  const share = (count: number) => `${count} (${((100 * count) / requests.length).toFixed(1)} %)`;
+  const failed = requests.filter(({ failure }) => failure !== undefined).length;
+  const slow = requests.filter(({ tookMs }) => tookMs > 1_000).length;
+  const slowestMs = requests.reduce((most, { tookMs }) => Math.max(most, tookMs), 0);
+  process.stdout.write(
+    `${what}: ${requests.length} requests, ${share(failed)} failed, ${share(slow)} took over 1 s, the slowest ${slowestMs.toFixed(0)} ms\n`,
+  );
+}
+
+const cluster = await startLocalCluster({ storage: 3, coordinators: 2, nats: 3 });
+try {
+  for (const { name } of cluster.layout.nats)
+    report(`${name} frozen`, await freezeUnderLoad(cluster, name, seconds * 1000, rate));
+  for (const { name } of cluster.layout.nats)
+    report(`${name} replaced`, await replaceUnderLoad(cluster, name, rate));
+} finally {
+  await cluster.down();
+}

@@ -1,0 +1,143 @@
+import { execFileSync } from 'node:child_process';
+import { closeSync, mkdtempSync, openSync, rmSync, symlinkSync, writeFileSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { Command } from 'commander';
+import { formatTable } from '../../cli/src/output/table.ts';
+import type { Measurement, ReaderName } from './import-reader.ts';
+
+/**
+ * `npm run bench:import`: the CPU time and peak memory of reading generated files for `circlet import`, without a cluster. Each
+ * measurement has a process of its own. Exits with 1 if a reader of ours loses records, or its memory grows with the file.
+ */
+const { megabytes, large, before } = new Command('bench:import')
+  .option('--megabytes <n>', 'size of the files on which readers are compared', Number, 20)
+  .option(
+    '--large [files...]',
+    'instead, compare the peak memory for 100 MB and 1 GB, of all files or of these',
+  )
+  .option('--before <commit>', 'a commit with the earlier readers', '47e5820')
+  .parse()
+  .opts<{ megabytes: number; large?: true | string[]; before: string }>();
+if (!(megabytes > 0)) throw new Error('--megabytes has to be a number above 0');
+
+const GROWTH_MAX = 1.5;
+const ROOT = join(import.meta.dirname, '../..');
+
+interface Shape {
+  readonly file: string;
+  readonly head: string;
+  readonly row: (id: number) => string;
+  readonly tail: string;
+}
+
+const csvRow = (id: number): string =>
+  `${id},Zürich ${id},"Zurich, Zurigo",CH,PPLA,${id * 7},47.36667,8.55\n`;
+const jsonRow = (id: number): string =>
+  `{"id":${id},"name":"Zürich ${id}","also":"Zurich, Zurigo","population":${id * 7},"at":[47.36667,8.55]}`;
+const HEADER = 'id,name,also,country,kind,population,latitude,longitude\n';
+
+const CSV: Shape = { file: 'rows.csv', head: HEADER, row: csvRow, tail: '' };
+const NDJSON: Shape = { file: 'rows.ndjson', head: '', row: (id) => `${jsonRow(id)}\n`, tail: '' };
+const ARRAY: Shape = {
+  file: 'array.json',
+  head: '[',
+  row: (id) => (id === 0 ? '' : ',') + jsonRow(id),
+  tail: ']',
+};
+/** Each of these is one record that never ends. */
+const ENDLESS: readonly Shape[] = [
+  { file: 'open-quote.csv', head: `${HEADER}0,"`, row: () => `${'x'.repeat(99)}\n`, tail: '' },
+  { file: 'one-line.ndjson', head: '', row: jsonRow, tail: '' },
+  { file: 'open-quote.json', head: '[{"id":"', row: () => 'x'.repeat(100), tail: '' },
+];
+
+const folder = mkdtempSync(join(tmpdir(), 'circlet-bench-'));
+try {
+  if (large === undefined) compareReaders();
+  else compareSizes(large);
+} finally {
+  rmSync(folder, { recursive: true });
+}
+
+function print(rows: readonly Readonly<Record<string, string | number>>[]): void {
+  const columns = Object.keys(rows[0] ?? {}).map((title) => ({
+    title,
+    value: (row: (typeof rows)[number]) => String(row[title]),
+  }));
+  process.stdout.write(formatTable(columns, rows));
+}
+
+/** Returns the number of rows. */
+function generate({ file, head, row, tail }: Shape, size: number): number {
+  const fd = openSync(join(folder, file), 'w');
+  writeFileSync(fd, head);
+  let rows = 0;
+  for (let bytes = 0; bytes < size * 1e6; ) {
+    const block = Buffer.from(Array.from({ length: 1_000 }, () => row(rows++)).join(''));
+    writeFileSync(fd, block);
+    bytes += block.length;
+  }
+  writeFileSync(fd, tail);
+  closeSync(fd);
+  return rows;
+}
+
+function measure(reader: ReaderName, { file }: Shape): Measurement {
+  const args = [join(import.meta.dirname, 'import-reader.ts'), reader, join(folder, file), folder];
+  return JSON.parse(execFileSync(process.execPath, args, { encoding: 'utf8' }));
+}
+
+function compareReaders(): void {
+  const archive = execFileSync('git', ['archive', before, 'cli/src', 'cli/package.json'], {
+    cwd: ROOT,
+    maxBuffer: 2 ** 26,
+  });
+  execFileSync('tar', ['-x', '-C', folder], { input: archive });
+  symlinkSync(join(ROOT, 'node_modules'), join(folder, 'node_modules'));
+  const cases: [Shape, ReaderName[], string][] = [
+    [CSV, ['current', 'before', 'csv-parse'], '1,"Best" city,,,,,,\n'],
+    [NDJSON, ['current', 'before'], '{"id":tru}\n'],
+    [ARRAY, ['current', '@streamparser/json'], ',{"id":tru}'],
+  ];
+  const table = cases.flatMap(([shape, readers, malformed]) => {
+    const rows = generate(shape, megabytes);
+    // Without other quotes, as most CSV is: a later quote would end the damage by chance.
+    const row = (id: number): string =>
+      id === 1 ? malformed : shape.row(id).replace(/,"Zurich, Zurigo"/, ',Zurich');
+    const damaged = { ...shape, file: `damaged-${shape.file}`, row };
+    const good = generate(damaged, 0.01) - 1;
+    return readers.map((reader) => {
+      const { records, cpuSeconds, peakMiB } = measure(reader, shape);
+      const kept = measure(reader, damaged).records;
+      if (reader === 'current' && (records !== rows || kept !== good)) process.exitCode = 1;
+      return {
+        file: shape.file,
+        reader,
+        'MB/CPU-s': Math.round(megabytes / cpuSeconds),
+        'records/CPU-s': Math.round(records / cpuSeconds),
+        'peak MiB': peakMiB,
+        'kept beside a malformed one': `${kept} of ${good}`,
+      };
+    });
+  });
+  print(table);
+}
+
+function compareSizes(files: true | readonly string[]): void {
+  const all = [CSV, NDJSON, ARRAY, ...ENDLESS];
+  const shapes = all.filter(({ file }) => files === true || files.includes(file));
+  if (shapes.length === 0) throw new Error(`--large takes ${all.map(({ file }) => file).join(', ')}`);
+  const table = shapes.map((shape) => {
+    const [small = 0, big = 0] = [100, 1_000].map((size) => {
+      const rows = generate(shape, size);
+      const { records, peakMiB } = measure('current', shape);
+      rmSync(join(folder, shape.file));
+      if (records !== (ENDLESS.includes(shape) ? 0 : rows)) process.exitCode = 1;
+      return peakMiB;
+    });
+    if (big > small * GROWTH_MAX) process.exitCode = 1;
+    return { file: shape.file, 'peak MiB, 100 MB': small, 'peak MiB, 1 GB': big };
+  });
+  print(table);
+}

@@ -1,0 +1,176 @@
+import { cpSync, existsSync, mkdirSync, readdirSync, readFileSync, writeFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { freePorts } from '@circlet/cluster/free-ports.ts';
+import { findNatsServer } from '@circlet/cluster/nats-server.ts';
+import { exportTo, startReceiver } from '@circlet/cluster/trace-viewer/receiver.ts';
+import { TraceStore } from '@circlet/cluster/trace-viewer/trace-store.ts';
+import { newSecrets } from '@circlet/shared/adapters/secrets.ts';
+import { PINNED } from '@circlet/shared/find-node';
+import { afterAll, afterEach, beforeAll, describe, expect, it } from 'vitest';
+import { NewUser } from '../../testing/new-user.ts';
+import { ROOT } from './bundle.ts';
+
+const user = new NewUser();
+const SOON = { timeout: 30_000 };
+let clone: string;
+
+beforeAll(async () => {
+  clone = user.cloneRepository();
+  await user.run('npm ci && test ! -e dist && npm pack && npm pack -w client', clone);
+}, 300_000);
+afterEach(() => user.interruptAll());
+afterAll(() => user.leave());
+
+async function projectWith(name: string, spec: string) {
+  const project = join(user.home, name);
+  mkdirSync(project);
+  const { stderr } = await user.run(`npm init -y && npm install ${spec}`, project);
+  expect(stderr).not.toMatch(/EBADENGINE|install-scripts/);
+  return project;
+}
+
+const APPLICATION = `
+  import { connect } from 'circlet/client';
+  import { startCluster } from 'circlet/testing';
+  const cluster = await startCluster();
+  const notes = connect({ url: cluster.url }).bucket('notes');
+  await notes.set('a', { city: 'Bern' });
+  await cluster.stopReplica(cluster.replicas[0]);
+  await notes.set('a', { city: 'Zürich' });
+  console.log((await notes.get('a')).city);
+  await cluster.stop();`;
+
+describe.each([
+  ['a tarball', () => join(clone, 'circlet-0.1.0.tgz')],
+  ['git', () => `git+file://${clone}`],
+])('the package installed from %s', (source, spec) => {
+  let project: string;
+  beforeAll(async () => {
+    project = await projectWith(source.replace(' ', '-'), spec());
+    cpSync(join(ROOT, 'examples/reconcilers/max-number.ts'), join(project, 'reconcilers/max-number.ts'));
+  }, 300_000);
+
+  it('holds compiled code with declarations, source maps and licences, and installs nothing else', () => {
+    const files = readdirSync(join(project, 'node_modules/circlet'), { recursive: true, encoding: 'utf8' });
+    expect(files).toEqual(
+      expect.arrayContaining([
+        'LICENSE',
+        'dist/THIRD-PARTY-NOTICES.txt',
+        'dist/client/index.d.ts',
+        'dist/client/index.js.map',
+      ]),
+    );
+    expect(files.filter((file) => /\.(test|case)\.|(?<!\.d)\.ts$/.test(file))).toEqual([]);
+    expect(readdirSync(join(project, 'node_modules')).filter((name) => !name.startsWith('.'))).toEqual([
+      'circlet',
+    ]);
+    expect(readdirSync(join(project, 'node_modules/.bin'))).toEqual(['circlet']);
+  });
+
+  it('runs "circlet dev" with traces and a reconciler, and keeps the data over a restart', async () => {
+    const [port] = await freePorts(1);
+    const url = `http://127.0.0.1:${port}`;
+    const circlet = async (args: string) =>
+      (await user.run(`npx circlet ${args}`, project, { CIRCLET_URL: url })).stdout;
+    const command = `npx circlet dev --port ${port} --data data --traces --reconcilers reconcilers`;
+    const dev = await user.start(command, project, /serving at/);
+    await circlet('buckets set scores reconcile=max-number');
+    for (const score of ['7', '3']) await fetch(`${url}/v1/kv/scores/alice`, { method: 'PUT', body: score });
+    expect((await circlet('get scores alice')).trim()).toBe('7');
+    await expect.poll(async () => (await fetch(`${url}/traces`)).text(), SOON).toContain('storage-1');
+    await dev.interrupt();
+
+    await user.start(command, project, /serving at/);
+    expect(await (await fetch(`${url}/v1/kv/scores/alice`)).text()).toBe('7');
+  });
+
+  it("runs an application's test with the client and startCluster on the project's own Node", async () => {
+    writeFileSync(join(project, 'app.mjs'), APPLICATION);
+    expect(await user.run('node app.mjs', project)).toEqual({ stdout: 'Zürich\n', stderr: '' });
+  });
+
+  // The two installs hold the same build, so the rest is checked for one of them.
+  if (source === 'git') return;
+
+  it("says in one line that it uses a newer Node, and leaves the project's Node alone", async ({ skip }) => {
+    const own = (await user.run('node --version', project)).stdout;
+    skip(Number.parseInt(own.slice(1)) >= 24, 'the Node of this machine is new enough');
+    expect(await user.run('npx circlet --version', project)).toEqual({
+      stdout: '0.1.0\n',
+      stderr: expect.stringMatching(new RegExp(`^circlet: using Node ${PINNED}[^\\n]*\\n$`)),
+    });
+    expect((await user.run('npx -c "node --version"', project)).stdout).toBe(own);
+  });
+
+  it('runs "circlet storage" and "circlet coordinator" as a traced cluster over NATS', async () => {
+    const [nats, http, ...metrics] = await freePorts(6);
+    writeFileSync(join(project, 'secrets'), newSecrets());
+    const traces = new TraceStore();
+    const env = {
+      ...exportTo(await startReceiver(traces)),
+      CIRCLET_SECRETS_FILE: 'secrets',
+      CIRCLET_INSECURE_DEV: 'true',
+      CIRCLET_NATS_SERVERS: `nats://127.0.0.1:${nats}`,
+    };
+    await user.start(`${findNatsServer()} --addr 127.0.0.1 --port ${nats}`, project, /ready/);
+    const pods = [
+      'storage --name s0 --initial-members s0,s1,s2 --data-dir s0',
+      'storage --name s1 --initial-members s0,s1,s2 --data-dir s1',
+      'storage --name s2 --initial-members s0,s1,s2 --engine memory',
+      `coordinator --name c0 --port ${http}`,
+    ];
+    await Promise.all(
+      pods.map((pod, i) =>
+        user.start(`npx circlet ${pod} --metrics-port ${metrics[i]}`, project, /"started"/, env),
+      ),
+    );
+
+    const key = `http://127.0.0.1:${http}/v1/kv/demo/hello`;
+    const put = { method: 'PUT', body: 'hi', headers: { 'Idempotency-Key': 'once' } };
+    await expect.poll(async () => (await fetch(`${key}?w=all`, put)).status, SOON).toBe(204);
+    expect(await (await fetch(key)).text()).toBe('hi');
+    expect(existsSync(join(project, 's0/store.sqlite'))).toBe(true);
+    const services = () => new Set(traces.all().flatMap((spans) => spans.map(({ service }) => service)));
+    await expect.poll(services, SOON).toEqual(new Set(['circlet-coordinator', 'circlet-storage']));
+  });
+
+  it('has declarations that check an application without any other package', async () => {
+    const typed = `
+      import { connect } from 'circlet/client';
+      import type { Merge } from 'circlet/reconcile';
+      import { startCluster } from 'circlet/testing';
+      export const merge: Merge = (siblings) => siblings[0].text();
+      const counts = connect({ url: (await startCluster()).url }).bucket<number>('counts');
+      export const count: number | undefined = await counts.get('a');`;
+    const check = (text: string) => {
+      writeFileSync(join(project, 'typed.mts'), text);
+      const tsc = join(ROOT, 'node_modules/typescript/bin/tsc');
+      return user.run(
+        `${process.execPath} ${tsc} --noEmit --strict --module nodenext --target esnext typed.mts`,
+        project,
+      );
+    };
+    await check(typed);
+    await expect(check(`${typed} await counts.set('a', 'one');`)).rejects.toThrow(
+      /'string' is not assignable/,
+    );
+  });
+});
+
+it('the client installs alone as @circlet/client', async () => {
+  const project = await projectWith('client-only', join(clone, 'circlet-client-0.1.0.tgz'));
+  const manifest = JSON.parse(
+    readFileSync(join(project, 'node_modules/@circlet/client/package.json'), 'utf8'),
+  );
+  expect(manifest.dependencies).toBeUndefined();
+  const [port] = await freePorts(1);
+  await user.start(`npm start -- --memory --port ${port}`, clone, /serving at/);
+  writeFileSync(
+    join(project, 'app.mjs'),
+    `import { connect } from '@circlet/client';
+     const notes = connect({ url: 'http://127.0.0.1:${port}' }).bucket('notes');
+     await notes.set('a', 1);
+     console.log(await notes.get('a'));`,
+  );
+  expect((await user.run('node app.mjs', project)).stdout).toBe('1\n');
+});
