@@ -1,5 +1,5 @@
 import type { Call } from './request.ts';
-import type { Handled } from '../service/problems.ts';
+import type { Handled } from './problem-response.ts';
 import type { HeaderFields } from './reply.ts';
 import { type AnyRoute, methodsOf } from './routes.ts';
 

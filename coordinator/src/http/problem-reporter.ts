@@ -3,7 +3,8 @@ import type { Notice } from '@circlet/shared/host/machine.ts';
 import type { Call } from './request.ts';
 import { withCause } from '../service/outage.ts';
 import type { ClusterView } from '../service/port.ts';
-import { type Problem, problemBody, problemReply, statusOf } from '../service/problems.ts';
+import { type Problem, statusOf } from '../service/problems.ts';
+import { problemBody, problemReply } from './problem-response.ts';
 import type { HeaderFields, Reply } from './reply.ts';
 
 /**

@@ -1,4 +1,4 @@
-import type { ProblemWithHeaders } from '../service/problems.ts';
+import type { ProblemWithHeaders } from './problem-response.ts';
 import { type AnyRoute, methodsOf, ROUTES } from './routes.ts';
 
 /** What a request is told that no route takes: another method would do, or there is nothing. */

@@ -1,5 +1,5 @@
 import { METHODS } from 'node:http';
-import type { ProblemWithHeaders } from '../service/problems.ts';
+import type { ProblemWithHeaders } from '../http/problem-response.ts';
 import { unrouted } from '../http/unrouted.ts';
 
 /** What Node's parser says of bytes that it took for a request. */

@@ -15,8 +15,7 @@ import { etagOf } from '../core/request/etag.ts';
 import type { Ticket, WriteNumbers } from '../core/write/write-numbers.ts';
 import { crc32 } from '../node/builtins.ts';
 import type { CoordinatorPort, Submission, WriteSubmission } from './port.ts';
-import { type Problem, problemOf } from './problems.ts';
-import { invalidParameter } from '../http/parse/query.ts';
+import { type Problem, problemOf, invalidParameter } from './problems.ts';
 import {
   DamagedValue,
   type Presenter,

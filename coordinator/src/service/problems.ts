@@ -1,10 +1,7 @@
 import { type ProblemCode, PROBLEMS } from '@circlet/api/codes.ts';
-import type { ProblemBody } from '@circlet/api/problems.ts';
 import { unreachable } from '@circlet/shared/assert.ts';
 import type { Account } from '../core/rpc/report.ts';
 import type { Failure, Outcome } from '../core/client.ts';
-import { explanationOf } from '../http/kv/explanation.ts';
-import type { HeaderFields, Reply } from '../http/reply.ts';
 
 export interface Problem {
   readonly code: ProblemCode;
@@ -23,14 +20,6 @@ export interface Problem {
   /** How it came to this, where that was for want of replicas. */
   readonly accounts?: readonly Account[] | undefined;
 }
-
-export interface ProblemWithHeaders {
-  readonly problem: Problem;
-  readonly headers: HeaderFields;
-}
-
-/** What a handler answers: a reply, or what becomes one when it has been reported. */
-export type Handled = Reply | ProblemWithHeaders;
 
 /** A request that will not be done, found while it was read: nothing was sent to any replica. */
 export class Refused extends Error {
@@ -58,32 +47,6 @@ export const NOT_READY: Problem = {
 
 export function statusOf({ code, status }: Problem): number {
   return status ?? PROBLEMS[code].status;
-}
-
-export function problemBody(problem: Problem, traceId: string): ProblemBody {
-  const { code, detail, status: _status, retryAfterMs: _retryAfterMs, accounts, ...rest } = problem;
-  return {
-    type: `urn:circlet:problem:${code}`,
-    title: PROBLEMS[code].title,
-    status: statusOf(problem),
-    code,
-    detail,
-    traceId,
-    ...rest,
-    ...(accounts === undefined ? {} : { explain: explanationOf(traceId, accounts) }),
-  };
-}
-
-export function problemReply(problem: Problem, traceId: string, headers: HeaderFields = {}): Reply {
-  const all: HeaderFields = {
-    'Content-Type': 'application/problem+json',
-    'Cache-Control': 'no-store',
-    ...headers,
-  };
-  if (problem.code === 'unauthorized') all['WWW-Authenticate'] = 'Bearer';
-  if (problem.retryAfterMs !== undefined)
-    all['Retry-After'] = `${Math.max(1, Math.ceil(problem.retryAfterMs / 1000))}`;
-  return { status: statusOf(problem), headers: all, body: JSON.stringify(problemBody(problem, traceId)) };
 }
 
 /** The one mapping from what the coordinator says to what a client is told. */
@@ -187,4 +150,8 @@ function nextStep(outcome: Outcome | undefined): string {
     default:
       return unreachable(outcome);
   }
+}
+
+export function invalidParameter(reason: string, detail: string): Refused {
+  return new Refused({ code: 'invalid_parameter', reason, detail });
 }

@@ -5,12 +5,11 @@ import type { SipKey } from '@circlet/shared/hash/siphash.ts';
 import type { FullKey } from '@circlet/shared/ring/key.ts';
 import { lastWritten } from './buckets/last-write.ts';
 import type { Unmerged } from './buckets/reconcile.ts';
-import { type Body, decodeBody } from '../core/request/body.ts';
+import { type Body, decodeBody, NO_META } from '../core/request/body.ts';
 import type { Reading } from '../core/client.ts';
 import { etagOf } from '../core/request/etag.ts';
 import { crc32 } from '../node/builtins.ts';
 import type { ContextTokens } from './context-token.ts';
-import { NO_META } from '../http/parse/object-headers.ts';
 
 /**
  * What an answer shows of a key at a moment, before it is HTTP or JSON:

@@ -7,7 +7,7 @@ import {
 import { Writer } from '@circlet/shared/codec/bytes.ts';
 import type { FullKey } from '@circlet/shared/ring/key.ts';
 import { hash } from '../node/builtins.ts';
-import { invalidParameter } from '../http/parse/query.ts';
+import { invalidParameter } from './problems.ts';
 
 /** What makes all attempts at a write one write. */
 export interface Idempotency {

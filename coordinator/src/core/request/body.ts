@@ -49,3 +49,5 @@ function writeText(writer: Writer, text: string): void {
 function readText(reader: Reader): string {
   return reader.latin1(reader.count(1));
 }
+
+export const NO_META: Body['meta'] = [];

@@ -6,8 +6,8 @@ import { timeOf } from '../parse/http-date.ts';
 import { livenessOf } from '../cluster/node-stats.ts';
 import { checkOrigin } from './changes.ts';
 import type { AdminPort } from '../../service/port.ts';
-import type { Handled } from '../../service/problems.ts';
-import { invalidParameter } from '../parse/query.ts';
+import type { Handled } from '../problem-response.ts';
+import { invalidParameter } from '../../service/problems.ts';
 import { freshReply, type Reply } from '../reply.ts';
 
 /** `/v1/backups` of the admin listener. Each storage pod backs itself up; here it is asked to, and what it says is shown. */

@@ -13,8 +13,8 @@ import { ringOf } from '../cluster/cluster.ts';
 import { jsonBody } from '../parse/json-body.ts';
 import { livenessOf } from '../cluster/node-stats.ts';
 import type { AdminPort } from '../../service/port.ts';
-import { type Handled, NOT_READY, type Problem } from '../../service/problems.ts';
-import { invalidParameter } from '../parse/query.ts';
+import { NOT_READY, type Problem, invalidParameter } from '../../service/problems.ts';
+import type { Handled } from '../problem-response.ts';
 import { freshReply, type Reply } from '../reply.ts';
 import { transferFigures } from './transfer-stats.ts';
 

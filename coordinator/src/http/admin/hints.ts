@@ -10,8 +10,8 @@ import { jsonBody } from '../parse/json-body.ts';
 import { livenessOf } from '../cluster/node-stats.ts';
 import { busOutage } from '../../service/outage.ts';
 import type { AdminPort } from '../../service/port.ts';
-import { type Handled, NOT_READY, type Problem } from '../../service/problems.ts';
-import { invalidParameter } from '../parse/query.ts';
+import { NOT_READY, type Problem, invalidParameter } from '../../service/problems.ts';
+import type { Handled } from '../problem-response.ts';
 import { freshReply, type Reply } from '../reply.ts';
 
 /**

@@ -30,9 +30,9 @@ import {
 import { checkedContentType, metaOfFields } from '../parse/object-headers.ts';
 import type { ObjectRequests, Result } from '../../service/object-requests.ts';
 import { checkCoding } from '../parse/preconditions.ts';
-import { NOTHING_STORED, type Problem, Refused } from '../../service/problems.ts';
-import { invalidParameter } from '../parse/query.ts';
-import { batchQuorum, NO_PRESET, type Preset } from '../parse/quorum-params.ts';
+import { NOTHING_STORED, type Problem, Refused, invalidParameter } from '../../service/problems.ts';
+import { batchQuorum } from '../parse/quorum-params.ts';
+import { NO_PRESET, type Preset } from '../../service/buckets/quorum-preset.ts';
 import type { Reply } from '../reply.ts';
 import type { Representation } from '../../service/representation.ts';
 import { base64, siblingJson } from './sibling-json.ts';

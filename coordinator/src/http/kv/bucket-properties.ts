@@ -15,7 +15,7 @@ import { timeOf } from '../parse/http-date.ts';
 import { jsonBody } from '../parse/json-body.ts';
 import { bucketInPath } from '../parse/key-path.ts';
 import type { HttpLimits } from '../../service/limits.ts';
-import { invalidParameter } from '../parse/query.ts';
+import { invalidParameter } from '../../service/problems.ts';
 import { freshReply, type Reply } from '../reply.ts';
 
 /** `/v1/buckets` and below: read from the cluster each time, not from what this coordinator goes by. */

@@ -22,8 +22,10 @@ import {
   readConditions,
   writeCondition,
 } from '../parse/preconditions.ts';
-import { type Handled, NOTHING_STORED, type Problem } from '../../service/problems.ts';
-import { type ObjectParams, objectParams, type Preset } from '../parse/quorum-params.ts';
+import { NOTHING_STORED, type Problem } from '../../service/problems.ts';
+import type { Handled } from '../problem-response.ts';
+import { type ObjectParams, objectParams } from '../parse/quorum-params.ts';
+import type { Preset } from '../../service/buckets/quorum-preset.ts';
 import type { HeaderFields, Reply } from '../reply.ts';
 import type { Part, Representation } from '../../service/representation.ts';
 import { siblingJson } from './sibling-json.ts';

@@ -1,6 +1,5 @@
 import type { Call } from '../request.ts';
-import { Refused } from '../../service/problems.ts';
-import { invalidParameter } from './query.ts';
+import { Refused, invalidParameter } from '../../service/problems.ts';
 
 /** A JSON request body as untrusted data; its shape is for a schema to check. Throws Refused. */
 export async function jsonBody(call: Call, bytesMax: number): Promise<unknown> {

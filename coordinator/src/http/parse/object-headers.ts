@@ -1,7 +1,7 @@
 import { CONTENT_TYPE_BYTES_MAX, META_BYTES_MAX, TTL_SECONDS_MAX } from '@circlet/shared/protocol/limits.ts';
-import type { Body } from '../../core/request/body.ts';
+import { type Body, NO_META } from '../../core/request/body.ts';
 import type { Call } from '../request.ts';
-import { invalidParameter } from './query.ts';
+import { invalidParameter } from '../../service/problems.ts';
 
 export const META_HEADER = 'Circlet-Meta-';
 /** Seconds: on a put how long the value is to live, on an answer how long it still does. */
@@ -72,8 +72,6 @@ export function ttlOf(call: Call): number | undefined {
   }
   return Number(text);
 }
-
-export const NO_META: Body['meta'] = [];
 
 const HEADER_TEXT = /^[\x21-\x7e\x80-\xff](?:[\t\x20-\x7e\x80-\xff]*[\x21-\x7e\x80-\xff])?$/;
 

@@ -1,7 +1,6 @@
 import type { Condition } from '../../core/client.ts';
 import type { Call } from '../request.ts';
-import { Refused } from '../../service/problems.ts';
-import { invalidParameter } from './query.ts';
+import { Refused, invalidParameter } from '../../service/problems.ts';
 
 /**
  * Conditional requests (RFC 9110, section 13). On a write they are checks against what the coordinator reads, not

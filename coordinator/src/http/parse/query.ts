@@ -1,5 +1,5 @@
 import { escapedByte } from './percent.ts';
-import { Refused } from '../../service/problems.ts';
+import { invalidParameter } from '../../service/problems.ts';
 
 /**
  * A query string as a record. `URLSearchParams` would let the first or the last of two values win and replace bad
@@ -15,10 +15,6 @@ export function parseQuery(query: string): Record<string, string> {
     parameters[name] = decode(equals < 0 ? '' : pair.slice(equals + 1));
   }
   return parameters;
-}
-
-export function invalidParameter(reason: string, detail: string): Refused {
-  return new Refused({ code: 'invalid_parameter', reason, detail });
 }
 
 /** No parameter has a value outside ASCII, so a byte is a character here. */

@@ -7,7 +7,9 @@ import {
 } from '@circlet/shared/protocol/limits.ts';
 import type * as z from 'zod';
 import type { Quorum } from '../../core/client.ts';
-import { invalidParameter, parseQuery } from './query.ts';
+import { parseQuery } from './query.ts';
+import { invalidParameter } from '../../service/problems.ts';
+import { type Preset, NO_PRESET } from '../../service/buckets/quorum-preset.ts';
 
 /**
  * `r w pr pw timeout sloppy explain returnvalue` of an object call. The schema of a cluster with N replicas is the one
@@ -63,11 +65,7 @@ export function listParams(query: string, replicas: number): ListParams {
   return { quorum, ofReads, prefix, cursor, limit: limit ?? KEYS_DEFAULT, values: values === '1' };
 }
 
-type Parsed = z.infer<ReturnType<typeof querySchemas>['batch']>;
-
-/** What a bucket says instead of the defaults, as a request would say it. */
-export type Preset = Partial<Omit<Parsed, 'timeout'>>;
-export const NO_PRESET: Preset = {};
+type Parsed = Preset & { readonly timeout?: number | undefined };
 
 function quorumOf({ r, w, pr, pw, timeout, sloppy }: Parsed, replicas: number): Quorum {
   return {

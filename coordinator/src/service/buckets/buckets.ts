@@ -5,7 +5,7 @@ import type { Notice } from '@circlet/shared/host/machine.ts';
 import { TIMEOUT_MS_DEFAULT, VALUE_BYTES_MAX } from '@circlet/shared/protocol/limits.ts';
 import { type FullKey, splitKey } from '@circlet/shared/ring/key.ts';
 import { Refused } from '../problems.ts';
-import { NO_PRESET, type Preset } from '../../http/parse/quorum-params.ts';
+import { NO_PRESET, type Preset } from './quorum-preset.ts';
 import { KeptRegistry, type KeptRegistryOptions } from './registry-cache.ts';
 import { MISSING_RECONCILER, type Reconcilers, type Resolution } from './reconcile.ts';
 import { EMPTY, type Entry, propertiesOf, type Registry } from './registry.ts';

@@ -2,7 +2,7 @@ import { VALUE_BYTES_MAX } from '@circlet/shared/protocol/limits.ts';
 import { fullKey } from '@circlet/shared/ring/key.ts';
 import type { Quorum } from '../../core/client.ts';
 import { SIBLINGS_ANSWER_BYTES_MAX } from '../limits.ts';
-import { NO_META } from '../../http/parse/object-headers.ts';
+import { NO_META } from '../../core/request/body.ts';
 import type { ObjectRequests, SentContext } from '../object-requests.ts';
 import { type Problem, Refused } from '../problems.ts';
 import { decodeRegistry, EMPTY, encodeRegistry, type Registry, unite } from './registry.ts';

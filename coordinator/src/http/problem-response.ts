@@ -1,0 +1,39 @@
+import { PROBLEMS } from '@circlet/api/codes.ts';
+import type { ProblemBody } from '@circlet/api/problems.ts';
+import { explanationOf } from './kv/explanation.ts';
+import type { HeaderFields, Reply } from './reply.ts';
+import { type Problem, statusOf } from '../service/problems.ts';
+
+export interface ProblemWithHeaders {
+  readonly problem: Problem;
+  readonly headers: HeaderFields;
+}
+
+/** What a handler answers: a reply, or what becomes one when it has been reported. */
+export type Handled = Reply | ProblemWithHeaders;
+
+export function problemBody(problem: Problem, traceId: string): ProblemBody {
+  const { code, detail, status: _status, retryAfterMs: _retryAfterMs, accounts, ...rest } = problem;
+  return {
+    type: `urn:circlet:problem:${code}`,
+    title: PROBLEMS[code].title,
+    status: statusOf(problem),
+    code,
+    detail,
+    traceId,
+    ...rest,
+    ...(accounts === undefined ? {} : { explain: explanationOf(traceId, accounts) }),
+  };
+}
+
+export function problemReply(problem: Problem, traceId: string, headers: HeaderFields = {}): Reply {
+  const all: HeaderFields = {
+    'Content-Type': 'application/problem+json',
+    'Cache-Control': 'no-store',
+    ...headers,
+  };
+  if (problem.code === 'unauthorized') all['WWW-Authenticate'] = 'Bearer';
+  if (problem.retryAfterMs !== undefined)
+    all['Retry-After'] = `${Math.max(1, Math.ceil(problem.retryAfterMs / 1000))}`;
+  return { status: statusOf(problem), headers: all, body: JSON.stringify(problemBody(problem, traceId)) };
+}
