@@ -52,7 +52,7 @@ function frame(message: Message, more: Partial<FrameHeader> = {}): Uint8Array {
   return builder.finish();
 }
 
-const echo: Message = { kind: 'echo', id: 1, sentMs: 0 };
+const heartbeat: Message = { kind: 'heartbeat', id: 1, sentMs: 0 };
 
 async function counted(name: string, event: string): Promise<number> {
   const { storage, coordinators } = cluster.layout;
@@ -83,7 +83,7 @@ async function othersWaitMs(n: number): Promise<number> {
 
 describe('what a stranger on the bus publishes on the subjects of pods', () => {
   it('and is no frame is dropped, counted and answered by nobody; the pods stay up and others are served', async () => {
-    const good = frame(echo);
+    const good = frame(heartbeat);
     const bad: readonly Uint8Array[] = [
       new Uint8Array(0),
       randomBytes(200),
@@ -91,7 +91,7 @@ describe('what a stranger on the bus publishes on the subjects of pods', () => {
       good.subarray(0, good.length - 1),
       Uint8Array.of(...good, 7),
       Uint8Array.of(99, ...good.subarray(1)),
-      frame(echo, { cluster: 'another!' }),
+      frame(heartbeat, { cluster: 'another!' }),
       Uint8Array.of(...good, 8, 0xff, 0xff, 0xff, 0xff),
     ];
     const pids = cluster.pids();
@@ -125,7 +125,7 @@ describe('what a stranger on the bus publishes on the subjects of pods', () => {
     await stranger.flush();
     for (const name of STORAGE) {
       const subject = subjectOf('local', 'coordinator', { role: 'storage', name });
-      stranger.publish(subject, frame(echo), 'victim.inbox');
+      stranger.publish(subject, frame(heartbeat), 'victim.inbox');
     }
     await until('all three have answered', () =>
       Promise.resolve(stranger.heard.filter((subject) => subject === own).length === 3),

@@ -7,7 +7,7 @@ import { join } from 'node:path';
 import { setTimeout as delay } from 'node:timers/promises';
 import { must } from '@circlet/shared/assert.ts';
 import { connectNats } from '@circlet/shared/adapters/nats-transport.ts';
-import type { Notice } from '@circlet/shared/host/machine.ts';
+import type { LogEvent } from '@circlet/shared/host/machine.ts';
 import { afterEach, expect, it, onTestFinished, vi } from 'vitest';
 import { findNatsServer, NATS_SERVER_MISSING } from '../src/nats-server.ts';
 import { freePorts, isFree } from '../src/free-ports.ts';
@@ -38,8 +38,8 @@ type Connected = (up: boolean) => void;
 async function joined(ports: readonly number[]) {
   const connected = vi.fn<Connected>();
   const servers = ports.map((port) => `127.0.0.1:${port}`);
-  const notices: Notice[] = [];
-  const notice = (noticed: Notice) => void notices.push(noticed);
+  const notices: LogEvent[] = [];
+  const notice = (noticed: LogEvent) => void notices.push(noticed);
   const transport = await connectNats({ servers, cluster: 'c', role: 'storage', name: 'a', notice });
   await transport.reached;
   const frame = vi.fn<(bytes: Uint8Array) => void>();
@@ -108,7 +108,7 @@ it('a pod whose subjects NATS refuses names the cluster id, stays down, and come
     );
   allow('circlet');
   const server = serve(port, '-c', file);
-  const notice = vi.fn<(notice: Notice) => void>();
+  const notice = vi.fn<(notice: LogEvent) => void>();
   const connected = vi.fn<Connected>();
   const servers = [`127.0.0.1:${port}`];
   const transport = await connectNats({ servers, cluster: 'shop', role: 'coordinator', name: 'a', notice });

@@ -4,7 +4,7 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { MemoryBus } from '@circlet/shared/adapters/memory-bus.ts';
 import { newSecrets, parseSecrets, readSecrets, type Secrets } from '@circlet/shared/adapters/secrets.ts';
 import { foundingConfig } from '@circlet/shared/config/cluster-options.ts';
-import type { Notice } from '@circlet/shared/host/machine.ts';
+import type { LogEvent } from '@circlet/shared/host/machine.ts';
 import { loadModules } from '@circlet/coordinator/service/buckets/modules.ts';
 import { CoordinatorPod } from '@circlet/coordinator/pod.ts';
 import { type ApiOptions, serveAdmin, serveApi } from '@circlet/coordinator/serve.ts';
@@ -33,7 +33,7 @@ export interface EmbeddedOptions {
   readonly pages?: ApiOptions['pages'];
   /** For callers that want to listen and send on the cluster's bus. */
   readonly bus?: MemoryBus;
-  readonly notice: (pod: string, notice: Notice) => void;
+  readonly notice: (pod: string, notice: LogEvent) => void;
   readonly fatal: (error: unknown) => void;
 }
 
@@ -79,7 +79,7 @@ async function start(
 ): Promise<Omit<EmbeddedCluster, 'stop'>> {
   const { dataDir, port = 0, adminPort = 0, members = COPIES, spares = 0, version, fatal } = options;
   const { reconcilers = '', corsOrigins, pages, bus = new MemoryBus() } = options;
-  const notice = (noticed: Notice) => options.notice(COORDINATOR, noticed);
+  const notice = (noticed: LogEvent) => options.notice(COORDINATOR, noticed);
   const secrets = secretsIn(dataDir);
   const engineOf = await enginesIn(dataDir);
   const names = Array.from({ length: members + spares }, (_, i) => `storage-${i}`);

@@ -2,7 +2,7 @@ import { connectNats } from '@circlet/shared/adapters/nats-transport.ts';
 import { readSecrets, SecretsError } from '@circlet/shared/adapters/secrets.ts';
 import { exitOnSignal, stopOnSignal } from '@circlet/shared/adapters/signals.ts';
 import { ignoredNotice } from '@circlet/shared/config/ignored-settings.ts';
-import type { Notice } from '@circlet/shared/host/machine.ts';
+import type { LogEvent } from '@circlet/shared/host/machine.ts';
 import { natsCredentials } from '@circlet/shared/config/cluster-options.ts';
 import {
   givenOptions,
@@ -134,7 +134,7 @@ type Options = OptionValues<typeof coordinatorOptions>;
 
 async function guardedBy(
   options: Options,
-  log: (notice: Notice) => void,
+  log: (notice: LogEvent) => void,
 ): Promise<{ readonly gate: Gate; close(): void }> {
   const { oidcIssuer, oidcAudience, oidcRolesClaim, oidcJwks: jwks } = options;
   if (jwks !== '' && oidcIssuer === '') throw new OptionError('--oidc-jwks needs --oidc-issuer');

@@ -14,7 +14,7 @@ const document = encodeTopology(TOPOLOGY);
 /** A member that answers echoes, and questions about changes if it does not break on them. */
 class Member implements StandIn {
   readonly mutations = 0;
-  readonly asked: MessageOf<'changeAsk'>[] = [];
+  readonly asked: MessageOf<'changeRequest'>[] = [];
 
   handle(event: HostEvent<never>, now: Now): readonly HostEffect<never, never>[] {
     if (event.kind !== 'message') return [];
@@ -23,17 +23,17 @@ class Member implements StandIn {
   }
 
   private answer(message: Message, now: Now): Message | undefined {
-    if (message.kind === 'topologyAsk') return { kind: 'topologyTold', document };
-    if (message.kind === 'echo')
-      return { kind: 'echoed', ...pulse({ sentMs: message.sentMs, monoMs: Math.floor(now.monoMs) }) };
-    if (message.kind === 'lossAsk') {
+    if (message.kind === 'topologyRequest') return { kind: 'topologyResponse', document };
+    if (message.kind === 'heartbeat')
+      return { kind: 'heartbeatAck', ...pulse({ sentMs: message.sentMs, monoMs: Math.floor(now.monoMs) }) };
+    if (message.kind === 'discardRequest') {
       const { id, look = 0 } = message;
-      return { kind: 'lossTold', id, status: 'shown', look, keys: 1, bytes: 2, oldestAgeMs: 3 };
+      return { kind: 'discardResponse', id, status: 'shown', look, keys: 1, bytes: 2, oldestAgeMs: 3 };
     }
-    if (message.kind !== 'changeAsk') return undefined;
+    if (message.kind !== 'changeRequest') return undefined;
     this.asked.push(message);
     return {
-      kind: 'changeTold',
+      kind: 'changeResponse',
       id: message.id,
       status: 'planned',
       digest: 'd'.repeat(16),

@@ -13,8 +13,10 @@ async function rig(reply: (id: number) => Message | undefined) {
   const received: Message[] = [];
   const answer = (message: Message, monoMs: number): Message | undefined => {
     received.push(message);
-    if (message.kind === 'topologyAsk') return { kind: 'topologyTold', document: encodeTopology(TOPOLOGY) };
-    if (message.kind === 'echo') return { kind: 'echoed', ...pulse({ sentMs: message.sentMs, monoMs }) };
+    if (message.kind === 'topologyRequest')
+      return { kind: 'topologyResponse', document: encodeTopology(TOPOLOGY) };
+    if (message.kind === 'heartbeat')
+      return { kind: 'heartbeatAck', ...pulse({ sentMs: message.sentMs, monoMs }) };
     return message.kind === 'read' ? reply(message.id) : undefined;
   };
   const hosts = OWNERS.map((name) =>

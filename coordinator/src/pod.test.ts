@@ -18,9 +18,9 @@ class Teller implements StandIn {
   }
 
   handle(event: HostEvent<never>): readonly HostEffect<never, never>[] {
-    if (event.kind !== 'message' || event.message.kind !== 'topologyAsk') return [];
+    if (event.kind !== 'message' || event.message.kind !== 'topologyRequest') return [];
     const document = encodeTopology(this.topology);
-    return [{ kind: 'send', to: addressOf(event.from), message: { kind: 'topologyTold', document } }];
+    return [{ kind: 'send', to: addressOf(event.from), message: { kind: 'topologyResponse', document } }];
   }
 }
 
@@ -45,10 +45,10 @@ it('an explanation says who was passed over, though that one is back by the end 
     hostStandIn(bus, name, {
       mutations: 0,
       handle: (event, now) => {
-        if (event.kind !== 'message' || event.message.kind !== 'echo') return teller.handle(event);
+        if (event.kind !== 'message' || event.message.kind !== 'heartbeat') return teller.handle(event);
         const ready = name === 'c' ? isAsked : !isAsked;
         const said = pulse({ sentMs: event.message.sentMs, monoMs: Math.floor(now.monoMs), ready });
-        return [{ kind: 'send', to: addressOf(event.from), message: { kind: 'echoed', ...said } }];
+        return [{ kind: 'send', to: addressOf(event.from), message: { kind: 'heartbeatAck', ...said } }];
       },
     }),
   );

@@ -6,7 +6,7 @@ import { processTracer, serving } from '@circlet/otel/traces/tracing.ts';
 import { trafficReadings } from '@circlet/otel/metrics/traffic-metrics.ts';
 import { Host } from '@circlet/shared/host/host.ts';
 import type { Transport } from '@circlet/shared/host/ports.ts';
-import type { Notice } from '@circlet/shared/host/machine.ts';
+import type { LogEvent } from '@circlet/shared/host/machine.ts';
 import type { TopologyDigest } from '@circlet/shared/ring/topology.ts';
 import { ByteBudget } from './service/byte-budget.ts';
 import { clusterView } from './service/cluster-view.ts';
@@ -26,7 +26,7 @@ import {
   type ListEvent,
   type LossEvent,
 } from './core/coordinator.ts';
-import type { Account, Step } from './core/rpc/report.ts';
+import type { OperationReport, OperationEvent } from './core/rpc/report.ts';
 import { InFlight } from './core/rpc/in-flight.ts';
 import type { ListAnswer, ListRequest } from './core/list/listing.ts';
 import type { LossAnswer, LossRequest } from './core/admin/hint-discards.ts';
@@ -43,20 +43,20 @@ export interface CoordinatorPodOptions extends Omit<CoordinatorOptions, 'cluster
   readonly secrets: Secrets;
   readonly version: string;
   readonly transport: Transport;
-  readonly notice: (notice: Notice) => void;
+  readonly notice: (notice: LogEvent) => void;
 }
 
 interface Waiting {
   readonly id: number;
   readonly isOwn: boolean;
   /** Of a request that is explained: its operations so far, as each began. */
-  readonly begun: Account[] | undefined;
+  readonly begun: OperationReport[] | undefined;
   readonly resolve: (answer: ClientAnswer) => void;
 }
 
 type RareAnswer = OperatorAnswer | ListAnswer;
 
-function isRare(answer: Exclude<Answer, Step>): answer is RareAnswer {
+function isRare(answer: Exclude<Answer, OperationEvent>): answer is RareAnswer {
   return (
     answer.kind === 'listed' || answer.kind === 'told' || answer.kind === 'loss' || answer.kind === 'untold'
   );
@@ -113,7 +113,7 @@ export class CoordinatorPod implements CoordinatorPort, AdminPort {
         if (event.kind === 'list' || event.kind === 'change' || event.kind === 'loss')
           this.settle(event.request.id, FAILED);
       },
-      onlooker: this.traces,
+      observer: this.traces,
       discarded: () => {
         this.traces?.discarded();
         for (const { id } of this.waiting.values()) this.settle(id, INTERNAL);

@@ -1,7 +1,7 @@
 import { newTraceId } from '@circlet/otel/traces/span.ts';
 import type { Secrets } from '@circlet/shared/adapters/secrets.ts';
 import { processTracer } from '@circlet/otel/traces/tracing.ts';
-import type { Notice } from '@circlet/shared/host/machine.ts';
+import type { LogEvent } from '@circlet/shared/host/machine.ts';
 import type { Gate } from './auth/authenticator.ts';
 import type { Reconcilers } from './service/buckets/reconcile.ts';
 import { createAdminApp } from './http/admin-app.ts';
@@ -21,7 +21,7 @@ export interface ApiOptions {
   readonly port: number;
   readonly connectionsMax: number;
   readonly reconcilers: Reconcilers;
-  readonly notice: (notice: Notice) => void;
+  readonly notice: (notice: LogEvent) => void;
   /** Undefined: anybody may do anything. */
   readonly gate?: Gate | undefined;
   readonly tls?: Tls | undefined;

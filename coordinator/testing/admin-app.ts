@@ -1,4 +1,4 @@
-import type { Notice } from '@circlet/shared/host/machine.ts';
+import type { LogEvent } from '@circlet/shared/host/machine.ts';
 import { Ring, type Topology, type TopologyDigest } from '@circlet/shared/ring/topology.ts';
 import type { Change, ChangeAnswer } from '../src/core/admin/changes.ts';
 import type { LossAnswer, LossRequest } from '../src/core/admin/hint-discards.ts';
@@ -12,7 +12,7 @@ export class AdminTest implements AdminPort {
   readonly cluster = new MemoryCluster();
   readonly asked: { readonly change: Change; readonly commits: TopologyDigest | undefined }[] = [];
   readonly backedUp: string[] = [];
-  readonly log: Notice[] = [];
+  readonly log: LogEvent[] = [];
   readonly options: AdminAppOptions;
   readonly app: App;
   /** What the members answer, in order. */

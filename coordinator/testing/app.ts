@@ -1,4 +1,4 @@
-import type { Notice } from '@circlet/shared/host/machine.ts';
+import type { LogEvent } from '@circlet/shared/host/machine.ts';
 import { sipKey } from '@circlet/shared/hash/siphash.ts';
 import { Prng } from '@circlet/shared/prng.ts';
 import { type AppOptions, createApp } from '../src/http/app.ts';
@@ -9,7 +9,7 @@ import type { App } from '../src/http/mount.ts';
 export interface TestApp {
   readonly app: App;
   readonly port: MemoryPort;
-  readonly log: Notice[];
+  readonly log: LogEvent[];
   readonly options: AppOptions;
   /** Milliseconds of both clocks. */
   readonly clock: { ms: number };
@@ -25,7 +25,7 @@ export const EPOCH_MS = Date.UTC(2026, 10, 23, 12, 0, 0);
 
 export function testApp(overrides: Partial<AppOptions> = {}): TestApp {
   const port = new MemoryPort();
-  const log: Notice[] = [];
+  const log: LogEvent[] = [];
   const clock = { ms: EPOCH_MS };
   const pod = { draining: false };
   const options: AppOptions = {

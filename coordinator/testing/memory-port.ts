@@ -20,7 +20,7 @@ import {
 import { latin1 } from '@circlet/shared/codec/bytes.ts';
 import { sipKey } from '@circlet/shared/hash/siphash.ts';
 import type { BusFault } from '@circlet/shared/host/ports.ts';
-import type { Echoed } from '@circlet/shared/protocol/heartbeat.ts';
+import type { HeartbeatAck } from '@circlet/shared/protocol/heartbeat.ts';
 import { behind } from '@circlet/shared/protocol/listing.ts';
 import { PreferenceLists } from '@circlet/shared/ring/preference-list.ts';
 import { Ring, type Topology } from '@circlet/shared/ring/topology.ts';
@@ -177,7 +177,7 @@ export const NODES = ['node-1', 'node-2', 'node-3', 'node-4'] as const;
 
 export const TOPOLOGY: Topology = {
   cluster: 'test',
-  incarnation: 'incarnation-0001',
+  generation: 'incarnation-0001',
   epoch: 3,
   replicas: 3,
   members: NODES.map((name, i) => ({
@@ -216,6 +216,6 @@ export class MemoryCluster {
   }
 }
 
-export function pulse(parts: Partial<Echoed>): Echoed {
+export function pulse(parts: Partial<HeartbeatAck>): HeartbeatAck {
   return pulseOf({ version: '1.2.3', keys: 10, bytes: 1000, ...parts });
 }

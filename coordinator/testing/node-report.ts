@@ -1,8 +1,8 @@
 import { NO_BACKUPS } from '@circlet/shared/protocol/backup.ts';
-import type { Echoed } from '@circlet/shared/protocol/heartbeat.ts';
+import type { HeartbeatAck } from '@circlet/shared/protocol/heartbeat.ts';
 
 /** What an empty storage pod that is ready says of itself. */
-export function pulse(fields: Partial<Echoed> = {}): Echoed {
+export function pulse(fields: Partial<HeartbeatAck> = {}): HeartbeatAck {
   return {
     id: 0,
     sentMs: 0,
@@ -25,7 +25,7 @@ export function pulse(fields: Partial<Echoed> = {}): Echoed {
 /** What a pod holds for another. */
 export function hintsFor(
   target: string,
-  fields: Partial<Echoed['hintsHeld'][number]> = {},
-): Echoed['hintsHeld'][number] {
+  fields: Partial<HeartbeatAck['hintsHeld'][number]> = {},
+): HeartbeatAck['hintsHeld'][number] {
   return { target, keys: 1, bytes: 100, oldestAgeMs: 0, setback: undefined, ...fields };
 }

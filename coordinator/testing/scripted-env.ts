@@ -10,7 +10,7 @@ import { NO_DIGEST, NO_STATE } from '@circlet/shared/protocol/replica.ts';
 import type { PreferenceList } from '@circlet/shared/ring/preference-list.ts';
 import { Ring, type Topology } from '@circlet/shared/ring/topology.ts';
 import type { Quorum } from '../src/core/client.ts';
-import type { Desk, Operation, Question, Reply, Setback } from '../src/core/rpc/operation.ts';
+import type { OperationEnv, Operation, Question, Reply, RequestFailure } from '../src/core/rpc/operation.ts';
 import { NodeView } from '../src/core/cluster/node-view.ts';
 import { pulse } from './node-report.ts';
 
@@ -24,7 +24,7 @@ export const DIGEST_KEY = sipKey(new Uint8Array(16).fill(3));
 
 export const TOPOLOGY: Topology = {
   cluster: 'test',
-  incarnation: 'incarnation-0001',
+  generation: 'incarnation-0001',
   epoch: 1,
   replicas: 3,
   members: [...OWNERS, ...FALLBACKS].map((name) => ({
@@ -41,7 +41,15 @@ export const TOPOLOGY: Topology = {
   lost: [],
 };
 
-export const QUORUM: Quorum = { r: 2, rIsFirm: false, w: 2, pr: 0, pw: 0, sloppy: true, timeoutMs: 4_000 };
+export const QUORUM: Quorum = {
+  r: 2,
+  rIsExplicit: false,
+  w: 2,
+  pr: 0,
+  pw: 0,
+  sloppy: true,
+  timeoutMs: 4_000,
+};
 
 interface Asked {
   readonly id: number;
@@ -51,7 +59,7 @@ interface Asked {
 }
 
 /** A desk where the test plays all storage pods: it sees each question and chooses what is answered, and when. */
-export class ScriptedDesk implements Desk {
+export class ScriptedEnv implements OperationEnv {
   nowMs = 0;
   ring = new Ring(TOPOLOGY, DIGEST_KEY);
   /** By slot, while the vnode moves. */
@@ -72,7 +80,7 @@ export class ScriptedDesk implements Desk {
       const view = new NodeView(name);
       this.views.set(name, view);
       view.heard(`boot-${name}`.padEnd(11, '0'), 0);
-      view.echoed(pulse(), 0);
+      view.heartbeatAck(pulse(), 0);
       if (!up.includes(name)) view.undelivered();
     }
   }
@@ -114,7 +122,7 @@ export class ScriptedDesk implements Desk {
 
   /** A node that was not there is. */
   comes(name: string): void {
-    this.node(name).echoed(pulse(), this.nowMs);
+    this.node(name).heartbeatAck(pulse(), this.nowMs);
   }
 
   /** Lets time pass, and the operation look when it wanted to. */
@@ -192,8 +200,8 @@ export class ScriptedDesk implements Desk {
     this.reply(operation, node, { kind: 'found', ...answer, ...fields });
   }
 
-  refuse(operation: Operation, node: string, kind: Question['kind'], why: Setback): void {
-    operation.setBack(this, node, this.to(node, kind).id, why);
+  refuse(operation: Operation, node: string, kind: Question['kind'], why: RequestFailure): void {
+    operation.onFailure(this, node, this.to(node, kind).id, why);
   }
 
   private reply(operation: Operation, node: string, reply: Reply): void {

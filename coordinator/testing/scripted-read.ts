@@ -3,16 +3,16 @@ import { decodeState } from '@circlet/shared/causality/state-codec.ts';
 import type { Quorum } from '../src/core/client.ts';
 import type { Operation } from '../src/core/rpc/operation.ts';
 import { ReadOperation, type ReadResult } from '../src/core/read/read.ts';
-import { KEY, lettersIn, QUORUM, ScriptedDesk, sibling, stateWith } from './scripted-env.ts';
+import { KEY, lettersIn, QUORUM, ScriptedEnv, sibling, stateWith } from './scripted-env.ts';
 
 /** One read of three owners (a, b, c) and two fallbacks (d, e), whose answers the test gives. */
 export interface Reading {
-  readonly desk: ScriptedDesk;
+  readonly env: ScriptedEnv;
   readonly operation: Operation;
   readonly results: ReadResult[];
 }
 
-export function begin(quorum: Partial<Quorum> = {}, desk = new ScriptedDesk(), atLeast?: Context): Reading {
+export function begin(quorum: Partial<Quorum> = {}, env = new ScriptedEnv(), atLeast?: Context): Reading {
   const results: ReadResult[] = [];
   const whole = { ...QUORUM, ...quorum };
   const operation = new ReadOperation({
@@ -21,11 +21,11 @@ export function begin(quorum: Partial<Quorum> = {}, desk = new ScriptedDesk(), a
     quorum: whole,
     atMs: 0,
     atLeast,
-    deadlineMs: desk.nowMs + whole.timeoutMs,
+    deadlineMs: env.nowMs + whole.timeoutMs,
     done: (_, result) => results.push(result),
   });
-  operation.begin(desk);
-  return { desk, operation, results };
+  operation.begin(env);
+  return { env, operation, results };
 }
 
 /** What was answered: letters of the siblings, or the code of the failure. */
@@ -35,8 +35,8 @@ export const answers = ({ results }: Reading) =>
   );
 export const failures = ({ results }: Reading) =>
   results.map((result) => (result.kind === 'failed' ? result.failure : 'read'));
-export const merges = ({ desk }: Reading) =>
-  desk.asked.flatMap(({ node, question }) =>
+export const merges = ({ env }: Reading) =>
+  env.asked.flatMap(({ node, question }) =>
     question.kind === 'merge' ? [{ node, ...question, state: decodeState(question.state) }] : [],
   );
 export const repaired = (reading: Reading) =>

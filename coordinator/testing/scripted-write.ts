@@ -2,19 +2,19 @@ import { type Context, emptyContext } from '@circlet/shared/causality/context.ts
 import { decodeState } from '@circlet/shared/causality/state-codec.ts';
 import type { NewWrite, Quorum, Reading } from '../src/core/client.ts';
 import type { Operation } from '../src/core/rpc/operation.ts';
-import { idOf, KEY, QUORUM, ScriptedDesk } from './scripted-env.ts';
+import { idOf, KEY, QUORUM, ScriptedEnv } from './scripted-env.ts';
 import { WriteOperation, type WriteResult } from '../src/core/write/write.ts';
 
 /** One write to three owners (a, b, c) and two fallbacks (d, e), whose answers the test gives. */
 export interface Writing {
-  readonly desk: ScriptedDesk;
+  readonly env: ScriptedEnv;
   readonly operation: Operation;
   readonly results: WriteResult[];
 }
 
 export function begin(
   quorum: Partial<Quorum> = {},
-  desk = new ScriptedDesk(),
+  env = new ScriptedEnv(),
   write: Partial<NewWrite> = {},
   context: Context = emptyContext,
   found?: Reading,
@@ -38,18 +38,18 @@ export function begin(
     },
     context,
     found,
-    deadlineMs: desk.nowMs + whole.timeoutMs,
+    deadlineMs: env.nowMs + whole.timeoutMs,
     done: (_, result) => results.push(result),
   });
-  operation.begin(desk);
-  return { desk, operation, results };
+  operation.begin(env);
+  return { env, operation, results };
 }
 
 export const failure = ({ results }: Writing) =>
   results.map((result) => (result.kind === 'failed' ? result.failure : result.kind));
 export const contexts = ({ results }: Writing) =>
   results.map((result) => (result.kind === 'written' ? result.context : undefined));
-export const merges = ({ desk }: Writing) =>
-  desk.asked.flatMap(({ node, question }) =>
+export const merges = ({ env }: Writing) =>
+  env.asked.flatMap(({ node, question }) =>
     question.kind === 'merge' ? [{ node, ...question, state: decodeState(question.state) }] : [],
   );

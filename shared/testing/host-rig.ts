@@ -1,5 +1,5 @@
 import { must } from '../src/assert.ts';
-import type { Machine, Notice, Now } from '../src/host/machine.ts';
+import type { Machine, LogEvent, Now } from '../src/host/machine.ts';
 import { decodeFrame, FrameBuilder, type FrameHeader } from '../src/protocol/frame.ts';
 import type { Message, MessageOf } from '../src/protocol/message.ts';
 import { NO_TOPOLOGY } from '../src/ring/topology.ts';
@@ -41,7 +41,7 @@ export function frameOf(header: FrameHeader, ...messages: readonly Message[]): U
 export class Rig {
   readonly log: string[] = [];
   readonly frames: SentFrame[] = [];
-  readonly notices: Notice[] = [];
+  readonly notices: LogEvent[] = [];
   nowMs = 1000;
   /** What the machine does with an event. */
   script: (event: Event, machine: Scripted, now: Now) => readonly Effect[] = () => [];
@@ -181,7 +181,7 @@ export function bootOf(life: number): string {
   return `boot-${String(life).padStart(6, '0')}`;
 }
 
-export const echo = (id: number): Message => ({ kind: 'echo', id, sentMs: 0 });
+export const heartbeat = (id: number): Message => ({ kind: 'heartbeat', id, sentMs: 0 });
 export const read = (id: number): Message => ({
   kind: 'read',
   id,
@@ -194,9 +194,9 @@ export const merge = (id: number, bytes = 0): MessageOf<'merge'> => ({
   id,
   deadlineMs: 0,
   key: Uint8Array.of(1),
-  owedSlots: 0,
-  sole: [],
-  heals: false,
+  hintSlots: 0,
+  singleAttempt: [],
+  repairs: false,
   requires: [],
   state: new Uint8Array(bytes),
 });

@@ -25,7 +25,7 @@ export interface Ingredients {
   readonly digest: fc.Arbitrary<string>;
   readonly dots: fc.Arbitrary<readonly Dot[]>;
   readonly writeIds: fc.Arbitrary<readonly string[]>;
-  readonly owedSlots: fc.Arbitrary<number>;
+  readonly hintSlots: fc.Arbitrary<number>;
   readonly state: fc.Arbitrary<Uint8Array>;
   readonly context: fc.Arbitrary<Context>;
   readonly write: fc.Arbitrary<Pick<Lead, 'writeId' | 'deleted' | 'writtenAtMs' | 'check' | 'body'>>;
@@ -65,7 +65,7 @@ export const ANYTHING: Ingredients = {
   digest: bytesOf(16),
   dots,
   writeIds: fc.array(writeId, { maxLength: 4 }),
-  owedSlots: fc.nat({ max: 255 }),
+  hintSlots: fc.nat({ max: 255 }),
   state: bytes,
   context,
   write: fc.record({
@@ -90,7 +90,7 @@ export type Kinds = { readonly [K in MessageKind]: fc.Arbitrary<MessageOf<K>> };
 
 /** An arbitrary for every kind there is: a new kind does not compile before it has one. */
 export function kindsOf(of: Ingredients): Kinds {
-  const { id, deadlineMs, key, owedSlots, dots: requires, writeIds: sole, state, digest } = of;
+  const { id, deadlineMs, key, hintSlots, dots: requires, writeIds: sole, state, digest } = of;
   const request = { id, deadlineMs, key };
   const part = { part: of.number, parts: of.number, state };
   const after = fc.oneof(fc.constant(new Uint8Array(0)), key);
@@ -101,7 +101,7 @@ export function kindsOf(of: Ingredients): Kinds {
   const choice = { epoch: of.number, topology: digest };
   const ballot = fc.record({ round: fc.integer({ min: 1, max: 2 ** 32 }), node: of.name });
   const accepted = fc.option(fc.record({ ballot, document: of.document }), { nil: undefined });
-  const succession = fc.record(choice);
+  const reconfiguration = fc.record(choice);
   const stretch = { vnode: of.number, first: of.number, end: of.number };
   const reapReady = {
     waitsFor: fc.constantFrom('nothing', 'start', 'hints', 'space', 'clock'),
@@ -109,7 +109,7 @@ export function kindsOf(of: Ingredients): Kinds {
   } as const;
   const lead = fc.record({
     ...request,
-    owedSlots,
+    hintSlots,
     keyed: fc.boolean(),
     context: of.context,
     siblingsMax: of.siblingsMax,
@@ -132,7 +132,7 @@ export function kindsOf(of: Ingredients): Kinds {
     merge: fc.record({
       kind: fc.constant('merge'),
       ...request,
-      owedSlots,
+      hintSlots,
       sole,
       heals: fc.boolean(),
       requires,
@@ -157,9 +157,9 @@ export function kindsOf(of: Ingredients): Kinds {
       reason: fc.constantFrom('busy', 'expired', 'wrong_boot', 'history_full', 'internal'),
       monoMs: of.number,
     }),
-    echo: fc.record({ kind: fc.constant('echo'), id, sentMs: of.number }),
-    echoed: fc.record({
-      kind: fc.constant('echoed'),
+    heartbeat: fc.record({ kind: fc.constant('heartbeat'), id, sentMs: of.number }),
+    heartbeatAck: fc.record({
+      kind: fc.constant('heartbeatAck'),
       id,
       sentMs: of.number,
       monoMs: of.number,
@@ -219,10 +219,10 @@ export function kindsOf(of: Ingredients): Kinds {
       kind: fc.constant('hintAck'),
       entries: fc.array(fc.record({ key, digest }), { maxLength: 3 }),
     }),
-    topologyAsk: fc.record({ kind: fc.constant('topologyAsk') }),
-    topologyTold: fc.record({ kind: fc.constant('topologyTold'), document: of.document }),
-    foundingCall: fc.record({ kind: fc.constant('foundingCall'), presence: of.presence }),
-    foundingAnswer: fc.record({ kind: fc.constant('foundingAnswer'), presence: of.presence }),
+    topologyRequest: fc.record({ kind: fc.constant('topologyRequest') }),
+    topologyResponse: fc.record({ kind: fc.constant('topologyResponse'), document: of.document }),
+    foundingRequest: fc.record({ kind: fc.constant('foundingRequest'), presence: of.presence }),
+    foundingResponse: fc.record({ kind: fc.constant('foundingResponse'), presence: of.presence }),
     treeRoots: fc.record({
       kind: fc.constant('treeRoots'),
       roots: fc.array(fc.record({ vnode: of.number, hash: digest }), { maxLength: 4 }),
@@ -241,40 +241,45 @@ export function kindsOf(of: Ingredients): Kinds {
         maxLength: 4,
       }),
     }),
-    rowsAsk: fc.record({
-      kind: fc.constant('rowsAsk'),
+    rowsRequest: fc.record({
+      kind: fc.constant('rowsRequest'),
       id,
       prefixes: fc.array(of.number, { maxLength: 4 }),
     }),
-    rowsTold: fc.record({
-      kind: fc.constant('rowsTold'),
+    rowsResponse: fc.record({
+      kind: fc.constant('rowsResponse'),
       answers: id,
       page: of.number,
       pages: of.number,
       more: fc.boolean(),
       entries,
     }),
-    epochPrepare: fc.record({ kind: fc.constant('epochPrepare'), of: succession, ballot }),
-    epochPromise: fc.record({ kind: fc.constant('epochPromise'), of: succession, ballot, accepted }),
+    epochPrepare: fc.record({ kind: fc.constant('epochPrepare'), of: reconfiguration, ballot }),
+    epochPromise: fc.record({ kind: fc.constant('epochPromise'), of: reconfiguration, ballot, accepted }),
     epochAccept: fc.record({
       kind: fc.constant('epochAccept'),
-      of: succession,
+      of: reconfiguration,
       ballot,
       document: of.document,
     }),
-    epochAccepted: fc.record({ kind: fc.constant('epochAccepted'), of: succession, ballot }),
-    epochRefused: fc.record({ kind: fc.constant('epochRefused'), of: succession, ballot, promised: ballot }),
-    epochChosen: fc.record({ kind: fc.constant('epochChosen'), of: succession, document: of.document }),
+    epochAccepted: fc.record({ kind: fc.constant('epochAccepted'), of: reconfiguration, ballot }),
+    epochRefused: fc.record({
+      kind: fc.constant('epochRefused'),
+      of: reconfiguration,
+      ballot,
+      promised: ballot,
+    }),
+    epochChosen: fc.record({ kind: fc.constant('epochChosen'), of: reconfiguration, document: of.document }),
     replace: fc.record({ kind: fc.constant('replace'), disk: fc.stringMatching(/^[0-9a-f]{32}$/) }),
-    refillAsk: fc.record({
-      kind: fc.constant('refillAsk'),
+    refillRequest: fc.record({
+      kind: fc.constant('refillRequest'),
       id,
       ...stretch,
       rows: fc.array(fc.record({ offset: of.number, hash: bytesOf(8) }), { maxLength: 4 }),
       parts: fc.array(bytesOf(8), { maxLength: 16 }),
     }),
-    refillTold: fc.record({
-      kind: fc.constant('refillTold'),
+    refillResponse: fc.record({
+      kind: fc.constant('refillResponse'),
       id,
       page: of.number,
       pages: of.number,
@@ -290,17 +295,17 @@ export function kindsOf(of: Ingredients): Kinds {
     }),
     oversize: fc.record({ kind: fc.constant('oversize'), id, bytes: of.number }),
     rerouted: fc.record({ kind: fc.constant('rerouted') }),
-    backupAsk: fc.record({ kind: fc.constant('backupAsk') }),
-    changeAsk: fc.record({
-      kind: fc.constant('changeAsk'),
+    backupRequest: fc.record({ kind: fc.constant('backupRequest') }),
+    changeRequest: fc.record({
+      kind: fc.constant('changeRequest'),
       id,
       verb: fc.constantFrom('join', 'leave', 'replace', 'weight', 'cancel'),
       names: fc.array(of.name, { maxLength: 3 }),
       weight: fc.nat({ max: 255 }),
       commits: fc.option(digest, { nil: undefined }),
     }),
-    changeTold: fc.record({
-      kind: fc.constant('changeTold'),
+    changeResponse: fc.record({
+      kind: fc.constant('changeResponse'),
       id,
       status: fc.constantFrom('planned', 'proposed', 'chosen', 'refused'),
       digest,
@@ -308,7 +313,7 @@ export function kindsOf(of: Ingredients): Kinds {
       reason: fc.constantFrom('', 'n9 is not a member'),
     }),
     moved: fc.record({ kind: fc.constant('moved'), isDone: fc.boolean() }),
-    reapCall: fc.record({ kind: fc.constant('reapCall'), atMs: of.number }),
+    reapRequest: fc.record({ kind: fc.constant('reapRequest'), atMs: of.number }),
     reapReady: fc.record({ kind: fc.constant('reapReady'), ...reapReady }),
     list: fc.record({
       kind: fc.constant('list'),
@@ -338,8 +343,8 @@ export function kindsOf(of: Ingredients): Kinds {
       traceId: of.digest,
       spanId: bytesOf(8),
     }),
-    reapTold: fc.record({
-      kind: fc.constant('reapTold'),
+    reapReport: fc.record({
+      kind: fc.constant('reapReport'),
       atMs: of.number,
       roots: fc.array(fc.record({ vnode: of.number, hash: of.digest }), { maxLength: 4 }),
       hinted: fc.array(of.number, { maxLength: 4 }),
@@ -352,14 +357,14 @@ export function kindsOf(of: Ingredients): Kinds {
     }),
     sequencePassed: fc.record({ kind: fc.constant('sequencePassed'), id }),
     hintRefused: fc.record({ kind: fc.constant('hintRefused'), why: fc.constantFrom('full', 'unmerged') }),
-    lossAsk: fc.record({
-      kind: fc.constant('lossAsk'),
+    discardRequest: fc.record({
+      kind: fc.constant('discardRequest'),
       id,
       target: of.name,
       look: fc.option(of.number, { nil: undefined }),
     }),
-    lossTold: fc.record({
-      kind: fc.constant('lossTold'),
+    discardResponse: fc.record({
+      kind: fc.constant('discardResponse'),
       id,
       status: fc.constantFrom('shown', 'losing', 'lost', 'outdated', 'read_only'),
       look: of.number,

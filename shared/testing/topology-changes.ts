@@ -3,7 +3,7 @@ import { expect } from 'vitest';
 import { must } from '../src/assert.ts';
 import { Reader, Writer } from '../src/codec/bytes.ts';
 import { sipKey } from '../src/hash/siphash.ts';
-import { changeTold } from '../src/protocol/change.ts';
+import { changeResponse } from '../src/protocol/change.ts';
 import {
   begun,
   type Candidate,
@@ -14,7 +14,7 @@ import {
 } from '../src/placement/change.ts';
 import { found } from '../src/ring/founding.ts';
 import { planPlacement } from '../src/placement/planner.ts';
-import { NOBODY, type Topology } from '../src/ring/topology.ts';
+import { NO_NODE, type Topology } from '../src/ring/topology.ts';
 
 /** Clusters to change, and changes from their beginning to their end. */
 const KEY = sipKey(new Uint8Array(16));
@@ -43,10 +43,10 @@ export function clusterOf(count: number, size: { vnodes?: number; replicas?: num
 }
 
 const namesIn = ({ members }: Topology, row: readonly number[]) =>
-  row.map((index) => (index === NOBODY ? undefined : must(members[index], 'a member').name));
+  row.map((index) => (index === NO_NODE ? undefined : must(members[index], 'a member').name));
 export const ownersOf = (topology: Topology) => topology.owners.map((row) => namesIn(topology, row));
 export const secondsOf = (topology: Topology) =>
-  topology.move?.seconds.map((row) => namesIn(topology, row)) ?? [];
+  topology.move?.transitionReplicas.map((row) => namesIn(topology, row)) ?? [];
 export const membersOf = ({ members }: Topology) => members.map(({ name }) => name);
 
 /** A change from its beginning to its end. */
@@ -108,12 +108,12 @@ export const refilled = (topology: Topology): Topology => ({
   ),
 });
 
-/** The reason as it comes out of a `changeTold`. */
+/** The reason as it comes out of a `changeResponse`. */
 export function carried(reason: string): string {
   const writer = new Writer();
   const told = { id: 1, status: 'refused' as const, digest: '0'.repeat(16), document: new Uint8Array(0) };
-  changeTold.write(writer, { ...told, reason });
-  return changeTold.read(new Reader(writer.finish())).reason;
+  changeResponse.write(writer, { ...told, reason });
+  return changeResponse.read(new Reader(writer.finish())).reason;
 }
 
 // ---- clusters that live: a change follows another ----

@@ -5,7 +5,7 @@ import {
   ignoredOf,
   unknownVariables,
 } from '@circlet/shared/config/ignored-settings.ts';
-import type { Notice } from '@circlet/shared/host/machine.ts';
+import type { LogEvent } from '@circlet/shared/host/machine.ts';
 import type { Environment, Given, OptionValues } from '@circlet/shared/config/options.ts';
 import { tooFewMembers } from '@circlet/shared/ring/too-few-members.ts';
 import type { Topology } from '@circlet/shared/ring/topology.ts';
@@ -45,7 +45,7 @@ export function topologyWarnings(
   options: Options,
   given: GivenOptions,
   topology: Topology,
-): readonly Notice[] {
+): readonly LogEvent[] {
   const { replicas, owners, members } = topology;
   const ignored: Ignored[] = [];
   const overruled = (name: keyof Options, actual: string | number, why: string) => {

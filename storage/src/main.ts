@@ -5,7 +5,7 @@ import { readSecrets, SecretsError } from '@circlet/shared/adapters/secrets.ts';
 import { exitOnSignal, stopOnSignal } from '@circlet/shared/adapters/signals.ts';
 import { foundingConfig, natsCredentials } from '@circlet/shared/config/cluster-options.ts';
 import { ignoredNotice } from '@circlet/shared/config/ignored-settings.ts';
-import type { Notice } from '@circlet/shared/host/machine.ts';
+import type { LogEvent } from '@circlet/shared/host/machine.ts';
 import { givenOptions, helpText, OptionError, readOptions } from '@circlet/shared/config/options.ts';
 import { type HealthReport, OK, serveHealth } from '@circlet/otel/health-server.ts';
 import { sendLastSpans } from '@circlet/otel/traces/tracing.ts';
@@ -57,7 +57,7 @@ async function main(): Promise<void> {
   const founding = !isFormer && (isFounder || !options.joinsByItself) ? founders : undefined;
   let hasLeft = false;
   const telemetry = new Telemetry();
-  const notice = (noticed: Notice) => {
+  const notice = (noticed: LogEvent) => {
     telemetry.count(noticed);
     logNotice(logger, noticed);
   };

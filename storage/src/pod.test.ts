@@ -10,7 +10,7 @@ import { must } from '@circlet/shared/assert.ts';
 import { decodeState } from '@circlet/shared/causality/state-codec.ts';
 import { Outbox } from '@circlet/shared/host/outbox.ts';
 import { Traffic } from '@circlet/shared/host/traffic.ts';
-import type { Notice } from '@circlet/shared/host/machine.ts';
+import type { LogEvent } from '@circlet/shared/host/machine.ts';
 import { decodeFrame, type FrameHeader } from '@circlet/shared/protocol/frame.ts';
 import type { Message } from '@circlet/shared/protocol/message.ts';
 import { afterAll, afterEach, describe, expect, it, vi } from 'vitest';
@@ -32,7 +32,7 @@ afterEach(() => {
 
 interface Started {
   readonly pod: StoragePod;
-  readonly notices: Notice[];
+  readonly notices: LogEvent[];
   readonly fatal: unknown[];
   readonly asker: Asker;
 }
@@ -40,7 +40,7 @@ interface Started {
 /** A pod on a bus of its own, alone in its cluster, ready, with somebody to ask it. */
 async function started(dataDir: string, options: Partial<StoragePodOptions> = {}): Promise<Started> {
   const bus = new MemoryBus();
-  const notices: Notice[] = [];
+  const notices: LogEvent[] = [];
   const fatal: unknown[] = [];
   const pod = new StoragePod({
     name: 'a',
@@ -93,10 +93,10 @@ class Asker {
   }
 
   /** Learns the pod's present life and epoch; needed again after each of its restarts. */
-  async meet(): Promise<Extract<Message, { kind: 'echoed' }>> {
+  async meet(): Promise<Extract<Message, { kind: 'heartbeatAck' }>> {
     this.pod = undefined;
-    const echoed = await this.ask({ kind: 'echo', id: ++this.lastId, sentMs: 0 });
-    return must(echoed.kind === 'echoed' ? echoed : undefined, 'an echo is echoed');
+    const heartbeatAck = await this.ask({ kind: 'heartbeat', id: ++this.lastId, sentMs: 0 });
+    return must(heartbeatAck.kind === 'heartbeatAck' ? heartbeatAck : undefined, 'an echo is echoed');
   }
 
   async lead(n: number, bytes = 100): Promise<Message> {
@@ -108,7 +108,7 @@ class Asker {
   async writes(): Promise<readonly number[]> {
     const deadlineMs = must(this.clockMs, 'the pod was met') + 5000;
     const found = await this.ask({ kind: 'read', id: ++this.lastId, deadlineMs, key: KEY, want: 'state' });
-    return found.kind === 'found' && found.what === 'state' ? writes(decodeState(found.state)) : [];
+    return found.kind === 'found' && found.content === 'state' ? writes(decodeState(found.state)) : [];
   }
 
   private clockMs: number | undefined;
@@ -121,7 +121,7 @@ class Asker {
     await vi.waitUntil(() => answer() !== undefined, { timeout: 5000, interval: 1 });
     const { header, message: answered } = must(answer(), 'waited for');
     this.pod = header;
-    if (answered.kind === 'echoed' || answered.kind === 'refused') this.clockMs = answered.monoMs;
+    if (answered.kind === 'heartbeatAck' || answered.kind === 'refused') this.clockMs = answered.monoMs;
     return answered;
   }
 }

@@ -8,7 +8,7 @@ import type { Secrets } from '@circlet/shared/adapters/secrets.ts';
 import { AMOUNTS, DURATIONS, Histogram } from '@circlet/shared/histogram.ts';
 import { Host } from '@circlet/shared/host/host.ts';
 import type { Transport } from '@circlet/shared/host/ports.ts';
-import type { Notice } from '@circlet/shared/host/machine.ts';
+import type { LogEvent } from '@circlet/shared/host/machine.ts';
 import type { FoundingConfig } from '@circlet/shared/ring/founding.ts';
 import { markOf } from './backup/manifest.ts';
 import { PodBackups, type PodBackupsOptions } from './backup/pod-backups.ts';
@@ -37,7 +37,7 @@ export interface StoragePodOptions {
   readonly peerWaitMs?: number;
   readonly version: string;
   readonly transport: Transport;
-  readonly notice: (notice: Notice) => void;
+  readonly notice: (notice: LogEvent) => void;
   /** The store cannot be trusted any more: acknowledging stops, and so must the process. */
   readonly fatal: (error: unknown) => void;
   /** It was told to drain, and nothing needs it any more. */
@@ -120,7 +120,7 @@ export class StoragePod {
         if (notice.event === 'drained') options.drained?.();
       },
       newBoot,
-      onlooker: this.traces,
+      observer: this.traces,
       discarded: () => {
         this.traces?.discarded();
         if (this.isDraining) this.drain();

@@ -1,6 +1,6 @@
 import { must } from '@circlet/shared/assert.ts';
 import { toHex } from '@circlet/shared/codec/bytes.ts';
-import type { Notice } from '@circlet/shared/host/machine.ts';
+import type { LogEvent } from '@circlet/shared/host/machine.ts';
 import type { FrameHeader } from '@circlet/shared/protocol/frame.ts';
 import type { Message } from '@circlet/shared/protocol/message.ts';
 import { decodeTopology, type Topology } from '@circlet/shared/ring/topology.ts';
@@ -16,7 +16,12 @@ import { diskOf } from './ring.ts';
  */
 export const NAMES = ['a', 'b', 'c'];
 const CONFIG = configOf(...NAMES);
-const CARRIED = new Set<string>(['topologyAsk', 'topologyTold', 'foundingCall', 'foundingAnswer']);
+const CARRIED = new Set<string>([
+  'topologyRequest',
+  'topologyResponse',
+  'foundingRequest',
+  'foundingResponse',
+]);
 
 export type Crash = 'beforeCommit' | 'afterCommit';
 
@@ -31,7 +36,7 @@ export class FoundingWorld {
   readonly sent: Sent[] = [];
   /** Those that have not arrived, in order. */
   pending: Sent[] = [];
-  readonly notices: (Notice & { readonly by: string })[] = [];
+  readonly notices: (LogEvent & { readonly by: string })[] = [];
   /** Every document that any pod ever adopted, by its bytes. */
   readonly documents = new Map<string, Topology>();
   /** What each disk ever signed, by its id. */
@@ -135,7 +140,7 @@ export class FoundingWorld {
     }
     for (const effect of effects) {
       if (effect.kind === 'epoch') Object.assign(pod, { epoch: effect.epoch, topology: effect.topology });
-      else if (effect.kind === 'notify') this.notices.push({ ...effect.notice, by: name });
+      else if (effect.kind === 'notify') this.notices.push({ ...effect.entry, by: name });
       else if (effect.kind === 'send' && effect.to.role === 'storage' && CARRIED.has(effect.message.kind)) {
         const others = NAMES.filter((other) => other !== name);
         const receivers = effect.to.name === '*' ? others : [effect.to.name];

@@ -28,7 +28,7 @@ const kinds = kindsOf({
     maxLength: 2,
   }),
   writeIds: fc.array(fc.nat({ max: 5 }).map(writeIdOf), { maxLength: 3 }),
-  owedSlots: fc.oneof(fc.nat({ max: 7 }), fc.nat({ max: 255 })),
+  hintSlots: fc.oneof(fc.nat({ max: 7 }), fc.nat({ max: 255 })),
   state: fc.oneof(
     { weight: 4, arbitrary: fc.constantFrom(...GOOD) },
     garbage,

@@ -1,6 +1,6 @@
 import { assert, must } from '@circlet/shared/assert.ts';
 import { TimerQueue } from '@circlet/shared/host/timer-queue.ts';
-import type { Address, Notice } from '@circlet/shared/host/machine.ts';
+import type { Address, LogEvent } from '@circlet/shared/host/machine.ts';
 import { decodeFrame, FrameBuilder, type FrameHeader } from '@circlet/shared/protocol/frame.ts';
 import type { Message, MessageKind, MessageOf } from '@circlet/shared/protocol/message.ts';
 import type { FoundingConfig } from '@circlet/shared/ring/founding.ts';
@@ -74,7 +74,7 @@ interface Post {
 export class Net {
   nowMs = 0;
   readonly pods = new Map<string, Pod>();
-  readonly notices: (Notice & { readonly by: string })[] = [];
+  readonly notices: (LogEvent & { readonly by: string })[] = [];
   /** All that was sent, to whomever. */
   readonly sent: { readonly from: string; readonly to: Address; readonly message: Message }[] = [];
   /** Frames that do not arrive. */
@@ -182,7 +182,7 @@ export class Net {
         pod.topology = effect.topology;
         break;
       case 'notify':
-        this.notices.push({ ...effect.notice, by: pod.name });
+        this.notices.push({ ...effect.entry, by: pod.name });
         break;
       default:
         throw new Error(`a storage pod has nothing to ${effect.kind}`);

@@ -11,7 +11,7 @@ export function topologyOf(names: readonly string[], epoch = 1): Topology {
   const placement = planPlacement(undefined, members, { vnodes: 16, replicas: 3 });
   return {
     cluster: 'test',
-    incarnation: 'incarnation-0001',
+    generation: 'incarnation-0001',
     epoch,
     replicas: 3,
     members: members.map((member) => ({ ...member, disk: diskOf(member.name), state: 'active' as const })),

@@ -116,12 +116,12 @@ export function firstWrongLeaf(store: Store, trees: Trees, vnodes: number): numb
 
 /** What anti-entropy has sent, by kind. */
 export function traffic(net: Net): Readonly<Record<string, number>> {
-  const kinds = ['treeRoots', 'treeNodes', 'treeRows', 'rowsAsk', 'rowsTold'] as const;
+  const kinds = ['treeRoots', 'treeNodes', 'treeRows', 'rowsRequest', 'rowsResponse'] as const;
   return Object.fromEntries(
     kinds.map((kind) => [kind, net.messages(kind).length] as const).filter(([, n]) => n > 0),
   );
 }
 
 export function entriesTold(net: Net, from?: string): number {
-  return net.messages('rowsTold', from).reduce((sum, { entries }) => sum + entries.length, 0);
+  return net.messages('rowsResponse', from).reduce((sum, { entries }) => sum + entries.length, 0);
 }

@@ -1,4 +1,4 @@
-import type { Notice } from '@circlet/shared/host/machine.ts';
+import type { LogEvent } from '@circlet/shared/host/machine.ts';
 import * as z from 'zod';
 import { readFileSync } from '../node/builtins.ts';
 import { type Grant, RIGHTS, SUBJECT } from './principal.ts';
@@ -91,7 +91,7 @@ const LOOK_EVERY_MS = 2_000;
 /** The file as it is, and each time that it has changed. Throws {@link AccessError} when it cannot be read at first. */
 export function watchAccess(
   path: string,
-  log: (notice: Notice) => void,
+  log: (notice: LogEvent) => void,
   adopt: (access: Access) => void,
 ): { close(): void } {
   let last: string;

@@ -2,7 +2,7 @@ import { hash } from 'node:crypto';
 import { mkdtempSync, renameSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import type { Notice } from '@circlet/shared/host/machine.ts';
+import type { LogEvent } from '@circlet/shared/host/machine.ts';
 import { describe, expect, it } from 'vitest';
 import { type TestApp, testApp } from '../../testing/app.ts';
 import { type Access, AccessError, parseAccess, watchAccess } from './access-file.ts';
@@ -69,7 +69,7 @@ describe('the file of who may do what', () => {
     const path = join(directory, 'access.json');
     writeFileSync(path, JSON.stringify(ACCESS));
     const seen: number[] = [];
-    const log: Notice[] = [];
+    const log: LogEvent[] = [];
     const watch = watchAccess(
       path,
       (notice) => log.push(notice),

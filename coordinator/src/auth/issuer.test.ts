@@ -1,7 +1,7 @@
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import type { Notice } from '@circlet/shared/host/machine.ts';
+import type { LogEvent } from '@circlet/shared/host/machine.ts';
 import { afterEach, describe, expect, it, onTestFinished, vi } from 'vitest';
 import { testApp } from '../../testing/app.ts';
 import { serveHttp } from '../node/server.ts';
@@ -21,8 +21,8 @@ afterEach(() => void vi.restoreAllMocks());
 
 /** A coordinator's API on a socket, so that the limit of a request's head applies. */
 async function coordinator(options: Partial<OidcOptions> & { readonly issuer: string }) {
-  const notices: Notice[] = [];
-  const log = (notice: Notice) => void notices.push(notice);
+  const notices: LogEvent[] = [];
+  const log = (notice: LogEvent) => void notices.push(notice);
   const issuer = new Oidc({ audience: 'circlet', rolesClaim: 'groups', fetchGapMs: 0, log, ...options });
   const gate = new Gate({ monotonicMs: () => 0, wallClockMs: () => Date.now(), issuer });
   const roles = ROLES.map((name) => ({ name, grants: [{ buckets: ['carts'], may: ['read'] }] }));

@@ -37,7 +37,7 @@ export class Oidc implements Issuer {
       });
     } catch (error) {
       if (!(error instanceof errors.JOSEError)) throw error;
-      const [claim, reason] = flawOf(error);
+      const [claim, reason] = validateTopology(error);
       return this.refuse('invalid', claim, reason, claim === 'aud' ? this.options.audience : undefined);
     }
   }
@@ -69,7 +69,7 @@ export class Oidc implements Issuer {
   }
 }
 
-function flawOf(error: errors.JOSEError): readonly [claim: string, reason: string] {
+function validateTopology(error: errors.JOSEError): readonly [claim: string, reason: string] {
   if (error instanceof errors.JWTExpired) return [error.claim, 'expired'];
   if (error instanceof errors.JWTClaimValidationFailed) {
     if (error.reason !== 'check_failed') return [error.claim, error.reason];

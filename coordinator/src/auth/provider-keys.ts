@@ -1,4 +1,4 @@
-import type { Notice } from '@circlet/shared/host/machine.ts';
+import type { LogEvent } from '@circlet/shared/host/machine.ts';
 import { createLocalJWKSet, type JSONWebKeySet, type JWTVerifyGetKey } from 'jose';
 import { readFile, sleep } from '../node/builtins.ts';
 import { URL_START } from './url-start.ts';
@@ -8,7 +8,7 @@ export interface ProviderOptions {
   readonly issuer: string;
   /** File or URL of the key set. Empty: the provider's discovery document names it. */
   readonly jwks?: string;
-  readonly log: (notice: Notice) => void;
+  readonly log: (notice: LogEvent) => void;
   /** Default {@link FETCH_GAP_MS}. */
   readonly fetchGapMs?: number;
 }

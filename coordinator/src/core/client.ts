@@ -1,7 +1,7 @@
 import type { Context } from '@circlet/shared/causality/context.ts';
 import type { KeyState, WriteId } from '@circlet/shared/causality/key-state.ts';
 import type { FullKey } from '@circlet/shared/ring/key.ts';
-import type { Account, Step } from './rpc/report.ts';
+import type { OperationReport, OperationEvent } from './rpc/report.ts';
 import type { ChangeAnswer } from './admin/changes.ts';
 import type { ListAnswer } from './list/listing.ts';
 import type { LossAnswer } from './admin/hint-discards.ts';
@@ -14,7 +14,7 @@ export interface Quorum {
    * The client named `r` itself: then that many replicas must vouch for the answer. The default instead gives way, in
    * sloppy mode, to everything reachable (protocol.md, rule 7).
    */
-  readonly rIsFirm: boolean;
+  readonly rIsExplicit: boolean;
   /** Durable copies needed to write: 1..N. */
   readonly w: number;
   /** How many of those must be owners: 0..N. */
@@ -87,12 +87,12 @@ export interface Reading {
 }
 
 /** What the machine answers: to a client, or to an operator. */
-export type Answer = ClientAnswer | ListAnswer | OperatorAnswer | Step;
+export type Answer = ClientAnswer | ListAnswer | OperatorAnswer | OperationEvent;
 export type OperatorAnswer = ChangeAnswer | LossAnswer;
 
 export type ClientAnswer = Outcomes & {
   /** Of the reads and writes that it took, in order; or of the one that failed. */
-  readonly accounts?: readonly Account[];
+  readonly accounts?: readonly OperationReport[];
   /** Of a write without an Idempotency-Key: a second lead may have given it a dot too, or may yet. */
   readonly mayHaveTwin?: true;
 };

@@ -6,7 +6,7 @@ import { EVERY_STORAGE } from '@circlet/shared/host/machine.ts';
 import type { FrameHeader } from '@circlet/shared/protocol/frame.ts';
 import type { Message, MessageKind } from '@circlet/shared/protocol/message.ts';
 import { NO_DIGEST, NO_STATE, type RefusalReason } from '@circlet/shared/protocol/replica.ts';
-import { encodeTopology, NO_TOPOLOGY, NOBODY, Ring, type Topology } from '@circlet/shared/ring/topology.ts';
+import { encodeTopology, NO_TOPOLOGY, NO_NODE, Ring, type Topology } from '@circlet/shared/ring/topology.ts';
 import { describe, expect, it } from 'vitest';
 import type { Answer, GetRequest, WriteRequest } from './client.ts';
 import { Coordinator, type CoordinatorEvent } from './coordinator.ts';
@@ -53,7 +53,7 @@ class Rig {
   static up(options: { requestsMax?: number; bytesMax?: number } = {}): Rig {
     const rig = new Rig(options);
     rig.handle({ kind: 'bus', up: true });
-    rig.hear('a', { kind: 'topologyTold', document: encodeTopology(TOPOLOGY) });
+    rig.hear('a', { kind: 'topologyResponse', document: encodeTopology(TOPOLOGY) });
     for (const { name } of TOPOLOGY.members) rig.pulse(name);
     rig.sent.length = 0;
     return rig;
@@ -63,7 +63,7 @@ class Rig {
     for (const effect of this.coordinator.handle(event, { monoMs: this.nowMs, wallMs: 0 })) {
       if (effect.kind === 'send') this.sent.push(effect);
       else if (effect.kind === 'respond') this.answers.set(effect.id, effect.answer);
-      else if (effect.kind === 'notify') this.notices.push(effect.notice.event);
+      else if (effect.kind === 'notify') this.notices.push(effect.entry.event);
       else if (effect.kind === 'schedule') {
         this.timers.push({ atMs: this.nowMs + effect.afterMs, timer: effect.timer });
       }
@@ -100,7 +100,7 @@ class Rig {
 
   pulse(name: string, header: Partial<FrameHeader> = {}, clockMs = 50_000): void {
     const clocks = { sentMs: this.nowMs - 2, monoMs: this.nowMs + clockMs };
-    this.hear(name, { kind: 'echoed', ...pulse(clocks) }, header);
+    this.hear(name, { kind: 'heartbeatAck', ...pulse(clocks) }, header);
   }
 
   request(request: Omit<GetRequest, 'id'> | Omit<WriteRequest, 'id'>): number {
@@ -134,7 +134,7 @@ class Rig {
       parts: 1,
       state: NO_STATE,
     } as const;
-    this.hear(name, { kind: 'found', id, as: 'owner', ...nothing, shownIn: 1, owedBy: [] });
+    this.hear(name, { kind: 'found', id, role: 'owner', ...nothing, shownIn: 1, hintHolders: [] });
   }
 
   led(name: string, header: Partial<FrameHeader> = {}): void {
@@ -193,7 +193,7 @@ describe('a coordinator that has learnt nothing yet', () => {
     });
     expect(rig.answers.get(rig.request(get))).toMatchObject({ failure: { outcome: undefined } });
     rig.handle({ kind: 'bus', up: true });
-    expect(rig.sent).toEqual([{ kind: 'send', to: EVERY_STORAGE, message: { kind: 'topologyAsk' } }]);
+    expect(rig.sent).toEqual([{ kind: 'send', to: EVERY_STORAGE, message: { kind: 'topologyRequest' } }]);
     // A bus is not enough: whom to ask is in the topology alone (rule 12).
     expect(rig.answers.get(rig.request(put))).toMatchObject({ failure: { got: 0, outcome: 'none' } });
     expect(rig.sent).toHaveLength(1);
@@ -204,12 +204,12 @@ describe('a coordinator that has learnt nothing yet', () => {
     rig.handle({ kind: 'bus', up: true });
     rig.pass(1_000);
     expect(rig.sent.length).toBeGreaterThanOrEqual(5);
-    rig.hear('a', { kind: 'topologyTold', document: encodeTopology({ ...TOPOLOGY, cluster: 'other' }) });
+    rig.hear('a', { kind: 'topologyResponse', document: encodeTopology({ ...TOPOLOGY, cluster: 'other' }) });
     expect(rig.coordinator.membership.ring).toBeUndefined();
-    rig.hear('a', { kind: 'topologyTold', document: Uint8Array.of(1, 2, 3) });
+    rig.hear('a', { kind: 'topologyResponse', document: Uint8Array.of(1, 2, 3) });
     expect(rig.coordinator.membership.ring).toBeUndefined();
     expect(rig.notices).toContain('bad_state');
-    rig.hear('a', { kind: 'topologyTold', document: encodeTopology(TOPOLOGY) });
+    rig.hear('a', { kind: 'topologyResponse', document: encodeTopology(TOPOLOGY) });
     expect(rig.coordinator.membership.ring?.topology).toEqual(TOPOLOGY);
   });
 
@@ -241,7 +241,7 @@ describe('what a coordinator has under way', () => {
           parts: 1,
           state: NO_STATE,
         } as const;
-        rig.hear(name, { kind: 'found', id, as: 'owner', ...nothing, shownIn: 1, owedBy: [] });
+        rig.hear(name, { kind: 'found', id, role: 'owner', ...nothing, shownIn: 1, hintHolders: [] });
       }
     }
     expect(rig.answers.get(2_001)?.kind).toBe('read');
@@ -300,7 +300,7 @@ describe('an answer', () => {
       parts: 1,
       state: Uint8Array.of(9),
     } as const;
-    rig.hear('a', { kind: 'found', id: request.id, as: 'owner', ...broken, shownIn: 1, owedBy: [] });
+    rig.hear('a', { kind: 'found', id: request.id, role: 'owner', ...broken, shownIn: 1, hintHolders: [] });
     expect(rig.notices).toContain('bad_state');
     rig.absent('b');
     expect(rig.answers.get(id)?.kind).toBe('read');
@@ -394,7 +394,7 @@ describe('the topology', () => {
   it('of a later epoch makes operations start again with the new owners', () => {
     const rig = Rig.up();
     const id = rig.request(get);
-    rig.hear('a', { kind: 'topologyTold', document: encodeTopology(next) });
+    rig.hear('a', { kind: 'topologyResponse', document: encodeTopology(next) });
     for (const name of ['c', 'd', 'e']) expect(rig.to(name, 'read').length).toBeGreaterThan(0);
     for (const name of ['d', 'e']) rig.absent(name);
     expect(rig.answers.get(id)?.kind).toBe('read');
@@ -407,11 +407,11 @@ describe('the topology', () => {
     const move = {
       phase: 'filling' as const,
       since: 2,
-      seconds: [[NOBODY, 3, NOBODY]],
+      seconds: [[NO_NODE, 3, NO_NODE]],
       later: [],
       weights: [1, 1, 1, 1, 1],
     };
-    rig.hear('a', { kind: 'topologyTold', document: encodeTopology({ ...TOPOLOGY, epoch: 2, move }) });
+    rig.hear('a', { kind: 'topologyResponse', document: encodeTopology({ ...TOPOLOGY, epoch: 2, move }) });
     const merged = (name: string) =>
       rig.hear(name, { kind: 'merged', id: rig.lastTo(name, 'merge').id }, { epoch: 2 });
     for (const name of ['a', 'b']) merged(name);
@@ -432,16 +432,21 @@ describe('the topology', () => {
       later: [],
       weights: members.map(() => 1),
     };
-    const seconds = [[NOBODY, NOBODY, 5]];
-    const document = encodeTopology({ ...TOPOLOGY, epoch: 2, members, move: { ...move, seconds } });
-    rig.hear('a', { kind: 'topologyTold', document });
+    const transitionReplicas = [[NO_NODE, NO_NODE, 5]];
+    const document = encodeTopology({
+      ...TOPOLOGY,
+      epoch: 2,
+      members,
+      move: { ...move, transitionReplicas },
+    });
+    rig.hear('a', { kind: 'topologyResponse', document });
     expect(rig.coordinator.membership.awaitsMembers).toBe(true);
     rig.pulse('z', { epoch: 2 });
     expect(rig.coordinator.membership.awaitsMembers).toBe(false);
-    rig.hear('a', { kind: 'topologyTold', document: encodeTopology({ ...TOPOLOGY, epoch: 3 }) });
+    rig.hear('a', { kind: 'topologyResponse', document: encodeTopology({ ...TOPOLOGY, epoch: 3 }) });
     rig.hear('a', {
-      kind: 'topologyTold',
-      document: encodeTopology({ ...TOPOLOGY, epoch: 4, members, move: { ...move, seconds } }),
+      kind: 'topologyResponse',
+      document: encodeTopology({ ...TOPOLOGY, epoch: 4, members, move: { ...move, transitionReplicas } }),
     });
     expect(rig.coordinator.membership.awaitsMembers).toBe(true);
     rig.pass(3_001);
@@ -456,15 +461,15 @@ describe('the topology', () => {
       const rig = Rig.up();
       const other = { ...next, epoch, incarnation: 'incarnation-0002' };
       const from = { epoch, topology: new Ring(other, DIGEST_KEY).digest };
-      const told = { kind: 'topologyTold', document: encodeTopology(other) } as const;
+      const told = { kind: 'topologyResponse', document: encodeTopology(other) } as const;
       // Of five, two and then three.
       for (const name of ['a', 'b', 'a', 'b']) rig.hear(name, told, from);
       rig.pass(1_000);
       expect(rig.coordinator.membership.ring?.topology).toEqual(TOPOLOGY);
       rig.hear('c', told, from);
       expect(rig.coordinator.membership.ring?.topology).toEqual(other);
-      rig.hear('d', { kind: 'topologyTold', document: encodeTopology(TOPOLOGY) });
-      rig.hear('e', { kind: 'topologyTold', document: encodeTopology({ ...TOPOLOGY, epoch: 10 }) });
+      rig.hear('d', { kind: 'topologyResponse', document: encodeTopology(TOPOLOGY) });
+      rig.hear('e', { kind: 'topologyResponse', document: encodeTopology({ ...TOPOLOGY, epoch: 10 }) });
       expect(rig.coordinator.membership.ring?.topology).toEqual(other);
       expect(rig.notices.filter((event) => event === 'topology_replaced')).toHaveLength(1);
     }
@@ -477,7 +482,7 @@ describe('the topology', () => {
     for (let i = 0; i < 20; i++) {
       rig.pass(1_000);
       rig.pulse('a', from);
-      rig.hear('a', { kind: 'topologyTold', document: encodeTopology(other) }, from);
+      rig.hear('a', { kind: 'topologyResponse', document: encodeTopology(other) }, from);
     }
     expect(rig.coordinator.membership.ring?.topology).toEqual(TOPOLOGY);
   });
@@ -489,15 +494,15 @@ describe('the topology', () => {
       rig.pass(1_000);
       for (const name of ['a', 'b', 'c']) rig.pulse(name);
     }
-    expect(rig.to('*', 'topologyAsk')).toEqual([]);
+    expect(rig.to('*', 'topologyRequest')).toEqual([]);
     rig.pass(10_000);
-    expect(rig.to('*', 'topologyAsk')).toHaveLength(1);
+    expect(rig.to('*', 'topologyRequest')).toHaveLength(1);
     const members = ['x', 'y', 'z'].map((name, i) => ({ ...must(next.members[i], 'a member'), name }));
     const other = { ...next, epoch: 1, incarnation: 'incarnation-0002', members, owners: [[0, 1, 2]] };
     const from = { epoch: 1, topology: new Ring(other, DIGEST_KEY).digest };
     for (const name of ['x', 'y']) {
       expect(rig.coordinator.membership.ring?.topology).toEqual(TOPOLOGY);
-      rig.hear(name, { kind: 'topologyTold', document: encodeTopology(other) }, from);
+      rig.hear(name, { kind: 'topologyResponse', document: encodeTopology(other) }, from);
     }
     expect(rig.coordinator.membership.ring?.topology).toEqual(other);
   });
@@ -505,12 +510,12 @@ describe('the topology', () => {
   // Found by the simulator (seed 2136 of 83c98fb): a coordinator cut off from who had gone on went back to those who had not.
   it('of an earlier epoch of our cluster is never taken, whoever acts on it', () => {
     const rig = Rig.up();
-    rig.hear('a', { kind: 'topologyTold', document: encodeTopology(next) });
+    rig.hear('a', { kind: 'topologyResponse', document: encodeTopology(next) });
     const from = { epoch: 1, topology: new Ring(TOPOLOGY, DIGEST_KEY).digest };
     for (let i = 0; i < 20; i++) {
       rig.pass(1_000);
       rig.pulse('a', from);
-      rig.hear('a', { kind: 'topologyTold', document: encodeTopology(TOPOLOGY) }, from);
+      rig.hear('a', { kind: 'topologyResponse', document: encodeTopology(TOPOLOGY) }, from);
       expect(rig.coordinator.membership.ring?.topology).toEqual(next);
     }
   });
@@ -520,15 +525,15 @@ describe('the topology', () => {
     rig.pass(60_000);
     rig.pulse('a', { epoch: 0, topology: NO_TOPOLOGY });
     expect(rig.coordinator.membership.ring?.topology).toEqual(TOPOLOGY);
-    expect(rig.to('a', 'topologyAsk')).toEqual([]);
+    expect(rig.to('a', 'topologyRequest')).toEqual([]);
   });
 
   it('is fetched from a pod that is ahead, and told to one that asks', () => {
     const rig = Rig.up();
     rig.pulse('b', { epoch: 2, topology: 'x'.repeat(16) });
-    expect(rig.to('b', 'topologyAsk')).toHaveLength(1);
-    rig.hear('b', { kind: 'topologyAsk' });
-    expect(rig.lastTo('b', 'topologyTold').document).toEqual(encodeTopology(TOPOLOGY));
+    expect(rig.to('b', 'topologyRequest')).toHaveLength(1);
+    rig.hear('b', { kind: 'topologyRequest' });
+    expect(rig.lastTo('b', 'topologyResponse').document).toEqual(encodeTopology(TOPOLOGY));
   });
 
   it('decides who is known: a pod outside it is not taken note of', () => {
@@ -590,15 +595,15 @@ describe('a write that reads first', () => {
       rig.hear('a', {
         kind: 'found',
         id,
-        as: 'owner',
+        role: 'owner',
         ...read,
         state: encodeState(state),
         shownIn: 1,
-        owedBy: [],
+        hintHolders: [],
       });
       const writes = [{ writeId: idOf('Y'), sole: true }];
       expect(rig.lastTo('a', 'lead').context).toEqual(
-        context ?? { history: state.history, writes, epoch: 1, incarnation: TOPOLOGY.incarnation },
+        context ?? { history: state.history, writes, epoch: 1, incarnation: TOPOLOGY.generation },
       );
     }
   });
@@ -641,7 +646,7 @@ describe('a coordinator that has just connected', () => {
   function hearing(names: readonly string[], forMs: number): Rig {
     const rig = new Rig();
     rig.handle({ kind: 'bus', up: true });
-    rig.hear('a', { kind: 'topologyTold', document: encodeTopology(TOPOLOGY) });
+    rig.hear('a', { kind: 'topologyResponse', document: encodeTopology(TOPOLOGY) });
     for (let ms = 0; ms <= forMs; ms += 500) {
       if (ms > 0) rig.pass(500);
       for (const name of names) rig.pulse(name);
@@ -695,7 +700,7 @@ it('a pod that answers from a new process is asked for its pulse at once', () =>
   const rig = Rig.up();
   rig.request(get);
   rig.refuse('a', rig.lastTo('a', 'read').id, 'wrong_boot', { boot: 'boot-a2' });
-  expect(rig.to('a', 'echo')).toHaveLength(1);
+  expect(rig.to('a', 'heartbeat')).toHaveLength(1);
 });
 
 describe('a request that was lost with a stalled NATS server', () => {
@@ -755,7 +760,7 @@ describe('a write that reads first and is sent again, because the reply to it wa
       owedBy: [],
     } as const;
     const { id: asked } = rig.lastTo('a', 'read');
-    rig.hear('a', { kind: 'found', id: asked, as: 'owner', ...read, state: encodeState(state) });
+    rig.hear('a', { kind: 'found', id: asked, role: 'owner', ...read, state: encodeState(state) });
     return { rig, id };
   }
 

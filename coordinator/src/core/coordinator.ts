@@ -111,7 +111,7 @@ export class Coordinator implements Machine<CoordinatorEvent, CoordinatorEffect>
         this.losses.begin(event.request);
         break;
       case 'backup':
-        this.turn.send(this.membership.node(event.node).address, { kind: 'backupAsk' });
+        this.turn.send(this.membership.node(event.node).address, { kind: 'backupRequest' });
         break;
       case 'message':
         this.receive(event.from, event.message);
@@ -137,7 +137,7 @@ export class Coordinator implements Machine<CoordinatorEvent, CoordinatorEffect>
   private receive(from: FrameHeader, message: Message): void {
     if (from.role !== 'storage') return;
     const { membership, operations } = this;
-    const view = membership.heard(from, message.kind === 'echoed');
+    const view = membership.heard(from, message.kind === 'heartbeatAck');
     try {
       switch (message.kind) {
         case 'led':
@@ -153,25 +153,25 @@ export class Coordinator implements Machine<CoordinatorEvent, CoordinatorEffect>
         case 'sequencePassed':
           operations.passed(from, message.id);
           break;
-        case 'changeTold':
+        case 'changeResponse':
           if (!this.changes.told(from.name, from.epoch, message))
             this.turn.notify('warn', 'unexpected_answer', { kind: message.kind, from: from.name });
           break;
-        case 'lossTold':
+        case 'discardResponse':
           this.losses.told(from.name, message);
           break;
-        case 'echoed':
-          if (view !== undefined) membership.echoed(from, view, message);
+        case 'heartbeatAck':
+          if (view !== undefined) membership.heartbeatAck(from, view, message);
           break;
         case 'rerouted':
           operations.askAgain(from.name);
           break;
-        case 'topologyTold':
+        case 'topologyResponse':
           if (!membership.told(from, message.document)) break;
           operations.restart();
           membership.echoAll();
           break;
-        case 'topologyAsk':
+        case 'topologyRequest':
           membership.tell(from);
           break;
         default:
@@ -185,7 +185,7 @@ export class Coordinator implements Machine<CoordinatorEvent, CoordinatorEffect>
 
   private timer(timer: CoordinatorTimer): void {
     switch (timer.kind) {
-      case 'echo':
+      case 'heartbeat':
         this.pulse();
         break;
       case 'change':
@@ -204,7 +204,7 @@ export class Coordinator implements Machine<CoordinatorEvent, CoordinatorEffect>
   }
 
   private pulse(): void {
-    this.turn.wake(ECHO_RETRY_MS, { kind: 'echo' });
+    this.turn.wake(ECHO_RETRY_MS, { kind: 'heartbeat' });
     this.operations.forgetUnanswered();
     if (this.membership.isConnected) this.membership.echoAll();
   }

@@ -1,10 +1,10 @@
 import type { HostEffect } from '@circlet/shared/host/host.ts';
-import type { Address, Notice, Now } from '@circlet/shared/host/machine.ts';
+import type { Address, LogEvent, Now } from '@circlet/shared/host/machine.ts';
 import type { Message } from '@circlet/shared/protocol/message.ts';
 import type { Answer } from './client.ts';
 
 export type CoordinatorTimer =
-  | { readonly kind: 'echo' }
+  | { readonly kind: 'heartbeat' }
   | { readonly kind: 'admission'; readonly id: number }
   | { readonly kind: 'change'; readonly turn: number }
   | { readonly kind: 'loss'; readonly messageId: number }
@@ -44,7 +44,7 @@ export class Turn {
     this.effects.push({ kind: 'respond', id, answer });
   }
 
-  notify(level: Notice['level'], event: string, fields: Notice['fields'] = {}): void {
-    this.effects.push({ kind: 'notify', notice: { level, event, fields } });
+  notify(level: LogEvent['level'], event: string, fields: LogEvent['fields'] = {}): void {
+    this.effects.push({ kind: 'notify', entry: { level, event, fields } });
   }
 }

@@ -1,19 +1,19 @@
 import type { Gate } from '../auth/authenticator.ts';
-import type { Notice } from '@circlet/shared/host/machine.ts';
+import type { LogEvent } from '@circlet/shared/host/machine.ts';
 import { BackupRequests } from './admin/backups.ts';
 import { CHANGE_BYTES_MAX, ChangeRequests } from './admin/changes.ts';
 import { HintRequests } from './admin/hints.ts';
 import { type App, mount } from './mount.ts';
 import type { AdminPort } from '../service/port.ts';
 import { ProblemReporter } from './problem-reporter.ts';
-import { BodyIntake } from './parse/request-body.ts';
+import { BodyReader } from './parse/request-body.ts';
 import { ADMIN_ROUTES } from './routes.ts';
 
 /** What operators change, on a listener of its own: nobody who may only read and write values can reach it. */
 export interface AdminAppOptions {
   readonly port: AdminPort;
   readonly draining: () => boolean;
-  readonly log: (notice: Notice) => void;
+  readonly log: (notice: LogEvent) => void;
   /** Undefined: anybody may do anything. */
   readonly gate?: Pick<Gate, 'admit'> | undefined;
 }
@@ -35,7 +35,7 @@ export function createAdminApp(options: AdminAppOptions): App {
       backups: () => backups.list(),
       backUp: (call) => backups.begin(call),
     },
-    intake: new BodyIntake(BODIES_UNDER_WAY * CHANGE_BYTES_MAX),
+    intake: new BodyReader(BODIES_UNDER_WAY * CHANGE_BYTES_MAX),
     reporter: new ProblemReporter(options),
     draining: options.draining,
     // Operators are few, and what they ask of the cluster is in its log.

@@ -1,7 +1,7 @@
 import { assert } from '@circlet/shared/assert.ts';
 import type { Tracer } from '@circlet/otel/traces/tracing.ts';
 import { latin1 } from '@circlet/shared/codec/bytes.ts';
-import type { Notice } from '@circlet/shared/host/machine.ts';
+import type { LogEvent } from '@circlet/shared/host/machine.ts';
 import type { SipKey } from '@circlet/shared/hash/siphash.ts';
 import { VALUE_BYTES_MAX } from '@circlet/shared/protocol/limits.ts';
 import type { Gate } from '../auth/authenticator.ts';
@@ -25,7 +25,7 @@ import { Objects } from './kv/objects.ts';
 import type { OpenApi } from './openapi/openapi.ts';
 import type { CoordinatorPort } from '../service/port.ts';
 import { ProblemReporter } from './problem-reporter.ts';
-import { BodyIntake } from './parse/request-body.ts';
+import { BodyReader } from './parse/request-body.ts';
 import { type RouteId, ROUTES } from './routes.ts';
 import { UnsentResponses } from './unsent.ts';
 
@@ -44,7 +44,7 @@ export interface AppOptions {
   readonly randomBytes: (n: number) => Uint8Array;
   /** Whether the pod is shutting down: it is not ready, and asks clients to close their connections. */
   readonly draining: () => boolean;
-  readonly log: (notice: Notice) => void;
+  readonly log: (notice: LogEvent) => void;
   readonly limits?: Partial<HttpLimits>;
   /** Of responses that are being built or sent. Default: no limit. */
   readonly responses?: ByteBudget;
@@ -69,7 +69,7 @@ export function createApp(options: AppOptions): App {
     routes: ROUTES,
     handlers: handlersOf({ ...options, responses }, limits, reporter),
     unsent: new UnsentResponses(responses),
-    intake: new BodyIntake(limits.bodyBytesUnderWay),
+    intake: new BodyReader(limits.bodyBytesUnderWay),
     reporter,
     draining: options.draining,
     tracer: options.tracer,

@@ -9,7 +9,7 @@ import type { ProblemReporter } from './problem-reporter.ts';
 import { type Problem, problemOf, Refused } from '../service/problems.ts';
 import type { Handled } from './problem-response.ts';
 import { toResponse } from './reply.ts';
-import type { BodyIntake } from './parse/request-body.ts';
+import type { BodyReader } from './parse/request-body.ts';
 import { isOfBucket } from './kv/keys.ts';
 import { type AnyRoute, patternOf, ROUTES } from './routes.ts';
 import { ServerSpans } from './server-spans.ts';
@@ -27,7 +27,7 @@ export type Handler = (call: Call) => Handled | Promise<Handled>;
 export interface MountOptions<Id extends string> {
   readonly routes: readonly AnyRoute<Id>[];
   readonly handlers: Readonly<Record<Id, Handler>>;
-  readonly intake: BodyIntake;
+  readonly intake: BodyReader;
   /** Undefined: responses are not counted. */
   readonly unsent?: UnsentResponses;
   readonly reporter: ProblemReporter;

@@ -1,5 +1,5 @@
 import type { ProblemBody } from '@circlet/api/problems.ts';
-import type { Notice } from '@circlet/shared/host/machine.ts';
+import type { LogEvent } from '@circlet/shared/host/machine.ts';
 import type { Call } from './request.ts';
 import { withCause } from '../service/outage.ts';
 import type { ClusterView } from '../service/port.ts';
@@ -12,7 +12,7 @@ import type { HeaderFields, Reply } from './reply.ts';
  * line says what kind of problem it was and never what was sent: no key, value, token or path.
  */
 export interface ProblemReporterOptions {
-  readonly log: (notice: Notice) => void;
+  readonly log: (notice: LogEvent) => void;
   /** Asked for the cause when replicas were missing. */
   readonly port: { readonly cluster: ClusterView };
 }
@@ -56,9 +56,9 @@ export class ProblemReporter {
   }
 }
 
-const SEVERITY: readonly Notice['level'][] = ['debug', 'info', 'warn', 'alarm'];
+const SEVERITY: readonly LogEvent['level'][] = ['debug', 'info', 'warn', 'alarm'];
 
-function levelOf(problem: Problem): Notice['level'] {
+function levelOf(problem: Problem): LogEvent['level'] {
   if (problem.code === 'internal') return 'alarm';
   if (statusOf(problem) >= 500) return 'warn';
   // Ordinary answers of a store.

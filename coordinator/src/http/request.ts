@@ -3,7 +3,7 @@ import type { Context } from 'hono';
 import { ANYBODY, type Principal } from '../auth/principal.ts';
 import type { IncomingMessage } from '../node/builtins.ts';
 import type { Share } from '../service/byte-budget.ts';
-import type { BodyIntake } from './parse/request-body.ts';
+import type { BodyReader } from './parse/request-body.ts';
 
 /** What Hono is handed by the server; a request made by `app.request()` comes without. */
 export type Bindings = Partial<HttpBindings>;
@@ -33,7 +33,7 @@ export interface Call {
   release(): void;
 }
 
-export function callOf(c: Context<{ Bindings: Bindings }>, intake: BodyIntake): Call {
+export function callOf(c: Context<{ Bindings: Bindings }>, intake: BodyReader): Call {
   // `app.request()` leaves the bindings out altogether.
   const incoming = (c.env as Bindings | undefined)?.incoming;
   return incoming === undefined ? new FetchCall(c.req.raw, intake) : new SocketCall(incoming, intake);
@@ -49,10 +49,10 @@ class SocketCall implements Call {
   principal = ANYBODY;
   readonly path: string;
   private readonly incoming: IncomingMessage;
-  private readonly intake: BodyIntake;
+  private readonly intake: BodyReader;
   private share: Share | undefined;
 
-  constructor(incoming: IncomingMessage, intake: BodyIntake) {
+  constructor(incoming: IncomingMessage, intake: BodyReader) {
     this.incoming = incoming;
     this.intake = intake;
     this.path = pathOf(incoming.url ?? '');
@@ -102,9 +102,9 @@ class FetchCall implements Call {
   readonly path: string;
   readonly query: string;
   private readonly request: Request;
-  private readonly intake: BodyIntake;
+  private readonly intake: BodyReader;
 
-  constructor(request: Request, intake: BodyIntake) {
+  constructor(request: Request, intake: BodyReader) {
     this.request = request;
     this.intake = intake;
     const target = targetOf(request.url);

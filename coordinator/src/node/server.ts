@@ -12,7 +12,7 @@ import { promisify } from 'node:util';
 import { getRequestListener, RequestError } from '@hono/node-server';
 import { newTraceId } from '@circlet/otel/traces/span.ts';
 import { assert } from '@circlet/shared/assert.ts';
-import type { Notice } from '@circlet/shared/host/machine.ts';
+import type { LogEvent } from '@circlet/shared/host/machine.ts';
 import { BATCH_BYTES_MAX, TIMEOUT_MS_MAX, VALUE_BYTES_MAX } from '@circlet/shared/protocol/limits.ts';
 import type { App } from '../http/mount.ts';
 import { problemOf } from '../service/problems.ts';
@@ -33,7 +33,7 @@ export interface ServeOptions {
   readonly host: string;
   /** 0 for any free one. */
   readonly port: number;
-  readonly log: (notice: Notice) => void;
+  readonly log: (notice: LogEvent) => void;
   readonly bounds?: Partial<ServerBounds>;
   /** Of the pod behind the application. */
   readonly requests?: RequestCount;

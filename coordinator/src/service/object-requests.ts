@@ -8,7 +8,7 @@ import { TIMEOUT_MS_MIN } from '@circlet/shared/protocol/limits.ts';
 import type { FullKey } from '@circlet/shared/ring/key.ts';
 import { contextOfLosers, lastWritten, laterThan } from './buckets/last-write.ts';
 import type { Reconcile, Resolution } from './buckets/reconcile.ts';
-import type { Account } from '../core/rpc/report.ts';
+import type { OperationReport } from '../core/rpc/report.ts';
 import { type Body, encodeBody } from '../core/request/body.ts';
 import { type ClientAnswer, type Condition, overloaded, type Quorum, type Reading } from '../core/client.ts';
 import { etagOf } from '../core/request/etag.ts';
@@ -27,7 +27,7 @@ import { type Idempotency, keyedWriteId } from './write-id.ts';
 
 interface Explained {
   /** Takes how the answer came about, if anybody is to know. */
-  readonly accounts?: Account[] | undefined;
+  readonly accounts?: OperationReport[] | undefined;
 }
 
 /** Gets and writes of one key, as both surfaces make them: a call of its own, or one operation of a batch. */
@@ -117,11 +117,11 @@ export class ObjectRequests {
     if (answer.kind !== 'read') return this.settled(key, answer, 'get');
     const { reading } = answer;
     const result = await this.shown(get, reading, 'get');
-    const isSure = quorum.rIsFirm && quorum.pr >= quorum.r;
+    const isSure = quorum.rIsExplicit && quorum.pr >= quorum.r;
     const isGone = result.kind === 'shown' && result.representation.status === 404;
     if (!isGone || isSure || liveSiblings(asOf(reading.state, reading.atMs)).length === 0) return result;
     // Something lives there, and a deletion has won over it in this bucket: R owners have to say so, as always (rule 7).
-    const firm = { ...quorum, rIsFirm: true, pr: Math.max(quorum.pr, quorum.r) };
+    const firm = { ...quorum, rIsExplicit: true, pr: Math.max(quorum.pr, quorum.r) };
     return await this.get({ ...get, quorum: this.left(firm, beganMs) });
   }
 
@@ -210,7 +210,7 @@ export class ObjectRequests {
     const timeoutMs = Math.max(TIMEOUT_MS_MIN, Math.floor(quorum.timeoutMs / 2));
     // A majority, also where readers ask for less; it gives way to the replicas that can be reached.
     const r = Math.max(quorum.r, Math.floor(this.options.port.cluster.replicas / 2) + 1);
-    const reading = { ...quorum, timeoutMs, r, rIsFirm: false, pr: 0, sloppy: true };
+    const reading = { ...quorum, timeoutMs, r, rIsExplicit: false, pr: 0, sloppy: true };
     const read = await this.submit(
       { kind: 'get', key, quorum: reading, atMs: write.writtenAtMs, atLeast: undefined },
       of,

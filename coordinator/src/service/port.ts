@@ -1,5 +1,5 @@
 import type { BusFault } from '@circlet/shared/host/ports.ts';
-import type { Echoed } from '@circlet/shared/protocol/heartbeat.ts';
+import type { HeartbeatAck } from '@circlet/shared/protocol/heartbeat.ts';
 import type { PreferenceList } from '@circlet/shared/ring/preference-list.ts';
 import type { Ring, TopologyDigest } from '@circlet/shared/ring/topology.ts';
 import type { Change, ChangeAnswer, Untold } from '../core/admin/changes.ts';
@@ -61,7 +61,7 @@ export interface NodeStatus {
   /** Judged by this coordinator's own exchanges with it. */
   readonly reachable: boolean;
   /** What it last said of itself; undefined until it was heard. */
-  readonly pulse: Echoed | undefined;
+  readonly pulse: HeartbeatAck | undefined;
   /** Its wall clock minus the monotonic clock of this process; undefined until it was measured. */
   readonly wallClock?: Offset | undefined;
 }

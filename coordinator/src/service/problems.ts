@@ -1,6 +1,6 @@
 import { type ProblemCode, PROBLEMS } from '@circlet/api/codes.ts';
 import { unreachable } from '@circlet/shared/assert.ts';
-import type { Account } from '../core/rpc/report.ts';
+import type { OperationReport } from '../core/rpc/report.ts';
 import type { Failure, Outcome } from '../core/client.ts';
 
 export interface Problem {
@@ -18,7 +18,7 @@ export interface Problem {
   readonly etag?: string;
   readonly retryAfterMs?: number;
   /** How it came to this, where that was for want of replicas. */
-  readonly accounts?: readonly Account[] | undefined;
+  readonly accounts?: readonly OperationReport[] | undefined;
 }
 
 /** A request that will not be done, found while it was read: nothing was sent to any replica. */

@@ -5,7 +5,7 @@ import type { Tracer } from '@circlet/otel/traces/tracing.ts';
 import { type HrTime, SpanKind } from '@opentelemetry/api';
 import { InMemorySpanExporter, SimpleSpanProcessor, TracerProvider } from '@opentelemetry/sdk-trace';
 import { beforeEach, describe, expect, it, vi } from 'vitest';
-import type { Account, Asked, Step } from '../core/rpc/report.ts';
+import type { OperationReport, Asked, OperationEvent } from '../core/rpc/report.ts';
 import type { Question } from '../core/rpc/operation.ts';
 import { RequestTraces } from './request-traces.ts';
 
@@ -24,12 +24,12 @@ beforeEach(() => {
   traces.follow(1, parent);
 });
 
-const account: Account = {
+const account: OperationReport = {
   does: 'read',
   epoch: 1,
   vnode: 2,
   replicas: 3,
-  quorum: { r: 2, rIsFirm: true, w: 2, pr: 0, pw: 0, sloppy: true, timeoutMs: 100 },
+  quorum: { r: 2, rIsExplicit: true, w: 2, pr: 0, pw: 0, sloppy: true, timeoutMs: 100 },
   nodes: [
     { node: 'a', role: 'owner', skipped: undefined },
     { node: 'b', role: 'owner', skipped: 'missing' },
@@ -43,9 +43,9 @@ const read: Question = { kind: 'read', key: new Uint8Array(1), want: 'state' };
 const merge: Question = {
   kind: 'merge',
   key: new Uint8Array(1),
-  owedSlots: 0,
-  sole: [],
-  heals: false,
+  hintSlots: 0,
+  singleAttempt: [],
+  repairs: false,
   requires: [],
   state: new Uint8Array(0),
 };
@@ -54,7 +54,11 @@ function asked(id: number, node: string, question: Question, outcome?: Asked['ou
   return { id, node, question, deadlineMs: 100, sentMs: 0, heardMs: undefined, outcome };
 }
 
-type Told = Step extends infer S ? (S extends Step ? Omit<S, 'kind' | 'operation'> : never) : never;
+type Told = OperationEvent extends infer S
+  ? S extends OperationEvent
+    ? Omit<S, 'kind' | 'operation'>
+    : never
+  : never;
 const tell = (told: Told) => traces.told(1, { kind: 'step', operation: 9, ...told });
 
 const spans = () =>
@@ -70,11 +74,11 @@ describe('the spans of a request', () => {
   it('are below that of the server, and a question takes its own along', () => {
     tell({ step: 'begun', account });
     tell({ step: 'asked', asked: asked(5, 'a', read) });
-    const travels = traces.before({ kind: 'echo', id: 5, sentMs: 0 });
+    const travels = traces.before({ kind: 'heartbeat', id: 5, sentMs: 0 });
     expect(travels).toMatchObject({ kind: 'traced' });
     expect(travels?.traceId).toHaveLength(16);
     // Once: the same message, sent again, has a span of its own.
-    expect(traces.before({ kind: 'echo', id: 5, sentMs: 0 })).toBeUndefined();
+    expect(traces.before({ kind: 'heartbeat', id: 5, sentMs: 0 })).toBeUndefined();
     tell({ step: 'heard', asked: asked(5, 'a', read, 'busy') });
     tell({ step: 'settled', as: 'met' });
     tell({ step: 'over' });

@@ -1,9 +1,15 @@
 import { addEvent, begin, beginLinked, carried, nameOf, type Span } from '@circlet/otel/traces/span.ts';
 import type { Tracer } from '@circlet/otel/traces/tracing.ts';
-import type { Onlooker } from '@circlet/shared/host/observer.ts';
+import type { HostObserver } from '@circlet/shared/host/observer.ts';
 import type { Message, MessageOf } from '@circlet/shared/protocol/message.ts';
 import { type Attributes, SpanKind } from '@opentelemetry/api';
-import { type Account, type Asked, inWord, type Settled, type Step } from '../core/rpc/report.ts';
+import {
+  type OperationReport,
+  type Asked,
+  inWord,
+  type Settled,
+  type OperationEvent,
+} from '../core/rpc/report.ts';
 import { InFlight } from '../core/rpc/in-flight.ts';
 import { TRACED_LATE_MS } from '../core/rpc/operations.ts';
 
@@ -16,7 +22,7 @@ import { TRACED_LATE_MS } from '../core/rpc/operations.ts';
  *         merge storage-2
  *     read repair                        a trace of its own, linked to the read that found what was missing
  */
-export class RequestTraces implements Onlooker<unknown, unknown> {
+export class RequestTraces implements HostObserver<unknown, unknown> {
   readonly isInterested = false;
   private readonly tracer: Tracer;
   private readonly requests = new InFlight<Traced>();
@@ -41,7 +47,7 @@ export class RequestTraces implements Onlooker<unknown, unknown> {
     this.forgetIfOver(request, traced);
   }
 
-  told(request: number, step: Step): void {
+  told(request: number, step: OperationEvent): void {
     if (step.step === 'heard' && this.heard(this.late, step.asked, true)) return;
     const traced = this.requests.get(request);
     if (traced === undefined) return;
@@ -110,7 +116,7 @@ export class RequestTraces implements Onlooker<unknown, unknown> {
 
   turned(): void {}
 
-  private begun(parent: Span, account: Account): Operation {
+  private begun(parent: Span, account: OperationReport): Operation {
     return {
       span: begin(account.does, SpanKind.INTERNAL, parent, ofQuorum(account)),
       account,
@@ -184,7 +190,7 @@ interface Traced {
 
 interface Operation {
   readonly span: Span;
-  readonly account: Account;
+  readonly account: OperationReport;
   /** Without an answer yet, by message. */
   readonly calls: Map<number, Call>;
   /** By node. */
@@ -218,7 +224,7 @@ function settle(span: Span, as: Settled): void {
 
 const UNMET = new Set<Settled>(['quorum_unavailable', 'timeout', 'stale_replicas', 'overloaded', 'internal']);
 
-function ofQuorum({ does, epoch, vnode, replicas, quorum, nodes }: Account): Attributes {
+function ofQuorum({ does, epoch, vnode, replicas, quorum, nodes }: OperationReport): Attributes {
   const isRead = does === 'read';
   const skipped = nodes
     .filter((node) => node.skipped !== undefined)
@@ -239,7 +245,7 @@ function ofQuorum({ does, epoch, vnode, replicas, quorum, nodes }: Account): Att
 
 function ofCall({ account, isMet }: Operation, asked: Asked, attempt: number): Attributes {
   const { node, question, deadlineMs, sentMs } = asked;
-  const isHint = (question.kind === 'lead' || question.kind === 'merge') && question.owedSlots !== 0;
+  const isHint = (question.kind === 'lead' || question.kind === 'merge') && question.hintSlots !== 0;
   return {
     'rpc.system.name': 'circlet',
     'rpc.method': question.kind,

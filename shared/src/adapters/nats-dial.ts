@@ -10,7 +10,7 @@ import {
   nkeyAuthenticator,
 } from '@nats-io/transport-node';
 import type { NatsCredentials } from '../config/cluster-options.ts';
-import type { Notice, Role } from '../host/machine.ts';
+import type { LogEvent, Role } from '../host/machine.ts';
 import { PAYLOAD_BYTES_MAX } from '../protocol/limits.ts';
 
 /** How a pod gets a connection to one of the NATS servers. */
@@ -21,7 +21,7 @@ export interface NatsOptions {
   readonly name: string;
   readonly credentials?: NatsCredentials | undefined;
   /** Told why a server cannot be used, and when the pod changes servers. */
-  readonly notice?: (notice: Notice) => void;
+  readonly notice?: (notice: LogEvent) => void;
 }
 
 export interface Dialled {

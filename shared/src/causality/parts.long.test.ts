@@ -729,9 +729,9 @@ describe('the parts of a state', () => {
         id: Number.MAX_SAFE_INTEGER,
         deadlineMs: Number.MAX_SAFE_INTEGER,
         key: new Uint8Array(FULL_KEY_BYTES_MAX),
-        owedSlots: 255,
-        sole: ids(state).slice(0, 1000),
-        heals: true,
+        hintSlots: 255,
+        singleAttempt: ids(state).slice(0, 1000),
+        repairs: true,
         requires,
         state: encodeState(part),
       });

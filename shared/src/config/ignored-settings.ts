@@ -1,4 +1,4 @@
-import type { Notice } from '../host/machine.ts';
+import type { LogEvent } from '../host/machine.ts';
 import { type Environment, envName, type Given, type OptionTable } from './options.ts';
 
 /** A setting that was given and has no effect. It is named, and its value is not: that may be a secret. */
@@ -8,7 +8,7 @@ export interface Ignored {
   readonly why: string;
 }
 
-export function ignoredNotice({ setting, why }: Ignored): Notice {
+export function ignoredNotice({ setting, why }: Ignored): LogEvent {
   return { level: 'warn', event: 'setting_ignored', fields: { setting, why } };
 }
 

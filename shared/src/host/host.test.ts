@@ -5,7 +5,7 @@ import type { Message } from '../protocol/message.ts';
 import {
   bootOf,
   type Effect,
-  echo,
+  heartbeat,
   frameOf,
   MARK,
   merge,
@@ -15,7 +15,7 @@ import {
   toP,
 } from '../../testing/host-rig.ts';
 
-const say = (event: string): Effect => ({ kind: 'notify', notice: { level: 'info', event } });
+const say = (event: string): Effect => ({ kind: 'notify', entry: { level: 'info', event } });
 const sendTo = (name: string, message: Message): Effect => ({
   kind: 'send',
   to: { role: 'coordinator', name },
@@ -28,9 +28,9 @@ describe('a turn', () => {
     const rig = new Rig().started();
     rig.script = (event) =>
       event.kind === 'message'
-        ? [sendTo('p', echo(9)), say('noted'), { kind: 'respond', id: 4, answer: 'yes' }]
+        ? [sendTo('p', heartbeat(9)), say('noted'), { kind: 'respond', id: 4, answer: 'yes' }]
         : [];
-    rig.arrive(echo(1));
+    rig.arrive(heartbeat(1));
     rig.host.deliver({ kind: 'asked', id: 7 });
     expect(rig.log).toEqual([]);
     rig.settle();
@@ -69,7 +69,7 @@ describe('a turn', () => {
       rig.nowMs += 5;
       return [];
     };
-    rig.arrive(echo(1), echo(2));
+    rig.arrive(heartbeat(1), heartbeat(2));
     rig.settle();
     expect(times).toEqual([1000, 1000]);
   });
@@ -77,11 +77,11 @@ describe('a turn', () => {
   it('sends the epoch that the machine last said, from that effect on', () => {
     const rig = new Rig().started();
     rig.script = () => [
-      sendTo('p', echo(1)),
+      sendTo('p', heartbeat(1)),
       { kind: 'epoch', epoch: 3, topology: 'x'.repeat(16) },
-      sendTo('p', echo(2)),
+      sendTo('p', heartbeat(2)),
     ];
-    rig.arrive(echo(0));
+    rig.arrive(heartbeat(0));
     rig.settle();
     expect(rig.frames.map(({ header, messages }) => [header.epoch, messages.length])).toEqual([
       [0, 1],
@@ -102,9 +102,9 @@ describe('a commit that fails', () => {
   it('performs no effect, undoes the turn, and starts another machine with another boot', () => {
     const rig = new Rig().started();
     rig.script = (event) =>
-      event.kind === 'message' ? [sendTo('p', echo(9)), say('noted'), later(5, 't')] : [];
+      event.kind === 'message' ? [sendTo('p', heartbeat(9)), say('noted'), later(5, 't')] : [];
     failing(rig, 1);
-    rig.arrive(echo(1));
+    rig.arrive(heartbeat(1));
     rig.settle();
     rig.pass(100);
     expect(rig.log).toEqual([
@@ -118,8 +118,8 @@ describe('a commit that fails', () => {
       'commit',
     ]);
     expect([rig.host.boot, rig.lives]).toEqual([bootOf(1), [bootOf(0), bootOf(1)]]);
-    rig.script = () => [sendTo('p', echo(1))];
-    rig.arrive(echo(1));
+    rig.script = () => [sendTo('p', heartbeat(1))];
+    rig.arrive(heartbeat(1));
     rig.settle();
     expect(rig.frames[0]?.header.boot).toBe(bootOf(1));
   });
@@ -161,8 +161,8 @@ describe('a commit that fails', () => {
     const rig = new Rig().started();
     rig.isFatal = () => true;
     failing(rig, 1);
-    rig.script = () => [sendTo('p', echo(1))];
-    rig.arrive(echo(1));
+    rig.script = () => [sendTo('p', heartbeat(1))];
+    rig.arrive(heartbeat(1));
     rig.settle();
     expect(rig.log).toEqual([
       'begin',
@@ -170,7 +170,7 @@ describe('a commit that fails', () => {
       'notice machine_discarded',
       'fatal Error: disk is full',
     ]);
-    rig.arrive(echo(2));
+    rig.arrive(heartbeat(2));
     rig.host.deliver({ kind: 'asked', id: 1 });
     rig.settle();
     rig.host.stop();
@@ -205,7 +205,7 @@ describe('a machine that throws', () => {
       if (event.kind === 'message' && event.message.kind === 'read') throw new Error('poison');
       return [say('fine')];
     };
-    rig.arrive(echo(1), read(5), echo(2));
+    rig.arrive(heartbeat(1), read(5), heartbeat(2));
     rig.settle();
     expect(rig.log).toEqual([
       'begin',
@@ -229,7 +229,7 @@ describe('a machine that throws', () => {
     rig.script = () => {
       throw new Error('poison');
     };
-    rig.arrive(echo(1));
+    rig.arrive(heartbeat(1));
     rig.host.deliver({ kind: 'asked', id: 3 });
     rig.settle();
     expect(rig.frames).toEqual([]);
@@ -247,7 +247,7 @@ describe('a machine that throws', () => {
       machine.mutations++;
       throw new Error('half done');
     };
-    rig.arrive(echo(1));
+    rig.arrive(heartbeat(1));
     rig.host.deliver({ kind: 'asked', id: 3 });
     rig.settle();
     expect(rig.log.slice(0, 6)).toEqual([
@@ -275,18 +275,23 @@ describe('a machine that throws', () => {
   });
 });
 
-const huge = (id: number): Message => ({ ...merge(id), sole: ['too short'] });
+const huge = (id: number): Message => ({ ...merge(id), singleAttempt: ['too short'] });
 
 describe('a message that no frame can carry', () => {
   it('costs only itself: the other effects of the turn are performed, and a coordinator is told', () => {
     const rig = new Rig().started();
-    rig.script = () => [sendTo('p', echo(1)), sendTo('p', huge(2)), sendTo('p', echo(3)), say('fine')];
-    rig.arrive(echo(0));
+    rig.script = () => [
+      sendTo('p', heartbeat(1)),
+      sendTo('p', huge(2)),
+      sendTo('p', heartbeat(3)),
+      say('fine'),
+    ];
+    rig.arrive(heartbeat(0));
     rig.settle();
     expect(rig.frames.flatMap(({ messages }) => messages)).toEqual([
-      echo(1),
+      heartbeat(1),
       { kind: 'refused', id: 2, reason: 'internal', monoMs: 1000 },
-      echo(3),
+      heartbeat(3),
     ]);
     expect(rig.events()).toEqual(['message_unsendable', 'fine']);
   });
@@ -296,14 +301,14 @@ describe('a message that no frame can carry', () => {
     rig.script = () => [
       sendTo('p', merge(2, FRAME_BYTES_MAX - 20)),
       sendTo('p', merge(3, 2_000_000)),
-      sendTo('p', echo(1)),
+      sendTo('p', heartbeat(1)),
     ];
-    rig.arrive(echo(0));
+    rig.arrive(heartbeat(0));
     rig.settle();
     expect(rig.frames.flatMap(({ messages }) => messages.map(({ kind }) => kind))).toEqual([
       'refused',
       'refused',
-      'echo',
+      'heartbeat',
     ]);
   });
 });
@@ -312,7 +317,7 @@ describe('an inbox that is full', () => {
   it('sheds requests with busy at once, without touching machine or store, and still takes answers and gossip', () => {
     const rig = new Rig().started();
     for (let id = 0; id < 8192; id++) rig.host.deliver({ kind: 'asked', id });
-    rig.arrive(read(1), merge(2), echo(3));
+    rig.arrive(read(1), merge(2), heartbeat(3));
     expect(rig.frames.flatMap(({ messages }) => messages)).toEqual([
       { kind: 'refused', id: 1, reason: 'busy', monoMs: 1000 },
       { kind: 'refused', id: 2, reason: 'busy', monoMs: 1000 },
@@ -328,7 +333,7 @@ describe('an inbox that is full', () => {
 
   it('has a limit for everything else too', () => {
     const rig = new Rig().started();
-    for (let i = 0; i < 5; i++) rig.arrive(...Array.from({ length: 4096 }, (_, id) => echo(id)));
+    for (let i = 0; i < 5; i++) rig.arrive(...Array.from({ length: 4096 }, (_, id) => heartbeat(id)));
     rig.settle();
     expect(rig.log.filter((line) => line === 'handle echo')).toHaveLength(16_384);
     expect(rig.events()).toContain('bad_frame');
@@ -365,7 +370,7 @@ describe('undelivered', () => {
         machine.mutations++;
         throw new Error('half done');
       }
-      return [{ kind: 'send', to: toP, message: echo(event.id) }];
+      return [{ kind: 'send', to: toP, message: heartbeat(event.id) }];
     };
     for (const id of [1, 2, 3]) {
       rig.host.deliver({ kind: 'asked', id });
@@ -386,7 +391,7 @@ describe('undelivered', () => {
         ? [sendTo('p', read(11)), sendTo('p', merge(12)), sendTo('q', read(13))]
         : [];
     };
-    rig.arrive(echo(0));
+    rig.arrive(heartbeat(0));
     rig.settle();
     rig.bus.undelivered(rig.frames[0]?.token ?? -1);
     rig.bus.undelivered(99_999);
@@ -425,7 +430,7 @@ describe('timers', () => {
     rig.settle();
     rig.pass(50);
     rig.script = (event) => (event.kind === 'message' ? [later(5, 'sooner')] : []);
-    rig.arrive(echo(1));
+    rig.arrive(heartbeat(1));
     rig.settle();
     rig.pass(2000);
     expect(rig.log.filter((line) => line.includes('timer'))).toEqual([
@@ -440,7 +445,7 @@ describe('timers', () => {
     rig.host.deliver({ kind: 'asked', id: 0 });
     rig.settle();
     rig.nowMs += 50;
-    rig.arrive(echo(1));
+    rig.arrive(heartbeat(1));
     rig.settle();
     expect(rig.log.slice(-4)).toEqual(['begin', 'handle echo', 'handle timer t', 'commit']);
   });
@@ -468,7 +473,7 @@ describe('timers', () => {
 describe('stop', () => {
   it('finishes what is queued, sends the answers, and takes nothing after', () => {
     const rig = new Rig().started();
-    rig.script = () => [sendTo('p', echo(1)), later(5, 't')];
+    rig.script = () => [sendTo('p', heartbeat(1)), later(5, 't')];
     for (let id = 0; id < 1000; id++) rig.host.deliver({ kind: 'asked', id });
     rig.host.stop();
     expect(rig.log.filter((line) => line.startsWith('handle asked'))).toHaveLength(1000);
@@ -491,7 +496,7 @@ describe('stop', () => {
       rig.commits = () => undefined;
       throw new Error('disk I/O error');
     };
-    rig.script = () => [sendTo('p', echo(1))];
+    rig.script = () => [sendTo('p', heartbeat(1))];
     for (let id = 0; id < 1500; id++) rig.host.deliver({ kind: 'asked', id });
     rig.host.stop();
     expect(rig.log.filter((line) => line === 'begin')).toHaveLength(1);
@@ -500,7 +505,7 @@ describe('stop', () => {
 });
 
 describe('frames that are not for us, or none', () => {
-  const good = frameOf(PEER, read(1), echo(2));
+  const good = frameOf(PEER, read(1), heartbeat(2));
 
   it.each([
     [
@@ -520,7 +525,7 @@ describe('frames that are not for us, or none', () => {
     expect(rig.notices).toEqual([{ level: 'warn', event: 'bad_frame', fields }]);
     expect(rig.log).toEqual(['notice bad_frame']);
     // Even if its header could be read: that number is used up, the next is not.
-    rig.bus.frame(frameOf({ ...PEER, number: 1 }, read(1), echo(2)));
+    rig.bus.frame(frameOf({ ...PEER, number: 1 }, read(1), heartbeat(2)));
     rig.settle();
     expect(rig.log).toContain('handle read');
   });
@@ -542,7 +547,7 @@ describe('frames that are not for us, or none', () => {
     const rig = new Rig().started();
     const head = frameOf(PEER);
     rig.bus.frame(
-      Uint8Array.of(...head, 250, 2, 0, 0, 0, 1, 2, ...frameOf(PEER, echo(5)).subarray(head.length)),
+      Uint8Array.of(...head, 250, 2, 0, 0, 0, 1, 2, ...frameOf(PEER, heartbeat(5)).subarray(head.length)),
     );
     rig.settle();
     expect(rig.log).toEqual(['begin', 'handle echo', 'commit']);
@@ -563,7 +568,7 @@ describe('frames that are not for us, or none', () => {
           rig.settle();
           rig.forget();
           // From somebody whose numbers no damage has touched.
-          rig.bus.frame(frameOf({ ...PEER, boot: 'ANOTHERPEER' }, read(1), echo(2)));
+          rig.bus.frame(frameOf({ ...PEER, boot: 'ANOTHERPEER' }, read(1), heartbeat(2)));
           rig.settle();
           expect(rig.log).toEqual(['begin', 'handle read', 'handle echo', 'commit']);
         },
@@ -574,15 +579,15 @@ describe('frames that are not for us, or none', () => {
 });
 
 describe('a frame to an earlier life', () => {
-  const stale = frameOf({ ...PEER, role: 'storage', toBoot: 'earlierlife' }, echo(1));
+  const stale = frameOf({ ...PEER, role: 'storage', toBoot: 'earlierlife' }, heartbeat(1));
 
   it('of a coordinator is moot: whoever asked is gone', () => {
     const rig = new Rig({}, 'coordinator').started();
     rig.bus.frame(stale);
     rig.settle();
     expect(rig.log).toEqual([]);
-    rig.bus.frame(frameOf({ ...PEER, role: 'storage', toBoot: bootOf(0), number: 1 }, echo(1)));
-    rig.bus.frame(frameOf({ ...PEER, role: 'storage', toBoot: undefined, number: 2 }, echo(1)));
+    rig.bus.frame(frameOf({ ...PEER, role: 'storage', toBoot: bootOf(0), number: 1 }, heartbeat(1)));
+    rig.bus.frame(frameOf({ ...PEER, role: 'storage', toBoot: undefined, number: 2 }, heartbeat(1)));
     rig.settle();
     expect(rig.log.filter((line) => line === 'handle echo')).toHaveLength(2);
   });
@@ -619,7 +624,7 @@ describe('a frame that comes twice (rule 14)', () => {
 
   it('is handled once, and the copy is answered with nothing', () => {
     const rig = new Rig().started();
-    rig.script = () => [sendTo('p', echo(9))];
+    rig.script = () => [sendTo('p', heartbeat(9))];
     for (let i = 0; i < 3; i++) rig.bus.frame(frame);
     rig.settle();
     rig.bus.frame(frame.slice());
@@ -664,7 +669,7 @@ describe('a frame that comes twice (rule 14)', () => {
         : [];
     rig.bus.frame(frame);
     rig.settle();
-    rig.script = () => [sendTo('p', echo(9))];
+    rig.script = () => [sendTo('p', heartbeat(9))];
     rig.bus.frame(frame);
     rig.settle();
     expect(rig.frames.flatMap(({ messages }) => messages)).toMatchObject([{ reason: 'not_ready' }]);
@@ -691,7 +696,7 @@ describe('a frame that comes twice (rule 14)', () => {
     rig.bus.frame(second);
     rig.settle();
     expect(rig.lives).toHaveLength(2);
-    rig.script = () => [sendTo('p', echo(9))];
+    rig.script = () => [sendTo('p', heartbeat(9))];
     rig.forget();
     rig.bus.frame(frame);
     rig.bus.frame(second);
@@ -734,7 +739,7 @@ describe('a frame that comes twice (rule 14)', () => {
         ['p', 'PEERSNEXTLI'],
         ['q', 'QUEERPEERQQ'],
       ] as const)
-        rig.bus.frame(frameOf({ ...PEER, name, boot, number }, echo(number)));
+        rig.bus.frame(frameOf({ ...PEER, name, boot, number }, heartbeat(number)));
     }
     rig.settle();
     expect(handled(rig)).toHaveLength(300);
@@ -758,7 +763,7 @@ describe('a frame that comes twice (rule 14)', () => {
           const again = numbers[Number(picks.next().value) % (i + 1)] ?? number;
           return [number, again];
         });
-        for (const number of repeats) rig.bus.frame(frameOf({ ...PEER, number }, echo(number)));
+        for (const number of repeats) rig.bus.frame(frameOf({ ...PEER, number }, heartbeat(number)));
         rig.settle();
         expect(handled(rig)).toHaveLength(numbers.length);
       }),
@@ -770,7 +775,7 @@ describe('a frame that comes twice (rule 14)', () => {
     const rig = new Rig().started();
     const numbers = new Set<string>();
     rig.script = (event) =>
-      event.kind === 'asked' ? [sendTo('p', echo(event.id)), sendTo('q', echo(event.id))] : [];
+      event.kind === 'asked' ? [sendTo('p', heartbeat(event.id)), sendTo('q', heartbeat(event.id))] : [];
     for (let id = 0; id < 300; id++) {
       if (id % 50 === 49) failing(rig, 1);
       rig.host.deliver({ kind: 'asked', id });
@@ -789,7 +794,7 @@ describe('an onlooker', () => {
   it('is told what requests belong to and how turns went, and its word travels before theirs', () => {
     const told: string[] = [];
     const rig = new Rig({
-      onlooker: {
+      observer: {
         isInterested: true,
         traced: (message) => told.push(`traced ${message.kind}`),
         before: (message) => (message.kind === 'merge' ? traced : undefined),
@@ -797,16 +802,17 @@ describe('an onlooker', () => {
       },
     }).started();
     told.length = 0;
-    rig.script = (event) => (event.kind === 'message' ? [sendTo('p', merge(8)), sendTo('p', echo(9))] : []);
+    rig.script = (event) =>
+      event.kind === 'message' ? [sendTo('p', merge(8)), sendTo('p', heartbeat(9))] : [];
     rig.arrive(traced, read(1));
     rig.settle();
     expect(told).toEqual(['traced read', 'turned 1 2']);
-    expect(rig.frames[0]?.messages.map(({ kind }) => kind)).toEqual(['traced', 'merge', 'echo']);
+    expect(rig.frames[0]?.messages.map(({ kind }) => kind)).toEqual(['traced', 'merge', 'heartbeat']);
   });
 
   it('has its word in the same frame as what it is about, also when that has no room in the last one', () => {
     const rig = new Rig({
-      onlooker: {
+      observer: {
         isInterested: false,
         traced: () => undefined,
         before: () => traced,

@@ -1,12 +1,12 @@
 import { DecodeError, Reader } from '../codec/bytes.ts';
-import type { Address, Machine, Notice, Notify, Now, Schedule, Send } from './machine.ts';
+import type { Address, Machine, LogEvent, Log, Now, Schedule, Send } from './machine.ts';
 import { addressOf, type FrameHeader, readHeader, readMessages } from '../protocol/frame.ts';
 import { isReplicaRequest, type Message, type ReplicaRequest } from '../protocol/message.ts';
-import { type Conversation, mayTakePart } from '../protocol/subjects.ts';
-import type { Onlooker } from './observer.ts';
+import { type Channel, mayTakePart } from '../protocol/subjects.ts';
+import type { HostObserver } from './observer.ts';
 import { type Identity, Outbox } from './outbox.ts';
 import type { Clock, Scheduler, Transaction, Transport } from './ports.ts';
-import { Received } from './replay-window.ts';
+import { ReplayWindow } from './replay-window.ts';
 import { TimerQueue } from './timer-queue.ts';
 import { Traffic } from './traffic.ts';
 
@@ -36,7 +36,7 @@ export type HostEvent<Timer> =
 export type HostEffect<Timer, Answer> =
   | Send<Message>
   | Schedule<Timer>
-  | Notify
+  | Log
   /** The epoch and topology digest that frames carry from now on. */
   | { readonly kind: 'epoch'; readonly epoch: number; readonly topology: string }
   /** The answer to a request of this process, by the id it was made with. */
@@ -50,7 +50,7 @@ export interface HostOptions<Event, Timer, Answer> {
   readonly scheduler: Scheduler;
   readonly transaction?: Transaction;
   readonly respond: (id: number, answer: Answer) => void;
-  readonly notice: (notice: Notice) => void;
+  readonly notice: (notice: LogEvent) => void;
   /** Draws the boot id of a machine that replaces a discarded one. */
   readonly newBoot: () => string;
   /** After a discard: the store cannot be trusted any more, the process must end. */
@@ -60,7 +60,7 @@ export interface HostOptions<Event, Timer, Answer> {
   readonly dropped?: (event: Event | HostEvent<Timer>) => void;
   /** The machine was discarded: nothing that was under way will be answered. */
   readonly discarded?: () => void;
-  readonly onlooker?: Onlooker<Event | HostEvent<Timer>, HostEffect<Timer, Answer>> | undefined;
+  readonly observer?: HostObserver<Event | HostEvent<Timer>, HostEffect<Timer, Answer>> | undefined;
 }
 
 /** Events handled in one transaction: long enough to share an fsync, short enough to keep answering. */
@@ -85,7 +85,7 @@ export class Host<Event, Timer, Answer> {
   private inboxBytes = 0;
   /** The last turn ran out of time before it ran out of events. */
   private isBehind = false;
-  private readonly received = new Received();
+  private readonly received = new ReplayWindow();
   private readonly timers = new TimerQueue<Timer>();
   private alarmAtMs = Number.POSITIVE_INFINITY;
   private turnScheduled = false;
@@ -129,7 +129,7 @@ export class Host<Event, Timer, Answer> {
     this.stopped = true;
   }
 
-  private receive(bytes: Uint8Array, conversation: Conversation | undefined): void {
+  private receive(bytes: Uint8Array, conversation: Channel | undefined): void {
     if (this.stopped) return;
     let header: FrameHeader;
     let messages: readonly Message[];
@@ -147,7 +147,7 @@ export class Host<Event, Timer, Answer> {
       if (this.received.isFull(header.boot, monoMs)) return this.refuse('too_many_senders', header);
       if (!this.received.isFirst(header.boot, header.number, monoMs)) return;
       messages = readMessages(reader);
-      if (conversation === 'discover' && messages.some(({ kind }) => kind !== 'topologyAsk'))
+      if (conversation === 'discover' && messages.some(({ kind }) => kind !== 'topologyRequest'))
         return this.refuse('wrong_conversation', header);
     } catch (error) {
       if (!(error instanceof DecodeError)) throw error;
@@ -164,7 +164,7 @@ export class Host<Event, Timer, Answer> {
       } else if (this.inbox.length < 2 * INBOX_EVENTS_MAX) {
         this.inbox.push({ kind: 'message', from: header, message });
         const by = messages[i - 1];
-        if (by?.kind === 'traced') this.options.onlooker?.traced(message, by);
+        if (by?.kind === 'traced') this.options.observer?.traced(message, by);
       } else {
         this.refuse('inbox full', header);
       }
@@ -212,19 +212,19 @@ export class Host<Event, Timer, Answer> {
     }
     let batch: readonly (Event | HostEvent<Timer>)[];
     const effects: HostEffect<Timer, Answer>[] = [];
-    const onlooker = this.options.onlooker?.isInterested === true ? this.options.onlooker : undefined;
+    const observer = this.options.observer?.isInterested === true ? this.options.observer : undefined;
     let handledMs = now.monoMs;
     try {
       this.options.transaction?.begin();
       batch = this.handleSome(now, effects);
-      if (onlooker !== undefined) handledMs = this.options.clock.now().monoMs;
+      if (observer !== undefined) handledMs = this.options.clock.now().monoMs;
       this.options.transaction?.commit(batch.length);
     } catch (error) {
       this.discard(error);
       return;
     }
     this.failures = 0;
-    onlooker?.turned({
+    observer?.turned({
       events: batch,
       effects,
       beganMs: now.monoMs,
@@ -314,7 +314,7 @@ export class Host<Event, Timer, Answer> {
           this.outbox.at(effect.epoch, effect.topology);
           break;
         case 'notify':
-          this.options.notice(effect.notice);
+          this.options.notice(effect.entry);
           break;
       }
     }
@@ -325,7 +325,7 @@ export class Host<Event, Timer, Answer> {
   /** What was committed cannot be taken back: a message that no frame can carry costs only itself. */
   private send({ to, message }: Send<Message>, now: Now): void {
     try {
-      this.outbox.add(to, message, this.options.onlooker?.before(message));
+      this.outbox.add(to, message, this.options.observer?.before(message));
     } catch (error) {
       const fields = { kind: message.kind, to: to.name, error: describe(error) };
       this.options.notice({ level: 'alarm', event: 'message_unsendable', fields });
@@ -359,13 +359,13 @@ function messageOf(event: unknown): Message | undefined {
 
 /** Rows that another owner sends without having been asked. */
 function isPush(message: Message | undefined): boolean {
-  return message?.kind === 'rowsTold' && message.answers === 0;
+  return message?.kind === 'rowsResponse' && message.answers === 0;
 }
 
 /** Messages by which pods judge whether another is alive. */
 function isProbe(event: unknown): boolean {
   const kind = messageOf(event)?.kind;
-  return kind === 'swim' || kind === 'echo';
+  return kind === 'swim' || kind === 'heartbeat';
 }
 
 /** A coordinator whose request hit a bug is told, so that it can try another replica instead of waiting. */

@@ -1,5 +1,5 @@
 import { expect, it } from 'vitest';
-import { echo, read, Rig } from '../../testing/host-rig.ts';
+import { heartbeat, read, Rig } from '../../testing/host-rig.ts';
 
 it('a turn of slow events ends after 25 ms, and an echo behind them is handled first in the next', () => {
   const rig = new Rig().started();
@@ -7,7 +7,7 @@ it('a turn of slow events ends after 25 ms, and an echo behind them is handled f
     if (event.kind === 'message' && event.message.kind === 'read') rig.nowMs += 15;
     return [];
   };
-  rig.arrive(read(1), read(2), read(3), read(4), read(5), echo(6));
+  rig.arrive(read(1), read(2), read(3), read(4), read(5), heartbeat(6));
   rig.settle();
   expect(rig.log.join(', ').split(', commit')).toEqual([
     'begin, handle read, handle read',
@@ -19,7 +19,7 @@ it('a turn of slow events ends after 25 ms, and an echo behind them is handled f
 
 it('a pod that is behind drops pushed repairs beyond two, but no requested rows, and takes all again once it has caught up', () => {
   const rows = (answers: number) => ({
-    kind: 'rowsTold' as const,
+    kind: 'rowsResponse' as const,
     answers,
     page: 0,
     pages: 1,

@@ -51,12 +51,12 @@ export interface Schedule<Timer> {
 }
 
 /** Something to count or log. Never carries keys, values or tokens. */
-export interface Notify {
+export interface Log {
   readonly kind: 'notify';
-  readonly notice: Notice;
+  readonly entry: LogEvent;
 }
 
-export interface Notice {
+export interface LogEvent {
   readonly level: 'debug' | 'info' | 'warn' | 'alarm';
   /** Stable snake_case name: it is the metric label and the log message at once. */
   readonly event: string;

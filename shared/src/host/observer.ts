@@ -4,7 +4,7 @@ import type { Message, MessageOf } from '../protocol/message.ts';
  * Looks on while a host works, to tell traces of it. Nothing that a pod does depends on one, and a host without one takes not even
  * the time.
  */
-export interface Onlooker<Event, Effect> {
+export interface HostObserver<Event, Effect> {
   /** Whether the turn that begins is worth measuring. */
   readonly isInterested: boolean;
   /** What a message belongs to that waits for its turn. */

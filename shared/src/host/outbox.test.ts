@@ -5,7 +5,7 @@ import { FRAME_BYTES_MAX, FRAME_MESSAGES_MAX } from '../protocol/limits.ts';
 import { NO_TOPOLOGY } from '../ring/topology.ts';
 import { Outbox } from './outbox.ts';
 import { Traffic } from './traffic.ts';
-import { echo, MARK, merge, type SentFrame, toP } from '../../testing/host-rig.ts';
+import { heartbeat, MARK, merge, type SentFrame, toP } from '../../testing/host-rig.ts';
 
 function outbox(role: 'storage' | 'coordinator' = 'storage'): {
   readonly box: Outbox;
@@ -31,9 +31,9 @@ const ids = (frame: SentFrame | undefined) =>
 describe('an outbox', () => {
   it('puts all messages to one pod into one frame, in order, and sends nothing before it is flushed', () => {
     const { box, frames } = outbox();
-    box.add(toP, echo(1));
-    box.add({ role: 'storage', name: 'b' }, echo(2));
-    box.add(toP, echo(3));
+    box.add(toP, heartbeat(1));
+    box.add({ role: 'storage', name: 'b' }, heartbeat(2));
+    box.add(toP, heartbeat(3));
     expect(frames).toEqual([]);
     box.flush();
     expect(frames.map(ids)).toEqual([[1, 3], [2]]);
@@ -43,20 +43,20 @@ describe('an outbox', () => {
 
   it('keeps apart what is for two lives of a pod, and says in the header which is meant', () => {
     const { box, frames } = outbox();
-    box.add({ ...toP, boot: 'AAAAAAAAAAA' }, echo(1));
-    box.add({ ...toP, boot: 'BBBBBBBBBBB' }, echo(2));
-    box.add(toP, echo(3));
+    box.add({ ...toP, boot: 'AAAAAAAAAAA' }, heartbeat(1));
+    box.add({ ...toP, boot: 'BBBBBBBBBBB' }, heartbeat(2));
+    box.add(toP, heartbeat(3));
     box.flush();
     expect(frames.map(({ header }) => header.toBoot)).toEqual(['AAAAAAAAAAA', 'BBBBBBBBBBB', undefined]);
   });
 
   it('says who sends, and in which epoch: none at first, then what it was told when the frame was begun', () => {
     const { box, frames } = outbox();
-    box.add(toP, echo(1));
+    box.add(toP, heartbeat(1));
     box.at(4, 'x'.repeat(16));
-    box.add(toP, echo(2));
+    box.add(toP, heartbeat(2));
     box.at(4, 'x'.repeat(16));
-    box.add(toP, echo(3));
+    box.add(toP, heartbeat(3));
     box.flush();
     expect(frames.map(ids)).toEqual([[1], [2, 3]]);
     const sender = { cluster: MARK, role: 'storage', name: 'n', boot: 'boot-000000', toBoot: undefined };
@@ -68,12 +68,12 @@ describe('an outbox', () => {
 
   it('sends to subjects that are made of names and nothing else', () => {
     const { box, frames } = outbox();
-    box.add(toP, echo(1));
-    box.add({ role: 'storage', name: 'b' }, echo(1));
-    box.add({ role: 'storage', name: '*' }, echo(1));
+    box.add(toP, heartbeat(1));
+    box.add({ role: 'storage', name: 'b' }, heartbeat(1));
+    box.add({ role: 'storage', name: '*' }, heartbeat(1));
     box.flush();
     const asCoordinator = outbox('coordinator');
-    asCoordinator.box.add({ role: 'storage', name: 'b' }, echo(1));
+    asCoordinator.box.add({ role: 'storage', name: 'b' }, heartbeat(1));
     asCoordinator.box.flush();
     expect([...frames, ...asCoordinator.frames].map(({ subject }) => subject)).toEqual([
       'circlet.test.reply.p',
@@ -85,11 +85,11 @@ describe('an outbox', () => {
 
   it('drops what was not sent when it is told to, and works on', () => {
     const { box, frames } = outbox();
-    box.add(toP, echo(1));
+    box.add(toP, heartbeat(1));
     box.discard();
     box.flush();
     expect(frames).toEqual([]);
-    box.add(toP, echo(2));
+    box.add(toP, heartbeat(2));
     box.flush();
     expect(frames.map(ids)).toEqual([[2]]);
   });
@@ -125,17 +125,17 @@ describe('a frame that is full', () => {
 
   it('is full at 4096 messages too', () => {
     const { box, frames } = outbox();
-    for (let id = 0; id < FRAME_MESSAGES_MAX + 1; id++) box.add(toP, echo(id));
+    for (let id = 0; id < FRAME_MESSAGES_MAX + 1; id++) box.add(toP, heartbeat(id));
     box.flush();
     expect(frames.map(({ messages }) => messages.length)).toEqual([FRAME_MESSAGES_MAX, 1]);
   });
 
   it('takes nothing of a message that cannot be written, and keeps what it had', () => {
     const { box, frames } = outbox();
-    box.add(toP, echo(1));
-    expect(() => box.add(toP, { ...merge(2), sole: ['too short'] })).toThrow(RangeError);
+    box.add(toP, heartbeat(1));
+    expect(() => box.add(toP, { ...merge(2), singleAttempt: ['too short'] })).toThrow(RangeError);
     expect(() => box.add(toP, merge(3, FRAME_BYTES_MAX - 20))).toThrow(RangeError);
-    box.add(toP, echo(4));
+    box.add(toP, heartbeat(4));
     box.flush();
     expect(frames.flatMap((frame) => ids(frame) ?? [])).toEqual([1, 4]);
   });
@@ -146,7 +146,7 @@ describe('a frame that found nobody', () => {
     const { box, frames } = outbox('coordinator');
     const b = { role: 'storage' as const, name: 'b', boot: 'BBBBBBBBBBB' };
     for (const id of [7, 8]) box.add(b, merge(id, 600_000));
-    box.add(toP, echo(9));
+    box.add(toP, heartbeat(9));
     box.flush();
     const found = frames.map(({ token }) => box.sent(token));
     expect(found.map((sent) => sent?.ids)).toEqual([[7], [8], [9]]);
@@ -190,7 +190,7 @@ describe('a frame that found nobody', () => {
   it('is forgotten when 4096 others have gone since, and never taken for one of them', () => {
     const { box, frames } = outbox();
     const one = () => {
-      box.add(toP, echo(frames.length));
+      box.add(toP, heartbeat(frames.length));
       box.flush();
     };
     for (let i = 0; i < 4096; i++) one();

@@ -1,5 +1,5 @@
 import type { Now } from './machine.ts';
-import type { Conversation } from '../protocol/subjects.ts';
+import type { Channel } from '../protocol/subjects.ts';
 
 /** What a host needs from the outside. Real ones are in `adapters/`; the simulator brings its own. */
 export interface Clock {
@@ -32,7 +32,7 @@ export interface Transport {
 
 export interface TransportListener {
   /** `conversation`: where it was heard, on a bus that lets each role publish in its own alone. */
-  frame(bytes: Uint8Array, conversation?: Conversation): void;
+  frame(bytes: Uint8Array, conversation?: Channel): void;
   /** The bus found no subscriber for the frame sent with this token: skip that pod now; it is not proof of death. */
   undelivered(token: number): void;
   /** Whether the connection to the bus stands. What is sent while it does not is lost without a word. */

@@ -1,7 +1,7 @@
 import * as fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { TIMEOUT_MS_MAX } from '../protocol/limits.ts';
-import { Received, SENDERS_MAX } from './replay-window.ts';
+import { ReplayWindow, SENDERS_MAX } from './replay-window.ts';
 
 const WINDOW = 65_536;
 const [A, B] = ['AAAAAAAAAAA', 'BBBBBBBBBBB'];
@@ -34,7 +34,7 @@ describe('which frames have been seen', () => {
     const seen = { first: 0, copy: 0, old: 0 };
     fc.assert(
       fc.property(starts, fc.array(jumps, { maxLength: 120, size: 'max' }), (start, asked) => {
-        const received = new Received();
+        const received = new ReplayWindow();
         const model = new Model();
         let number = start;
         for (const jump of asked) {
@@ -57,7 +57,7 @@ describe('which frames have been seen', () => {
     });
     fc.assert(
       fc.property(steps, (asked) => {
-        const received = new Received();
+        const received = new ReplayWindow();
         const models = new Map<string, Model>();
         for (const { boot, jump } of asked) {
           const model = models.get(boot) ?? new Model();
@@ -71,7 +71,7 @@ describe('which frames have been seen', () => {
   });
 
   it('are every one of a long row, once, in order and in reverse', () => {
-    const received = new Received();
+    const received = new ReplayWindow();
     for (let n = 0; n < 3 * WINDOW; n++) expect(received.isFirst(A, n, 0)).toBe(true);
     for (let n = 3 * WINDOW; n-- > 0; ) if (received.isFirst(A, n, 0)) expect.unreachable(`${n} twice`);
     for (let n = WINDOW; n-- > 0; ) expect(received.isFirst(B, n, 0)).toBe(true);
@@ -80,7 +80,7 @@ describe('which frames have been seen', () => {
 
 describe('the edges of the window', () => {
   it('the oldest number in it is known, and one older counts as seen though it never was', () => {
-    const received = new Received();
+    const received = new ReplayWindow();
     const highest = 3 * WINDOW;
     received.isFirst(A, highest, 0);
     expect(received.isFirst(A, highest - WINDOW, 0)).toBe(false);
@@ -93,7 +93,7 @@ describe('the edges of the window', () => {
   it.each([WINDOW - 1, WINDOW, WINDOW + 1, 2 * WINDOW, 100 * WINDOW, 2 ** 40])(
     'after a jump by %i what lies between has not been seen',
     (jump) => {
-      const received = new Received();
+      const received = new ReplayWindow();
       for (let n = 0; n < 100; n++) received.isFirst(A, n, 0);
       const highest = 99 + jump;
       expect(received.isFirst(A, highest, 0)).toBe(true);
@@ -109,7 +109,7 @@ describe('the edges of the window', () => {
   it.each([2 ** 31, 2 ** 32, 2 ** 32 * WINDOW, Number.MAX_SAFE_INTEGER - WINDOW])(
     'numbers wrap nothing: %i and those behind it are not those of the beginning',
     (base) => {
-      const received = new Received();
+      const received = new ReplayWindow();
       for (let n = 0; n < 64; n++) received.isFirst(A, n, 0);
       for (let n = 0; n < 64; n++) expect(received.isFirst(A, base + n, 0)).toBe(true);
       for (let n = 0; n < 64; n++) {
@@ -121,7 +121,7 @@ describe('the edges of the window', () => {
 
 describe('a sender', () => {
   it('that goes on is remembered for ever, however slowly it speaks', () => {
-    const received = new Received();
+    const received = new ReplayWindow();
     received.isFirst(A, 0, 0);
     const pause = TIMEOUT_MS_MAX + 30_000;
     for (let i = 1; i < 200; i++) {
@@ -131,7 +131,7 @@ describe('a sender', () => {
   });
 
   it('that only its copies are heard of is remembered too', () => {
-    const received = new Received();
+    const received = new ReplayWindow();
     received.isFirst(A, 7, 0);
     for (let nowMs = 0; nowMs < 3_600_000; nowMs += 100_000)
       expect(received.isFirst(A, 7, nowMs)).toBe(false);
@@ -139,7 +139,7 @@ describe('a sender', () => {
 
   // What it could still repeat has a deadline of at most TIMEOUT_MS_MAX, and is refused as expired.
   it('that is silent for twice the longest deadline is forgotten, and no sooner', () => {
-    const received = new Received();
+    const received = new ReplayWindow();
     received.isFirst(A, 7, 1000);
     received.isFirst(B, 0, 1000 + 2 * TIMEOUT_MS_MAX);
     expect(received.isFirst(A, 7, 1000 + 2 * TIMEOUT_MS_MAX)).toBe(false);
@@ -148,7 +148,7 @@ describe('a sender', () => {
   });
 
   it('is forgotten while others speak: what is remembered is bounded by who spoke lately', () => {
-    const received = new Received();
+    const received = new ReplayWindow();
     const boots = Array.from({ length: 2000 }, (_, i) => `boot-${String(i).padStart(6, '0')}`);
     boots.forEach((boot, i) => received.isFirst(boot, 5, i * 1000));
     const nowMs = 2_000_000;
@@ -158,7 +158,7 @@ describe('a sender', () => {
   });
 
   it('costs 8 KiB: a thousand of them fit in a few megabytes', () => {
-    const received = new Received();
+    const received = new ReplayWindow();
     const before = process.memoryUsage().arrayBuffers;
     for (let i = 0; i < 1000; i++) received.isFirst(`boot-${i}`, 1, 0);
     expect(process.memoryUsage().arrayBuffers - before).toBeLessThan(20 * 1024 * 1024);
@@ -166,7 +166,7 @@ describe('a sender', () => {
   });
 
   it('are remembered of so many senders; of others it cannot be told, so they are not to be handled', () => {
-    const received = new Received();
+    const received = new ReplayWindow();
     const boot = (i: number) => `${i}`.padStart(11, 'x');
     for (let i = 0; i < SENDERS_MAX; i++) {
       expect(received.isFull(boot(i), 0)).toBe(false);

@@ -7,7 +7,7 @@
  * seen: that is seconds at the highest rate, and a frame delayed by more is as good as lost. A sender not heard from for
  * longer than any deadline is forgotten; what it may still repeat is refused as expired.
  */
-export class Received {
+export class ReplayWindow {
   private readonly senders = new Map<string, Window>();
   private sweptMs = 0;
 

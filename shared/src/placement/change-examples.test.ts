@@ -59,7 +59,7 @@ describe('a cluster with fewer members than copies', () => {
   it('grows by several at once, by slots that are added and slots that are handed on', () => {
     const { filling, after } = course(clusterOf(2), { kind: 'join', members: [pod('c'), pod('d')] });
     const transfers = transfersOf(filling);
-    expect(filling.move?.seconds.every((row) => row.length === 3)).toBe(true);
+    expect(filling.move?.transitionReplicas.every((row) => row.length === 3)).toBe(true);
     expect(transfers.filter(({ from }) => from === undefined)).toHaveLength(16);
     expect(transfers.filter(({ from }) => from !== undefined).length).toBeGreaterThan(0);
     const held = membersOf(after).map((name) => ownersOf(after).filter((row) => row.includes(name)).length);
@@ -451,7 +451,7 @@ function clusterOfOne(name: string): Topology {
 function crowd(count: number, vnodes: number, nameOf = (i: number) => `node-${String(i).padStart(3, '0')}`) {
   const topology: Topology = {
     cluster: 'c'.repeat(32),
-    incarnation: 'incarnation-0001',
+    generation: 'incarnation-0001',
     epoch: 2 ** 40,
     replicas: REPLICAS_MAX,
     members: Array.from({ length: count }, (_, i) => ({

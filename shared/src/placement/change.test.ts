@@ -30,7 +30,7 @@ import {
   type Transfer,
   transfersOf,
 } from './change.ts';
-import { decodeTopology, encodeTopology, flawOf, type Topology } from '../ring/topology.ts';
+import { decodeTopology, encodeTopology, validateTopology, type Topology } from '../ring/topology.ts';
 
 const sorted = (rows: readonly (readonly (string | undefined)[])[]) =>
   rows.map((row) => row.map(String).toSorted());
@@ -56,7 +56,7 @@ describe('any change of the members', { timeout: 30_000 }, () => {
       const { before, waves } = of;
       const documents = documentsOf(of);
       for (const document of [...documents, ...waves.map(({ filling }) => cancelled(filling))]) {
-        expect(flawOf(document)).toBeUndefined();
+        expect(validateTopology(document)).toBeUndefined();
         expect(decodeTopology(encodeTopology(document))).toEqual(document);
         expect(document).toMatchObject({ cluster: before.cluster, replicas: before.replicas });
       }
@@ -235,7 +235,7 @@ describe('any change of the members', { timeout: 30_000 }, () => {
     fc.assert(
       fc.property(aLife, (life) => {
         for (const { change, before, after } of live(life).leaps) {
-          expect(flawOf(after)).toBeUndefined();
+          expect(validateTopology(after)).toBeUndefined();
           expect(decodeTopology(encodeTopology(after))).toEqual(after);
           expect(after.epoch).toBe(before.epoch + 1);
           if (change.kind === 'weight') {
@@ -321,7 +321,7 @@ describe('anything that is asked', { timeout: 30_000 }, () => {
           for (const make of [() => begun(topology, change), () => step(topology)]) {
             try {
               topology = make();
-              expect(flawOf(topology)).toBeUndefined();
+              expect(validateTopology(topology)).toBeUndefined();
               seen.documents++;
             } catch (error) {
               if (!(error instanceof ChangeRefused)) throw error;

@@ -1,7 +1,14 @@
 import { assert, must, unreachable } from '../assert.ts';
 import { NODES_MAX } from '../protocol/limits.ts';
 import { planPlacement } from './planner.ts';
-import { flawOf, type Member, NOBODY, successorOf, type Topology, WEIGHT_MAX } from '../ring/topology.ts';
+import {
+  validateTopology,
+  type Member,
+  NO_NODE,
+  successorOf,
+  type Topology,
+  WEIGHT_MAX,
+} from '../ring/topology.ts';
 import { heirsOf, nextWave } from './waves.ts';
 
 /**
@@ -25,7 +32,7 @@ export type Change =
 /** A pod that is no member, on a disk that no member has. */
 export type Candidate = Omit<Member, 'state'>;
 
-/** Why a change cannot be, in words for the operator: they fit the reason of a `changeTold`. */
+/** Why a change cannot be, in words for the operator: they fit the reason of a `changeResponse`. */
 export class ChangeRefused extends Error {
   override name = 'ChangeRefused';
 }
@@ -60,19 +67,21 @@ export function begun(topology: Topology, change: Change): Topology {
 export function switched(topology: Topology): Topology {
   const { move, owners } = topology;
   assert(move?.phase === 'filling', 'only what is filled is switched to');
-  const pairs = move.seconds.map((seconds, vnode) =>
-    seconds.map((second, slot) => ({ first: owners[vnode]?.[slot] ?? NOBODY, second })),
+  const pairs = move.transitionReplicas.map((seconds, vnode) =>
+    seconds.map((second, slot) => ({ first: owners[vnode]?.[slot] ?? NO_NODE, second })),
   );
   return {
     ...successorOf(topology),
     members: topology.members.map((of) =>
       of.state === 'joining' ? { ...of, state: 'active' as const } : of,
     ),
-    owners: pairs.map((of) => of.map(({ first, second }) => (second === NOBODY ? first : second))),
+    owners: pairs.map((of) => of.map(({ first, second }) => (second === NO_NODE ? first : second))),
     move: {
       ...move,
       phase: 'switching',
-      seconds: pairs.map((of) => of.map(({ first, second }) => (second === NOBODY ? NOBODY : first))),
+      transitionReplicas: pairs.map((of) =>
+        of.map(({ first, second }) => (second === NO_NODE ? NO_NODE : first)),
+      ),
     },
   };
 }
@@ -128,7 +137,7 @@ export function cancelled(topology: Topology): Topology {
 export function withDisk(topology: Topology, name: string, disk: string): Topology {
   const { members, owners, move } = topology;
   const self = members.findIndex((of) => of.name === name);
-  const isSecond = move?.seconds.some((row) => row.includes(self)) === true;
+  const isSecond = move?.transitionReplicas.some((row) => row.includes(self)) === true;
   const isUnread = ({ state }: Member) =>
     state === 'joining' || (state === 'leaving' && !isSecond && !owners.some((row) => row.includes(self)));
   const isGoing = members[self]?.state === 'leaving' && move?.phase === 'switching';
@@ -146,10 +155,10 @@ export function withDisk(topology: Topology, name: string, disk: string): Topolo
 /** With the disk of this member, vnodes lose all copies that nobody else has whole. */
 function lostWith(topology: Topology, index: number): Topology['lost'] {
   const { move, lost, epoch } = topology;
-  const isLost = keepersOf(topology).map((keepers, vnode) => {
+  const isLost = keepersOf(topology).map((writeReplicas, vnode) => {
     // Whoever is to own it may be the last to have it.
-    const had = keepers.includes(index) || move?.seconds[vnode]?.includes(index) === true;
-    return had && !hasOther(topology, keepers, index);
+    const had = writeReplicas.includes(index) || move?.transitionReplicas[vnode]?.includes(index) === true;
+    return had && !hasOther(topology, writeReplicas, index);
   });
   if (!isLost.includes(true)) return lost;
   return isLost.map((isNow, vnode) => (isNow ? epoch + 1 : (lost[vnode] ?? 0)));
@@ -159,17 +168,20 @@ function lostWith(topology: Topology, index: number): Topology['lost'] {
 export function refilled(topology: Topology, name: string): Topology {
   const { members, owners, move } = topology;
   const self = members.findIndex((of) => of.name === name);
-  const heirs = move === undefined ? [] : [move.later, move.phase === 'filling' ? move.seconds : []];
+  const heirs =
+    move === undefined ? [] : [move.later, move.phase === 'filling' ? move.transitionReplicas : []];
   const isKept = owners.some((of, vnode) =>
     of.some((owner, slot) => {
-      const heir = heirs.map((rows) => rows[vnode]?.[slot] ?? NOBODY).find((index) => index !== NOBODY);
+      const heir = heirs.map((rows) => rows[vnode]?.[slot] ?? NO_NODE).find((index) => index !== NO_NODE);
       return (heir ?? owner) === self;
     }),
   );
   // Whoever owns nothing at all was not leaving, unless it is an owner that was, and marked as such.
   const owns = owners.some((row) => row.includes(self));
   const isGoing =
-    move?.phase === 'switching' && move.weights[self] === 0 && move.seconds.some((row) => row.includes(self));
+    move?.phase === 'switching' &&
+    move.weights[self] === 0 &&
+    move.transitionReplicas.some((row) => row.includes(self));
   const state = isGoing || (owns && !isKept) ? 'leaving' : 'active';
   return changedMember(topology, name, (of) => ({ ...of, state }));
 }
@@ -191,16 +203,16 @@ export interface Transfer {
 export function transfersOf({ members, owners, move }: Topology): readonly Transfer[] {
   if (move === undefined) return [];
   const nameOf = (index: number | undefined) =>
-    index === undefined || index === NOBODY ? undefined : members[index]?.name;
+    index === undefined || index === NO_NODE ? undefined : members[index]?.name;
   const between = (others: readonly (readonly number[])[], areOld: boolean) =>
     others.flatMap((row, vnode) =>
       row.flatMap((other, slot) => {
         const [owner, its] = [nameOf(owners[vnode]?.[slot]), nameOf(other)];
         const [from, to] = areOld ? [its, owner] : [owner, its];
-        return other === NOBODY || to === undefined ? [] : [{ vnode, slot, from, to }];
+        return other === NO_NODE || to === undefined ? [] : [{ vnode, slot, from, to }];
       }),
     );
-  return [...between(move.seconds, move.phase === 'switching'), ...between(move.later, false)];
+  return [...between(move.transitionReplicas, move.phase === 'switching'), ...between(move.later, false)];
 }
 
 // ---- each change ----
@@ -260,7 +272,9 @@ function succeeded(topology: Topology, { name, by }: Change & { readonly kind: '
   const after = before.map((of) => (of.name === name ? { ...by, state: of.state } : of));
   const members = inOrder(after);
   const moveTo = (rows: readonly (readonly number[])[]) =>
-    rows.map((row) => row.map((i) => (i === NOBODY ? NOBODY : members.indexOf(must(after[i], 'a member')))));
+    rows.map((row) =>
+      row.map((i) => (i === NO_NODE ? NO_NODE : members.indexOf(must(after[i], 'a member')))),
+    );
   const { owners } = topology;
   const weightOf = (of: Member) => {
     const weight = must(move?.weights[after.indexOf(of)], 'each member has a weight');
@@ -273,7 +287,7 @@ function succeeded(topology: Topology, { name, by }: Change & { readonly kind: '
     owners: moveTo(owners),
     move: move && {
       ...move,
-      seconds: moveTo(move.seconds),
+      transitionReplicas: moveTo(move.transitionReplicas),
       later: moveTo(move.later),
       weights: members.map(weightOf),
     },
@@ -282,28 +296,28 @@ function succeeded(topology: Topology, { name, by }: Change & { readonly kind: '
 
 function hasOnlyCopy(topology: Topology, index: number): boolean {
   return keepersOf(topology).some(
-    (keepers) => keepers.includes(index) && !hasOther(topology, keepers, index),
+    (writeReplicas) => writeReplicas.includes(index) && !hasOther(topology, writeReplicas, index),
   );
 }
 
 /** Who should have everything of each vnode: its owners, and whoever was one until now. */
 function keepersOf({ owners, move }: Topology): readonly (readonly number[])[] {
   if (move?.phase !== 'switching') return owners;
-  return owners.map((row, vnode) => [...row, ...(move.seconds[vnode] ?? [])]);
+  return owners.map((row, vnode) => [...row, ...(move.transitionReplicas[vnode] ?? [])]);
 }
 
 /** Whoever is being refilled does not have it. */
-function hasOther({ members }: Topology, keepers: readonly number[], index: number): boolean {
-  return keepers.some((i) => i !== index && i !== NOBODY && members[i]?.state !== 'refilling');
+function hasOther({ members }: Topology, writeReplicas: readonly number[], index: number): boolean {
+  return writeReplicas.some((i) => i !== index && i !== NO_NODE && members[i]?.state !== 'refilling');
 }
 
 /** One that is refilled, of a vnode that no other owner has whole, from whoever is to have it. */
 function ownerWithoutCopy({ members, owners, move }: Topology): string | undefined {
   const isLost = (i: number) => members[i]?.state === 'refilling';
   const vnode = owners.findIndex(
-    (row, at) => row.every(isLost) && move?.seconds[at]?.some((i) => i !== NOBODY) === true,
+    (row, at) => row.every(isLost) && move?.transitionReplicas[at]?.some((i) => i !== NO_NODE) === true,
   );
-  return vnode < 0 ? undefined : members[owners[vnode]?.[0] ?? NOBODY]?.name;
+  return vnode < 0 ? undefined : members[owners[vnode]?.[0] ?? NO_NODE]?.name;
 }
 
 function weighed(topology: Topology, { name, weight }: Change & { readonly kind: 'weight' }): Topology {
@@ -343,11 +357,11 @@ function moved(
   const zoneOf = (name: string) => must(zones.get(name), 'an owner is a member');
   const heirs = before.map((names, vnode) =>
     heirsOf(names, next(names, vnode), zoneOf).map((of) =>
-      of === undefined ? NOBODY : indexOf(members, of),
+      of === undefined ? NO_NODE : indexOf(members, of),
     ),
   );
   const isStill =
-    heirs.every((row) => row.every((index) => index === NOBODY)) &&
+    heirs.every((row) => row.every((index) => index === NO_NODE)) &&
     members.every(({ state }) => state !== 'joining' && state !== 'leaving');
   if (isStill) return sound({ ...successorOf(topology), members });
   const weights = members.map((of) => topology.members.find(({ name }) => name === of.name)?.weight ?? 0);
@@ -424,7 +438,7 @@ function checkWeight(name: string, weight: number): void {
 
 /** What the document's rules forbid, the operator cannot have. */
 function sound(topology: Topology): Topology {
-  const flaw = flawOf(topology);
+  const flaw = validateTopology(topology);
   return flaw === undefined ? topology : refuse(flaw);
 }
 

@@ -1,7 +1,7 @@
 import { must } from '../assert.ts';
-import { NOBODY, type Topology } from '../ring/topology.ts';
+import { NO_NODE, type Topology } from '../ring/topology.ts';
 
-/** For each vnode, by slot, the index of who is to own it, or {@link NOBODY} where it stays as it is. */
+/** For each vnode, by slot, the index of who is to own it, or {@link NO_NODE} where it stays as it is. */
 type Heirs = readonly (readonly number[])[];
 
 /**
@@ -21,11 +21,11 @@ export function nextWave(
   const majority = Math.floor(replicas / 2) + 1;
   const most = Math.max(1, owned - majority);
   const isNext = (row: readonly number[], slot: number) =>
-    isGrowing ? slot >= owned : row.slice(0, slot).filter((of) => of !== NOBODY).length < most;
+    isGrowing ? slot >= owned : row.slice(0, slot).filter((of) => of !== NO_NODE).length < most;
   const chosen = (isWanted: boolean) =>
-    heirs.map((row) => row.map((of, slot) => (isNext(row, slot) === isWanted ? of : NOBODY)));
+    heirs.map((row) => row.map((of, slot) => (isNext(row, slot) === isWanted ? of : NO_NODE)));
   const later = chosen(false);
-  const isLast = later.every((row) => row.every((of) => of === NOBODY));
+  const isLast = later.every((row) => row.every((of) => of === NO_NODE));
   return { seconds: chosen(true), later: isLast ? [] : later };
 }
 

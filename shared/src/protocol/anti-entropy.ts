@@ -46,13 +46,13 @@ export const treeRows = struct({
   ),
 });
 
-export const rowsAsk = struct({
+export const rowsRequest = struct({
   /** Not 0 when it matters that everything has arrived: then each page says which of how many it is. */
   id: varint,
   /** Places in the ring. */
   prefixes: list(varint, ROWS_ASKED_MAX),
 });
-export const rowsTold = struct({
+export const rowsResponse = struct({
   /** The `id` of the question, 0 for what nobody asked for. */
   answers: varint,
   page: varint,
@@ -65,5 +65,5 @@ export const rowsTold = struct({
 export type TreeRoots = Infer<typeof treeRoots>;
 export type TreeNodes = Infer<typeof treeNodes>;
 export type TreeRows = Infer<typeof treeRows>;
-export type RowsAsk = Infer<typeof rowsAsk>;
-export type RowsTold = Infer<typeof rowsTold>;
+export type RowsAsk = Infer<typeof rowsRequest>;
+export type RowsTold = Infer<typeof rowsResponse>;

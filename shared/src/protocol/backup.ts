@@ -1,7 +1,7 @@
 import { ascii, type Infer, struct, varint, word } from '../codec/schema.ts';
 
 /** A coordinator asks a storage pod to begin a backup, for an operator. Its pulse says what comes of it. */
-export const backupAsk = struct({});
+export const backupRequest = struct({});
 
 /** Of the backups of one pod: in its pulse. */
 export const backupState = struct({

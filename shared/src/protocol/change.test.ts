@@ -6,9 +6,9 @@ import {
   candidate,
   CHANGED_MAX,
   type ChangeAsk,
-  changeAsk,
+  changeRequest,
   type ChangeTold,
-  changeTold,
+  changeResponse,
   filling,
   moved,
 } from './change.ts';
@@ -44,9 +44,9 @@ const FILLING = { left: 300, of: 2 ** 40, bytes: Number.MAX_SAFE_INTEGER };
 
 const MESSAGES: readonly (readonly [string, Schema<unknown>, unknown])[] = [
   ['candidate', candidate, CANDIDATE],
-  ['changeAsk', changeAsk, ASK],
-  ['changeAsk without a document', changeAsk, { ...ASK, commits: undefined }],
-  ['changeTold', changeTold, TOLD],
+  ['changeRequest', changeRequest, ASK],
+  ['changeAsk without a document', changeRequest, { ...ASK, commits: undefined }],
+  ['changeResponse', changeResponse, TOLD],
   ['moved', moved, { isDone: true }],
   ['filling', filling, FILLING],
 ];
@@ -73,33 +73,33 @@ describe('what asks for a change', () => {
   const names = (count: number) => Array.from({ length: count }, (_, i) => `n${i}`);
 
   it.each(['join', 'leave', 'replace', 'weight', 'cancel'] as const)('can ask to %s', (verb) => {
-    expect(through(changeAsk, { ...ASK, verb })).toEqual({ ...ASK, verb });
+    expect(through(changeRequest, { ...ASK, verb })).toEqual({ ...ASK, verb });
   });
 
   it('of more pods than are planned at once is not written, and not read', () => {
     const most = { ...ASK, names: names(CHANGED_MAX) };
-    expect(through(changeAsk, most)).toEqual(most);
-    expect(() => written(changeAsk, { ...ASK, names: names(CHANGED_MAX + 1) })).toThrow(RangeError);
-    const bytes = written(changeAsk, most);
+    expect(through(changeRequest, most)).toEqual(most);
+    expect(() => written(changeRequest, { ...ASK, names: names(CHANGED_MAX + 1) })).toThrow(RangeError);
+    const bytes = written(changeRequest, most);
     // The count lies behind the id and the verb.
     expect(bytes[2]).toBe(CHANGED_MAX);
-    expect(() => read(changeAsk, bytes.with(2, CHANGED_MAX + 1))).toThrow('count larger than its data');
+    expect(() => read(changeRequest, bytes.with(2, CHANGED_MAX + 1))).toThrow('count larger than its data');
   });
 
   it.each(['', 'N', 'a.b', '-a', 'x'.repeat(64), 'é'])('of a pod called %j is refused', (name) => {
-    expect(() => through(changeAsk, { ...ASK, names: [name] })).toThrow(/text outside|characters where/);
+    expect(() => through(changeRequest, { ...ASK, names: [name] })).toThrow(/text outside|characters where/);
   });
 
   it('has words that there are, and the digest of a document or none', () => {
-    const bytes = written(changeAsk, ASK);
-    expect(() => read(changeAsk, bytes.with(1, 5))).toThrow('unknown word');
-    expect(() => written(changeAsk, { ...ASK, commits: 'short' })).toThrow(RangeError);
+    const bytes = written(changeRequest, ASK);
+    expect(() => read(changeRequest, bytes.with(1, 5))).toThrow('unknown word');
+    expect(() => written(changeRequest, { ...ASK, commits: 'short' })).toThrow(RangeError);
   });
 });
 
 describe('what is told of a change', () => {
   it.each(['planned', 'proposed', 'chosen', 'refused'] as const)('can be that it is %s', (status) => {
-    expect(through(changeTold, { ...TOLD, status })).toEqual({ ...TOLD, status });
+    expect(through(changeResponse, { ...TOLD, status })).toEqual({ ...TOLD, status });
   });
 
   it('has a document that is no larger than the largest, and fits a frame with it', () => {
@@ -108,7 +108,7 @@ describe('what is told of a change', () => {
       document: new Uint8Array(DOCUMENT_BYTES_MAX),
       reason: 'x'.repeat(200),
     };
-    expect(through(changeTold, largest)).toEqual(largest);
+    expect(through(changeResponse, largest)).toEqual(largest);
     const builder = new FrameBuilder();
     builder.begin({
       cluster: 'cluster!',
@@ -120,25 +120,25 @@ describe('what is told of a change', () => {
       epoch: 3,
       topology: '0'.repeat(16),
     });
-    expect(builder.add({ kind: 'changeTold', ...largest })).toBe(true);
+    expect(builder.add({ kind: 'changeResponse', ...largest })).toBe(true);
     const larger = { ...largest, document: new Uint8Array(DOCUMENT_BYTES_MAX + 1) };
-    expect(() => written(changeTold, larger)).toThrow(RangeError);
-    const bytes = written(changeTold, largest);
+    expect(() => written(changeResponse, larger)).toThrow(RangeError);
+    const bytes = written(changeResponse, largest);
     // The lowest byte of the length, which lies behind the id, the status and the digest.
-    expect(() => read(changeTold, bytes.with(18, 0x81))).toThrow('count larger than its data');
+    expect(() => read(changeResponse, bytes.with(18, 0x81))).toThrow('count larger than its data');
   });
 
   it.each(['a\nb', 'a\tb', 'caf\u00e9', '\x7f', '\x00', '\x1b[2J'])(
     'has no reason that a terminal would do more with than show it: %j',
     (reason) => {
-      expect(() => through(changeTold, { ...TOLD, reason })).toThrow('text outside its alphabet');
+      expect(() => through(changeResponse, { ...TOLD, reason })).toThrow('text outside its alphabet');
     },
   );
 
   it('has a reason of one line of 200 characters, or none', () => {
     for (const reason of ['', ' ', '~', 'x'.repeat(200)])
-      expect(through(changeTold, { ...TOLD, reason }).reason).toBe(reason);
-    expect(() => written(changeTold, { ...TOLD, reason: 'x'.repeat(201) })).toThrow(RangeError);
+      expect(through(changeResponse, { ...TOLD, reason }).reason).toBe(reason);
+    expect(() => written(changeResponse, { ...TOLD, reason: 'x'.repeat(201) })).toThrow(RangeError);
   });
 });
 

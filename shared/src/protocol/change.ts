@@ -17,7 +17,7 @@ export const candidate = struct({ disk: diskId, zone: zoneName, weight: u8 });
 /** More at once are planned in several changes. */
 export const CHANGED_MAX = 32;
 
-export const changeAsk = struct({
+export const changeRequest = struct({
   id: varint,
   verb: word('join', 'leave', 'replace', 'weight', 'cancel'),
   /** Who joins or leaves; of a replacement the old member and the new; none to cancel. */
@@ -28,7 +28,7 @@ export const changeAsk = struct({
   commits: optional(topologyDigest),
 });
 
-export const changeTold = struct({
+export const changeResponse = struct({
   id: varint,
   /** `chosen`: the document asked for is in force, or was. `proposed`: ask again, it is being chosen. */
   status: word('planned', 'proposed', 'chosen', 'refused'),
@@ -56,7 +56,7 @@ export const filling = struct({
 });
 
 export type Candidate = Infer<typeof candidate>;
-export type ChangeAsk = Infer<typeof changeAsk>;
-export type ChangeTold = Infer<typeof changeTold>;
+export type ChangeAsk = Infer<typeof changeRequest>;
+export type ChangeTold = Infer<typeof changeResponse>;
 export type Moved = Infer<typeof moved>;
 export type Filling = Infer<typeof filling>;

@@ -29,7 +29,7 @@ function frameOf(header: FrameHeader, ...messages: readonly Message[]): Uint8Arr
 }
 
 const HEAD = frameOf(HEADER);
-const echo = (id: number): Message => ({ kind: 'echo', id, sentMs: 300 });
+const heartbeat = (id: number): Message => ({ kind: 'heartbeat', id, sentMs: 300 });
 /** Tag, length, and what is said to be the message. */
 const raw = (tag: number, body: readonly number[] | Uint8Array, length = body.length) =>
   Uint8Array.of(tag, length, length >>> 8, length >>> 16, length >>> 24, ...body);
@@ -132,11 +132,11 @@ describe('a frame with more in it than it should have', () => {
     for (const tag of unknown) {
       const bytes = after(
         raw(tag, [1, 2, 3]),
-        raw(8, bodyOf(echo(1))),
+        raw(8, bodyOf(heartbeat(1))),
         raw(tag, []),
-        raw(8, bodyOf(echo(2))),
+        raw(8, bodyOf(heartbeat(2))),
       );
-      expect(decodeFrame(bytes).messages).toEqual([echo(1), echo(2)]);
+      expect(decodeFrame(bytes).messages).toEqual([heartbeat(1), heartbeat(2)]);
     }
     fc.assert(
       fc.property(fc.array(fc.tuple(anyMessage, fc.constantFrom(...unknown), fc.uint8Array())), (parts) => {
@@ -180,9 +180,9 @@ describe('the size of a frame', () => {
     id: 1,
     deadlineMs: 1,
     key: Uint8Array.of(1),
-    owedSlots: 0,
-    sole: [],
-    heals: false,
+    hintSlots: 0,
+    singleAttempt: [],
+    repairs: false,
     requires: [],
     state: new Uint8Array(bytes),
   });
@@ -204,10 +204,10 @@ describe('the size of a frame', () => {
   it('is kept by a builder, which says that a message has no room and loses nothing', () => {
     const builder = new FrameBuilder();
     builder.begin(HEADER);
-    expect(builder.add(echo(1))).toBe(true);
+    expect(builder.add(heartbeat(1))).toBe(true);
     expect(builder.add(merge(room))).toBe(false);
-    expect(builder.add(echo(2))).toBe(true);
-    expect(decodeFrame(builder.finish()).messages).toEqual([echo(1), echo(2)]);
+    expect(builder.add(heartbeat(2))).toBe(true);
+    expect(decodeFrame(builder.finish()).messages).toEqual([heartbeat(1), heartbeat(2)]);
   });
 
   it('has room for a put of the largest value with the largest context and key', () => {
@@ -231,11 +231,11 @@ describe('the size of a frame', () => {
   it('is at most 4096 messages, for writing and for reading', () => {
     const builder = new FrameBuilder();
     builder.begin(HEADER);
-    for (let i = 0; i < FRAME_MESSAGES_MAX; i++) expect(builder.add(echo(i))).toBe(true);
-    expect(builder.add(echo(0))).toBe(false);
+    for (let i = 0; i < FRAME_MESSAGES_MAX; i++) expect(builder.add(heartbeat(i))).toBe(true);
+    expect(builder.add(heartbeat(0))).toBe(false);
     const full = builder.finish();
     expect(decodeFrame(full).messages).toHaveLength(FRAME_MESSAGES_MAX);
-    expect(() => decodeFrame(Uint8Array.of(...full, ...raw(8, bodyOf(echo(0)))))).toThrow(
+    expect(() => decodeFrame(Uint8Array.of(...full, ...raw(8, bodyOf(heartbeat(0)))))).toThrow(
       'too many messages',
     );
   });
@@ -245,10 +245,10 @@ describe('the size of a frame', () => {
     for (let number = 0; number < 3; number++) {
       builder.begin({ ...HEADER, number });
       expect(builder.isEmpty).toBe(true);
-      builder.add(echo(number));
+      builder.add(heartbeat(number));
       expect(decodeFrame(builder.finish())).toEqual({
         header: { ...HEADER, number },
-        messages: [echo(number)],
+        messages: [heartbeat(number)],
       });
     }
   });

@@ -10,7 +10,7 @@ import { reapReady } from './reaping.ts';
  * A coordinator asks every storage pod for its pulse about once a second: the round trip measures reachability and the
  * offset between the two monotonic clocks, and the answer carries what operators ask about a node.
  */
-export const echo = struct({
+export const heartbeat = struct({
   id: varint,
   /** The coordinator's monotonic clock when it sent. */
   sentMs: varint,
@@ -29,7 +29,7 @@ const owedTo = struct({
   setback: optional(struct({ why: setbackReason, agoMs: varint })),
 });
 
-export const echoed = struct({
+export const heartbeatAck = struct({
   id: varint,
   sentMs: varint,
   /** The answering pod's monotonic clock. */
@@ -51,5 +51,5 @@ export const echoed = struct({
 /** A storage pod tells its coordinators that it has left a stalled NATS server: what they asked lately may be lost. */
 export const rerouted = struct({});
 
-export type Echo = Infer<typeof echo>;
-export type Echoed = Infer<typeof echoed>;
+export type Heartbeat = Infer<typeof heartbeat>;
+export type HeartbeatAck = Infer<typeof heartbeatAck>;

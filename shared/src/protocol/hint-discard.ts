@@ -7,7 +7,7 @@ import { type Infer, optional, struct, varint, word } from '../codec/schema.ts';
  *     coordinator -> holder  lossAsk   what do you hold for this node?  then, until all is gone: discard some of that
  *     holder -> coordinator  lossTold  what would be lost; then, what has been lost so far
  */
-export const lossAsk = struct({
+export const discardRequest = struct({
   id: varint,
   /** Whom the hints are owed to. */
   target: nodeName,
@@ -15,7 +15,7 @@ export const lossAsk = struct({
   look: optional(varint),
 });
 
-export const lossTold = struct({
+export const discardResponse = struct({
   id: varint,
   /**
    * `losing`: ask again for more of it. `outdated`: what was shown is not known any more, look again. `read_only`: the disk of
@@ -29,5 +29,5 @@ export const lossTold = struct({
   oldestAgeMs: varint,
 });
 
-export type LossAsk = Infer<typeof lossAsk>;
-export type LossTold = Infer<typeof lossTold>;
+export type LossAsk = Infer<typeof discardRequest>;
+export type LossTold = Infer<typeof discardResponse>;

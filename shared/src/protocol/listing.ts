@@ -23,7 +23,7 @@ export const list = struct({
   withDead: bool,
 });
 
-export const listed = struct({
+export const listReply = struct({
   id: varint,
   names: listOf(
     struct({
@@ -42,7 +42,7 @@ export const listed = struct({
 });
 
 export type List = Infer<typeof list>;
-export type Listed = Infer<typeof listed>;
+export type Listed = Infer<typeof listReply>;
 export type ListedName = Listed['names'][number];
 
 /** The least byte string that is greater than the key. */

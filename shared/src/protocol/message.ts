@@ -1,6 +1,6 @@
 import type { Infer, Schema } from '../codec/schema.ts';
 import { allowance, oversize } from './allowance.ts';
-import { rowsAsk, rowsTold, treeNodes, treeRoots, treeRows } from './anti-entropy.ts';
+import { rowsRequest, rowsResponse, treeNodes, treeRoots, treeRows } from './anti-entropy.ts';
 import {
   epochAccept,
   epochAccepted,
@@ -9,17 +9,17 @@ import {
   epochPromise,
   epochRefused,
 } from './paxos.ts';
-import { backupAsk } from './backup.ts';
-import { candidate, changeAsk, changeTold, moved } from './change.ts';
-import { foundingCall, foundingAnswer, topologyAsk, topologyTold } from './cluster.ts';
-import { echo, echoed, rerouted } from './heartbeat.ts';
+import { backupRequest } from './backup.ts';
+import { candidate, changeRequest, changeResponse, moved } from './change.ts';
+import { foundingRequest, foundingResponse, topologyRequest, topologyResponse } from './cluster.ts';
+import { heartbeat, heartbeatAck, rerouted } from './heartbeat.ts';
 import { hintAck, hintOffer, hintPage, hintPull, hintRefused } from './hint.ts';
-import { list, listed } from './listing.ts';
-import { lossAsk, lossTold } from './hint-discard.ts';
+import { list, listReply } from './listing.ts';
+import { discardRequest, discardResponse } from './hint-discard.ts';
 import { swim } from './swim.ts';
-import { reapBusy, reapCall, reapReady, reapTold } from './reaping.ts';
-import { refillAsk, refillTold, replace } from './refill.ts';
-import { found, lead, led, merge, merged, read, refused, sequencePassed } from './replica.ts';
+import { reapBusy, reapRequest, reapReady, reapReport } from './reaping.ts';
+import { refillRequest, refillResponse, replace } from './refill.ts';
+import { readReply, lead, leadReply, merge, mergeReply, read, refused, sequencePassed } from './replica.ts';
 import { traced } from './traced.ts';
 
 /**
@@ -28,28 +28,28 @@ import { traced } from './traced.ts';
  */
 const schemas = {
   lead: [1, lead],
-  led: [2, led],
+  led: [2, leadReply],
   merge: [3, merge],
-  merged: [4, merged],
+  merged: [4, mergeReply],
   read: [5, read],
-  found: [6, found],
+  found: [6, readReply],
   refused: [7, refused],
-  echo: [8, echo],
-  echoed: [9, echoed],
+  heartbeat: [8, heartbeat],
+  heartbeatAck: [9, heartbeatAck],
   swim: [10, swim],
   hintOffer: [11, hintOffer],
   hintPull: [12, hintPull],
   hintPage: [13, hintPage],
   hintAck: [14, hintAck],
-  topologyAsk: [15, topologyAsk],
-  topologyTold: [16, topologyTold],
-  foundingCall: [17, foundingCall],
-  foundingAnswer: [18, foundingAnswer],
+  topologyRequest: [15, topologyRequest],
+  topologyResponse: [16, topologyResponse],
+  foundingRequest: [17, foundingRequest],
+  foundingResponse: [18, foundingResponse],
   treeRoots: [19, treeRoots],
   treeNodes: [20, treeNodes],
   treeRows: [21, treeRows],
-  rowsAsk: [22, rowsAsk],
-  rowsTold: [23, rowsTold],
+  rowsRequest: [22, rowsRequest],
+  rowsResponse: [23, rowsResponse],
   epochPrepare: [24, epochPrepare],
   epochPromise: [25, epochPromise],
   epochAccept: [26, epochAccept],
@@ -57,21 +57,21 @@ const schemas = {
   epochRefused: [28, epochRefused],
   epochChosen: [29, epochChosen],
   replace: [30, replace],
-  refillAsk: [31, refillAsk],
-  refillTold: [32, refillTold],
+  refillRequest: [31, refillRequest],
+  refillResponse: [32, refillResponse],
   candidate: [33, candidate],
-  changeAsk: [34, changeAsk],
-  changeTold: [35, changeTold],
+  changeRequest: [34, changeRequest],
+  changeResponse: [35, changeResponse],
   moved: [36, moved],
   hintRefused: [37, hintRefused],
-  lossAsk: [38, lossAsk],
-  lossTold: [39, lossTold],
-  backupAsk: [40, backupAsk],
-  reapCall: [41, reapCall],
+  discardRequest: [38, discardRequest],
+  discardResponse: [39, discardResponse],
+  backupRequest: [40, backupRequest],
+  reapRequest: [41, reapRequest],
   reapReady: [42, reapReady],
-  reapTold: [43, reapTold],
+  reapReport: [43, reapReport],
   list: [44, list],
-  listed: [45, listed],
+  listed: [45, listReply],
   traced: [46, traced],
   volunteer: [47, candidate],
   sequencePassed: [48, sequencePassed],

@@ -11,7 +11,7 @@ import { VNODES_MAX } from '../ring/position.ts';
  *     member -> caller   reapBusy    which rows I have written since
  *               an epoch is chosen that names the vnodes which all owners had alike
  */
-export const reapCall = struct({
+export const reapRequest = struct({
   /** The caller's wall clock, milliseconds since 1970. */
   atMs: varint,
 });
@@ -25,7 +25,7 @@ export const reapReady = struct({
   dead: varint,
 });
 
-export const reapTold = struct({
+export const reapReport = struct({
   /** The member's wall clock, milliseconds since 1970. */
   atMs: varint,
   /** The Merkle root of every vnode of which there was a row. */
@@ -37,7 +37,7 @@ export const reapTold = struct({
 /** A key that never rests is written within milliseconds of the cut, so the first rows are enough. */
 export const BUSY_ROWS_MAX = 1_024;
 
-/** Sent with `reapTold`: rows that the member has written since the round began, and so will not fold. */
+/** Sent with `reapReport`: rows that the member has written since the round began, and so will not fold. */
 export const reapBusy = struct({
   rows: list(
     struct({
@@ -56,4 +56,4 @@ export const reapBusy = struct({
 export type BusyRow = Infer<typeof reapBusy>['rows'][number];
 export type Obstacle = Infer<typeof obstacle>;
 export type ReapReady = Infer<typeof reapReady>;
-export type ReapTold = Infer<typeof reapTold>;
+export type ReapTold = Infer<typeof reapReport>;

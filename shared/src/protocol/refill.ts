@@ -19,7 +19,7 @@ export const replace = struct({ disk: diskId });
 /** Rows that the asking pod has in the stretch it asks about. */
 export const ROWS_COMPARED_MAX = 16 * ROWS_LISTED_MAX;
 
-export const refillAsk = struct({
+export const refillRequest = struct({
   id: varint,
   vnode: varint,
   /** Places in the ring: from here, to before there. The same place: only the parts are compared. */
@@ -30,7 +30,7 @@ export const refillAsk = struct({
   parts: list(id(8), FANOUT),
 });
 
-export const refillTold = struct({
+export const refillResponse = struct({
   id: varint,
   page: varint,
   pages: varint,
@@ -39,5 +39,5 @@ export const refillTold = struct({
   entries: list(statePart, FRAME_MESSAGES_MAX),
 });
 
-export type RefillAsk = Infer<typeof refillAsk>;
-export type RefillTold = Infer<typeof refillTold>;
+export type RefillAsk = Infer<typeof refillRequest>;
+export type RefillTold = Infer<typeof refillResponse>;

@@ -39,13 +39,13 @@ const key = bytes(FULL_KEY_BYTES_MAX);
 const state = bytes(FRAME_BYTES_MAX);
 export const dot = struct({ actor: actorId, counter: varint });
 /** Bit s set: the receiver stands in for the owner of slot s and owes it the write as a hint. 0 for an owner. */
-const owedSlots = u8;
+const hintSlots = u8;
 
 export const lead = struct({
   id: varint,
   deadlineMs: varint,
   key,
-  owedSlots,
+  hintSlots,
   writeId,
   /** The write-id came from a client's Idempotency-Key: its first 8 bytes name the key, the others the content. False for a sequenced id. */
   keyed: bool,
@@ -54,7 +54,7 @@ export const lead = struct({
    * Dots that the receiver gave the write before a reap round began: it gives it none now, and says what has become of it. What is
    * read before a round is not sent behind it (rule 8).
    */
-  restates: list(dot, DOTS_PER_WRITE_MAX),
+  reconfirms: list(dot, DOTS_PER_WRITE_MAX),
   deleted: bool,
   writtenAtMs: varint,
   /** Of a put that is to expire. */
@@ -71,7 +71,7 @@ export const lead = struct({
  */
 const shownIn = varint;
 
-export const led = struct({
+export const leadReply = struct({
   id: varint,
   /** `held`: a twin attempt got here first, nothing was minted. `closed`: the write is already superseded. */
   outcome: word('minted', 'held', 'closed'),
@@ -96,20 +96,20 @@ export const merge = struct({
   id: varint,
   deadlineMs: varint,
   key,
-  owedSlots,
+  hintSlots,
   /** Writes known to have no twin: they need not be closed when they die, and the flag is kept while they live. */
-  sole: list(writeId, FRAME_BYTES_MAX / WRITE_ID_BYTES),
+  singleAttempt: list(writeId, FRAME_BYTES_MAX / WRITE_ID_BYTES),
   /**
    * The state has all that every other owner had when a read asked them, whose deadline this is: it can make a suspect
    * row whole.
    */
-  heals: bool,
+  repairs: bool,
   /** Dots of earlier parts of a state that came in several (`causality/parts.ts`). */
   requires: list(dot, FRAME_BYTES_MAX / 16),
   state,
 });
 
-export const merged = struct({ id: varint });
+export const mergeReply = struct({ id: varint });
 
 export const read = struct({
   id: varint,
@@ -118,24 +118,24 @@ export const read = struct({
   want: word('digest', 'state'),
 });
 
-export const found = struct({
+export const readReply = struct({
   id: varint,
   /** `holder`: a fallback that holds the key as a hint. `stranger`: not an owner and holds nothing: counts for nothing. */
-  as: word('owner', 'holder', 'stranger'),
+  role: word('owner', 'holder', 'stranger'),
   /**
    * `suspect`: the row failed its checksum or is not whole: counts for nothing, and wants repair. What replaced it is shown
    * with it, digest or state as was asked, for others to be repaired from.
    */
-  what: word('absent', 'digest', 'state', 'suspect'),
+  content: word('absent', 'digest', 'state', 'suspect'),
   digest,
   /** {@link SoleMask} of its siblings. */
-  sole: binary(SOLE_MASK_BYTES_MAX),
+  singleAttempt: binary(SOLE_MASK_BYTES_MAX),
   part: varint,
   parts: varint,
   state,
   shownIn,
   /** Storage pods that hold hints for the answering node which it has not pulled yet (rule 7). */
-  owedBy: list(nodeName, NODES_MAX),
+  hintHolders: list(nodeName, NODES_MAX),
 });
 
 /** Nothing was done. The clock and boot of the answer's frame let the sender correct its own view (rule 15). */
@@ -164,11 +164,11 @@ export const refused = struct({
 export const sequencePassed = struct({ id: varint });
 
 export type Lead = Infer<typeof lead>;
-export type Led = Infer<typeof led>;
+export type Led = Infer<typeof leadReply>;
 export type Merge = Infer<typeof merge>;
-export type Merged = Infer<typeof merged>;
+export type Merged = Infer<typeof mergeReply>;
 export type Read = Infer<typeof read>;
-export type Found = Infer<typeof found>;
+export type Found = Infer<typeof readReply>;
 export type Refused = Infer<typeof refused>;
 export type RefusalReason = Refused['reason'];
 

@@ -23,13 +23,13 @@ export function listenSubjects(cluster: string, role: Role, name: string): reado
 }
 
 /** Which of the conversations above a subject is of: the first three are of one role each, by the permissions of the bus. */
-export type Conversation = 'request' | 'reply' | 'peer' | 'discover';
+export type Channel = 'request' | 'reply' | 'peer' | 'discover';
 
-export function conversationOf(subject: string): Conversation {
-  return subject.split('.')[2] as Conversation;
+export function conversationOf(subject: string): Channel {
+  return subject.split('.')[2] as Channel;
 }
 
-export function mayTakePart(role: Role, conversation: Conversation): boolean {
+export function mayTakePart(role: Role, conversation: Channel): boolean {
   return conversation === 'discover' || (conversation === 'request') === (role === 'coordinator');
 }
 

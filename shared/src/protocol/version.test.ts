@@ -10,7 +10,7 @@ import type { Infer, Schema } from '../codec/schema.ts';
 import { latin1, toHex, Writer } from '../codec/bytes.ts';
 import { sipKey } from '../hash/siphash.ts';
 import { configDigest, presence, rosterDigest, rosterSchema, sealed } from '../ring/founding.ts';
-import { encodeTopology, NOBODY, Ring, type Topology, topologyLayout } from '../ring/topology.ts';
+import { encodeTopology, NO_NODE, Ring, type Topology, topologyLayout } from '../ring/topology.ts';
 import { FrameBuilder, frameLayout } from './frame.ts';
 import { wireLayout } from './message.ts';
 import { listenSubjects, subjectOf } from './subjects.ts';
@@ -86,7 +86,7 @@ const CONFIG = {
 const DISKS = ['1', '2', '3'].map((digit) => digit.repeat(32));
 const TOPOLOGY: Topology = {
   cluster: 'circlet',
-  incarnation: 'incarnation-0001',
+  generation: 'incarnation-0001',
   epoch: 300,
   replicas: 2,
   members: CONFIG.members.map((member, i) => ({
@@ -110,11 +110,11 @@ const MOVING: Topology = {
   move: {
     phase: 'switching',
     since: 299,
-    seconds: [
-      [2, NOBODY],
-      [NOBODY, NOBODY],
-      [NOBODY, 1],
-      [NOBODY, NOBODY],
+    transitionReplicas: [
+      [2, NO_NODE],
+      [NO_NODE, NO_NODE],
+      [NO_NODE, 1],
+      [NO_NODE, NO_NODE],
     ],
     later: [],
     weights: [0, 2, 3],
@@ -135,7 +135,7 @@ function samples(): readonly string[] {
   };
   const builder = new FrameBuilder();
   builder.begin(header);
-  builder.add({ kind: 'echo', id: 1, sentMs: 300 });
+  builder.add({ kind: 'heartbeat', id: 1, sentMs: 300 });
   builder.add({ kind: 'refused', id: 2 ** 40, reason: 'internal', monoMs: 0 });
   const roster = rosterDigest(KEY, CONFIG, DISKS);
   const said = sealed(KEY, { config: configDigest(KEY, CONFIG), name: 'a', disk: DISKS[0] ?? '', roster });

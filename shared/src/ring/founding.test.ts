@@ -12,7 +12,7 @@ import {
   sealed,
   UNSIGNED,
 } from './founding.ts';
-import { decodeTopology, encodeTopology, flawOf } from './topology.ts';
+import { decodeTopology, encodeTopology, validateTopology } from './topology.ts';
 
 const KEY = sipKey(new Uint8Array(16).fill(1));
 const OTHER_KEY = sipKey(new Uint8Array(16).fill(2));
@@ -165,7 +165,7 @@ describe('epoch 1', () => {
       fc.property(configs, (config) => {
         const roster = config.members.map((_, i) => disk(i + 1));
         const topology = found(KEY, config, roster);
-        expect(flawOf(topology)).toBeUndefined();
+        expect(validateTopology(topology)).toBeUndefined();
         expect(topology).toMatchObject({ cluster: 'circlet', epoch: 1, replicas: config.replicas });
         expect(topology.owners).toHaveLength(config.vnodes);
         expect(topology.members).toEqual(

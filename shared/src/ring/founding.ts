@@ -81,7 +81,7 @@ export function found(key: SipKey, config: FoundingConfig, roster: Roster): Topo
   const state = roster.some((disk) => disk.startsWith(RESTORED_DISK)) ? 'refilling' : 'active';
   return {
     cluster,
-    incarnation: rosterDigest(key, config, roster),
+    generation: rosterDigest(key, config, roster),
     epoch: 1,
     replicas,
     members: members.map((member, i) => ({

@@ -4,7 +4,7 @@ import { sipKey } from '../hash/siphash.ts';
 import { begun, finished, switched } from '../placement/change.ts';
 import { found } from './founding.ts';
 import { PreferenceLists } from './preference-list.ts';
-import { decodeTopology, NOBODY, Ring, type Topology } from './topology.ts';
+import { decodeTopology, NO_NODE, Ring, type Topology } from './topology.ts';
 
 const VNODES = 256;
 const NAMES = ['a', 'b', 'c', 'd', 'e', 'f', 'g'];
@@ -13,7 +13,7 @@ const KEY = sipKey(new Uint8Array(16));
 const ring = new Ring(
   {
     cluster: 'test',
-    incarnation: 'incarnation-0001',
+    generation: 'incarnation-0001',
     epoch: 1,
     replicas: 3,
     members: NAMES.map((name, i) => ({
@@ -102,7 +102,11 @@ const MOVING: Topology = {
   move: {
     phase: 'filling',
     since: 1,
-    seconds: Array.from({ length: VNODES }, (_, vnode) => [NOBODY, NOBODY, vnode % 2 === 0 ? 6 : NOBODY]),
+    transitionReplicas: Array.from({ length: VNODES }, (_, vnode) => [
+      NO_NODE,
+      NO_NODE,
+      vnode % 2 === 0 ? 6 : NO_NODE,
+    ]),
     later: [],
     weights: [1, 1, 1, 1, 1, 1, 0],
   },

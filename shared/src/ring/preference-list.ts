@@ -38,10 +38,10 @@ export class PreferenceLists {
 
   private build(vnode: number): PreferenceList {
     const { ring } = this;
-    const keepers = ring.keepers(vnode);
+    const writeReplicas = ring.writeReplicas(vnode);
     const fallbacks = ring.topology.members
       // One that is on its way in takes no hints: when that is cancelled, they would go along.
-      .filter(({ name, state }) => state !== 'joining' && !keepers.includes(name))
+      .filter(({ name, state }) => state !== 'joining' && !writeReplicas.includes(name))
       .map(({ name, state }) => ({
         name,
         goes: Number(state === 'leaving'),
@@ -52,7 +52,7 @@ export class PreferenceLists {
     return {
       owners: ring.owners(vnode),
       lead: must(this.leads[vnode], 'a vnode has a lead'),
-      seconds: ring.seconds(vnode),
+      seconds: ring.transitionReplicas(vnode),
       fallbacks: fallbacks.map(({ name }) => name),
     };
   }

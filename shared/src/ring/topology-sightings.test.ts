@@ -1,9 +1,9 @@
 import { describe, expect, it } from 'vitest';
-import { Census } from './topology-sightings.ts';
+import { TopologySightings } from './topology-sightings.ts';
 import type { Topology } from './topology.ts';
 
 /** As many voters as there are letters, and one that is joining. */
-function cluster(incarnation: string, names: string): Topology {
+function cluster(generation: string, names: string): Topology {
   const members = `${names}z`.split('').map((name, i) => ({
     name,
     disk: i.toString(16).repeat(32),
@@ -13,7 +13,7 @@ function cluster(incarnation: string, names: string): Topology {
   }));
   return {
     cluster: 'test',
-    incarnation,
+    generation,
     epoch: 1,
     replicas: 1,
     members,
@@ -28,8 +28,8 @@ function cluster(incarnation: string, names: string): Topology {
 const [OLD, NEW] = [cluster('old', 'abc'), cluster('new', 'abc')];
 
 /** `old: 'ab'` are those who act on the old one. */
-function heard(acts: Readonly<Record<string, string>>, atMs = 0): Census {
-  const census = new Census();
+function heard(acts: Readonly<Record<string, string>>, atMs = 0): TopologySightings {
+  const census = new TopologySightings();
   for (const [incarnation, names] of Object.entries(acts))
     for (const name of names.split('')) census.heard(name, incarnation, `${incarnation} 1`, atMs);
   return census;

@@ -11,7 +11,7 @@ interface Act {
  * majority of its own members, and more of them than the other: what is left of one that was wiped is outnumbered, whatever
  * its epoch.
  */
-export class Census {
+export class TopologySightings {
   private readonly acts = new Map<string, Act>();
 
   heard(name: string, incarnation: string, topology: TopologyDigest, nowMs: number): void {
@@ -39,7 +39,7 @@ export class Census {
   private count(topology: Topology, sinceMs: number): number {
     return votersOf(topology).filter(({ name }) => {
       const act = this.acts.get(name);
-      return act?.incarnation === topology.incarnation && act.atMs >= sinceMs;
+      return act?.incarnation === topology.generation && act.atMs >= sinceMs;
     }).length;
   }
 }

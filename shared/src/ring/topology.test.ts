@@ -4,10 +4,17 @@ import { DecodeError } from '../codec/bytes.ts';
 import { bitFlips, cuts, readOrRefusal } from '../../testing/corruption.ts';
 import { sipKey } from '../hash/siphash.ts';
 import { NODES_MAX } from '../protocol/limits.ts';
-import { decodeTopology, encodeTopology, flawOf, NOBODY, Ring, type Topology } from './topology.ts';
+import {
+  decodeTopology,
+  encodeTopology,
+  validateTopology,
+  NO_NODE,
+  Ring,
+  type Topology,
+} from './topology.ts';
 
 const KEY = sipKey(new Uint8Array(16));
-const _ = NOBODY;
+const _ = NO_NODE;
 
 const member = (name: string, i: number, state: Topology['members'][number]['state'] = 'active') => ({
   name,
@@ -19,7 +26,7 @@ const member = (name: string, i: number, state: Topology['members'][number]['sta
 
 const OWNED: Topology = {
   cluster: 'circlet',
-  incarnation: 'incarnation-0001',
+  generation: 'incarnation-0001',
   epoch: 7,
   replicas: 2,
   members: ['a', 'b', 'c', 'd'].map((name, i) => member(name, i)),
@@ -48,7 +55,7 @@ const FILLING: Topology = {
   move: {
     phase: 'filling',
     since: 7,
-    seconds: [
+    transitionReplicas: [
       [3, _],
       [_, _],
       [_, _],
@@ -70,7 +77,7 @@ const SWITCHING: Topology = {
   move: {
     ...must(FILLING.move, 'a move'),
     phase: 'switching',
-    seconds: [
+    transitionReplicas: [
       [0, _],
       [_, _],
       [_, _],
@@ -95,7 +102,7 @@ const GROWING: Topology = {
   move: {
     phase: 'filling',
     since: 7,
-    seconds: [
+    transitionReplicas: [
       [_, _, 2],
       [_, _, 2],
     ],
@@ -115,7 +122,7 @@ const WAITING = moving(FILLING, {
 const SOUND = { OWNED, FILLING, SWITCHING, GROWING, WAITING };
 
 const row = (of: Topology, vnode: number, its: readonly number[]) =>
-  moving(of, { seconds: must(of.move, 'a move').seconds.with(vnode, its) });
+  moving(of, { transitionReplicas: must(of.move, 'a move').transitionReplicas.with(vnode, its) });
 const weighing = (...weights: number[]): Topology => ({
   ...OWNED,
   members: OWNED.members.map((each, i) => ({ ...each, weight: weights[i] ?? 1 })),
@@ -123,7 +130,7 @@ const weighing = (...weights: number[]): Topology => ({
 
 describe('a topology', () => {
   it.each(Object.entries(SOUND))('like %s is sound, and is read as it was written', (__, topology) => {
-    expect(flawOf(topology)).toBeUndefined();
+    expect(validateTopology(topology)).toBeUndefined();
     expect(decodeTopology(encodeTopology(topology))).toEqual(topology);
   });
 
@@ -178,19 +185,23 @@ describe('a topology', () => {
     ],
     [
       'a vnode that has no seconds',
-      moving(FILLING, { seconds: FILLING.owners.slice(1) }),
+      moving(FILLING, { transitionReplicas: FILLING.owners.slice(1) }),
       'not all vnodes have second nodes',
     ],
     [
       'seconds of a vnode that is not there',
-      moving(FILLING, { seconds: [...must(FILLING.move, 'a move').seconds, [_, _]] }),
+      moving(FILLING, { transitionReplicas: [...must(FILLING.move, 'a move').transitionReplicas, [_, _]] }),
       'not all vnodes have second nodes',
     ],
-    ['fewer seconds than owners', moving(FILLING, { seconds: [[_], [_], [_], [_]] }), 'not N second nodes'],
+    [
+      'fewer seconds than owners',
+      moving(FILLING, { transitionReplicas: [[_], [_], [_], [_]] }),
+      'not N second nodes',
+    ],
     [
       'more seconds than copies',
       moving(FILLING, {
-        seconds: [
+        transitionReplicas: [
           [_, _, 3],
           [_, _, 3],
           [_, _, 3],
@@ -215,7 +226,7 @@ describe('a topology', () => {
     ['an added slot for nobody', row(GROWING, 1, [_, _, _]), 'a slot without an owner'],
     ['a slot that is added too late', moving(GROWING, { phase: 'switching' }), 'a slot without an owner'],
   ])('with %s is refused, and no pod takes it from another', (__, topology, flaw) => {
-    expect(flawOf(topology)).toBe(flaw);
+    expect(validateTopology(topology)).toBe(flaw);
     expect(() => decodeTopology(encodeTopology(topology))).toThrow(new DecodeError(`topology: ${flaw}`));
     expect(() => new Ring(topology, KEY)).toThrow(flaw);
   });
@@ -226,9 +237,9 @@ describe('a topology', () => {
       members: Array.from({ length: count }, (__, i) => member(`n${String(i).padStart(3, '0')}`, i)),
       owners: [[NODES_MAX - 1, 0]],
     });
-    expect(flawOf(crowd(NODES_MAX))).toBeUndefined();
+    expect(validateTopology(crowd(NODES_MAX))).toBeUndefined();
     expect(decodeTopology(encodeTopology(crowd(NODES_MAX)))).toEqual(crowd(NODES_MAX));
-    expect(flawOf(crowd(NODES_MAX + 1))).toBe('too many members');
+    expect(validateTopology(crowd(NODES_MAX + 1))).toBe('too many members');
   });
 
   it('in damaged bytes is refused, or another one that is sound', () => {
@@ -240,7 +251,7 @@ describe('a topology', () => {
         const read = readOrRefusal(() => decodeTopology(flipped));
         if (read instanceof DecodeError) continue;
         expect(read).not.toEqual(topology);
-        expect(flawOf(read)).toBeUndefined();
+        expect(validateTopology(read)).toBeUndefined();
         expect(encodeTopology(read)).toEqual(flipped);
       }
     }
@@ -254,31 +265,35 @@ describe('the ring of a topology', () => {
   it('that does not move has nobody beside the owners', () => {
     const owned = ring(OWNED);
     expect(owned.isMoving).toBe(false);
-    expect(vnodes.map((vnode) => owned.seconds(vnode))).toEqual([[], [], [], []]);
-    expect(vnodes.map((vnode) => owned.keepers(vnode))).toEqual(vnodes.map((vnode) => owned.owners(vnode)));
+    expect(vnodes.map((vnode) => owned.transitionReplicas(vnode))).toEqual([[], [], [], []]);
+    expect(vnodes.map((vnode) => owned.writeReplicas(vnode))).toEqual(
+      vnodes.map((vnode) => owned.owners(vnode)),
+    );
     expect(owned.slots).toBe(2);
   });
 
   it('that moves has a second for each slot that does, by slot', () => {
     const filling = ring(FILLING);
     expect(filling.isMoving).toBe(true);
-    expect(filling.seconds(0)).toEqual(['d', undefined]);
-    expect(filling.seconds(1)).toEqual([undefined, undefined]);
-    expect(filling.seconds(3)).toEqual([undefined, 'd']);
+    expect(filling.transitionReplicas(0)).toEqual(['d', undefined]);
+    expect(filling.transitionReplicas(1)).toEqual([undefined, undefined]);
+    expect(filling.transitionReplicas(3)).toEqual([undefined, 'd']);
     expect(filling.owners(0)).toEqual(['a', 'b']);
     expect(ring(SWITCHING).owners(0)).toEqual(['d', 'b']);
-    expect(ring(SWITCHING).seconds(0)).toEqual(['a', undefined]);
+    expect(ring(SWITCHING).transitionReplicas(0)).toEqual(['a', undefined]);
   });
 
   it('that moves is kept by the owners and the seconds: the same in both phases', () => {
-    expect(vnodes.map((vnode) => ring(FILLING).keepers(vnode))).toEqual([
+    expect(vnodes.map((vnode) => ring(FILLING).writeReplicas(vnode))).toEqual([
       ['a', 'b', 'd'],
       ['b', 'c'],
       ['c', 'a'],
       ['a', 'b', 'd'],
     ]);
     for (const vnode of vnodes) {
-      expect(ring(SWITCHING).keepers(vnode).toSorted()).toEqual(ring(FILLING).keepers(vnode).toSorted());
+      expect(ring(SWITCHING).writeReplicas(vnode).toSorted()).toEqual(
+        ring(FILLING).writeReplicas(vnode).toSorted(),
+      );
     }
   });
 
@@ -307,12 +322,12 @@ describe('the ring of a topology', () => {
   it('counts a slot that is being added, for which there is no owner yet', () => {
     const growing = ring(GROWING);
     expect(growing.slots).toBe(3);
-    expect([growing.owners(0), growing.seconds(0)]).toEqual([
+    expect([growing.owners(0), growing.transitionReplicas(0)]).toEqual([
       ['a', 'b'],
       [undefined, undefined, 'd'],
     ]);
     expect(growing.slotOf(0, 'd')).toBe(2);
-    expect(growing.keepers(1)).toEqual(['b', 'a', 'd']);
+    expect(growing.writeReplicas(1)).toEqual(['b', 'a', 'd']);
     expect([ring(OWNED).slots, ring(FILLING).slots, ring(SWITCHING).slots]).toEqual([2, 2, 2]);
   });
 

@@ -38,7 +38,7 @@ const member = struct({
 });
 
 /** In the place of an index: a slot that does not move has no second node. */
-export const NOBODY = NODES_MAX;
+export const NO_NODE = NODES_MAX;
 
 /**
  * Vnodes on their way to other owners (protocol.md, rule 10). A slot that moves has two nodes, and a write counts for it when
@@ -51,8 +51,8 @@ const move = struct({
   phase: word('filling', 'switching'),
   /** The epoch in which it began, or its last wave. */
   since: varint,
-  /** For each vnode, by slot, the index of the second node, or {@link NOBODY}; as long as the owners or longer. */
-  seconds: list(list(u8, REPLICAS_MAX), VNODES_MAX),
+  /** For each vnode, by slot, the index of the second node, or {@link NO_NODE}; as long as the owners or longer. */
+  transitionReplicas: list(list(u8, REPLICAS_MAX), VNODES_MAX),
   /** Likewise who is to own a slot whose turn comes with a later wave (`waves.ts`). Empty in the last one. */
   later: list(list(u8, REPLICAS_MAX), VNODES_MAX),
   /** Of the members before it began, 0 for one that was none: what they return to when it is cancelled. */
@@ -75,7 +75,7 @@ const reaped = struct({
   /** What had expired by then goes too: it had by the wall clocks of all members. */
   expiredMs: varint,
   /** For each vnode the epoch with which its last round began, 0 when it had none. */
-  cuts: list(varint, VNODES_MAX),
+  epochs: list(varint, VNODES_MAX),
 });
 
 const document = struct({
@@ -84,7 +84,7 @@ const document = struct({
    * Digest of what was signed when the cluster was founded (`founding.ts`), the same in all epochs. Epochs only order the
    * documents of one incarnation: a cluster of this name that was founded on other disks has epochs of its own.
    */
-  incarnation: id(16),
+  generation: id(16),
   epoch: varint,
   /** Copies of every key, N. A cluster with fewer members keeps one copy on each of them. */
   replicas: u8,
@@ -117,13 +117,13 @@ export function decodeTopology(bytes: Uint8Array): Topology {
   const reader = new Reader(bytes);
   const topology = document.read(reader);
   reader.finish();
-  const flaw = flawOf(topology);
+  const flaw = validateTopology(topology);
   if (flaw !== undefined) throw new DecodeError(`topology: ${flaw}`);
   return topology;
 }
 
 /** What is wrong with a topology, if anything. */
-export function flawOf(topology: Topology): string | undefined {
+export function validateTopology(topology: Topology): string | undefined {
   const { epoch, members, replicas } = topology;
   if (epoch < 1) return 'epochs start at 1';
   if (members.length === 0) return 'no members';
@@ -154,31 +154,31 @@ function flawOfOwners({ members, owners, replicas, move: of }: Topology): string
 
 function flawOfMove({ epoch, members, owners, replicas, move: of }: Topology): string | undefined {
   if (of === undefined) return undefined;
-  const { phase, since, seconds, later, weights } = of;
+  const { phase, since, transitionReplicas, later, weights } = of;
   if (since < 1 || since > epoch) return 'a move of another time';
   if (weights.length !== members.length || weights.some((weight) => weight > WEIGHT_MAX))
     return 'not a weight for each member';
   if (phase === 'filling' && owners.some((its) => its.some((index) => weights[index] === 0)))
     return 'an owner that was no member';
-  if (seconds.length !== owners.length) return 'not all vnodes have second nodes';
-  const slots = seconds[0]?.length ?? 0;
+  if (transitionReplicas.length !== owners.length) return 'not all vnodes have second nodes';
+  const slots = transitionReplicas[0]?.length ?? 0;
   const owned = owners[0]?.length ?? 0;
   // Slots are only added: the owners of what would be taken away have nobody in their place.
-  if (slots < owned || slots > replicas || seconds.some((its) => its.length !== slots))
+  if (slots < owned || slots > replicas || transitionReplicas.some((its) => its.length !== slots))
     return 'not N second nodes';
   if (later.length !== 0 && (later.length !== owners.length || later.some((its) => its.length !== slots)))
     return 'not N later owners';
-  for (const [vnode, its] of seconds.entries()) {
+  for (const [vnode, its] of transitionReplicas.entries()) {
     const waiting = later[vnode] ?? [];
-    if (its.some((index, slot) => index !== NOBODY && (waiting[slot] ?? NOBODY) !== NOBODY))
+    if (its.some((index, slot) => index !== NO_NODE && (waiting[slot] ?? NO_NODE) !== NO_NODE))
       return 'a slot that moves twice';
-    const moving = [...its, ...waiting].filter((index) => index !== NOBODY);
+    const moving = [...its, ...waiting].filter((index) => index !== NO_NODE);
     if (moving.some((index) => index >= members.length)) return 'second node outside the members';
     if (new Set([...moving, ...(owners[vnode] ?? [])]).size !== moving.length + owned)
       return 'a node has two slots of a vnode';
   }
   // What is added has nobody until its second becomes its owner.
-  const areFilled = phase === 'filling' && !seconds.some((its) => its.includes(NOBODY, owned));
+  const areFilled = phase === 'filling' && !transitionReplicas.some((its) => its.includes(NO_NODE, owned));
   return slots > owned && !areFilled ? 'a slot without an owner' : undefined;
 }
 
@@ -187,7 +187,7 @@ function flawOfReaping({ epoch, members, owners, move: of, reaping: round, reape
   if (round !== undefined && !members.some(({ name }) => name === round.by))
     return 'a reap round of no member';
   if (rounds === undefined) return undefined;
-  const isOfThisTime = rounds.cuts.length === owners.length && rounds.cuts.every((cut) => cut < epoch);
+  const isOfThisTime = rounds.epochs.length === owners.length && rounds.epochs.every((cut) => cut < epoch);
   return isOfThisTime ? undefined : 'reap rounds of other vnodes or another time';
 }
 
@@ -215,16 +215,16 @@ export class Ring {
   readonly bytes: Uint8Array;
   readonly digest: TopologyDigest;
   /** The epoch with which the last reap round began that is over, 0 when there was none. */
-  readonly lastCut: number;
+  readonly lastReapEpoch: number;
   private readonly index: ReadonlyMap<string, number>;
 
   constructor(topology: Topology, key: SipKey) {
-    const flaw = flawOf(topology);
+    const flaw = validateTopology(topology);
     assert(flaw === undefined, `topology: ${flaw}`);
     this.topology = topology;
     this.bytes = encodeTopology(topology);
     this.digest = latin1(siphash(key, this.bytes));
-    this.lastCut = Math.max(0, ...(topology.reaped?.cuts ?? []));
+    this.lastReapEpoch = Math.max(0, ...(topology.reaped?.epochs ?? []));
     this.index = new Map(topology.members.map((m, i) => [m.name, i]));
   }
 
@@ -238,8 +238,8 @@ export class Ring {
   }
 
   /** The epoch with which the last reap round of the vnode began, 0 when it had none. */
-  cutOf(vnode: number): number {
-    return this.topology.reaped?.cuts[vnode] ?? 0;
+  reapEpochOf(vnode: number): number {
+    return this.topology.reaped?.epochs[vnode] ?? 0;
   }
 
   /** The epoch in which the last disk of the vnode was given up that had all of it, 0 when there always was one. */
@@ -249,7 +249,7 @@ export class Ring {
 
   /** The last epoch that began with what members had being noted: nothing that was read before is sent from then on. */
   get fence(): number {
-    return this.topology.reaping === undefined ? this.lastCut : this.topology.epoch;
+    return this.topology.reaping === undefined ? this.lastReapEpoch : this.topology.epoch;
   }
 
   get isMoving(): boolean {
@@ -264,16 +264,16 @@ export class Ring {
   }
 
   /** By slot, whoever takes its writes too while it moves. Longer than the owners where a slot is being added. */
-  seconds(vnode: number): readonly (string | undefined)[] {
-    const of = this.topology.move?.seconds[vnode] ?? [];
-    return of.map((i) => (i === NOBODY ? undefined : this.nameOf(i)));
+  transitionReplicas(vnode: number): readonly (string | undefined)[] {
+    const of = this.topology.move?.transitionReplicas[vnode] ?? [];
+    return of.map((i) => (i === NO_NODE ? undefined : this.nameOf(i)));
   }
 
   /** Everybody who keeps rows of the vnode: its owners, and the second nodes of slots that move. */
-  keepers(vnode: number): readonly string[] {
+  writeReplicas(vnode: number): readonly string[] {
     const { move: of } = this.topology;
     if (of === undefined) return this.owners(vnode);
-    return [...this.owners(vnode), ...this.seconds(vnode).filter((name) => name !== undefined)];
+    return [...this.owners(vnode), ...this.transitionReplicas(vnode).filter((name) => name !== undefined)];
   }
 
   /** The slot for which a node keeps rows of a vnode, -1 when it does not. */
@@ -281,7 +281,7 @@ export class Ring {
     const i = this.index.get(name);
     if (i === undefined) return -1;
     const slot = this.topology.owners[vnode]?.indexOf(i) ?? -1;
-    return slot >= 0 ? slot : (this.topology.move?.seconds[vnode]?.indexOf(i) ?? -1);
+    return slot >= 0 ? slot : (this.topology.move?.transitionReplicas[vnode]?.indexOf(i) ?? -1);
   }
 
   isOwner(vnode: number, name: string): boolean {
@@ -291,7 +291,7 @@ export class Ring {
 
   /** Of every vnode: those of its owners, and one that is being added. */
   get slots(): number {
-    return this.topology.move?.seconds[0]?.length ?? this.topology.owners[0]?.length ?? 0;
+    return this.topology.move?.transitionReplicas[0]?.length ?? this.topology.owners[0]?.length ?? 0;
   }
 
   private nameOf(index: number): string {

@@ -107,7 +107,7 @@ export class Copies {
     for (const [, { rows, hints }] of this.ofMembers()) {
       for (const held of [rows.get(latin1(key)), hints.get(latin1(key))]) {
         if (held === undefined) continue;
-        whole = whole === undefined ? held.state : merge(whole, held.state, NOBODY).state;
+        whole = whole === undefined ? held.state : merge(whole, held.state, NO_NODE).state;
       }
     }
     return whole;
@@ -118,7 +118,7 @@ export class Copies {
   }
 }
 
-export const NOBODY: ReadonlySet<string> = new Set();
+export const NO_NODE: ReadonlySet<string> = new Set();
 
 export function heldIn(value: Uint8Array): Held {
   const row = decodeRow(value);
@@ -135,7 +135,7 @@ export function heldIn(value: Uint8Array): Held {
 
 /** Whether merging `small` into `large` would tell it nothing new. */
 export function isCovered(small: KeyState, large: KeyState): boolean {
-  const { state } = merge(large, small, NOBODY);
+  const { state } = merge(large, small, NO_NODE);
   return covers(large.history, small.history) && dotsOf(state) === dotsOf(large);
 }
 

@@ -34,8 +34,16 @@ function blamedWhenTold(told: Readonly<Record<string, number>>): readonly string
   });
   fillings.follows(ring(whole), ring(refilling));
   Object.entries(told).forEach(([owner, reached], id) => {
-    const ask = { kind: 'refillAsk', id, vnode: VNODE, first: FIRST, end: END, rows: [], parts: [] } as const;
-    const answer = { kind: 'refillTold', id, page: 0, pages: 1, reached, entries: [] } as const;
+    const ask = {
+      kind: 'refillRequest',
+      id,
+      vnode: VNODE,
+      first: FIRST,
+      end: END,
+      rows: [],
+      parts: [],
+    } as const;
+    const answer = { kind: 'refillResponse', id, page: 0, pages: 1, reached, entries: [] } as const;
     tellings.delivered(
       { from: 'b', to: owner, header: { boot: 'b', toBoot: undefined }, messages: [ask] },
       ++nowMs,

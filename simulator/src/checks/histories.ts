@@ -56,7 +56,7 @@ export class Histories {
   /** The epoch with which the last round began that the pod knows of; 0 when there was none. */
   cutAt(pod: string, { prefix }: Locator): number {
     const ring = this.copies.topologies.of(pod);
-    return ring?.cutOf(rangeOf(prefix, 0, ring.vnodes).vnode) ?? 0;
+    return ring?.reapEpochOf(rangeOf(prefix, 0, ring.vnodes).vnode) ?? 0;
   }
 
   /** What the last round leaves of an entry that was not written since it began; the very state when there is nothing to fold. */

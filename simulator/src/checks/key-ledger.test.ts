@@ -8,12 +8,12 @@ const ACTOR = 'n1.AAAAAAAAAAA.1';
 const NOTHING_ASKED = { atLeast: undefined, required: undefined, dead: undefined };
 
 /** A ledger of one key, and what it blamed. */
-function ledgerOfOneKey(lastCut = 0) {
+function ledgerOfOneKey(lastReapEpoch = 0) {
   const blamed: string[] = [];
   const ledger = new KeyLedger(
     'k',
     (invariant, what) => blamed.push(`${invariant} ${what}`),
-    () => lastCut,
+    () => lastReapEpoch,
   );
   /** A write that has been led: it has the next dot. */
   const write = (name: string, sent?: HeldContext, deleted = false): WriteRecord => {
@@ -245,12 +245,12 @@ describe('a ledger excuses', () => {
 
 describe('a session that is answered in a later epoch without what it has seen (I5)', () => {
   it.each([
-    { why: 'it saw the lost write, and a round has been', isSeen: true, lastCut: 2, blames: 0 },
-    { why: 'no round has been', isSeen: true, lastCut: 0, blames: 1 },
-    { why: 'the last round was before it saw the lost write', isSeen: true, lastCut: 1, blames: 1 },
-    { why: 'it saw only what the lost write had replaced', isSeen: false, lastCut: 2, blames: 1 },
-  ])('is blamed $blames times when $why', ({ isSeen, lastCut, blames }) => {
-    const { ledger, blamed, write } = ledgerOfOneKey(lastCut);
+    { why: 'it saw the lost write, and a round has been', isSeen: true, lastReapEpoch: 2, blames: 0 },
+    { why: 'no round has been', isSeen: true, lastReapEpoch: 0, blames: 1 },
+    { why: 'the last round was before it saw the lost write', isSeen: true, lastReapEpoch: 1, blames: 1 },
+    { why: 'it saw only what the lost write had replaced', isSeen: false, lastReapEpoch: 2, blames: 1 },
+  ])('is blamed $blames times when $why', ({ isSeen, lastReapEpoch, blames }) => {
+    const { ledger, blamed, write } = ledgerOfOneKey(lastReapEpoch);
     const a = write('a');
     ledger.conclude(a, 'ok', 10, 3, 3);
     const b = write('b', held(a));

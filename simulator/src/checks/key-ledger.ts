@@ -94,12 +94,12 @@ export class KeyLedger {
   private gone: Bits[] = [];
   /** Writes have been weakened since: `shown` and `gone` are made anew when they are looked at. */
   private isStale = false;
-  private readonly lastCut: () => number;
+  private readonly lastReapEpoch: () => number;
 
-  /** `lastCut`: the epoch with which the last reap round began that has come to an end, 0 before the first. */
-  constructor(name: string, blame: Blame, lastCut: () => number) {
+  /** `lastReapEpoch`: the epoch with which the last reap round began that has come to an end, 0 before the first. */
+  constructor(name: string, blame: Blame, lastReapEpoch: () => number) {
     this.name = name;
-    this.lastCut = lastCut;
+    this.lastReapEpoch = lastReapEpoch;
     this.blame = (invariant, what) => blame(invariant, `${this.name}: ${what}`);
   }
 
@@ -348,7 +348,7 @@ export class KeyLedger {
   private claimed({ atLeast }: ReadClaim, { epoch }: Context): Bits | undefined {
     if (atLeast === undefined) return undefined;
     const givenIn = atLeast.context.epoch;
-    if (givenIn === undefined || givenIn === epoch || givenIn >= this.lastCut()) return atLeast.seen;
+    if (givenIn === undefined || givenIn === epoch || givenIn >= this.lastReapEpoch()) return atLeast.seen;
     const lost = this.writes.filter(({ isLost, index }) => isLost && atLeast.seen.has(index));
     return lost.length === 0 ? atLeast.seen : atLeast.seen.copy().removeAll(this.closure(lost));
   }

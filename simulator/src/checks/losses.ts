@@ -3,7 +3,7 @@ import { emptyState, type KeyState, merge } from '@circlet/shared/causality/key-
 import { latin1 } from '@circlet/shared/codec/bytes.ts';
 import type { Ring } from '@circlet/shared/ring/topology.ts';
 import { Bits } from './bits.ts';
-import { closureOf, type Copies, copiesOf, countOf, isCovered, NOBODY, type Spread } from './copies.ts';
+import { closureOf, type Copies, copiesOf, countOf, isCovered, NO_NODE, type Spread } from './copies.ts';
 import type { KeyLedger, WriteRecord } from './key-ledger.ts';
 import { slotsOf } from './topologies.ts';
 import type { WatchOptions } from './watch-options.ts';
@@ -61,7 +61,7 @@ export class Losses {
     const lost = this.lostRows.get(`${pod}/${latin1(key)}`);
     if (lost === undefined) return false;
     const row = this.copies.rowOf(pod, key);
-    return isCovered(state, row === undefined ? lost : merge(lost, row.state, NOBODY).state);
+    return isCovered(state, row === undefined ? lost : merge(lost, row.state, NO_NODE).state);
   }
 
   /** Whatever `damage` does to the pod's disk, it may. */
@@ -118,7 +118,7 @@ export class Losses {
       if (row === undefined) continue;
       const place = `${pod}/${latin1(key)}`;
       const lost = this.lostRows.get(place);
-      this.lostRows.set(place, lost === undefined ? row.state : merge(lost, row.state, NOBODY).state);
+      this.lostRows.set(place, lost === undefined ? row.state : merge(lost, row.state, NO_NODE).state);
     }
     this.damaged.add(pod);
     const nowMs = this.options.nowMs();

@@ -15,8 +15,8 @@ export class OutdatedDisks {
 
   /** Whether it has what others may have forgotten by now. Of a round that has only begun, nobody has. */
   has(pod: string): boolean {
-    const { lastCut = 0 } = this.copies.topologies.newest ?? {};
-    return lastCut > (this.putBackTo.get(pod)?.epoch ?? Number.POSITIVE_INFINITY);
+    const { lastReapEpoch = 0 } = this.copies.topologies.newest ?? {};
+    return lastReapEpoch > (this.putBackTo.get(pod)?.epoch ?? Number.POSITIVE_INFINITY);
   }
 
   /** A fault changed what is on the disk. */
@@ -32,8 +32,8 @@ export class OutdatedDisks {
 
   /** There is a newer topology: of a round that had only begun, it shows whether anything came. */
   moved(): void {
-    const lastCut = this.copies.topologies.newest?.lastCut ?? 0;
-    for (const [pod, { epoch }] of this.putBackTo) if (lastCut <= epoch) this.putBackTo.delete(pod);
+    const lastReapEpoch = this.copies.topologies.newest?.lastReapEpoch ?? 0;
+    for (const [pod, { epoch }] of this.putBackTo) if (lastReapEpoch <= epoch) this.putBackTo.delete(pod);
   }
 
   /** Or will have, if the round comes to something. */

@@ -23,10 +23,10 @@ export class ReapRounds {
 
   /** `next` is the newest topology now. */
   follows(last: Ring, next: Ring): void {
-    if (next.lastCut !== last.lastCut) this.checkEqual(next);
+    if (next.lastReapEpoch !== last.lastReapEpoch) this.checkEqual(next);
     // Whoever is to own a key would have to have all of it too (I8): no round begins or ends while there is such a one.
     const begins = next.topology.reaping !== undefined && last.topology.reaping === undefined;
-    if ((begins || next.lastCut !== last.lastCut) && next.topology.move !== undefined)
+    if ((begins || next.lastReapEpoch !== last.lastReapEpoch) && next.topology.move !== undefined)
       this.options.blame('I8', 'a reap round while vnodes move');
     // What a backup brings is sorted before its pod is whole, and nobody is told of it before that.
     const isRefilled = next.topology.members.some(
@@ -39,7 +39,7 @@ export class ReapRounds {
   private checkEqual(ring: Ring): void {
     for (const key of this.options.keys()) {
       const { vnode } = rangeOf(locate(key).prefix, 0, ring.vnodes);
-      if (ring.cutOf(vnode) !== ring.lastCut) continue;
+      if (ring.reapEpochOf(vnode) !== ring.lastReapEpoch) continue;
       const nowMs = this.options.nowMs();
       // One whose disk was lost since it told what it had is refilled, or gives that disk up.
       const isSure = (owner: string) =>
@@ -47,7 +47,7 @@ export class ReapRounds {
       const sure = ring.owners(vnode).filter(isSure);
       for (const owner of sure) {
         const row = this.copies.rowOf(owner, key);
-        if (row === undefined || row.changedIn >= ring.lastCut) continue;
+        if (row === undefined || row.changedIn >= ring.lastReapEpoch) continue;
         const lacks = (other: string) => {
           const its = this.copies.rowOf(other, key);
           return its === undefined || !covers(its.state.history, row.state.history);

@@ -1,6 +1,6 @@
 import { isEmptyState } from '@circlet/shared/causality/key-state.ts';
 import { latin1 } from '@circlet/shared/codec/bytes.ts';
-import type { Notice } from '@circlet/shared/host/machine.ts';
+import type { LogEvent } from '@circlet/shared/host/machine.ts';
 import { RESTORED_DISK, type Ring } from '@circlet/shared/ring/topology.ts';
 import { originOf } from '@circlet/storage/core/backup/pieces.ts';
 import { locate } from '@circlet/storage/core/hints/hint-ledger.ts';
@@ -224,7 +224,7 @@ export class ReplicaWatch implements WorldWatch {
 
   // ---- topologies ----
 
-  noticed(pod: string, { event, fields }: Notice): void {
+  noticed(pod: string, { event, fields }: LogEvent): void {
     if (event === 'topology_adopted') this.epochs.adopted(pod, Number(fields?.['epoch']));
     if (event === 'refilled') this.refills.refilled(pod);
   }

@@ -8,10 +8,10 @@ import type { Frame } from '../world/tap.ts';
 export const TELLING: readonly MessageKind[] = [
   'read',
   'found',
-  'rowsAsk',
-  'rowsTold',
-  'refillAsk',
-  'refillTold',
+  'rowsRequest',
+  'rowsResponse',
+  'refillRequest',
+  'refillResponse',
 ];
 
 interface Delivered extends Pick<Frame, 'from' | 'to' | 'messages'> {
@@ -70,32 +70,32 @@ export class Tellings {
       case 'read':
         this.reads.set(header.boot, message.id, latin1(message.key));
         return;
-      case 'rowsAsk': {
+      case 'rowsRequest': {
         const [first] = message.prefixes;
         if (message.id !== 0 && first !== undefined)
           this.asked.set(`${from} repairs ${message.id}`, { first, end: first + 1 });
         return;
       }
-      case 'refillAsk':
+      case 'refillRequest':
         this.asked.set(`${from} refills ${message.id}`, message);
         return;
       case 'found': {
         const name = this.reads.get(header.toBoot ?? '', message.id);
         if (name === undefined) return;
         this.toldMs.set(telling(from, to, name), nowMs);
-        if (message.what !== 'suspect' && message.as === 'owner')
+        if (message.content !== 'suspect' && message.role === 'owner')
           this.vouchedMs.set(telling(from, to, name), nowMs);
-        if (message.as === 'holder' && message.what !== 'suspect') {
+        if (message.role === 'holder' && message.content !== 'suspect') {
           const place = telling('', to, name);
           const shown = this.shownMs.get(place) ?? new Map<string, number>();
           this.shownMs.set(place, shown.set(from, nowMs));
         }
         return;
       }
-      case 'rowsTold':
+      case 'rowsResponse':
         this.told(from, to, this.asked.get(`${to} repairs ${message.answers}`), nowMs);
         return;
-      case 'refillTold': {
+      case 'refillResponse': {
         const stretch = this.asked.get(`${to} refills ${message.id}`);
         if (stretch !== undefined) this.told(from, to, { ...stretch, end: message.reached }, nowMs);
         return;

@@ -13,7 +13,7 @@ export interface SlotNodes {
 export class Topologies {
   newest: Ring | undefined;
   /** The epoch with which the last reap round began that has come to an end. */
-  lastCut = 0;
+  lastReapEpoch = 0;
   private readonly rings = new Map<string, Ring>();
   private readonly ofPods = new Map<string, Ring>();
 
@@ -26,7 +26,7 @@ export class Topologies {
   recorded(pod: string, document: Uint8Array): Ring {
     const ring = this.ringOf(document);
     this.ofPods.set(pod, ring);
-    this.lastCut = Math.max(this.lastCut, ring.lastCut);
+    this.lastReapEpoch = Math.max(this.lastReapEpoch, ring.lastReapEpoch);
     const { newest } = this;
     if (newest === undefined || isAfter(ring, newest)) this.newest = ring;
     return ring;
@@ -70,7 +70,7 @@ export function ownersIn(ring: Ring, key: Uint8Array): readonly string[] {
 export function slotsOf(ring: Ring, key: Uint8Array): readonly SlotNodes[] {
   const vnode = vnodeOf(positionOf(key), ring.vnodes);
   const owners = ring.owners(vnode);
-  const seconds = ring.seconds(vnode);
+  const seconds = ring.transitionReplicas(vnode);
   const slots: SlotNodes[] = [];
   for (let slot = 0; slot < ring.slots; slot++) slots.push({ owner: owners[slot], second: seconds[slot] });
   return slots;
@@ -82,7 +82,7 @@ export function keeps(ring: Ring, key: Uint8Array, pod: string): boolean {
 
 /** Later, or of another cluster that was founded since. */
 function isAfter({ topology: a }: Ring, { topology: b }: Ring): boolean {
-  return a.epoch > b.epoch || a.incarnation !== b.incarnation;
+  return a.epoch > b.epoch || a.generation !== b.generation;
 }
 
 function isRefilling({ state }: Member): boolean {

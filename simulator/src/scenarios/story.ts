@@ -313,7 +313,7 @@ export class Story {
     const majority = Math.floor(this.replicas / 2) + 1;
     return {
       r: asking.r ?? majority,
-      rIsFirm: asking.r !== undefined,
+      rIsExplicit: asking.r !== undefined,
       w: asking.w ?? majority,
       pr: asking.pr ?? 0,
       pw: asking.pw ?? 0,

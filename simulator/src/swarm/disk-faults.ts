@@ -91,7 +91,7 @@ export class DiskFaults {
       ({ name, disk, state }) =>
         state !== 'refilling' &&
         this.world.store(name).disk === disk &&
-        !this.world.store(name).mayLack &&
+        !this.world.store(name).mayHaveLostCommits &&
         !this.watch.outdated.mayHave(name),
     );
   }
@@ -117,7 +117,7 @@ export class DiskFaults {
     watch.lossy(pod, change, fault === 'restore');
     if (fault === 'flipLog' && isDone) this.mayHaveCutLog(pod);
     if (step.fault === 'wipe') {
-      const deaf = world.tap({ to: pod, kind: 'refillTold' }, 'drop');
+      const deaf = world.tap({ to: pod, kind: 'refillResponse' }, 'drop');
       world.time.after(step.refillMs, () => deaf.stop());
       this.isWiped(pod);
       watch.refills.isWiped(pod);
@@ -134,13 +134,13 @@ export class DiskFaults {
 
   private mayHaveCutLog(pod: string): void {
     this.hasCutLog = true;
-    this.watchVouching(pod, () => this.world.store(pod).mayLack);
+    this.watchVouching(pod, () => this.world.store(pod).mayHaveLostCommits);
   }
 
   /** Rule 13: what a pod has that lacks some of it, and knows so, counts for nothing. */
   private watchVouching(pod: string, lacks: () => boolean): void {
     const isEarly = (message: Message) =>
-      message.kind === 'found' && message.as === 'owner' && message.what !== 'suspect' && lacks();
+      message.kind === 'found' && message.role === 'owner' && message.content !== 'suspect' && lacks();
     const where = (message: Message, { header }: Frame) => {
       // What a process said before it died can still be on its way.
       if (!isEarly(message) || header.boot !== this.world.bootOf(pod)) return false;

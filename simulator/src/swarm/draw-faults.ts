@@ -328,15 +328,15 @@ const STORAGE_TURNS: readonly MessageKind[] = [
   'hintAck',
   'hintPull',
   'swim',
-  'rowsTold',
-  'refillTold',
+  'rowsResponse',
+  'refillResponse',
   'replace',
   'epochPrepare',
   'epochPromise',
   'epochAccept',
   'epochAccepted',
   'epochChosen',
-  'topologyTold',
+  'topologyResponse',
 ];
 const COORDINATOR_TURNS: readonly MessageKind[] = ['led', 'led', 'merged', 'found'];
 

@@ -214,7 +214,7 @@ export class Finale {
       );
     if (!this.poll(() => waiting() === undefined, REFILL_MS_MAX))
       blame('liveness', `${waiting()} is not refilled, long after all faults`);
-    const lacking = () => this.members.find((pod) => story.world.store(pod).mayLack);
+    const lacking = () => this.members.find((pod) => story.world.store(pod).mayHaveLostCommits);
     if (!this.poll(() => lacking() === undefined, HEALABLE_MS + REFILL_MS_MAX))
       blame('liveness', `${lacking()} does not count again, long after its log was cut short`);
   }
@@ -379,7 +379,7 @@ const idsOf = (siblings: readonly Sibling[]) => siblings.map(({ writeId }) => wr
 
 /** What owners say to each other when they differ. A question with a number is about a row that was damaged. */
 function isAboutDifferences(message: Message): boolean {
-  if (message.kind === 'rowsAsk') return message.id === 0;
-  if (message.kind === 'rowsTold') return message.answers === 0;
+  if (message.kind === 'rowsRequest') return message.id === 0;
+  if (message.kind === 'rowsResponse') return message.answers === 0;
   return message.kind === 'treeNodes' || message.kind === 'treeRows';
 }

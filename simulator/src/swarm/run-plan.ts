@@ -148,7 +148,7 @@ class Run {
       const ledger = new KeyLedger(
         name,
         (invariant, what) => this.blame(invariant, what),
-        () => watch.copies.topologies.lastCut,
+        () => watch.copies.topologies.lastReapEpoch,
       );
       places.set(locate(key).prefix, key);
       ledgers.set(latin1(key), ledger);

@@ -19,7 +19,7 @@ export function tellCopies(world: World, keys: readonly PlanKey[], tell: (line: 
         : decodeState(message.state).siblings.map(({ writeId }) => writeId);
     const names = ids.map((id) => key?.ledger.find(id)?.name ?? 'a write of nobody');
     const what = `${message.kind === 'lead' ? 'leads' : 'takes'} ${names.join(', ') || 'nothing'} of ${key?.name}`;
-    asked.set(`${header.boot}/${message.id}`, message.owedSlots === 0 ? what : `${what} as a hint`);
+    asked.set(`${header.boot}/${message.id}`, message.hintSlots === 0 ? what : `${what} as a hint`);
     return false;
   };
   const done = (message: Message, { from, header }: Frame) => {

@@ -3,7 +3,7 @@ import type { ChangeAsk } from '@circlet/shared/protocol/change.ts';
 import type { Message, MessageOf } from '@circlet/shared/protocol/message.ts';
 import type { World } from './world.ts';
 
-type Told = MessageOf<'changeTold'>;
+type Told = MessageOf<'changeResponse'>;
 
 const ANSWER_MS_MAX = 5_000;
 const ASKED_AGAIN_MS = 200;
@@ -37,13 +37,13 @@ export class Operator {
 
   /** Nothing comes of it when the pod is down. */
   ask(node: string, ask: Omit<ChangeAsk, 'id'>, told: (answer: Told) => void): void {
-    this.send(node, { kind: 'changeAsk', id: ++this.lastId, ...ask }, 'changeTold', told);
+    this.send(node, { kind: 'changeRequest', id: ++this.lastId, ...ask }, 'changeResponse', told);
   }
 
   /** What `holder` has for `target`; with the number of that look, it discards some of it. */
-  loss(holder: string, target: string, look?: number): MessageOf<'lossTold'> {
-    const message = { kind: 'lossAsk' as const, id: ++this.lastId, target, look };
-    return this.answer(holder, (told) => this.send(holder, message, 'lossTold', told));
+  loss(holder: string, target: string, look?: number): MessageOf<'discardResponse'> {
+    const message = { kind: 'discardRequest' as const, id: ++this.lastId, target, look };
+    return this.answer(holder, (told) => this.send(holder, message, 'discardResponse', told));
   }
 
   private answerTo(node: string, ask: Omit<ChangeAsk, 'id'>): Told {
@@ -60,9 +60,9 @@ export class Operator {
     return must(answer, 'it was seen');
   }
 
-  private send<K extends 'changeTold' | 'lossTold'>(
+  private send<K extends 'changeResponse' | 'discardResponse'>(
     node: string,
-    question: MessageOf<'changeAsk'> | MessageOf<'lossAsk'>,
+    question: MessageOf<'changeRequest'> | MessageOf<'discardRequest'>,
     kind: K,
     told: (answer: MessageOf<K>) => void,
   ): void {

@@ -1,4 +1,4 @@
-import type { Notice } from '@circlet/shared/host/machine.ts';
+import type { LogEvent } from '@circlet/shared/host/machine.ts';
 import type { RepairOptions } from '@circlet/storage/core/anti-entropy/anti-entropy.ts';
 import type { Locator, Store, Table } from '@circlet/storage/core/store/store.ts';
 import type { NewDisk } from './disk.ts';
@@ -47,7 +47,7 @@ export interface WorldWatch {
   changed(pod: string, table: Table, at: Locator, value: Uint8Array | undefined): void;
   /** A record beside the rows became durable. */
   recorded(pod: string, name: string, value: Uint8Array): void;
-  noticed(pod: string, notice: Notice): void;
+  noticed(pod: string, notice: LogEvent): void;
   /** The pod's disk as its next process will find it; after a torn commit, with what that left or without it. */
   opened(pod: string, store: Store, isTorn: boolean): void;
 }

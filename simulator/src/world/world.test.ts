@@ -52,7 +52,7 @@ describe('a process', () => {
   it('that is frozen does nothing, and everything late when it thaws', () => {
     const story = new Story({ seed: 4 });
     const { world, A } = story;
-    const echoes = world.tap({ from: A, kind: 'echoed' }, 'watch');
+    const echoes = world.tap({ from: A, kind: 'heartbeatAck' }, 'watch');
     world.freeze(A);
     const before = echoes.seen;
     world.run(5_000);

@@ -4,7 +4,7 @@ import type { ListAnswer, ListRequest } from '@circlet/coordinator/core/list/lis
 import type { Membership } from '@circlet/coordinator/core/cluster/cluster-state.ts';
 import { must } from '@circlet/shared/assert.ts';
 import { sipKey } from '@circlet/shared/hash/siphash.ts';
-import type { Notice } from '@circlet/shared/host/machine.ts';
+import type { LogEvent } from '@circlet/shared/host/machine.ts';
 import { Prng } from '@circlet/shared/prng.ts';
 import type { Message } from '@circlet/shared/protocol/message.ts';
 import { decodeTopology, type Member, Ring, type Topology } from '@circlet/shared/ring/topology.ts';
@@ -44,7 +44,7 @@ export class World {
   readonly clusterKey = sipKey(new Uint8Array(16).fill(7));
   /** How often each notice was raised. */
   readonly noticed = new Map<string, number>();
-  readonly alarms: { readonly atMs: number; readonly pod: string; readonly notice: Notice }[] = [];
+  readonly alarms: { readonly atMs: number; readonly pod: string; readonly notice: LogEvent }[] = [];
   readonly random: Prng;
   readonly operator = new Operator(this);
   private readonly options: WorldOptions;
@@ -416,7 +416,7 @@ export class World {
   }
 
   /** A pod that meets its own bug fails the test that made it happen. */
-  private notice(pod: string, notice: Notice): void {
+  private notice(pod: string, notice: LogEvent): void {
     this.noticed.set(notice.event, this.noticesOf(notice.event) + 1);
     this.options.watch?.noticed(pod, notice);
     if (notice.event === 'drained') this.time.after(0, () => this.stop(pod));

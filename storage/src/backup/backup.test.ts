@@ -1,7 +1,7 @@
 import { spawnSync } from 'node:child_process';
 import { existsSync, mkdirSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import type { Notice } from '@circlet/shared/host/machine.ts';
+import type { LogEvent } from '@circlet/shared/host/machine.ts';
 import { encodeTopology, RESTORED_DISK } from '@circlet/shared/ring/topology.ts';
 import { afterAll, afterEach, beforeEach, describe, expect, it, vi } from 'vitest';
 import { fill, keysOf, putRow, rowsOf, stateWith } from '../../testing/rows.ts';
@@ -39,7 +39,7 @@ const KEYS = keysOf(2_000);
 let runs = 0;
 let base: string;
 let store: SqliteStore;
-let notices: Notice[];
+let notices: LogEvent[];
 
 beforeEach(() => {
   base = join(root, String(++runs));

@@ -1,4 +1,4 @@
-import type { Notice } from '@circlet/shared/host/machine.ts';
+import type { LogEvent } from '@circlet/shared/host/machine.ts';
 import { type BackupState, NO_BACKUPS } from '@circlet/shared/protocol/backup.ts';
 import type { Backups } from '../core/backup/backups.ts';
 import type { Store } from '../core/store/store.ts';
@@ -15,7 +15,7 @@ export interface PodBackupsOptions {
   readonly everyMs: number;
   readonly store: Store;
   readonly origin: Pick<Manifest, 'cluster' | 'clusterMark' | 'node'>;
-  readonly notice: (notice: Notice) => void;
+  readonly notice: (notice: LogEvent) => void;
 }
 
 /** After one that failed: the volume may be back. */

@@ -1,5 +1,5 @@
 import type { HostEffect, HostEvent } from '@circlet/shared/host/host.ts';
-import type { Address, Notice, Now } from '@circlet/shared/host/machine.ts';
+import type { Address, LogEvent, Now } from '@circlet/shared/host/machine.ts';
 import type { SwimTimer } from '@circlet/shared/swim/contract.ts';
 import type { Message } from '@circlet/shared/protocol/message.ts';
 
@@ -35,6 +35,10 @@ export function after(afterMs: number, timer: StorageTimer): StorageEffect {
   return { kind: 'schedule', afterMs, timer };
 }
 
-export function notice(level: Notice['level'], event: string, fields: Notice['fields'] = {}): StorageEffect {
-  return { kind: 'notify', notice: { level, event, fields } };
+export function notice(
+  level: LogEvent['level'],
+  event: string,
+  fields: LogEvent['fields'] = {},
+): StorageEffect {
+  return { kind: 'notify', entry: { level, event, fields } };
 }

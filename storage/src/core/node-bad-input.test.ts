@@ -30,8 +30,8 @@ const gossip = (updates: Extract<Message, { kind: 'swim' }>['updates'], incarnat
 const like = (of: Pod) => ({ epoch: of.epoch, topology: of.topology });
 
 function statuses(of: Pod, made = five().made): readonly string[] {
-  const [answer] = made.ask(of, { kind: 'echo', id: 1, sentMs: 0 });
-  return answer?.kind === 'echoed' ? answer.members.map(({ name, status }) => `${name} ${status}`) : [];
+  const [answer] = made.ask(of, { kind: 'heartbeat', id: 1, sentMs: 0 });
+  return answer?.kind === 'heartbeatAck' ? answer.members.map(({ name, status }) => `${name} ${status}`) : [];
 }
 
 /** The rows of invariants.md, section 5, that are about the machine and have no test elsewhere in this directory. */
@@ -56,8 +56,8 @@ describe('a peer that lies', () => {
     const { made, a } = five();
     made.tell(a, { name: 'e', ...like(a) }, message);
     expect(made.events('a')).toEqual(['bad_gossip']);
-    const [answer] = made.ask(a, { kind: 'echo', id: 1, sentMs: 0 });
-    const members = answer?.kind === 'echoed' ? answer.members : [];
+    const [answer] = made.ask(a, { kind: 'heartbeat', id: 1, sentMs: 0 });
+    const members = answer?.kind === 'heartbeatAck' ? answer.members : [];
     expect(members.map(({ name, status }) => `${name} ${status}`)).toEqual(
       MEMBERS.map((name) => `${name} alive`),
     );
@@ -297,7 +297,7 @@ class Twins {
 function seeded(): FailingStore {
   const store = new FailingStore(FIVE.members.find(({ name }) => name === 'a')?.disk);
   const { made, a } = five();
-  for (let i = 0; i < 6; i++) made.ask(a, lead(made, copyOf(i), { key: keyOf(`key ${i}`), owedSlots: 3 }));
+  for (let i = 0; i < 6; i++) made.ask(a, lead(made, copyOf(i), { key: keyOf(`key ${i}`), hintSlots: 3 }));
   store.begin();
   for (const table of ['rows', 'hints'] as const) {
     for (const entry of a.store.scan(table, undefined, 100)) {

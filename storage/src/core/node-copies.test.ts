@@ -143,8 +143,8 @@ describe('a lead that the bus delivers twice (rule 14)', () => {
   // discharged, and the second copy arrives.
   it('is not done the second time when it was refused the first, though it could be done by now', () => {
     const e = new HostedPod('e', 'firstlife00', FIVE);
-    e.deliver(e.frame(e.lead(copyOf(1), { key: OTHER, owedSlots: 1 })));
-    const frame = e.frame(e.lead(copyOf(2), { owedSlots: 1 }));
+    e.deliver(e.frame(e.lead(copyOf(1), { key: OTHER, hintSlots: 1 })));
+    const frame = e.frame(e.lead(copyOf(2), { hintSlots: 1 }));
     expect(refusals(e.deliver(frame))).toEqual(['busy']);
     const found = e.store.get('hints', locate(OTHER));
     const { digest } = decodeRow(found.kind === 'found' ? found.value : new Uint8Array(0));
@@ -155,7 +155,7 @@ describe('a lead that the bus delivers twice (rule 14)', () => {
     expect(e.deliver(frame)).toEqual([]);
     expect(e.store.count('hints')).toBe(0);
     // Whoever asks anew sends another frame, whatever the request's id.
-    expect(e.deliver(e.frame(e.lead(copyOf(2), { owedSlots: 1 })))).toMatchObject([{ outcome: 'minted' }]);
+    expect(e.deliver(e.frame(e.lead(copyOf(2), { hintSlots: 1 })))).toMatchObject([{ outcome: 'minted' }]);
   });
 
   it('is refused as wrong_boot by a later life, which holds the write', () => {

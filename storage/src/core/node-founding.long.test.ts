@@ -29,7 +29,7 @@ const epochs = (net: Net) => [...net.pods.values()].map(({ name, epoch }) => `${
 function presenceOf(
   name: string,
   { disk = diskOf(name), roster, key = DIGEST_KEY, config = CONFIG }: Said = {},
-): MessageOf<'foundingCall'>['presence'] {
+): MessageOf<'foundingRequest'>['presence'] {
   const digest = roster === undefined ? UNSIGNED : rosterDigest(key, config, roster);
   return sealed(key, { config: configDigest(key, config), name, disk, roster: digest });
 }
@@ -42,13 +42,16 @@ interface Said {
 }
 
 const call = (name: string, said: Said = {}) =>
-  ({ kind: 'foundingCall', presence: presenceOf(name, said) }) as const;
+  ({ kind: 'foundingRequest', presence: presenceOf(name, said) }) as const;
 const answer = (name: string, said: Said = {}) =>
-  ({ kind: 'foundingAnswer', presence: presenceOf(name, said) }) as const;
-const isFounding = (message: Message) => message.kind === 'foundingCall' || message.kind === 'foundingAnswer';
+  ({ kind: 'foundingResponse', presence: presenceOf(name, said) }) as const;
+const isFounding = (message: Message) =>
+  message.kind === 'foundingRequest' || message.kind === 'foundingResponse';
 
-function presenceIn(message: Message): MessageOf<'foundingCall'>['presence'] | undefined {
-  return message.kind === 'foundingCall' || message.kind === 'foundingAnswer' ? message.presence : undefined;
+function presenceIn(message: Message): MessageOf<'foundingRequest'>['presence'] | undefined {
+  return message.kind === 'foundingRequest' || message.kind === 'foundingResponse'
+    ? message.presence
+    : undefined;
 }
 
 const isSigned = (message: Message) => (presenceIn(message)?.roster ?? UNSIGNED) !== UNSIGNED;
@@ -166,9 +169,9 @@ describe('one pod that is the only initial member', () => {
     net.start('b', { store: storeWith('b', topologyOf(['a', 'b'], 4)) });
     net.run(3000);
     net.start('a', { founding: alone, store: new MemoryStore(OTHER_DISK) });
-    expect(net.messages('topologyAsk', 'a')).toEqual([]);
+    expect(net.messages('topologyRequest', 'a')).toEqual([]);
     net.run(3000);
-    expect(net.messages('topologyAsk', 'a').length).toBeGreaterThan(0);
+    expect(net.messages('topologyRequest', 'a').length).toBeGreaterThan(0);
     expect(documentOf(net.pod('a'))).toEqual(documentOf(net.pod('b')));
   });
 });
@@ -187,7 +190,7 @@ describe('a roster', () => {
     const presences = [0, 1, 2].map(() => {
       net.sent.length = 0;
       net.run(300);
-      const said = net.messages('foundingCall', 'a').at(-1)?.presence;
+      const said = net.messages('foundingRequest', 'a').at(-1)?.presence;
       // After a restart nobody is heard of, and the signature stands.
       net.start('a', { founding: CONFIG, store });
       return said;
@@ -205,7 +208,7 @@ describe('a roster', () => {
     net.tell(a, { name: 'b', ...NO_RING }, answer('b'));
     net.sent.length = 0;
     expect(net.tell(a, { name: 'c', ...NO_RING }, call('c'))).toEqual([
-      { kind: 'foundingAnswer', presence: presenceOf('a', { roster: DISKS }) },
+      { kind: 'foundingResponse', presence: presenceOf('a', { roster: DISKS }) },
     ]);
     expect(store.readMeta('signature')).toBeDefined();
   });
@@ -223,7 +226,7 @@ describe('a roster', () => {
     net.sent.length = 0;
     expect(net.tell(again, { name: 'b', ...NO_RING }, call('b', { config: configOf('a', 'b') }))).toEqual([]);
     net.run(1000);
-    expect(net.messages('foundingCall')).toEqual([]);
+    expect(net.messages('foundingRequest')).toEqual([]);
     // A list that it has not signed yet may change.
     const [b, other] = [new MemoryStore(diskOf('b')), configOf('b')];
     net.start('b', { founding: CONFIG, store: b });
@@ -238,8 +241,8 @@ describe('a roster', () => {
     net.start('z', { founding: CONFIG });
     expect(net.events('z')).toEqual(['founding_refused']);
     net.run(500);
-    expect(net.messages('foundingCall')).toEqual([]);
-    expect(net.messages('topologyAsk').length).toBeGreaterThan(1);
+    expect(net.messages('foundingRequest')).toEqual([]);
+    expect(net.messages('topologyRequest').length).toBeGreaterThan(1);
   });
 
   // @rule 12
@@ -278,7 +281,7 @@ describe('a roster', () => {
     const forger = sipKey(new Uint8Array(16));
     const good = presenceOf('b', { roster: DISKS });
     const tell = (name: string, presence: typeof good) =>
-      net.tell(a, { name, ...NO_RING }, { kind: 'foundingCall', presence });
+      net.tell(a, { name, ...NO_RING }, { kind: 'foundingRequest', presence });
     for (const name of ['b', 'c']) tell(name, presenceOf(name));
     const signature = a.store.readMeta('signature');
     const forged = [
@@ -635,7 +638,7 @@ describe('three pods that start together, in any order of messages, with duplica
 });
 
 const told = (epoch: number) =>
-  ({ kind: 'topologyTold', document: encodeTopology(topologyOf(NAMES, epoch)) }) as const;
+  ({ kind: 'topologyResponse', document: encodeTopology(topologyOf(NAMES, epoch)) }) as const;
 
 describe('a pod beside one that has a topology', () => {
   const topology = topologyOf(NAMES, 7);
@@ -651,7 +654,7 @@ describe('a pod beside one that has a topology', () => {
     expect(
       net.notices.filter(({ by, level }) => by === 'a' && level === 'alarm').map(({ event }) => event),
     ).toEqual(['disk_not_in_topology']);
-    expect(net.messages('foundingAnswer', 'c')).toEqual([]);
+    expect(net.messages('foundingResponse', 'c')).toEqual([]);
     expect(a.store.readMeta('signature')).toBeUndefined();
   });
 
@@ -659,7 +662,7 @@ describe('a pod beside one that has a topology', () => {
   it('is told it even before it says who it is: any call is answered with the document', () => {
     const net = new Net();
     const c = net.start('c', { store: storeWith('c', topology) });
-    const document = { kind: 'topologyTold', document: encodeTopology(topology) };
+    const document = { kind: 'topologyResponse', document: encodeTopology(topology) };
     const stranger = call('a', { key: sipKey(new Uint8Array(16)) });
     expect(net.tell(c, { name: 'a', ...NO_RING }, call('a'))).toEqual([document]);
     expect(net.tell(c, { name: 'a', ...NO_RING }, stranger)).toEqual([document]);
@@ -671,7 +674,7 @@ describe('a pod beside one that has a topology', () => {
     const net = new Net();
     const a = net.start('a', { founding: CONFIG });
     const from = { epoch: topology.epoch, topology: ring(topology).digest, toBoot: a.boot };
-    const document: Message = { kind: 'topologyTold', document: encodeTopology(topology) };
+    const document: Message = { kind: 'topologyResponse', document: encodeTopology(topology) };
     // Whatever the coordinator is called.
     net.ask(a, document, { ...from, name: 'b' });
     net.tell(a, { name: 'z', ...from }, document);
@@ -696,10 +699,10 @@ describe('a pod beside one that has a topology', () => {
     const a = net.start('a', { store, founding: CONFIG });
     net.run(3000);
     for (const name of ['b', 'c']) {
-      expect(net.tell(a, { name, ...NO_RING }, call(name))).toMatchObject([{ kind: 'topologyTold' }]);
+      expect(net.tell(a, { name, ...NO_RING }, call(name))).toMatchObject([{ kind: 'topologyResponse' }]);
     }
     expect(store.readMeta('signature')).toBeUndefined();
-    expect(net.messages('foundingCall')).toEqual([]);
+    expect(net.messages('foundingRequest')).toEqual([]);
     // Nor when its own presence is all that is needed.
     const other = storeWith('a', topologyOf(['a', 'b']));
     net.start('a', { store: other, founding: configOf('a') });
@@ -742,9 +745,9 @@ describe('a pod beside one that has a topology', () => {
     const a = net.start('a');
     const good = encodeTopology({ ...topology, cluster: 'other' });
     const from = { name: 'c', ...NO_RING, toBoot: a.boot };
-    net.tell(a, from, { kind: 'topologyTold', document: good });
-    net.tell(a, from, { kind: 'topologyTold', document: encodeTopology(topology).subarray(1) });
-    net.tell(a, from, { kind: 'topologyTold', document: new Uint8Array(0) });
+    net.tell(a, from, { kind: 'topologyResponse', document: good });
+    net.tell(a, from, { kind: 'topologyResponse', document: encodeTopology(topology).subarray(1) });
+    net.tell(a, from, { kind: 'topologyResponse', document: new Uint8Array(0) });
     expect(a.epoch).toBe(0);
     expect(net.events('a')).toEqual(['bad_message', 'bad_message']);
   });

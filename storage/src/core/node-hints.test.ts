@@ -13,7 +13,7 @@ import { FIVE, KEY, lead, merge, OTHER, read, refusals, stored, elsewhere } from
 import { diskOf, keyOf, keyOfOthers, keysOwnedBy, topologyOf } from '../../testing/ring.ts';
 import { decodeRow } from './store/row.ts';
 
-const ECHO: Message = { kind: 'echo', id: 1, sentMs: 0 };
+const ECHO: Message = { kind: 'heartbeat', id: 1, sentMs: 0 };
 const [FOR_A, FOR_B] = [0b001, 0b010];
 
 /** Everybody runs but A. */
@@ -34,15 +34,17 @@ function rowBytes(of: Pod): Uint8Array {
 
 function held(net: Net, by: Pod): readonly string[] {
   const [answer] = net.ask(by, ECHO);
-  return answer?.kind === 'echoed' ? answer.hintsHeld.map(({ target, keys }) => `${target} ${keys}`) : [];
+  return answer?.kind === 'heartbeatAck'
+    ? answer.hintsHeld.map(({ target, keys }) => `${target} ${keys}`)
+    : [];
 }
 
 describe('a write that a fallback takes for an owner', () => {
   it('is held until the owner is back, pulled by it, and gone when the owner covers it', () => {
     const { net, e } = withoutA();
-    net.ask(e, lead(net, copyOf(1), { owedSlots: FOR_A }));
-    net.ask(e, merge(net, elsewhere(2), { owedSlots: FOR_A }));
-    net.ask(e, lead(net, copyOf(3), { key: OTHER, owedSlots: FOR_A }));
+    net.ask(e, lead(net, copyOf(1), { hintSlots: FOR_A }));
+    net.ask(e, merge(net, elsewhere(2), { hintSlots: FOR_A }));
+    net.ask(e, lead(net, copyOf(3), { key: OTHER, hintSlots: FOR_A }));
     expect(held(net, e)).toEqual(['a 2']);
     net.run(20_000);
     expect(held(net, e)).toEqual(['a 2']);
@@ -57,7 +59,7 @@ describe('a write that a fallback takes for an owner', () => {
   it('goes to each of the owners that it is owed to', () => {
     const net = readyNet(FIVE, {}, ['c', 'd', 'e']);
     const e = net.pod('e');
-    net.ask(e, lead(net, copyOf(1), { owedSlots: FOR_A | FOR_B }));
+    net.ask(e, lead(net, copyOf(1), { hintSlots: FOR_A | FOR_B }));
     expect(held(net, e)).toEqual(['a 1', 'b 1']);
     startA(net);
     net.run(20_000);
@@ -72,7 +74,7 @@ describe('a write that a fallback takes for an owner', () => {
     for (let at = 0; at < 24; at++) {
       const { net, e } = withoutA();
       for (const n of [1, 2])
-        net.ask(e, lead(net, copyOf(n), { owedSlots: FOR_A, key: n === 1 ? KEY : OTHER }));
+        net.ask(e, lead(net, copyOf(n), { hintSlots: FOR_A, key: n === 1 ? KEY : OTHER }));
       const store = startA(net).store;
       // The two meet within the first seconds; a restart every some hundred milliseconds falls into all steps.
       net.run(100 * at);
@@ -88,7 +90,7 @@ describe('a write that a fallback takes for an owner', () => {
     const { net, e } = withoutA();
     const keys = keysOwnedBy(ring(FIVE), ['a', 'b', 'c'], 40);
     for (const key of keys)
-      net.ask(e, lead(net, copyOf(5, { body: new Uint8Array(30_000) }), { key, owedSlots: FOR_A }));
+      net.ask(e, lead(net, copyOf(5, { body: new Uint8Array(30_000) }), { key, hintSlots: FOR_A }));
     expect(held(net, e)).toEqual(['a 40']);
     const prng = new Prng(3);
     if (trouble !== 'all frames come twice')
@@ -102,7 +104,7 @@ describe('a write that a fallback takes for an owner', () => {
   it('of a size that takes several frames arrives whole', () => {
     const { net, e } = withoutA();
     for (const n of [1, 2, 3, 4, 5]) {
-      net.ask(e, lead(net, copyOf(n, { body: new Uint8Array(400_000).fill(n) }), { owedSlots: FOR_A }));
+      net.ask(e, lead(net, copyOf(n, { body: new Uint8Array(400_000).fill(n) }), { hintSlots: FOR_A }));
     }
     const whole = encodeState(stored(e, KEY, 'hints'));
     const a = startA(net);
@@ -115,11 +117,11 @@ describe('a write that a fallback takes for an owner', () => {
   // Rule 5b on the whole way: E takes another write after the page went out and before the ack is back.
   it('is not discharged by an ack that was sent for what the hint was before', () => {
     const { net, e } = withoutA();
-    net.ask(e, lead(net, copyOf(1), { owedSlots: FOR_A }));
+    net.ask(e, lead(net, copyOf(1), { hintSlots: FOR_A }));
     net.loses = (_, __, message) => message.kind === 'hintAck';
     const a = startA(net);
     while (net.messages('hintAck', 'a').length === 0) net.run(1);
-    net.ask(e, lead(net, copyOf(2), { owedSlots: FOR_A }));
+    net.ask(e, lead(net, copyOf(2), { hintSlots: FOR_A }));
     const [ack] = net.messages('hintAck', 'a');
     const { epoch, topology } = a;
     if (ack !== undefined) net.tell(e, { name: 'a', epoch, topology }, ack);
@@ -135,12 +137,14 @@ describe('an owner that is owed writes', () => {
   // @rule 7
   it('says so with its answers, until it has them (rule 7)', () => {
     const { net, e } = withoutA();
-    net.ask(e, lead(net, copyOf(1), { owedSlots: FOR_A }));
+    net.ask(e, lead(net, copyOf(1), { hintSlots: FOR_A }));
     net.loses = (_, __, message) => message.kind === 'hintPull';
     const a = startA(net);
     net.run(10_000);
     const owedBy = () =>
-      net.ask(a, read(net)).flatMap((answer) => (answer.kind === 'found' ? answer.owedBy : ['no answer']));
+      net
+        .ask(a, read(net))
+        .flatMap((answer) => (answer.kind === 'found' ? answer.hintHolders : ['no answer']));
     expect(owedBy()).toEqual(['e']);
     net.loses = () => false;
     net.run(10_000);
@@ -150,7 +154,7 @@ describe('an owner that is owed writes', () => {
   // A's volume was not mounted: an empty directory took its name. Discharged hints would be gone for the true disk.
   it('does not pull them onto a disk that the topology does not name', () => {
     const { net, e } = withoutA();
-    net.ask(e, lead(net, copyOf(1), { owedSlots: FOR_A }));
+    net.ask(e, lead(net, copyOf(1), { hintSlots: FOR_A }));
     net.loses = (_, __, message) => message.kind === 'replace';
     const stranger = net.start('a', { store: storeWith('a', FIVE, new MemoryStore('f'.repeat(32))) });
     net.run(30_000);
@@ -163,7 +167,7 @@ describe('an owner that is owed writes', () => {
 
   it('takes none while its disk is full, and then all', () => {
     const { net, e } = withoutA();
-    net.ask(e, lead(net, copyOf(1), { owedSlots: FOR_A }));
+    net.ask(e, lead(net, copyOf(1), { hintSlots: FOR_A }));
     const a = startA(net);
     Object.assign(a.store, { readOnly: true });
     net.run(20_000);
@@ -197,13 +201,13 @@ const index = (topology: typeof FIVE, name: string) =>
 describe('a holder', () => {
   it('that is full says busy to a new key, and still takes merges into a hint that it has (rule 6)', () => {
     const { net, e } = withoutA({ hintKeysMax: 1 });
-    net.ask(e, lead(net, copyOf(1), { owedSlots: FOR_A }));
-    expect(refusals(net.ask(e, lead(net, copyOf(2), { key: OTHER, owedSlots: FOR_A })))).toEqual(['busy']);
-    expect(refusals(net.ask(e, merge(net, elsewhere(2), { key: OTHER, owedSlots: FOR_A })))).toEqual([
+    net.ask(e, lead(net, copyOf(1), { hintSlots: FOR_A }));
+    expect(refusals(net.ask(e, lead(net, copyOf(2), { key: OTHER, hintSlots: FOR_A })))).toEqual(['busy']);
+    expect(refusals(net.ask(e, merge(net, elsewhere(2), { key: OTHER, hintSlots: FOR_A })))).toEqual([
       'busy',
     ]);
-    expect(net.ask(e, lead(net, copyOf(3), { owedSlots: FOR_B }))).toMatchObject([{ outcome: 'minted' }]);
-    expect(net.ask(e, merge(net, elsewhere(4), { owedSlots: FOR_A }))).toMatchObject([{ kind: 'merged' }]);
+    expect(net.ask(e, lead(net, copyOf(3), { hintSlots: FOR_B }))).toMatchObject([{ outcome: 'minted' }]);
+    expect(net.ask(e, merge(net, elsewhere(4), { hintSlots: FOR_A }))).toMatchObject([{ kind: 'merged' }]);
     expect(writes(stored(e, KEY, 'hints'))).toEqual([1, 3, 4]);
     // What it owns itself is no hint.
     const [own = KEY] = keysOwnedBy(ring(FIVE), ['e'], 1);
@@ -212,7 +216,7 @@ describe('a holder', () => {
     net.run(20_000);
     // A and B cover it by now, so there is room for another.
     expect(e.store.count('hints')).toBe(0);
-    expect(net.ask(e, lead(net, copyOf(2), { key: OTHER, owedSlots: FOR_A }))).toMatchObject([
+    expect(net.ask(e, lead(net, copyOf(2), { key: OTHER, hintSlots: FOR_A }))).toMatchObject([
       { outcome: 'minted' },
     ]);
   });
@@ -222,7 +226,7 @@ describe('a holder', () => {
     const { net, e } = withoutA({ hintBytesMax: 10_000 });
     const put = (n: number, bytes: number, key = KEY, context = emptyContext) => {
       const copy = copyOf(n, { body: new Uint8Array(bytes) });
-      return net.ask(e, lead(net, copy, { key, context, owedSlots: FOR_A }));
+      return net.ask(e, lead(net, copy, { key, context, hintSlots: FOR_A }));
     };
     expect(refusals(put(1, 10_000))).toEqual(['busy']);
     expect(put(1, 6_000)).toMatchObject([{ outcome: 'minted' }]);
@@ -231,14 +235,14 @@ describe('a holder', () => {
     const seen = contextOf(stored(e, KEY, 'hints'), new Set());
     expect(put(3, 9_000, KEY, seen)).toMatchObject([{ outcome: 'minted' }]);
     const many = elsewhere(...Array.from({ length: 100 }, (_, i) => 10 + i));
-    expect(refusals(net.ask(e, merge(net, many, { owedSlots: FOR_A })))).toEqual(['busy']);
+    expect(refusals(net.ask(e, merge(net, many, { hintSlots: FOR_A })))).toEqual(['busy']);
     expect(writes(stored(e, KEY, 'hints'))).toEqual([3]);
     // Also in the next life, with a smaller limit: what is held stays, and may become smaller.
     const next = net.start('e', { store: e.store, hintBytesMax: 100 });
     net.run(3_000);
     expect(held(net, next)).toEqual(['a 1']);
     const again = contextOf(stored(next, KEY, 'hints'), new Set());
-    const smaller = lead(net, copyOf(5), { context: again, owedSlots: FOR_A });
+    const smaller = lead(net, copyOf(5), { context: again, hintSlots: FOR_A });
     expect(net.ask(next, smaller)).toMatchObject([{ outcome: 'minted' }]);
     startA(net);
     net.run(20_000);
@@ -247,10 +251,10 @@ describe('a holder', () => {
 
   it('says what it holds, and what last went wrong in delivering it', () => {
     const { net, e } = withoutA();
-    net.ask(e, lead(net, copyOf(1, { body: new Uint8Array(5_000) }), { owedSlots: FOR_A }));
+    net.ask(e, lead(net, copyOf(1, { body: new Uint8Array(5_000) }), { hintSlots: FOR_A }));
     const told = () => {
       const [answer] = net.ask(e, ECHO);
-      return answer?.kind === 'echoed' ? answer.hintsHeld : [];
+      return answer?.kind === 'heartbeatAck' ? answer.hintsHeld : [];
     };
     net.run(10_000);
     expect(told()).toMatchObject([{ target: 'a', keys: 1, setback: { why: 'away' } }]);
@@ -280,8 +284,8 @@ describe('a holder', () => {
     const store = new FullStore(diskOf('e'));
     const e = net.start('e', { store: storeWith('e', FIVE, store) });
     net.run(3_000);
-    net.ask(e, lead(net, copyOf(1), { owedSlots: FOR_A }));
-    net.ask(e, lead(net, copyOf(1), { key: OTHER, owedSlots: FOR_A }));
+    net.ask(e, lead(net, copyOf(1), { hintSlots: FOR_A }));
+    net.ask(e, lead(net, copyOf(1), { key: OTHER, hintSlots: FOR_A }));
     // Between the page and its acknowledgement.
     net.loses = (_, to, message) => to === 'e' && message.kind === 'hintAck';
     const a = startA(net);
@@ -299,7 +303,7 @@ describe('a holder', () => {
     );
     expect(net.messages('hintOffer', 'e')).toEqual([]);
     expect(held(net, e)).toEqual(['a 2']);
-    expect(net.ask(e, read(net))).toMatchObject([{ kind: 'found', as: 'holder' }]);
+    expect(net.ask(e, read(net))).toMatchObject([{ kind: 'found', role: 'holder' }]);
     store.readOnly = false;
     net.run(10_000);
     expect([held(net, e), e.store.count('hints')]).toEqual([[], 0]);
@@ -308,24 +312,24 @@ describe('a holder', () => {
   it('of a write that it held already stands in for one slot more', () => {
     const { net, e } = withoutA();
     const copy = copyOf(1);
-    net.ask(e, lead(net, copy, { owedSlots: FOR_A }));
-    expect(net.ask(e, lead(net, copy, { owedSlots: FOR_B }))).toMatchObject([{ outcome: 'held' }]);
+    net.ask(e, lead(net, copy, { hintSlots: FOR_A }));
+    expect(net.ask(e, lead(net, copy, { hintSlots: FOR_B }))).toMatchObject([{ outcome: 'held' }]);
     expect(held(net, e)).toEqual(['a 1', 'b 1']);
   });
 
   it('never drops a hint: not for its age, nor for an owner that never comes back', () => {
     const { net, e } = withoutA();
-    net.ask(e, lead(net, copyOf(1), { owedSlots: FOR_A }));
+    net.ask(e, lead(net, copyOf(1), { hintSlots: FOR_A }));
     net.run(10 * 60_000);
     expect(held(net, e)).toEqual(['a 1']);
     const [answer] = net.ask(e, ECHO);
-    expect(answer?.kind === 'echoed' ? answer.hintsHeld[0]?.oldestAgeMs : 0).toBe(10 * 60_000);
+    expect(answer?.kind === 'heartbeatAck' ? answer.hintsHeld[0]?.oldestAgeMs : 0).toBe(10 * 60_000);
   });
 
   // @rule 6
   it('owes it to the slot’s next owner when the topology changes (rule 6)', () => {
     const { net, e } = withoutA();
-    net.ask(e, lead(net, copyOf(1), { owedSlots: FOR_A }));
+    net.ask(e, lead(net, copyOf(1), { hintSlots: FOR_A }));
     const owners = FIVE.owners.map((of) => of.map((i) => (i === index(FIVE, 'a') ? 5 : i)));
     const x = { name: 'x', disk: diskOf('x'), zone: 'z', weight: 1, state: 'active' as const };
     const next = { ...FIVE, epoch: 2, members: [...FIVE.members, x], owners };
@@ -333,7 +337,7 @@ describe('a holder', () => {
       net.tell(
         each,
         { name: 'x', toBoot: each.boot },
-        { kind: 'topologyTold', document: encodeTopology(next) },
+        { kind: 'topologyResponse', document: encodeTopology(next) },
       );
     expect(held(net, e)).toEqual(['x 1']);
     const heir = net.start('x', { store: storeWith('x', next) });
@@ -343,21 +347,21 @@ describe('a holder', () => {
 
   it('whose hint row is corrupt gives it up, and goes on with the others', () => {
     const { net, e } = withoutA();
-    for (const key of [KEY, OTHER]) net.ask(e, lead(net, copyOf(1), { key, owedSlots: FOR_A }));
+    for (const key of [KEY, OTHER]) net.ask(e, lead(net, copyOf(1), { key, hintSlots: FOR_A }));
     damage(e, 'hints', locate(KEY));
     net.start('e', { store: e.store });
     const a = startA(net);
     net.run(30_000);
     expect([stored(a).siblings.length, writes(stored(a, OTHER))]).toEqual([0, [1]]);
     expect([e.store.count('hints'), net.events('e').includes('hint_lost')]).toEqual([0, true]);
-    expect(net.ask(net.pod('e'), read(net))).toMatchObject([{ as: 'stranger' }]);
+    expect(net.ask(net.pod('e'), read(net))).toMatchObject([{ role: 'stranger' }]);
   });
 
   it('whose hint row is damaged while it runs counts what takes its place once, and in the end owes nothing', () => {
     const { net, e } = withoutA();
-    for (const key of [KEY, OTHER]) net.ask(e, lead(net, copyOf(1), { key, owedSlots: FOR_A }));
+    for (const key of [KEY, OTHER]) net.ask(e, lead(net, copyOf(1), { key, hintSlots: FOR_A }));
     damage(e, 'hints', locate(KEY));
-    net.ask(e, lead(net, copyOf(2), { owedSlots: FOR_A }));
+    net.ask(e, lead(net, copyOf(2), { hintSlots: FOR_A }));
     startA(net);
     net.run(20_000);
     expect([held(net, e), e.store.count('hints')]).toEqual([[], 0]);
@@ -365,16 +369,16 @@ describe('a holder', () => {
 
   // The row said whom it was owed to. A write that it had for B may be told by nobody else.
   it.each([
-    ['lead', (net: Net) => lead(net, copyOf(2), { owedSlots: FOR_A })],
-    ['merge', (net: Net) => merge(net, elsewhere(2), { owedSlots: FOR_A })],
+    ['lead', (net: Net) => lead(net, copyOf(2), { hintSlots: FOR_A })],
+    ['merge', (net: Net) => merge(net, elsewhere(2), { hintSlots: FOR_A })],
   ])('whose hint row is corrupt owes what a %s puts in its place to every slot', (_, message) => {
     const net = readyNet(FIVE, {}, ['c', 'd', 'e']);
     const e = net.pod('e');
-    net.ask(e, lead(net, copyOf(1), { owedSlots: FOR_B }));
+    net.ask(e, lead(net, copyOf(1), { hintSlots: FOR_B }));
     damage(e, 'hints', locate(KEY));
     const holder = net.pod('e');
     net.ask(holder, message(net));
-    expect(net.ask(holder, read(net))).toMatchObject([{ as: 'holder', what: 'suspect' }]);
+    expect(net.ask(holder, read(net))).toMatchObject([{ role: 'holder', content: 'suspect' }]);
     net.run(20_000);
     // C has it at once; A and B when they are back.
     expect([writes(stored(net.pod('c'))), held(net, holder)]).toEqual([[2], ['a 1', 'b 1']]);
@@ -387,20 +391,20 @@ describe('a holder', () => {
 
   it('whose hint row is corrupt still takes only what it is asked to hold for an owner', () => {
     const { net, e } = withoutA({ hintKeysMax: 1 });
-    net.ask(e, lead(net, copyOf(1), { owedSlots: FOR_A }));
+    net.ask(e, lead(net, copyOf(1), { hintSlots: FOR_A }));
     damage(e, 'hints', locate(KEY));
-    for (const owedSlots of [0, 0b1000, 0b1001]) {
-      expect(refusals(net.ask(e, lead(net, copyOf(2), { owedSlots })))).toEqual(['not_owner']);
+    for (const hintSlots of [0, 0b1000, 0b1001]) {
+      expect(refusals(net.ask(e, lead(net, copyOf(2), { hintSlots })))).toEqual(['not_owner']);
     }
     // It has a place in the ledger already, full or not.
-    expect(net.ask(e, lead(net, copyOf(2), { owedSlots: FOR_A }))).toMatchObject([{ outcome: 'minted' }]);
+    expect(net.ask(e, lead(net, copyOf(2), { hintSlots: FOR_A }))).toMatchObject([{ outcome: 'minted' }]);
     expect(e.store.count('hints')).toBe(1);
   });
 
   it('whose hint row is whole owes what is put into it to those that it was and is asked for', () => {
     const { net, e } = withoutA();
-    net.ask(e, lead(net, copyOf(1), { owedSlots: FOR_A }));
-    net.ask(e, merge(net, elsewhere(2), { owedSlots: FOR_A }));
+    net.ask(e, lead(net, copyOf(1), { hintSlots: FOR_A }));
+    net.ask(e, merge(net, elsewhere(2), { hintSlots: FOR_A }));
     expect(held(net, e)).toEqual(['a 1']);
   });
 
@@ -408,21 +412,21 @@ describe('a holder', () => {
     const two = topologyOf(['a', 'b']);
     const net = readyNet({ ...two, owners: two.owners.map(() => [0]), replicas: 1 }, {}, ['b']);
     const key = keyOf('any');
-    net.ask(net.pod('b'), lead(net, copyOf(1), { key, owedSlots: FOR_A }));
+    net.ask(net.pod('b'), lead(net, copyOf(1), { key, hintSlots: FOR_A }));
     damage(net.pod('b'), 'hints', locate(key));
     const b = net.start('b', { store: net.pod('b').store });
     net.run(3000);
-    expect(refusals(net.ask(b, lead(net, copyOf(2), { key, owedSlots: FOR_B })))).toEqual(['not_owner']);
-    net.ask(b, lead(net, copyOf(2), { key, owedSlots: FOR_A }));
+    expect(refusals(net.ask(b, lead(net, copyOf(2), { key, hintSlots: FOR_B })))).toEqual(['not_owner']);
+    net.ask(b, lead(net, copyOf(2), { key, hintSlots: FOR_A }));
     expect(held(net, b)).toEqual(['a 1']);
   });
 
   it('mints a new actor for a key that it led, handed off and dropped', () => {
     const { net, e } = withoutA();
-    net.ask(e, lead(net, copyOf(1), { owedSlots: FOR_A }));
+    net.ask(e, lead(net, copyOf(1), { hintSlots: FOR_A }));
     const a = startA(net);
     net.run(20_000);
-    net.ask(e, lead(net, copyOf(2), { owedSlots: FOR_A }));
+    net.ask(e, lead(net, copyOf(2), { hintSlots: FOR_A }));
     net.run(20_000);
     expect(stored(a).history.actors).toHaveLength(2);
     expect(writes(stored(a))).toEqual([1, 2]);
@@ -452,7 +456,7 @@ function pulling(): {
 function entry(net: Net, key = KEY, n = 1): MessageOf<'hintPage'>['entries'][number] {
   const state = elsewhere(n);
   const probe = net.pod('e');
-  net.ask(probe, merge(net, state, { key, owedSlots: FOR_A }));
+  net.ask(probe, merge(net, state, { key, hintSlots: FOR_A }));
   const found = probe.store.get('hints', locate(key));
   const row = found.kind === 'found' ? decodeRow(found.value) : undefined;
   return {
@@ -544,6 +548,6 @@ describe('hint messages that nobody should send', () => {
       expect(net.tell(a, { name: `stranger-${i}`, ...like(a) }, { kind: 'hintOffer', keys: 1 })).toEqual([]);
     }
     const [answer] = net.ask(a, read(net));
-    expect(answer?.kind === 'found' ? answer.owedBy : []).toEqual(['e']);
+    expect(answer?.kind === 'found' ? answer.hintHolders : []).toEqual(['e']);
   });
 });

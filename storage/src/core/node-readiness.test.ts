@@ -18,7 +18,7 @@ const PING: Message = {
   reached: false,
   updates: [],
 };
-const ECHO: Message = { kind: 'echo', id: 1, sentMs: 0 };
+const ECHO: Message = { kind: 'heartbeat', id: 1, sentMs: 0 };
 
 const start = (net: Net, name: string) => net.start(name, { store: storeWith(name, TOPOLOGY) });
 const isReady = (of: Pod) => of.node.readiness.ready;
@@ -37,13 +37,13 @@ describe('a pod that starts', () => {
   it('is not ready before its own echo came back through the bus', () => {
     const net = new Net();
     let answersArrive = false;
-    net.loses = (from, to, message) => !answersArrive && message.kind === 'echoed' && from === to;
+    net.loses = (from, to, message) => !answersArrive && message.kind === 'heartbeatAck' && from === to;
     const a = start(net, 'a');
     start(net, 'b');
     net.run(10_000);
     expect(a.node.readiness).toMatchObject({
       ready: false,
-      checks: { topology: true, member: true, bus: true, echo: false },
+      checks: { topology: true, member: true, bus: true, heartbeat: false },
     });
     answersArrive = true;
     net.run(1500);
@@ -53,24 +53,24 @@ describe('a pod that starts', () => {
 
   it('goes on asking until the echo comes, and then stops', () => {
     const net = new Net();
-    net.loses = (_, __, message) => message.kind === 'echoed';
+    net.loses = (_, __, message) => message.kind === 'heartbeatAck';
     start(net, 'a');
     net.run(2050);
-    expect(net.messages('echo').length).toBeGreaterThan(15);
+    expect(net.messages('heartbeat').length).toBeGreaterThan(15);
     net.loses = () => false;
     net.run(3000);
     net.sent.length = 0;
     net.run(5000);
-    expect(net.messages('echo')).toEqual([]);
+    expect(net.messages('heartbeat')).toEqual([]);
   });
 
   it('does not take another pod’s answer, or one to an earlier life, for its own echo', () => {
     const net = new Net();
-    net.loses = (_, __, message) => message.kind === 'echo';
+    net.loses = (_, __, message) => message.kind === 'heartbeat';
     const a = start(net, 'a');
     net.run(10);
-    const echoed = {
-      kind: 'echoed' as const,
+    const heartbeatAck = {
+      kind: 'heartbeatAck' as const,
       id: 0,
       sentMs: 0,
       monoMs: 0,
@@ -87,11 +87,11 @@ describe('a pod that starts', () => {
       reaping: { waitsFor: 'nothing' as const, dead: 0 },
     };
     const { epoch, topology } = a;
-    net.tell(a, { name: 'b', epoch, topology }, echoed);
-    net.tell(a, { name: 'a', epoch, topology }, echoed);
+    net.tell(a, { name: 'b', epoch, topology }, heartbeatAck);
+    net.tell(a, { name: 'a', epoch, topology }, heartbeatAck);
     net.run(3000);
-    expect(a.node.readiness.checks['echo']).toBe(false);
-    net.tell(a, { name: 'a', boot: a.boot, epoch, topology }, echoed);
+    expect(a.node.readiness.checks['heartbeat']).toBe(false);
+    net.tell(a, { name: 'a', boot: a.boot, epoch, topology }, heartbeatAck);
     net.run(3000);
     expect(isReady(a)).toBe(true);
   });
@@ -116,7 +116,7 @@ describe('a pod that starts', () => {
     store.isFull = false;
     // A later one it keeps, as ever.
     const later = ring({ ...TOPOLOGY, epoch: TOPOLOGY.epoch + 1 });
-    net.tell(a, { name: 'b', toBoot: a.boot }, { kind: 'topologyTold', document: later.bytes });
+    net.tell(a, { name: 'b', toBoot: a.boot }, { kind: 'topologyResponse', document: later.bytes });
     expect(store.readMeta('topology')).toEqual(later.bytes);
   });
 
@@ -132,7 +132,7 @@ describe('a pod that starts', () => {
     const a = net.pod('a');
     net.handle(a, { kind: 'bus', up: false });
     expect(isReady(a)).toBe(false);
-    net.loses = (_, __, message) => message.kind === 'echo';
+    net.loses = (_, __, message) => message.kind === 'heartbeat';
     net.handle(a, { kind: 'bus', up: true });
     net.run(5000);
     expect(isReady(a)).toBe(false);
@@ -147,9 +147,9 @@ describe('an echo', () => {
   it('is answered at any time, with both clocks and what an operator wants to know', () => {
     const net = new Net();
     const a = net.start('a');
-    expect(net.ask(a, { kind: 'echo', id: 9, sentMs: 123 }, { toBoot: undefined })).toMatchObject([
+    expect(net.ask(a, { kind: 'heartbeat', id: 9, sentMs: 123 }, { toBoot: undefined })).toMatchObject([
       {
-        kind: 'echoed',
+        kind: 'heartbeatAck',
         id: 9,
         sentMs: 123,
         monoMs: 0,
@@ -166,7 +166,12 @@ describe('an echo', () => {
     ]);
     const other = readyNet(TOPOLOGY);
     const [answer] = other.ask(other.pod('b'), ECHO);
-    expect(answer).toMatchObject({ kind: 'echoed', ready: true, monoMs: 3000, wallMs: 1_700_000_003_000 });
+    expect(answer).toMatchObject({
+      kind: 'heartbeatAck',
+      ready: true,
+      monoMs: 3000,
+      wallMs: 1_700_000_003_000,
+    });
     expect(answer).toHaveProperty('members.length', 3);
   });
 
@@ -184,19 +189,19 @@ describe('epochs', () => {
   it('of a sender behind: it is told the document, and what it said has no effect', () => {
     const net = readyNet(LATER);
     const answers = net.tell(net.pod('a'), { name: 'b', epoch: 4, topology: 'x'.repeat(16) }, PING);
-    expect(answers).toEqual([{ kind: 'topologyTold', document: encodeTopology(LATER) }]);
+    expect(answers).toEqual([{ kind: 'topologyResponse', document: encodeTopology(LATER) }]);
     expect(net.events('a')).toEqual([]);
   });
 
   it('of a sender ahead: it is asked for the document, which is adopted, kept and used in frames', () => {
     const net = readyNet(TOPOLOGY);
     const a = net.pod('a');
-    expect(net.tell(a, { name: 'b', ...later }, PING)).toEqual([{ kind: 'topologyAsk' }]);
+    expect(net.tell(a, { name: 'b', ...later }, PING)).toEqual([{ kind: 'topologyRequest' }]);
     expect(a.epoch).toBe(1);
     net.tell(
       a,
       { name: 'b', ...later, toBoot: a.boot },
-      { kind: 'topologyTold', document: encodeTopology(LATER) },
+      { kind: 'topologyResponse', document: encodeTopology(LATER) },
     );
     expect([a.epoch, a.topology]).toEqual([5, later.topology]);
     expect(a.store.readMeta('topology')).toEqual(encodeTopology(LATER));
@@ -208,14 +213,14 @@ describe('epochs', () => {
     net.tell(
       net.pod('a'),
       { name: 'z', ...later, toBoot: net.pod('a').boot },
-      { kind: 'topologyTold', document: encodeTopology(LATER) },
+      { kind: 'topologyResponse', document: encodeTopology(LATER) },
     );
     net.run(5000);
     for (const each of net.pods.values()) expect([each.epoch, isReady(each)]).toEqual([5, true]);
     net.tell(
       net.pod('a'),
       { name: 'z', ...later, toBoot: net.pod('a').boot },
-      { kind: 'topologyTold', document: encodeTopology(TOPOLOGY) },
+      { kind: 'topologyResponse', document: encodeTopology(TOPOLOGY) },
     );
     expect(net.pod('a').epoch).toBe(5);
   });
@@ -227,8 +232,8 @@ describe('epochs', () => {
     const document = encodeTopology(topologyOf(['a', 'b', 'd']));
     const other = { name: 'b', epoch: 1, topology: ring(topologyOf(['a', 'b', 'd'])).digest };
     for (let i = 0; i < 3; i++) {
-      expect(net.tell(a, other, PING)).toEqual([{ kind: 'topologyAsk' }]);
-      net.tell(a, { ...other, toBoot: a.boot }, { kind: 'topologyTold', document });
+      expect(net.tell(a, other, PING)).toEqual([{ kind: 'topologyRequest' }]);
+      net.tell(a, { ...other, toBoot: a.boot }, { kind: 'topologyResponse', document });
     }
     expect(a.node.readiness).toMatchObject({ ready: false, checks: { consistent: false } });
     expect(net.events('a')).toEqual(['topology_conflict', 'not_ready']);
@@ -248,11 +253,11 @@ describe('epochs', () => {
       [a.boot, { ...gone, incarnation: FORMER }],
     ] as const) {
       const from = { name: 'b', epoch: 1, topology: ring(topology).digest };
-      expect(net.tell(a, from, PING)).toEqual([{ kind: 'topologyAsk' }]);
-      net.tell(a, { ...from, toBoot }, { kind: 'topologyTold', document: encodeTopology(topology) });
+      expect(net.tell(a, from, PING)).toEqual([{ kind: 'topologyRequest' }]);
+      net.tell(a, { ...from, toBoot }, { kind: 'topologyResponse', document: encodeTopology(topology) });
     }
     // Nor does its own, told by somebody whose frame was begun before that one learnt it.
-    const told = { kind: 'topologyTold' as const, document: encodeTopology(TOPOLOGY) };
+    const told = { kind: 'topologyResponse' as const, document: encodeTopology(TOPOLOGY) };
     net.tell(a, { name: 'b', epoch: 1, topology: 'x'.repeat(16), toBoot: a.boot }, told);
     expect(isReady(a)).toBe(true);
     expect(net.events('a')).not.toContain('topology_conflict');
@@ -262,11 +267,11 @@ describe('epochs', () => {
   it('of another incarnation order nothing: its documents are never taken, and who tells them is told ours', () => {
     const net = readyNet(TOPOLOGY);
     const a = net.pod('a');
-    const ours = { kind: 'topologyTold', document: encodeTopology(TOPOLOGY) };
+    const ours = { kind: 'topologyResponse', document: encodeTopology(TOPOLOGY) };
     const former = { ...topologyOf(['a', 'b', 'c'], 9), incarnation: FORMER };
     const from = { epoch: 9, topology: ring(former).digest, toBoot: a.boot };
-    const told: Message = { kind: 'topologyTold', document: encodeTopology(former) };
-    expect(net.tell(a, { name: 'b', ...from }, PING)).toEqual([{ kind: 'topologyAsk' }]);
+    const told: Message = { kind: 'topologyResponse', document: encodeTopology(former) };
+    expect(net.tell(a, { name: 'b', ...from }, PING)).toEqual([{ kind: 'topologyRequest' }]);
     expect(net.tell(a, { name: 'b', ...from }, told)).toEqual([ours]);
     // Two who answer each other would never stop.
     expect(net.tell(a, { name: 'b', ...from }, told)).toEqual([]);
@@ -274,7 +279,7 @@ describe('epochs', () => {
     for (let i = 0; i < 2; i++) expect(net.ask(a, told, from)).toEqual([ours]);
     expect([a.epoch, isReady(a)]).toEqual([1, true]);
     net.run(3_000);
-    expect(net.tell(a, { name: 'b', ...from }, PING)).toEqual([{ kind: 'topologyAsk' }]);
+    expect(net.tell(a, { name: 'b', ...from }, PING)).toEqual([{ kind: 'topologyRequest' }]);
   });
 
   // @rule 11
@@ -283,7 +288,7 @@ describe('epochs', () => {
     const a = net.pod('a');
     const founded = { ...TOPOLOGY, incarnation: FORMER };
     const from = { epoch: 1, topology: ring(founded).digest, toBoot: a.boot };
-    const told: Message = { kind: 'topologyTold', document: encodeTopology(founded) };
+    const told: Message = { kind: 'topologyResponse', document: encodeTopology(founded) };
     net.tell(a, { name: 'b', ...from }, told);
     expect(isReady(a)).toBe(true);
     net.tell(a, { name: 'c', ...from }, told);
@@ -299,10 +304,10 @@ describe('epochs', () => {
     const net = readyNet(TOPOLOGY);
     const answers = net.ask(
       net.pod('a'),
-      { kind: 'topologyAsk' },
+      { kind: 'topologyRequest' },
       { epoch: 0, topology: NO_TOPOLOGY, toBoot: undefined },
     );
-    expect(answers).toEqual([{ kind: 'topologyTold', document: encodeTopology(TOPOLOGY) }]);
+    expect(answers).toEqual([{ kind: 'topologyResponse', document: encodeTopology(TOPOLOGY) }]);
     expect(new Net().start('a')).toMatchObject({ epoch: 0, topology: NO_TOPOLOGY });
   });
 });
@@ -312,9 +317,9 @@ describe('two processes under one name', () => {
     const net = readyNet(TOPOLOGY);
     const a = net.pod('a');
     const { epoch, topology, boot } = a;
-    const echoed = net.ask(a, ECHO)[0];
-    expect(echoed?.kind).toBe('echoed');
-    if (echoed !== undefined) net.tell(a, { name: 'a', toBoot: boot, epoch, topology }, echoed);
+    const heartbeatAck = net.ask(a, ECHO)[0];
+    expect(heartbeatAck?.kind).toBe('heartbeatAck');
+    if (heartbeatAck !== undefined) net.tell(a, { name: 'a', toBoot: boot, epoch, topology }, heartbeatAck);
     expect(net.events('a')).toEqual(['identity_clone']);
   });
 
@@ -341,7 +346,7 @@ describe('members', () => {
     net.stop('c');
     net.run(30_000);
     const seen = () =>
-      net.ask(net.pod('a'), ECHO).flatMap((answer) => (answer.kind === 'echoed' ? answer.members : []));
+      net.ask(net.pod('a'), ECHO).flatMap((answer) => (answer.kind === 'heartbeatAck' ? answer.members : []));
     expect(seen().map(({ name, status }) => `${name} ${status}`)).toEqual(['a alive', 'b alive', 'c down']);
     start(net, 'c');
     net.run(30_000);

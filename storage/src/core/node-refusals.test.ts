@@ -60,14 +60,14 @@ describe('what is refused changes nothing, and says why and what time it is', ()
       reason: 'wrong_epoch',
       header: () => ({ epoch: 0, topology: NO_TOPOLOGY }),
     });
-    const told = { kind: 'topologyTold', document: encodeTopology(FIVE) };
-    expect(made.messages('topologyTold', 'a')).toEqual([told, told, told]);
+    const told = { kind: 'topologyResponse', document: encodeTopology(FIVE) };
+    expect(made.messages('topologyResponse', 'a')).toEqual([told, told, told]);
   });
 
   it('a request of a newer epoch, and the sender is asked for the topology', () => {
     const later = { epoch: 2, topology: 'x'.repeat(16) };
     const made = expectRefused({ reason: 'wrong_epoch', header: () => later });
-    expect(made.messages('topologyAsk', 'a')).toHaveLength(3);
+    expect(made.messages('topologyRequest', 'a')).toHaveLength(3);
     expect(made.pod('a').epoch).toBe(1);
   });
 
@@ -75,7 +75,7 @@ describe('what is refused changes nothing, and says why and what time it is', ()
     const { made, a } = five();
     const answers = made.ask(a, read(made), { topology: 'x'.repeat(16) });
     expect(answers).toMatchObject([
-      { kind: 'topologyTold', document: encodeTopology(FIVE) },
+      { kind: 'topologyResponse', document: encodeTopology(FIVE) },
       { kind: 'refused', reason: 'wrong_epoch' },
     ]);
     // It may come from a coordinator that is all that is left of an earlier cluster: nobody else is refused for it.
@@ -99,9 +99,9 @@ describe('what is refused changes nothing, and says why and what time it is', ()
 
   it('a hint for a slot that the vnode does not have: it would be owed to nobody for ever', () => {
     const { made, e } = five();
-    for (const owedSlots of [0b1000, 0b1001, 0b1000_0000]) {
-      expect(refusals(made.ask(e, lead(made, copyOf(1), { owedSlots })))).toEqual(['not_owner']);
-      expect(refusals(made.ask(e, merge(made, elsewhere(1), { owedSlots })))).toEqual(['not_owner']);
+    for (const hintSlots of [0b1000, 0b1001, 0b1000_0000]) {
+      expect(refusals(made.ask(e, lead(made, copyOf(1), { hintSlots })))).toEqual(['not_owner']);
+      expect(refusals(made.ask(e, merge(made, elsewhere(1), { hintSlots })))).toEqual(['not_owner']);
     }
     expect(isUntouched(e)).toBe(true);
   });

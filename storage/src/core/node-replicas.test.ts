@@ -173,22 +173,22 @@ describe('a read', () => {
   it('of an owner says what there is: nothing, its digest, or the state', () => {
     const { made, a } = five();
     expect(found(made, a)).toMatchObject([
-      { as: 'owner', what: 'absent', digest: NO_DIGEST, part: 0, parts: 1, owedBy: [] },
+      { role: 'owner', content: 'absent', digest: NO_DIGEST, part: 0, parts: 1, hintHolders: [] },
     ]);
     made.ask(a, lead(made, copyOf(1)));
     const [whole] = found(made, a);
-    expect(whole).toMatchObject({ as: 'owner', what: 'state', sole: '' });
+    expect(whole).toMatchObject({ role: 'owner', content: 'state', singleAttempt: '' });
     expect(writes(decodeState(whole?.state ?? new Uint8Array(0)))).toEqual([1]);
     expect(found(made, a, { want: 'digest' })).toMatchObject([
-      { what: 'digest', digest: whole?.digest, state: new Uint8Array(0) },
+      { content: 'digest', digest: whole?.digest, state: new Uint8Array(0) },
     ]);
   });
 
   it('of another pod says whether it holds the key as a hint: an empty fallback counts for nothing', () => {
     const { made, e } = five();
-    expect(found(made, e)).toMatchObject([{ as: 'stranger', what: 'absent' }]);
-    made.ask(e, lead(made, copyOf(1), { owedSlots: 0b001 }));
-    expect(found(made, e)).toMatchObject([{ as: 'holder', what: 'state' }]);
+    expect(found(made, e)).toMatchObject([{ role: 'stranger', content: 'absent' }]);
+    made.ask(e, lead(made, copyOf(1), { hintSlots: 0b001 }));
+    expect(found(made, e)).toMatchObject([{ role: 'holder', content: 'state' }]);
   });
 
   it('of a state larger than a frame comes in parts', () => {
@@ -204,9 +204,9 @@ describe('a read', () => {
   it('says which writes are known to be sole', () => {
     const { made, a } = five();
     made.ask(a, lead(made, copyOf(1)));
-    made.ask(a, merge(made, stored(a), { sole: [copyOf(1).writeId] }));
-    expect(found(made, a)).toMatchObject([{ sole: '\x01' }]);
-    expect(found(made, a, { want: 'digest' })).toMatchObject([{ sole: '\x01' }]);
+    made.ask(a, merge(made, stored(a), { singleAttempt: [copyOf(1).writeId] }));
+    expect(found(made, a)).toMatchObject([{ singleAttempt: '\x01' }]);
+    expect(found(made, a, { want: 'digest' })).toMatchObject([{ singleAttempt: '\x01' }]);
   });
 
   it('of a row that is corrupt says so, with an alarm, until a merge of everything has healed it', () => {
@@ -219,13 +219,13 @@ describe('a read', () => {
     expect(found(made, a, { want: 'digest' })).toMatchObject(suspect);
     expect(made.events('a')).toContain('row_suspect');
     // Neither a lead nor a partial merge makes it whole: what it acknowledged may still be missing. What it has it shows.
-    const shown = () => found(made, a).map((reply) => [reply.what, writes(decodeState(reply.state))]);
+    const shown = () => found(made, a).map((reply) => [reply.content, writes(decodeState(reply.state))]);
     expect(made.ask(a, lead(made, copyOf(2)))).toMatchObject([{ outcome: 'minted' }]);
     expect(shown()).toEqual([['suspect', [2]]]);
-    expect(found(made, a, { want: 'digest' })).toMatchObject([{ what: 'suspect' }]);
+    expect(found(made, a, { want: 'digest' })).toMatchObject([{ content: 'suspect' }]);
     made.ask(a, merge(made, elsewhere(3)));
     expect(shown()).toEqual([['suspect', [2, 3]]]);
-    const heal = () => made.ask(a, merge(made, before, { heals: true }));
+    const heal = () => made.ask(a, merge(made, before, { repairs: true }));
     heal();
     expect(shown()).toEqual([['suspect', [1, 2, 3]]]);
     // Two deadlines: that of the last write from before the damage, and that of the read, which began so long ago at most.
@@ -234,7 +234,7 @@ describe('a read', () => {
     expect(shown()).toEqual([['suspect', [1, 2, 3]]]);
     made.run(10_000);
     heal();
-    expect(found(made, a)).toMatchObject([{ what: 'state' }]);
+    expect(found(made, a)).toMatchObject([{ content: 'state' }]);
     expect(writes(stored(a))).toEqual([1, 2, 3]);
   });
 });
@@ -263,14 +263,14 @@ describe('a key with a full history and a value of the largest size', () => {
     expect(made.ask(a, merge(made, state))).toMatchObject([{ kind: 'merged' }]);
     expect(encodeState(stored(a))).toEqual(encodeState(state));
     const whole = found(made, a);
-    expect(whole).toMatchObject([{ what: 'state', part: 0, parts: 1 }]);
+    expect(whole).toMatchObject([{ content: 'state', part: 0, parts: 1 }]);
     expect(decodeState(whole[0]?.state ?? new Uint8Array(0))).toEqual(state);
 
     const again = made.ask(a, lead(made, copyOf(9, { writeId: state.closed[5] ?? '' })));
     expect(again).toMatchObject([{ kind: 'led', outcome: 'closed', part: 0, parts: 1 }]);
     expect(again[0]?.kind === 'led' && decodeState(again[0].state)).toEqual(state);
 
-    made.ask(e, merge(made, state, { key: OTHER, owedSlots: 0b001 }));
+    made.ask(e, merge(made, state, { key: OTHER, hintSlots: 0b001 }));
     made.run(5000);
     expect(e.store.count('hints')).toBe(0);
     expect(encodeState(stored(a, OTHER))).toEqual(encodeState(state));
@@ -283,7 +283,7 @@ describe('a key with a full history and a value of the largest size', () => {
     expect(refusals(made.ask(a, lead(made, copyOf(2), { context, keyed: true })))).toEqual(['history_full']);
     expect(writes(stored(a))).toEqual([1]);
     expect(made.ask(a, lead(made, copyOf(2)))).toMatchObject([{ outcome: 'minted' }]);
-    expect(found(made, a)).toMatchObject([{ what: 'state' }]);
+    expect(found(made, a)).toMatchObject([{ content: 'state' }]);
     // The value is known to be sole: nothing need be remembered of it, and it can be replaced.
     const sole = contextOf(stored(a), new Set(state.siblings.map(({ writeId }) => writeId)));
     const writesSeen = sole.writes.filter(({ writeId }) => writeId === copyOf(1).writeId);
@@ -325,7 +325,7 @@ describe('a key of which two sides of a partition filled the history', () => {
     const { made, a, e } = five();
     for (const side of sides()) {
       expect(made.ask(a, merge(made, side))).toMatchObject([{ kind: 'merged' }]);
-      expect(made.ask(e, merge(made, side, { key: OTHER, owedSlots: 0b001 }))).toMatchObject([
+      expect(made.ask(e, merge(made, side, { key: OTHER, hintSlots: 0b001 }))).toMatchObject([
         { kind: 'merged' },
       ]);
     }

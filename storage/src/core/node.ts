@@ -3,7 +3,7 @@ import type { Machine, Now } from '@circlet/shared/host/machine.ts';
 import { Prng } from '@circlet/shared/prng.ts';
 import { addressOf, type FrameHeader } from '@circlet/shared/protocol/frame.ts';
 import { NO_BACKUPS } from '@circlet/shared/protocol/backup.ts';
-import type { Echoed } from '@circlet/shared/protocol/heartbeat.ts';
+import type { HeartbeatAck } from '@circlet/shared/protocol/heartbeat.ts';
 import type { EpochMessage } from '@circlet/shared/protocol/paxos.ts';
 import { isReplicaRequest, type Message, type MessageOf } from '@circlet/shared/protocol/message.ts';
 import { hasLeft } from '@circlet/shared/placement/change.ts';
@@ -26,13 +26,13 @@ import { HintExchange, isHintMessage } from './hints/hint-exchange.ts';
 import { HintLedger } from './hints/hint-ledger.ts';
 import { Drain } from './reconfiguration/drain.ts';
 import { HintLoss } from './hints/hint-discard.ts';
-import { isEpochMessage, isSuccessionMessage, Succession } from './reconfiguration/reconfiguration.ts';
+import { isEpochMessage, isSuccessionMessage, Reconfiguration } from './reconfiguration/reconfiguration.ts';
 import { Readiness } from './cluster/readiness.ts';
-import { Folds } from './reaping/pruner.ts';
+import { Pruner } from './reaping/pruner.ts';
 import { type Condition, isReapMessage, Reaper } from './reaping/reaper.ts';
 import { ReplicaRequests } from './replica/replica-requests.ts';
 import { Replicas, type ReplicasOptions } from './replica/replicas.ts';
-import { Standing } from './cluster/split-brain-guard.ts';
+import { SplitBrainGuard } from './cluster/split-brain-guard.ts';
 import type { Store } from './store/store.ts';
 import { TopologyExchange } from './cluster/topology-exchange.ts';
 
@@ -58,7 +58,7 @@ export interface NodeOptions extends ReplicasOptions, AntiEntropyOptions, Bootst
 }
 
 /** What a node says of itself, whoever asks. */
-export type Pulse = Omit<Echoed, 'id' | 'sentMs'>;
+export type NodeReport = Omit<HeartbeatAck, 'id' | 'sentMs'>;
 
 const FOUNDING_RETRY_MS = 200;
 const HINT_OFFER_MS = 1_000;
@@ -87,10 +87,10 @@ export class StorageNode implements Machine<StorageEvent, StorageEffect>, Turn {
   private readonly exchange: HintExchange;
   private readonly loss: HintLoss;
   private readonly antiEntropy: AntiEntropy;
-  private readonly succession: Succession;
-  private readonly folds: Folds;
+  private readonly reconfiguration: Reconfiguration;
+  private readonly folds: Pruner;
   private readonly reaper: Reaper;
-  private readonly standing: Standing;
+  private readonly standing: SplitBrainGuard;
   private readonly bootstrap: Bootstrap;
   private readonly topologies: TopologyExchange;
   private readonly drain: Drain;
@@ -102,22 +102,22 @@ export class StorageNode implements Machine<StorageEvent, StorageEffect>, Turn {
     this.store = options.store;
     const prng = new Prng(options.seed);
     this.gossip = new Gossip(options.name, prng.next, (name) => this.exchange.offer(this, name));
-    this.folds = new Folds(this.store);
+    this.folds = new Pruner(this.store);
     this.replicas = new Replicas(options, this.folds);
     this.exchange = new HintExchange(this.store, this.replicas, Math.floor(prng.next() * 2 ** 40));
     // Draws of its own, as every other one of a seed stays what it was.
     this.loss = new HintLoss(this.store, Math.floor(new Prng(options.seed ^ 0x1055).next() * 2 ** 40));
     this.antiEntropy = new AntiEntropy(options, this.replicas, this.folds, prng.next);
-    this.succession = new Succession(options, this.replicas, this.folds);
-    this.standing = new Standing(options.name);
+    this.reconfiguration = new Reconfiguration(options, this.replicas, this.folds);
+    this.standing = new SplitBrainGuard(options.name);
     this.readiness = new Readiness(this, options.name, this.standing, options.peerWaitMs);
     this.bootstrap = new Bootstrap(options);
-    const { standing, succession, readiness } = this;
+    const { standing, reconfiguration, readiness } = this;
     const adopt = (topology: Topology) => {
       // It is told again when there is room.
       if (!this.store.readOnly) this.adopt(topology);
     };
-    this.topologies = new TopologyExchange(options, standing, succession, readiness, adopt);
+    this.topologies = new TopologyExchange(options, standing, reconfiguration, readiness, adopt);
     this.requests = new ReplicaRequests(options, this.replicas, this.exchange, this.topologies, readiness);
     this.drain = new Drain(options.name);
     this.reaper = new Reaper({ ...options, folds: this.folds, everyMs: options.repair?.reapEveryMs });
@@ -178,7 +178,7 @@ export class StorageNode implements Machine<StorageEvent, StorageEffect>, Turn {
 
   private start(): void {
     this.changes++;
-    if (this.replicas.mayLack) this.effects.push(notice('alarm', 'log_cut_short'));
+    if (this.replicas.mayHaveLostCommits) this.effects.push(notice('alarm', 'log_cut_short'));
     const stored = this.store.readMeta('topology');
     if (stored === undefined) {
       this.effects.push({ kind: 'epoch', epoch: 0, topology: NO_TOPOLOGY });
@@ -186,7 +186,7 @@ export class StorageNode implements Machine<StorageEvent, StorageEffect>, Turn {
       this.effects.push(after(FOUNDING_RETRY_MS, { kind: 'founding' }));
     } else {
       const ring = new Ring(decodeTopology(stored), this.options.clusterKey);
-      if (this.replicas.mayLack) this.reaper.checkCut(ring);
+      if (this.replicas.mayHaveLostCommits) this.reaper.checkCut(ring);
       this.actOn(ring, 'known');
     }
     this.effects.push(after(HINT_OFFER_MS, { kind: 'hints' }));
@@ -207,7 +207,7 @@ export class StorageNode implements Machine<StorageEvent, StorageEffect>, Turn {
   }
 
   private go(): void {
-    this.succession.isGoing = true;
+    this.reconfiguration.isGoing = true;
     this.drain.begin();
   }
 
@@ -231,8 +231,8 @@ export class StorageNode implements Machine<StorageEvent, StorageEffect>, Turn {
     });
     this.exchange.adopt(this.hints);
     this.loss.adopt(this.hints);
-    this.succession.adopt(ring, trees, this);
-    this.readiness.open(!this.succession.isClosed);
+    this.reconfiguration.adopt(ring, trees, this);
+    this.readiness.open(!this.reconfiguration.isClosed);
     this.standing.adopt(ring, this.isMember, this);
     this.topologies.adopt(ring, this.isMember);
     this.effects.push({ kind: 'epoch', epoch: topology.epoch, topology: ring.digest });
@@ -290,7 +290,7 @@ export class StorageNode implements Machine<StorageEvent, StorageEffect>, Turn {
         this.effects.push(after(HINT_OFFER_MS, { kind: 'hints' }));
         break;
       case 'refill':
-        this.succession.step(this, timer.dueMs);
+        this.reconfiguration.step(this, timer.dueMs);
         break;
       case 'repair':
         this.antiEntropy.step(this, timer.dueMs);
@@ -302,15 +302,15 @@ export class StorageNode implements Machine<StorageEvent, StorageEffect>, Turn {
     const holdsUpMove = this.hints?.holdsUpMove(this.options.name) ?? false;
     const held = { held: this.hintsHeld, holdsUpMove };
     const { lacksRows } = this.antiEntropy;
-    this.follow(this.succession.tick(this, { ...held, lacksRows }, this.gossip));
-    this.readiness.open(!this.succession.isClosed);
+    this.follow(this.reconfiguration.tick(this, { ...held, lacksRows }, this.gossip));
+    this.readiness.open(!this.reconfiguration.isClosed);
     const { ring } = this;
     const { status } = this.gossip;
     if (ring === undefined) return;
-    this.follow(this.drain.tick(this, { ring, hintsHeld: this.hintsHeld, status }, this.succession));
+    this.follow(this.drain.tick(this, { ring, hintsHeld: this.hintsHeld, status }, this.reconfiguration));
     if (!this.readiness.ready) return;
     const round = this.reaper.tick(this, this.condition, this.gossip.status);
-    if (round !== undefined) this.follow(this.succession.propose(this, round));
+    if (round !== undefined) this.follow(this.reconfiguration.propose(this, round));
   }
 
   private get condition(): Condition {
@@ -325,7 +325,7 @@ export class StorageNode implements Machine<StorageEvent, StorageEffect>, Turn {
 
   /** Not of a disk that is being filled: its backup would lack most, and take the place of an older one that has it. */
   private backUp(): void {
-    if (this.ring === undefined || !this.readiness.ready || !this.succession.isWhole) return;
+    if (this.ring === undefined || !this.readiness.ready || !this.reconfiguration.isWhole) return;
     this.options.backups?.begin(this.ring.topology.epoch);
   }
 
@@ -333,8 +333,8 @@ export class StorageNode implements Machine<StorageEvent, StorageEffect>, Turn {
 
   private receive(from: FrameHeader, message: Message): void {
     if (isReplicaRequest(message)) this.requests.handle(this, from, message);
-    else if (message.kind === 'echo') this.echo(from, message);
-    else if (message.kind === 'topologyAsk') this.topologies.tell(this, from);
+    else if (message.kind === 'heartbeat') this.heartbeat(from, message);
+    else if (message.kind === 'topologyRequest') this.topologies.tell(this, from);
     else if (from.role === 'storage') this.fromStorage(from, message);
     else this.fromCoordinator(from, message);
   }
@@ -342,24 +342,26 @@ export class StorageNode implements Machine<StorageEvent, StorageEffect>, Turn {
   /** What operators ask for comes this way too. */
   private fromCoordinator(from: FrameHeader, message: Message): void {
     switch (message.kind) {
-      case 'topologyTold':
+      case 'topologyResponse':
         this.changes++;
         this.decoding(from, message.kind, () => this.topologies.told(this, from, message.document));
         break;
-      case 'changeAsk':
+      case 'changeRequest':
         this.changes++;
         if (this.topologies.isShared(this, from) && !this.standing.isConflicted)
-          this.follow(this.succession.asked(this, from, message, this.gossip.statusKnown));
+          this.follow(this.reconfiguration.asked(this, from, message, this.gossip.statusKnown));
         break;
-      case 'lossAsk':
+      case 'discardRequest':
         this.changes++;
         if (this.topologies.isShared(this, from) && this.isMember && !this.standing.isConflicted)
-          this.effects.push(send(addressOf(from), { kind: 'lossTold', ...this.loss.asked(this, message) }));
+          this.effects.push(
+            send(addressOf(from), { kind: 'discardResponse', ...this.loss.asked(this, message) }),
+          );
         break;
       case 'allowance':
         this.requests.allowances.add(from.boot, message);
         break;
-      case 'backupAsk':
+      case 'backupRequest':
         this.backUp();
         break;
       default:
@@ -373,7 +375,7 @@ export class StorageNode implements Machine<StorageEvent, StorageEffect>, Turn {
       // Somebody else answered what this life asked; an answer to an earlier life only comes late.
       const isClone = from.boot !== this.options.boot && from.toBoot === this.options.boot;
       if (isClone) this.effects.push(notice('alarm', 'identity_clone', { name: from.name }));
-      if (message.kind !== 'echoed') return;
+      if (message.kind !== 'heartbeatAck') return;
     }
     this.decoding(from, message.kind, () => this.peerMessage(from, message));
   }
@@ -390,16 +392,16 @@ export class StorageNode implements Machine<StorageEvent, StorageEffect>, Turn {
 
   private peerMessage(from: FrameHeader, message: Message): void {
     switch (message.kind) {
-      case 'echoed':
+      case 'heartbeatAck':
         this.drain.heard(from.name, from.topology, this.ring);
-        if (from.name === this.options.name && from.boot === this.options.boot) this.readiness.echoed();
+        if (from.name === this.options.name && from.boot === this.options.boot) this.readiness.heartbeatAck();
         return;
-      case 'foundingCall':
-      case 'foundingAnswer':
+      case 'foundingRequest':
+      case 'foundingResponse':
         if (this.ring === undefined) this.follow(this.bootstrap.heard(this, from, message));
-        else if (message.kind === 'foundingCall') this.topologies.tell(this, from);
+        else if (message.kind === 'foundingRequest') this.topologies.tell(this, from);
         return;
-      case 'topologyTold':
+      case 'topologyResponse':
         this.topologies.told(this, from, message.document);
         return;
     }
@@ -412,7 +414,7 @@ export class StorageNode implements Machine<StorageEvent, StorageEffect>, Turn {
     this.standing.joined(from.name, this);
     this.readiness.heardPeer();
     this.gossip.heardOf(from.name);
-    if (this.succession.isClosed && isAboutRows(message)) return;
+    if (this.reconfiguration.isClosed && isAboutRows(message)) return;
     if (message.kind === 'swim') {
       if (this.isMember) this.gossip.receive(this, from.name, message);
     } else if (isHintMessage(message)) {
@@ -424,7 +426,7 @@ export class StorageNode implements Machine<StorageEvent, StorageEffect>, Turn {
       if (this.readiness.ready) this.reaper.receive(this, from, message, this.condition);
     } else if (isSuccessionMessage(message)) {
       if (!this.standing.isConflicted)
-        this.follow(this.succession.receive(this, from, message, this.gossip.status));
+        this.follow(this.reconfiguration.receive(this, from, message, this.gossip.status));
     } else if (isAntiEntropyMessage(message)) {
       // What a disk outside the topology has is not what its owner has, nor does it count as told.
       if (this.isMember && this.ring?.member(from.name) !== undefined)
@@ -437,7 +439,7 @@ export class StorageNode implements Machine<StorageEvent, StorageEffect>, Turn {
   /** Which topology it is about is in the message: its sender may have gone on since. */
   private vote(from: FrameHeader, message: EpochMessage): void {
     if (this.standing.isConflicted) return;
-    const { chosen, isBehind, isAhead } = this.succession.vote(this, from.name, message);
+    const { chosen, isBehind, isAhead } = this.reconfiguration.vote(this, from.name, message);
     if (isBehind) this.topologies.tell(this, from);
     else if (isAhead) this.topologies.ask(this, from);
     this.follow(chosen);
@@ -448,13 +450,13 @@ export class StorageNode implements Machine<StorageEvent, StorageEffect>, Turn {
     if (chosen !== undefined && chosen.epoch > (this.ring?.topology.epoch ?? 0)) this.adopt(chosen);
   }
 
-  private echo(from: FrameHeader, { id, sentMs }: MessageOf<'echo'>): void {
+  private heartbeat(from: FrameHeader, { id, sentMs }: MessageOf<'heartbeat'>): void {
     if (from.role === 'coordinator') this.coordinators.heard(from.name, this.now.monoMs);
-    this.effects.push(send(addressOf(from), { kind: 'echoed', id, sentMs, ...this.pulse }));
+    this.effects.push(send(addressOf(from), { kind: 'heartbeatAck', id, sentMs, ...this.pulse }));
   }
 
   /** What operators ask about this node. */
-  get pulse(): Pulse {
+  get pulse(): NodeReport {
     return {
       monoMs: Math.floor(this.now.monoMs),
       wallMs: Math.max(0, Math.floor(this.now.wallMs)),
@@ -465,7 +467,7 @@ export class StorageNode implements Machine<StorageEvent, StorageEffect>, Turn {
       bytes: this.store.bytes(),
       hintsHeld: this.exchange.held(this),
       members: this.gossip.members,
-      filling: this.succession.progress,
+      filling: this.reconfiguration.progress,
       backup: this.options.backups?.state ?? NO_BACKUPS,
       reaping: this.reaper.readiness(this.condition),
     };

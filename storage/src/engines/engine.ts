@@ -1,4 +1,4 @@
-import type { Notice } from '@circlet/shared/host/machine.ts';
+import type { LogEvent } from '@circlet/shared/host/machine.ts';
 import type { Store } from '../core/store/store.ts';
 
 /** All that a storage pod needs from a storage engine: the store that its core uses, and what it takes to run that store. */
@@ -20,4 +20,4 @@ export interface Engine {
 }
 
 /** Opens an engine for one run of a pod. */
-export type OpenEngine = (notice: (notice: Notice) => void) => Engine;
+export type OpenEngine = (notice: (notice: LogEvent) => void) => Engine;

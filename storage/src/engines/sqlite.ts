@@ -1,6 +1,6 @@
 import { statfsSync } from 'node:fs';
 import { join } from 'node:path';
-import type { Notice } from '@circlet/shared/host/machine.ts';
+import type { LogEvent } from '@circlet/shared/host/machine.ts';
 import { isDiskFull, isFatalStoreError, quotaAsFull } from '../sqlite/errors.ts';
 import { availableBytes } from '../sqlite/no-room.ts';
 import { openOrSetAside, remember } from '../sqlite/integrity/quarantine.ts';
@@ -30,11 +30,11 @@ class SqliteEngine implements Engine {
   readonly store: SqliteStore;
   private readonly dataDir: string;
   private readonly path: string;
-  private readonly notice: (notice: Notice) => void;
+  private readonly notice: (notice: LogEvent) => void;
   private intervals: readonly NodeJS.Timeout[] = [];
   private counting: NodeJS.Timeout | undefined;
 
-  constructor({ dataDir, cacheKiB }: SqliteEngineOptions, notice: (notice: Notice) => void) {
+  constructor({ dataDir, cacheKiB }: SqliteEngineOptions, notice: (notice: LogEvent) => void) {
     const path = join(dataDir, STORE_FILE);
     this.dataDir = dataDir;
     this.path = path;

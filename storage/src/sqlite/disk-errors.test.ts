@@ -6,8 +6,8 @@ import { bytes, everything, got, put, turn } from '../../testing/store-conforman
 import { ackedIn, locatorOf, present, valueOf } from '../../testing/sqlite/committer.ts';
 import { COMMITTER, scratch, works } from '../../testing/sqlite/scratch.ts';
 import { isDiskFull, isFatalStoreError } from './errors.ts';
-import { KeptRecords, keptOf } from './integrity/meta-mirror.ts';
-import { LogEnd } from './integrity/wal-watermark.ts';
+import { MetaMirror, keptOf } from './integrity/meta-mirror.ts';
+import { WalWatermark } from './integrity/wal-watermark.ts';
 import { availableBytes } from './no-room.ts';
 import { SqliteStore } from './sqlite-store.ts';
 
@@ -60,7 +60,7 @@ describe.skipIf(!canMount)('a full disk', () => {
   it('that has no room to note where the log ends does not take back what is kept twice', () => {
     const store = open(join(directory, 'e', 's.sqlite'));
     const full = Object.assign(new Error('ENOSPC: no space left'), { code: 'ENOSPC' });
-    const noted = vi.spyOn(LogEnd.prototype, 'committed').mockImplementationOnce(() => {
+    const noted = vi.spyOn(WalWatermark.prototype, 'committed').mockImplementationOnce(() => {
       throw full;
     });
     expect(() => turn(store, () => store.writeMeta('topology', bytes('agreed')))).toThrow('ENOSPC');
@@ -68,7 +68,7 @@ describe.skipIf(!canMount)('a full disk', () => {
     store.begin();
     store.writeMeta('room', bytes('none'));
     store.rollback();
-    expect(new KeptRecords(keptOf(join(directory, 'e', 's.sqlite'))).all).toEqual({
+    expect(new MetaMirror(keptOf(join(directory, 'e', 's.sqlite'))).all).toEqual({
       topology: Buffer.from('agreed').toString('base64'),
     });
     store.close();

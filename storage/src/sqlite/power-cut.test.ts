@@ -15,7 +15,7 @@ interface Found {
   /** Images in which an acknowledged write was missing. */
   readonly withLoss: number;
   /** Images whose log is taken for one that was cut short later. */
-  readonly mayLack: number;
+  readonly mayHaveLostCommits: number;
   /** Images that did not open although a write had been acknowledged. */
   readonly unusable: readonly string[];
 }
@@ -25,7 +25,7 @@ function cutOften(calls: readonly Call[], images: number, seed: number): Found {
   const first = calls.findIndex((call) => call.kind === 'ack');
   const unusable: string[] = [];
   let withLoss = 0;
-  let mayLack = 0;
+  let mayHaveLostCommits = 0;
   for (let i = 0; i < images; i++) {
     const cut = first + 1 + Math.floor(prng.next() * (calls.length - first));
     const data = join(directory, 'image');
@@ -34,21 +34,26 @@ function cutOften(calls: readonly Call[], images: number, seed: number): Found {
     try {
       const store = new SqliteStore({ path: join(data, 's.sqlite'), cacheKiB: 1024 });
       const there = present(store, WRITES);
-      if (store.mayLack) mayLack++;
+      if (store.mayHaveLostCommits) mayHaveLostCommits++;
       store.close();
       if (acked.some((write) => !there.has(write))) withLoss++;
     } catch (error) {
       unusable.push(`cut ${cut}: ${String(error)}`);
     }
   }
-  return { images, withLoss, mayLack, unusable };
+  return { images, withLoss, mayHaveLostCommits, unusable };
 }
 
 describe.skipIf(!works('power cuts are not simulated', 'strace', '-V'))('a power cut', () => {
   it('loses no acknowledged write and damages none, wherever it falls', () => {
     const calls = traced(directory, WRITES, []);
     expect(calls.filter((call) => call.kind === 'ack')).toHaveLength(WRITES);
-    expect(cutOften(calls, 600, 1)).toEqual({ images: 600, withLoss: 0, mayLack: 0, unusable: [] });
+    expect(cutOften(calls, 600, 1)).toEqual({
+      images: 600,
+      withLoss: 0,
+      mayHaveLostCommits: 0,
+      unusable: [],
+    });
   });
 
   it('would lose acknowledged writes without synchronous=FULL: this test can fail', () => {

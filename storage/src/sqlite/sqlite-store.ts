@@ -19,9 +19,9 @@ import {
 import { type ChainEntry, decodeChain, encodeChain, withEntry, withoutKey } from './chain.ts';
 import { asStoreError, isDiskFull, quotaAsFull, StoreDamaged, StoreUnusable, whyUnusable } from './errors.ts';
 import { FileSize } from './file-size.ts';
-import { KeptRecords, keptOf } from './integrity/meta-mirror.ts';
-import { LogEnd } from './integrity/wal-watermark.ts';
-import { Neighbours } from './integrity/btree-order-check.ts';
+import { MetaMirror, keptOf } from './integrity/meta-mirror.ts';
+import { WalWatermark } from './integrity/wal-watermark.ts';
+import { BtreeOrderCheck } from './integrity/btree-order-check.ts';
 import { sealed, unsealed } from './integrity/checksum.ts';
 import { isNewStore, markStore, pragma } from './store-format.ts';
 import { StoreLock } from './store-lock.ts';
@@ -68,11 +68,11 @@ export class SqliteStore implements Store {
   /** Undefined in memory. */
   private readonly lock: StoreLock | undefined;
   /** Undefined in memory. */
-  private readonly logEnd: LogEnd | undefined;
+  private readonly logEnd: WalWatermark | undefined;
   /** The log was found cut short, and nothing in the store says so yet. */
   private isCutUntold: boolean;
   /** Undefined in memory. */
-  private readonly kept: KeptRecords | undefined;
+  private readonly kept: MetaMirror | undefined;
   private readonly counts: Record<Table, number> = { rows: 0, hints: 0 };
   private readonly countsAtBegin: Record<Table, number> = { rows: 0, hints: 0 };
   /** Rows behind this one are still to be counted. */
@@ -98,7 +98,7 @@ export class SqliteStore implements Store {
     if (isFile) mkdirSync(dirname(path), { recursive: true });
     this.lock = isFile ? new StoreLock(path) : undefined;
     this.isCutUntold = isFile && this.isCut(path);
-    this.kept = isFile ? new KeptRecords(keptOf(path)) : undefined;
+    this.kept = isFile ? new MetaMirror(keptOf(path)) : undefined;
     this.database = new DatabaseSync(path);
     try {
       // No second connection: 6 system calls fewer for each commit, and nobody can open the file under us.
@@ -132,11 +132,11 @@ export class SqliteStore implements Store {
       this.counts.hints = this.countHints();
       this.countOn(COUNTED_AT_ONCE);
       this.recallRecords();
-      this.logEnd = isFile ? new LogEnd(path, this.database, checkpointFrames) : undefined;
+      this.logEnd = isFile ? new WalWatermark(path, this.database, checkpointFrames) : undefined;
       if (isNew) this.logEnd?.checkIn();
     } catch (error) {
       this.database.close();
-      if (isFile && !this.isCutUntold) LogEnd.closed(path);
+      if (isFile && !this.isCutUntold) WalWatermark.closed(path);
       this.lock?.release();
       throw whyUnusable(path, quotaAsFull(error, this.file));
     }
@@ -145,7 +145,7 @@ export class SqliteStore implements Store {
   /** Whether its log was cut short. Throws {@link StoreDamaged} when that has left a mixture. */
   private isCut(path: string): boolean {
     try {
-      const log = LogEnd.examine(path);
+      const log = WalWatermark.examine(path);
       if (log === 'mixed') throw new StoreDamaged(`${path}: its log was cut short while it was brought in`);
       return log === 'cut';
     } catch (error) {
@@ -337,7 +337,7 @@ export class SqliteStore implements Store {
     this.kept?.close();
     this.database.close();
     // SQLite may have brought a log in for which there was no room a moment ago.
-    if (this.file !== undefined && !this.isCutUntold) LogEnd.closed(this.file);
+    if (this.file !== undefined && !this.isCutUntold) WalWatermark.closed(this.file);
     this.lock?.release();
   }
 
@@ -355,7 +355,7 @@ export class SqliteStore implements Store {
     return true;
   }
 
-  get mayLack(): boolean {
+  get mayHaveLostCommits(): boolean {
     const record = this.record(CUT);
     return this.isCutUntold || (record !== undefined && record.length > 0);
   }
@@ -465,7 +465,7 @@ export class SqliteStore implements Store {
       get,
       getWithin,
       scan,
-      neighbours: new Neighbours(this.database, table),
+      neighbours: new BtreeOrderCheck(this.database, table),
       put: this.database.prepare(
         `INSERT INTO ${table} (h, d) VALUES (?, ?) ON CONFLICT (h) DO UPDATE SET d = excluded.d`,
       ),
@@ -482,7 +482,7 @@ export class SqliteStore implements Store {
     database.exec('PRAGMA journal_mode = WAL');
     database.exec('PRAGMA synchronous = FULL');
     database.exec(`PRAGMA cache_size = -${cacheKiB}`);
-    // `LogEnd` brings the log in, and says so before and after.
+    // `WalWatermark` brings the log in, and says so before and after.
     database.exec('PRAGMA wal_autocheckpoint = 0');
   }
 
@@ -542,7 +542,7 @@ interface Statements {
   readonly get: StatementSync;
   readonly getWithin: StatementSync;
   readonly scan: StatementSync;
-  readonly neighbours: Neighbours;
+  readonly neighbours: BtreeOrderCheck;
   readonly put: StatementSync;
   readonly delete: StatementSync;
 }

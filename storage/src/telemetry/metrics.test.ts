@@ -1,11 +1,11 @@
 import { NO_BACKUPS } from '@circlet/shared/protocol/backup.ts';
 import { describe, expect, it } from 'vitest';
-import type { Pulse } from '../core/node.ts';
+import type { NodeReport } from '../core/node.ts';
 import { topologyOf } from '../../testing/ring.ts';
 import { readingsOf, type Watched } from './metrics.ts';
 
 const NOW_MS = 1_800_000_000_000;
-const RESTING: Pulse = {
+const RESTING: NodeReport = {
   monoMs: 0,
   wallMs: NOW_MS,
   ready: true,
@@ -77,7 +77,7 @@ describe('the gauges of a storage pod', () => {
     const topology = topologyOf(['a'], 9);
     const cuts = topology.owners.map(() => 7);
     const reaped = { ...topology, reaped: { atMs: NOW_MS - 3_600_000, expiredMs: 0, cuts } };
-    const pulse: Pulse = { ...RESTING, reaping: { waitsFor: 'hints', dead: 12 } };
+    const pulse: NodeReport = { ...RESTING, reaping: { waitsFor: 'hints', dead: 12 } };
     const waiting = {
       'circlet.member.count active': 1,
       'circlet.reap.row.count': 12,

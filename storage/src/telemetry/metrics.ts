@@ -1,12 +1,12 @@
 import type { Reading } from '@circlet/otel/metrics/instruments.ts';
-import type { Echoed } from '@circlet/shared/protocol/heartbeat.ts';
+import type { HeartbeatAck } from '@circlet/shared/protocol/heartbeat.ts';
 import type { Obstacle } from '@circlet/shared/protocol/reaping.ts';
 import type { Member, Topology } from '@circlet/shared/ring/topology.ts';
-import type { Figures, Pulse } from '../core/node.ts';
+import type { Figures, NodeReport } from '../core/node.ts';
 
 /** What operators watch of a pod, from what it says of itself anyway. */
 export interface Watched {
-  readonly pulse: Pulse;
+  readonly pulse: NodeReport;
   readonly topology: Topology | undefined;
   readonly figures: Figures;
   /** Undefined with an engine that uses no disk. */
@@ -41,7 +41,7 @@ export function readingsOf({ pulse, topology, figures, diskAvailable }: Watched)
   ];
 }
 
-function readingsOfCluster({ members, reaped }: Topology, pulse: Pulse): readonly Reading[] {
+function readingsOfCluster({ members, reaped }: Topology, pulse: NodeReport): readonly Reading[] {
   const verdicts = new Map(pulse.members.map(({ name, status }) => [name, status]));
   // That a member cannot be reached is worse than whatever it was about.
   const states = members.map(({ name, state }): MemberState => {
@@ -64,7 +64,7 @@ function sum(numbers: readonly number[]): number {
   return numbers.reduce((total, n) => total + n, 0);
 }
 
-type MemberState = Member['state'] | Exclude<Echoed['members'][number]['status'], 'alive'>;
+type MemberState = Member['state'] | Exclude<HeartbeatAck['members'][number]['status'], 'alive'>;
 
 /** All of them are told each time, so that an alert needs no rule for what is missing. */
 const MEMBER_STATES = Object.keys({

@@ -12,7 +12,7 @@ import {
 } from '@circlet/otel/traces/span.ts';
 import type { Tracer } from '@circlet/otel/traces/tracing.ts';
 import { latin1 } from '@circlet/shared/codec/bytes.ts';
-import type { Onlooker, TurnSeen } from '@circlet/shared/host/observer.ts';
+import type { HostObserver, TurnSeen } from '@circlet/shared/host/observer.ts';
 import type { FrameHeader } from '@circlet/shared/protocol/frame.ts';
 import type { Message, MessageOf } from '@circlet/shared/protocol/message.ts';
 import { type Attributes, SpanKind } from '@opentelemetry/api';
@@ -27,7 +27,7 @@ import type { StorageEffect, StorageEvent } from '../core/effects.ts';
  *
  * What was written under a trace is remembered for a while by its key, in memory alone, so that what sends it on later can be linked.
  */
-export class ReplicaTraces implements Onlooker<StorageEvent, StorageEffect> {
+export class ReplicaTraces implements HostObserver<StorageEvent, StorageEffect> {
   private readonly tracer: Tracer;
   private readonly node: string;
   private readonly engine: string;
@@ -104,7 +104,7 @@ export class ReplicaTraces implements Onlooker<StorageEvent, StorageEffect> {
     message: Message,
     { parent, atMs }: Arrival,
   ): void {
-    const owed = 'owedSlots' in message && message.owedSlots !== 0;
+    const owed = 'owedSlots' in message && message.hintSlots !== 0;
     const attributes: Attributes = {
       'rpc.system.name': 'circlet',
       'rpc.method': message.kind,
@@ -181,8 +181,8 @@ interface Arrival {
 /** What carries states from one storage pod to another, and what for. */
 const SENT_ON: Partial<Record<Message['kind'], string>> = {
   hintPage: 'hint handoff',
-  rowsTold: 'anti-entropy',
-  refillTold: 'refill',
+  rowsResponse: 'anti-entropy',
+  refillResponse: 'refill',
 };
 
 const ARRIVED_MAX = 4_096;

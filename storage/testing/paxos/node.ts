@@ -5,7 +5,7 @@ import { MemoryStore } from '../../src/core/store/memory-store.ts';
 import { DIGEST_KEY } from '../one-key.ts';
 import { diskOf, topologyOf } from '../ring.ts';
 import { readVote, type Vote } from '../../src/core/paxos/acceptor.ts';
-import { EpochChoice } from '../../src/core/paxos/topology-paxos.ts';
+import { TopologyPaxos } from '../../src/core/paxos/topology-paxos.ts';
 import type { Outcome } from '../../src/core/paxos/contract.ts';
 
 export const NAMES = ['a', 'b', 'c'];
@@ -45,7 +45,7 @@ export const refused = (of: Ballot, promised: Ballot): EpochMessage => ({
 /** A machine with its store, of which it is counted how often it is written to. */
 export class Node {
   readonly store: CountingStore;
-  choice: EpochChoice;
+  choice: TopologyPaxos;
   readonly name: string;
 
   constructor(name: string, topology: Topology = BASE, disk = diskOf(name)) {
@@ -58,7 +58,7 @@ export class Node {
     this.choice = this.started(topology);
   }
 
-  hears(from: string, message: EpochMessage, nowMs = 0): ReturnType<EpochChoice['receive']> {
+  hears(from: string, message: EpochMessage, nowMs = 0): ReturnType<TopologyPaxos['receive']> {
     return this.choice.receive(from, message, nowMs);
   }
 
@@ -66,8 +66,8 @@ export class Node {
     return readVote(this.store, aboutOf(topology));
   }
 
-  private started(topology: Topology): EpochChoice {
-    const choice = new EpochChoice({ store: this.store, self: this.name, random: () => 0 });
+  private started(topology: Topology): TopologyPaxos {
+    const choice = new TopologyPaxos({ store: this.store, self: this.name, random: () => 0 });
     choice.adopt(ringOf(topology), 0);
     return choice;
   }

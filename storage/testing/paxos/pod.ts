@@ -5,7 +5,7 @@ import { DIGEST_KEY } from '../one-key.ts';
 import { diskOf } from '../ring.ts';
 import { readVote, type Vote, type VoteStore } from '../../src/core/paxos/acceptor.ts';
 import { sameBallot } from '../../src/core/paxos/ballot.ts';
-import { EpochChoice } from '../../src/core/paxos/topology-paxos.ts';
+import { TopologyPaxos } from '../../src/core/paxos/topology-paxos.ts';
 import type { Outcome, Refusal, Verdict } from '../../src/core/paxos/contract.ts';
 
 /** What a pod keeps of topologies. It is copied to see what else could have come of the same state. */
@@ -70,14 +70,14 @@ export interface Turn {
 export class EpochPod {
   readonly name: string;
   readonly store: Disk;
-  readonly machine: EpochChoice;
+  readonly machine: TopologyPaxos;
   ring: Ring;
 
   constructor(name: string, store: Disk, random: () => number = () => 0, nowMs = 0) {
     this.name = name;
     this.store = store;
     this.ring = ringOf(must(store.readMeta('topology'), 'a pod begins with a topology'));
-    this.machine = new EpochChoice({ store, self: name, random });
+    this.machine = new TopologyPaxos({ store, self: name, random });
     this.machine.adopt(this.ring, nowMs);
   }
 
@@ -109,7 +109,7 @@ export class EpochPod {
   copy(): EpochPod {
     const store = this.store.copy();
     // What a machine holds is replaced and never changed, so that only its store has to be copied.
-    const machine = Object.assign(Object.create(EpochChoice.prototype) as EpochChoice, this.machine, {
+    const machine = Object.assign(Object.create(TopologyPaxos.prototype) as TopologyPaxos, this.machine, {
       store,
     });
     return Object.assign(Object.create(EpochPod.prototype) as EpochPod, this, { store, machine });

@@ -57,15 +57,15 @@ export class Differences {
   }
 
   private merge({ n, version }: Difference): Message {
-    const sole = [writeIdOf(n, version), ...(version === 1 ? [] : [writeIdOf(n, version - 1)])];
+    const singleAttempt = [writeIdOf(n, version), ...(version === 1 ? [] : [writeIdOf(n, version - 1)])];
     return {
       kind: 'merge',
       id: ++this.requests,
       deadlineMs: Math.floor(this.pair.nowMs) + 5_000,
       key: locate(n).key,
-      owedSlots: 0,
-      sole,
-      heals: false,
+      hintSlots: 0,
+      singleAttempt,
+      repairs: false,
       requires: [],
       state: encodeState(stateOf(n, version)),
     };

@@ -83,7 +83,7 @@ function rowOf(of: Measured): readonly string[] {
 
 const COSTS =
   'n,d,kind,begins,rounds,messages,frames,bytes,least,ratio,states,ahead ms,behind ms,frames ms,virtual ms';
-const KINDS = ['treeRoots', 'treeNodes', 'treeRows', 'rowsAsk', 'rowsTold'] as const;
+const KINDS = ['treeRoots', 'treeNodes', 'treeRows', 'rowsRequest', 'rowsResponse'] as const;
 
 /** Where the bytes went, for each key that differed. */
 function shareOf(of: Measured): readonly string[] {

@@ -99,7 +99,8 @@ export function measure(
   };
   pair.onHandled = (messages) => {
     for (const message of messages) {
-      if (message.kind === 'rowsTold') for (const { key } of message.entries) strike(pair.behind, left, key);
+      if (message.kind === 'rowsResponse')
+        for (const { key } of message.entries) strike(pair.behind, left, key);
     }
     if (left.size === 0) equalMs ??= pair.nowMs;
   };

@@ -1,5 +1,5 @@
 import { TimerQueue } from '@circlet/shared/host/timer-queue.ts';
-import type { Notice } from '@circlet/shared/host/machine.ts';
+import type { LogEvent } from '@circlet/shared/host/machine.ts';
 import { decodeFrame } from '@circlet/shared/protocol/frame.ts';
 import type { Message } from '@circlet/shared/protocol/message.ts';
 import { planPlacement } from '@circlet/shared/placement/planner.ts';
@@ -26,7 +26,7 @@ export class Pair {
   onFrame: (frame: FrameSeen) => void = () => undefined;
   /** Messages that an owner has handled and committed. */
   onHandled: (messages: readonly Message[]) => void = () => undefined;
-  onNotice: (by: Owner, notice: Notice) => void = () => undefined;
+  onNotice: (by: Owner, notice: LogEvent) => void = () => undefined;
   private readonly queue = new TimerQueue<() => void>();
 
   constructor(directory: string) {
@@ -92,7 +92,7 @@ export class Pair {
           owner.topology = effect.topology;
           break;
         case 'notify':
-          this.onNotice(owner, effect.notice);
+          this.onNotice(owner, effect.entry);
           break;
         default:
           throw new Error(`a storage pod has nothing to ${effect.kind}`);
@@ -126,7 +126,7 @@ export class Pair {
     const placement = planPlacement(undefined, members, { vnodes: 256, replicas: 2 });
     const topology = encodeTopology({
       cluster: 'bench',
-      incarnation: 'incarnation-0001',
+      generation: 'incarnation-0001',
       epoch: 1,
       replicas: 2,
       members: members.map((member) => ({ ...member, state: 'active' as const })),

@@ -27,7 +27,7 @@ export class Traffic implements Counts {
     for (const message of messages.filter(isAntiEntropyMessage)) {
       this.messages++;
       this.bytesOf[message.kind] = (this.bytesOf[message.kind] ?? 0) + sizeOf(message);
-      if (message.kind === 'rowsTold') this.states += message.entries.length;
+      if (message.kind === 'rowsResponse') this.states += message.entries.length;
     }
   }
 

@@ -13,7 +13,7 @@ const JOIN: Change = { verb: 'join', names: ['f'], weight: 0 };
 const DIGEST = 'd'.repeat(16);
 
 /** The test is the members, the clock and the operators. */
-class Desk extends Turn {
+class OperationEnv extends Turn {
   readonly cluster = 'test';
   proposers: string[] | undefined = ['a', 'b', 'c'];
   readonly sent: { readonly to: string; readonly ask: ChangeAsk }[] = [];
@@ -22,7 +22,7 @@ class Desk extends Turn {
   private timers: { readonly atMs: number; readonly turn: number }[] = [];
 
   override send({ name: to }: Address, ask: Message): void {
-    if (ask.kind === 'changeAsk') this.sent.push({ to, ask });
+    if (ask.kind === 'changeRequest') this.sent.push({ to, ask });
   }
 
   override wake(afterMs: number, timer: CoordinatorTimer): void {
@@ -63,10 +63,10 @@ class Desk extends Turn {
   }
 }
 
-function asking(commits?: string): Desk {
-  const desk = new Desk();
-  desk.changes.begin({ id: 7, change: JOIN, commits });
-  return desk;
+function asking(commits?: string): OperationEnv {
+  const env = new OperationEnv();
+  env.changes.begin({ id: 7, change: JOIN, commits });
+  return env;
 }
 
 const NEXT = { ...TOPOLOGY, epoch: 2 };
@@ -74,10 +74,12 @@ const planned = { status: 'planned', document: encodeTopology(NEXT) } as const;
 
 describe('a plan', () => {
   it('is asked of one member, and its answer is the answer', () => {
-    const desk = asking();
-    expect(desk.sent).toEqual([{ to: 'a', ask: { kind: 'changeAsk', id: 1, ...JOIN, commits: undefined } }]);
-    expect(desk.tell('a', planned)).toBe(true);
-    expect(desk.answers.get(7)).toEqual({
+    const env = asking();
+    expect(env.sent).toEqual([
+      { to: 'a', ask: { kind: 'changeRequest', id: 1, ...JOIN, commits: undefined } },
+    ]);
+    expect(env.tell('a', planned)).toBe(true);
+    expect(env.answers.get(7)).toEqual({
       kind: 'told',
       status: 'planned',
       digest: DIGEST,
@@ -85,30 +87,30 @@ describe('a plan', () => {
       reason: '',
       epoch: 1,
     });
-    desk.pass(60_000);
-    expect(desk.asked).toEqual(['a']);
+    env.pass(60_000);
+    expect(env.asked).toEqual(['a']);
   });
 
   it('is asked of another member when one is silent for 2 s, and either may answer', () => {
-    const desk = asking();
-    desk.pass(1_999);
-    expect(desk.asked).toEqual(['a']);
-    desk.pass(1);
-    expect(desk.asked).toEqual(['a', 'b']);
-    desk.tell('a', { status: 'refused', reason: 'no' });
-    expect(desk.answers.get(7)).toMatchObject({ status: 'refused', reason: 'no' });
+    const env = asking();
+    env.pass(1_999);
+    expect(env.asked).toEqual(['a']);
+    env.pass(1);
+    expect(env.asked).toEqual(['a', 'b']);
+    env.tell('a', { status: 'refused', reason: 'no' });
+    expect(env.answers.get(7)).toMatchObject({ status: 'refused', reason: 'no' });
   });
 
   it('is asked of another member at once when one is gone', () => {
-    const desk = asking();
-    desk.changes.undelivered('a', [99, desk.messageId]);
-    expect(desk.asked).toEqual(['a', 'b']);
-    desk.changes.undelivered('b', [98]);
-    expect(desk.asked).toEqual(['a', 'b']);
+    const env = asking();
+    env.changes.undelivered('a', [99, env.messageId]);
+    expect(env.asked).toEqual(['a', 'b']);
+    env.changes.undelivered('b', [98]);
+    expect(env.asked).toEqual(['a', 'b']);
     // The timer of the first question is none of the second one.
-    desk.at(1_000);
-    desk.changes.check(1);
-    expect(desk.asked).toEqual(['a', 'b']);
+    env.at(1_000);
+    env.changes.check(1);
+    expect(env.asked).toEqual(['a', 'b']);
   });
 
   it('fails when all are gone, when nobody is there, and after 10 s of silence', () => {
@@ -116,7 +118,7 @@ describe('a plan', () => {
     for (const name of ['a', 'b', 'c']) gone.changes.undelivered(name, [gone.messageId]);
     expect(gone.answers.get(7)).toEqual({ kind: 'untold', why: 'unreachable' });
 
-    const alone = new Desk();
+    const alone = new OperationEnv();
     alone.proposers = [];
     alone.changes.begin({ id: 7, change: JOIN, commits: undefined });
     expect(alone.answers.get(7)).toEqual({ kind: 'untold', why: 'unreachable' });
@@ -129,49 +131,49 @@ describe('a plan', () => {
   });
 
   it('waits for whom it has asked, and asks who comes back meanwhile', () => {
-    const desk = new Desk();
-    desk.proposers = ['a'];
-    desk.changes.begin({ id: 7, change: JOIN, commits: undefined });
-    desk.pass(4_500);
-    desk.proposers = ['a', 'b'];
-    desk.pass(1_500);
-    expect(desk.asked).toEqual(['a', 'b']);
+    const env = new OperationEnv();
+    env.proposers = ['a'];
+    env.changes.begin({ id: 7, change: JOIN, commits: undefined });
+    env.pass(4_500);
+    env.proposers = ['a', 'b'];
+    env.pass(1_500);
+    expect(env.asked).toEqual(['a', 'b']);
   });
 
   it('is not begun while no topology is known', () => {
-    const desk = new Desk();
-    desk.proposers = undefined;
-    desk.changes.begin({ id: 7, change: JOIN, commits: undefined });
-    expect(desk.answers.get(7)).toEqual({ kind: 'untold', why: 'not_ready' });
+    const env = new OperationEnv();
+    env.proposers = undefined;
+    env.changes.begin({ id: 7, change: JOIN, commits: undefined });
+    expect(env.answers.get(7)).toEqual({ kind: 'untold', why: 'not_ready' });
   });
 });
 
 describe('one at a time', () => {
   it('a second request is refused, and is taken when the first is over', () => {
-    const desk = asking();
-    desk.changes.begin({ id: 8, change: JOIN, commits: undefined });
-    expect(desk.answers.get(8)).toEqual({ kind: 'untold', why: 'overloaded' });
-    desk.tell('a', planned);
-    desk.changes.begin({ id: 9, change: JOIN, commits: DIGEST });
-    expect(desk.answers.has(9)).toBe(false);
-    expect(desk.sent.at(-1)?.ask.commits).toBe(DIGEST);
+    const env = asking();
+    env.changes.begin({ id: 8, change: JOIN, commits: undefined });
+    expect(env.answers.get(8)).toEqual({ kind: 'untold', why: 'overloaded' });
+    env.tell('a', planned);
+    env.changes.begin({ id: 9, change: JOIN, commits: DIGEST });
+    expect(env.answers.has(9)).toBe(false);
+    expect(env.sent.at(-1)?.ask.commits).toBe(DIGEST);
   });
 
   it('whoever answered before is asked again, so that no two members propose one change', () => {
-    const desk = asking();
-    desk.changes.undelivered('a', [desk.messageId]);
-    desk.tell('b', planned);
-    desk.changes.begin({ id: 8, change: JOIN, commits: DIGEST });
-    expect(desk.asked).toEqual(['a', 'b', 'b']);
+    const env = asking();
+    env.changes.undelivered('a', [env.messageId]);
+    env.tell('b', planned);
+    env.changes.begin({ id: 8, change: JOIN, commits: DIGEST });
+    expect(env.asked).toEqual(['a', 'b', 'b']);
   });
 });
 
 describe('an answer is not taken', () => {
   it('from a pod that was not asked, or to another question', () => {
-    const desk = asking();
-    desk.tell('b', planned);
-    desk.tell('a', { ...planned, id: 55 });
-    expect(desk.answers.size).toBe(0);
+    const env = asking();
+    env.tell('b', planned);
+    env.tell('a', { ...planned, id: 55 });
+    expect(env.answers.size).toBe(0);
   });
 
   it('when it answers something else', () => {
@@ -185,17 +187,17 @@ describe('an answer is not taken', () => {
   });
 
   it('when its document is damaged: then another member is asked', () => {
-    const desk = asking();
-    expect(() => desk.tell('a', { ...planned, document: planned.document.subarray(1) })).toThrow(DecodeError);
-    desk.pass(2_000);
-    expect(desk.asked).toEqual(['a', 'b']);
-    desk.tell('b', planned);
-    expect(desk.answers.get(7)?.kind).toBe('told');
+    const env = asking();
+    expect(() => env.tell('a', { ...planned, document: planned.document.subarray(1) })).toThrow(DecodeError);
+    env.pass(2_000);
+    expect(env.asked).toEqual(['a', 'b']);
+    env.tell('b', planned);
+    expect(env.answers.get(7)?.kind).toBe('told');
   });
 });
 
 it.each(['proposed', 'chosen', 'refused'] as const)('a commit may be told %s, by a later epoch', (status) => {
-  const desk = asking(DIGEST);
-  desk.tell('a', { status });
-  expect(desk.answers.get(7)).toMatchObject({ kind: 'told', status, document: undefined, epoch: 1 });
+  const env = asking(DIGEST);
+  env.tell('a', { status });
+  expect(env.answers.get(7)).toMatchObject({ kind: 'told', status, document: undefined, epoch: 1 });
 });

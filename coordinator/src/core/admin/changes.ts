@@ -124,7 +124,7 @@ export class Changes {
       const { change, commits } = asking.request;
       turn.send(
         { role: 'storage', name: next },
-        { kind: 'changeAsk', id: asking.messageId, ...change, commits },
+        { kind: 'changeRequest', id: asking.messageId, ...change, commits },
       );
     }
     turn.wake(Math.min(SILENT_MS, leftMs), { kind: 'change', turn: ++this.timer });

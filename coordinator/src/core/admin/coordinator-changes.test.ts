@@ -30,7 +30,7 @@ beforeEach(() => {
   });
   handle({ kind: 'start' });
   handle({ kind: 'bus', up: true });
-  hear('a', { kind: 'topologyTold', document: encodeTopology(LEAVING) });
+  hear('a', { kind: 'topologyResponse', document: encodeTopology(LEAVING) });
   for (const name of ['a', 'c', 'd']) beat(name);
   effects = [];
 });
@@ -47,7 +47,7 @@ function hear(name: string, message: Message): void {
 }
 
 function beat(name: string, writable = true): void {
-  hear(name, { kind: 'echoed', ...pulse({ sentMs: nowMs, monoMs: 5_000, writable }) });
+  hear(name, { kind: 'heartbeatAck', ...pulse({ sentMs: nowMs, monoMs: 5_000, writable }) });
 }
 
 function ask(): void {
@@ -57,7 +57,7 @@ function ask(): void {
 
 const asked = () =>
   effects.flatMap((effect) =>
-    effect.kind === 'send' && effect.message.kind === 'changeAsk'
+    effect.kind === 'send' && effect.message.kind === 'changeRequest'
       ? [{ name: effect.to.name, id: effect.message.id }]
       : [],
   );
@@ -93,7 +93,7 @@ it('answers what a member says, with the epoch that it is in, and says when it i
   ask();
   const { id = -1 } = asked()[0] ?? {};
   const told = {
-    kind: 'changeTold',
+    kind: 'changeResponse',
     id,
     digest: 'd'.repeat(16),
     document: new Uint8Array(0),
@@ -101,7 +101,7 @@ it('answers what a member says, with the epoch that it is in, and says when it i
   } as const;
   hear('a', { ...told, status: 'planned' });
   expect(answers()).toEqual([]);
-  expect(effects.some((of) => of.kind === 'notify' && of.notice.event === 'unexpected_answer')).toBe(true);
+  expect(effects.some((of) => of.kind === 'notify' && of.entry.event === 'unexpected_answer')).toBe(true);
   hear('a', { ...told, status: 'chosen' });
   expect(answers()).toMatchObject([{ kind: 'told', status: 'chosen', epoch: 9 }]);
 });

@@ -9,7 +9,7 @@ import { DIGEST_KEY, TOPOLOGY } from '../../../testing/scripted-env.ts';
 import { type CoordinatorTimer, Turn } from '../step.ts';
 
 /** The test is the holders, the clock and the operators. */
-class Desk extends Turn {
+class OperationEnv extends Turn {
   ring: Ring | undefined = new Ring(TOPOLOGY, DIGEST_KEY);
   readonly gone = new Set<string>();
   readonly sent: { readonly to: string; readonly ask: Message }[] = [];
@@ -33,11 +33,11 @@ class Desk extends Turn {
   }
 }
 
-let desk: Desk;
+let env: OperationEnv;
 let losses: Losses;
 beforeEach(() => {
-  desk = new Desk();
-  losses = new Losses(desk, desk);
+  env = new OperationEnv();
+  losses = new Losses(env, env);
 });
 
 const TOLD: LossTold = { id: 1, status: 'shown', look: 5, keys: 3, bytes: 30, oldestAgeMs: 300 };
@@ -45,41 +45,41 @@ const ask = (id = 1, look?: number) => losses.begin({ id, holder: 'd', target: '
 
 it('asks the holder alone, and its answer is the answer', () => {
   ask(1, 5);
-  expect(desk.sent).toEqual([{ to: 'd', ask: { kind: 'lossAsk', id: 1, target: 'a', look: 5 } }]);
+  expect(env.sent).toEqual([{ to: 'd', ask: { kind: 'discardRequest', id: 1, target: 'a', look: 5 } }]);
   losses.told('e', TOLD);
   losses.told('d', { ...TOLD, id: 0 });
-  expect(desk.answers).toEqual([]);
+  expect(env.answers).toEqual([]);
   losses.told('d', TOLD);
   losses.told('d', TOLD);
   losses.expire(1);
   const { id: _, ...told } = TOLD;
-  expect(desk.answers).toEqual([[1, { kind: 'loss', ...told }]]);
+  expect(env.answers).toEqual([[1, { kind: 'loss', ...told }]]);
 });
 
 it('says why there is no answer', () => {
-  const { ring } = desk;
-  desk.ring = undefined;
+  const { ring } = env;
+  env.ring = undefined;
   ask(1);
-  desk.ring = ring;
-  desk.gone.add('d');
+  env.ring = ring;
+  env.gone.add('d');
   ask(2);
-  desk.gone.clear();
-  expect(desk.sent).toEqual([]);
+  env.gone.clear();
+  expect(env.sent).toEqual([]);
   ask(3);
   losses.undelivered('e', [1]);
   losses.undelivered('d', [0, 1]);
   ask(4);
-  expect(desk.woken).toEqual([1, 2]);
+  expect(env.woken).toEqual([1, 2]);
   losses.expire(2);
-  expect(desk.answers).toEqual(
+  expect(env.answers).toEqual(
     ['not_ready', 'unreachable', 'unreachable', 'silent'].map((why, i) => [i + 1, { kind: 'untold', why }]),
   );
 });
 
 it('has so many questions under way and no more', () => {
   for (let id = 0; id < 17; id++) ask(id);
-  expect(desk.answers).toEqual([[16, { kind: 'untold', why: 'overloaded' }]]);
+  expect(env.answers).toEqual([[16, { kind: 'untold', why: 'overloaded' }]]);
   losses.told('d', TOLD);
   ask(17);
-  expect(desk.sent).toHaveLength(17);
+  expect(env.sent).toHaveLength(17);
 });

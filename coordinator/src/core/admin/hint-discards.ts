@@ -42,7 +42,7 @@ export class Losses {
     }
     const messageId = turn.nextId();
     this.asked.set(messageId, { requestId: id, holder });
-    turn.send({ role: 'storage', name: holder }, { kind: 'lossAsk', id: messageId, target, look });
+    turn.send({ role: 'storage', name: holder }, { kind: 'discardRequest', id: messageId, target, look });
     turn.wake(WITHIN_MS, { kind: 'loss', messageId });
   }
 

@@ -4,7 +4,7 @@ import { EVERY_STORAGE } from '@circlet/shared/host/machine.ts';
 import { addressOf, type FrameHeader } from '@circlet/shared/protocol/frame.ts';
 import { SMALL_BYTES_MAX } from '@circlet/shared/protocol/limits.ts';
 import type { MessageOf } from '@circlet/shared/protocol/message.ts';
-import { Census } from '@circlet/shared/ring/topology-sightings.ts';
+import { TopologySightings } from '@circlet/shared/ring/topology-sightings.ts';
 import { type PreferenceList, PreferenceLists } from '@circlet/shared/ring/preference-list.ts';
 import { decodeTopology, type Member, Ring, type Topology } from '@circlet/shared/ring/topology.ts';
 import { NodeView } from './node-view.ts';
@@ -29,7 +29,7 @@ export class Membership {
   private readonly bus = { heardMs: Number.NEGATIVE_INFINITY };
   private settling = new Settling();
   private connectedMs = Number.NEGATIVE_INFINITY;
-  private readonly census = new Census();
+  private readonly census = new TopologySightings();
   /** When all storage pods were last asked for their topology. */
   private askedAllMs = Number.NEGATIVE_INFINITY;
   private adoptedMs = Number.NEGATIVE_INFINITY;
@@ -106,7 +106,7 @@ export class Membership {
     this.bus.heardMs = this.turn.nowMs;
     view.heard(boot, this.turn.nowMs);
     // It is of no use until its new process has answered an echo.
-    if (isRestarted && !isEcho) this.echo(view);
+    if (isRestarted && !isEcho) this.heartbeat(view);
     return view;
   }
 
@@ -114,23 +114,23 @@ export class Membership {
     const { turn, ring } = this;
     if (ring === undefined || this.isForsaken(ring)) {
       this.askedAllMs = turn.nowMs;
-      turn.send(EVERY_STORAGE, { kind: 'topologyAsk' });
+      turn.send(EVERY_STORAGE, { kind: 'topologyRequest' });
     }
     if (ring === undefined) return;
     const views = ring.topology.members.map(({ name }) => this.node(name));
     // The answer of any other pod ends the doubt.
     const isInDoubt = views.some((view) => view.isInDoubt);
-    for (const view of views) if (isInDoubt || view.echoDue(turn.nowMs)) this.echo(view);
+    for (const view of views) if (isInDoubt || view.echoDue(turn.nowMs)) this.heartbeat(view);
     this.settle();
   }
 
-  private echo(view: NodeView): void {
+  private heartbeat(view: NodeView): void {
     const { turn } = this;
     const { name } = view;
     view.echoSentMs = turn.nowMs;
     // A pod is asked to read only after it has answered an echo, so it knows the allowance by then.
     turn.send({ role: 'storage', name }, { kind: 'allowance', readId: undefined, bytes: this.smallBytesMax });
-    turn.send({ role: 'storage', name }, { kind: 'echo', id: 0, sentMs: Math.floor(turn.nowMs) });
+    turn.send({ role: 'storage', name }, { kind: 'heartbeat', id: 0, sentMs: Math.floor(turn.nowMs) });
   }
 
   private settle(): void {
@@ -142,19 +142,19 @@ export class Membership {
     this.settling.observe(met.length, members.length, replicas, this.turn.nowMs);
   }
 
-  echoed(from: FrameHeader, view: NodeView, message: MessageOf<'echoed'>): void {
+  heartbeatAck(from: FrameHeader, view: NodeView, message: MessageOf<'heartbeatAck'>): void {
     const { ring: ours, turn } = this;
     if (message.sentMs > turn.nowMs) return;
-    if (view.echoed(message, turn.nowMs)) turn.notify('alarm', 'clock_jump', { node: from.name });
+    if (view.heartbeatAck(message, turn.nowMs)) turn.notify('alarm', 'clock_jump', { node: from.name });
     this.settle();
     if (from.topology === ours?.digest) {
       // Only a disk that its topology names is ready.
-      if (message.ready) this.census.heard(from.name, ours.topology.incarnation, ours.digest, turn.nowMs);
+      if (message.ready) this.census.heard(from.name, ours.topology.generation, ours.digest, turn.nowMs);
     } else if (
       from.epoch > 0 &&
       this.census.incarnationOf(from.name, from.topology, turn.nowMs - TOLD_AGAIN_MS) === undefined
     ) {
-      turn.send(addressOf(from), { kind: 'topologyAsk' });
+      turn.send(addressOf(from), { kind: 'topologyRequest' });
     }
   }
 
@@ -162,14 +162,14 @@ export class Membership {
 
   tell(to: FrameHeader): void {
     if (this.ring !== undefined)
-      this.turn.send(addressOf(to), { kind: 'topologyTold', document: this.ring.bytes });
+      this.turn.send(addressOf(to), { kind: 'topologyResponse', document: this.ring.bytes });
   }
 
   /** True when it is the one to follow from now on. */
   told(from: FrameHeader, document: Uint8Array): boolean {
     const topology = decodeTopology(document);
     if (topology.cluster !== this.cluster) return false;
-    this.census.heard(from.name, topology.incarnation, from.topology, this.turn.nowMs);
+    this.census.heard(from.name, topology.generation, from.topology, this.turn.nowMs);
     const before = this.ring;
     if (before !== undefined && !this.isToFollow(before.topology, topology)) return false;
     this.adopt(new Ring(topology, this.clusterKey), before);
@@ -178,8 +178,8 @@ export class Membership {
 
   private adopt(ring: Ring, before: Ring | undefined): void {
     const { turn } = this;
-    const { epoch, incarnation, members } = ring.topology;
-    if (before !== undefined && before.topology.incarnation !== incarnation)
+    const { epoch, generation, members } = ring.topology;
+    if (before !== undefined && before.topology.generation !== generation)
       turn.notify('alarm', 'topology_replaced', { epoch });
     const isNew = ({ name, disk }: Member) => before !== undefined && before.member(name)?.disk !== disk;
     this.newcomers = members.filter(isNew).map(({ name }) => name);
@@ -198,7 +198,7 @@ export class Membership {
    * act on one document: each refuses what is asked under another, and an operation that starts again counts nobody twice.
    */
   private isToFollow(ours: Topology, other: Topology): boolean {
-    if (other.incarnation === ours.incarnation) return other.epoch > ours.epoch;
+    if (other.generation === ours.generation) return other.epoch > ours.epoch;
     return this.census.isOutnumbered(ours, other, this.turn.nowMs - LATELY_MS);
   }
 

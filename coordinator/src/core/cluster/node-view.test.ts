@@ -1,18 +1,18 @@
-import type { Echoed } from '@circlet/shared/protocol/heartbeat.ts';
+import type { HeartbeatAck } from '@circlet/shared/protocol/heartbeat.ts';
 import { describe, expect, it } from 'vitest';
 import { NodeView } from './node-view.ts';
 import { pulse } from '../../../testing/node-report.ts';
 
 /** A node that answered an echo at `nowMs`. */
-function heard(nowMs: number, fields: Partial<Echoed> = {}): NodeView {
+function heard(nowMs: number, fields: Partial<HeartbeatAck> = {}): NodeView {
   const view = new NodeView('n1');
   answer(view, nowMs, fields);
   return view;
 }
 
-function answer(view: NodeView, nowMs: number, fields: Partial<Echoed> = {}, boot = 'boot1'): boolean {
+function answer(view: NodeView, nowMs: number, fields: Partial<HeartbeatAck> = {}, boot = 'boot1'): boolean {
   view.heard(boot, nowMs);
-  return view.echoed(pulse({ sentMs: nowMs - 2, monoMs: nowMs + 1_000_000, ...fields }), nowMs);
+  return view.heartbeatAck(pulse({ sentMs: nowMs - 2, monoMs: nowMs + 1_000_000, ...fields }), nowMs);
 }
 
 describe('a node', () => {
@@ -96,7 +96,7 @@ describe('a node', () => {
   it('whose clock is behind is never told a time before its beginning', () => {
     const view = new NodeView('n1');
     view.heard('boot1', 1_000_000);
-    view.echoed(pulse({ sentMs: 999_998, monoMs: 3 }), 1_000_000);
+    view.heartbeatAck(pulse({ sentMs: 999_998, monoMs: 3 }), 1_000_000);
     expect(view.inItsClock(5_000)).toBe(0);
     expect(view.inItsClock(1_000_500)).toBeGreaterThanOrEqual(500);
   });

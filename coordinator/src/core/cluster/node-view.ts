@@ -1,5 +1,5 @@
 import type { Address } from '@circlet/shared/host/machine.ts';
-import type { Echoed } from '@circlet/shared/protocol/heartbeat.ts';
+import type { HeartbeatAck } from '@circlet/shared/protocol/heartbeat.ts';
 import { CLOCK_ERROR_MS } from '@circlet/shared/protocol/limits.ts';
 import { ClockOffset, type Offset } from './clock-offset.ts';
 import { Latencies } from './latency.ts';
@@ -16,7 +16,7 @@ export class NodeView {
   readonly clock = new ClockOffset();
   /** The process we talk to; undefined until it was heard, or after it was replaced. */
   boot: string | undefined;
-  pulse: Echoed | undefined;
+  pulse: HeartbeatAck | undefined;
   heardMs = Number.NEGATIVE_INFINITY;
   echoSentMs = Number.NEGATIVE_INFINITY;
   /** The bus said that nobody listens there: true within milliseconds of a crash, wrong just after a start. */
@@ -108,7 +108,7 @@ export class NodeView {
   }
 
   /** True when its clock jumped. */
-  echoed(pulse: Echoed, nowMs: number): boolean {
+  heartbeatAck(pulse: HeartbeatAck, nowMs: number): boolean {
     this.pulse = pulse;
     this.missing = false;
     this.silent = false;

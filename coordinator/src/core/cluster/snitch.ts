@@ -1,11 +1,11 @@
-import type { Desk } from '../rpc/operation.ts';
+import type { OperationEnv } from '../rpc/operation.ts';
 
 /**
  * Who is asked first of several that could answer alike (Cassandra's dynamic snitch): the vnode's lead, unless another has
  * been clearly quicker. If a little were enough, all load would chase the noise.
  */
 export function quickest(
-  desk: Desk,
+  env: OperationEnv,
   names: readonly string[],
   lead: string,
   sort: 'reads' | 'writes',
@@ -13,9 +13,9 @@ export function quickest(
   const unknownMs = UNKNOWN_MS[sort];
   let best = names.includes(lead) ? lead : names[0];
   if (best === undefined) return undefined;
-  let bestMs = desk.node(best)[sort].quantile(0.5, unknownMs);
+  let bestMs = env.node(best)[sort].quantile(0.5, unknownMs);
   for (const name of names) {
-    const ms = desk.node(name)[sort].quantile(0.5, unknownMs);
+    const ms = env.node(name)[sort].quantile(0.5, unknownMs);
     if (ms * 2 + unknownMs < bestMs) {
       best = name;
       bestMs = ms;

@@ -1,6 +1,6 @@
 import { compareBytes } from '@circlet/shared/codec/bytes.ts';
 import { behind, type ListedName } from '@circlet/shared/protocol/listing.ts';
-import type { Desk, Operation, Reply, Setback } from '../rpc/operation.ts';
+import type { OperationEnv, Operation, Reply, RequestFailure } from '../rpc/operation.ts';
 import type { Membership } from '../cluster/cluster-state.ts';
 import type { Operations } from '../rpc/operations.ts';
 import type { Turn } from '../step.ts';
@@ -83,59 +83,59 @@ export class ListOperation implements Operation {
     this.position = request.from;
   }
 
-  begin(desk: Desk): void {
+  begin(env: OperationEnv): void {
     this.sources = [];
     this.asked = new Map();
-    const all = Array.from({ length: desk.ring.vnodes }, (_, vnode) => vnode);
-    for (let i = 0; i < this.request.r; i++) this.cover(desk, all);
-    desk.wake(this, Math.min(this.deadlineMs, desk.nowMs + this.silentMs));
-    this.advance(desk);
+    const all = Array.from({ length: env.ring.vnodes }, (_, vnode) => vnode);
+    for (let i = 0; i < this.request.r; i++) this.cover(env, all);
+    env.wake(this, Math.min(this.deadlineMs, env.nowMs + this.silentMs));
+    this.advance(env);
   }
 
-  restart(desk: Desk): void {
-    this.begin(desk);
+  restart(env: OperationEnv): void {
+    this.begin(env);
   }
 
-  replied(desk: Desk, node: string, requestId: number, reply: Reply): void {
+  replied(env: OperationEnv, node: string, requestId: number, reply: Reply): void {
     const source = this.sources.find(({ question }) => question?.id === requestId);
     if (reply.kind !== 'listed' || source?.node !== node) return;
     source.question = undefined;
     source.names = reply.names.filter(({ key }) => compareBytes(key, source.reached) >= 0);
     source.at = 0;
     // One that tells nothing and gets no further would be asked for ever.
-    if (compareBytes(reply.reached, source.reached) <= 0) this.replace(desk, source);
+    if (compareBytes(reply.reached, source.reached) <= 0) this.replace(env, source);
     else source.reached = reply.reached;
-    this.advance(desk);
+    this.advance(env);
   }
 
-  setBack(desk: Desk, _node: string, requestId: number, _why: Setback): void {
+  onFailure(env: OperationEnv, _node: string, requestId: number, _why: RequestFailure): void {
     const source = this.sources.find(({ question }) => question?.id === requestId);
     if (source === undefined) return;
-    this.replace(desk, source);
-    this.advance(desk);
+    this.replace(env, source);
+    this.advance(env);
   }
 
   /** A listing that was done changes nothing. */
   mayBeDone(): void {}
 
-  gone(desk: Desk, node: string): void {
-    for (const source of this.sources.filter((each) => each.node === node)) this.replace(desk, source);
-    this.advance(desk);
+  gone(env: OperationEnv, node: string): void {
+    for (const source of this.sources.filter((each) => each.node === node)) this.replace(env, source);
+    this.advance(env);
   }
 
-  check(desk: Desk): void {
+  check(env: OperationEnv): void {
     if (this.isOver) return;
-    if (desk.nowMs >= this.deadlineMs) {
+    if (env.nowMs >= this.deadlineMs) {
       // Up to here nothing is missing: the next page goes on from here.
-      this.end(desk, this.position);
+      this.end(env, this.position);
       return;
     }
     const silent = this.sources.filter(
-      ({ question }) => question !== undefined && desk.nowMs >= question.askedMs + this.silentMs,
+      ({ question }) => question !== undefined && env.nowMs >= question.askedMs + this.silentMs,
     );
-    for (const source of silent) this.replace(desk, source);
-    desk.wake(this, Math.min(this.deadlineMs, desk.nowMs + this.silentMs));
-    this.advance(desk);
+    for (const source of silent) this.replace(env, source);
+    env.wake(this, Math.min(this.deadlineMs, env.nowMs + this.silentMs));
+    this.advance(env);
   }
 
   private get silentMs(): number {
@@ -143,12 +143,12 @@ export class ListOperation implements Operation {
   }
 
   /** One more owner for each of these vnodes, on as few nodes as there have to be: each looks through all names that it has. */
-  private cover(desk: Desk, vnodes: Iterable<number>): void {
+  private cover(env: OperationEnv, vnodes: Iterable<number>): void {
     const byNode = new Map<string, Set<number>>();
     const left = new Set(vnodes);
     for (const vnode of left) {
-      for (const owner of desk.preferences(vnode).owners) {
-        if (this.asked.get(vnode)?.has(owner) === true || !desk.node(owner).isUsable(desk.nowMs)) continue;
+      for (const owner of env.preferences(vnode).owners) {
+        if (this.asked.get(vnode)?.has(owner) === true || !env.node(owner).isUsable(env.nowMs)) continue;
         const its = byNode.get(owner);
         if (its === undefined) byNode.set(owner, new Set([vnode]));
         else its.add(vnode);
@@ -192,13 +192,13 @@ export class ListOperation implements Operation {
   }
 
   /** It is not heard any more: other owners go on from where the page is. */
-  private replace(desk: Desk, source: Source): void {
+  private replace(env: OperationEnv, source: Source): void {
     this.sources.splice(this.sources.indexOf(source), 1);
-    this.cover(desk, source.vnodes);
+    this.cover(env, source.vnodes);
   }
 
   /** Takes into the page what everybody has come past, and asks those on who hold it up. */
-  private advance(desk: Desk): void {
+  private advance(env: OperationEnv): void {
     const { end, limit } = this.request;
     while (!this.isOver) {
       let first: Uint8Array | undefined;
@@ -209,11 +209,11 @@ export class ListOperation implements Operation {
         if (key !== undefined || compareBytes(source.reached, end) >= 0) continue;
         isAll = false;
         if (source.question !== undefined || this.names.length >= limit) continue;
-        if (desk.nowMs >= source.restsUntilMs) this.ask(desk, source);
-        else desk.wake(this, source.restsUntilMs);
+        if (env.nowMs >= source.restsUntilMs) this.ask(env, source);
+        else env.wake(this, source.restsUntilMs);
       }
       if (this.names.length >= limit || (first === undefined && isAll)) {
-        this.end(desk, first === undefined && isAll ? undefined : this.position);
+        this.end(env, first === undefined && isAll ? undefined : this.position);
         return;
       }
       if (first === undefined || this.isBefore(first)) {
@@ -266,20 +266,20 @@ export class ListOperation implements Operation {
     return told.length >= this.request.r && told.every((name) => name.digest === digest);
   }
 
-  private ask(desk: Desk, source: Source): void {
+  private ask(env: OperationEnv, source: Source): void {
     const { end, r } = this.request;
-    const vnodes = new Uint8Array(Math.ceil(desk.ring.vnodes / 8));
+    const vnodes = new Uint8Array(Math.ceil(env.ring.vnodes / 8));
     for (const vnode of source.vnodes) vnodes[vnode >> 3] = (vnodes[vnode >> 3] ?? 0) | (1 << (vnode & 7));
     const question = { kind: 'list' as const, from: source.reached, end, vnodes, withDead: r > 1 };
-    source.question = { id: desk.ask(this, source.node, question, this.deadlineMs), askedMs: desk.nowMs };
-    source.restsUntilMs = desk.nowMs + PACE_MS;
-    desk.wake(this, Math.min(this.deadlineMs, desk.nowMs + this.silentMs));
+    source.question = { id: env.ask(this, source.node, question, this.deadlineMs), askedMs: env.nowMs };
+    source.restsUntilMs = env.nowMs + PACE_MS;
+    env.wake(this, Math.min(this.deadlineMs, env.nowMs + this.silentMs));
   }
 
-  private end(desk: Desk, next: Uint8Array | undefined): void {
+  private end(env: OperationEnv, next: Uint8Array | undefined): void {
     if (this.isOver) return;
     this.isOver = true;
-    desk.finished(this);
+    env.finished(this);
     this.done({
       kind: 'listed',
       names: this.names,

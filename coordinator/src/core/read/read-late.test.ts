@@ -3,7 +3,7 @@ import { historyOf } from '@circlet/shared/causality/history.ts';
 import { describe, expect, it } from 'vitest';
 import type { Quorum } from '../client.ts';
 import { answers, begin, failures, type Reading, repaired, X, Y } from '../../../testing/scripted-read.ts';
-import { dotOf, FALLBACKS, OWNERS, ScriptedDesk, sibling } from '../../../testing/scripted-env.ts';
+import { dotOf, FALLBACKS, OWNERS, ScriptedEnv, sibling } from '../../../testing/scripted-env.ts';
 
 const ALL = [...OWNERS, ...FALLBACKS];
 const TIMEOUT_MS = 4_000;
@@ -11,94 +11,94 @@ const SILENT_MS = 1_000;
 
 /** Everybody was asked and given up by now, and nobody has said a word. */
 function silentSoFar(quorum: Partial<Quorum> = {}, atLeast?: Context): Reading {
-  const reading = begin(quorum, new ScriptedDesk(), atLeast);
-  reading.desk.pass(reading.operation, 2.5 * SILENT_MS);
-  expect(reading.desk.questions().filter((question) => question.endsWith('state'))).toHaveLength(4);
-  expect(reading.desk.counted.filter((event) => event === 'read_unanswered')).toHaveLength(5);
+  const reading = begin(quorum, new ScriptedEnv(), atLeast);
+  reading.env.pass(reading.operation, 2.5 * SILENT_MS);
+  expect(reading.env.questions().filter((question) => question.endsWith('state'))).toHaveLength(4);
+  expect(reading.env.counted.filter((event) => event === 'read_unanswered')).toHaveLength(5);
   expect(answers(reading)).toEqual([]);
   return reading;
 }
 
 describe('a read whose replicas are all slow', () => {
   it('is answered when R of them have come, however long ago they were given up', () => {
-    for (const rIsFirm of [false, true]) {
-      const reading = silentSoFar({ rIsFirm });
-      const { desk, operation } = reading;
-      desk.pass(operation, 1_400);
-      desk.found(operation, 'a', X);
+    for (const rIsExplicit of [false, true]) {
+      const reading = silentSoFar({ rIsExplicit });
+      const { env, operation } = reading;
+      env.pass(operation, 1_400);
+      env.found(operation, 'a', X);
       expect(answers(reading)).toEqual([]);
-      desk.found(operation, 'c', X);
+      env.found(operation, 'c', X);
       expect(answers(reading)).toEqual(['X']);
     }
   });
 
   it('takes those who stood in for them as well, if they hold the key', () => {
-    const reading = silentSoFar({ rIsFirm: true });
-    const { desk, operation } = reading;
-    desk.found(operation, 'd', undefined);
-    desk.found(operation, 'e', X);
+    const reading = silentSoFar({ rIsExplicit: true });
+    const { env, operation } = reading;
+    env.found(operation, 'd', undefined);
+    env.found(operation, 'e', X);
     expect(answers(reading)).toEqual([]);
-    desk.found(operation, 'c', X);
+    env.found(operation, 'c', X);
     expect(answers(reading)).toEqual(['X']);
   });
 
   it('fetches what a digest stands for that came late', () => {
     const reading = begin({ sloppy: false });
-    const { desk, operation } = reading;
-    desk.hedges = 0;
-    desk.pass(operation, 2 * SILENT_MS);
-    desk.found(operation, 'c', Y);
-    expect(desk.questions(3)).toEqual(['c state']);
-    desk.found(operation, 'c', Y);
-    desk.found(operation, 'a', X);
+    const { env, operation } = reading;
+    env.hedges = 0;
+    env.pass(operation, 2 * SILENT_MS);
+    env.found(operation, 'c', Y);
+    expect(env.questions(3)).toEqual(['c state']);
+    env.found(operation, 'c', Y);
+    env.found(operation, 'a', X);
     expect(answers(reading)).toEqual(['XY']);
   });
 
   it('gives up also the one that came back, when it hangs again', () => {
     const reading = begin({ sloppy: false });
-    const { desk, operation } = reading;
-    desk.hedges = 0;
-    desk.refuse(operation, 'b', 'read', 'unreachable');
-    desk.pass(operation, 2 * SILENT_MS);
-    desk.found(operation, 'c', Y);
-    desk.pass(operation, SILENT_MS);
-    expect(desk.counted.filter((event) => event === 'read_unanswered')).toHaveLength(3);
-    operation.gone(desk, 'a');
+    const { env, operation } = reading;
+    env.hedges = 0;
+    env.refuse(operation, 'b', 'read', 'unreachable');
+    env.pass(operation, 2 * SILENT_MS);
+    env.found(operation, 'c', Y);
+    env.pass(operation, SILENT_MS);
+    expect(env.counted.filter((event) => event === 'read_unanswered')).toHaveLength(3);
+    operation.gone(env, 'a');
     expect(answers(reading)).toEqual(['quorum_unavailable']);
   });
 
   it('gives up each a quarter of the timeout after it was asked, whoever was asked before', () => {
     const reading = begin({ r: 3 });
-    const { desk, operation } = reading;
-    for (const node of ['a', 'b']) desk.found(operation, node, X);
-    desk.pass(operation, 600);
-    desk.refuse(operation, 'c', 'read', 'busy');
-    expect(desk.questions(3)).toEqual(['d state']);
-    desk.pass(operation, SILENT_MS - 1);
-    expect(desk.questions(4)).toEqual([]);
-    desk.pass(operation, 1);
-    expect(desk.questions(4)).toEqual(['e state']);
+    const { env, operation } = reading;
+    for (const node of ['a', 'b']) env.found(operation, node, X);
+    env.pass(operation, 600);
+    env.refuse(operation, 'c', 'read', 'busy');
+    expect(env.questions(3)).toEqual(['d state']);
+    env.pass(operation, SILENT_MS - 1);
+    expect(env.questions(4)).toEqual([]);
+    env.pass(operation, 1);
+    expect(env.questions(4)).toEqual(['e state']);
   });
 
   it('repairs the owner that comes after the answer', () => {
     const reading = silentSoFar();
-    const { desk, operation } = reading;
+    const { env, operation } = reading;
     // One of them was asked twice.
-    for (const node of ['a', 'b', 'b']) desk.found(operation, node, X);
+    for (const node of ['a', 'b', 'b']) env.found(operation, node, X);
     expect(answers(reading)).toEqual(['X']);
-    expect(desk.finishedAtMs).toBeUndefined();
-    desk.found(operation, 'c', undefined);
+    expect(env.finishedAtMs).toBeUndefined();
+    env.found(operation, 'c', undefined);
     expect(repaired(reading)).toEqual(['c X']);
-    expect(desk.finishedAtMs).toBe(desk.nowMs);
+    expect(env.finishedAtMs).toBe(env.nowMs);
   });
 
   it('begins anew with the topology, and owes nothing to what came before', () => {
     const reading = silentSoFar();
-    const { desk, operation } = reading;
-    desk.found(operation, 'a', X);
-    operation.restart(desk);
-    for (const node of ['b', 'c', 'd', 'e']) desk.refuse(operation, node, 'read', 'unreachable');
-    desk.found(operation, 'a', X);
+    const { env, operation } = reading;
+    env.found(operation, 'a', X);
+    operation.restart(env);
+    for (const node of ['b', 'c', 'd', 'e']) env.refuse(operation, node, 'read', 'unreachable');
+    env.found(operation, 'a', X);
     expect(answers(reading)).toEqual(['X']);
   });
 });
@@ -108,7 +108,7 @@ describe('a read of which too few come', () => {
     for (const [quorum, short] of [
       [{}, { need: 2, got: 0, from: 'any' }],
       [
-        { r: 3, rIsFirm: true, sloppy: false },
+        { r: 3, rIsExplicit: true, sloppy: false },
         { need: 3, got: 2, from: 'owners' },
       ],
       [
@@ -117,34 +117,34 @@ describe('a read of which too few come', () => {
       ],
     ] as const) {
       const reading = begin(quorum);
-      const { desk, operation } = reading;
-      for (const node of ['a', 'b'].slice(0, short.got)) desk.found(operation, node, X);
-      desk.pass(operation, TIMEOUT_MS - 1);
+      const { env, operation } = reading;
+      for (const node of ['a', 'b'].slice(0, short.got)) env.found(operation, node, X);
+      env.pass(operation, TIMEOUT_MS - 1);
       expect(answers(reading)).toEqual([]);
-      desk.pass(operation, 1);
+      env.pass(operation, 1);
       expect(failures(reading)).toEqual([{ code: 'timeout', ...short, outcome: undefined }]);
-      expect(desk.finishedAtMs).toBe(TIMEOUT_MS);
+      expect(env.finishedAtMs).toBe(TIMEOUT_MS);
     }
   });
 
   // @rule 7
   it('fails as soon as nobody is left who could answer: the last is gone', () => {
     const reading = silentSoFar();
-    const { desk, operation } = reading;
+    const { env, operation } = reading;
     for (const node of ALL) {
       expect(answers(reading)).toEqual([]);
-      operation.gone(desk, node);
+      operation.gone(env, node);
     }
     expect(failures(reading)).toMatchObject([{ code: 'quorum_unavailable', need: 2, got: 0 }]);
   });
 
   it('fails as soon as nobody is left who could answer: the last refuses late', () => {
-    const reading = silentSoFar({ r: 5, rIsFirm: true });
-    const { desk, operation } = reading;
-    for (const node of ['a', 'b', 'c', 'd']) desk.found(operation, node, X);
-    for (const _ of [1, 2]) desk.found(operation, 'b', X);
+    const reading = silentSoFar({ r: 5, rIsExplicit: true });
+    const { env, operation } = reading;
+    for (const node of ['a', 'b', 'c', 'd']) env.found(operation, node, X);
+    for (const _ of [1, 2]) env.found(operation, 'b', X);
     expect(answers(reading)).toEqual([]);
-    desk.refuse(operation, 'e', 'read', 'not_ready');
+    env.refuse(operation, 'e', 'read', 'not_ready');
     expect(failures(reading)).toMatchObject([{ code: 'quorum_unavailable', need: 5, got: 4 }]);
   });
 
@@ -160,11 +160,11 @@ describe('a read of which too few come', () => {
         { need: 3, got: 1 },
       ],
     ] as const) {
-      const reading = begin({ ...quorum, rIsFirm: true });
-      const { desk, operation } = reading;
-      desk.found(operation, 'a', X);
-      desk.refuse(operation, 'b', 'read', 'unreachable');
-      desk.pass(operation, 2 * SILENT_MS);
+      const reading = begin({ ...quorum, rIsExplicit: true });
+      const { env, operation } = reading;
+      env.found(operation, 'a', X);
+      env.refuse(operation, 'b', 'read', 'unreachable');
+      env.pass(operation, 2 * SILENT_MS);
       expect(failures(reading)).toMatchObject([{ code: 'quorum_unavailable', ...short }]);
     }
   });
@@ -172,62 +172,62 @@ describe('a read of which too few come', () => {
 
 describe('a read that asked a silent one again, because it was heard since', () => {
   function askedAgain(): Reading {
-    const reading = begin({ r: 3, rIsFirm: true, sloppy: false });
-    const { desk, operation } = reading;
-    for (const node of ['a', 'b']) desk.found(operation, node, X);
-    desk.node('c').heardMs = 1;
-    desk.pass(operation, SILENT_MS);
-    expect(desk.questions(3)).toEqual(['c digest']);
+    const reading = begin({ r: 3, rIsExplicit: true, sloppy: false });
+    const { env, operation } = reading;
+    for (const node of ['a', 'b']) env.found(operation, node, X);
+    env.node('c').heardMs = 1;
+    env.pass(operation, SILENT_MS);
+    expect(env.questions(3)).toEqual(['c digest']);
     expect(answers(reading)).toEqual([]);
     return reading;
   }
 
   it('fails when it refuses one of the two requests, and does not wait for the other', () => {
     const reading = askedAgain();
-    const { desk, operation } = reading;
-    desk.refuse(operation, 'c', 'read', 'not_ready');
+    const { env, operation } = reading;
+    env.refuse(operation, 'c', 'read', 'not_ready');
     expect(failures(reading)).toMatchObject([{ code: 'quorum_unavailable', need: 3, got: 2 }]);
   });
 
   it('repairs it when it answers one of the two requests, and does not wait for the other', () => {
     const reading = askedAgain();
-    const { desk, operation } = reading;
-    desk.found(operation, 'c', undefined);
+    const { env, operation } = reading;
+    env.found(operation, 'c', undefined);
     expect(answers(reading)).toEqual(['X']);
     expect(repaired(reading)).toEqual(['c X']);
-    expect(desk.finishedAtMs).toBe(desk.nowMs);
+    expect(env.finishedAtMs).toBe(env.nowMs);
   });
 });
 
 describe('a default R', () => {
   it('gives way at once to what there is when the others are given up', () => {
     const reading = begin();
-    const { desk, operation } = reading;
-    desk.found(operation, 'a', X);
-    desk.pass(operation, SILENT_MS + 100);
-    for (const node of FALLBACKS) desk.found(operation, node, undefined);
+    const { env, operation } = reading;
+    env.found(operation, 'a', X);
+    env.pass(operation, SILENT_MS + 100);
+    for (const node of FALLBACKS) env.found(operation, node, undefined);
     expect(answers(reading)).toEqual(['X']);
   });
 
   it('waits for one that may have something to show, also when there can be no R', () => {
     const reading = begin();
-    const { desk, operation } = reading;
-    for (const node of ['a', 'b']) desk.refuse(operation, node, 'read', 'unreachable');
-    for (const node of FALLBACKS) desk.found(operation, node, undefined);
-    desk.pass(operation, 3 * SILENT_MS);
+    const { env, operation } = reading;
+    for (const node of ['a', 'b']) env.refuse(operation, node, 'read', 'unreachable');
+    for (const node of FALLBACKS) env.found(operation, node, undefined);
+    env.pass(operation, 3 * SILENT_MS);
     expect(answers(reading)).toEqual([]);
-    desk.found(operation, 'c', X);
+    env.found(operation, 'c', X);
     expect(answers(reading)).toEqual(['X']);
   });
 
   // @rule 7
   it('does not give way to the first that comes back: the others have as long again', () => {
     const reading = silentSoFar();
-    const { desk, operation } = reading;
-    desk.found(operation, 'a', X);
-    desk.pass(operation, SILENT_MS - 1);
+    const { env, operation } = reading;
+    env.found(operation, 'a', X);
+    env.pass(operation, SILENT_MS - 1);
     expect(answers(reading)).toEqual([]);
-    desk.found(operation, 'b', Y);
+    env.found(operation, 'b', Y);
     expect(answers(reading)).toEqual(['XY']);
   });
 
@@ -237,12 +237,12 @@ describe('a default R', () => {
       [3_600, TIMEOUT_MS],
     ] as const) {
       const reading = silentSoFar();
-      const { desk, operation } = reading;
-      desk.pass(operation, cameMs - desk.nowMs);
-      desk.found(operation, 'a', X);
-      desk.pass(operation, answeredMs - desk.nowMs - 1);
+      const { env, operation } = reading;
+      env.pass(operation, cameMs - env.nowMs);
+      env.found(operation, 'a', X);
+      env.pass(operation, answeredMs - env.nowMs - 1);
       expect(answers(reading)).toEqual([]);
-      desk.pass(operation, 1);
+      env.pass(operation, 1);
       expect(answers(reading)).toEqual(['X']);
     }
   });
@@ -252,24 +252,24 @@ describe('a read that cannot take what it has', () => {
   const seen: Context = { history: historyOf([dotOf('b')]), writes: [] };
 
   it('waits for the owner that may have what the client has seen', () => {
-    const reading = begin({ r: 1 }, new ScriptedDesk(), seen);
-    const { desk, operation } = reading;
-    for (const node of ['a', 'c']) desk.found(operation, node, X);
-    for (const node of FALLBACKS) desk.found(operation, node, undefined);
-    desk.pass(operation, 3 * SILENT_MS);
+    const reading = begin({ r: 1 }, new ScriptedEnv(), seen);
+    const { env, operation } = reading;
+    for (const node of ['a', 'c']) env.found(operation, node, X);
+    for (const node of FALLBACKS) env.found(operation, node, undefined);
+    env.pass(operation, 3 * SILENT_MS);
     expect(answers(reading)).toEqual([]);
-    desk.found(operation, 'b', Y);
-    if (desk.questions().at(-1) === 'b state') desk.found(operation, 'b', Y);
+    env.found(operation, 'b', Y);
+    if (env.questions().at(-1) === 'b state') env.found(operation, 'b', Y);
     expect(answers(reading)).toEqual(['XY']);
   });
 
   it('says at the deadline that the replicas are stale: enough of them have answered', () => {
-    const reading = begin({ r: 1 }, new ScriptedDesk(), seen);
-    const { desk, operation } = reading;
-    desk.found(operation, 'a', X);
-    desk.pass(operation, TIMEOUT_MS - 1);
+    const reading = begin({ r: 1 }, new ScriptedEnv(), seen);
+    const { env, operation } = reading;
+    env.found(operation, 'a', X);
+    env.pass(operation, TIMEOUT_MS - 1);
     expect(answers(reading)).toEqual([]);
-    desk.pass(operation, 1);
+    env.pass(operation, 1);
     expect(answers(reading)).toEqual(['stale_replicas']);
   });
 
@@ -278,18 +278,18 @@ describe('a read that cannot take what it has', () => {
     const dead = { siblings: [tombstone], history: historyOf([dotOf('a')]), closed: [] };
     const readings = [1, 2].map(() => {
       const reading = begin();
-      const { desk, operation } = reading;
-      desk.found(operation, 'a', dead);
-      desk.pass(operation, 1.1 * SILENT_MS);
-      for (const node of FALLBACKS) desk.found(operation, node, dead);
-      desk.pass(operation, SILENT_MS);
+      const { env, operation } = reading;
+      env.found(operation, 'a', dead);
+      env.pass(operation, 1.1 * SILENT_MS);
+      for (const node of FALLBACKS) env.found(operation, node, dead);
+      env.pass(operation, SILENT_MS);
       expect(answers(reading)).toEqual([]);
       return reading;
     });
     const [late, never] = readings as [Reading, Reading];
-    late.desk.found(late.operation, 'c', undefined);
+    late.env.found(late.operation, 'c', undefined);
     expect(answers(late)).toEqual(['T']);
-    never.desk.pass(never.operation, TIMEOUT_MS);
+    never.env.pass(never.operation, TIMEOUT_MS);
     expect(failures(never)).toMatchObject([{ code: 'timeout', need: 2, got: 1, from: 'owners' }]);
   });
 });

@@ -4,7 +4,7 @@ import { latin1 } from '@circlet/shared/codec/bytes.ts';
 import type { FullKey } from '@circlet/shared/ring/key.ts';
 import { positionOf, vnodeOf } from '@circlet/shared/ring/position.ts';
 import type { Quorum } from '../client.ts';
-import { type Desk, mergeQuestions, type Operation } from '../rpc/operation.ts';
+import { type OperationEnv, mergeQuestions, type Operation } from '../rpc/operation.ts';
 import type { Replies } from './replies.ts';
 
 interface Repaired {
@@ -24,36 +24,40 @@ interface Repair {
  * Read repair (Dynamo, section 5): the merge of all that a read saw goes to every owner that answered and has anything else,
  * whether or not its answer was needed.
  */
-export function readRepair(desk: Desk, read: Operation, of: Repaired, replies: Replies): void {
-  const { state, to } = repairOf(desk, of, replies) ?? NOTHING;
+export function readRepair(env: OperationEnv, read: Operation, of: Repaired, replies: Replies): void {
+  const { state, to } = repairOf(env, of, replies) ?? NOTHING;
   for (const { node, heals } of to) {
-    desk.count('read_repair');
+    env.count('read_repair');
     for (const question of mergeQuestions(of.key, state, [...replies.sole], 0, heals)) {
-      desk.ask(read, node, question, heals ? of.deadlineMs : desk.nowMs + of.quorum.timeoutMs);
+      env.ask(read, node, question, heals ? of.deadlineMs : env.nowMs + of.quorum.timeoutMs);
     }
   }
 }
 
 /** Who lacks what, by the answers so far; undefined when nobody does. */
-export function repairOf(desk: Desk, { key, deadlineMs }: Repaired, replies: Replies): Repair | undefined {
+export function repairOf(
+  env: OperationEnv,
+  { key, deadlineMs }: Repaired,
+  replies: Replies,
+): Repair | undefined {
   const answered = replies.contacts.filter(({ reply }) => reply !== undefined);
   const digests = new Set(answered.filter(({ isOwner }) => isOwner).map(({ reply }) => reply?.digest));
   const hasSuspect = answered.some(({ reply }) => reply?.what === 'suspect');
   const hasHolder = answered.some(
-    ({ isOwner, reply }) => !isOwner && reply?.vouches === true && reply.state !== undefined,
+    ({ isOwner, reply }) => !isOwner && reply?.isAuthoritative === true && reply.state !== undefined,
   );
   if (digests.size <= 1 && !hasSuspect && !hasHolder) return undefined;
   const state = replies.mergedWithSuspects();
   const isVacant = state.siblings.length + state.history.actors.length + state.closed.length === 0;
-  const digest = isVacant ? undefined : latin1(digestOf(desk.digestKey, state));
+  const digest = isVacant ? undefined : latin1(digestOf(env.digestKey, state));
   // Whoever takes a slot over may have the only copy that is left, and is not read: then only the pod itself can ask all.
-  const { seconds } = desk.preferences(vnodeOf(positionOf(key), desk.ring.vnodes));
+  const { seconds } = env.preferences(vnodeOf(positionOf(key), env.ring.vnodes));
   const isMoving = seconds.some((name) => name !== undefined);
   const to = answered.flatMap(({ node, isOwner, reply }) => {
     if (!isOwner || reply === undefined) return [];
     const isSuspect = reply.what === 'suspect';
     // What heals is as old as the read, and the receiver judges its age by the deadline.
-    const inTime = desk.nowMs < deadlineMs && desk.node(node).isInStep;
+    const inTime = env.nowMs < deadlineMs && env.node(node).isInStep;
     const heals = isSuspect && inTime && !isMoving && replies.haveAllShown(node);
     const isBehind = reply.digest !== digest && (isSuspect || !isVacant);
     return heals || isBehind ? [{ node, heals }] : [];

@@ -4,7 +4,7 @@ import { type KeyState, liveSiblings } from '@circlet/shared/causality/key-state
 import type { FullKey } from '@circlet/shared/ring/key.ts';
 import { positionOf, vnodeOf } from '@circlet/shared/ring/position.ts';
 import { type Failure, overloaded, type Quorum, type Reading } from '../client.ts';
-import type { Desk, Operation, Reply, Setback } from '../rpc/operation.ts';
+import type { OperationEnv, Operation, Reply, RequestFailure } from '../rpc/operation.ts';
 import { readVerdict, type Shortfall } from '../request/quorum.ts';
 import { readRepair, repairOf } from './read-repair.ts';
 import { type Contact, Replies, settle } from './replies.ts';
@@ -42,7 +42,7 @@ export interface ReadOptions {
   readonly isOwn?: boolean | undefined;
   readonly tracedFor?: number | undefined;
   readonly allowance?: number | undefined;
-  readonly done: (desk: Desk, result: ReadResult) => void;
+  readonly done: (env: OperationEnv, result: ReadResult) => void;
   /** A replica has a row of so many bytes, beyond the allowance. The operation is over, whether or not `done` was called. */
   readonly outgrown?: (bytes: number) => void;
 }
@@ -55,7 +55,7 @@ const HEDGE_MIN_MS = 4;
 /** How long a holder of hints may delay "not found". */
 const HOLDER_WAIT_MS = 100;
 
-const NOBODY: readonly string[] = [];
+const NO_NODE: readonly string[] = [];
 
 export class ReadOperation implements Operation {
   readonly id: number;
@@ -86,126 +86,126 @@ export class ReadOperation implements Operation {
     this.options = options;
   }
 
-  begin(desk: Desk): void {
-    const vnode = vnodeOf(positionOf(this.options.key), desk.ring.vnodes);
-    const { owners, lead, seconds, fallbacks } = desk.preferences(vnode);
+  begin(env: OperationEnv): void {
+    const vnode = vnodeOf(positionOf(this.options.key), env.ring.vnodes);
+    const { owners, lead, seconds, fallbacks } = env.preferences(vnode);
     this.replies.owners = owners;
     this.fallbacks = fallbacks;
     this.seconds = seconds;
-    const usable = owners.filter((name) => desk.node(name).isUsable(desk.nowMs));
-    const best = quickest(desk, usable, lead, 'reads');
-    for (const name of usable) this.ask(desk, name, name === best ? 'state' : 'digest');
-    for (let missing = owners.length - usable.length; missing > 0; missing--) this.standIn(desk);
+    const usable = owners.filter((name) => env.node(name).isUsable(env.nowMs));
+    const best = quickest(env, usable, lead, 'reads');
+    for (const name of usable) this.ask(env, name, name === best ? 'state' : 'digest');
+    for (let missing = owners.length - usable.length; missing > 0; missing--) this.useFallback(env);
     const hedgeMs =
-      best === undefined ? HEDGE_UNKNOWN_MS : desk.node(best).reads.quantile(0.95, HEDGE_UNKNOWN_MS);
-    desk.wake(this, Math.min(this.options.deadlineMs, desk.nowMs + Math.max(HEDGE_MIN_MS, hedgeMs)));
-    this.evaluate(desk);
+      best === undefined ? HEDGE_UNKNOWN_MS : env.node(best).reads.quantile(0.95, HEDGE_UNKNOWN_MS);
+    env.wake(this, Math.min(this.options.deadlineMs, env.nowMs + Math.max(HEDGE_MIN_MS, hedgeMs)));
+    this.evaluate(env);
   }
 
-  restart(desk: Desk): void {
+  restart(env: OperationEnv): void {
     if (this.answeredMs !== undefined) {
-      this.end(desk);
+      this.end(env);
       return;
     }
     this.replies.contacts = [];
     this.owedBy.clear();
     this.escalatedMs = undefined;
     this.cameBackMs = undefined;
-    this.begin(desk);
+    this.begin(env);
   }
 
-  replied(desk: Desk, node: string, requestId: number, reply: Reply): void {
+  replied(env: OperationEnv, node: string, requestId: number, reply: Reply): void {
     const contact = this.replies.of(node);
-    if (reply.kind === 'oversize') this.outgrown(desk, reply.bytes);
+    if (reply.kind === 'oversize') this.outgrown(env, reply.bytes);
     if (contact === undefined || reply.kind !== 'found') return;
     // Parts are about as large as each other.
     this.stateBytes = Math.max(this.stateBytes, reply.state.length * reply.parts);
     if (!this.replies.isWhole(contact, requestId, reply)) return;
-    if (settle(contact) === 'late') this.cameBackMs = desk.nowMs;
+    if (settle(contact) === 'late') this.cameBackMs = env.nowMs;
     this.replies.heard(contact, reply);
-    for (const holder of reply.owedBy) this.owedBy.add(holder);
-    this.evaluate(desk);
+    for (const holder of reply.hintHolders) this.owedBy.add(holder);
+    this.evaluate(env);
   }
 
-  private outgrown(desk: Desk, bytes: number): void {
+  private outgrown(env: OperationEnv, bytes: number): void {
     if (this.over) return;
-    this.answeredMs ??= desk.nowMs;
+    this.answeredMs ??= env.nowMs;
     this.options.outgrown?.(bytes);
-    this.end(desk);
+    this.end(env);
   }
 
-  setBack(desk: Desk, node: string, _requestId: number, why: Setback): void {
+  onFailure(env: OperationEnv, node: string, _requestId: number, why: RequestFailure): void {
     const contact = this.replies.of(node);
     if (contact === undefined) return;
     settle(contact);
     contact.failed = true;
     if (why === 'busy') this.isShed = true;
-    if (why === 'unreachable') desk.count('read_unreachable');
-    if (this.answeredMs === undefined) this.standIn(desk);
-    this.evaluate(desk);
+    if (why === 'unreachable') env.count('read_unreachable');
+    if (this.answeredMs === undefined) this.useFallback(env);
+    this.evaluate(env);
   }
 
   /** A read that was done changes nothing. */
   mayBeDone(): void {}
 
-  repairs(desk: Desk): readonly string[] {
-    return repairOf(desk, this.options, this.replies)?.to.map(({ node }) => node) ?? [];
+  repairs(env: OperationEnv): readonly string[] {
+    return repairOf(env, this.options, this.replies)?.to.map(({ node }) => node) ?? [];
   }
 
-  check(desk: Desk): void {
+  check(env: OperationEnv): void {
     if (this.over) return;
     const { deadlineMs } = this.options;
     if (this.answeredMs !== undefined) {
-      this.repair(desk);
+      this.repair(env);
       return;
     }
-    if (desk.nowMs >= deadlineMs) {
-      this.conclude(desk);
+    if (env.nowMs >= deadlineMs) {
+      this.conclude(env);
       return;
     }
-    this.hedge(desk);
+    this.hedge(env);
     for (const contact of this.replies.contacts)
-      if (desk.nowMs >= contact.askedMs + this.silentMs) this.giveUpOn(desk, contact);
-    desk.wake(this, Math.min(deadlineMs, this.nextMs(desk.nowMs)));
-    this.evaluate(desk);
+      if (env.nowMs >= contact.askedMs + this.silentMs) this.giveUpOn(env, contact);
+    env.wake(this, Math.min(deadlineMs, this.nextMs(env.nowMs)));
+    this.evaluate(env);
   }
 
-  gone(desk: Desk, node: string): void {
+  gone(env: OperationEnv, node: string): void {
     const contact = this.replies.of(node);
     if (this.over || contact === undefined) return;
-    this.giveUpOn(desk, contact);
+    this.giveUpOn(env, contact);
     // It died with what it was asked: nobody waits for that, though it would count.
     contact.late = 0;
-    this.evaluate(desk);
+    this.evaluate(env);
   }
 
   // ---- asking ----
 
-  private ask(desk: Desk, name: string, want: 'digest' | 'state'): void {
-    this.replies.asked(name, want, desk.nowMs);
-    desk.ask(this, name, { kind: 'read', key: this.options.key, want }, this.options.deadlineMs);
+  private ask(env: OperationEnv, name: string, want: 'digest' | 'state'): void {
+    this.replies.asked(name, want, env.nowMs);
+    env.ask(this, name, { kind: 'read', key: this.options.key, want }, this.options.deadlineMs);
   }
 
   /** One more fallback in place of an owner that cannot be asked: it may hold what the owner missed. */
-  private standIn(desk: Desk): void {
+  private useFallback(env: OperationEnv): void {
     if (!this.options.quorum.sloppy) return;
     const next = this.fallbacks.find(
-      (name) => this.replies.of(name) === undefined && desk.node(name).isUsable(desk.nowMs),
+      (name) => this.replies.of(name) === undefined && env.node(name).isUsable(env.nowMs),
     );
-    if (next !== undefined) this.ask(desk, next, 'state');
+    if (next !== undefined) this.ask(env, next, 'state');
   }
 
   /** The replica with the whole state is slow: ask another one for it too. */
-  private hedge(desk: Desk): void {
+  private hedge(env: OperationEnv): void {
     if (this.hedged || this.replies.knownDigests().size > 0) return;
     const other = this.replies.contacts.find(
       ({ isOwner, wants, failed, reply }) =>
         isOwner && wants === 'digest' && !failed && (reply === undefined || reply.what === 'digest'),
     );
-    if (other === undefined || !desk.mayHedge()) return;
+    if (other === undefined || !env.mayHedge()) return;
     this.hedged = true;
-    desk.count('read_hedged');
-    this.ask(desk, other.node, 'state');
+    env.count('read_hedged');
+    this.ask(env, other.node, 'state');
   }
 
   private get silentMs(): number {
@@ -225,47 +225,46 @@ export class ReadOperation implements Operation {
   }
 
   /** A node that hangs for a quarter of the time there is counts as gone; its answer is still taken if it comes. */
-  private giveUpOn(desk: Desk, contact: Contact): void {
+  private giveUpOn(env: OperationEnv, contact: Contact): void {
     if (contact.open === 0) return;
     contact.failed = true;
     contact.late += contact.open;
     contact.open = 0;
-    if (this.options.isOwn !== true) desk.node(contact.node).unanswered(contact.askedMs, desk.nowMs);
-    desk.count('read_unanswered');
-    this.standIn(desk);
-    this.askAgain(desk, contact);
+    if (this.options.isOwn !== true) env.node(contact.node).unanswered(contact.askedMs, env.nowMs);
+    env.count('read_unanswered');
+    this.useFallback(env);
+    this.askAgain(env, contact);
   }
 
   /** It was heard since it was asked: not it but a frame was lost, or it is slow. Once, and not more often than hedges are. */
-  private askAgain(desk: Desk, contact: Contact): void {
+  private askAgain(env: OperationEnv, contact: Contact): void {
     const { node, askedMs, wants } = contact;
-    const view = desk.node(node);
-    if (contact.askedAgain || view.heardMs <= askedMs || !view.isUsable(desk.nowMs) || !desk.mayHedge())
-      return;
+    const view = env.node(node);
+    if (contact.askedAgain || view.heardMs <= askedMs || !view.isUsable(env.nowMs) || !env.mayHedge()) return;
     contact.askedAgain = true;
     // Whichever of the two answers comes first settles it: nobody waits for the other.
     contact.late = 0;
-    this.ask(desk, node, wants);
+    this.ask(env, node, wants);
   }
 
   /** Before saying no: all N owners, and all who hold hints for them, whatever was thought of them. */
-  private escalate(desk: Desk): void {
-    this.escalatedMs = desk.nowMs;
+  private escalate(env: OperationEnv): void {
+    this.escalatedMs = env.nowMs;
     const { sloppy } = this.options.quorum;
     // Offers and pulses tell of hints within a second of a recovery; before that, the first to stand in hold them.
     const likely = this.fallbacks.slice(0, this.replies.owners.length);
-    const wanted = sloppy ? [...this.replies.owners, ...this.holders(desk), ...likely] : this.replies.owners;
+    const wanted = sloppy ? [...this.replies.owners, ...this.holders(env), ...likely] : this.replies.owners;
     for (const name of wanted) {
-      if (this.replies.of(name) === undefined && desk.node(name).isWorthAsking(desk.nowMs))
-        this.ask(desk, name, 'state');
+      if (this.replies.of(name) === undefined && env.node(name).isWorthAsking(env.nowMs))
+        this.ask(env, name, 'state');
     }
-    desk.wake(this, Math.min(this.options.deadlineMs, desk.nowMs + HOLDER_WAIT_MS));
+    env.wake(this, Math.min(this.options.deadlineMs, env.nowMs + HOLDER_WAIT_MS));
   }
 
   /** Members that hold hints for the owners, by the owners' word or their own: others, or owners since. */
-  private holders(desk: Desk): readonly string[] {
+  private holders(env: OperationEnv): readonly string[] {
     const owe = (name: string) =>
-      desk.node(name).pulse?.hintsHeld.some(({ target }) => this.replies.owners.includes(target));
+      env.node(name).pulse?.hintsHeld.some(({ target }) => this.replies.owners.includes(target));
     return [...this.replies.owners, ...this.fallbacks, ...this.seconds].filter(
       (name): name is string => name !== undefined && (this.owedBy.has(name) || owe(name) === true),
     );
@@ -278,24 +277,24 @@ export class ReadOperation implements Operation {
     return liveSiblings(asOf(state, this.options.atMs)).length > 0;
   }
 
-  private evaluate(desk: Desk): void {
+  private evaluate(env: OperationEnv): void {
     if (this.over) return;
-    for (const { node } of this.replies.differing()) this.ask(desk, node, 'state');
+    for (const { node } of this.replies.differing()) this.ask(env, node, 'state');
     if (this.answeredMs !== undefined) {
-      if (!this.replies.isRepairAwaited) this.repair(desk);
+      if (!this.replies.isRepairAwaited) this.repair(env);
       return;
     }
     const verdict = readVerdict(this.options.quorum, this.replies.tally());
     if (verdict.kind === 'met' && this.isFirstOwnerAwaited) return;
-    if (verdict.kind === 'met') this.answerIfFit(desk);
-    else if (verdict.kind === 'impossible') this.giveWay(desk, short('quorum_unavailable', verdict));
+    if (verdict.kind === 'met') this.answerIfFit(env);
+    else if (verdict.kind === 'impossible') this.giveWay(env, short('quorum_unavailable', verdict));
   }
 
-  private answerIfFit(desk: Desk): void {
+  private answerIfFit(env: OperationEnv): void {
     const { atLeast, quorum } = this.options;
     const state = this.replies.merged();
-    if (atLeast !== undefined && !isAtLeast(state, atLeast) && !this.isForgotten(desk, atLeast)) {
-      this.orElse(desk, () => this.refuse(desk, { code: 'stale_replicas' }));
+    if (atLeast !== undefined && !isAtLeast(state, atLeast) && !this.isForgotten(env, atLeast)) {
+      this.orElse(env, () => this.refuse(env, { code: 'stale_replicas' }));
       return;
     }
     if (!this.hasValue(state)) {
@@ -303,34 +302,34 @@ export class ReadOperation implements Operation {
       const { owners } = this.replies.tally();
       if (owners < quorum.r) {
         const failure = short('quorum_unavailable', { need: quorum.r, got: owners, from: 'owners' });
-        this.orElse(desk, () => this.refuse(desk, failure));
+        this.orElse(env, () => this.refuse(env, failure));
         return;
       }
-      const holders = quorum.sloppy ? this.holders(desk) : NOBODY;
+      const holders = quorum.sloppy ? this.holders(env) : NO_NODE;
       if (holders.some((name) => this.isUnasked(name))) {
-        this.orElse(desk, () => this.answer(desk, state));
+        this.orElse(env, () => this.answer(env, state));
         return;
       }
-      if (this.isHolderOpen(desk, holders)) return;
+      if (this.isHolderOpen(env, holders)) return;
     }
-    this.answer(desk, state);
+    this.answer(env, state);
   }
 
   /**
    * What a client has seen before the last reap round of the vnode, and no owner knows of, was deleted and is forgotten
    * (protocol.md, rule 9).
    */
-  private isForgotten(desk: Desk, { epoch }: Context): boolean {
-    const cut = desk.ring.cutOf(vnodeOf(positionOf(this.options.key), desk.ring.vnodes));
+  private isForgotten(env: OperationEnv, { epoch }: Context): boolean {
+    const cut = env.ring.reapEpochOf(vnodeOf(positionOf(this.options.key), env.ring.vnodes));
     return epoch !== undefined && epoch < cut && this.replies.haveAllOwnersVouched;
   }
 
   /** R cannot be met. A default R gives way to everything reachable, if that has anything to show (rule 7). */
-  private giveWay(desk: Desk, failure: Failure): void {
-    this.orElse(desk, () => {
+  private giveWay(env: OperationEnv, failure: Failure): void {
+    this.orElse(env, () => {
       const state = this.replies.merged();
-      if (!this.isWorthShowing(state)) this.refuse(desk, failure);
-      else if (!this.mayOthersFollow(desk)) this.answer(desk, state, true);
+      if (!this.isWorthShowing(state)) this.refuse(env, failure);
+      else if (!this.mayOthersFollow(env)) this.answer(env, state, true);
     });
   }
 
@@ -346,17 +345,17 @@ export class ReadOperation implements Operation {
   }
 
   private get givesWay(): boolean {
-    const { sloppy, rIsFirm } = this.options.quorum;
-    return sloppy && !rIsFirm;
+    const { sloppy, rIsExplicit } = this.options.quorum;
+    return sloppy && !rIsExplicit;
   }
 
   /**
    * One that was given up on was only slow, and so may be the others: R did not give way to those who hang, so as to be
    * content with the first who comes back. They have as long again.
    */
-  private mayOthersFollow(desk: Desk): boolean {
+  private mayOthersFollow(env: OperationEnv): boolean {
     if (this.isFirstOwnerAwaited) return true;
-    if (this.cameBackMs === undefined || desk.nowMs >= this.cameBackMs + this.silentMs) return false;
+    if (this.cameBackMs === undefined || env.nowMs >= this.cameBackMs + this.silentMs) return false;
     return readVerdict(this.options.quorum, this.replies.tally('late')).kind !== 'impossible';
   }
 
@@ -367,8 +366,8 @@ export class ReadOperation implements Operation {
   }
 
   /** Says no; but not before the deadline while one that was given up on could make it a yes. */
-  private refuse(desk: Desk, failure: Failure): void {
-    if (!this.mayStillCome()) this.fail(desk, failure);
+  private refuse(env: OperationEnv, failure: Failure): void {
+    if (!this.mayStillCome()) this.fail(env, failure);
   }
 
   private mayStillCome(): boolean {
@@ -380,13 +379,13 @@ export class ReadOperation implements Operation {
   }
 
   /** The deadline: what has come is all there is. */
-  private conclude(desk: Desk): void {
+  private conclude(env: OperationEnv): void {
     const state = this.replies.merged();
     const isMet = readVerdict(this.options.quorum, this.replies.tally()).kind === 'met';
     const isFound = isMet && this.isNew(state) && this.hasValue(state);
-    if (isFound || this.isAbsent(state)) this.answer(desk, state);
-    else if (this.isWorthShowing(state)) this.answer(desk, state, true);
-    else this.fail(desk, this.tooLate(state));
+    if (isFound || this.isAbsent(state)) this.answer(env, state);
+    else if (this.isWorthShowing(state)) this.answer(env, state, true);
+    else this.fail(env, this.tooLate(state));
   }
 
   /** R owners have said so, and nothing was waited for but whoever may hold a hint. */
@@ -397,14 +396,14 @@ export class ReadOperation implements Operation {
   }
 
   /** First asks all who might know; `resort` when they have spoken. */
-  private orElse(desk: Desk, resort: () => void): void {
-    if (this.escalatedMs === undefined) this.escalate(desk);
+  private orElse(env: OperationEnv, resort: () => void): void {
+    if (this.escalatedMs === undefined) this.escalate(env);
     if (!this.replies.isAnyOpen) resort();
   }
 
   /** Holders are waited for before "not found", but not for long: one that hangs must not hang the answer. */
-  private isHolderOpen(desk: Desk, holders: readonly string[]): boolean {
-    if (this.escalatedMs === undefined || desk.nowMs - this.escalatedMs >= HOLDER_WAIT_MS) return false;
+  private isHolderOpen(env: OperationEnv, holders: readonly string[]): boolean {
+    if (this.escalatedMs === undefined || env.nowMs - this.escalatedMs >= HOLDER_WAIT_MS) return false;
     const counts = ({ isOwner, node }: Contact) => !isOwner || holders.includes(node);
     return this.replies.contacts.some((contact) => counts(contact) && contact.open > 0);
   }
@@ -417,45 +416,45 @@ export class ReadOperation implements Operation {
 
   // ---- the end ----
 
-  private answer(desk: Desk, state: KeyState, gaveWay = false): void {
-    this.answeredMs = desk.nowMs;
+  private answer(env: OperationEnv, state: KeyState, gaveWay = false): void {
+    this.answeredMs = env.nowMs;
     this.replies.learnSole();
-    const epoch = this.replies.shownIn() ?? desk.ring.topology.epoch;
-    const { incarnation } = desk.ring.topology;
-    const context = { ...contextOf(state, this.replies.sole), epoch, incarnation };
-    this.options.done(desk, {
+    const epoch = this.replies.shownIn() ?? env.ring.topology.epoch;
+    const { generation } = env.ring.topology;
+    const context = { ...contextOf(state, this.replies.sole), epoch, incarnation: generation };
+    this.options.done(env, {
       kind: 'read',
       reading: { state, context, atMs: this.options.atMs },
       gaveWay,
     });
-    this.repairSoon(desk);
+    this.repairSoon(env);
   }
 
-  private fail(desk: Desk, failure: Failure): void {
-    this.answeredMs = desk.nowMs;
+  private fail(env: OperationEnv, failure: Failure): void {
+    this.answeredMs = env.nowMs;
     const isOverload = this.isShed && failure.code === 'quorum_unavailable';
-    this.options.done(desk, { kind: 'failed', failure: isOverload ? overloaded(undefined) : failure });
-    this.repairSoon(desk);
+    this.options.done(env, { kind: 'failed', failure: isOverload ? overloaded(undefined) : failure });
+    this.repairSoon(env);
   }
 
   /** Also after a failure: it may be for want of the very row that those who did answer can repair. */
-  private repairSoon(desk: Desk): void {
-    if (this.replies.isRepairAwaited && desk.nowMs < this.options.deadlineMs) {
-      desk.wake(this, Math.min(this.options.deadlineMs, desk.nowMs + REPAIR_WAIT_MS));
+  private repairSoon(env: OperationEnv): void {
+    if (this.replies.isRepairAwaited && env.nowMs < this.options.deadlineMs) {
+      env.wake(this, Math.min(this.options.deadlineMs, env.nowMs + REPAIR_WAIT_MS));
     } else {
-      this.repair(desk);
+      this.repair(env);
     }
   }
 
-  private repair(desk: Desk): void {
-    readRepair(desk, this, this.options, this.replies);
-    this.end(desk);
+  private repair(env: OperationEnv): void {
+    readRepair(env, this, this.options, this.replies);
+    this.end(env);
   }
 
-  private end(desk: Desk): void {
+  private end(env: OperationEnv): void {
     if (this.over) return;
     this.over = true;
-    desk.finished(this);
+    env.finished(this);
   }
 
   private tooLate(state: KeyState): Failure {

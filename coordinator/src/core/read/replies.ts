@@ -24,10 +24,10 @@ export interface Contact {
 }
 
 interface Vouch {
-  readonly what: Found['what'];
+  readonly what: Found['content'];
   readonly digest: string;
   readonly sole: SoleMask;
-  readonly vouches: boolean;
+  readonly isAuthoritative: boolean;
   readonly isHolder: boolean;
   readonly shownIn: number;
   state: KeyState | undefined;
@@ -83,20 +83,20 @@ export class Replies {
     }
     if (requestId !== contact.partsAnswer || found.part !== contact.parts.length) return false;
     const part = decodeState(found.state);
-    if (found.parts === 1) this.learn(part, found.sole);
+    if (found.parts === 1) this.learn(part, found.singleAttempt);
     contact.parts.push(part);
     return contact.parts.length === found.parts;
   }
 
-  heard(contact: Contact, { what, digest, sole, as, shownIn, state }: Found): void {
+  heard(contact: Contact, { content, digest, singleAttempt, role, shownIn, state }: Found): void {
     // A digest that arrives behind the state says nothing new.
-    if (contact.reply?.state !== undefined && what !== 'state') return;
+    if (contact.reply?.state !== undefined && content !== 'state') return;
     contact.reply = {
-      what,
+      what: content,
       digest,
-      sole,
-      vouches: what !== 'suspect' && (as === 'owner' ? contact.isOwner : as === 'holder'),
-      isHolder: as === 'holder',
+      sole: singleAttempt,
+      isAuthoritative: content !== 'suspect' && (role === 'owner' ? contact.isOwner : role === 'holder'),
+      isHolder: role === 'holder',
       shownIn,
       state: state.length > 0 ? assemble(contact.parts) : undefined,
     };
@@ -113,10 +113,10 @@ export class Replies {
     for (const contact of this.contacts) {
       const { reply } = contact;
       const isSettled =
-        reply?.vouches === true &&
+        reply?.isAuthoritative === true &&
         (reply.what === 'absent' || reply.state !== undefined || known.has(reply.digest));
       // A digest waits for the state it is of, which may be under way from somebody else.
-      const isOpen = isAwaited(contact) || (reply?.what === 'digest' && reply.vouches && isStateOpen);
+      const isOpen = isAwaited(contact) || (reply?.what === 'digest' && reply.isAuthoritative && isStateOpen);
       // One that came to own the key may have no more than a hint of it yet.
       const isOwner = contact.isOwner && reply?.isHolder !== true;
       if (isSettled) tally[isOwner ? 'owners' : 'others']++;
@@ -129,7 +129,7 @@ export class Replies {
   knownDigests(): ReadonlySet<string> {
     const known = new Set<string>();
     for (const { reply } of this.contacts)
-      if (reply?.vouches === true && reply.state !== undefined) known.add(reply.digest);
+      if (reply?.isAuthoritative === true && reply.state !== undefined) known.add(reply.digest);
     return known;
   }
 
@@ -143,7 +143,7 @@ export class Replies {
   }
 
   get haveAllOwnersVouched(): boolean {
-    return this.owners.every((name) => this.of(name)?.reply?.vouches === true);
+    return this.owners.every((name) => this.of(name)?.reply?.isAuthoritative === true);
   }
 
   /**
@@ -156,7 +156,7 @@ export class Replies {
       if (name === but) return true;
       const reply = this.of(name)?.reply;
       if (reply?.what === 'suspect') return !isUnseen(reply) || known.has(reply.digest);
-      return reply?.vouches === true && (reply.what === 'absent' || known.has(reply.digest));
+      return reply?.isAuthoritative === true && (reply.what === 'absent' || known.has(reply.digest));
     });
   }
 
@@ -217,7 +217,7 @@ export class Replies {
   /** Those who count and have shown their state. */
   private shown(): readonly Vouch[] {
     return this.contacts.flatMap(({ reply }) =>
-      reply?.vouches === true && reply.state !== undefined ? [reply] : [],
+      reply?.isAuthoritative === true && reply.state !== undefined ? [reply] : [],
     );
   }
 

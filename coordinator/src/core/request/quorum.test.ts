@@ -5,7 +5,7 @@ import { readVerdict, type Tally, writeVerdict } from './quorum.ts';
 
 const quorum = (fields: Partial<Quorum>): Quorum => ({
   r: 2,
-  rIsFirm: false,
+  rIsExplicit: false,
   w: 2,
   pr: 0,
   pw: 0,

@@ -2,7 +2,7 @@ import { type Context, emptyContext, isCut, remembered } from '@circlet/shared/c
 import { knows, type WriteId } from '@circlet/shared/causality/key-state.ts';
 import { SMALL_BYTES_MAX } from '@circlet/shared/protocol/limits.ts';
 import type { FullKey } from '@circlet/shared/ring/key.ts';
-import type { Account, Settled, Subject } from '../rpc/report.ts';
+import type { OperationReport, Settled, Subject } from '../rpc/report.ts';
 import { Admission } from '../rpc/admission.ts';
 import {
   type ClientAnswer,
@@ -68,7 +68,7 @@ export class Requests {
   /** Those of them whose write may have a second dot. */
   private readonly twinned = new Set<number>();
   /** What has been told so far of those that are explained, by request. */
-  private readonly accounts = new Map<number, readonly Account[]>();
+  private readonly accounts = new Map<number, readonly OperationReport[]>();
 
   constructor(turn: Turn, membership: Membership, operations: Operations, limits: RequestLimits) {
     this.turn = turn;
@@ -108,7 +108,7 @@ export class Requests {
 
   /** What a cluster before this one had shown, no reap round of this one knows of: its epochs say nothing here. */
   private ofThisCluster(context: Context | undefined): Context | undefined {
-    const isOurs = context?.incarnation === this.membership.ring?.topology.incarnation;
+    const isOurs = context?.incarnation === this.membership.ring?.topology.generation;
     return context === undefined || isOurs ? context : { ...context, epoch: undefined };
   }
 
@@ -141,7 +141,7 @@ export class Requests {
     const { quorum } = request;
     // A delete that names nothing replaces what R owners know, or it would be acknowledged and spare what it was meant for.
     const firm = isBlindDelete(request)
-      ? { ...quorum, rIsFirm: true, pr: Math.max(quorum.pr, quorum.r) }
+      ? { ...quorum, rIsExplicit: true, pr: Math.max(quorum.pr, quorum.r) }
       : quorum;
     this.read({ ...request, quorum: firm }, undefined, deadlineMs, (result) => {
       if (result.kind === 'failed') {

@@ -11,7 +11,7 @@ import type { Ring } from '@circlet/shared/ring/topology.ts';
 import type { NodeView } from '../cluster/node-view.ts';
 
 /** What an operation may ask of the coordinator while it handles something. */
-export interface Desk {
+export interface OperationEnv {
   readonly nowMs: number;
   readonly ring: Ring;
   readonly digestKey: SipKey;
@@ -45,7 +45,7 @@ export type Reply =
   | MessageOf<'listed'>;
 
 /** Why a question will not be answered. `unreachable`: the bus knows nobody who would take it. */
-export type Setback = RefusalReason | 'sequence_passed' | 'unreachable';
+export type RequestFailure = RefusalReason | 'sequence_passed' | 'unreachable';
 
 /** One read or one write of one key, or the listing of many. */
 export interface Operation {
@@ -54,18 +54,18 @@ export interface Operation {
   readonly tracedFor?: number | undefined;
   /** Of a read that was admitted as a large one: how many bytes each reply may have. */
   readonly allowance?: number | undefined;
-  begin(desk: Desk): void;
-  replied(desk: Desk, node: string, requestId: number, reply: Reply): void;
-  setBack(desk: Desk, node: string, requestId: number, why: Setback): void;
+  begin(env: OperationEnv): void;
+  replied(env: OperationEnv, node: string, requestId: number, reply: Reply): void;
+  onFailure(env: OperationEnv, node: string, requestId: number, why: RequestFailure): void;
   /** The request is asked again, of the node's present life: an earlier one may have done it and died. */
   mayBeDone(requestId: number): void;
-  check(desk: Desk): void;
+  check(env: OperationEnv): void;
   /** The node is gone from the bus: what it has not answered yet it has perhaps done, and will hardly answer. */
-  gone(desk: Desk, node: string): void;
+  gone(env: OperationEnv, node: string): void;
   /** Of a read: owners that are to be sent what they lack, as far as is known. */
-  repairs?(desk: Desk): readonly string[];
+  repairs?(env: OperationEnv): readonly string[];
   /** The topology changed: an operation runs in one epoch, so it starts again (protocol.md, rule 10). */
-  restart(desk: Desk): void;
+  restart(env: OperationEnv): void;
 }
 
 /** So many have room beside a part of a state. Whoever is not told of one keeps its id for nothing. */
@@ -76,7 +76,7 @@ export function mergeQuestions(
   key: Uint8Array,
   state: KeyState,
   sole: readonly WriteId[],
-  owedSlots: number,
+  hintSlots: number,
   heals: boolean,
 ): readonly Extract<Question, { kind: 'merge' }>[] {
   const parts = partsOf(state, STATE_PART_BYTES_MAX);
@@ -84,7 +84,7 @@ export function mergeQuestions(
   return parts.map((part) => ({
     kind: 'merge',
     key,
-    owedSlots,
+    hintSlots,
     sole: sole.slice(0, SOLE_MAX),
     // Only what cannot come before all the others makes the state whole.
     heals: heals && part === last,

@@ -4,9 +4,9 @@ import type { FrameHeader } from '@circlet/shared/protocol/frame.ts';
 import type { MessageOf } from '@circlet/shared/protocol/message.ts';
 import type { PreferenceList } from '@circlet/shared/ring/preference-list.ts';
 import type { Ring } from '@circlet/shared/ring/topology.ts';
-import { type Account, accountOf, type Asked, type Step, type Subject } from './report.ts';
+import { type OperationReport, accountOf, type Asked, type OperationEvent, type Subject } from './report.ts';
 import { LargeKeys } from './admission.ts';
-import type { Desk, Operation, Question, Reply, Setback } from './operation.ts';
+import type { OperationEnv, Operation, Question, Reply, RequestFailure } from './operation.ts';
 import { Hedges } from '../read/hedges.ts';
 import { InFlight } from './in-flight.ts';
 import type { Membership } from '../cluster/cluster-state.ts';
@@ -38,7 +38,7 @@ interface UnderWay {
 }
 
 /** The reads and writes under way, and what they have asked of storage pods: each answer finds its way back. */
-export class Operations implements Desk {
+export class Operations implements OperationEnv {
   readonly digestKey: SipKey;
   readonly siblingsMax: number;
   readonly hedges = new Hedges();
@@ -82,7 +82,7 @@ export class Operations implements Desk {
   }
 
   /** How it came about so far. */
-  account(operation: Operation, subject: Subject): Account {
+  account(operation: Operation, subject: Subject): OperationReport {
     const { beganMs = this.nowMs, asked = [] } = this.underWay.get(operation.id) ?? {};
     return accountOf(this, subject, beganMs, asked, operation.repairs?.(this) ?? []);
   }
@@ -227,7 +227,7 @@ export class Operations implements Desk {
       this.send(asked.operation, asked.node, asked.question, asked.deadlineMs, true, id, asked.knownAs);
       return;
     }
-    asked.operation.setBack(this, from.name, asked.knownAs, reason);
+    asked.operation.onFailure(this, from.name, asked.knownAs, reason);
   }
 
   /** A lead knows a higher sequence number of the writer. */
@@ -235,7 +235,7 @@ export class Operations implements Desk {
     const asked = this.outstanding.get(id);
     if (asked === undefined || asked.node !== from.name) return;
     this.over(asked, 'sequence_passed');
-    asked.operation.setBack(this, from.name, id, 'sequence_passed');
+    asked.operation.onFailure(this, from.name, id, 'sequence_passed');
   }
 
   /** The bus knows nobody who would take what was sent to this node. */
@@ -247,7 +247,7 @@ export class Operations implements Desk {
       const asked = this.outstanding.get(id);
       if (asked === undefined) continue;
       this.over(asked, 'unreachable');
-      asked.operation.setBack(this, node, asked.knownAs, 'unreachable');
+      asked.operation.onFailure(this, node, asked.knownAs, 'unreachable');
     }
     if (isNews) this.gone(node);
   }
@@ -267,7 +267,7 @@ export class Operations implements Desk {
     }
   }
 
-  private over(asked: Outstanding, outcome: Reply | Setback): void {
+  private over(asked: Outstanding, outcome: Reply | RequestFailure): void {
     this.outstanding.delete(asked.id);
     asked.heardMs = this.nowMs;
     asked.outcome = outcome;
@@ -326,5 +326,5 @@ const FORGET_AFTER_MS = 1_000;
 /** A trace waits so long for an answer: it tells who is slow from who is gone. */
 export const TRACED_LATE_MS = 10_000;
 
-type WithoutKind<S> = S extends Step ? Omit<S, 'kind'> : never;
-type Told = WithoutKind<Step>;
+type WithoutKind<S> = S extends OperationEvent ? Omit<S, 'kind'> : never;
+type Told = WithoutKind<OperationEvent>;

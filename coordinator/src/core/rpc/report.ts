@@ -2,7 +2,7 @@ import { toHex } from '@circlet/shared/codec/bytes.ts';
 import type { FullKey } from '@circlet/shared/ring/key.ts';
 import { positionOf, vnodeOf } from '@circlet/shared/ring/position.ts';
 import type { Failure, Quorum } from '../client.ts';
-import type { Desk, Question, Reply, Setback } from './operation.ts';
+import type { OperationEnv, Question, Reply, RequestFailure } from './operation.ts';
 import type { WhyNot } from '../cluster/node-view.ts';
 
 /** A question to a storage pod, and what has become of it. The books are kept for every request: nobody knows which will fail. */
@@ -14,11 +14,11 @@ export interface Asked {
   readonly sentMs: number;
   /** Both undefined until it is answered, refused, or known to have reached nobody. */
   heardMs: number | undefined;
-  outcome: Reply | Setback | undefined;
+  outcome: Reply | RequestFailure | undefined;
 }
 
 /** How a read or a write came about, for people: no key and no value is in it. Times are milliseconds since it began. */
-export interface Account {
+export interface OperationReport {
   readonly does: Subject['does'];
   readonly epoch: number;
   readonly vnode: number;
@@ -62,14 +62,14 @@ export interface Subject {
 }
 
 export function accountOf(
-  desk: Desk,
+  env: OperationEnv,
   { does, key, quorum }: Subject,
   beganMs: number,
   asked: readonly Asked[],
   repairs: readonly string[],
-): Account {
-  const vnode = vnodeOf(positionOf(key), desk.ring.vnodes);
-  const { owners, seconds, fallbacks } = desk.preferences(vnode);
+): OperationReport {
+  const vnode = vnodeOf(positionOf(key), env.ring.vnodes);
+  const { owners, seconds, fallbacks } = env.preferences(vnode);
   const roleOf = (node: string): NodeRole => {
     if (owners.includes(node)) return 'owner';
     return seconds.includes(node) ? 'second' : 'fallback';
@@ -78,14 +78,14 @@ export function accountOf(
   const candidates = [...owners, ...seconds.filter((name) => name !== undefined), ...fallbacks];
   return {
     does,
-    epoch: desk.ring.topology.epoch,
+    epoch: env.ring.topology.epoch,
     vnode,
     replicas: owners.length,
     quorum,
     nodes: [...new Set(candidates)].map((node) => ({
       node,
       role: roleOf(node),
-      skipped: desk.node(node).whyNot(desk.nowMs, isWrite),
+      skipped: env.node(node).whyNot(env.nowMs, isWrite),
     })),
     calls: asked.flatMap((each) => callOf(each, roleOf(each.node), beganMs) ?? []),
     repairs,
@@ -103,7 +103,7 @@ function callOf(
     node,
     role,
     asked: isRead ? question.want : question.kind,
-    isHint: !isRead && question.owedSlots !== 0,
+    isHint: !isRead && question.hintSlots !== 0,
     afterMs: sentMs - beganMs,
     tookMs: heardMs === undefined ? undefined : heardMs - sentMs,
     outcome: outcome === undefined ? undefined : inWord(outcome),
@@ -112,21 +112,22 @@ function callOf(
 }
 
 /** What was answered, in a word. */
-export function inWord(outcome: Reply | Setback): string {
+export function inWord(outcome: Reply | RequestFailure): string {
   if (typeof outcome === 'string') return outcome;
   switch (outcome.kind) {
     case 'led':
       return outcome.outcome;
     case 'found':
-      return outcome.as === 'stranger' ? 'stranger' : outcome.what;
+      return outcome.role === 'stranger' ? 'stranger' : outcome.content;
     default:
       return outcome.kind;
   }
 }
 
 /** Enough of it to see who differs. */
-function digestIn(outcome: Reply | Setback | undefined): string | undefined {
-  if (typeof outcome !== 'object' || outcome.kind !== 'found' || outcome.what === 'absent') return undefined;
+function digestIn(outcome: Reply | RequestFailure | undefined): string | undefined {
+  if (typeof outcome !== 'object' || outcome.kind !== 'found' || outcome.content === 'absent')
+    return undefined;
   return toHex(Uint8Array.from(outcome.digest.slice(0, 4), (byte) => byte.charCodeAt(0)));
 }
 
@@ -134,8 +135,13 @@ function digestIn(outcome: Reply | Setback | undefined): string | undefined {
 export type Settled = 'met' | 'gaveWay' | 'oversize' | Failure['code'];
 
 /** What is told of a request while it is under way, for whoever traces it. */
-export type Step =
-  | { readonly kind: 'step'; readonly step: 'begun'; readonly operation: number; readonly account: Account }
+export type OperationEvent =
+  | {
+      readonly kind: 'step';
+      readonly step: 'begun';
+      readonly operation: number;
+      readonly account: OperationReport;
+    }
   | {
       readonly kind: 'step';
       readonly step: 'asked' | 'heard';

@@ -2,7 +2,7 @@ import type { Dot } from '@circlet/shared/causality/dot.ts';
 import type { KeyState } from '@circlet/shared/causality/key-state.ts';
 import { decodeState } from '@circlet/shared/causality/state-codec.ts';
 import type { MessageOf } from '@circlet/shared/protocol/message.ts';
-import type { Setback } from '../rpc/operation.ts';
+import type { RequestFailure } from '../rpc/operation.ts';
 
 /** One request to a node to lead a write. Each may mint a dot, whether or not we hear of it (protocol.md, rule 14). */
 export interface Attempt {
@@ -15,7 +15,7 @@ export interface Attempt {
   wasSilent: boolean;
   /** The same of an earlier life of the node, which may have died before it answered. */
   mayBeDone: boolean;
-  why: Setback | undefined;
+  why: RequestFailure | undefined;
   /** Whoever has seen one of these can say later what became of the write: its own, or those of what has superseded it. */
   dots: readonly Dot[];
   /** Of its state, where it tells that. */

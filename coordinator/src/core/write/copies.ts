@@ -37,13 +37,13 @@ export function isCounted(slot: number, { owners }: Nodes): boolean {
 }
 
 /** As what a slot counts. */
-type Standing = keyof Tally;
+type SplitBrainGuard = keyof Tally;
 
 /**
  * Not everybody learns of the next step of a move at once: some read one of the slot's nodes while others read the other one.
  * So the slot has the write when both have it (protocol.md, rules 10 and 13).
  */
-function standingOf(slot: number, copies: readonly Copy[], isMoving: boolean): Standing | undefined {
+function standingOf(slot: number, copies: readonly Copy[], isMoving: boolean): SplitBrainGuard | undefined {
   const owner = bestOf(slot, 'owner', copies);
   if (!isMoving) return owner;
   const second = bestOf(slot, 'second', copies);
@@ -53,14 +53,14 @@ function standingOf(slot: number, copies: readonly Copy[], isMoving: boolean): S
   return isOfOwner(owner) && isOfOwner(second) ? 'ownersOpen' : 'othersOpen';
 }
 
-const isOpen = (standing: Standing) => standing === 'ownersOpen' || standing === 'othersOpen';
-const isOfOwner = (standing: Standing) => standing === 'owners' || standing === 'ownersOpen';
+const isOpen = (standing: SplitBrainGuard) => standing === 'ownersOpen' || standing === 'othersOpen';
+const isOfOwner = (standing: SplitBrainGuard) => standing === 'owners' || standing === 'ownersOpen';
 
 const isOwned = ({ isHint, isRefilling }: Copy) => !isHint && !isRefilling;
 
 /** What is best known of the copies for one node. */
-function bestOf(slot: number, half: Copy['half'], copies: readonly Copy[]): Standing | undefined {
-  let best: Standing | undefined;
+function bestOf(slot: number, half: Copy['half'], copies: readonly Copy[]): SplitBrainGuard | undefined {
+  let best: SplitBrainGuard | undefined;
   for (const copy of copies) {
     if (copy.slot !== slot || copy.half !== half) continue;
     if (copy.status === 'acked') {

@@ -1,6 +1,6 @@
 import type { PreferenceList } from '@circlet/shared/ring/preference-list.ts';
 import { type Copy, isCounted, tallyOf } from './copies.ts';
-import type { Desk } from '../rpc/operation.ts';
+import type { OperationEnv } from '../rpc/operation.ts';
 import type { Tally } from '../request/quorum.ts';
 
 /** A node that is to have a copy, and how far that has got. */
@@ -21,8 +21,8 @@ export class Placement {
     return this.targets.find((target) => target.node === node);
   }
 
-  add(desk: Desk, node: string, slot: number, half: Copy['half'], isHint: boolean): Target {
-    const isRefilling = desk.ring.member(node)?.state === 'refilling';
+  add(env: OperationEnv, node: string, slot: number, half: Copy['half'], isHint: boolean): Target {
+    const isRefilling = env.ring.member(node)?.state === 'refilling';
     const target: Target = {
       node,
       slot,
@@ -38,14 +38,14 @@ export class Placement {
   }
 
   /** A fallback for a node that cannot take the write: it owes it the hint. */
-  standIn(desk: Desk, slot: number, half: Copy['half']): Target | undefined {
+  useFallback(env: OperationEnv, slot: number, half: Copy['half']): Target | undefined {
     if (!isCounted(slot, this.preferences)) return undefined;
     const next = this.preferences.fallbacks.find(
-      (name) => this.of(name) === undefined && desk.node(name).isWritable(desk.nowMs),
+      (name) => this.of(name) === undefined && env.node(name).isWritable(env.nowMs),
     );
     if (next === undefined) return undefined;
-    desk.count('write_hinted');
-    return this.add(desk, next, slot, half, true);
+    env.count('write_hinted');
+    return this.add(env, next, slot, half, true);
   }
 
   tally(): Tally {

@@ -13,7 +13,13 @@ import {
 } from './attempts.ts';
 import type { Failure, FinalRefusal, NewWrite, Outcome, Quorum, Reading } from '../client.ts';
 import type { Copy } from './copies.ts';
-import { type Desk, mergeQuestions, type Operation, type Reply, type Setback } from '../rpc/operation.ts';
+import {
+  type OperationEnv,
+  mergeQuestions,
+  type Operation,
+  type Reply,
+  type RequestFailure,
+} from '../rpc/operation.ts';
 import { Minted } from './minted.ts';
 import { Placement, slotsOwed, type Target } from './placement.ts';
 import { type Shortfall, shortfall, writeVerdict } from '../request/quorum.ts';
@@ -47,7 +53,7 @@ export interface WriteOptions {
   readonly found?: Reading | undefined;
   readonly deadlineMs: number;
   readonly tracedFor?: number | undefined;
-  readonly done: (desk: Desk, result: WriteResult) => void;
+  readonly done: (env: OperationEnv, result: WriteResult) => void;
 }
 
 /** After two leads that hung or broke, a third is not tried: the write itself may be what breaks them (rule 20). */
@@ -89,64 +95,64 @@ export class WriteOperation implements Operation {
     return this.restater !== undefined || (!this.minted.isSole && this.outcome() !== 'none');
   }
 
-  begin(desk: Desk): void {
-    if (this.options.found !== undefined && this.readIn === 0) this.readIn = desk.ring.topology.epoch;
-    const vnode = vnodeOf(positionOf(this.options.key), desk.ring.vnodes);
-    const preferences = desk.preferences(vnode);
+  begin(env: OperationEnv): void {
+    if (this.options.found !== undefined && this.readIn === 0) this.readIn = env.ring.topology.epoch;
+    const vnode = vnodeOf(positionOf(this.options.key), env.ring.vnodes);
+    const preferences = env.preferences(vnode);
     this.placement.preferences = preferences;
-    this.choose(desk, preferences.owners, 'owner');
-    this.choose(desk, preferences.seconds, 'second');
+    this.choose(env, preferences.owners, 'owner');
+    this.choose(env, preferences.seconds, 'second');
     const verdict = writeVerdict(this.options.quorum, this.placement.tally());
-    if (verdict.kind === 'impossible' && desk.awaitsMembers) {
+    if (verdict.kind === 'impossible' && env.awaitsMembers) {
       this.isWaiting = true;
-      desk.wake(this, Math.min(this.options.deadlineMs, desk.nowMs + MEMBER_WAIT_MS));
+      env.wake(this, Math.min(this.options.deadlineMs, env.nowMs + MEMBER_WAIT_MS));
       return;
     }
     if (verdict.kind === 'impossible') {
       // Known before anything is sent, so it can never appear.
       const reachable = this.reachable(verdict.from);
-      this.fail(desk, { ...reachable, code: 'quorum_unavailable', outcome: this.outcome() });
+      this.fail(env, { ...reachable, code: 'quorum_unavailable', outcome: this.outcome() });
       // Nothing was asked, so nothing would wake it, also when there is a copy already.
-      this.end(desk);
+      this.end(env);
       return;
     }
-    if (this.minted.state === undefined) this.leadNext(desk);
-    else this.sendToIdle(desk);
-    desk.wake(this, Math.min(this.options.deadlineMs, desk.nowMs + this.silentMs(desk, undefined)));
+    if (this.minted.state === undefined) this.leadNext(env);
+    else this.sendToIdle(env);
+    env.wake(this, Math.min(this.options.deadlineMs, env.nowMs + this.silentMs(env, undefined)));
   }
 
-  restart(desk: Desk): void {
+  restart(env: OperationEnv): void {
     if (this.over) return;
     if (this.answered) {
-      this.end(desk);
+      this.end(env);
       return;
     }
     for (const attempt of this.attempts) if (attempt.status === 'open') markUnheard(attempt, 'past');
-    if (this.minted.state !== undefined && this.readIn < desk.ring.fence) this.forget();
+    if (this.minted.state !== undefined && this.readIn < env.ring.fence) this.forget();
     this.isWaiting = false;
     this.placement.targets = [];
-    this.begin(desk);
+    this.begin(env);
   }
 
   /** What was read before a reap round began is not sent behind it (rule 8): its lead says anew what has become of the write. */
   private forget(): void {
     this.minted.forget();
-    this.restater = this.attempts.find(({ dots }) => dots.length > 0) ?? NOBODY;
+    this.restater = this.attempts.find(({ dots }) => dots.length > 0) ?? NO_NODE;
   }
 
-  replied(desk: Desk, node: string, requestId: number, reply: Reply): void {
+  replied(env: OperationEnv, node: string, requestId: number, reply: Reply): void {
     // Nothing is counted late, not even by a pod that stood still: a damaged row is made whole on the strength of that.
-    if (desk.nowMs > this.options.deadlineMs) this.check(desk);
-    else if (reply.kind === 'led') this.led(desk, requestId, reply);
-    else if (reply.kind === 'merged') this.merged(desk, node, requestId);
+    if (env.nowMs > this.options.deadlineMs) this.check(env);
+    else if (reply.kind === 'led') this.led(env, requestId, reply);
+    else if (reply.kind === 'merged') this.merged(env, node, requestId);
   }
 
-  setBack(desk: Desk, node: string, requestId: number, why: Setback): void {
+  onFailure(env: OperationEnv, node: string, requestId: number, why: RequestFailure): void {
     if (this.over) return;
     const attempt = this.attempts.find((each) => each.requestId === requestId);
-    if (attempt !== undefined) this.leadRefused(desk, attempt, why);
-    else this.copyRefused(desk, node, requestId);
-    this.evaluate(desk);
+    if (attempt !== undefined) this.leadRefused(env, attempt, why);
+    else this.copyRefused(env, node, requestId);
+    this.evaluate(env);
   }
 
   mayBeDone(requestId: number): void {
@@ -154,51 +160,51 @@ export class WriteOperation implements Operation {
     if (attempt !== undefined) attempt.mayBeDone = true;
   }
 
-  check(desk: Desk): void {
+  check(env: OperationEnv): void {
     if (this.over) return;
-    if (this.isWaiting && desk.nowMs < this.options.deadlineMs) {
-      this.restart(desk);
+    if (this.isWaiting && env.nowMs < this.options.deadlineMs) {
+      this.restart(env);
       return;
     }
-    if (desk.nowMs >= this.options.deadlineMs) {
-      if (!this.answered) this.failAtDeadline(desk);
-      this.end(desk);
+    if (env.nowMs >= this.options.deadlineMs) {
+      if (!this.answered) this.failAtDeadline(env);
+      this.end(env);
       return;
     }
-    this.giveUpOn(desk, (node, sentMs) => desk.nowMs - sentMs >= this.silentMs(desk, node));
-    this.evaluate(desk);
+    this.giveUpOn(env, (node, sentMs) => env.nowMs - sentMs >= this.silentMs(env, node));
+    this.evaluate(env);
     if (this.over) return;
-    if (desk.nowMs >= this.askAgainMs) {
+    if (env.nowMs >= this.askAgainMs) {
       this.askAgainMs = Number.POSITIVE_INFINITY;
-      this.leadNext(desk);
+      this.leadNext(env);
     }
     if (this.over) return;
-    desk.wake(this, Math.min(this.options.deadlineMs, desk.nowMs + this.options.quorum.timeoutMs / 8));
+    env.wake(this, Math.min(this.options.deadlineMs, env.nowMs + this.options.quorum.timeoutMs / 8));
   }
 
-  gone(desk: Desk, node: string): void {
+  gone(env: OperationEnv, node: string): void {
     if (this.over) return;
-    this.giveUpOn(desk, (name) => name === node);
-    this.evaluate(desk);
+    this.giveUpOn(env, (name) => name === node);
+    this.evaluate(env);
   }
 
-  private choose(desk: Desk, names: readonly (string | undefined)[], half: Copy['half']): void {
+  private choose(env: OperationEnv, names: readonly (string | undefined)[], half: Copy['half']): void {
     for (let slot = 0; slot < names.length; slot++) {
       const name = names[slot];
       if (name === undefined) continue;
-      if (desk.node(name).isWritable(desk.nowMs)) this.placement.add(desk, name, slot, half, false);
-      else this.standIn(desk, slot, half);
+      if (env.node(name).isWritable(env.nowMs)) this.placement.add(env, name, slot, half, false);
+      else this.useFallback(env, slot, half);
     }
   }
 
   // ---- step 1: a lead ----
 
-  private leadNext(desk: Desk): void {
+  private leadNext(env: OperationEnv): void {
     if (this.minted.state !== undefined || this.answered || this.over) return;
     const broken = this.attempts.filter(isBroken).length;
-    const next = broken >= BROKEN_LEADS_MAX ? undefined : this.nextLead(desk);
+    const next = broken >= BROKEN_LEADS_MAX ? undefined : this.nextLead(env);
     if (next === undefined && this.restater !== undefined) {
-      this.failUnled(desk);
+      this.failUnled(env);
       return;
     }
     if (next === undefined) {
@@ -206,47 +212,47 @@ export class WriteOperation implements Operation {
         // They have not seen all that the client has, and will. Nothing was done there, unless by an earlier life, so they can be asked again.
         this.attempts = this.attempts.filter(({ why, mayBeDone }) => why !== 'incomplete' || mayBeDone);
         this.behindMs = Math.min(BEHIND_WAIT_MS_MAX, Math.max(BEHIND_WAIT_MS, 2 * this.behindMs));
-        this.askAgainMs = desk.nowMs + this.behindMs;
-        desk.wake(this, Math.min(this.options.deadlineMs, this.askAgainMs));
+        this.askAgainMs = env.nowMs + this.behindMs;
+        env.wake(this, Math.min(this.options.deadlineMs, this.askAgainMs));
         return;
       }
       // A lead that is only late may still answer; if none can be, this write never happens.
-      if (this.attempts.every((attempt) => attempt.status === 'refused')) this.failUnled(desk);
+      if (this.attempts.every((attempt) => attempt.status === 'refused')) this.failUnled(env);
       return;
     }
     const { key, write, context } = this.options;
     next.status = 'open';
-    next.sentMs = desk.nowMs;
-    const requestId = desk.ask(
+    next.sentMs = env.nowMs;
+    const requestId = env.ask(
       this,
       next.node,
       {
         kind: 'lead',
         key,
-        owedSlots: slotsOwed(next),
+        hintSlots: slotsOwed(next),
         writeId: write.writeId,
         keyed: write.keyed && write.isSequenced !== true,
         context,
-        restates: this.restater?.dots ?? [],
+        reconfirms: this.restater?.dots ?? [],
         deleted: write.deleted,
         writtenAtMs: write.writtenAtMs,
         ttlSeconds: write.ttlSeconds,
         check: write.check,
         body: write.body,
-        siblingsMax: desk.siblingsMax,
+        siblingsMax: env.siblingsMax,
       },
       this.options.deadlineMs,
     );
-    this.attempts.push(newAttempt(next.node, requestId, desk.nowMs));
-    if (this.attempts.length > 1) desk.count('write_led_again');
-    desk.wake(this, Math.min(this.options.deadlineMs, desk.nowMs + this.silentMs(desk, next.node)));
+    this.attempts.push(newAttempt(next.node, requestId, env.nowMs));
+    if (this.attempts.length > 1) env.count('write_led_again');
+    env.wake(this, Math.min(this.options.deadlineMs, env.nowMs + this.silentMs(env, next.node)));
   }
 
   /**
    * An owner if there is one, the vnode's lead first, unless it is clearly slower than another; else a fallback. Never a
    * second: one that is being filled knows neither the siblings that the write replaces nor whether it was done before.
    */
-  private nextLead(desk: Desk): Target | undefined {
+  private nextLead(env: OperationEnv): Target | undefined {
     if (this.restater !== undefined)
       return this.placement.targets.find(
         ({ node, status }) => node === this.restater?.node && status === 'idle',
@@ -256,12 +262,12 @@ export class WriteOperation implements Operation {
       this.attempts.some(({ node, status }) => node === name && status !== 'past');
     const open = this.placement.targets.filter(({ node, status }) => status !== 'failed' && !isTried(node));
     const owners = open.flatMap(({ node, half, isHint }) => (half === 'owner' && !isHint ? [node] : []));
-    const best = quickest(desk, owners, this.placement.preferences.lead, 'writes');
+    const best = quickest(env, owners, this.placement.preferences.lead, 'writes');
     if (best !== undefined) return this.placement.of(best);
     return this.options.quorum.sloppy ? open.find(({ isHint }) => isHint) : undefined;
   }
 
-  private led(desk: Desk, requestId: number, reply: MessageOf<'led'>): void {
+  private led(env: OperationEnv, requestId: number, reply: MessageOf<'led'>): void {
     const attempt = this.attempts.find((each) => each.requestId === requestId);
     if (attempt === undefined || this.over) return;
     if (reply.state.length > 0 && !takePart(attempt, reply)) return;
@@ -270,56 +276,56 @@ export class WriteOperation implements Operation {
     this.acked(attempt.node);
     const isFirst = this.minted.state === undefined;
     this.minted.take(attempt.parts, reply);
-    this.readIn = desk.ring.topology.epoch;
+    this.readIn = env.ring.topology.epoch;
     if (!isFirst) {
-      this.tellTwin(desk);
+      this.tellTwin(env);
     } else {
       // Its id is ours alone, the first lead gave it a dot, and no other will be asked: it can have no twin.
       const isOnlyMint = this.attempts.length === 1 && !attempt.mayBeDone && reply.outcome === 'minted';
       this.minted.isSole = isOnlyMint && !this.options.write.keyed;
-      this.sendToIdle(desk);
+      this.sendToIdle(env);
     }
-    this.evaluate(desk);
+    this.evaluate(env);
   }
 
   /**
    * A second attempt was done too. Its dot is in the context that the client gets, so the copies placed before are told
    * of it: else a session would wait for the one node that has it. Nothing depends on whether they hear it.
    */
-  private tellTwin(desk: Desk): void {
+  private tellTwin(env: OperationEnv): void {
     const { state, context } = this.minted;
     if (state === undefined) return;
     for (const target of this.placement.targets) {
       if (target.status === 'idle' || target.status === 'failed') continue;
       const { key, deadlineMs } = this.options;
       for (const question of mergeQuestions(key, state, soleWrites(context), slotsOwed(target), false)) {
-        desk.ask(this, target.node, question, deadlineMs);
+        env.ask(this, target.node, question, deadlineMs);
       }
     }
   }
 
   // ---- step 2: everybody else ----
 
-  private sendToIdle(desk: Desk): void {
-    for (const target of this.placement.targets) if (target.status === 'idle') this.sendState(desk, target);
+  private sendToIdle(env: OperationEnv): void {
+    for (const target of this.placement.targets) if (target.status === 'idle') this.sendState(env, target);
   }
 
-  private sendState(desk: Desk, target: Target): void {
+  private sendState(env: OperationEnv, target: Target): void {
     const { state, sole } = this.minted;
     if (state === undefined) return;
     target.status = 'open';
-    target.sentMs = desk.nowMs;
+    target.sentMs = env.nowMs;
     target.unacked.clear();
     for (const question of mergeQuestions(this.options.key, state, sole, slotsOwed(target), false)) {
-      target.unacked.add(desk.ask(this, target.node, question, this.options.deadlineMs));
+      target.unacked.add(env.ask(this, target.node, question, this.options.deadlineMs));
     }
   }
 
-  private merged(desk: Desk, node: string, requestId: number): void {
+  private merged(env: OperationEnv, node: string, requestId: number): void {
     const target = this.placement.of(node);
     if (target === undefined || !target.unacked.delete(requestId) || target.unacked.size > 0) return;
     this.acked(node);
-    this.evaluate(desk);
+    this.evaluate(env);
   }
 
   private acked(node: string): void {
@@ -329,61 +335,61 @@ export class WriteOperation implements Operation {
 
   // ---- setbacks ----
 
-  private leadRefused(desk: Desk, attempt: Attempt, why: Setback): void {
+  private leadRefused(env: OperationEnv, attempt: Attempt, why: RequestFailure): void {
     attempt.status = 'refused';
     attempt.why = why;
     if (this.minted.state !== undefined) {
       // Another has led meanwhile. What keeps this one from leading need not keep it from taking its copy.
       const target = this.placement.of(attempt.node);
-      if (target?.status === 'open' && target.unacked.size === 0) this.sendState(desk, target);
+      if (target?.status === 'open' && target.unacked.size === 0) this.sendState(env, target);
       return;
     }
     if (isFinal(why)) {
-      this.refusedForGood(desk, why);
+      this.refusedForGood(env, why);
       return;
     }
     const target = this.placement.of(attempt.node);
     // It has not heard of all that the write replaces, and will with its copy.
     if (why === 'incomplete' && target !== undefined) target.status = 'idle';
-    else this.targetFailed(desk, attempt.node);
+    else this.targetFailed(env, attempt.node);
     // A refusal by one that was given up as silent: another has been asked since, and one at a time leads.
-    if (!this.attempts.some((each) => each.status === 'open')) this.leadNext(desk);
+    if (!this.attempts.some((each) => each.status === 'open')) this.leadNext(env);
   }
 
-  private copyRefused(desk: Desk, node: string, requestId: number): void {
+  private copyRefused(env: OperationEnv, node: string, requestId: number): void {
     const target = this.placement.of(node);
     if (target === undefined || !target.unacked.has(requestId)) return;
     target.unacked.clear();
-    this.targetFailed(desk, node);
+    this.targetFailed(env, node);
   }
 
-  private targetFailed(desk: Desk, node: string): void {
+  private targetFailed(env: OperationEnv, node: string): void {
     const target = this.placement.of(node);
     if (target === undefined || target.status === 'acked') return;
     target.status = 'failed';
-    this.standIn(desk, target.slot, target.half);
+    this.useFallback(env, target.slot, target.half);
   }
 
-  private standIn(desk: Desk, slot: number, half: Copy['half']): void {
-    const target = this.placement.standIn(desk, slot, half);
-    if (target !== undefined) this.sendState(desk, target);
+  private useFallback(env: OperationEnv, slot: number, half: Copy['half']): void {
+    const target = this.placement.useFallback(env, slot, half);
+    if (target !== undefined) this.sendState(env, target);
   }
 
   /** Silence is not refusal: the write may have been done. Its owner gets a hint, and its answer is taken if it comes. */
-  private giveUpOn(desk: Desk, isLost: (node: string, sentMs: number) => boolean): void {
+  private giveUpOn(env: OperationEnv, isLost: (node: string, sentMs: number) => boolean): void {
     for (const attempt of this.attempts) {
       if (attempt.status !== 'open' || !isLost(attempt.node, attempt.sentMs)) continue;
       markUnheard(attempt, 'silent');
-      desk.node(attempt.node).unanswered(attempt.sentMs, desk.nowMs);
-      this.targetFailed(desk, attempt.node);
-      this.leadNext(desk);
+      env.node(attempt.node).unanswered(attempt.sentMs, env.nowMs);
+      this.targetFailed(env, attempt.node);
+      this.leadNext(env);
     }
     // One that is given up on may add another, which has just been asked.
     for (const target of this.placement.targets.slice()) {
       if (target.status !== 'open' || this.isLeading(target.node)) continue;
       if (!isLost(target.node, target.sentMs)) continue;
-      desk.node(target.node).unanswered(target.sentMs, desk.nowMs);
-      this.targetFailed(desk, target.node);
+      env.node(target.node).unanswered(target.sentMs, env.nowMs);
+      this.targetFailed(env, target.node);
     }
   }
 
@@ -395,28 +401,28 @@ export class WriteOperation implements Operation {
    * How long a node may be silent before another is tried: hedging sooner would make twins routine (rule 14). At half the
    * time there is no longer, or one slow answer among the last would leave no time to go round a node that hangs.
    */
-  private silentMs(desk: Desk, node: string | undefined): number {
+  private silentMs(env: OperationEnv, node: string | undefined): number {
     const { timeoutMs } = this.options.quorum;
     const worst =
-      node === undefined ? WRITE_UNKNOWN_MS : desk.node(node).writes.quantile(0.999, WRITE_UNKNOWN_MS);
+      node === undefined ? WRITE_UNKNOWN_MS : env.node(node).writes.quantile(0.999, WRITE_UNKNOWN_MS);
     return Math.min(timeoutMs / 2, Math.max(worst, timeoutMs / 4));
   }
 
   // ---- the end ----
 
-  private evaluate(desk: Desk): void {
+  private evaluate(env: OperationEnv): void {
     if (this.over) return;
     if (!this.answered && this.minted.state !== undefined) {
       const verdict = writeVerdict(this.options.quorum, this.placement.tally());
       if (verdict.kind === 'met') {
-        this.succeed(desk);
+        this.succeed(env);
       } else if (verdict.kind === 'impossible' && !this.mayStillCome()) {
         const { need, got, from } = verdict;
-        this.fail(desk, { code: 'quorum_unavailable', need, got, from, outcome: this.outcome() });
+        this.fail(env, { code: 'quorum_unavailable', need, got, from, outcome: this.outcome() });
         return;
       }
     }
-    if (this.answered && this.placement.isSettled) this.end(desk);
+    if (this.answered && this.placement.isSettled) this.end(env);
   }
 
   /** Somebody was silent and could still answer before the deadline. */
@@ -424,39 +430,39 @@ export class WriteOperation implements Operation {
     return this.placement.isAnyLate || this.attempts.some(({ status }) => status === 'silent');
   }
 
-  private succeed(desk: Desk): void {
+  private succeed(env: OperationEnv): void {
     this.answered = true;
-    const { incarnation } = desk.ring.topology;
-    this.options.done(desk, { kind: 'written', context: { ...this.minted.answer, incarnation } });
+    const { generation } = env.ring.topology;
+    this.options.done(env, { kind: 'written', context: { ...this.minted.answer, incarnation: generation } });
   }
 
-  private refusedForGood(desk: Desk, code: FinalRefusal): void {
+  private refusedForGood(env: OperationEnv, code: FinalRefusal): void {
     if (this.outcome() === 'none') {
-      this.fail(desk, { code });
+      this.fail(env, { code });
     } else {
       // An attempt before this one may have been done: that it is refused now does not undo it.
-      this.fail(desk, { ...this.reachable('any'), code: 'quorum_unavailable', outcome: 'unknown' });
+      this.fail(env, { ...this.reachable('any'), code: 'quorum_unavailable', outcome: 'unknown' });
     }
   }
 
-  private failUnled(desk: Desk): void {
+  private failUnled(env: OperationEnv): void {
     if (this.attempts.some((attempt) => attempt.why === 'internal')) {
-      this.fail(desk, { code: 'internal', outcome: 'unknown' });
+      this.fail(env, { code: 'internal', outcome: 'unknown' });
     } else if (this.outcome() === 'none' && this.attempts.every((attempt) => attempt.why === 'busy')) {
-      this.fail(desk, { code: 'overloaded', outcome: 'none', retryAfterMs: 1_000 });
+      this.fail(env, { code: 'overloaded', outcome: 'none', retryAfterMs: 1_000 });
     } else {
-      this.fail(desk, { ...this.reachable('any'), code: 'quorum_unavailable', outcome: this.outcome() });
+      this.fail(env, { ...this.reachable('any'), code: 'quorum_unavailable', outcome: this.outcome() });
     }
   }
 
-  private failAtDeadline(desk: Desk): void {
+  private failAtDeadline(env: OperationEnv): void {
     const outcome = this.outcome();
     if (this.behindMs > 0 && outcome === 'none') {
-      this.fail(desk, { code: 'stale_replicas', outcome });
+      this.fail(env, { code: 'stale_replicas', outcome });
       return;
     }
     const code = outcome === 'none' ? 'quorum_unavailable' : 'timeout';
-    this.fail(desk, { ...this.reachable('any'), code, outcome });
+    this.fail(env, { ...this.reachable('any'), code, outcome });
   }
 
   /** `none` only if every attempt was refused by its lead or never reached one (rule 14). */
@@ -468,23 +474,23 @@ export class WriteOperation implements Operation {
     return shortfall(this.options.quorum, this.placement.tally(), this.attempts.length > 0, from);
   }
 
-  private fail(desk: Desk, failure: Failure): void {
+  private fail(env: OperationEnv, failure: Failure): void {
     if (!this.answered) {
       this.answered = true;
-      this.options.done(desk, { kind: 'failed', failure });
+      this.options.done(env, { kind: 'failed', failure });
     }
     // A copy that exists is still worth completing: the outcome is unknown, and more of it does no harm.
-    if (this.minted.state === undefined) this.end(desk);
+    if (this.minted.state === undefined) this.end(env);
   }
 
-  private end(desk: Desk): void {
+  private end(env: OperationEnv): void {
     if (this.over) return;
     this.over = true;
-    desk.finished(this);
+    env.finished(this);
   }
 }
 
-function isFinal(why: Setback): why is FinalRefusal {
+function isFinal(why: RequestFailure): why is FinalRefusal {
   return (
     why === 'too_many_siblings' ||
     why === 'history_full' ||
@@ -494,4 +500,4 @@ function isFinal(why: Setback): why is FinalRefusal {
 }
 
 /** No pod has such a name. */
-const NOBODY = { node: '', dots: [] };
+const NO_NODE = { node: '', dots: [] };

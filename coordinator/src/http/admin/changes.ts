@@ -6,7 +6,7 @@ import {
 } from '@circlet/api/changes.ts';
 import { assert, unreachable } from '@circlet/shared/assert.ts';
 import { latin1 } from '@circlet/shared/codec/bytes.ts';
-import { NOBODY, type Topology, type TopologyDigest } from '@circlet/shared/ring/topology.ts';
+import { NO_NODE, type Topology, type TopologyDigest } from '@circlet/shared/ring/topology.ts';
 import type { Change, ChangeAnswer } from '../../core/admin/changes.ts';
 import type { Call } from '../request.ts';
 import { ringOf } from '../cluster/cluster.ts';
@@ -73,7 +73,7 @@ export class ChangeRequests {
       waitsFor: this.away(members),
       full: receivers.filter((name) => cluster.node(name).pulse?.writable === false),
       transfers,
-      later: move?.later.flat().filter((index) => index !== NOBODY).length ?? 0,
+      later: move?.later.flat().filter((index) => index !== NO_NODE).length ?? 0,
       nodes: receivers.map((name) => {
         const filling = cluster.node(name).pulse?.filling;
         return {

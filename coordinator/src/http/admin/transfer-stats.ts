@@ -1,6 +1,6 @@
 import type { TransferFigures } from '@circlet/api/changes.ts';
 import { transfersOf } from '@circlet/shared/placement/change.ts';
-import { NOBODY, type Topology } from '@circlet/shared/ring/topology.ts';
+import { NO_NODE, type Topology } from '@circlet/shared/ring/topology.ts';
 
 /**
  * What goes from whom to whom, and about how much: a vnode is taken for as large as all the others of its source. Where
@@ -48,7 +48,7 @@ function ownersBefore(topology: Topology): readonly (readonly string[])[] {
   const now = namesOf(topology);
   if (move?.phase !== 'switching') return now;
   return now.map((names, vnode) =>
-    names.map((name, slot) => members[move.seconds[vnode]?.[slot] ?? NOBODY]?.name ?? name),
+    names.map((name, slot) => members[move.transitionReplicas[vnode]?.[slot] ?? NO_NODE]?.name ?? name),
   );
 }
 

@@ -1,7 +1,7 @@
 import { clusterSchema, locationSchema, nodesSchema, ringSchema } from '@circlet/api/cluster.ts';
 import { switched } from '@circlet/shared/placement/change.ts';
 import { positionHex, positionOf, vnodeOf } from '@circlet/shared/ring/position.ts';
-import { NOBODY, Ring, type Topology } from '@circlet/shared/ring/topology.ts';
+import { NO_NODE, Ring, type Topology } from '@circlet/shared/ring/topology.ts';
 import { describe, expect, it } from 'vitest';
 import { hintsFor } from '../../../testing/node-report.ts';
 import { problemOfResponse, type TestApp, testApp } from '../../../testing/app.ts';
@@ -26,7 +26,11 @@ const LEAVING: Topology = {
   move: {
     phase: 'filling',
     since: 2,
-    seconds: TOPOLOGY.owners.map((_, vnode) => [NOBODY, NOBODY, vnode % 4 === 3 ? NOBODY : vnode % 4]),
+    transitionReplicas: TOPOLOGY.owners.map((_, vnode) => [
+      NO_NODE,
+      NO_NODE,
+      vnode % 4 === 3 ? NO_NODE : vnode % 4,
+    ]),
     later: [],
     weights: TOPOLOGY.members.map(() => 1),
   },
@@ -72,7 +76,7 @@ describe('GET /v1/cluster', () => {
     const lastAt = async (atMs: number) => {
       const test = testWith({
         ...TOPOLOGY,
-        reaped: { atMs, expiredMs: 0, cuts: TOPOLOGY.owners.map(() => 2) },
+        reaped: { atMs, expiredMs: 0, epochs: TOPOLOGY.owners.map(() => 2) },
       });
       return clusterSchema.strict().parse(await ask(test, '/v1/cluster')).reaping.lastAt;
     };

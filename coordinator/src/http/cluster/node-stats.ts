@@ -1,5 +1,5 @@
 import type { Liveness, NodeList } from '@circlet/api/cluster.ts';
-import type { Echoed } from '@circlet/shared/protocol/heartbeat.ts';
+import type { HeartbeatAck } from '@circlet/shared/protocol/heartbeat.ts';
 import type { Ring } from '@circlet/shared/ring/topology.ts';
 import type { ClusterView } from '../../service/port.ts';
 
@@ -44,7 +44,7 @@ export function nodeFigures(view: ClusterView, ring: Ring): NodeFigures[] {
 export function livenessOf(view: ClusterView, ring: Ring, name: string): Liveness {
   const own = view.node(name);
   if (own.reachable) return own.pulse?.ready === true ? 'alive' : 'suspect';
-  let verdict: Echoed['members'][number] | undefined;
+  let verdict: HeartbeatAck['members'][number] | undefined;
   for (const { name: witness } of ring.topology.members) {
     const { reachable, pulse } = view.node(witness);
     const heard = reachable ? pulse?.members.find((member) => member.name === name) : undefined;
@@ -53,7 +53,7 @@ export function livenessOf(view: ClusterView, ring: Ring, name: string): Livenes
   return verdict === undefined || verdict.status === 'down' ? 'down' : 'suspect';
 }
 
-type Verdict = Pick<Echoed['members'][number], 'status' | 'incarnation'>;
+type Verdict = Pick<HeartbeatAck['members'][number], 'status' | 'incarnation'>;
 
 /** SWIM's precedence: the higher incarnation, which only the node itself can raise; within one, the worse news. */
 function isNewer(a: Verdict, b: Verdict): boolean {

@@ -71,9 +71,9 @@ describe('the properties of a bucket', () => {
     });
     const base = { w: 3, pw: 1, sloppy: false };
     expect(test.port.submitted.map(({ quorum }) => quorum)).toMatchObject([
-      { ...base, r: 1, rIsFirm: true },
+      { ...base, r: 1, rIsExplicit: true },
       { ...base, r: 2 },
-      { r: 2, w: 2, pw: 0, sloppy: true, rIsFirm: false },
+      { r: 2, w: 2, pw: 0, sloppy: true, rIsExplicit: false },
       { ...base, r: 1, sloppy: true },
     ]);
   });

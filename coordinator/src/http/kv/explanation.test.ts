@@ -1,9 +1,9 @@
 import { describe, expect, it } from 'vitest';
-import type { Account, Call } from '../../core/rpc/report.ts';
+import type { OperationReport, Call } from '../../core/rpc/report.ts';
 import { testApp } from '../../../testing/app.ts';
 import { explanationOf } from './explanation.ts';
 
-const quorum = { r: 2, rIsFirm: false, w: 2, pr: 0, pw: 1, sloppy: true, timeoutMs: 5_000 };
+const quorum = { r: 2, rIsExplicit: false, w: 2, pr: 0, pw: 1, sloppy: true, timeoutMs: 5_000 };
 const call: Call = {
   node: 'storage-0',
   role: 'owner',
@@ -14,7 +14,7 @@ const call: Call = {
   outcome: undefined,
   digest: undefined,
 };
-const account: Account = {
+const account: OperationReport = {
   does: 'write',
   epoch: 3,
   vnode: 7,

@@ -1,9 +1,9 @@
 import type { ExplainedCall, ExplainedOperation, Explanation } from '@circlet/api/explanation.ts';
-import type { Account, Call, Candidate } from '../../core/rpc/report.ts';
+import type { OperationReport, Call, Candidate } from '../../core/rpc/report.ts';
 
 export const EXPLAIN_HEADER = 'Circlet-Explain';
 
-export function explanationOf(traceId: string, accounts: readonly Account[]): Explanation {
+export function explanationOf(traceId: string, accounts: readonly OperationReport[]): Explanation {
   const callsMax = Math.floor(CALLS_MAX / Math.max(3, accounts.length));
   return { traceId, operations: accounts.map((account) => operationOf(account, callsMax)) };
 }
@@ -12,7 +12,7 @@ export function explanationOf(traceId: string, accounts: readonly Account[]): Ex
 const CALLS_MAX = 48;
 const FALLBACKS_SHOWN = 3;
 
-function operationOf(account: Account, callsMax: number): ExplainedOperation {
+function operationOf(account: OperationReport, callsMax: number): ExplainedOperation {
   const { does, epoch, vnode, replicas, quorum, nodes, calls, repairs } = account;
   const isRead = does === 'read';
   const asked = new Set(calls.map(({ node }) => node));

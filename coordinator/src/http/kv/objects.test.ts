@@ -768,7 +768,7 @@ describe('every quorum parameter is checked on every call, also where it has no 
     await get(test, {}, `${PATH}?r=3&pr=2&timeout=100&sloppy=false`);
     expect(test.port.submitted[0]?.quorum).toEqual({
       r: 3,
-      rIsFirm: true,
+      rIsExplicit: true,
       w: 2,
       pr: 2,
       pw: 0,

@@ -5,7 +5,7 @@ import type { BucketRules, Buckets } from '../../service/buckets/buckets.ts';
 import type { WallClock } from '../../service/buckets/wall-clock.ts';
 import { prefersJson } from '../parse/accept.ts';
 import type { Call } from '../request.ts';
-import type { Account } from '../../core/rpc/report.ts';
+import type { OperationReport } from '../../core/rpc/report.ts';
 import { CONFLICT_HEADER, conflictOf } from './conflict.ts';
 import { EXPLAIN_HEADER, explanationOf } from './explanation.ts';
 import { httpDate } from '../parse/http-date.ts';
@@ -175,7 +175,7 @@ export class Objects {
   }
 }
 
-function explained(call: Call, accounts: readonly Account[] | undefined, handled: Handled): Handled {
+function explained(call: Call, accounts: readonly OperationReport[] | undefined, handled: Handled): Handled {
   if (accounts === undefined) return handled;
   const text = JSON.stringify(explanationOf(call.traceId, accounts));
   return { ...handled, headers: { ...handled.headers, [EXPLAIN_HEADER]: text } };

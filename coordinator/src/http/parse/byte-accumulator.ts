@@ -3,7 +3,7 @@
  * send half a million of them; so pieces are copied together as they come, into a buffer at most twice their size. The
  * first is kept as it is: most bodies arrive in one.
  */
-export class Gathered {
+export class ByteAccumulator {
   length = 0;
   private bytes: Buffer = NOTHING;
 

@@ -24,7 +24,15 @@ function refusal(query: string, replicas = N): string | undefined {
 describe('quorum parameters', () => {
   // @rule 24
   it('default to a majority, sloppy, of whatever N is', () => {
-    expect(quorum('')).toEqual({ r: 2, rIsFirm: false, w: 2, pr: 0, pw: 0, sloppy: true, timeoutMs: 5000 });
+    expect(quorum('')).toEqual({
+      r: 2,
+      rIsExplicit: false,
+      w: 2,
+      pr: 0,
+      pw: 0,
+      sloppy: true,
+      timeoutMs: 5000,
+    });
     expect(quorum('', 5)).toMatchObject({ r: 3, w: 3 });
     expect(quorum('', 4)).toMatchObject({ r: 3, w: 3 });
     expect(quorum('', 1)).toMatchObject({ r: 1, w: 1 });
@@ -33,14 +41,14 @@ describe('quorum parameters', () => {
   it('take numbers and words', () => {
     expect(quorum('r=1&w=3&pr=one&pw=all&timeout=250&sloppy=false')).toEqual({
       r: 1,
-      rIsFirm: true,
+      rIsExplicit: true,
       w: 3,
       pr: 1,
       pw: 3,
       sloppy: false,
       timeoutMs: 250,
     });
-    expect(quorum('r=quorum', 5)).toMatchObject({ r: 3, rIsFirm: true });
+    expect(quorum('r=quorum', 5)).toMatchObject({ r: 3, rIsExplicit: true });
     expect(quorum('r=%32')).toMatchObject({ r: 2 });
     expect(objectParams('returnvalue=1&explain=1', N).returnValue).toBe(true);
     expect(quorum('timeout=10')).toMatchObject({ timeoutMs: 10 });
@@ -48,7 +56,7 @@ describe('quorum parameters', () => {
   });
 
   it('mean the same without a query string, with an empty one, and with the defaults spelt out', () => {
-    const { rIsFirm: _, ...spelt } = quorum('r=quorum&w=quorum&timeout=5000&sloppy=true');
+    const { rIsExplicit: _, ...spelt } = quorum('r=quorum&w=quorum&timeout=5000&sloppy=true');
     expect(spelt).toEqual({ r: 2, w: 2, pr: 0, pw: 0, sloppy: true, timeoutMs: 5000 });
     expect(quorum('&')).toEqual(quorum(''));
   });

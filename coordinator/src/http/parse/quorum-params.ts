@@ -70,7 +70,7 @@ type Parsed = Preset & { readonly timeout?: number | undefined };
 function quorumOf({ r, w, pr, pw, timeout, sloppy }: Parsed, replicas: number): Quorum {
   return {
     r: countOf(r ?? 'quorum', replicas),
-    rIsFirm: r !== undefined,
+    rIsExplicit: r !== undefined,
     w: countOf(w ?? 'quorum', replicas),
     pr: pr === undefined ? 0 : countOf(pr, replicas),
     pw: pw === undefined ? 0 : countOf(pw, replicas),

@@ -1,7 +1,7 @@
 import { SMALL_BYTES_MAX } from '@circlet/shared/protocol/limits.ts';
 import type { IncomingMessage } from '../../node/builtins.ts';
 import { ByteBudget, Share } from '../../service/byte-budget.ts';
-import { Gathered } from './byte-accumulator.ts';
+import { ByteAccumulator } from './byte-accumulator.ts';
 import { Refused } from '../../service/problems.ts';
 
 /**
@@ -14,7 +14,7 @@ export const invitations = new WeakMap<IncomingMessage, () => void>();
  * Receives request bodies: each up to its own limit, all large ones together up to another. Past either, what has arrived is let
  * go and what still arrives is thrown away unread, so the connection stays usable and the memory free.
  */
-export class BodyIntake {
+export class BodyReader {
   private readonly budget: ByteBudget;
   /** When all bodies that were refused so far may have come back. */
   private returnedMs = 0;
@@ -44,7 +44,7 @@ export class BodyIntake {
     if (!reserve(announced)) return Promise.reject(this.overloaded(announced));
     invitations.get(incoming)?.();
     return new Promise((resolve, reject) => {
-      let gathered: Gathered | undefined = new Gathered(announced);
+      let gathered: ByteAccumulator | undefined = new ByteAccumulator(announced);
       const settle = (refused: (() => Refused) | undefined) => {
         // Every message closes in the end, and an Error costs more than all the rest: made only where one is due.
         if (gathered === undefined) return;
@@ -83,7 +83,7 @@ export class BodyIntake {
   }
 
   async fromStream(stream: ReadableStream<Uint8Array> | null, bytesMax: number): Promise<Uint8Array> {
-    const gathered = new Gathered();
+    const gathered = new ByteAccumulator();
     const reader = stream?.getReader();
     for (let part = await reader?.read(); part?.value !== undefined; part = await reader?.read()) {
       gathered.add(part.value);

@@ -1,7 +1,7 @@
 import type { BucketProperties } from '@circlet/api/buckets.ts';
 import { LAST_WRITE_WINS, SIBLINGS } from '@circlet/api/codes.ts';
 import { latin1 } from '@circlet/shared/codec/bytes.ts';
-import type { Notice } from '@circlet/shared/host/machine.ts';
+import type { LogEvent } from '@circlet/shared/host/machine.ts';
 import { TIMEOUT_MS_DEFAULT, VALUE_BYTES_MAX } from '@circlet/shared/protocol/limits.ts';
 import { type FullKey, splitKey } from '@circlet/shared/ring/key.ts';
 import { Refused } from '../problems.ts';
@@ -48,7 +48,7 @@ export interface BucketsOptions extends KeptRegistryOptions {
   readonly reconcilers: Reconcilers;
   readonly monotonicMs: () => number;
   readonly wallClockMs: () => number;
-  readonly log: (notice: Notice) => void;
+  readonly log: (notice: LogEvent) => void;
 }
 
 /**

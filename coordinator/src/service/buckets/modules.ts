@@ -1,5 +1,5 @@
 import { LAST_WRITE_WINS, SIBLINGS } from '@circlet/api/codes.ts';
-import type { Notice } from '@circlet/shared/host/machine.ts';
+import type { LogEvent } from '@circlet/shared/host/machine.ts';
 import { type FullKey, splitKey } from '@circlet/shared/ring/key.ts';
 import { Reconcilers as Loaded } from '@circlet/reconcile/reconcilers.ts';
 import { mergedType } from '@circlet/reconcile/stored.ts';
@@ -15,7 +15,7 @@ const RESERVED = [SIBLINGS, LAST_WRITE_WINS];
 const NONE: Modules = { ...NO_RECONCILERS, close: () => Promise.resolve() };
 
 /** A module that is refused is an alarm with its counter-example, and stops nothing. Rejects when the directory cannot be read. */
-export async function loadModules(directory: string, log: (notice: Notice) => void): Promise<Modules> {
+export async function loadModules(directory: string, log: (notice: LogEvent) => void): Promise<Modules> {
   if (directory === '') return NONE;
   const loaded = await Loaded.load(directory);
   const names = loaded.names.filter((name) => !RESERVED.includes(name));
@@ -31,7 +31,7 @@ export async function loadModules(directory: string, log: (notice: Notice) => vo
 /** Merges that were too much for their module. It is started anew after each, and merges nothing for others meanwhile. */
 const GIVEN_UP_MAX = 1_000;
 
-function mergingBy(loaded: Loaded, name: string, log: (notice: Notice) => void): Reconcile {
+function mergingBy(loaded: Loaded, name: string, log: (notice: LogEvent) => void): Reconcile {
   const givenUp = new Map<string, Unmerged>();
   return async (key, parts) => {
     const [first, ...others] = parts.filter(({ deleted }) => !deleted);

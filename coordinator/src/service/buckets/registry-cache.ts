@@ -78,7 +78,7 @@ export class KeptRegistry {
   private quorum(timeoutMs: number, isFirm: boolean): Quorum {
     const majority = Math.floor(this.options.replicas() / 2) + 1;
     const owners = isFirm ? majority : 0;
-    return { r: majority, rIsFirm: isFirm, w: majority, pr: owners, pw: owners, sloppy: true, timeoutMs };
+    return { r: majority, rIsExplicit: isFirm, w: majority, pr: owners, pw: owners, sloppy: true, timeoutMs };
   }
 }
 

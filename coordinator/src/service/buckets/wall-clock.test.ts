@@ -15,15 +15,15 @@ function coordinator(aheadMs: number) {
     wallClockMs: () => TRUE_MS + time.ms + time.aheadMs,
     monotonicMs: () => time.ms,
   });
-  const echo = (thereMs: number, backMs: number) => {
+  const heartbeat = (thereMs: number, backMs: number) => {
     const sent = { sentMs: time.ms, monoMs: 77_000 + time.ms + thereMs, wallMs: TRUE_MS + time.ms + thereMs };
     time.ms += thereMs + backMs;
     for (const node of nodes) {
-      node.echoed(pulse(sent), time.ms);
+      node.heartbeatAck(pulse(sent), time.ms);
       view.status.set(node.name, { reachable: true, pulse: node.pulse, wallClock: node.wallClock });
     }
   };
-  return { time, view, clock, echo, errorMs: () => clock.nowMs - TRUE_MS - time.ms };
+  return { time, view, clock, heartbeat, errorMs: () => clock.nowMs - TRUE_MS - time.ms };
 }
 
 describe('the wall clock of a coordinator', () => {
@@ -33,10 +33,10 @@ describe('the wall clock of a coordinator', () => {
     [30_000, 1],
   ])('is not taken for off when echoes take %i ms there and %i ms back', (thereMs, backMs) => {
     for (const quickBefore of [0, 1]) {
-      const { clock, echo, errorMs } = coordinator(0);
-      if (quickBefore > 0) echo(1, 1);
+      const { clock, heartbeat, errorMs } = coordinator(0);
+      if (quickBefore > 0) heartbeat(1, 1);
       for (let i = 0; i < 12; i++) {
-        echo(thereMs, backMs);
+        heartbeat(thereMs, backMs);
         expect(() => clock.check()).not.toThrow();
         expect(errorMs()).toBe(0);
       }
@@ -44,17 +44,17 @@ describe('the wall clock of a coordinator', () => {
   });
 
   it.each([600, -600])('is still known to be %i ms off while echoes are slow', (aheadMs) => {
-    const { clock, echo, errorMs } = coordinator(aheadMs);
-    echo(1, 1);
-    echo(3_000, 1);
+    const { clock, heartbeat, errorMs } = coordinator(aheadMs);
+    heartbeat(1, 1);
+    heartbeat(3_000, 1);
     expect(() => clock.check()).toThrow('clock_off');
     expect(Math.abs(errorMs())).toBeLessThan(2);
     expect(clock.offsetMs).toBeCloseTo(aheadMs, -1);
   });
 
   it('is corrected from the moment when it is set wrong, and until it is set right', () => {
-    const { time, echo, errorMs } = coordinator(0);
-    echo(1, 1);
+    const { time, heartbeat, errorMs } = coordinator(0);
+    heartbeat(1, 1);
     for (const aheadMs of [0, 3_600_000, 0]) {
       time.aheadMs = aheadMs;
       expect(Math.abs(errorMs())).toBeLessThan(2);
@@ -62,8 +62,8 @@ describe('the wall clock of a coordinator', () => {
   });
 
   it('stays corrected while no storage pod is heard', () => {
-    const { time, view, echo, errorMs } = coordinator(3_600_000);
-    echo(1, 1);
+    const { time, view, heartbeat, errorMs } = coordinator(3_600_000);
+    heartbeat(1, 1);
     errorMs();
     view.status.clear();
     time.ms += 5_000;

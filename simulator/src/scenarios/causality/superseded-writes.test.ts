@@ -167,7 +167,7 @@ describe('a key with more closed writes than a context carries', () => {
     const { story, later } = replacedElsewhere(1, 300);
     const { world, A, B, C } = story;
     world.heal();
-    for (const kind of ['hintPage', 'rowsTold'] as const) world.tap({ to: [A, C], kind }, 'drop');
+    for (const kind of ['hintPage', 'rowsResponse'] as const) world.tap({ to: [A, C], kind }, 'drop');
     world.run(6_000);
     expect(story.holds(A)).toEqual(['X']);
     story.written(story.put('p', 'Z', { context: later.context, sloppy: false, w: 3 }));
@@ -305,7 +305,7 @@ describe('a put with the context of more closed writes than it can name', () => 
     // The part with the write comes before the one with all that was seen beside it.
     const { story, later } = replacedElsewhere(33, 300);
     const { world, A, B, C, D, E } = story;
-    for (const kind of ['hintPage', 'rowsTold'] as const) world.tap({ to: [A, C], kind }, 'drop');
+    for (const kind of ['hintPage', 'rowsResponse'] as const) world.tap({ to: [A, C], kind }, 'drop');
     world.heal();
     world.run(6_000);
     story.written(story.put('p', large('L'), { w: 3, sloppy: false }));

@@ -217,14 +217,14 @@ describe('reap rounds (rule 8)', () => {
     const { world, A } = story;
     deleted(story);
     // One is ready and never tells what it had.
-    world.tap({ from: A, kind: 'reapTold' }, 'drop');
+    world.tap({ from: A, kind: 'reapReport' }, 'drop');
     const isFirst = world.storage[0] === A;
-    if (isFirst) world.tap({ to: A, kind: 'reapTold' }, 'drop');
+    if (isFirst) world.tap({ to: A, kind: 'reapReport' }, 'drop');
     world.run(550_000);
     expect(world.newest).toMatchObject({ epoch: 2, reaped: undefined });
     // Nobody waits for what each member had then.
     let told = 0;
-    world.tap({ kind: 'reapTold', where: () => ++told > 0 }, 'watch');
+    world.tap({ kind: 'reapReport', where: () => ++told > 0 }, 'watch');
     world.run(10_000);
     expect(told).toBe(0);
   });
@@ -307,7 +307,7 @@ describe('reap rounds (rule 8)', () => {
       deleted(story);
       world.run(60_000);
       for (const from of world.storage)
-        for (const kind of ['epochChosen', 'topologyTold'] as const)
+        for (const kind of ['epochChosen', 'topologyResponse'] as const)
           world.tap({ from, to: owner, kind }, 'drop');
       const begun = before();
       const isBegun = () => world.coordinator('p').ring?.topology.reaping !== undefined;

@@ -22,7 +22,7 @@ describe('a value with a TTL (rule 21)', () => {
     world.run(20_000);
     const digests = () => owners.map((node) => story.row(node)?.digest);
     const before = digests();
-    const talk = world.tap({ kind: ['treeNodes', 'treeRows', 'rowsTold', 'merge'] }, 'watch');
+    const talk = world.tap({ kind: ['treeNodes', 'treeRows', 'rowsResponse', 'merge'] }, 'watch');
     world.run(9_000);
     expect(story.found(story.get('q', { r: 3 })).values).toEqual(['X']);
     world.run(1_000);

@@ -69,7 +69,7 @@ describe('two that join three and die both (rule 10)', () => {
     (phase) => {
       const story = storyWith(3, 'n4', 'n5');
       const { world } = story;
-      const slow = world.tap({ kind: 'refillTold' }, phase === 'filling' ? 'drop' : 'watch');
+      const slow = world.tap({ kind: 'refillResponse' }, phase === 'filling' ? 'drop' : 'watch');
       expect(world.operator.change('n1', { verb: 'join', names: ['n4', 'n5'] })).toBeUndefined();
       expect(world.until(() => world.newest?.move?.phase === phase, 60_000)).toBeDefined();
       for (const name of ['n4', 'n5']) world.crash(name);
@@ -118,7 +118,7 @@ describe('one that joins and dies while it is filled', () => {
   ])('%s', (_, size, w, takesAll) => {
     const story = storyOf(size, 'n4');
     const { world } = story;
-    const slow = world.tap({ kind: 'refillTold' }, 'drop');
+    const slow = world.tap({ kind: 'refillResponse' }, 'drop');
     expect(world.operator.change('n1', { verb: 'join', names: ['n4'] })).toBeUndefined();
     world.crash('n4');
     world.run(20_000);

@@ -21,9 +21,9 @@ describe('an epoch never goes back (rule 11)', () => {
     world.heal();
     const others = world.storage.filter((name) => name !== E);
     world.cut(['p', E], [...others, 'q']);
-    const told = world.tap({ from: E, to: 'p', kind: 'topologyTold' }, 'watch');
+    const told = world.tap({ from: E, to: 'p', kind: 'topologyResponse' }, 'watch');
     // What p says of the epoch is lost, or E would have gone on itself.
-    const silent = world.tap({ from: 'p', to: E, kind: 'topologyTold' }, 'drop');
+    const silent = world.tap({ from: 'p', to: E, kind: 'topologyResponse' }, 'drop');
     world.run(30_000);
     expect(told.seen).toBeGreaterThan(0);
     expect(epochAt(story, 'p')).toBe(epoch);

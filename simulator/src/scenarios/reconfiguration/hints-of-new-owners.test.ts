@@ -47,7 +47,9 @@ describe('a fallback that becomes an owner of what it holds for others (rule 10)
     expect(world.operator.change('n3', { verb: 'weight', names: ['n4'], weight: 3 })).toBeUndefined();
     world.run(20_000);
     const ring = must(world.coordinator('q').ring, 'q knows the cluster');
-    const keys = others.filter((key) => ring.seconds(vnodeOf(positionOf(key), ring.vnodes)).includes('n4'));
+    const keys = others.filter((key) =>
+      ring.transitionReplicas(vnodeOf(positionOf(key), ring.vnodes)).includes('n4'),
+    );
     expect(keys.length).toBeGreaterThan(0);
     for (const key of keys) {
       const { context } = story.found(story.get('p', { key }));

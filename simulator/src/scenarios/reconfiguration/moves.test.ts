@@ -175,7 +175,7 @@ describe('members that come and go (rule 10)', () => {
     world.drain('n1');
     expect(world.until(() => world.newest?.move?.phase === 'switching', MOVE_MS_MAX)).toBeDefined();
     world.run(100);
-    const deaf = world.tap({ from: 'n1', to: 'n2', kind: ['epochChosen', 'topologyTold'] }, 'drop');
+    const deaf = world.tap({ from: 'n1', to: 'n2', kind: ['epochChosen', 'topologyResponse'] }, 'drop');
     expect(world.until(() => world.newest?.members.length === 1, MOVE_MS_MAX)).toBeDefined();
     world.run(5_000);
     expect(world.isRunning('n1')).toBe(true);
@@ -316,7 +316,7 @@ describe('members that come and go (rule 10)', () => {
     const load = new Load(story);
     const before = world.newest;
     newPods(story, 'n5');
-    const slow = world.tap({ to: 'n5', kind: 'refillTold' }, 'drop');
+    const slow = world.tap({ to: 'n5', kind: 'refillResponse' }, 'drop');
     expect(world.operator.change('n1', { verb: 'join', names: ['n5'] })).toBeUndefined();
     expect(world.operator.change('n1', { verb: 'leave', names: ['n2'] })).toMatch(
       /another change is under way/,
@@ -455,7 +455,7 @@ describe('members that come and go (rule 10)', () => {
     const story = new Story({ seed: 16, storage: 3 });
     const { world, A, B } = story;
     newPods(story, 'n4');
-    const slow = world.tap({ to: 'n4', kind: 'refillTold' }, 'drop');
+    const slow = world.tap({ to: 'n4', kind: 'refillResponse' }, 'drop');
     expect(world.operator.change(B, { verb: 'join', names: ['n4'] })).toBeUndefined();
     world.run(3_000);
     world.crash(A);
@@ -473,7 +473,7 @@ describe('members that come and go (rule 10)', () => {
     const { world } = story;
     const load = new Load(story);
     newPods(story, 'n5');
-    const slow = world.tap({ to: 'n5', kind: 'refillTold' }, 'drop');
+    const slow = world.tap({ to: 'n5', kind: 'refillResponse' }, 'drop');
     expect(world.operator.change('n1', { verb: 'join', names: ['n5'] })).toBeUndefined();
     world.crash('n3');
     world.wipe('n3');
@@ -491,7 +491,7 @@ describe('members that come and go (rule 10)', () => {
       const story = new Story({ seed: 13, storage: 4 });
       const { world } = story;
       const load = new Load(story);
-      const slow = world.tap({ kind: phase === 'filling' ? 'refillTold' : 'moved' }, 'drop');
+      const slow = world.tap({ kind: phase === 'filling' ? 'refillResponse' : 'moved' }, 'drop');
       if (phase === 'switching') slow.stop();
       expect(world.operator.change('n1', { verb: 'leave', names: ['n3'] })).toBeUndefined();
       world.until(() => world.newest?.move?.phase === phase, MOVE_MS_MAX);
@@ -515,7 +515,7 @@ describe('members that come and go (rule 10)', () => {
     const { world, A, B } = story;
     story.written(story.put('p', 'V', { w: 3 }));
     story.settle();
-    const unheard = world.tap({ from: B, to: A, kind: 'rowsTold' }, 'drop');
+    const unheard = world.tap({ from: B, to: A, kind: 'rowsResponse' }, 'drop');
     story.damage(A);
     story.answer(story.get('p', { r: 3, timeoutMs: 1_000 }));
     world.until(() => unheard.seen > 0, 10_000);
@@ -536,7 +536,7 @@ describe('members that come and go (rule 10)', () => {
     for (const key of keys) story.written(story.put('p', 'V', { key, w: 3 }));
     story.settle();
     for (const key of keys) story.damage(A, 'rows', key);
-    const asked = world.tap({ from: A, kind: 'rowsAsk' }, 'watch');
+    const asked = world.tap({ from: A, kind: 'rowsRequest' }, 'watch');
     world.until(() => asked.seen >= keys.length, 60_000);
     newPods(story, 'n4', 'n5');
     expect(world.operator.change(A, { verb: 'join', names: ['n4', 'n5'] })).toBeUndefined();
@@ -554,7 +554,7 @@ describe('members that come and go (rule 10)', () => {
     const { world } = story;
     for (const key of keys) story.written(story.put('p', 'before', { key, w: 3 }));
     newPods(story, 'n4');
-    const told = world.tap({ to: 'n4', kind: 'refillTold' }, 'watch');
+    const told = world.tap({ to: 'n4', kind: 'refillResponse' }, 'watch');
     expect(world.operator.change('n1', { verb: 'join', names: ['n4'] })).toBeUndefined();
     // It has most of what it is to have.
     world.until(() => world.store('n4').count('rows') > 35, 60_000);
@@ -582,11 +582,11 @@ describe('members that come and go (rule 10)', () => {
     story.settle();
     newPods(story, 'n6', 'n7');
     const before = keys.map((key) => ownersNow(story, key));
-    const told = world.tap({ kind: 'refillTold' }, 'watch');
+    const told = world.tap({ kind: 'refillResponse' }, 'watch');
     expect(world.operator.change('n1', change)).toBeUndefined();
     untilMoved(story);
     const sent = told.frames.flatMap(({ messages }) =>
-      messages.flatMap((message) => (message.kind === 'refillTold' ? message.entries : [])),
+      messages.flatMap((message) => (message.kind === 'refillResponse' ? message.entries : [])),
     );
     const wanted = keys.flatMap((key, i) =>
       ownersNow(story, key)

@@ -103,7 +103,7 @@ describe('members that come and go while there is one copy of each key (rule 10)
     );
     world.crash('n4');
     world.wipe('n4');
-    const slow = world.tap({ to: 'n4', kind: 'refillTold' }, 'drop');
+    const slow = world.tap({ to: 'n4', kind: 'refillResponse' }, 'drop');
     world.start('n4');
     world.until(() => world.memberState('n4') === 'refilling', 60_000);
     world.run(5_000);
@@ -142,7 +142,7 @@ describe('members that come and go while there is one copy of each key (rule 10)
     expect(world.until(() => world.newest?.move?.phase === 'filling', 60_000)).toBeDefined();
     const given = () => keys.find((key) => story.holds('n4', key).includes('V'));
     expect(world.until(() => given() !== undefined, 60_000)).toBeDefined();
-    const rest = world.tap({ to: 'n4', kind: 'refillTold' }, 'drop');
+    const rest = world.tap({ to: 'n4', kind: 'refillResponse' }, 'drop');
     const key = must(given(), 'a key that n4 has');
     const A = ownerIn(newest(story), key);
     story.damage(A, 'rows', key);
@@ -213,7 +213,7 @@ describe('members that come and go while there is one copy of each key (rule 10)
       expect(world.until(isThere, MOVE_MS_MAX)).toBeDefined();
       const taps = [
         world.tap({ kind: 'moved' }, 'drop'),
-        world.tap({ to: 'n3', kind: 'refillTold' }, 'drop'),
+        world.tap({ to: 'n3', kind: 'refillResponse' }, 'drop'),
       ];
       world.run(3_000);
       world.crash('n3');
@@ -252,7 +252,10 @@ describe('members that come and go while there is one copy of each key (rule 10)
     const mine = keys.filter((key) => ownerIn(newest(story), key) === 'n3');
     expect(world.operator.change('n1', { verb: 'replace', names: ['n3', 'n4'] })).toBeUndefined();
     expect(world.until(() => world.newest?.move?.phase === 'switching', MOVE_MS_MAX)).toBeDefined();
-    const taps = [world.tap({ kind: 'moved' }, 'drop'), world.tap({ to: 'n4', kind: 'refillTold' }, 'drop')];
+    const taps = [
+      world.tap({ kind: 'moved' }, 'drop'),
+      world.tap({ to: 'n4', kind: 'refillResponse' }, 'drop'),
+    ];
     world.run(3_000);
     world.crash('n4');
     world.wipe('n4');

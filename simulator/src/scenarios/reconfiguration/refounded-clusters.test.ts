@@ -18,7 +18,7 @@ describe('a cluster that is founded anew (rule 11)', () => {
     const story = new Story({ seed: 1, storage: 3 });
     const { world } = story;
     // It would learn the new one from echoes, before it is asked anything.
-    const told = world.tap({ to: 'p', kind: 'topologyTold' }, 'drop');
+    const told = world.tap({ to: 'p', kind: 'topologyResponse' }, 'drop');
     foundedAnew(story, ['p']);
     expect(world.usable('q')).toHaveLength(3);
     story.written(story.put('q', 'X'));

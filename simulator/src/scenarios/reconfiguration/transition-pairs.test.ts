@@ -32,7 +32,7 @@ describe('a write that the new owner of a slot misses after it was filled (rule 
   it('is found by every quorum, though one of the two who acknowledged it loses its disk (seed 928394)', () => {
     const { story, world, key, nextStep } = stoppedIn('filling');
     const unfed = world.tap(
-      { to: 'n4', kind: ['lead', 'merge', 'hintPage', 'rowsTold', 'refillTold'] },
+      { to: 'n4', kind: ['lead', 'merge', 'hintPage', 'rowsResponse', 'refillResponse'] },
       'drop',
     );
     story.written(story.put('p', 'X', { key, ...strict }));
@@ -45,7 +45,7 @@ describe('a write that the new owner of a slot misses after it was filled (rule 
     // Of those who are read, n2 alone has it now. The other two are no quorum that could say "not found".
     expect(story.row('n4', 'rows', key)).toBeUndefined();
     const unasked = world.tap({ to: 'n2', kind: 'read' }, 'drop');
-    const unfilled = world.tap({ to: 'n3', kind: ['rowsTold', 'refillTold'] }, 'drop');
+    const unfilled = world.tap({ to: 'n3', kind: ['rowsResponse', 'refillResponse'] }, 'drop');
     world.start('n3');
     expect(world.until(() => world.memberState('n3') === 'refilling', 60_000)).toBeDefined();
     world.run(2_000);
@@ -59,7 +59,7 @@ describe('a write that the new owner of a slot misses after it was filled (rule 
 
   it('outlives the loss of one of those disks when the old owner drops its row', () => {
     const { story, world, key, nextStep } = stoppedIn('switching');
-    const unfed = world.tap({ to: 'n4', kind: ['lead', 'merge', 'hintPage', 'rowsTold'] }, 'drop');
+    const unfed = world.tap({ to: 'n4', kind: ['lead', 'merge', 'hintPage', 'rowsResponse'] }, 'drop');
     story.written(story.put('p', 'X', { key, ...strict }));
     world.crash('p');
     world.run(50);

@@ -48,7 +48,7 @@ describe('owners become equal without a read (I3)', () => {
       repair: { ...repair, bytesPerSecond: 64 * 1024, scrubRowsPerSecond: 5 },
     });
     const { world } = story;
-    world.tap({ to: 'n2', where: (of) => of.kind === 'rowsTold' || of.kind === 'merge' }, 'drop');
+    world.tap({ to: 'n2', where: (of) => of.kind === 'rowsResponse' || of.kind === 'merge' }, 'drop');
     world.cut('p', 'n2');
     world.run(10_000);
     for (const key of keys(30, 'large')) story.written(story.put('p', 'a'.repeat(100_000), { key, w: 2 }));

@@ -1,7 +1,7 @@
 import { must } from '@circlet/shared/assert.ts';
 import type { FullKey } from '@circlet/shared/ring/key.ts';
 import { positionOf, vnodeOf } from '@circlet/shared/ring/position.ts';
-import { Clearing } from '@circlet/storage/core/refill/throttled-scan.ts';
+import { ThrottledScan } from '@circlet/storage/core/refill/throttled-scan.ts';
 import { afterEach, describe, expect, it, onTestFinished, vi } from 'vitest';
 import { SqliteDisk } from '../../world/disks/sqlite-disk.ts';
 import { keyNamed, Story } from '../story.ts';
@@ -118,8 +118,8 @@ describe('backups from before a reap round', () => {
   });
 
   it('are not dropped any further when the only owner dies that has what they have', () => {
-    type Step = (this: Clearing, ...of: Parameters<Clearing['step']>) => void;
-    const { step } = Clearing.prototype as { readonly step: Step };
+    type Step = (this: ThrottledScan, ...of: Parameters<ThrottledScan['step']>) => void;
+    const { step } = ThrottledScan.prototype as { readonly step: Step };
     const story = new Story({ seed: 7, ...options });
     const { world, A, B, C } = story;
     const vnodeOfKey = (key: FullKey) => vnodeOf(positionOf(key), world.newest?.owners.length ?? 0);
@@ -132,7 +132,7 @@ describe('backups from before a reap round', () => {
     story.written(story.remove('p', { key: deleted, context, w: 3 }));
     untilReaped(story);
     // As if there were a thousand times as many.
-    vi.spyOn(Clearing.prototype, 'step').mockImplementation(function (this: Clearing, take) {
+    vi.spyOn(ThrottledScan.prototype, 'step').mockImplementation(function (this: ThrottledScan, take) {
       step.call(this, take, 1 / 1_000);
     });
     const held = () => keys.filter((key) => story.holds(A, key).length > 0).length;
@@ -215,7 +215,7 @@ describe('backups from before a reap round', () => {
       const vnode = vnodeOf(positionOf(key), owners.length);
       const its = (owners[vnode] ?? []).map((i) => members[i]?.name ?? '');
       const other = its.find((name) => name !== 'n1') ?? '';
-      const isMoved = move?.seconds[vnode]?.some((i) => i < members.length) === true;
+      const isMoved = move?.transitionReplicas[vnode]?.some((i) => i < members.length) === true;
       return its.includes('n1') && isMoved && story.preferences(key).owners.includes(other)
         ? other
         : undefined;
@@ -276,12 +276,12 @@ it.each(['was put back', 'had its log cut'])(
     const context = story.written(story.put('p', 'gone', { w: 3 }));
     world.run(2_000);
     const older = how === 'was put back' ? world.backup('n2') : undefined;
-    const called = world.tap({ kind: 'reapCall' }, 'watch');
+    const called = world.tap({ kind: 'reapRequest' }, 'watch');
     expect(world.until(() => called.seen > 0, 400_000)).toBeDefined();
     world.run(100);
     story.written(story.remove('p', { context, w: 3 }));
-    const told = world.tap({ from: 'n2', kind: 'reapTold' }, 'watch');
-    const slow = world.tap({ from: 'n3', kind: 'reapTold' }, 'drop');
+    const told = world.tap({ from: 'n2', kind: 'reapReport' }, 'watch');
+    const slow = world.tap({ from: 'n3', kind: 'reapReport' }, 'drop');
     expect(world.until(() => told.seen > 0, 10_000)).toBeDefined();
     world.run(1);
     world.crash('n2');
@@ -308,8 +308,8 @@ it('a backup made during a round by a disk that had its part in it brings back a
   const { world } = story;
   const context = story.written(story.put('p', 'gone', { w: 3 }));
   story.written(story.remove('p', { context, w: 3 }));
-  const told = world.tap({ from: 'n2', kind: 'reapTold' }, 'watch');
-  const slow = world.tap({ from: 'n3', kind: 'reapTold' }, 'drop');
+  const told = world.tap({ from: 'n2', kind: 'reapReport' }, 'watch');
+  const slow = world.tap({ from: 'n3', kind: 'reapReport' }, 'drop');
   expect(world.until(() => told.seen > 0, 400_000)).toBeDefined();
   world.run(100);
   world.cut(['p', 'n2'], ['n1', 'n3']);

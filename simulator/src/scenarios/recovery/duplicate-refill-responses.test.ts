@@ -15,10 +15,10 @@ const first = must(neighbours[0], 'a key');
 const key = must(neighbours[1], 'a key');
 const last = must(neighbours[2], 'a key');
 
-const asksTheirVnode = (of: Message) => of.kind === 'refillAsk' && of.vnode === VNODE;
-const asksAnotherVnode = (of: Message) => of.kind === 'refillAsk' && of.vnode !== VNODE;
+const asksTheirVnode = (of: Message) => of.kind === 'refillRequest' && of.vnode === VNODE;
+const asksAnotherVnode = (of: Message) => of.kind === 'refillRequest' && of.vnode !== VNODE;
 const pageOfTwo = (page: number) => (of: Message) =>
-  of.kind === 'refillTold' && of.pages === 2 && of.page === page;
+  of.kind === 'refillResponse' && of.pages === 2 && of.page === page;
 
 // @rule 13
 describe('a question of a refill that is answered twice, and each answer loses another page (rule 13)', () => {
@@ -46,7 +46,7 @@ describe('a question of a refill that is answered twice, and each answer loses a
     world.start(C);
 
     // Both pages of the first answer are of `first`.
-    const unfed = world.tap({ from: C, to: A, kind: 'refillTold' }, 'drop');
+    const unfed = world.tap({ from: C, to: A, kind: 'refillResponse' }, 'drop');
     const asked = world.tap({ to: B, where: asksTheirVnode, times: 1 }, 'watch');
     const other = world.tap({ to: B, where: asksAnotherVnode, times: 1 }, 'watch');
     const lost = world.tap({ from: B, where: pageOfTwo(1), times: 1 }, 'drop');

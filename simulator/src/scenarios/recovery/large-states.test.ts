@@ -21,7 +21,7 @@ describe('a refill (rule 13)', () => {
     const slow = world.tap(
       {
         to: A,
-        kind: 'refillTold',
+        kind: 'refillResponse',
         where: (_, frame) => {
           if (carried.has(frame)) return true;
           carried.add(frame);

@@ -38,7 +38,7 @@ describe('a pod that comes back with an empty disk (rule 13)', () => {
     world.run(6_000);
     lost.stop();
     expect([story.holds(A), story.holds(B), story.holds(C)]).toEqual([['W'], ['W'], []]);
-    const silent = world.tap({ from: B, to: A, kind: 'refillTold' }, 'drop');
+    const silent = world.tap({ from: B, to: A, kind: 'refillResponse' }, 'drop');
     world.crash(A);
     world.wipe(A);
     world.start(A);
@@ -101,7 +101,7 @@ describe('a pod that comes back with an empty disk (rule 13)', () => {
       for (const key of keys) story.written(story.put('p', 'v'.repeat(10_000), { key, w: 3 }));
       story.settle();
       const node = how === 'lost its disk' ? 'n2' : 'n9';
-      const told = world.tap({ to: node, kind: ['refillTold', 'rowsTold'] }, 'watch');
+      const told = world.tap({ to: node, kind: ['refillResponse', 'rowsResponse'] }, 'watch');
       world.crash('n2');
       if (node === 'n2') {
         world.wipe(node);
@@ -119,7 +119,7 @@ describe('a pod that comes back with an empty disk (rule 13)', () => {
       const wanted = bytesOf(keys.flatMap((key) => story.row(node, 'rows', key) ?? []));
       const sent = told.frames.flatMap(({ messages }) =>
         messages.flatMap((message) =>
-          message.kind === 'refillTold' || message.kind === 'rowsTold' ? message.entries : [],
+          message.kind === 'refillResponse' || message.kind === 'rowsResponse' ? message.entries : [],
         ),
       );
       expect(wanted).toBeGreaterThan(100_000);

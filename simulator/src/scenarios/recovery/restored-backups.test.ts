@@ -26,7 +26,7 @@ describe('a backup that is restored to a new disk', () => {
     world.crash(A);
     world.restore(A, backup);
     expect([story.holds(A), story.holds(A, deleted)]).toEqual([['old'], ['gone']]);
-    const refill = world.tap({ to: A, kind: 'refillTold' }, 'drop');
+    const refill = world.tap({ to: A, kind: 'refillResponse' }, 'drop');
     world.start(A);
     world.until(() => refill.seen > 0, 60_000);
     expect(world.memberState(A)).toBe('refilling');
@@ -78,7 +78,7 @@ describe('a cluster that lost all its disks', () => {
     world.restore(A, ofA);
     world.restore(B, early);
     world.restore(C, ofC);
-    const refill = world.tap({ from: A, kind: 'refillTold' }, 'drop');
+    const refill = world.tap({ from: A, kind: 'refillResponse' }, 'drop');
     world.startAll();
     world.run(20_000);
     expect(story.failed(story.get('p', strict))).toMatchObject({ need: 2 });

@@ -1,4 +1,4 @@
-import { LogEnd } from '@circlet/storage/sqlite/integrity/wal-watermark.ts';
+import { WalWatermark } from '@circlet/storage/sqlite/integrity/wal-watermark.ts';
 import { afterEach, describe, expect, it, vi } from 'vitest';
 import { must } from '@circlet/shared/assert.ts';
 import { positionOf, vnodeOf } from '@circlet/shared/ring/position.ts';
@@ -55,7 +55,7 @@ describe('an owner whose log a flipped bit has cut short', () => {
       expect(world.noticesOf('log_cut_short')).toBe(1);
       expect(story.failed(story.get('p', { r: 2, sloppy: false })).code).toBe('quorum_unavailable');
       world.start(B);
-      expect(world.until(() => !world.store(A).mayLack, RECALLED_MS)).toBeDefined();
+      expect(world.until(() => !world.store(A).mayHaveLostCommits, RECALLED_MS)).toBeDefined();
       expect(story.holds(A)).toEqual(['new']);
       world.crash(B);
       world.run(3_000);
@@ -69,7 +69,7 @@ describe('an owner whose log a flipped bit has cut short', () => {
     const { world, A, B, C } = story;
     const context = story.written(story.put('p', 'old', { w: 3 }));
     story.settle();
-    const full = vi.spyOn(LogEnd.prototype as unknown as { isBroughtIn(): boolean }, 'isBroughtIn');
+    const full = vi.spyOn(WalWatermark.prototype as unknown as { isBroughtIn(): boolean }, 'isBroughtIn');
     full.mockReturnValue(false);
     world.restart(A);
     world.run(5_000);
@@ -118,7 +118,7 @@ describe('an owner whose log a flipped bit has cut short', () => {
     world.crash(A);
     // The log has little else yet, and a flip anywhere in its last frames takes the vote along.
     world.changeDisk(A, (disk) => expect(disk.flipLog?.(() => 0.99)).toBe(true));
-    expect([world.store(A).mayLack, vote()]).toEqual([true, before]);
+    expect([world.store(A).mayHaveLostCommits, vote()]).toEqual([true, before]);
   });
 
   it('does not vouch either with a hint that it still holds of the key', () => {
@@ -141,7 +141,7 @@ describe('an owner whose log a flipped bit has cut short', () => {
     const i = hinted.findIndex((key) => ownersOf(key).includes(D));
     const key = must(hinted[i], 'D has come to own one of them');
     const [P = '', Q = ''] = ownersOf(key).filter((name) => name !== D);
-    world.tap({ to: Q, kind: ['merge', 'lead', 'hintPage', 'rowsTold', 'refillTold'] }, 'drop');
+    world.tap({ to: Q, kind: ['merge', 'lead', 'hintPage', 'rowsResponse', 'refillResponse'] }, 'drop');
     const context = must(contexts[i], 'each was written');
     story.written(story.put('p', 'new', { key, w: 2, sloppy: false, context }));
     world.crash(D);
@@ -164,7 +164,7 @@ describe('an owner whose log a flipped bit has cut short', () => {
     world.changeDisk(A, (disk) =>
       (disk as SqliteDisk).damage((file, bytes) => (file === 'log' ? Buffer.alloc(0) : bytes)),
     );
-    expect(world.store(A).mayLack).toBe(true);
+    expect(world.store(A).mayHaveLostCommits).toBe(true);
     for (const pod of [B, 'p', 'q']) world.crash(pod);
     for (const pod of [A, C, 'p', 'q']) world.start(pod);
     world.run(5_000);
@@ -183,7 +183,7 @@ describe('an owner whose log a flipped bit has cut short', () => {
     story.written(story.put('p', 'beside', { w: 1 }));
     world.restart(A);
     world.run(3_000);
-    expect(world.store(A).mayLack).toBe(true);
+    expect(world.store(A).mayHaveLostCommits).toBe(true);
   });
 
   it('does not wait for others of whom that is true too', () => {
@@ -195,7 +195,7 @@ describe('an owner whose log a flipped bit has cut short', () => {
       world.changeDisk(owner, (disk) => expect(disk.flipLog?.(world.random.next)).toBe(true));
     for (const owner of owners) world.start(owner);
     expect(
-      world.until(() => owners.every((owner) => !world.store(owner).mayLack), RECALLED_MS),
+      world.until(() => owners.every((owner) => !world.store(owner).mayHaveLostCommits), RECALLED_MS),
     ).toBeDefined();
     expect(world.noticesOf('log_cut_short')).toBe(3);
   });

@@ -129,7 +129,8 @@ export class Gateways {
         const isClear = !hadHints && this.story.hints() === 0 && world.noticesOf('write_hinted') === hinted;
         const key = latin1(splitKey(request.key).key);
         const hasRead = request.kind === 'write' || (answer.kind === 'read' && answer.gaveWay !== true);
-        if (request.isOwn === true) gateway.knowsBuckets ||= answer.kind === 'read' && request.quorum.rIsFirm;
+        if (request.isOwn === true)
+          gateway.knowsBuckets ||= answer.kind === 'read' && request.quorum.rIsExplicit;
         else if (!hasRead || !isClear) gateway.poorReads.set(key, (gateway.poorReads.get(key) ?? 0) + 1);
         this.isStirred = true;
         resolve(answer);

@@ -137,8 +137,8 @@ export class FaultyStore implements Store {
     this.engine.writeMeta(name, value);
   }
 
-  get mayLack(): boolean {
-    return this.engine.mayLack;
+  get mayHaveLostCommits(): boolean {
+    return this.engine.mayHaveLostCommits;
   }
 
   recalled(): void {

@@ -1,5 +1,5 @@
 import type { Identity } from '@circlet/shared/host/outbox.ts';
-import type { Notice, Role } from '@circlet/shared/host/machine.ts';
+import type { LogEvent, Role } from '@circlet/shared/host/machine.ts';
 import type { Prng } from '@circlet/shared/prng.ts';
 import { type ClockSkew, Process } from '../process.ts';
 import { type Frame, type Match, matches } from '../tap.ts';
@@ -106,7 +106,7 @@ export abstract class Pod {
       transport: bus.connect(this.id, this.role, this.name, process),
       clock: process.clock,
       scheduler: process.scheduler,
-      notice: (notice: Notice) => noticed(this.id, notice),
+      notice: (notice: LogEvent) => noticed(this.id, notice),
       newBoot: () => newBoot(random),
     };
   }

@@ -1,6 +1,6 @@
 import type { Answer } from '@circlet/coordinator/core/client.ts';
 import type { SipKey } from '@circlet/shared/hash/siphash.ts';
-import type { Notice } from '@circlet/shared/host/machine.ts';
+import type { LogEvent } from '@circlet/shared/host/machine.ts';
 import type { Prng } from '@circlet/shared/prng.ts';
 import type { FoundingConfig } from '@circlet/shared/ring/founding.ts';
 import type { Trace } from '../trace.ts';
@@ -17,7 +17,7 @@ export interface Surroundings {
   readonly clusterKey: SipKey;
   readonly founding: FoundingConfig;
   readonly options: WorldOptions;
-  readonly noticed: (pod: string, notice: Notice) => void;
+  readonly noticed: (pod: string, notice: LogEvent) => void;
   readonly answered: (call: number, answer: Answer) => void;
 }
 

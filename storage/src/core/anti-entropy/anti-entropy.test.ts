@@ -81,7 +81,7 @@ describe('owners that differ', () => {
     net.run(ALL_ROUNDS_MS);
     expect(areEqual(net)).toBe(true);
     const [answer] = net.ask(net.pod('a'), read(net, { key: KEYS[5] as Uint8Array }));
-    expect(answer).toMatchObject({ kind: 'found', what: 'state' });
+    expect(answer).toMatchObject({ kind: 'found', content: 'state' });
   });
 
   it('and one of which has nothing at all: it gets every row once, from one of the others', () => {
@@ -268,7 +268,7 @@ describe('an owner whose disk is full', () => {
     const net = withFullDisk();
     net.run(60_000);
     const sentToB = net.sent.filter(({ to }) => to.name === 'b').map(({ message }) => message.kind);
-    expect(sentToB).not.toContain('rowsTold');
+    expect(sentToB).not.toContain('rowsResponse');
     for (const name of ['a', 'c'])
       expect(net.pod(name).store.get('rows', locate(ONLY_AT_B))).toMatchObject({ kind: 'found' });
     Object.assign(net.pod('b').store, { readOnly: false });
@@ -319,7 +319,7 @@ describe('repair beside requests', () => {
     net.loses = (from) => from === 'c';
     net.sent.length = 0;
     const prefixes = KEYS.slice(0, 50).map((key) => locate(key).prefix);
-    net.tell(a, { name: 'b' }, { kind: 'rowsAsk', id: 0, prefixes });
+    net.tell(a, { name: 'b' }, { kind: 'rowsRequest', id: 0, prefixes });
     for (let i = 0; i < steps; i++)
       net.handle(a, { kind: 'timer', timer: { kind: 'repair', dueMs: net.nowMs - lateMs } });
     return entriesTold(net, 'a');
@@ -356,7 +356,7 @@ describe('a row that went bad', () => {
     net.run(70_000);
     expect(isCorrupt(net.pod('b'))).toBe(false);
     expect(rowsOf(net.pod('b'))).toEqual(rowsOf(net.pod('a')));
-    const toldByB = net.messages('rowsTold', 'b').flatMap(({ entries }) => entries);
+    const toldByB = net.messages('rowsResponse', 'b').flatMap(({ entries }) => entries);
     expect(toldByB).toEqual([]);
   });
 
@@ -365,11 +365,11 @@ describe('a row that went bad', () => {
     damage(net.pod('b'), 'rows', at);
     const what = () => net.ask(net.pod('b'), read(net, { key, want: 'digest' }))[0];
     while (isCorrupt(net.pod('b'))) net.run(1_000);
-    expect(what()).toMatchObject({ kind: 'found', what: 'suspect' });
+    expect(what()).toMatchObject({ kind: 'found', content: 'suspect' });
     net.run(HEALABLE_MS - 5_000);
-    expect(what()).toMatchObject({ kind: 'found', what: 'suspect' });
+    expect(what()).toMatchObject({ kind: 'found', content: 'suspect' });
     net.run(10_000);
-    expect(what()).toMatchObject({ kind: 'found', what: 'digest' });
+    expect(what()).toMatchObject({ kind: 'found', content: 'digest' });
     expect(net.events('b')).toContain('row_healed');
   });
 
@@ -379,10 +379,10 @@ describe('a row that went bad', () => {
     damage(net.pod('b'), 'rows', at);
     net.run(3 * HEALABLE_MS);
     const what = () => net.ask(net.pod('b'), read(net, { key, want: 'digest' }))[0];
-    expect(what()).toMatchObject({ what: 'suspect' });
+    expect(what()).toMatchObject({ content: 'suspect' });
     net.start('c', { store: storeWith('c', ABC), repair: REPAIR });
     net.run(HEALABLE_MS);
-    expect(what()).toMatchObject({ what: 'digest' });
+    expect(what()).toMatchObject({ content: 'digest' });
   });
 
   it('and that nobody else has is gone in the end, with an alarm: until then it is no "not found"', () => {
@@ -391,9 +391,9 @@ describe('a row that went bad', () => {
     damage(net.pod('b'), 'rows', at);
     const what = () => net.ask(net.pod('b'), read(net, { key, want: 'digest' }))[0];
     net.run(HEALABLE_MS - 1_000);
-    expect(what()).toMatchObject({ what: 'suspect' });
+    expect(what()).toMatchObject({ content: 'suspect' });
     net.run(2 * HEALABLE_MS);
-    expect(what()).toMatchObject({ what: 'absent' });
+    expect(what()).toMatchObject({ content: 'absent' });
     expect(net.events('b')).toContain('row_lost');
     expect(areEqual(net)).toBe(true);
   });
@@ -404,7 +404,7 @@ describe('a row that went bad', () => {
     damage(net.pod('a'), 'rows', at);
     net.run(4 * HEALABLE_MS);
     expect(net.events('a')).toContain('row_lost');
-    expect(net.ask(net.pod('a'), read(net, { key, want: 'digest' }))[0]).toMatchObject({ what: 'absent' });
+    expect(net.ask(net.pod('a'), read(net, { key, want: 'digest' }))[0]).toMatchObject({ content: 'absent' });
   });
 
   it('without a trace of it is missed, and brought back', () => {
@@ -447,11 +447,11 @@ describe('messages that nobody should send', () => {
     { kind: 'treeNodes', ...range, hashes: hashes.slice(1) },
     { kind: 'treeRows', ...range, level: 2, index: 256, rows: [] },
     { kind: 'treeRows', ...range, rows: [{ offset: Number.MAX_SAFE_INTEGER, hash: '12345678', dots: 0 }] },
-    { kind: 'rowsAsk', id: 0, prefixes: [2 ** 52] },
-    { kind: 'rowsAsk', id: 1, prefixes: [1, 2] },
-    { kind: 'rowsTold', answers: 1, page: 0, pages: 0, more: false, entries: [] },
-    { kind: 'rowsTold', answers: 1, page: 3, pages: 3, more: false, entries: [] },
-    { kind: 'rowsTold', answers: 1, page: 0, pages: 2 ** 40, more: false, entries: [] },
+    { kind: 'rowsRequest', id: 0, prefixes: [2 ** 52] },
+    { kind: 'rowsRequest', id: 1, prefixes: [1, 2] },
+    { kind: 'rowsResponse', answers: 1, page: 0, pages: 0, more: false, entries: [] },
+    { kind: 'rowsResponse', answers: 1, page: 3, pages: 3, more: false, entries: [] },
+    { kind: 'rowsResponse', answers: 1, page: 0, pages: 2 ** 40, more: false, entries: [] },
   ];
 
   it.each(bad.map((message) => [message.kind, message] as const))('%s: %j', (_, message) => {
@@ -462,14 +462,18 @@ describe('messages that nobody should send', () => {
     net.tell(a, { name: 'b', epoch: a.epoch, topology: a.topology }, message);
     net.run(500);
     expect(net.events('a')).toContain('bad_message');
-    expect([...net.messages('rowsTold', 'a'), ...net.messages('treeNodes', 'a')]).toEqual([]);
+    expect([...net.messages('rowsResponse', 'a'), ...net.messages('treeNodes', 'a')]).toEqual([]);
   });
 
   it('for the whole keyspace, ten thousand times, are answered within the budget and the memory of a few', () => {
     const net = pods({ a: all() });
     const a = net.pod('a');
     net.sent.length = 0;
-    const ask: Message = { kind: 'rowsAsk', id: 0, prefixes: KEYS.map((key) => prefixOf(positionOf(key))) };
+    const ask: Message = {
+      kind: 'rowsRequest',
+      id: 0,
+      prefixes: KEYS.map((key) => prefixOf(positionOf(key))),
+    };
     for (let i = 0; i < 10_000; i++) net.tell(a, { name: 'b', epoch: a.epoch, topology: a.topology }, ask);
     net.run(1_000);
     const bytes = entriesTold(net, 'a') * 100;

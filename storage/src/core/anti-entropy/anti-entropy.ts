@@ -4,7 +4,7 @@ import type { Message, MessageOf } from '@circlet/shared/protocol/message.ts';
 import { isPage } from '@circlet/shared/protocol/state-part.ts';
 import type { Ring } from '@circlet/shared/ring/topology.ts';
 import { after, notice, toPeer, type Turn } from '../effects.ts';
-import type { Folds } from '../reaping/pruner.ts';
+import type { Pruner } from '../reaping/pruner.ts';
 import type { Replicas } from '../replica/replicas.ts';
 import { RING_END, type Store } from '../store/store.ts';
 import { Budget, STEP_MS } from '../transfer/budget.ts';
@@ -14,9 +14,15 @@ import { isSuspect, Scrub } from '../scrub/scrub.ts';
 import { Trees } from './trees.ts';
 import { type TreeMessage, Walk } from './merkle-exchange.ts';
 
-export type AntiEntropyMessage = TreeMessage | MessageOf<'rowsAsk'> | MessageOf<'rowsTold'>;
+export type AntiEntropyMessage = TreeMessage | MessageOf<'rowsRequest'> | MessageOf<'rowsResponse'>;
 
-const KINDS: readonly Message['kind'][] = ['treeRoots', 'treeNodes', 'treeRows', 'rowsAsk', 'rowsTold'];
+const KINDS: readonly Message['kind'][] = [
+  'treeRoots',
+  'treeNodes',
+  'treeRows',
+  'rowsRequest',
+  'rowsResponse',
+];
 
 export function isAntiEntropyMessage(message: Message): message is AntiEntropyMessage {
   return KINDS.includes(message.kind);
@@ -59,7 +65,7 @@ export class AntiEntropy {
   readonly figures = { compared: 0, repaired: 0 };
   private readonly options: AntiEntropyOptions;
   private readonly replicas: Replicas;
-  private readonly folds: Folds;
+  private readonly folds: Pruner;
   private readonly budget: Budget;
   private readonly repairs: Repairs;
   private parts: Parts | undefined;
@@ -73,7 +79,7 @@ export class AntiEntropy {
   private readonly toldMs = new Map<string, number>();
 
   /** `random` is in [0, 1). */
-  constructor(options: AntiEntropyOptions, replicas: Replicas, folds: Folds, random: () => number) {
+  constructor(options: AntiEntropyOptions, replicas: Replicas, folds: Pruner, random: () => number) {
     this.options = options;
     this.replicas = replicas;
     this.folds = folds;
@@ -109,7 +115,7 @@ export class AntiEntropy {
     if (repair === undefined || ring?.topology.move?.phase !== 'switching') return false;
     return this.repairs.areMissing((prefix) => {
       const { vnode } = rangeOf(prefix, 0, ring.vnodes);
-      return ring.isOwner(vnode, name) ? ring.seconds(vnode)[ring.slotOf(vnode, name)] : undefined;
+      return ring.isOwner(vnode, name) ? ring.transitionReplicas(vnode)[ring.slotOf(vnode, name)] : undefined;
     });
   }
 
@@ -186,13 +192,13 @@ export class AntiEntropy {
     // Its trees have what others have forgotten already: what they compare would come back.
     if (!this.folds.isDone && isAboutTrees(message)) return;
     // So would rows, and whoever lacks some asks again.
-    if (this.folds.isRunning && message.kind === 'rowsAsk') return;
-    if (message.kind === 'rowsTold') {
+    if (this.folds.isRunning && message.kind === 'rowsRequest') return;
+    if (message.kind === 'rowsResponse') {
       this.take(turn, peer, parts, message);
     } else {
       const { walk } = parts;
       if (message.kind === 'treeRows') this.figures.compared += message.rows.length;
-      if (message.kind === 'rowsAsk')
+      if (message.kind === 'rowsRequest')
         walk.add({ kind: 'give', peer, id: message.id, prefixes: message.prefixes, more: message.id === 0 });
       else if (message.kind === 'treeRoots')
         walk.add({ kind: 'round', peer, roots: message.roots, sinceMs: turn.now.monoMs });
@@ -236,7 +242,7 @@ export class AntiEntropy {
   }
 
   /** Merges what another owner has. */
-  private take(turn: Turn, from: string, { walk }: Parts, message: MessageOf<'rowsTold'>): void {
+  private take(turn: Turn, from: string, { walk }: Parts, message: MessageOf<'rowsResponse'>): void {
     if (this.options.store.readOnly) return;
     const taken = this.replicas.takeStates(turn, from, message.entries);
     if (taken === undefined) return;
@@ -272,16 +278,16 @@ export class AntiEntropy {
       const { vnode } = rangeOf(prefix, 0, ring.vnodes);
       if (ring.slotOf(vnode, name) < 0) return undefined;
       // Also those whom a slot moves to or from: they may have the only copy that is left.
-      return ring.keepers(vnode).filter((keeper) => keeper !== name);
+      return ring.writeReplicas(vnode).filter((keeper) => keeper !== name);
     };
     for (const { prefix, id, others } of this.repairs.due(turn.now.monoMs, othersOf)) {
       for (const other of others)
-        turn.effects.push(toPeer(other, { kind: 'rowsAsk', id, prefixes: [prefix] }));
+        turn.effects.push(toPeer(other, { kind: 'rowsRequest', id, prefixes: [prefix] }));
       if (others.length === 0) this.heal(turn, this.repairs.ended(id));
     }
   }
 
-  private answered(turn: Turn, from: string, message: MessageOf<'rowsTold'>): void {
+  private answered(turn: Turn, from: string, message: MessageOf<'rowsResponse'>): void {
     if (this.repairs.told(from, message)) this.heal(turn, this.repairs.ended(message.answers));
   }
 
@@ -299,14 +305,14 @@ export class AntiEntropy {
 }
 
 function isAboutTrees(message: AntiEntropyMessage): message is TreeMessage {
-  return message.kind !== 'rowsAsk' && message.kind !== 'rowsTold';
+  return message.kind !== 'rowsRequest' && message.kind !== 'rowsResponse';
 }
 
 /** What the schema cannot say. */
 function check(message: AntiEntropyMessage, vnodes: number): void {
-  if (message.kind === 'rowsTold') {
+  if (message.kind === 'rowsResponse') {
     if (!isPage(message)) throw new DecodeError('not a page of an answer');
-  } else if (message.kind === 'rowsAsk') {
+  } else if (message.kind === 'rowsRequest') {
     if (message.prefixes.some((prefix) => prefix >= RING_END))
       throw new DecodeError('a place outside the ring');
     if (message.id !== 0 && message.prefixes.length !== 1) throw new DecodeError('one place at a time');

@@ -102,7 +102,7 @@ describe('what a peer says', () => {
       walk.work(turn);
       const messages = turn.effects.map((effect) => (effect.kind === 'send' ? effect.message : undefined));
       told.push(
-        messages.reduce((sum, each) => sum + (each?.kind === 'rowsTold' ? each.entries.length : 0), 0),
+        messages.reduce((sum, each) => sum + (each?.kind === 'rowsResponse' ? each.entries.length : 0), 0),
       );
     }
     expect(told.reduce((sum, count) => sum + count, 0)).toBe(60);

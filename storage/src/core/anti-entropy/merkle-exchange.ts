@@ -326,7 +326,7 @@ export class Walk {
       this.add({ ...task, from });
     } else if (theirs.size > 0) {
       const prefixes = [...theirs.keys()].map((offset) => first + offset);
-      this.send(turn, peer, { kind: 'rowsAsk', id: 0, prefixes });
+      this.send(turn, peer, { kind: 'rowsRequest', id: 0, prefixes });
     }
   }
 
@@ -367,7 +367,8 @@ export class Walk {
   private tell(turn: Turn, peer: string, entries: readonly StatePartSent[], more: boolean): void {
     if (entries.length === 0) return;
     const told = { answers: 0, page: 0, pages: 1, more: more && !this.store.readOnly };
-    for (const each of inFrames(entries)) this.send(turn, peer, { kind: 'rowsTold', ...told, entries: each });
+    for (const each of inFrames(entries))
+      this.send(turn, peer, { kind: 'rowsResponse', ...told, entries: each });
   }
 
   private give(turn: Turn, task: Give): void {
@@ -392,7 +393,7 @@ export class Walk {
       const frames = inFrames(entries);
       frames.forEach((each, page) => {
         const of = { answers: id, page, pages: frames.length, more: false };
-        this.send(turn, peer, { kind: 'rowsTold', ...of, entries: each });
+        this.send(turn, peer, { kind: 'rowsResponse', ...of, entries: each });
       });
     }
     if (later.length > 0) this.add({ ...task, prefixes: later });
@@ -407,7 +408,7 @@ type RoundOf = `${'to' | 'from'} ${string}`;
 
 export type TreeMessage = MessageOf<'treeRoots'> | Compare['message'];
 
-type Sent = TreeMessage | MessageOf<'rowsAsk'> | MessageOf<'rowsTold'>;
+type Sent = TreeMessage | MessageOf<'rowsRequest'> | MessageOf<'rowsResponse'>;
 
 /** About: what is not states has a few bytes an item. */
 function sizeOf(message: Sent): number {
@@ -418,9 +419,9 @@ function sizeOf(message: Sent): number {
       return 20 + 8 * message.hashes.length;
     case 'treeRows':
       return 20 + 15 * message.rows.length;
-    case 'rowsAsk':
+    case 'rowsRequest':
       return 20 + 8 * message.prefixes.length;
-    case 'rowsTold':
+    case 'rowsResponse':
       return message.entries.reduce((sum, entry) => sum + partBytes(entry) + 24, 20);
     default:
       return unreachable(message);

@@ -69,9 +69,9 @@ export function* piecesOf(store: Store): Generator<Piece, void> {
 function originNow(store: Store): Origin | undefined {
   const document = store.readMeta('topology');
   if (document === undefined) return undefined;
-  const { incarnation, epoch, reaping } = decodeTopology(document);
+  const { generation, epoch, reaping } = decodeTopology(document);
   const isBeforeRound = reaping !== undefined && lastRound(store) !== epoch;
-  return { incarnation, epoch: isBeforeRound ? epoch - 1 : epoch };
+  return { incarnation: generation, epoch: isBeforeRound ? epoch - 1 : epoch };
 }
 
 /**

@@ -43,11 +43,11 @@ export class Bootstrap {
   /** The topology that was founded, when it was. */
   call(turn: Turn): Topology | undefined {
     const { founding } = this;
-    turn.effects.push(send(EVERY_STORAGE, { kind: 'topologyAsk' }));
+    turn.effects.push(send(EVERY_STORAGE, { kind: 'topologyRequest' }));
     this.calls++;
     if (founding === undefined) return undefined;
     for (const other of founding.others) {
-      turn.effects.push(toPeer(other, { kind: 'foundingCall', presence: founding.presence }));
+      turn.effects.push(toPeer(other, { kind: 'foundingRequest', presence: founding.presence }));
     }
     return this.founded(founding);
   }
@@ -55,15 +55,15 @@ export class Bootstrap {
   heard(
     turn: Turn,
     from: FrameHeader,
-    { kind, presence }: MessageOf<'foundingCall'> | MessageOf<'foundingAnswer'>,
+    { kind, presence }: MessageOf<'foundingRequest'> | MessageOf<'foundingResponse'>,
   ): Topology | undefined {
     const { founding } = this;
     if (founding === undefined) return undefined;
     const verdict = founding.hear(from.name, presence);
     if (verdict !== 'taken')
       turn.effects.push(notice('warn', 'founding_mismatch', { from: from.name, reason: verdict }));
-    if (verdict !== 'forged' && kind === 'foundingCall')
-      turn.effects.push(send(addressOf(from), { kind: 'foundingAnswer', presence: founding.presence }));
+    if (verdict !== 'forged' && kind === 'foundingRequest')
+      turn.effects.push(send(addressOf(from), { kind: 'foundingResponse', presence: founding.presence }));
     return this.founded(founding);
   }
 

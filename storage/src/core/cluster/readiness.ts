@@ -1,13 +1,13 @@
 import type { Ring } from '@circlet/shared/ring/topology.ts';
 import { after, notice, send, type Turn } from '../effects.ts';
-import type { Standing } from './split-brain-guard.ts';
+import type { SplitBrainGuard } from './split-brain-guard.ts';
 
 const ECHO_RETRY_MS = 100;
 /** A survivor of a whole-cluster outage must not wait for peers that are gone. */
 const PEER_ECHO_WAIT_MS = 2_000;
 
 /**
- * Whether this pod is to be sent work: it is a member, may act on its topology ({@link Standing}), and is reached.
+ * Whether this pod is to be sent work: it is a member, may act on its topology ({@link SplitBrainGuard}), and is reached.
  *
  *     connected --our own echo came back through the bus--> reached by ourselves --by a peer, or 2 s passed--> reached
  */
@@ -16,7 +16,7 @@ export class Readiness {
   /** It is asked at any time: that of the last event. */
   private readonly turn: Turn;
   private readonly self: string;
-  private readonly standing: Standing;
+  private readonly standing: SplitBrainGuard;
   private readonly peerWaitMs: number;
   private ring: Ring | undefined;
   private isMember = false;
@@ -26,7 +26,7 @@ export class Readiness {
   private isOpen = true;
   private wasReady = false;
 
-  constructor(turn: Turn, self: string, standing: Standing, peerWaitMs = PEER_ECHO_WAIT_MS) {
+  constructor(turn: Turn, self: string, standing: SplitBrainGuard, peerWaitMs = PEER_ECHO_WAIT_MS) {
     this.peerWaitMs = peerWaitMs;
     this.turn = turn;
     this.self = self;
@@ -45,7 +45,7 @@ export class Readiness {
       member: this.isMember,
       sorted: this.isOpen,
       bus: this.isConnected,
-      echo: this.hasEcho,
+      heartbeat: this.hasEcho,
       consistent: !this.standing.isConflicted,
       current: !this.standing.isFormer,
     };
@@ -81,11 +81,11 @@ export class Readiness {
     const { effects, now } = this.turn;
     if (!this.isConnected || this.ring === undefined) return;
     const self = { role: 'storage' as const, name: this.self };
-    effects.push(send(self, { kind: 'echo', id: 0, sentMs: Math.floor(now.monoMs) }));
+    effects.push(send(self, { kind: 'heartbeat', id: 0, sentMs: Math.floor(now.monoMs) }));
     effects.push(after(ECHO_RETRY_MS, { kind: 'readiness' }));
   }
 
-  echoed(): void {
+  heartbeatAck(): void {
     this.echoedAtMs ??= this.turn.now.monoMs;
     this.observe();
   }

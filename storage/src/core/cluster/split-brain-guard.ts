@@ -1,7 +1,7 @@
 import { must } from '@circlet/shared/assert.ts';
 import { equalBytes } from '@circlet/shared/codec/bytes.ts';
 import type { FrameHeader } from '@circlet/shared/protocol/frame.ts';
-import { Census } from '@circlet/shared/ring/topology-sightings.ts';
+import { TopologySightings } from '@circlet/shared/ring/topology-sightings.ts';
 import { encodeTopology, type Ring, type Topology } from '@circlet/shared/ring/topology.ts';
 import { notice, type Turn } from '../effects.ts';
 
@@ -12,9 +12,9 @@ import { notice, type Turn } from '../effects.ts';
  * - One of another incarnation: a cluster of our name was wiped, and one was founded since. When more act on the other, ours
  *   is the one that was wiped, and we stop for as long as that is so.
  */
-export class Standing {
+export class SplitBrainGuard {
   private readonly self: string;
-  private readonly census = new Census();
+  private readonly census = new TopologySightings();
   private ring: Ring | undefined;
   /** On which more pods act than on ours. */
   private rival: Topology | undefined;
@@ -42,7 +42,7 @@ export class Standing {
   joined(name: string, { now }: Turn): void {
     const { ring, rival } = this;
     if (ring === undefined) return;
-    this.census.heard(name, ring.topology.incarnation, ring.digest, now.monoMs);
+    this.census.heard(name, ring.topology.generation, ring.digest, now.monoMs);
     if (rival !== undefined && !this.isOutnumberedBy(rival)) this.rival = undefined;
   }
 
@@ -57,14 +57,14 @@ export class Standing {
   /** Whether it has told lately that its topology is of another incarnation: there is nothing to say to each other. */
   isStranger({ name, topology }: FrameHeader, { now }: Turn): boolean {
     const incarnation = this.census.incarnationOf(name, topology, now.monoMs - TOLD_AGAIN_MS);
-    return incarnation !== undefined && incarnation !== this.ring?.topology.incarnation;
+    return incarnation !== undefined && incarnation !== this.ring?.topology.generation;
   }
 
   /** Its topology is of another incarnation; whether ours gives way. */
   parted(turn: Turn, { name, topology: digest }: FrameHeader, topology: Topology): boolean {
     if (this.census.incarnationOf(name, digest, Number.NEGATIVE_INFINITY) === undefined)
       turn.effects.push(notice('warn', 'topology_of_another_cluster', { from: name }));
-    this.census.heard(name, topology.incarnation, digest, turn.now.monoMs);
+    this.census.heard(name, topology.generation, digest, turn.now.monoMs);
     return this.isOutnumberedBy(topology);
   }
 

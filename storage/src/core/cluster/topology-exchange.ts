@@ -1,9 +1,9 @@
 import { addressOf, type FrameHeader } from '@circlet/shared/protocol/frame.ts';
 import { decodeTopology, NO_TOPOLOGY, type Ring, type Topology } from '@circlet/shared/ring/topology.ts';
 import { send, type Turn } from '../effects.ts';
-import type { Succession } from '../reconfiguration/reconfiguration.ts';
+import type { Reconfiguration } from '../reconfiguration/reconfiguration.ts';
 import type { Readiness } from './readiness.ts';
-import type { Standing } from './split-brain-guard.ts';
+import type { SplitBrainGuard } from './split-brain-guard.ts';
 
 interface Self {
   readonly name: string;
@@ -14,8 +14,8 @@ interface Self {
 /** Who is behind gets the document before anything else is said: two pods act together on one topology (rule 11). */
 export class TopologyExchange {
   private readonly self: Self;
-  private readonly standing: Standing;
-  private readonly succession: Succession;
+  private readonly standing: SplitBrainGuard;
+  private readonly reconfiguration: Reconfiguration;
   private readonly readiness: Readiness;
   private readonly learn: (topology: Topology) => void;
   private ring: Ring | undefined;
@@ -23,14 +23,14 @@ export class TopologyExchange {
 
   constructor(
     self: Self,
-    standing: Standing,
-    succession: Succession,
+    standing: SplitBrainGuard,
+    reconfiguration: Reconfiguration,
     readiness: Readiness,
     learn: (topology: Topology) => void,
   ) {
     this.self = self;
     this.standing = standing;
-    this.succession = succession;
+    this.reconfiguration = reconfiguration;
     this.readiness = readiness;
     this.learn = learn;
   }
@@ -54,14 +54,14 @@ export class TopologyExchange {
   }
 
   ask(turn: Turn, whom: FrameHeader): void {
-    turn.effects.push(send(addressOf(whom), { kind: 'topologyAsk' }));
+    turn.effects.push(send(addressOf(whom), { kind: 'topologyRequest' }));
   }
 
   tell(turn: Turn, to: FrameHeader): void {
     const { ring, isMember } = this;
     // Where our name is another disk's, it is for that one to speak: who is told counts by names.
     if (ring === undefined || (ring.member(this.self.name) !== undefined && !isMember)) return;
-    turn.effects.push(send(addressOf(to), { kind: 'topologyTold', document: ring.bytes }));
+    turn.effects.push(send(addressOf(to), { kind: 'topologyResponse', document: ring.bytes }));
   }
 
   told(turn: Turn, from: FrameHeader, document: Uint8Array): void {
@@ -73,7 +73,7 @@ export class TopologyExchange {
       // So may what a coordinator knows, or a pod that never joined. A cluster that lives has a disk that can say so.
       const isMember = topology.members.some(({ name }) => name === from.name);
       if (from.role === 'storage' && isMember) this.learn(topology);
-    } else if (topology.incarnation !== ours.incarnation) {
+    } else if (topology.generation !== ours.generation) {
       this.toldAnother(turn, from, topology);
     } else if (topology.epoch > ours.epoch) {
       this.learn(topology);
@@ -88,7 +88,7 @@ export class TopologyExchange {
     if (!this.standing.isStranger(from, turn)) this.tell(turn, from);
     if (from.role !== 'storage' || !this.standing.parted(turn, from, topology)) return;
     // Who has nothing, and no part in what it follows, goes over.
-    if (this.succession.isFree) this.learn(topology);
+    if (this.reconfiguration.isFree) this.learn(topology);
     else this.standing.stop(turn, topology);
     this.readiness.observe();
   }

@@ -1,7 +1,7 @@
 import type { SetbackReason } from '@circlet/shared/protocol/hint.ts';
 
 /** What last went wrong in handing hints over, for operators. Nothing rests on it, and the next life begins anew. */
-export class HintSetbacks {
+export class HintDeliveryErrors {
   private readonly last = new Map<string, { readonly why: SetbackReason; readonly atMs: number }>();
   /** Since when a node has been offered hints and has not asked for any. */
   private readonly unheard = new Map<string, number>();

@@ -12,17 +12,17 @@ const KEYS = keysOwnedBy(ring(FIVE), ['a', 'b', 'c'], 1_200);
 const [FIRST = new Uint8Array(0), SECOND = FIRST] = KEYS;
 
 /** Neither a nor b runs, and e holds hints for them. */
-function holding(keys = KEYS, owedSlots = FOR_A): { readonly net: Net; readonly e: Pod } {
+function holding(keys = KEYS, hintSlots = FOR_A): { readonly net: Net; readonly e: Pod } {
   const net = readyNet(FIVE, { hintKeysMax: 10_000 }, ['c', 'd', 'e']);
-  for (const key of keys) net.ask(net.pod('e'), lead(net, copyOf(1), { key, owedSlots }));
+  for (const key of keys) net.ask(net.pod('e'), lead(net, copyOf(1), { key, hintSlots }));
   return { net, e: net.pod('e') };
 }
 
-type Told = MessageOf<'lossTold'>;
+type Told = MessageOf<'discardResponse'>;
 
 function ask(net: Net, e: Pod, look?: number, target = 'a'): Told {
-  const [answer] = net.ask(e, { kind: 'lossAsk', id: 9, target, look });
-  if (answer?.kind !== 'lossTold') throw new Error('it is answered');
+  const [answer] = net.ask(e, { kind: 'discardRequest', id: 9, target, look });
+  if (answer?.kind !== 'discardResponse') throw new Error('it is answered');
   expect(answer.id).toBe(9);
   return answer;
 }
@@ -59,10 +59,10 @@ describe('hints that an operator gives up', () => {
     const { net, e } = holding(KEYS.slice(0, 10));
     const { look } = ask(net, e);
     const late = KEYS[20] ?? FIRST;
-    net.ask(e, lead(net, copyOf(2), { key: FIRST, owedSlots: FOR_A }));
-    net.ask(e, lead(net, copyOf(2), { key: late, owedSlots: FOR_A }));
+    net.ask(e, lead(net, copyOf(2), { key: FIRST, hintSlots: FOR_A }));
+    net.ask(e, lead(net, copyOf(2), { key: late, hintSlots: FOR_A }));
     // The write is known, and only its slot is new.
-    net.ask(e, lead(net, copyOf(1), { key: SECOND, owedSlots: FOR_B }));
+    net.ask(e, lead(net, copyOf(1), { key: SECOND, hintSlots: FOR_B }));
     expect(loseAll(net, e, look)).toMatchObject({ status: 'lost', keys: 8 });
     expect(writes(stored(e, FIRST, 'hints'))).toEqual([1, 2]);
     expect(rest(e)).toBe(3);
@@ -129,7 +129,7 @@ describe('what was shown is not known any more', () => {
     net.tell(
       e,
       { name: 'c', epoch, topology, toBoot: e.boot },
-      { kind: 'topologyTold', document: encodeTopology(next) },
+      { kind: 'topologyResponse', document: encodeTopology(next) },
     );
     expect(e.epoch).toBe(next.epoch);
     expect(ask(net, e, look)).toMatchObject(outdated);
@@ -149,7 +149,7 @@ it('is not for a full disk, nor for a pod that is no coordinator', () => {
   const { net, e } = holding(KEYS.slice(0, 1));
   const { look } = ask(net, e);
   const { epoch, topology } = e;
-  const question = { kind: 'lossAsk', id: 1, target: 'a', look } as const;
+  const question = { kind: 'discardRequest', id: 1, target: 'a', look } as const;
   expect(net.tell(e, { name: 'c', epoch, topology }, question)).toEqual([]);
   Object.assign(e.store, { readOnly: true });
   expect(ask(net, e, look)).toMatchObject({ status: 'read_only', keys: 0 });

@@ -1,10 +1,10 @@
-import type { Echoed } from '@circlet/shared/protocol/heartbeat.ts';
+import type { HeartbeatAck } from '@circlet/shared/protocol/heartbeat.ts';
 import type { Message, MessageKind, MessageOf } from '@circlet/shared/protocol/message.ts';
 import { checkFullKey } from '@circlet/shared/ring/key.ts';
 import { notice, toPeer, type Turn } from '../effects.ts';
 import type { HintLedger } from './hint-ledger.ts';
 import { HintPulls } from './hint-pull.ts';
-import { HintSetbacks } from './hint-delivery-errors.ts';
+import { HintDeliveryErrors } from './hint-delivery-errors.ts';
 import type { Replicas } from '../replica/replicas.ts';
 import type { Store } from '../store/store.ts';
 
@@ -36,7 +36,7 @@ export class HintExchange {
   private readonly store: Store;
   private readonly replicas: Replicas;
   private readonly pulls: HintPulls;
-  private readonly setbacks = new HintSetbacks();
+  private readonly setbacks = new HintDeliveryErrors();
   /** The life of each target that has pulled from this life of ours: what any other acknowledges comes late, or once more. */
   private readonly pulledBy = new Map<string, string>();
   private hints: HintLedger | undefined;
@@ -71,7 +71,7 @@ export class HintExchange {
   }
 
   /** What is held for others, for operators. */
-  held({ now }: Turn): Echoed['hintsHeld'] {
+  held({ now }: Turn): HeartbeatAck['hintsHeld'] {
     return (this.hints?.owed ?? []).map(({ target, keys, bytes, oldestAtMs }) => ({
       target,
       keys,

@@ -454,7 +454,7 @@ describe('a new topology', () => {
     for (let i = 0; i < 40; i++) holder.take(keyOf(`key ${i}`), 0b001);
     const { owners, ...rest } = RING.topology;
     const halved = owners.filter((_, vnode) => vnode % 2 === 1);
-    const other = new Ring({ ...rest, incarnation: 'incarnation-0002', owners: halved }, DIGEST_KEY);
+    const other = new Ring({ ...rest, generation: 'incarnation-0002', owners: halved }, DIGEST_KEY);
     holder.adopt(other);
     expect(sums(holder.ledger)).toEqual(sums(new HintLedger(holder.store, other)));
   });

@@ -51,7 +51,7 @@ export class HintLedger {
 
   /** Reads no hint: there may be a million, and everybody gets a new topology at the same moment. */
   adopt(ring: Ring): void {
-    const isOfSameCluster = ring.topology.incarnation === this.ring.topology.incarnation;
+    const isOfSameCluster = ring.topology.generation === this.ring.topology.generation;
     this.ring = ring;
     this.nodes = nodesOf(ring);
     this.cursor = undefined;
@@ -80,10 +80,10 @@ export class HintLedger {
     const isSecondCopy = (place: Place) => {
       const [vnode, slot] = [Math.floor(place / REPLICAS_MAX), place % REPLICAS_MAX];
       const own = ring.slotOf(vnode, self);
-      return slot !== own && ring.isOwner(vnode, self) && ring.seconds(vnode)[own] !== undefined;
+      return slot !== own && ring.isOwner(vnode, self) && ring.transitionReplicas(vnode)[own] !== undefined;
     };
     if (move.phase === 'switching') return this.tally.places.some(isSecondCopy);
-    const coming = new Set(move.seconds.flat());
+    const coming = new Set(move.transitionReplicas.flat());
     return members.some(({ name }, i) => coming.has(i) && this.owedToNode(name) > 0);
   }
 
@@ -251,12 +251,12 @@ export class HintLedger {
 
   /** Disks that cover it, as far as this topology goes. */
   private coveredNow({ covered, changedIn }: Row): readonly string[] {
-    return changedIn === this.ring.topology.epoch ? covered : NOBODY;
+    return changedIn === this.ring.topology.epoch ? covered : NO_NODE;
   }
 
   /** Nodes of the slots that are owed it which do not cover it. */
   private targetsOf(key: FullKey, row: Row, places = this.placesOf(key, row)): readonly string[] {
-    const names = places.flatMap((place) => this.nodes[place] ?? NOBODY);
+    const names = places.flatMap((place) => this.nodes[place] ?? NO_NODE);
     const covered = this.coveredNow(row);
     if (covered.length === 0) return names;
     return names.filter((name) => !covered.includes(this.ring.member(name)?.disk ?? ''));
@@ -277,7 +277,7 @@ export class HintLedger {
     const left = this.targetsOf(key, row).reduce((slots, name) => slots | (1 << ring.slotOf(vnode, name)), 0);
     const isOfLeft = (name: string) => (left & (1 << ring.slotOf(vnode, name))) !== 0;
     const disks = ring
-      .keepers(vnode)
+      .writeReplicas(vnode)
       .filter(isOfLeft)
       .map((name) => ring.member(name)?.disk);
     return { ...row, owed: left, covered: row.covered.filter((disk) => disks.includes(disk)) };
@@ -305,7 +305,7 @@ export interface Discarded {
 function nodesOf(ring: Ring): readonly (readonly string[])[] {
   return ring.topology.owners.flatMap((_, vnode) => {
     const owners = ring.owners(vnode);
-    const seconds = ring.seconds(vnode);
+    const seconds = ring.transitionReplicas(vnode);
     return Array.from({ length: REPLICAS_MAX }, (__, slot) =>
       [owners[slot], seconds[slot]].filter((name) => name !== undefined),
     );
@@ -327,7 +327,7 @@ function inPages(entries: readonly StatePartSent[], next: FullKey): readonly Omi
   });
 }
 
-const NOBODY: readonly string[] = [];
+const NO_NODE: readonly string[] = [];
 export const NO_KEY = new Uint8Array(0);
 /** Little enough that a target under load is not stalled by merging it in one turn. */
 const PAGE_BYTES = 256 * 1024;

@@ -21,7 +21,7 @@ export class HintPulls {
 
   /** Holders of writes that this node owns and may not have (protocol.md, rule 7). */
   owedBy(nowMs: number): readonly string[] {
-    if (this.offers.size === 0) return NOBODY;
+    if (this.offers.size === 0) return NO_NODE;
     for (const [holder, atMs] of this.offers) if (nowMs - atMs > OFFER_LIFE_MS) this.offers.delete(holder);
     return [...this.offers.keys()].toSorted();
   }
@@ -106,7 +106,7 @@ interface Pull {
   readonly parts: Map<string, Set<number>>;
 }
 
-const NOBODY: readonly string[] = [];
+const NO_NODE: readonly string[] = [];
 const STALL_MS = 2_000;
 const STALL_MS_MAX = 32_000;
 /** Holders repeat their offers every second. */

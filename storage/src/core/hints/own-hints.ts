@@ -5,7 +5,7 @@ import type { Replicas } from '../replica/replicas.ts';
 import { decodeRow } from '../store/row.ts';
 import { partsOfRow } from '../transfer/state-parts.ts';
 import type { Entry, Store } from '../store/store.ts';
-import { Clearing } from '../refill/throttled-scan.ts';
+import { ThrottledScan } from '../refill/throttled-scan.ts';
 
 /**
  * What this node holds for others of vnodes that have come to it goes into its own rows too, before it is read there: an owner is
@@ -16,14 +16,14 @@ export class OwnHints {
   private readonly store: Store;
   private readonly replicas: Replicas;
   private readonly hints: HintLedger;
-  private readonly clearing: Clearing;
+  private readonly clearing: ThrottledScan;
 
   constructor(name: string, store: Store, replicas: Replicas, hints: HintLedger, ring: Ring) {
     this.name = name;
     this.store = store;
     this.replicas = replicas;
     this.hints = hints;
-    this.clearing = new Clearing(store, ring, (vnode) => ring.slotOf(vnode, name) >= 0, 'hints');
+    this.clearing = new ThrottledScan(store, ring, (vnode) => ring.slotOf(vnode, name) >= 0, 'hints');
   }
 
   get areTaken(): boolean {

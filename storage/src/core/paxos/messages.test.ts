@@ -7,8 +7,8 @@ import { VNODES_MAX } from '@circlet/shared/ring/position.ts';
 import {
   decodeTopology,
   encodeTopology,
-  flawOf,
-  NOBODY,
+  validateTopology,
+  NO_NODE,
   type Topology,
 } from '@circlet/shared/ring/topology.ts';
 import * as fc from 'fast-check';
@@ -78,7 +78,7 @@ describe('on the wire', () => {
 describe('the largest topology', () => {
   const largest: Topology = {
     cluster: 'c'.repeat(32),
-    incarnation: 'incarnation-0001',
+    generation: 'incarnation-0001',
     epoch: Number.MAX_SAFE_INTEGER,
     replicas: REPLICAS_MAX,
     members: Array.from({ length: NODES_MAX }, (_, i) => ({
@@ -95,22 +95,22 @@ describe('the largest topology', () => {
     reaped: {
       atMs: Number.MAX_SAFE_INTEGER,
       expiredMs: Number.MAX_SAFE_INTEGER,
-      cuts: Array.from({ length: VNODES_MAX }, () => Number.MAX_SAFE_INTEGER - 1),
+      epochs: Array.from({ length: VNODES_MAX }, () => Number.MAX_SAFE_INTEGER - 1),
     },
     lost: new Array<number>(VNODES_MAX).fill(Number.MAX_SAFE_INTEGER),
     move: {
       phase: 'switching',
       since: Number.MAX_SAFE_INTEGER,
-      seconds: Array.from({ length: VNODES_MAX }, (_, vnode) =>
+      transitionReplicas: Array.from({ length: VNODES_MAX }, (_, vnode) =>
         Array.from({ length: REPLICAS_MAX }, (__, slot) => (vnode + slot + REPLICAS_MAX) % NODES_MAX),
       ),
-      later: Array.from({ length: VNODES_MAX }, () => Array.from({ length: REPLICAS_MAX }, () => NOBODY)),
+      later: Array.from({ length: VNODES_MAX }, () => Array.from({ length: REPLICAS_MAX }, () => NO_NODE)),
       weights: Array.from({ length: NODES_MAX }, () => 64),
     },
   };
 
   it('fits a message, and leaves room for a topology that grows a field', () => {
-    expect(flawOf(largest)).toBeUndefined();
+    expect(validateTopology(largest)).toBeUndefined();
     const document = encodeTopology(largest);
     expect(decodeTopology(document)).toEqual(largest);
     expect(document.length).toBeGreaterThan(100_000);

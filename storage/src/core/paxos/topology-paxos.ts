@@ -14,7 +14,7 @@ import { accept, NO_VOTE, promise, readVote, type Vote, type VoteStore, writeVot
 import { acceptedBy, type Attempt, attemptIn, boundTo, promisedBy } from './attempt.ts';
 import { higher, outbid, sameBallot } from './ballot.ts';
 import type { EpochChoiceOptions, Letter, Outcome, ProposalStatus, Refusal, Verdict } from './contract.ts';
-import { Electorate } from './voters.ts';
+import { Voters } from './voters.ts';
 
 /**
  * This node's part in choosing what follows its topology (protocol.md, rule 11): for each epoch one Paxos
@@ -35,11 +35,11 @@ import { Electorate } from './voters.ts';
  * Nothing waits in here: the caller hands in the time, sends the letters after the commit, and adopts what
  * was chosen.
  */
-export class EpochChoice {
+export class TopologyPaxos {
   private readonly store: VoteStore;
   private readonly self: string;
   private readonly random: () => number;
-  private electorate: Electorate | undefined;
+  private electorate: Voters | undefined;
   /** As the store has it. */
   private vote: Vote = NO_VOTE;
   private attempt: Attempt | undefined;
@@ -68,7 +68,7 @@ export class EpochChoice {
   /** From now on the choice is what follows this topology. A restarted node finds its vote in the store. */
   adopt(ring: Ring, nowMs: number): void {
     this.settle(ring);
-    this.electorate = new Electorate(ring);
+    this.electorate = new Voters(ring);
     this.vote = readVote(this.store, this.electorate.of);
     this.attempt = undefined;
     this.refusedFor = undefined;
@@ -299,7 +299,7 @@ export class EpochChoice {
 
   // ---- both ----
 
-  private get choice(): Electorate {
+  private get choice(): Voters {
     return must(this.electorate, 'without a topology there is nothing to choose');
   }
 

@@ -2,12 +2,17 @@ import { must } from '@circlet/shared/assert.ts';
 import { DecodeError } from '@circlet/shared/codec/bytes.ts';
 import { bitFlips, readOrRefusal } from '@circlet/shared/testing/corruption.ts';
 import type { EpochMessage } from '@circlet/shared/protocol/paxos.ts';
-import { decodeTopology, encodeTopology, flawOf, type Topology } from '@circlet/shared/ring/topology.ts';
+import {
+  decodeTopology,
+  encodeTopology,
+  validateTopology,
+  type Topology,
+} from '@circlet/shared/ring/topology.ts';
 import { describe, expect, it } from 'vitest';
 import { MemoryStore } from '../store/memory-store.ts';
 import { topologyOf } from '../../../testing/ring.ts';
-import { EpochChoice } from './topology-paxos.ts';
-import { Electorate } from './voters.ts';
+import { TopologyPaxos } from './topology-paxos.ts';
+import { Voters } from './voters.ts';
 import {
   aboutOf,
   accept,
@@ -69,7 +74,7 @@ describe('nobody votes', () => {
       expect(behind.hears('a', question as EpochMessage)).toMatchObject({ verdict: 'ahead', letters: [] });
     }
     expect(behind.store.writes).toBe(0);
-    const empty = new EpochChoice({ store: new MemoryStore(), self: 'c', random: () => 0 });
+    const empty = new TopologyPaxos({ store: new MemoryStore(), self: 'c', random: () => 0 });
     expect(empty.receive('a', prepare(ballot(1, 'a')), 0)).toMatchObject({ verdict: 'ahead', letters: [] });
     expect(empty.propose(next('c'), 0).refused).toBe('no_topology');
     expect(empty.tick(10_000).letters).toEqual([]);
@@ -95,7 +100,7 @@ describe('a document that may not follow', () => {
     ['of the same epoch', topologyOf(NAMES, 1), /does not follow/],
     ['of a later epoch', topologyOf(NAMES, 3), /does not follow/],
     ['of another cluster', { ...next('a'), cluster: 'other' }, /another cluster/],
-    ['of another incarnation', { ...next('a'), incarnation: 'incarnation-0002' }, /another cluster/],
+    ['of another incarnation', { ...next('a'), generation: 'incarnation-0002' }, /another cluster/],
     ['without members', { ...next('a'), members: [] }, /no members/],
     ['with members out of order', { ...next('a'), members: [...others, must(first, 'one')] }, /order/],
     ['with an owner that is no member', { ...next('a'), owners: [[0, 1, 9]] }, /owner/],
@@ -154,12 +159,16 @@ describe('a document that may not follow', () => {
         continue;
       }
       // It would have this very node lose its disk.
-      if (new Electorate(ringOf(BASE)).takenForDead(document) === 'c') continue;
+      if (new Voters(ringOf(BASE)).takenForDead(document) === 'c') continue;
       sound++;
       const { document: stored } = must(node.vote().accepted, 'it was accepted');
       expect(stored).toEqual(document);
       const topology = decodeTopology(stored);
-      expect([topology.epoch, topology.cluster, flawOf(topology)]).toEqual([2, BASE.cluster, undefined]);
+      expect([topology.epoch, topology.cluster, validateTopology(topology)]).toEqual([
+        2,
+        BASE.cluster,
+        undefined,
+      ]);
     }
     expect(Math.min(refusals, sound)).toBeGreaterThan(100);
   });

@@ -3,7 +3,7 @@ import type { SuccessionOf } from '@circlet/shared/protocol/paxos.ts';
 import {
   decodeTopology,
   encodeTopology,
-  flawOf,
+  validateTopology,
   type Ring,
   successorOf,
   type Topology,
@@ -11,7 +11,7 @@ import {
 } from '@circlet/shared/ring/topology.ts';
 
 /** Who votes on what follows a topology, and what may follow it at all. */
-export class Electorate {
+export class Voters {
   readonly of: SuccessionOf;
   /** Members that have joined, sorted by name. */
   readonly voters: readonly string[];
@@ -48,8 +48,8 @@ export class Electorate {
   successor(document: Uint8Array): Topology {
     if (this.sound !== undefined && equalBytes(this.sound.document, document)) return this.sound.topology;
     const topology = decodeTopology(document);
-    const { cluster, incarnation, epoch } = this.ring.topology;
-    if (topology.cluster !== cluster || topology.incarnation !== incarnation)
+    const { cluster, generation, epoch } = this.ring.topology;
+    if (topology.cluster !== cluster || topology.generation !== generation)
       throw new DecodeError('a document of another cluster');
     if (topology.epoch !== epoch + 1)
       throw new DecodeError(`epoch ${topology.epoch} does not follow ${epoch}`);
@@ -75,7 +75,7 @@ export class Electorate {
 
   /** The document of a topology. Throws {@link DecodeError} on one that may not follow this one. */
   documentOf(topology: Topology): Uint8Array {
-    const flaw = flawOf(topology);
+    const flaw = validateTopology(topology);
     if (flaw !== undefined) throw new DecodeError(flaw);
     try {
       const document = encodeTopology(topology);

@@ -8,7 +8,7 @@ import { DIGEST_KEY } from '../../../testing/one-key.ts';
 import { keysOwnedBy, ringOf, topologyOf } from '../../../testing/ring.ts';
 import { OWES_NOTHING } from '../replica/replica.ts';
 import { seal } from '../store/row.ts';
-import { Folds } from './pruner.ts';
+import { Pruner } from './pruner.ts';
 
 it('only what the last round has cut is folded: who joined since the one before may have older rows from a backup', () => {
   const [key] = keysOwnedBy(ringOf(['a', 'b', 'c']), ['a'], 1);
@@ -17,9 +17,9 @@ it('only what the last round has cut is folded: who joined since the one before 
   const row = { ...state, own: undefined, suspectSince: undefined, changedIn: 2, ...OWES_NOTHING };
   const isFolded = (cut: number) => {
     const topology = topologyOf(['a', 'b', 'c'], 10);
-    const cuts = [9, ...topology.owners.slice(1).map(() => cut)];
-    const folds = new Folds(new MemoryStore());
-    folds.adopt(new Ring({ ...topology, reaped: { atMs: 0, expiredMs: 5, cuts } }, DIGEST_KEY), true);
+    const epochs = [9, ...topology.owners.slice(1).map(() => cut)];
+    const folds = new Pruner(new MemoryStore());
+    folds.adopt(new Ring({ ...topology, reaped: { atMs: 0, expiredMs: 5, epochs } }, DIGEST_KEY), true);
     return folds.foldOf(at, row) !== undefined;
   };
   expect([isFolded(9), isFolded(5)]).toEqual([true, false]);

@@ -12,7 +12,7 @@ import { BusyRows } from './busy-rows.ts';
  * it was then, on all owners, and all of them fold it alike: when it is met, or by a pass through the store, whichever comes
  * first. So they are equal from the epoch on that ends the round, though their trees are not before the pass is over.
  */
-export class Folds {
+export class Pruner {
   private readonly store: Store;
   private ring: Ring | undefined;
   /** Everything up to here is folded. */
@@ -27,14 +27,14 @@ export class Folds {
 
   /** A disk that is no member's had no part in any round: what a backup has brought to it may be known to nobody else. */
   adopt(ring: Ring, isMember: boolean): void {
-    const isNew = ring.lastCut !== (this.ring?.lastCut ?? 0);
+    const isNew = ring.lastReapEpoch !== (this.ring?.lastReapEpoch ?? 0);
     this.ring = ring;
     const { reaping, epoch } = ring.topology;
     if (reaping !== undefined) this.busy = new BusyRows(epoch, ring.vnodes);
-    else if (this.busy?.epoch !== ring.lastCut) this.busy = undefined;
+    else if (this.busy?.epoch !== ring.lastReapEpoch) this.busy = undefined;
     if (!isNew) return;
     this.cursor = undefined;
-    this.isDone = !isMember || ring.lastCut === lastPass(this.store);
+    this.isDone = !isMember || ring.lastReapEpoch === lastPass(this.store);
   }
 
   /** What the last round does to the row; undefined when it does nothing. */
@@ -42,9 +42,9 @@ export class Folds {
     // What replaced a damaged row may lack something that all others had then.
     if ((this.isDone && this.busy === undefined) || this.ring === undefined || suspectSince !== undefined)
       return undefined;
-    const cut = this.ring.cutOf(rangeOf(at.prefix, 0, this.ring.vnodes).vnode);
+    const cut = this.ring.reapEpochOf(rangeOf(at.prefix, 0, this.ring.vnodes).vnode);
     // What an earlier one has cut is folded, but for rows that have come from a backup since.
-    if (cut !== this.ring.lastCut) return undefined;
+    if (cut !== this.ring.lastReapEpoch) return undefined;
     const expiredMs = this.ring.topology.reaped?.expiredMs ?? 0;
     if (changedIn < cut) return this.isDone ? undefined : (state) => fold(state, cut, expiredMs);
     // Each time that it is met: a write that was in flight when the round ended brings the old ids back.
@@ -69,7 +69,7 @@ export class Folds {
     for (const entry of entries) if (entry.kind === 'found') settle(entry.at);
     if (isAll) {
       this.isDone = true;
-      passed(this.store, this.ring?.lastCut ?? 0);
+      passed(this.store, this.ring?.lastReapEpoch ?? 0);
     }
     return entries;
   }

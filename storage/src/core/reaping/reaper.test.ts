@@ -11,15 +11,15 @@ const READY: ReapReady = { waitsFor: 'nothing', dead: 0 };
 
 /** What the pulse of a pod says. */
 function told(net: Net, name: string): ReapReady | undefined {
-  const [answer] = net.ask(net.pod(name), { kind: 'echo', id: 1, sentMs: 0 });
-  return answer?.kind === 'echoed' ? answer.reaping : undefined;
+  const [answer] = net.ask(net.pod(name), { kind: 'heartbeat', id: 1, sentMs: 0 });
+  return answer?.kind === 'heartbeatAck' ? answer.reaping : undefined;
 }
 
 /** B calls, and its clock is off by so much. */
 function call(net: Net, name: string, offMs: number): void {
   const { epoch, topology } = net.pod(name);
   const atMs = 1_700_000_000_000 + net.nowMs + offMs;
-  net.tell(net.pod(name), { name: 'b', epoch, topology }, { kind: 'reapCall', atMs });
+  net.tell(net.pod(name), { name: 'b', epoch, topology }, { kind: 'reapRequest', atMs });
 }
 
 describe('a pod says in its pulse what it waits for before a reap round', () => {
@@ -34,7 +34,7 @@ describe('a pod says in its pulse what it waits for before a reap round', () => 
 
   it('while it holds hints, and while its disk is full', () => {
     const net = readyNet(FIVE, { repair }, ['b', 'c', 'd', 'e']);
-    net.ask(net.pod('e'), lead(net, copyOf(1), { owedSlots: 0b001 }));
+    net.ask(net.pod('e'), lead(net, copyOf(1), { hintSlots: 0b001 }));
     expect(told(net, 'e')).toEqual({ waitsFor: 'hints', dead: 0 });
     Object.assign(net.pod('e').store, { readOnly: true });
     expect(told(net, 'e')).toEqual({ waitsFor: 'space', dead: 0 });
@@ -48,7 +48,7 @@ describe('a pod says in its pulse what it waits for before a reap round', () => 
     expect(told(net, 'c')).toEqual(READY);
     // A calls itself, and has nobody's clock to go by but its own.
     net.run(HEALABLE_MS + 1_000);
-    expect(net.messages('reapCall', 'a').length).toBeGreaterThan(0);
+    expect(net.messages('reapRequest', 'a').length).toBeGreaterThan(0);
     expect(told(net, 'a')).toEqual(READY);
   });
 

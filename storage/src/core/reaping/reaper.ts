@@ -13,14 +13,14 @@ import { toPeer, type Turn } from '../effects.ts';
 import { HEALABLE_MS } from '../replica/replica.ts';
 import type { Store } from '../store/store.ts';
 import { compareOwners } from './comparison.ts';
-import type { Folds } from './pruner.ts';
+import type { Pruner } from './pruner.ts';
 import { ReapMemory } from './round-record.ts';
 
 export type ReapMessage = Extract<Message, { readonly kind: `reap${string}` }>;
 
 export function isReapMessage(message: Message): message is ReapMessage {
   const { kind } = message;
-  return kind === 'reapCall' || kind === 'reapReady' || kind === 'reapTold' || kind === 'reapBusy';
+  return kind === 'reapRequest' || kind === 'reapReady' || kind === 'reapReport' || kind === 'reapBusy';
 }
 
 export interface ReaperOptions {
@@ -28,7 +28,7 @@ export interface ReaperOptions {
   readonly boot: string;
   readonly clusterKey: SipKey;
   readonly store: Store;
-  readonly folds: Folds;
+  readonly folds: Pruner;
   /** How far apart rounds are, milliseconds, and so how long a closed write is remembered at least; undefined: none is called for. */
   readonly everyMs: number | undefined;
 }
@@ -133,7 +133,7 @@ export class Reaper {
     if (reaping !== undefined && had !== undefined && reaping.by !== name) {
       if (rows !== undefined && rows.length > 0)
         turn.effects.push(toPeer(reaping.by, { kind: 'reapBusy', rows }));
-      turn.effects.push(toPeer(reaping.by, { kind: 'reapTold', atMs, ...had }));
+      turn.effects.push(toPeer(reaping.by, { kind: 'reapReport', atMs, ...had }));
     }
     if (everyMs === undefined) return undefined;
     const isOurs = reaping !== undefined && reaping.by === name && reaping.boot === this.options.boot;
@@ -149,7 +149,7 @@ export class Reaper {
   /** From a member, in our topology. */
   receive(turn: Turn, from: FrameHeader, message: ReapMessage, condition: Condition): void {
     switch (message.kind) {
-      case 'reapCall': {
+      case 'reapRequest': {
         this.compareClocks(turn, message.atMs);
         const answer = this.readiness(condition);
         if (answer.waitsFor === 'nothing') {
@@ -162,7 +162,7 @@ export class Reaper {
       case 'reapReady':
         if (message.waitsFor === 'nothing') this.call?.ready.set(from.name, message.dead);
         return;
-      case 'reapTold':
+      case 'reapReport':
         this.told.set(from.name, message);
         return;
       case 'reapBusy':
@@ -241,7 +241,7 @@ export class Reaper {
     this.proveRoom(turn);
     this.call = { sinceMs: monoMs, ready: new Map([[name, condition.dead]]) };
     for (const other of names)
-      if (other !== name) turn.effects.push(toPeer(other, { kind: 'reapCall', atMs }));
+      if (other !== name) turn.effects.push(toPeer(other, { kind: 'reapRequest', atMs }));
     return undefined;
   }
 
@@ -266,13 +266,15 @@ export class Reaper {
     const verdicts = compareOwners(ring, this.told, this.busy);
     if (!verdicts.includes('equal') || (verdicts.includes('differ') && sinceCutMs < BUSY_WAIT_MS))
       return undefined;
-    const cuts = verdicts.map((verdict, vnode) => (verdict === 'equal' ? topology.epoch : ring.cutOf(vnode)));
+    const epochs = verdicts.map((verdict, vnode) =>
+      verdict === 'equal' ? topology.epoch : ring.reapEpochOf(vnode),
+    );
     // No coordinator whose clock may be believed still shows what had expired by then, be all members' clocks ahead of its own.
     const expiredMs = Math.max(
       0,
       Math.min(...Array.from(this.told.values(), (had) => had.atMs)) - CLOCK_ERROR_MS,
     );
-    return { ...successorOf(topology), reaped: { atMs, expiredMs, cuts } };
+    return { ...successorOf(topology), reaped: { atMs, expiredMs, epochs } };
   }
 }
 

@@ -24,14 +24,14 @@ export class ReapMemory {
     if (!this.isMemberOf(ring)) return;
     const known = lastRound(this.store);
     if (this.isMemberOf(before) && ring.topology.replicas > 1) {
-      if (ring.lastCut > known)
+      if (ring.lastReapEpoch > known)
         throw new StoreOutdated(
           'the store is an older copy of itself: deletions that the cluster has forgotten since are not in it',
         );
-    } else if (ring.lastCut !== known) {
+    } else if (ring.lastReapEpoch !== known) {
       // It had no part in what was before, or nobody else had: nothing is to be remembered of it, and nothing to be folded.
-      this.remember(ring.lastCut);
-      passed(this.store, ring.lastCut);
+      this.remember(ring.lastReapEpoch);
+      passed(this.store, ring.lastReapEpoch);
     }
   }
 

@@ -2,7 +2,7 @@ import type { Liveness } from '@circlet/shared/swim/member.ts';
 import { ChangeRefused } from '@circlet/shared/placement/change.ts';
 import type { Ring, Topology, TopologyDigest } from '@circlet/shared/ring/topology.ts';
 import { notice, toPeer, type Turn } from '../effects.ts';
-import type { Succession } from './reconfiguration.ts';
+import type { Reconfiguration } from './reconfiguration.ts';
 
 export interface DrainView {
   readonly ring: Ring;
@@ -33,7 +33,7 @@ export class Drain {
   }
 
   /** Once a second. What it returns was chosen and is to be adopted. */
-  tick(turn: Turn, view: DrainView, succession: Succession): Topology | undefined {
+  tick(turn: Turn, view: DrainView, reconfiguration: Reconfiguration): Topology | undefined {
     if (this.step === undefined || this.isOver) return undefined;
     const { members, move } = view.ring.topology;
     const self = view.ring.member(this.name);
@@ -52,7 +52,7 @@ export class Drain {
       const step = move?.phase === 'filling' ? 'others fetch what it has' : 'the others take over';
       this.say(turn, away.length === 0 ? step : `waits for ${away.join(', ')}: start what is down`);
     } else {
-      return this.propose(turn, succession);
+      return this.propose(turn, reconfiguration);
     }
     return undefined;
   }
@@ -62,9 +62,9 @@ export class Drain {
     if (topology === ring?.digest) this.informed.add(name);
   }
 
-  private propose(turn: Turn, succession: Succession): Topology | undefined {
+  private propose(turn: Turn, reconfiguration: Reconfiguration): Topology | undefined {
     try {
-      const chosen = succession.leave(turn);
+      const chosen = reconfiguration.leave(turn);
       this.say(turn, 'asks the members to let it leave');
       return chosen;
     } catch (error) {
@@ -88,7 +88,7 @@ export class Drain {
     }
     this.say(turn, 'has left, and waits until most members know');
     const sentMs = Math.floor(turn.now.monoMs);
-    for (const { name } of uninformed) turn.effects.push(toPeer(name, { kind: 'echo', id: 0, sentMs }));
+    for (const { name } of uninformed) turn.effects.push(toPeer(name, { kind: 'heartbeat', id: 0, sentMs }));
   }
 
   private say(turn: Turn, step: string): void {

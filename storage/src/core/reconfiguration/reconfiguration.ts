@@ -11,14 +11,14 @@ import { begun, ChangeRefused, refilled, withDisk } from '@circlet/shared/placem
 import type { Member, Ring, Topology } from '@circlet/shared/ring/topology.ts';
 import type { Trees } from '../anti-entropy/trees.ts';
 import { notice, send, toPeer, type Turn } from '../effects.ts';
-import { EpochChoice } from '../paxos/topology-paxos.ts';
+import { TopologyPaxos } from '../paxos/topology-paxos.ts';
 import type { Outcome } from '../paxos/contract.ts';
 import type { Gossip } from '../cluster/gossip.ts';
-import type { Folds } from '../reaping/pruner.ts';
+import type { Pruner } from '../reaping/pruner.ts';
 import type { Replicas } from '../replica/replicas.ts';
 import type { Store } from '../store/store.ts';
 import { type Called, CALLS_PER_TICK, Changes, ZONE_UNKNOWN } from './changes.ts';
-import { Leftovers } from '../refill/range-cleanup.ts';
+import { RangeCleanup } from '../refill/range-cleanup.ts';
 import { Moves } from './moves.ts';
 import { OwnHints } from '../hints/own-hints.ts';
 import { Recall } from '../refill/wal-loss-recovery.ts';
@@ -29,8 +29,8 @@ import { Steps } from '../refill/refill-scheduler.ts';
 
 export type SuccessionMessage =
   | MessageOf<'replace'>
-  | MessageOf<'refillAsk'>
-  | MessageOf<'refillTold'>
+  | MessageOf<'refillRequest'>
+  | MessageOf<'refillResponse'>
   | Called
   | MessageOf<'moved'>;
 
@@ -40,8 +40,8 @@ export function isEpochMessage(message: Message): message is EpochMessage {
 
 const KINDS: readonly Message['kind'][] = [
   'replace',
-  'refillAsk',
-  'refillTold',
+  'refillRequest',
+  'refillResponse',
   'candidate',
   'volunteer',
   'moved',
@@ -76,11 +76,11 @@ export interface HintsHeld {
  *     its name is known    calls until it is named --epoch--> refilling --everything is here, epoch--> active
  *     its name is not      calls until somebody has it join --epoch--> joining --everything is here, epoch--> active
  */
-export class Succession {
+export class Reconfiguration {
   private readonly options: SuccessionOptions;
   private readonly replicas: Replicas;
-  private readonly folds: Folds;
-  private readonly choice: EpochChoice;
+  private readonly folds: Pruner;
+  private readonly choice: TopologyPaxos;
   private readonly prng: Prng;
   private readonly steps: Steps;
   private readonly recall: Recall;
@@ -90,7 +90,7 @@ export class Succession {
   private trees: Trees | undefined;
   private refill: Refill | undefined;
   private moves: Moves | undefined;
-  private leftovers: Leftovers | undefined;
+  private leftovers: RangeCleanup | undefined;
   private ownHints: OwnHints | undefined;
   private restored: RestoredRows | undefined;
   private readonly changes: Changes;
@@ -99,7 +99,7 @@ export class Succession {
   private called = 0;
   private askedLast = 0;
 
-  constructor(options: SuccessionOptions, replicas: Replicas, folds: Folds) {
+  constructor(options: SuccessionOptions, replicas: Replicas, folds: Pruner) {
     this.options = options;
     this.replicas = replicas;
     this.folds = folds;
@@ -108,7 +108,7 @@ export class Succession {
     this.prng = new Prng(options.seed ^ 0x5ccede);
     this.changes = new Changes(options.clusterKey);
     this.recall = new Recall(options.store, replicas);
-    this.choice = new EpochChoice({ store: options.store, self: options.name, random: this.prng.next });
+    this.choice = new TopologyPaxos({ store: options.store, self: options.name, random: this.prng.next });
   }
 
   adopt(ring: Ring, trees: Trees, { now }: Turn): void {
@@ -126,7 +126,7 @@ export class Succession {
     this.restored = isRestored ? new RestoredRows(name, store, this.replicas, ring) : undefined;
     // A disk that is no member's keeps what it has: nobody has proved that it is wanted no more.
     const hasLeftovers = this.isMember && !isRestored;
-    this.leftovers = hasLeftovers ? new Leftovers(name, store, this.replicas, ring) : undefined;
+    this.leftovers = hasLeftovers ? new RangeCleanup(name, store, this.replicas, ring) : undefined;
     const { hints } = this.replicas;
     const mayHold = this.isMember && hints !== undefined;
     this.ownHints = mayHold ? new OwnHints(name, store, this.replicas, hints, ring) : undefined;
@@ -169,7 +169,8 @@ export class Succession {
     const { trees } = this;
     if (refill?.isDone !== false && trees !== undefined)
       this.recall.tick(turn, status, () => this.newRefill(ring, trees, true));
-    const isFilled = refill?.isDone !== false && !this.replicas.mayLack && this.restored?.areSorted !== false;
+    const isFilled =
+      refill?.isDone !== false && !this.replicas.mayHaveLostCommits && this.restored?.areSorted !== false;
     const isFree = choice.proposal !== 'running';
     if (this.self?.state === 'refilling' && isFilled && isFree) {
       turn.effects.push(notice('info', 'refilled'));
@@ -219,12 +220,12 @@ export class Succession {
     switch (message.kind) {
       case 'replace':
         return this.replace(turn, ring, from, message.disk, status);
-      case 'refillAsk':
+      case 'refillRequest':
         checkRefillAsk(ring, this.options.name, from, message);
         // It is asked again, and then has no more than the other owners.
         if (!this.folds.isRunning) this.steps.do(turn, from, (then) => this.tell(then, ring, from, message));
         return undefined;
-      case 'refillTold':
+      case 'refillResponse':
         (this.refill?.isDone === false ? this.refill : this.recall).told(turn, from, boot, message);
         return undefined;
       case 'candidate':
@@ -253,13 +254,13 @@ export class Succession {
   asked(
     turn: Turn,
     from: FrameHeader,
-    ask: MessageOf<'changeAsk'>,
+    ask: MessageOf<'changeRequest'>,
     status: (name: string) => Liveness | undefined,
   ): Topology | undefined {
     if (!this.isMember) return undefined;
     const isRunning = this.choice.proposal === 'running';
     const { answer, proposes } = this.changes.asked(ask, turn.now.monoMs, status, isRunning);
-    turn.effects.push(send(addressOf(from), { kind: 'changeTold', id: ask.id, ...answer }));
+    turn.effects.push(send(addressOf(from), { kind: 'changeResponse', id: ask.id, ...answer }));
     return proposes === undefined ? undefined : this.put(turn, proposes);
   }
 
@@ -324,7 +325,7 @@ export class Succession {
   private askForTopology(turn: Turn, { topology: { members } }: Ring): void {
     const member = members[this.askedLast++ % members.length];
     if (member !== undefined && member.name !== this.options.name)
-      turn.effects.push(toPeer(member.name, { kind: 'topologyAsk' }));
+      turn.effects.push(toPeer(member.name, { kind: 'topologyRequest' }));
   }
 
   // ---- a lost disk ----

@@ -45,7 +45,7 @@ function document({ store }: Pod): Topology {
 }
 
 const stateOfA = (pod: Pod) => document(pod).members.find(({ name }) => name === 'a');
-const isLedger = ({ kind }: Message) => kind === 'refillTold' || kind === 'rowsTold';
+const isLedger = ({ kind }: Message) => kind === 'refillResponse' || kind === 'rowsResponse';
 const answer = (net: Net, pod: Pod) => net.ask(pod, read(net, { key: KEY, want: 'digest' }))[0];
 
 /** How many rows the scans of a store have returned so far. */
@@ -71,7 +71,7 @@ describe('a member that comes back with an empty disk (rule 13)', () => {
     expect(document(a).epoch).toBe(3);
     expect(rowsOf(a)).toEqual(rowsOf(net.pod('b')));
     expect(net.events('a')).toContain('refilled');
-    expect(answer(net, a)).toMatchObject({ kind: 'found', as: 'owner', what: 'digest' });
+    expect(answer(net, a)).toMatchObject({ kind: 'found', role: 'owner', content: 'digest' });
   });
 
   // @rule 13
@@ -82,15 +82,15 @@ describe('a member that comes back with an empty disk (rule 13)', () => {
     net.run(20_000);
     expect(stateOfA(a)).toMatchObject({ disk: NEW_DISK, state: 'refilling' });
     expect(a.node.readiness.ready).toBe(true);
-    expect(answer(net, a)).toMatchObject({ kind: 'found', as: 'owner', what: 'suspect' });
+    expect(answer(net, a)).toMatchObject({ kind: 'found', role: 'owner', content: 'suspect' });
     expect(net.ask(a, lead(net, copyOf(9), { key: KEY }))).toMatchObject([
       { kind: 'led', outcome: 'minted' },
     ]);
-    expect(answer(net, a)).toMatchObject({ what: 'suspect' });
+    expect(answer(net, a)).toMatchObject({ content: 'suspect' });
     expect(net.events('a')).not.toContain('row_suspect');
     net.loses = () => false;
     net.run(60_000);
-    expect(answer(net, a)).toMatchObject({ what: 'digest' });
+    expect(answer(net, a)).toMatchObject({ content: 'digest' });
   });
 
   it('is not backed up before it has everything: that would push out an older backup that has it', () => {
@@ -122,7 +122,7 @@ describe('a member that comes back with an empty disk (rule 13)', () => {
 
   it('waits for every other owner: one of them may be the only one that has a write', () => {
     const net = withoutA();
-    net.loses = (from, _, message) => from === 'c' && message.kind === 'refillTold';
+    net.loses = (from, _, message) => from === 'c' && message.kind === 'refillResponse';
     const a = startNew(net);
     net.run(60_000);
     expect(stateOfA(a)).toMatchObject({ disk: NEW_DISK, state: 'refilling' });
@@ -148,8 +148,8 @@ describe('a member that comes back with an empty disk (rule 13)', () => {
     const net = withoutA({ repair: NO_ROUNDS });
     startNew(net, undefined, NO_ROUNDS);
     net.run(60_000);
-    expect(net.messages('refillAsk').reduce((sum, { rows }) => sum + rows.length, 0)).toBe(0);
-    const entries = net.messages('refillTold').reduce((sum, { entries: of }) => sum + of.length, 0);
+    expect(net.messages('refillRequest').reduce((sum, { rows }) => sum + rows.length, 0)).toBe(0);
+    const entries = net.messages('refillResponse').reduce((sum, { entries: of }) => sum + of.length, 0);
     expect(entries).toBe(KEYS.length);
   });
 
@@ -177,7 +177,7 @@ describe('a member that comes back with an empty disk (rule 13)', () => {
   it.each(['a', 'b', 'c'])('goes on where it was when %s dies in the middle', (dies) => {
     const net = withoutA();
     const a = startNew(net);
-    const told = () => net.messages('refillTold').length;
+    const told = () => net.messages('refillResponse').length;
     while (told() < 12) net.run(10);
     const { store } = net.pod(dies);
     net.stop(dies);
@@ -187,7 +187,7 @@ describe('a member that comes back with an empty disk (rule 13)', () => {
     const now = dies === 'a' ? net.pod('a') : a;
     expect(stateOfA(now)).toMatchObject({ disk: NEW_DISK, state: 'active' });
     expect(rowsOf(now)).toEqual(rowsOf(net.pod('b')));
-    const entries = net.messages('refillTold').reduce((sum, { entries: of }) => sum + of.length, 0);
+    const entries = net.messages('refillResponse').reduce((sum, { entries: of }) => sum + of.length, 0);
     expect(entries).toBeLessThan(KEYS.length * 1.3);
   });
 
@@ -226,11 +226,11 @@ it('an owner answers none of the last 256 questions of a refill again, and remem
   const { epoch, topology } = b;
   const isAnswered = (id: number) => {
     net.run(100);
-    const ask = { kind: 'refillAsk', id, vnode: 0, first: 0, end: 1, rows: [], parts: [] } as const;
+    const ask = { kind: 'refillRequest', id, vnode: 0, first: 0, end: 1, rows: [], parts: [] } as const;
     net.sent.length = 0;
     net.tell(b, { name: 'a', epoch, topology }, ask);
     net.run(100);
-    return net.messages('refillTold').length > 0;
+    return net.messages('refillResponse').length > 0;
   };
   for (let id = 1; id <= 257; id++) expect(isAnswered(id)).toBe(true);
   expect([isAnswered(2), isAnswered(1)]).toEqual([false, true]);

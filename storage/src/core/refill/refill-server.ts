@@ -34,7 +34,7 @@ export function checkRefillAsk(ring: Ring, name: string, from: string, ask: Refi
 export function tellForRefill(
   { store, trees, vnodes, budget, bytesPerSecond }: Asked,
   { id, vnode, first, end, rows, parts }: RefillAsk,
-): readonly MessageOf<'refillTold'>[] {
+): readonly MessageOf<'refillResponse'>[] {
   const have = new Map(rows.map(({ offset, hash }) => [first + offset, hash]));
   const entries: StatePartSent[] = [];
   let bytes = 0;
@@ -60,7 +60,7 @@ export function tellForRefill(
   budget.bytes -= bytes;
   const frames = inFrames(entries);
   return frames.map((each, page) => ({
-    kind: 'refillTold',
+    kind: 'refillResponse',
     id,
     page,
     pages: frames.length,

@@ -107,7 +107,7 @@ export class Refill {
   }
 
   /** Throws {@link DecodeError} before anything is changed. */
-  told(turn: Turn, from: string, boot: string, message: MessageOf<'refillTold'>): void {
+  told(turn: Turn, from: string, boot: string, message: MessageOf<'refillResponse'>): void {
     const { id, page, pages, reached, entries } = message;
     const { open } = this;
     const [source] = this.left;
@@ -159,7 +159,7 @@ export class Refill {
     const id = ++this.lastId;
     this.open = { id, first, end, askedMs: turn.now.monoMs, pages: new Set(), boot: undefined };
     const rows = places.map(({ prefix, hash }) => ({ offset: prefix - first, hash: shortHash(hash) }));
-    turn.effects.push(toPeer(source.owner, { kind: 'refillAsk', id, vnode, first, end, rows, parts }));
+    turn.effects.push(toPeer(source.owner, { kind: 'refillRequest', id, vnode, first, end, rows, parts }));
   }
 }
 

@@ -4,7 +4,7 @@ import { originOf } from '../backup/pieces.ts';
 import type { Turn } from '../effects.ts';
 import type { Replicas } from '../replica/replicas.ts';
 import { justBefore, type Store } from '../store/store.ts';
-import { Clearing } from './throttled-scan.ts';
+import { ThrottledScan } from './throttled-scan.ts';
 
 /**
  * Sorts what a backup has brought into this store. The rows are states, and merging an old one undoes nothing, unless what it undoes
@@ -27,9 +27,9 @@ export class RestoredRows {
   private readonly ring: Ring;
   /** Outdated vnodes of which there are rows here; found once, at the first look. */
   private outdated: readonly number[] | undefined;
-  private dropping: Clearing | undefined;
+  private dropping: ThrottledScan | undefined;
   /** Of what others are to have. */
-  private owing: Clearing | undefined;
+  private owing: ThrottledScan | undefined;
 
   /** Whether the store has what a backup brought, and has been in no topology yet; or in one, and was not sorted since. */
   static areIn(store: Store, isMember: boolean): boolean {
@@ -66,14 +66,18 @@ export class RestoredRows {
     const { outdated, ring } = this;
     // At each step anew: whoever was there may have died since, and its disk with it.
     if (!outdated.every((vnode) => this.wholeOwners(vnode).some(isThere))) return;
-    this.dropping ??= new Clearing(this.store, ring, (vnode) => outdated.includes(vnode));
+    this.dropping ??= new ThrottledScan(this.store, ring, (vnode) => outdated.includes(vnode));
     this.dropping.step((entries) => this.replicas.drop(entries));
     // It is written down: a later topology must not have dropped what came since.
     if (this.dropping.isDone) this.store.writeMeta(SORTED, Uint8Array.of(OF_TODAY));
   }
 
   private owe(turn: Turn): void {
-    this.owing ??= new Clearing(this.store, this.ring, (vnode) => this.ring.slotOf(vnode, this.name) < 0);
+    this.owing ??= new ThrottledScan(
+      this.store,
+      this.ring,
+      (vnode) => this.ring.slotOf(vnode, this.name) < 0,
+    );
     this.owing.step((entries) => this.replicas.owe(turn, entries));
     if (this.owing.isDone) this.store.writeMeta(SORTED, Uint8Array.of(ALL));
   }
@@ -85,10 +89,10 @@ export class RestoredRows {
   private outdatedVnodes(): readonly number[] {
     const { ring, store } = this;
     const origin = originOf(store);
-    if (origin?.incarnation !== ring.topology.incarnation) return [];
+    if (origin?.incarnation !== ring.topology.generation) return [];
     return Array.from({ length: ring.vnodes }, (_, vnode) => vnode).filter(
       (vnode) =>
-        origin.epoch < ring.cutOf(vnode) && ring.lostIn(vnode) <= origin.epoch && this.hasRowsOf(vnode),
+        origin.epoch < ring.reapEpochOf(vnode) && ring.lostIn(vnode) <= origin.epoch && this.hasRowsOf(vnode),
     );
   }
 
@@ -102,7 +106,7 @@ export class RestoredRows {
     const { ring } = this;
     // Whoever was the owner until now has everything still.
     const isSwitching = ring.topology.move?.phase === 'switching';
-    const owners = isSwitching ? ring.keepers(vnode) : ring.owners(vnode);
+    const owners = isSwitching ? ring.writeReplicas(vnode) : ring.owners(vnode);
     return owners.filter((owner) => owner !== this.name && ring.member(owner)?.state !== 'refilling');
   }
 }

@@ -28,13 +28,13 @@ function ownersToAsk(ring: Ring, vnode: number, name: string, hasLost: boolean):
   const owners = ring.owners(vnode);
   const slot = ring.slotOf(vnode, name);
   if (slot < 0) return [];
-  if (hasLost) return ring.keepers(vnode).filter((keeper) => keeper !== name);
+  if (hasLost) return ring.writeReplicas(vnode).filter((keeper) => keeper !== name);
   // What one has whose disk was lost, it has from the others, and what it took since, both nodes of its slot took.
   const isWhole = (owner: string | undefined): owner is string =>
     owner !== undefined && !isRefilling(ring, owner);
   const phase = ring.topology.move?.phase;
   if (owners[slot] === name)
-    return [phase === 'switching' ? ring.seconds(vnode)[slot] : undefined].filter(isWhole);
+    return [phase === 'switching' ? ring.transitionReplicas(vnode)[slot] : undefined].filter(isWhole);
   return phase === 'filling' ? [owners[slot], ...owners.toSpliced(slot, 1)].filter(isWhole) : [];
 }
 

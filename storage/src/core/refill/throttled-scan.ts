@@ -6,7 +6,7 @@ import { type Entry, justBefore, type Locator, type Store, type Table, valueByte
  * Goes once through what a table has of some vnodes, a little each second: a turn is what requests wait for. It costs by what is
  * read, and that is of all vnodes of the turn together, as each may have little.
  */
-export class Clearing {
+export class ThrottledScan {
   private readonly store: Store;
   private readonly ring: Ring;
   private readonly table: Table;

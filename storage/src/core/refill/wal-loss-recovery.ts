@@ -31,7 +31,7 @@ export class Recall {
 
   /** Once a second, while nothing else is fetched. */
   tick(turn: Turn, status: (name: string) => Liveness | undefined, begin: () => Refill): void {
-    if (!this.replicas.mayLack) return;
+    if (!this.replicas.mayHaveLostCommits) return;
     const { monoMs } = turn.now;
     this.bornMs ??= monoMs;
     if (monoMs <= this.bornMs + HEALABLE_MS || this.store.readOnly) return;
@@ -43,7 +43,7 @@ export class Recall {
     turn.effects.push(notice('info', 'recalled'));
   }
 
-  told(turn: Turn, from: string, boot: string, message: MessageOf<'refillTold'>): void {
+  told(turn: Turn, from: string, boot: string, message: MessageOf<'refillResponse'>): void {
     this.refill?.told(turn, from, boot, message);
   }
 }

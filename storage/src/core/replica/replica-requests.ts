@@ -90,7 +90,7 @@ export class ReplicaRequests {
   private read(turn: Turn, from: FrameHeader, message: MessageOf<'read'>): void {
     const { at, isOwner: isKeeper, isRead } = this.replicas.place(message.key);
     // What it took as a fallback, before it came to keep the key, it holds until the owners have it.
-    const mayHold = isKeeper && !isRead && !this.replicas.mayLack;
+    const mayHold = isKeeper && !isRead && !this.replicas.mayHaveLostCommits;
     const bytes =
       (mayHold || !isKeeper ? this.oversize(from, message, 'hints', at) : undefined) ??
       (isKeeper ? this.oversize(from, message, 'rows', at) : undefined);
@@ -120,7 +120,7 @@ export class ReplicaRequests {
     // is not, can be vouched for.
     const isUnsure = isOwner && !isRead;
     if (row === undefined) {
-      reply(isOwner ? { what: isUnsure ? 'suspect' : 'absent' } : { as: 'stranger' });
+      reply(isOwner ? { content: isUnsure ? 'suspect' : 'absent' } : { role: 'stranger' });
       return;
     }
     const isDamaged = row === 'corrupt' || row.suspectSince !== undefined;
@@ -129,15 +129,28 @@ export class ReplicaRequests {
     if (isDamaged) turn.effects.push(notice('alarm', 'row_suspect', { table: isOwner ? 'rows' : 'hints' }));
     if (isDamaged && isOwner) this.replicas.rows?.suspect(at, turn.now);
     if (row === 'corrupt') {
-      reply({ what: 'suspect' });
+      reply({ content: 'suspect' });
     } else if (message.want === 'digest') {
-      reply({ what: isSuspect ? 'suspect' : 'digest', digest: row.digest, sole: row.sole, shownIn });
+      reply({
+        content: isSuspect ? 'suspect' : 'digest',
+        digest: row.digest,
+        singleAttempt: row.sole,
+        shownIn,
+      });
     } else {
       // What a suspect row has counts for nothing, and can still be what another damaged row has lost.
-      const what = isSuspect ? 'suspect' : 'state';
+      const content = isSuspect ? 'suspect' : 'state';
       const states = inParts(row.state);
       states.forEach((state, part) => {
-        reply({ what, digest: row.digest, sole: row.sole, part, parts: states.length, state, shownIn });
+        reply({
+          content,
+          digest: row.digest,
+          singleAttempt: row.sole,
+          part,
+          parts: states.length,
+          state,
+          shownIn,
+        });
       });
     }
   }
@@ -234,8 +247,15 @@ export class ReplicaRequests {
     const part = { state: incoming, requires: message.requires };
     // The deadline is that of the read which asked the others: so long before it at most was it begun.
     const readMs = message.deadlineMs - TIMEOUT_MS_MAX - CLOCK_ERROR_MS;
-    const othersReadMs = message.heals ? readMs : undefined;
-    const result = mergeInto(before, part, message.sole, othersReadMs, this.replicas.minter(turn), hinting);
+    const othersReadMs = message.repairs ? readMs : undefined;
+    const result = mergeInto(
+      before,
+      part,
+      message.singleAttempt,
+      othersReadMs,
+      this.replicas.minter(turn),
+      hinting,
+    );
     if (result.kind === 'clone') {
       turn.effects.push(notice('alarm', 'identity_clone', { name: this.options.name }));
       refuse(turn, from, message, 'internal');
@@ -259,19 +279,19 @@ export class ReplicaRequests {
    * The context of the write is cut, and this replica has not seen all its dots, so it may not know what the context leaves out.
    * A context from an earlier cluster, or from before the last reap round, may name dots that no replica has any more.
    */
-  private isBehind({ key, context, writeId, restates }: MessageOf<'lead'>, before: Before): boolean {
+  private isBehind({ key, context, writeId, reconfirms }: MessageOf<'lead'>, before: Before): boolean {
     const { ring } = this.replicas;
-    if (!isCut(context) || restates.length > 0 || ring === undefined) return false;
-    const cut = ring.cutOf(vnodeOf(positionOf(key), ring.vnodes));
+    if (!isCut(context) || reconfirms.length > 0 || ring === undefined) return false;
+    const cut = ring.reapEpochOf(vnodeOf(positionOf(key), ring.vnodes));
     if (context.epoch === undefined || context.epoch < cut) return false;
     const { history, closed } = isRow(before) ? stateOf(before) : emptyState;
     return !covers(history, context.history) && !isAmong(closed, writeId);
   }
 
   /** Why a write may not be taken here, whatever it says. */
-  private barred(isOwner: boolean, { owedSlots }: Change, before: Before): RefusalReason | undefined {
+  private barred(isOwner: boolean, { hintSlots }: Change, before: Before): RefusalReason | undefined {
     if (isOwner) return undefined;
-    if (owedSlots === 0 || (owedSlots & ~this.replicas.allSlots) !== 0) return 'not_owner';
+    if (hintSlots === 0 || (hintSlots & ~this.replicas.allSlots) !== 0) return 'not_owner';
     // What has gone bad is no hint that it was free of when it said so.
     return this.mayBeGoneSoon && !isRow(before) ? 'not_owner' : undefined;
   }
@@ -283,8 +303,8 @@ export class ReplicaRequests {
   }
 
   /** A hint whose row is damaged no longer says whom it was owed to: what replaces it is owed to everybody. */
-  private slotsOwed({ owedSlots }: Change, before: Before): number {
-    return before === 'corrupt' ? this.replicas.allSlots : owedSlots;
+  private slotsOwed({ hintSlots }: Change, before: Before): number {
+    return before === 'corrupt' ? this.replicas.allSlots : hintSlots;
   }
 
   /**

@@ -277,7 +277,7 @@ describe('law 5: a sibling is a write, not a dot', () => {
 });
 
 describe('rule 8: a write that was under way when a reap round began', () => {
-  const again = (a: Replica, restates: readonly Dot[]) => a.lead(leadOf(X, emptyContext, { restates }));
+  const again = (a: Replica, reconfirms: readonly Dot[]) => a.lead(leadOf(X, emptyContext, { reconfirms }));
   /** Has it put, and says the dot that it got. */
   const led = (a: Replica) => put(a, X).dots;
 
@@ -308,7 +308,7 @@ describe('rule 8: a write that was under way when a reap round began', () => {
   it('nor by a hint, as the one that held it went when it was delivered', () => {
     const d = new Replica('d');
     d.lead(leadOf(Y), 0b010);
-    const request = leadOf(X, emptyContext, { restates: led(new Replica('d')) });
+    const request = leadOf(X, emptyContext, { reconfirms: led(new Replica('d')) });
     expect(d.lead(request, 0b001)).toEqual({ kind: 'refused', reason: 'not_owner' });
   });
 });

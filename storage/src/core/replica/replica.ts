@@ -84,7 +84,7 @@ export function lead(before: Before, request: Lead, minter: Minter, hinting: Hin
   const left = context === request.context ? undefined : context;
   const known = knownWrite(state, request, minter.serial);
   if (known !== undefined) return known.kind === 'led' ? { ...known, context: left } : known;
-  if (request.restates.length > 0) return restate(row, state, request, minter, hinting, left);
+  if (request.reconfirms.length > 0) return restate(row, state, request, minter, hinting, left);
 
   const { dot, serial } =
     isRetriable(request) && hinting.owed !== 0 && repeatsIn(state.history) < REPEATS_MAX
@@ -180,13 +180,13 @@ const bytesOf = (siblings: readonly Sibling[]): number =>
 function restate(
   row: Row | undefined,
   state: KeyState,
-  { writeId, writtenAtMs, restates }: Lead,
+  { writeId, writtenAtMs, reconfirms }: Lead,
   minter: Minter,
   { owed }: Hinting,
   context: Context | undefined,
 ): LeadResult {
   // Nor of one that has never seen the write: its disk is another, or an older copy. (Once the round has ended, nobody can tell.)
-  const hasSeen = restates.some((dot) => hasDot(state.history, dot));
+  const hasSeen = reconfirms.some((dot) => hasDot(state.history, dot));
   if (row === undefined || row.suspectSince !== undefined || owed !== 0 || !hasSeen)
     return { kind: 'refused', reason: 'not_owner' };
   const sole = idsOf(soleOf(state, row.sole));
@@ -205,9 +205,9 @@ function restate(
 
 /** The reply to a write that this replica has met before, or whose Idempotency-Key or sequence number is used up. */
 function knownWrite(state: KeyState, request: Lead, serial: number): LeadResult | undefined {
-  const { writeId, keyed, restates } = request;
+  const { writeId, keyed, reconfirms } = request;
   const used =
-    restates.length === 0 && !keyed && isRetriable(request) ? usedSequence(state, request) : undefined;
+    reconfirms.length === 0 && !keyed && isRetriable(request) ? usedSequence(state, request) : undefined;
   if (used === 'sequence_passed') return { kind: 'refused', reason: used };
   const held = findWrite(state, writeId);
   if (held !== undefined) {
@@ -218,7 +218,7 @@ function knownWrite(state: KeyState, request: Lead, serial: number): LeadResult 
     const { writtenAtMs } = request;
     return { kind: 'led', outcome: 'closed', dots: [], writtenAtMs, serial, doubleDots: 0 };
   }
-  const reason = keyed && restates.length === 0 ? reusedKey(state, writeId) : used;
+  const reason = keyed && reconfirms.length === 0 ? reusedKey(state, writeId) : used;
   return reason && { kind: 'refused', reason };
 }
 

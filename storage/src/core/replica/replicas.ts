@@ -19,7 +19,7 @@ import {
   type MergeResult,
   type Minter,
 } from './replica.ts';
-import type { Fold, Folds } from '../reaping/pruner.ts';
+import type { Fold, Pruner } from '../reaping/pruner.ts';
 import { decodeRow, encodeRow, type Row, seal, stateOf } from '../store/row.ts';
 import { soleOf } from '@circlet/shared/causality/single-attempt-mask.ts';
 import type { Entry, Locator, Lookup, Store, Table } from '../store/store.ts';
@@ -57,20 +57,20 @@ export class Replicas {
   mutations = 0;
   private readonly options: ReplicasOptions;
   private readonly store: Store;
-  private readonly folds: Folds;
+  private readonly folds: Pruner;
   ring: Ring | undefined;
   hints: HintLedger | undefined;
   rows: RowObserver | undefined;
   /** Its last commits may be gone: until what others have of them is here, nothing counts that it has, or has not. */
-  mayLack: boolean;
+  mayHaveLostCommits: boolean;
   /** The last serial given to an actor in this life (law 3). */
   serial = 0;
 
-  constructor(options: ReplicasOptions, folds: Folds) {
+  constructor(options: ReplicasOptions, folds: Pruner) {
     this.options = options;
     this.store = options.store;
     this.folds = folds;
-    this.mayLack = this.store.mayLack;
+    this.mayHaveLostCommits = this.store.mayHaveLostCommits;
   }
 
   adopt(ring: Ring, hints: HintLedger, rows: RowObserver): void {
@@ -144,7 +144,7 @@ export class Replicas {
   recalled(): void {
     this.mutations++;
     this.store.recalled();
-    this.mayLack = false;
+    this.mayHaveLostCommits = false;
   }
 
   /** Rows that this node keeps no more. */
@@ -279,7 +279,7 @@ export class Replicas {
 
   /** What it has may be less than others have. */
   get isRefilling(): boolean {
-    return this.mayLack || this.ring?.member(this.options.name)?.state === 'refilling';
+    return this.mayHaveLostCommits || this.ring?.member(this.options.name)?.state === 'refilling';
   }
 
   place(key: FullKey): Place {

@@ -17,7 +17,7 @@ import {
 export class MemoryStore implements Store {
   readonly disk: string;
   readOnly = false;
-  mayLack = false;
+  mayHaveLostCommits = false;
   private readonly tables: Record<Table, SortedList<Locator, Slot>> = {
     rows: new SortedList(inRingOrder),
     hints: new SortedList(inRingOrder),
@@ -129,8 +129,8 @@ export class MemoryStore implements Store {
   }
 
   recalled(): void {
-    this.mayLack = false;
-    this.undo.push(() => (this.mayLack = true));
+    this.mayHaveLostCommits = false;
+    this.undo.push(() => (this.mayHaveLostCommits = true));
   }
 
   begin(): void {

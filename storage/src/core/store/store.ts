@@ -43,7 +43,7 @@ export interface Store {
    * What was acknowledged last may be missing, and cannot be told from what never was. So until `recalled`, which belongs to the
    * turn that has found all of it with others.
    */
-  readonly mayLack: boolean;
+  readonly mayHaveLostCommits: boolean;
   recalled(): void;
 
   begin(): void;

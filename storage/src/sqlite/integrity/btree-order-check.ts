@@ -6,7 +6,7 @@ import type { Table } from '../../core/store/store.ts';
  * search past its row, or ends a scan early, and nothing says so. The rows on either side of where the search has ended do: they are
  * reached from there step by step, and SQLite does not compare them with what was asked for.
  */
-export class Neighbours {
+export class BtreeOrderCheck {
   private readonly statement: StatementSync;
 
   constructor(database: DatabaseSync, table: Table) {

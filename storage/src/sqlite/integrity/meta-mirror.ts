@@ -6,7 +6,7 @@ import { readSynced } from './read-synced.ts';
  * Some records a second time, in a synced file of their own: a log that is cut short must not take them along. They are what a node has
  * agreed to with others, which decides which topology there is; a few are written for each.
  */
-export class KeptRecords {
+export class MetaMirror {
   private readonly path: string;
   private file: number | undefined;
   /** With what the transaction under way has put. */

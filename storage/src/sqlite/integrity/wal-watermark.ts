@@ -25,7 +25,7 @@ import { readSynced } from './read-synced.ts';
  * A note of `growing` is not synced: after a power cut it may be older than the log, and asks for less then. The others are, before
  * SQLite does what they say.
  */
-export class LogEnd {
+export class WalWatermark {
   private readonly logPath: string;
   private readonly file: number;
   private log: number | undefined;
