@@ -63,7 +63,7 @@ export class ScriptedEnv implements OperationEnv {
   nowMs = 0;
   ring = new Ring(TOPOLOGY, DIGEST_KEY);
   /** By slot, while the vnode moves. */
-  seconds: PreferenceList['seconds'] = [];
+  seconds: PreferenceList['transitionReplicas'] = [];
   readonly digestKey = DIGEST_KEY;
   readonly siblingsMax = 1_000;
   awaitsMembers = false;
@@ -151,7 +151,7 @@ export class ScriptedEnv implements OperationEnv {
     );
   }
 
-  led(operation: Operation, node: string, fields: Partial<MessageOf<'led'>> = {}): void {
+  led(operation: Operation, node: string, fields: Partial<MessageOf<'leadReply'>> = {}): void {
     const { id } = this.to(node, 'lead');
     const answer = {
       outcome: 'minted' as const,
@@ -164,12 +164,12 @@ export class ScriptedEnv implements OperationEnv {
       parts: 1,
       state: NO_STATE,
     };
-    this.reply(operation, node, { kind: 'led', id, ...answer, ...fields });
+    this.reply(operation, node, { kind: 'leadReply', id, ...answer, ...fields });
   }
 
   merged(operation: Operation, node: string): void {
     for (const { id, node: to, question } of this.asked) {
-      if (to === node && question.kind === 'merge') this.reply(operation, node, { kind: 'merged', id });
+      if (to === node && question.kind === 'merge') this.reply(operation, node, { kind: 'mergeReply', id });
     }
   }
 
@@ -178,26 +178,26 @@ export class ScriptedEnv implements OperationEnv {
     operation: Operation,
     node: string,
     state: KeyState | undefined,
-    fields: Partial<MessageOf<'found'>> = {},
+    fields: Partial<MessageOf<'readReply'>> = {},
   ): void {
     const { id, question } = this.to(node, 'read');
     const isWhole = question.kind === 'read' && question.want === 'state';
     const holds =
       state === undefined
-        ? { what: 'absent' as const, digest: NO_DIGEST, state: NO_STATE }
+        ? { content: 'absent' as const, digest: NO_DIGEST, state: NO_STATE }
         : {
-            what: isWhole ? ('state' as const) : ('digest' as const),
+            content: isWhole ? ('state' as const) : ('digest' as const),
             digest: latin1(digestOf(DIGEST_KEY, state)),
             state: isWhole ? encodeState(state) : NO_STATE,
           };
     const isOwner = OWNERS.includes(node);
-    const as = isOwner
+    const role = isOwner
       ? ('owner' as const)
       : state === undefined
         ? ('stranger' as const)
         : ('holder' as const);
-    const answer = { id, as, ...holds, sole: '', part: 0, parts: 1, shownIn: 1, owedBy: [] };
-    this.reply(operation, node, { kind: 'found', ...answer, ...fields });
+    const answer = { id, role, ...holds, singleAttempt: '', part: 0, parts: 1, shownIn: 1, hintHolders: [] };
+    this.reply(operation, node, { kind: 'readReply', ...answer, ...fields });
   }
 
   refuse(operation: Operation, node: string, kind: Question['kind'], why: RequestFailure): void {

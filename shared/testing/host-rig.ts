@@ -196,7 +196,7 @@ export const merge = (id: number, bytes = 0): MessageOf<'merge'> => ({
   key: Uint8Array.of(1),
   hintSlots: 0,
   singleAttempt: [],
-  repairs: false,
+  clearsSuspect: false,
   requires: [],
   state: new Uint8Array(bytes),
 });

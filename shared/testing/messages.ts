@@ -52,7 +52,7 @@ const writeId = bytesOf(16);
 const dots = fc.array(dot, { maxLength: 4 });
 const context = fc.record({
   history: dots.map(historyOf),
-  writes: fc.array(fc.record({ writeId, sole: fc.boolean() }), { maxLength: 4 }),
+  writes: fc.array(fc.record({ writeId, singleAttempt: fc.boolean() }), { maxLength: 4 }),
 });
 
 /** All that the schemas admit, in small portions. */
@@ -113,13 +113,13 @@ export function kindsOf(of: Ingredients): Kinds {
     keyed: fc.boolean(),
     context: of.context,
     siblingsMax: of.siblingsMax,
-    restates: of.dots,
+    reconfirms: of.dots,
     ttlSeconds: fc.option(of.number, { nil: undefined }),
   });
   return {
     lead: fc.tuple(lead, of.write).map(([fields, write]) => ({ kind: 'lead', ...fields, ...write })),
     led: fc.record({
-      kind: fc.constant('led'),
+      kind: fc.constant('leadReply'),
       id,
       outcome: fc.constantFrom('minted', 'held', 'closed'),
       context: fc.option(of.context, { nil: undefined }),
@@ -134,22 +134,22 @@ export function kindsOf(of: Ingredients): Kinds {
       ...request,
       hintSlots,
       sole,
-      heals: fc.boolean(),
+      clearsSuspect: fc.boolean(),
       requires,
       state,
     }),
-    merged: fc.record({ kind: fc.constant('merged'), id }),
+    merged: fc.record({ kind: fc.constant('mergeReply'), id }),
     read: fc.record({ kind: fc.constant('read'), ...request, want: fc.constantFrom('digest', 'state') }),
     found: fc.record({
-      kind: fc.constant('found'),
+      kind: fc.constant('readReply'),
       id,
-      as: fc.constantFrom('owner', 'holder', 'stranger'),
-      what: fc.constantFrom('absent', 'digest', 'state', 'suspect'),
+      role: fc.constantFrom('owner', 'holder', 'stranger'),
+      content: fc.constantFrom('absent', 'digest', 'state', 'suspect'),
       digest,
-      sole: bytes.map((mask) => latin1(mask)),
+      singleAttempt: bytes.map((mask) => latin1(mask)),
       ...part,
       shownIn: of.number,
-      owedBy: fc.array(of.name, { maxLength: 3 }),
+      hintHolders: fc.array(of.name, { maxLength: 3 }),
     }),
     refused: fc.record({
       kind: fc.constant('refused'),
@@ -325,7 +325,7 @@ export function kindsOf(of: Ingredients): Kinds {
       withDead: fc.boolean(),
     }),
     listed: fc.record({
-      kind: fc.constant('listed'),
+      kind: fc.constant('listReply'),
       id: of.number,
       names: fc.array(
         fc.record({

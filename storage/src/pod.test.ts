@@ -108,7 +108,7 @@ class Asker {
   async writes(): Promise<readonly number[]> {
     const deadlineMs = must(this.clockMs, 'the pod was met') + 5000;
     const found = await this.ask({ kind: 'read', id: ++this.lastId, deadlineMs, key: KEY, want: 'state' });
-    return found.kind === 'found' && found.content === 'state' ? writes(decodeState(found.state)) : [];
+    return found.kind === 'readReply' && found.content === 'state' ? writes(decodeState(found.state)) : [];
   }
 
   private clockMs: number | undefined;
@@ -132,7 +132,7 @@ describe('a storage pod', () => {
     const first = await started(dataDir);
     await first.asker.meet();
     for (const n of [1, 2])
-      expect(await first.asker.lead(n)).toMatchObject({ kind: 'led', outcome: 'minted' });
+      expect(await first.asker.lead(n)).toMatchObject({ kind: 'leadReply', outcome: 'minted' });
     stop(first);
     expect([
       existsSync(join(dataDir, 'store.sqlite')),
@@ -151,7 +151,7 @@ describe('a storage pod', () => {
     const answer = one.asker.lead(1);
     await sleep(0);
     stop(one);
-    expect(await answer).toMatchObject({ kind: 'led' });
+    expect(await answer).toMatchObject({ kind: 'leadReply' });
   });
 
   it('tells operators how it and its cluster are, whenever its metrics are asked for', async () => {
@@ -190,7 +190,7 @@ describe.skipIf(!canMount)('a storage pod whose disk is full', () => {
     let answer: Message | undefined;
     for (let n = 1; answer === undefined; n++) {
       const led = await Promise.race([one.asker.lead(n, 50_000).catch(() => undefined), discarded(one)]);
-      if (led !== undefined && led.kind === 'led') acked.push(n);
+      if (led !== undefined && led.kind === 'leadReply') acked.push(n);
       else answer = await one.asker.meet();
     }
     expect(acked.length).toBeGreaterThan(3);
@@ -207,7 +207,7 @@ describe.skipIf(!canMount)('a storage pod whose disk is full', () => {
     rmSync(join(small, 'ballast'));
     vi.advanceTimersByTime(5_000);
     expect(one.notices.at(-1)).toMatchObject({ event: 'disk_has_room' });
-    expect(await one.asker.lead(202)).toMatchObject({ kind: 'led', outcome: 'minted' });
+    expect(await one.asker.lead(202)).toMatchObject({ kind: 'leadReply', outcome: 'minted' });
     expect(await one.asker.writes()).toEqual([...acked, 202]);
   });
 });

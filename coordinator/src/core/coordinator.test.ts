@@ -127,14 +127,14 @@ class Rig {
   absent(name: string): void {
     const { id } = this.lastTo(name, 'read');
     const nothing = {
-      what: 'absent',
+      content: 'absent',
       digest: NO_DIGEST,
-      sole: '',
+      singleAttempt: '',
       part: 0,
       parts: 1,
       state: NO_STATE,
     } as const;
-    this.hear(name, { kind: 'found', id, role: 'owner', ...nothing, shownIn: 1, hintHolders: [] });
+    this.hear(name, { kind: 'readReply', id, role: 'owner', ...nothing, shownIn: 1, hintHolders: [] });
   }
 
   led(name: string, header: Partial<FrameHeader> = {}): void {
@@ -149,7 +149,7 @@ class Rig {
       parts: 1,
       state: NO_STATE,
     };
-    this.hear(name, { kind: 'led', id, outcome: 'minted', ...rest }, header);
+    this.hear(name, { kind: 'leadReply', id, outcome: 'minted', ...rest }, header);
   }
 
   refuse(
@@ -234,14 +234,14 @@ describe('what a coordinator has under way', () => {
     for (const name of ['a', 'b']) {
       for (const { id } of rig.to(name, 'read')) {
         const nothing = {
-          what: 'absent',
+          content: 'absent',
           digest: NO_DIGEST,
-          sole: '',
+          singleAttempt: '',
           part: 0,
           parts: 1,
           state: NO_STATE,
         } as const;
-        rig.hear(name, { kind: 'found', id, role: 'owner', ...nothing, shownIn: 1, hintHolders: [] });
+        rig.hear(name, { kind: 'readReply', id, role: 'owner', ...nothing, shownIn: 1, hintHolders: [] });
       }
     }
     expect(rig.answers.get(2_001)?.kind).toBe('read');
@@ -293,14 +293,21 @@ describe('an answer', () => {
     const id = rig.request({ ...get, quorum: { ...QUORUM, r: 1 } });
     const request = rig.lastTo('a', 'read');
     const broken = {
-      what: 'state',
+      content: 'state',
       digest: NO_DIGEST,
-      sole: '',
+      singleAttempt: '',
       part: 0,
       parts: 1,
       state: Uint8Array.of(9),
     } as const;
-    rig.hear('a', { kind: 'found', id: request.id, role: 'owner', ...broken, shownIn: 1, hintHolders: [] });
+    rig.hear('a', {
+      kind: 'readReply',
+      id: request.id,
+      role: 'owner',
+      ...broken,
+      shownIn: 1,
+      hintHolders: [],
+    });
     expect(rig.notices).toContain('bad_state');
     rig.absent('b');
     expect(rig.answers.get(id)?.kind).toBe('read');
@@ -407,13 +414,13 @@ describe('the topology', () => {
     const move = {
       phase: 'filling' as const,
       since: 2,
-      seconds: [[NO_NODE, 3, NO_NODE]],
+      transitionReplicas: [[NO_NODE, 3, NO_NODE]],
       later: [],
       weights: [1, 1, 1, 1, 1],
     };
     rig.hear('a', { kind: 'topologyResponse', document: encodeTopology({ ...TOPOLOGY, epoch: 2, move }) });
     const merged = (name: string) =>
-      rig.hear(name, { kind: 'merged', id: rig.lastTo(name, 'merge').id }, { epoch: 2 });
+      rig.hear(name, { kind: 'mergeReply', id: rig.lastTo(name, 'merge').id }, { epoch: 2 });
     for (const name of ['a', 'b']) merged(name);
     expect(rig.answers.size).toBe(0);
     merged('d');
@@ -428,7 +435,7 @@ describe('the topology', () => {
     const move = {
       phase: 'filling' as const,
       since: 2,
-      seconds: [[5, 5, 5]],
+      transitionReplicas: [[5, 5, 5]],
       later: [],
       weights: members.map(() => 1),
     };
@@ -586,14 +593,20 @@ describe('a write that reads first', () => {
   // @rule 17
   it('takes the context of what it read, unless the client sent one', () => {
     const state = stateWith(sibling('Y', 'b'));
-    const read = { what: 'state', digest: 'd'.repeat(16), sole: '\x01', part: 0, parts: 1 } as const;
+    const read = {
+      content: 'state',
+      digest: 'd'.repeat(16),
+      singleAttempt: '\x01',
+      part: 0,
+      parts: 1,
+    } as const;
     for (const context of [undefined, { history: historyOf([dotOf('c', 9)]), writes: [] }]) {
       const rig = Rig.up();
       const condition = { kind: 'matches' as const, etags: [etagOf(DIGEST_KEY, [idOf('Y')])] };
       rig.request({ ...put, context, condition, quorum: { ...QUORUM, r: 1 } });
       const { id } = rig.lastTo('a', 'read');
       rig.hear('a', {
-        kind: 'found',
+        kind: 'readReply',
         id,
         role: 'owner',
         ...read,
@@ -601,7 +614,7 @@ describe('a write that reads first', () => {
         shownIn: 1,
         hintHolders: [],
       });
-      const writes = [{ writeId: idOf('Y'), sole: true }];
+      const writes = [{ writeId: idOf('Y'), singleAttempt: true }];
       expect(rig.lastTo('a', 'lead').context).toEqual(
         context ?? { history: state.history, writes, epoch: 1, incarnation: TOPOLOGY.generation },
       );
@@ -722,7 +735,7 @@ describe('a request that was lost with a stalled NATS server', () => {
     rig.led('a');
     rig.handle({ kind: 'rerouted' });
     expect([rig.to('b', 'merge').length, rig.to('c', 'merge').length]).toEqual([2, 2]);
-    rig.hear('b', { kind: 'merged', id: rig.lastTo('b', 'merge').id });
+    rig.hear('b', { kind: 'mergeReply', id: rig.lastTo('b', 'merge').id });
     expect(rig.answers.get(id)).toMatchObject({ kind: 'written' });
   });
 
@@ -751,23 +764,23 @@ describe('a write that reads first and is sent again, because the reply to it wa
     const rig = Rig.up();
     const id = rig.request({ ...request, quorum: { ...QUORUM, r: 1 } });
     const read = {
-      what: 'state',
+      content: 'state',
       digest: 'd'.repeat(16),
-      sole: '',
+      singleAttempt: '',
       part: 0,
       parts: 1,
       shownIn: 1,
-      owedBy: [],
+      hintHolders: [],
     } as const;
     const { id: asked } = rig.lastTo('a', 'read');
-    rig.hear('a', { kind: 'found', id: asked, role: 'owner', ...read, state: encodeState(state) });
+    rig.hear('a', { kind: 'readReply', id: asked, role: 'owner', ...read, state: encodeState(state) });
     return { rig, id };
   }
 
   const held = (mine: Sibling) => ({
     context: {
       history: historyOf([dotOf('a'), dotOf('a', 2)]),
-      writes: [{ writeId: mine.writeId, sole: false }],
+      writes: [{ writeId: mine.writeId, singleAttempt: false }],
     },
   });
 
@@ -782,9 +795,9 @@ describe('a write that reads first and is sent again, because the reply to it wa
       expect(decodeState(rig.lastTo(name, 'merge').state)).toEqual(after(mine));
     }
     // What was read is no proof: it takes W copies, as the first attempt did (rule 22).
-    rig.hear('a', { kind: 'merged', id: rig.lastTo('a', 'merge').id });
+    rig.hear('a', { kind: 'mergeReply', id: rig.lastTo('a', 'merge').id });
     expect(rig.answers.get(id)).toBeUndefined();
-    rig.hear('b', { kind: 'merged', id: rig.lastTo('b', 'merge').id });
+    rig.hear('b', { kind: 'mergeReply', id: rig.lastTo('b', 'merge').id });
     expect(rig.answers.get(id)).toMatchObject({ kind: 'written', writeId: idOf('X'), ...held(mine) });
   });
 
@@ -794,7 +807,7 @@ describe('a write that reads first and is sent again, because the reply to it wa
     ['a delete without context', removal, tombstone],
   ])('%s: covers nothing that was written beside it since', (_, request, mine) => {
     const { rig, id } = resent(request, after(mine, sibling('Y', 'b')));
-    for (const name of ['a', 'b']) rig.hear(name, { kind: 'merged', id: rig.lastTo(name, 'merge').id });
+    for (const name of ['a', 'b']) rig.hear(name, { kind: 'mergeReply', id: rig.lastTo(name, 'merge').id });
     expect(rig.answers.get(id)).toMatchObject({
       kind: 'written',
       context: { history: historyOf(mine.dots) },
@@ -807,7 +820,7 @@ describe('a write that reads first and is sent again, because the reply to it wa
     ['a delete without context', removal],
   ])('%s: names itself alone when it was superseded since', (_, request) => {
     const { rig, id } = resent(request, { ...after(sibling('Z', 'b')), closed: [idOf('X')] });
-    for (const name of ['a', 'b']) rig.hear(name, { kind: 'merged', id: rig.lastTo(name, 'merge').id });
+    for (const name of ['a', 'b']) rig.hear(name, { kind: 'mergeReply', id: rig.lastTo(name, 'merge').id });
     expect(rig.answers.get(id)).toMatchObject({
       kind: 'written',
       context: { history: historyOf([]), superseded: idOf('X') },
@@ -817,7 +830,7 @@ describe('a write that reads first and is sent again, because the reply to it wa
   it('is answered with the context that the client sent, if it sent one', () => {
     const context = { history: historyOf([dotOf('c', 9)]), writes: [] };
     const { rig, id } = resent({ ...absent, context }, after(own));
-    for (const name of ['a', 'b']) rig.hear(name, { kind: 'merged', id: rig.lastTo(name, 'merge').id });
+    for (const name of ['a', 'b']) rig.hear(name, { kind: 'mergeReply', id: rig.lastTo(name, 'merge').id });
     expect(rig.answers.get(id)).toMatchObject({
       context: { history: historyOf([dotOf('a', 2), dotOf('c', 9)]) },
     });
@@ -839,8 +852,14 @@ describe('a write that reads first and is sent again, because the reply to it wa
 });
 
 describe('a condition (rule 17)', () => {
-  const found = { kind: 'found', as: 'owner', what: 'state', digest: 'd'.repeat(16), sole: '' } as const;
-  const whole = { part: 0, parts: 1, shownIn: 1, owedBy: [] };
+  const found = {
+    kind: 'readReply',
+    role: 'owner',
+    content: 'state',
+    digest: 'd'.repeat(16),
+    singleAttempt: '',
+  } as const;
+  const whole = { part: 0, parts: 1, shownIn: 1, hintHolders: [] };
   const reading = (rig: Rig, ...siblings: readonly Sibling[]) => {
     const { id } = rig.lastTo('a', 'read');
     rig.hear('a', { ...found, ...whole, id, state: encodeState(stateWith(...siblings)) });

@@ -3,6 +3,7 @@ import type { SipKey } from '@circlet/shared/hash/siphash.ts';
 import type { HostEvent } from '@circlet/shared/host/host.ts';
 import { type Address, EVERY_STORAGE, type Machine, type Now } from '@circlet/shared/host/machine.ts';
 import type { FrameHeader } from '@circlet/shared/protocol/frame.ts';
+import { logNameOf } from '@circlet/shared/protocol/log-names.ts';
 import type { Message } from '@circlet/shared/protocol/message.ts';
 import { NO_TOPOLOGY } from '@circlet/shared/ring/topology.ts';
 import { type ChangeRequest, Changes } from './admin/changes.ts';
@@ -140,11 +141,11 @@ export class Coordinator implements Machine<CoordinatorEvent, CoordinatorEffect>
     const view = membership.heard(from, message.kind === 'heartbeatAck');
     try {
       switch (message.kind) {
-        case 'led':
-        case 'merged':
-        case 'found':
+        case 'leadReply':
+        case 'mergeReply':
+        case 'readReply':
         case 'oversize':
-        case 'listed':
+        case 'listReply':
           operations.replied(from, message);
           break;
         case 'refused':
@@ -155,7 +156,7 @@ export class Coordinator implements Machine<CoordinatorEvent, CoordinatorEffect>
           break;
         case 'changeResponse':
           if (!this.changes.told(from.name, from.epoch, message))
-            this.turn.notify('warn', 'unexpected_answer', { kind: message.kind, from: from.name });
+            this.turn.notify('warn', 'unexpected_answer', { kind: logNameOf(message.kind), from: from.name });
           break;
         case 'discardResponse':
           this.losses.told(from.name, message);
@@ -175,7 +176,7 @@ export class Coordinator implements Machine<CoordinatorEvent, CoordinatorEffect>
           membership.tell(from);
           break;
         default:
-          this.turn.notify('warn', 'unexpected_message', { kind: message.kind, from: from.name });
+          this.turn.notify('warn', 'unexpected_message', { kind: logNameOf(message.kind), from: from.name });
       }
     } catch (error) {
       if (!(error instanceof DecodeError)) throw error;

@@ -731,7 +731,7 @@ describe('the parts of a state', () => {
         key: new Uint8Array(FULL_KEY_BYTES_MAX),
         hintSlots: 255,
         singleAttempt: ids(state).slice(0, 1000),
-        repairs: true,
+        clearsSuspect: true,
         requires,
         state: encodeState(part),
       });

@@ -1,6 +1,7 @@
 import { DecodeError, Reader } from '../codec/bytes.ts';
 import type { Address, Machine, LogEvent, Log, Now, Schedule, Send } from './machine.ts';
 import { addressOf, type FrameHeader, readHeader, readMessages } from '../protocol/frame.ts';
+import { logNameOf } from '../protocol/log-names.ts';
 import { isReplicaRequest, type Message, type ReplicaRequest } from '../protocol/message.ts';
 import { type Channel, mayTakePart } from '../protocol/subjects.ts';
 import type { HostObserver } from './observer.ts';
@@ -327,7 +328,7 @@ export class Host<Event, Timer, Answer> {
     try {
       this.outbox.add(to, message, this.options.observer?.before(message));
     } catch (error) {
-      const fields = { kind: message.kind, to: to.name, error: describe(error) };
+      const fields = { kind: logNameOf(message.kind), to: to.name, error: describe(error) };
       this.options.notice({ level: 'alarm', event: 'message_unsendable', fields });
       if (to.role !== 'coordinator' || !('id' in message)) return;
       this.outbox.add(to, {

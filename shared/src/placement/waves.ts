@@ -15,7 +15,7 @@ type Heirs = readonly (readonly number[])[];
 export function nextWave(
   heirs: Heirs,
   { owners, replicas }: Pick<Topology, 'owners' | 'replicas'>,
-): { readonly seconds: Heirs; readonly later: Heirs } {
+): { readonly transitionReplicas: Heirs; readonly later: Heirs } {
   const owned = owners[0]?.length ?? 0;
   const isGrowing = heirs.some((row) => row.length > owned);
   const majority = Math.floor(replicas / 2) + 1;
@@ -26,7 +26,7 @@ export function nextWave(
     heirs.map((row) => row.map((of, slot) => (isNext(row, slot) === isWanted ? of : NO_NODE)));
   const later = chosen(false);
   const isLast = later.every((row) => row.every((of) => of === NO_NODE));
-  return { seconds: chosen(true), later: isLast ? [] : later };
+  return { transitionReplicas: chosen(true), later: isLast ? [] : later };
 }
 
 /**

@@ -182,7 +182,7 @@ describe('the size of a frame', () => {
     key: Uint8Array.of(1),
     hintSlots: 0,
     singleAttempt: [],
-    repairs: false,
+    clearsSuspect: false,
     requires: [],
     state: new Uint8Array(bytes),
   });

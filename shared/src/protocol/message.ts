@@ -28,11 +28,11 @@ import { traced } from './traced.ts';
  */
 const schemas = {
   lead: [1, lead],
-  led: [2, leadReply],
+  leadReply: [2, leadReply],
   merge: [3, merge],
-  merged: [4, mergeReply],
+  mergeReply: [4, mergeReply],
   read: [5, read],
-  found: [6, readReply],
+  readReply: [6, readReply],
   refused: [7, refused],
   heartbeat: [8, heartbeat],
   heartbeatAck: [9, heartbeatAck],
@@ -71,7 +71,7 @@ const schemas = {
   reapReady: [42, reapReady],
   reapReport: [43, reapReport],
   list: [44, list],
-  listed: [45, listReply],
+  listReply: [45, listReply],
   traced: [46, traced],
   volunteer: [47, candidate],
   sequencePassed: [48, sequencePassed],

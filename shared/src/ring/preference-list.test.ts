@@ -117,7 +117,10 @@ describe('a preference list while slots move', () => {
   const its = new PreferenceLists(moving);
 
   it('has beside each owner whoever takes its writes too, and none of them among the fallbacks', () => {
-    expect(its.of(0)).toMatchObject({ owners: ['c', 'a', 'b'], seconds: [undefined, undefined, 'g'] });
+    expect(its.of(0)).toMatchObject({
+      owners: ['c', 'a', 'b'],
+      transitionReplicas: [undefined, undefined, 'g'],
+    });
     expect(its.of(1).seconds).toEqual([undefined, undefined, undefined]);
     for (let vnode = 0; vnode < VNODES; vnode++) {
       // The one that is joining is none of them anywhere.

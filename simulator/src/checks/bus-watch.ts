@@ -35,7 +35,7 @@ export class BusWatch {
 
   /** What is asked under one topology is not done under another (I10), nor by another life of the pod (rule 15). */
   toCoordinator(message: Message, { from, header }: Frame): void {
-    if (message.kind !== 'found' && message.kind !== 'led' && message.kind !== 'merged') return;
+    if (message.kind !== 'readReply' && message.kind !== 'leadReply' && message.kind !== 'mergeReply') return;
     const asked = this.asked.get(header.toBoot, message.id);
     this.asked.delete(header.toBoot, message.id);
     if (asked === undefined) return;

@@ -7,7 +7,7 @@ import type { Frame } from '../world/tap.ts';
 /** What tells something, and the questions to it. Most frames have none of these, and need not be decoded. */
 export const TELLING: readonly MessageKind[] = [
   'read',
-  'found',
+  'readReply',
   'rowsRequest',
   'rowsResponse',
   'refillRequest',
@@ -79,7 +79,7 @@ export class Tellings {
       case 'refillRequest':
         this.asked.set(`${from} refills ${message.id}`, message);
         return;
-      case 'found': {
+      case 'readReply': {
         const name = this.reads.get(header.toBoot ?? '', message.id);
         if (name === undefined) return;
         this.toldMs.set(telling(from, to, name), nowMs);

@@ -34,7 +34,7 @@ import { World } from '../world/world.ts';
 import type { WorldOptions } from '../world/world-options.ts';
 
 /** What a client may say with a request; the quorum's defaults are the HTTP layer's. */
-export interface Asking extends Partial<Omit<Quorum, 'rIsFirm'>> {
+export interface Asking extends Partial<Omit<Quorum, 'rIsExplicit'>> {
   readonly key?: FullKey;
   readonly context?: Context;
   readonly condition?: Condition;

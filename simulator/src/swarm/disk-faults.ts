@@ -140,14 +140,14 @@ export class DiskFaults {
   /** Rule 13: what a pod has that lacks some of it, and knows so, counts for nothing. */
   private watchVouching(pod: string, lacks: () => boolean): void {
     const isEarly = (message: Message) =>
-      message.kind === 'found' && message.role === 'owner' && message.content !== 'suspect' && lacks();
+      message.kind === 'readReply' && message.role === 'owner' && message.content !== 'suspect' && lacks();
     const where = (message: Message, { header }: Frame) => {
       // What a process said before it died can still be on its way.
       if (!isEarly(message) || header.boot !== this.world.bootOf(pod)) return false;
       this.watch.refills.vouchedEarly(pod);
       return true;
     };
-    this.world.tap({ from: pod, kind: 'found', where }, 'watch');
+    this.world.tap({ from: pod, kind: 'readReply', where }, 'watch');
   }
 
   /** The plan does not know who holds the key: the pod it names, or one that does in its place. Whether anybody does. */

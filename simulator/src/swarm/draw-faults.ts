@@ -338,7 +338,7 @@ const STORAGE_TURNS: readonly MessageKind[] = [
   'epochChosen',
   'topologyResponse',
 ];
-const COORDINATOR_TURNS: readonly MessageKind[] = ['led', 'led', 'merged', 'found'];
+const COORDINATOR_TURNS: readonly MessageKind[] = ['leadReply', 'leadReply', 'mergeReply', 'readReply'];
 
 function drawFault(draw: Draw, shape: Shape, fault: FaultName, busyMs: number): Fault {
   const storage = podsOf(shape);

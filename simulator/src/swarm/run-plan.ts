@@ -138,7 +138,7 @@ class Run {
     told({ from: world.coordinators, kind: ['lead', 'merge', 'read'] }, (message, frame) =>
       bus.fromCoordinator(message, frame),
     );
-    told({ to: world.coordinators, kind: ['led', 'merged', 'found'] }, (message, frame) =>
+    told({ to: world.coordinators, kind: ['leadReply', 'mergeReply', 'readReply'] }, (message, frame) =>
       bus.toCoordinator(message, frame),
     );
     this.listen(world, watch, tellings);

@@ -23,15 +23,15 @@ export function tellCopies(world: World, keys: readonly PlanKey[], tell: (line: 
     return false;
   };
   const done = (message: Message, { from, header }: Frame) => {
-    if (message.kind !== 'led' && message.kind !== 'merged') return false;
+    if (message.kind !== 'leadReply' && message.kind !== 'mergeReply') return false;
     const place = `${header.toBoot}/${message.id}`;
     const what = asked.get(place);
     asked.delete(place);
     // A lead that has the write already, or knows of one that replaced it, says so.
-    const how = message.kind === 'merged' || message.outcome === 'minted' ? '' : `, ${message.outcome}`;
+    const how = message.kind === 'mergeReply' || message.outcome === 'minted' ? '' : `, ${message.outcome}`;
     if (what !== undefined) tell(`${from} ${what}${how}`);
     return false;
   };
   world.tap({ from: world.coordinators, kind: ['lead', 'merge'], where: ask }, 'watch');
-  world.tap({ to: world.coordinators, kind: ['led', 'merged'], where: done }, 'watch');
+  world.tap({ to: world.coordinators, kind: ['leadReply', 'mergeReply'], where: done }, 'watch');
 }

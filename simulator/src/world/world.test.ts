@@ -39,7 +39,7 @@ describe('a process', () => {
     for (const point of ['beforeCommit', 'afterCommit'] as const) {
       const story = new Story({ seed: 3 });
       const { world, A } = story;
-      const answers = world.tap({ from: A, kind: 'led' }, 'watch');
+      const answers = world.tap({ from: A, kind: 'leadReply' }, 'watch');
       world.crashOn(A, { kind: 'lead' }, point);
       story.put('p', 'X');
       world.run(10);

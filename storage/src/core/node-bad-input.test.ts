@@ -81,7 +81,7 @@ describe('a peer that lies', () => {
     const ping = gossip([]);
     expect(made.ask(a, ping)).toEqual([]);
     expect(made.ask(a, { kind: 'hintAck', entries: [] })).toEqual([]);
-    expect(made.tell(a, { name: 'b', ...like(a) }, { kind: 'merged', id: 1 })).toEqual([]);
+    expect(made.tell(a, { name: 'b', ...like(a) }, { kind: 'mergeReply', id: 1 })).toEqual([]);
     expect(made.events('a')).toEqual(['unexpected_message', 'unexpected_message', 'unexpected_message']);
   });
 
@@ -131,7 +131,7 @@ describe('anything at all', () => {
           }
           expect(a.node.readiness.ready).toBe(true);
           expect(made.ask(a, lead(made, copyOf(200)))).toMatchObject([{ outcome: 'minted' }]);
-          expect(made.ask(a, read(made))).toMatchObject([{ kind: 'found' }]);
+          expect(made.ask(a, read(made))).toMatchObject([{ kind: 'readReply' }]);
         },
       ),
       { numRuns: 150 },

@@ -128,7 +128,7 @@ describe('a lead that the bus delivers twice (rule 14)', () => {
   it('mints once, also when the write was superseded in between and nothing remembers its id', () => {
     const a = new HostedPod('a', 'firstlife00', ALONE);
     const frame = a.frame(a.lead(copyOf(1)));
-    expect(a.deliver(frame)).toMatchObject([{ kind: 'led', outcome: 'minted' }]);
+    expect(a.deliver(frame)).toMatchObject([{ kind: 'leadReply', outcome: 'minted' }]);
     const state = must(a.stored(), 'it is stored');
     // The write is known to be sole, so its id is not closed when it dies: a second lead would bring it back.
     const context = contextOf(state, new Set([copyOf(1).writeId]));

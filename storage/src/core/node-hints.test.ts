@@ -144,7 +144,7 @@ describe('an owner that is owed writes', () => {
     const owedBy = () =>
       net
         .ask(a, read(net))
-        .flatMap((answer) => (answer.kind === 'found' ? answer.hintHolders : ['no answer']));
+        .flatMap((answer) => (answer.kind === 'readReply' ? answer.hintHolders : ['no answer']));
     expect(owedBy()).toEqual(['e']);
     net.loses = () => false;
     net.run(10_000);
@@ -207,7 +207,9 @@ describe('a holder', () => {
       'busy',
     ]);
     expect(net.ask(e, lead(net, copyOf(3), { hintSlots: FOR_B }))).toMatchObject([{ outcome: 'minted' }]);
-    expect(net.ask(e, merge(net, elsewhere(4), { hintSlots: FOR_A }))).toMatchObject([{ kind: 'merged' }]);
+    expect(net.ask(e, merge(net, elsewhere(4), { hintSlots: FOR_A }))).toMatchObject([
+      { kind: 'mergeReply' },
+    ]);
     expect(writes(stored(e, KEY, 'hints'))).toEqual([1, 3, 4]);
     // What it owns itself is no hint.
     const [own = KEY] = keysOwnedBy(ring(FIVE), ['e'], 1);
@@ -303,7 +305,7 @@ describe('a holder', () => {
     );
     expect(net.messages('hintOffer', 'e')).toEqual([]);
     expect(held(net, e)).toEqual(['a 2']);
-    expect(net.ask(e, read(net))).toMatchObject([{ kind: 'found', role: 'holder' }]);
+    expect(net.ask(e, read(net))).toMatchObject([{ kind: 'readReply', role: 'holder' }]);
     store.readOnly = false;
     net.run(10_000);
     expect([held(net, e), e.store.count('hints')]).toEqual([[], 0]);
@@ -548,6 +550,6 @@ describe('hint messages that nobody should send', () => {
       expect(net.tell(a, { name: `stranger-${i}`, ...like(a) }, { kind: 'hintOffer', keys: 1 })).toEqual([]);
     }
     const [answer] = net.ask(a, read(net));
-    expect(answer?.kind === 'found' ? answer.hintHolders : []).toEqual(['e']);
+    expect(answer?.kind === 'readReply' ? answer.hintHolders : []).toEqual(['e']);
   });
 });

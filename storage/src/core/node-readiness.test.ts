@@ -250,7 +250,7 @@ describe('epochs', () => {
     for (const [toBoot, topology] of [
       [undefined, gone],
       ['earlierlife', gone],
-      [a.boot, { ...gone, incarnation: FORMER }],
+      [a.boot, { ...gone, generation: FORMER }],
     ] as const) {
       const from = { name: 'b', epoch: 1, topology: ring(topology).digest };
       expect(net.tell(a, from, PING)).toEqual([{ kind: 'topologyRequest' }]);

@@ -80,7 +80,7 @@ describe('what is refused changes nothing, and says why and what time it is', ()
     ]);
     // It may come from a coordinator that is all that is left of an earlier cluster: nobody else is refused for it.
     expect(made.events('a')).not.toContain('topology_conflict');
-    expect(made.ask(a, read(made))).toMatchObject([{ kind: 'found' }]);
+    expect(made.ask(a, read(made))).toMatchObject([{ kind: 'readReply' }]);
   });
 
   it('a request before this pod is ready', () => {

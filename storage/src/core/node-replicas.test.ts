@@ -40,7 +40,7 @@ describe('a lead', () => {
     const dots = [{ actor: makeActor('a', a.boot, 1), counter: 1 }];
     expect(made.ask(a, message)).toEqual([
       {
-        kind: 'led',
+        kind: 'leadReply',
         id: message.id,
         outcome: 'minted',
         dots,
@@ -66,11 +66,11 @@ describe('a lead', () => {
     const { made, a } = five();
     const [led] = made.ask(a, lead(made, copyOf(1)));
     const held = made.ask(a, lead(made, copyOf(1)))[0];
-    expect(held).toMatchObject({ outcome: 'held', dots: led?.kind === 'led' ? led.dots : [] });
+    expect(held).toMatchObject({ outcome: 'held', dots: led?.kind === 'leadReply' ? led.dots : [] });
     made.ask(a, lead(made, copyOf(2), { context: contextOf(stored(a), new Set()) }));
     const [closed] = made.ask(a, lead(made, copyOf(1)));
     expect(closed).toMatchObject({ outcome: 'closed', dots: [], part: 0, parts: 1 });
-    expect(closed?.kind === 'led' && decodeState(closed.state)).toEqual(stored(a));
+    expect(closed?.kind === 'leadReply' && decodeState(closed.state)).toEqual(stored(a));
     expect(writes(stored(a))).toEqual([2]);
   });
 
@@ -81,7 +81,7 @@ describe('a lead', () => {
     for (const n of [3, 4, 5]) made.ask(a, lead(made, copyOf(n, { body: new Uint8Array(500_000).fill(n) })));
     const closed = made
       .ask(a, lead(made, copyOf(1)))
-      .flatMap((answer) => (answer.kind === 'led' ? [answer] : []));
+      .flatMap((answer) => (answer.kind === 'leadReply' ? [answer] : []));
     expect(closed.length).toBeGreaterThan(1);
     expect(closed.map(({ part, parts }) => [part, parts])).toEqual(closed.map((_, i) => [i, closed.length]));
     const whole = assemble(closed.map(({ state }) => decodeState(state)));
@@ -101,9 +101,9 @@ describe('a merge', () => {
   it('is kept and confirmed, and a duplicate or an older state changes nothing', () => {
     const { made, a } = five();
     const message = merge(made, elsewhere(1, 2));
-    expect(made.ask(a, message)).toEqual([{ kind: 'merged', id: message.id }]);
+    expect(made.ask(a, message)).toEqual([{ kind: 'mergeReply', id: message.id }]);
     const after = stored(a);
-    expect(made.ask(a, message)).toEqual([{ kind: 'merged', id: message.id }]);
+    expect(made.ask(a, message)).toEqual([{ kind: 'mergeReply', id: message.id }]);
     expect(stored(a)).toEqual(after);
     expect(writes(after)).toEqual([1, 2]);
   });
@@ -131,7 +131,7 @@ describe('a merge', () => {
       const sibling = { ...copyOf(1), dots: dots.toSorted(compareDots) };
       return merge(made, { ...emptyState, siblings: [sibling], history: historyOf(dots) });
     };
-    expect(made.ask(a, attempts(100))).toMatchObject([{ kind: 'merged' }]);
+    expect(made.ask(a, attempts(100))).toMatchObject([{ kind: 'mergeReply' }]);
     expect(made.ask(a, attempts(200))).toEqual([]);
     expect(made.events('a')).toEqual(['bad_state']);
     expect(made.ask(a, lead(made, copyOf(2)))).toMatchObject([{ outcome: 'minted' }]);
@@ -167,7 +167,7 @@ describe('a merge', () => {
 });
 
 const found = (made: Net, of: Pod, more: Partial<MessageOf<'read'>> = {}) =>
-  made.ask(of, read(made, more)).flatMap((answer) => (answer.kind === 'found' ? [answer] : []));
+  made.ask(of, read(made, more)).flatMap((answer) => (answer.kind === 'readReply' ? [answer] : []));
 
 describe('a read', () => {
   it('of an owner says what there is: nothing, its digest, or the state', () => {
@@ -214,7 +214,7 @@ describe('a read', () => {
     made.ask(a, lead(made, copyOf(1)));
     const before = stored(a);
     damage(a, 'rows', locate(KEY));
-    const suspect = [{ as: 'owner', what: 'suspect', digest: NO_DIGEST, state: new Uint8Array(0) }];
+    const suspect = [{ role: 'owner', content: 'suspect', digest: NO_DIGEST, state: new Uint8Array(0) }];
     expect(found(made, a)).toMatchObject(suspect);
     expect(found(made, a, { want: 'digest' })).toMatchObject(suspect);
     expect(made.events('a')).toContain('row_suspect');
@@ -260,15 +260,15 @@ describe('a key with a full history and a value of the largest size', () => {
   // What travels here goes through frames, which throw on what they cannot carry.
   it('is merged, read, answered to who repeats a closed write, and handed off, in one frame each', () => {
     const { made, a, e } = five();
-    expect(made.ask(a, merge(made, state))).toMatchObject([{ kind: 'merged' }]);
+    expect(made.ask(a, merge(made, state))).toMatchObject([{ kind: 'mergeReply' }]);
     expect(encodeState(stored(a))).toEqual(encodeState(state));
     const whole = found(made, a);
     expect(whole).toMatchObject([{ content: 'state', part: 0, parts: 1 }]);
     expect(decodeState(whole[0]?.state ?? new Uint8Array(0))).toEqual(state);
 
     const again = made.ask(a, lead(made, copyOf(9, { writeId: state.closed[5] ?? '' })));
-    expect(again).toMatchObject([{ kind: 'led', outcome: 'closed', part: 0, parts: 1 }]);
-    expect(again[0]?.kind === 'led' && decodeState(again[0].state)).toEqual(state);
+    expect(again).toMatchObject([{ kind: 'leadReply', outcome: 'closed', part: 0, parts: 1 }]);
+    expect(again[0]?.kind === 'leadReply' && decodeState(again[0].state)).toEqual(state);
 
     made.ask(e, merge(made, state, { key: OTHER, hintSlots: 0b001 }));
     made.run(5000);
@@ -324,9 +324,9 @@ describe('a key of which two sides of a partition filled the history', () => {
   it('is merged, read, answered to who repeats a closed write, and handed off, in parts', () => {
     const { made, a, e } = five();
     for (const side of sides()) {
-      expect(made.ask(a, merge(made, side))).toMatchObject([{ kind: 'merged' }]);
+      expect(made.ask(a, merge(made, side))).toMatchObject([{ kind: 'mergeReply' }]);
       expect(made.ask(e, merge(made, side, { key: OTHER, hintSlots: 0b001 }))).toMatchObject([
-        { kind: 'merged' },
+        { kind: 'mergeReply' },
       ]);
     }
     const whole = encodeState(stored(a));
@@ -336,7 +336,7 @@ describe('a key of which two sides of a partition filled the history', () => {
 
     const again = made.ask(a, lead(made, copyOf(9, { writeId: sides()[1]?.closed[5] ?? '' })));
     expect(again.length).toBeGreaterThan(1);
-    const told = again.map((led) => decodeState(led.kind === 'led' ? led.state : new Uint8Array(0)));
+    const told = again.map((led) => decodeState(led.kind === 'leadReply' ? led.state : new Uint8Array(0)));
     expect(Buffer.compare(encodeState(assemble(told)), whole)).toBe(0);
 
     made.run(5_000);

@@ -5,7 +5,13 @@ import { addressOf, type FrameHeader } from '@circlet/shared/protocol/frame.ts';
 import { NO_BACKUPS } from '@circlet/shared/protocol/backup.ts';
 import type { HeartbeatAck } from '@circlet/shared/protocol/heartbeat.ts';
 import type { EpochMessage } from '@circlet/shared/protocol/paxos.ts';
-import { isReplicaRequest, type Message, type MessageOf } from '@circlet/shared/protocol/message.ts';
+import { logNameOf } from '@circlet/shared/protocol/log-names.ts';
+import {
+  isReplicaRequest,
+  type Message,
+  type MessageOf,
+  type MessageKind,
+} from '@circlet/shared/protocol/message.ts';
 import { hasLeft } from '@circlet/shared/placement/change.ts';
 import { decodeTopology, NO_TOPOLOGY, Ring, type Topology } from '@circlet/shared/ring/topology.ts';
 import { AntiEntropy, type AntiEntropyOptions, isAntiEntropyMessage } from './anti-entropy/anti-entropy.ts';
@@ -365,7 +371,9 @@ export class StorageNode implements Machine<StorageEvent, StorageEffect>, Turn {
         this.backUp();
         break;
       default:
-        this.effects.push(notice('warn', 'unexpected_message', { kind: message.kind, from: from.name }));
+        this.effects.push(
+          notice('warn', 'unexpected_message', { kind: logNameOf(message.kind), from: from.name }),
+        );
     }
   }
 
@@ -386,7 +394,9 @@ export class StorageNode implements Machine<StorageEvent, StorageEffect>, Turn {
       handle();
     } catch (error) {
       if (!(error instanceof DecodeError)) throw error;
-      this.effects.push(notice('warn', 'bad_message', { kind, from: from.name, reason: error.message }));
+      this.effects.push(
+        notice('warn', 'bad_message', { kind: logNameOf(kind), from: from.name, reason: error.message }),
+      );
     }
   }
 
@@ -432,7 +442,9 @@ export class StorageNode implements Machine<StorageEvent, StorageEffect>, Turn {
       if (this.isMember && this.ring?.member(from.name) !== undefined)
         this.antiEntropy.receive(this, from.name, message);
     } else {
-      this.effects.push(notice('warn', 'unexpected_message', { kind: message.kind, from: from.name }));
+      this.effects.push(
+        notice('warn', 'unexpected_message', { kind: logNameOf(message.kind), from: from.name }),
+      );
     }
   }
 

@@ -75,8 +75,8 @@ describe('the gauges of a storage pod', () => {
 
   it('say what waits for a reap round, how long ago the last one was, and all that holds the next one up', () => {
     const topology = topologyOf(['a'], 9);
-    const cuts = topology.owners.map(() => 7);
-    const reaped = { ...topology, reaped: { atMs: NOW_MS - 3_600_000, expiredMs: 0, cuts } };
+    const epochs = topology.owners.map(() => 7);
+    const reaped = { ...topology, reaped: { atMs: NOW_MS - 3_600_000, expiredMs: 0, epochs } };
     const pulse: NodeReport = { ...RESTING, reaping: { waitsFor: 'hints', dead: 12 } };
     const waiting = {
       'circlet.member.count active': 1,
@@ -88,7 +88,7 @@ describe('the gauges of a storage pod', () => {
     const move = {
       phase: 'filling' as const,
       since: 8,
-      seconds: topology.owners.map(() => []),
+      transitionReplicas: topology.owners.map(() => []),
       later: [],
       weights: [1],
     };

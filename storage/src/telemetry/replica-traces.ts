@@ -104,7 +104,7 @@ export class ReplicaTraces implements HostObserver<StorageEvent, StorageEffect> 
     message: Message,
     { parent, atMs }: Arrival,
   ): void {
-    const owed = 'owedSlots' in message && message.hintSlots !== 0;
+    const owed = 'hintSlots' in message && message.hintSlots !== 0;
     const attributes: Attributes = {
       'rpc.system.name': 'circlet',
       'rpc.method': message.kind,

@@ -51,7 +51,9 @@ export class Differences {
         .slice(from, from + MERGES_PER_COMMIT)
         .map((each) => ({ kind: 'message' as const, from: coordinatorOf(ahead), message: this.merge(each) }));
       const effects = ahead.turn(events, nowMs);
-      const merged = effects.filter((effect) => effect.kind === 'send' && effect.message.kind === 'merged');
+      const merged = effects.filter(
+        (effect) => effect.kind === 'send' && effect.message.kind === 'mergeReply',
+      );
       if (merged.length !== events.length) throw new Error(`not merged: ${JSON.stringify(effects)}`);
     }
   }

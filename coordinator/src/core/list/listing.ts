@@ -98,7 +98,7 @@ export class ListOperation implements Operation {
 
   replied(env: OperationEnv, node: string, requestId: number, reply: Reply): void {
     const source = this.sources.find(({ question }) => question?.id === requestId);
-    if (reply.kind !== 'listed' || source?.node !== node) return;
+    if (reply.kind !== 'listReply' || source?.node !== node) return;
     source.question = undefined;
     source.names = reply.names.filter(({ key }) => compareBytes(key, source.reached) >= 0);
     source.at = 0;

@@ -19,7 +19,7 @@ import {
 } from '../../../testing/scripted-read.ts';
 import { dotOf, idOf, ScriptedEnv, sibling, stateWith } from '../../../testing/scripted-env.ts';
 
-const SUSPECT = { what: 'suspect' as const, digest: NO_DIGEST, state: NO_STATE };
+const SUSPECT = { content: 'suspect' as const, digest: NO_DIGEST, state: NO_STATE };
 
 describe('a read', () => {
   it('asks one owner for the state and the others for digests, and answers when R agree', () => {
@@ -378,7 +378,7 @@ describe('a suspect row', () => {
     expect(env.questions(3)).toEqual(['b state']);
     env.found(operation, 'b', X);
     expect(answers(reading)).toEqual(['quorum_unavailable']);
-    expect(merges(reading).map(({ node, repairs }) => [node, repairs])).toEqual([['a', true]]);
+    expect(merges(reading).map(({ node, clearsSuspect }) => [node, clearsSuspect])).toEqual([['a', true]]);
     expect(repaired(reading)).toEqual(['a X']);
   });
 
@@ -399,7 +399,7 @@ describe('a suspect row', () => {
       env.found(operation, 'a', undefined, SUSPECT);
       if (env.questions().includes('c state')) env.found(operation, 'c', X);
       if (env.questions().includes('b state')) env.found(operation, 'b', X);
-      expect(merges(reading).map((merge) => [merge.node, merge.repairs])).toEqual([['a', heals]]);
+      expect(merges(reading).map((merge) => [merge.node, merge.clearsSuspect])).toEqual([['a', heals]]);
       expect(env.to('a', 'merge').deadlineMs).toBe(heals ? 4_000 : passMs + 4_000);
     }
   });
@@ -413,7 +413,7 @@ describe('a suspect row', () => {
     env.found(operation, 'd', X);
     expect(answers(reading)).toEqual(['X']);
     env.pass(operation, 1_100);
-    expect(merges(reading).map(({ node, repairs }) => [node, repairs])).toEqual([['a', false]]);
+    expect(merges(reading).map(({ node, clearsSuspect }) => [node, clearsSuspect])).toEqual([['a', false]]);
   });
 
   it('is made whole also when the others have nothing', () => {
@@ -423,7 +423,7 @@ describe('a suspect row', () => {
     env.found(operation, 'c', undefined);
     env.found(operation, 'a', undefined, SUSPECT);
     expect(answers(reading)).toEqual(['']);
-    expect(merges(reading).map(({ node, repairs, state }) => [node, repairs, state])).toEqual([
+    expect(merges(reading).map(({ node, clearsSuspect, state }) => [node, clearsSuspect, state])).toEqual([
       ['a', true, emptyState],
     ]);
   });
@@ -486,22 +486,22 @@ describe('what nobody asked for', () => {
     const { env, operation } = reading;
     const found = {
       id: 99,
-      as: 'owner',
-      what: 'absent',
+      role: 'owner',
+      content: 'absent',
       digest: NO_DIGEST,
-      sole: '',
+      singleAttempt: '',
       part: 0,
       parts: 1,
     } as const;
     operation.replied(env, 'd', 99, {
-      kind: 'found',
+      kind: 'readReply',
       ...found,
       state: NO_STATE,
       shownIn: 1,
       hintHolders: [],
     });
     operation.onFailure(env, 'e', 99, 'busy');
-    operation.replied(env, 'a', 99, { kind: 'merged', id: 99 });
+    operation.replied(env, 'a', 99, { kind: 'mergeReply', id: 99 });
     operation.mayBeDone(1);
     expect(env.questions()).toHaveLength(3);
     expect(reading.results).toEqual([]);

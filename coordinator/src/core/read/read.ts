@@ -117,7 +117,7 @@ export class ReadOperation implements Operation {
   replied(env: OperationEnv, node: string, requestId: number, reply: Reply): void {
     const contact = this.replies.of(node);
     if (reply.kind === 'oversize') this.outgrown(env, reply.bytes);
-    if (contact === undefined || reply.kind !== 'found') return;
+    if (contact === undefined || reply.kind !== 'readReply') return;
     // Parts are about as large as each other.
     this.stateBytes = Math.max(this.stateBytes, reply.state.length * reply.parts);
     if (!this.replies.isWhole(contact, requestId, reply)) return;

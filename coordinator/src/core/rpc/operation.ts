@@ -38,11 +38,11 @@ export type Question =
   | ({ readonly kind: 'list' } & Omit<List, 'id' | 'deadlineMs'>);
 
 export type Reply =
-  | MessageOf<'led'>
-  | MessageOf<'merged'>
-  | MessageOf<'found'>
+  | MessageOf<'leadReply'>
+  | MessageOf<'mergeReply'>
+  | MessageOf<'readReply'>
   | MessageOf<'oversize'>
-  | MessageOf<'listed'>;
+  | MessageOf<'listReply'>;
 
 /** Why a question will not be answered. `unreachable`: the bus knows nobody who would take it. */
 export type RequestFailure = RefusalReason | 'sequence_passed' | 'unreachable';
@@ -85,7 +85,7 @@ export function mergeQuestions(
     kind: 'merge',
     key,
     hintSlots,
-    sole: sole.slice(0, SOLE_MAX),
+    singleAttempt: sole.slice(0, SOLE_MAX),
     // Only what cannot come before all the others makes the state whole.
     heals: heals && part === last,
     requires: part.requires,

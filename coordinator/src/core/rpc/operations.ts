@@ -192,7 +192,7 @@ export class Operations implements OperationEnv {
       }
       if (!asked.isHeavy && this.largeKeys.isHeavy(key)) this.largeKeys.forget(key);
     }
-    const hasParts = message.kind === 'led' || message.kind === 'found';
+    const hasParts = message.kind === 'leadReply' || message.kind === 'readReply';
     if (hasParts && message.parts > 1) {
       // A copy of the request may have met two lives of the node: their parts are parts of two states.
       if (message.part === 0) asked.life = from.boot;

@@ -115,10 +115,14 @@ function callOf(
 export function inWord(outcome: Reply | RequestFailure): string {
   if (typeof outcome === 'string') return outcome;
   switch (outcome.kind) {
-    case 'led':
+    case 'leadReply':
       return outcome.outcome;
-    case 'found':
+    case 'readReply':
       return outcome.role === 'stranger' ? 'stranger' : outcome.content;
+    case 'mergeReply':
+      return 'merged';
+    case 'listReply':
+      return 'listed';
     default:
       return outcome.kind;
   }
@@ -126,7 +130,7 @@ export function inWord(outcome: Reply | RequestFailure): string {
 
 /** Enough of it to see who differs. */
 function digestIn(outcome: Reply | RequestFailure | undefined): string | undefined {
-  if (typeof outcome !== 'object' || outcome.kind !== 'found' || outcome.content === 'absent')
+  if (typeof outcome !== 'object' || outcome.kind !== 'readReply' || outcome.content === 'absent')
     return undefined;
   return toHex(Uint8Array.from(outcome.digest.slice(0, 4), (byte) => byte.charCodeAt(0)));
 }

@@ -46,7 +46,7 @@ export function isUndone({ status, wasSilent, mayBeDone, why }: Attempt): boolea
  * A lead tells its state when the write is already superseded there, as what superseded it must reach W copies instead (rule 22), or when
  * the context of the write is cut. True when this was the last part of it. Two leads' parts are parts of two states: what only one of them has would count as dead.
  */
-export function takePart(attempt: Attempt, { part, parts, state }: MessageOf<'led'>): boolean {
+export function takePart(attempt: Attempt, { part, parts, state }: MessageOf<'leadReply'>): boolean {
   if (part === 0) attempt.parts = [];
   if (part !== attempt.parts.length) return false;
   attempt.parts.push(decodeState(state));

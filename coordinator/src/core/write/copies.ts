@@ -20,7 +20,7 @@ export interface Copy {
   status: 'idle' | 'open' | 'acked' | 'failed';
 }
 
-type Nodes = Pick<PreferenceList, 'owners' | 'seconds'>;
+type Nodes = Pick<PreferenceList, 'owners' | 'transitionReplicas'>;
 
 export function tallyOf(copies: readonly Copy[], nodes: Nodes): Tally {
   const tally = { owners: 0, others: 0, ownersOpen: 0, othersOpen: 0 };

@@ -44,7 +44,7 @@ export class Minted {
   }
 
   /** `parts`: of the lead's state, when it has superseded the write, or is to be copied whole. */
-  take(parts: readonly KeyState[], reply: MessageOf<'led'>): void {
+  take(parts: readonly KeyState[], reply: MessageOf<'leadReply'>): void {
     this.context = reply.context ?? this.context;
     if (reply.outcome === 'closed') {
       this.state = merge(this.state ?? emptyState, assemble(parts), NONE).state;
@@ -56,7 +56,7 @@ export class Minted {
   }
 
   /** The write with all its dots. */
-  private deltaWith(reply: MessageOf<'led'>): KeyState {
+  private deltaWith(reply: MessageOf<'leadReply'>): KeyState {
     const fresh = reply.dots.filter((dot) => !this.dots.some((own) => compareDots(own, dot) === 0));
     this.dots = [...this.dots, ...fresh].toSorted(compareDots);
     const { writeId, deleted, check, body } = this.write;

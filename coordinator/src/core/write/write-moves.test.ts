@@ -17,7 +17,7 @@ import {
 } from '../../../testing/scripted-env.ts';
 import { begin, contexts, failure, merges, type Writing } from '../../../testing/scripted-write.ts';
 
-type Seconds = ScriptedEnv['seconds'];
+type Seconds = ScriptedEnv['transitionReplicas'];
 
 /** The slot of b moves to f. */
 const B_TO_F: Seconds = [undefined, 'f', undefined];

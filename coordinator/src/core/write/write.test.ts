@@ -45,8 +45,8 @@ describe('a write', () => {
     };
     const writing = begin({}, new ScriptedEnv(), {}, context);
     writing.env.led(writing.operation, 'a');
-    for (const { hintSlots, repairs, singleAttempt, state } of merges(writing)) {
-      expect([hintSlots, repairs]).toEqual([0, false]);
+    for (const { hintSlots, clearsSuspect, singleAttempt, state } of merges(writing)) {
+      expect([hintSlots, clearsSuspect]).toEqual([0, false]);
       expect(singleAttempt).toEqual([idOf('S'), idOf('X')]);
       expect(state.closed).toEqual([idOf('T')]);
       expect(state.history).toEqual(historyOf([dotOf('a'), dotOf('b', 4)]));
@@ -403,9 +403,9 @@ describe('a copy in several parts', () => {
     );
     const sent = env.asked.filter(({ node }) => node === 'b');
     expect(sent.length).toBeGreaterThan(1);
-    for (const { id } of sent.slice(1)) operation.replied(env, 'b', id, { kind: 'merged', id });
+    for (const { id } of sent.slice(1)) operation.replied(env, 'b', id, { kind: 'mergeReply', id });
     expect(writing.results).toEqual([]);
-    operation.replied(env, 'b', sent[0]?.id ?? 0, { kind: 'merged', id: sent[0]?.id ?? 0 });
+    operation.replied(env, 'b', sent[0]?.id ?? 0, { kind: 'mergeReply', id: sent[0]?.id ?? 0 });
     expect(writing.results).toHaveLength(1);
   });
 });

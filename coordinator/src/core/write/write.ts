@@ -143,8 +143,8 @@ export class WriteOperation implements Operation {
   replied(env: OperationEnv, node: string, requestId: number, reply: Reply): void {
     // Nothing is counted late, not even by a pod that stood still: a damaged row is made whole on the strength of that.
     if (env.nowMs > this.options.deadlineMs) this.check(env);
-    else if (reply.kind === 'led') this.led(env, requestId, reply);
-    else if (reply.kind === 'merged') this.merged(env, node, requestId);
+    else if (reply.kind === 'leadReply') this.led(env, requestId, reply);
+    else if (reply.kind === 'mergeReply') this.merged(env, node, requestId);
   }
 
   onFailure(env: OperationEnv, node: string, requestId: number, why: RequestFailure): void {
@@ -267,7 +267,7 @@ export class WriteOperation implements Operation {
     return this.options.quorum.sloppy ? open.find(({ isHint }) => isHint) : undefined;
   }
 
-  private led(env: OperationEnv, requestId: number, reply: MessageOf<'led'>): void {
+  private led(env: OperationEnv, requestId: number, reply: MessageOf<'leadReply'>): void {
     const attempt = this.attempts.find((each) => each.requestId === requestId);
     if (attempt === undefined || this.over) return;
     if (reply.state.length > 0 && !takePart(attempt, reply)) return;

@@ -156,7 +156,7 @@ describe('a repeat of a write that has its TTL from the bucket', () => {
     const { story, world, p, say, put } = cluster(8);
     await say({ ttlSeconds: 60 });
     expect((await put(p, 'v', repeated, '?w=all')).status).toBe(204);
-    const lost = world.tap({ to: 'q', kind: 'found' }, 'drop');
+    const lost = world.tap({ to: 'q', kind: 'readReply' }, 'drop');
     expect((await put(new SimulatedHttp(story, 'q'), 'v', repeated, '?w=all')).status).toBe(204);
     lost.stop();
     world.run(600_000);

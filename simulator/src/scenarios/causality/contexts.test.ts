@@ -23,7 +23,7 @@ describe('a context covers exactly what its holder saw (law 4)', () => {
   it('also of a put whose lead knew the write already, and more beside it', () => {
     const story = new Story({ seed: 3 });
     const { world } = story;
-    const answers = world.tap({ to: 'p', kind: 'led', times: 1 }, 'drop');
+    const answers = world.tap({ to: 'p', kind: 'leadReply', times: 1 }, 'drop');
     const first = story.put('p', 'X', { idempotencyKey: 'k' });
     world.until(() => answers.seen === 1, 1_000);
     world.crash('p');

@@ -83,7 +83,7 @@ describe('large values', () => {
     const story = new Story({ seed: 1, storage: 3 });
     for (let n = 0; n < 20; n++)
       story.written(story.put('q', value('a', 500), { key: keyNamed(`${n}`), w: 3 }));
-    const stretches = story.world.tap({ to: 'p', kind: 'listed' }, { delayMs: 0 });
+    const stretches = story.world.tap({ to: 'p', kind: 'listReply' }, { delayMs: 0 });
     expect(story.list('p').names).toHaveLength(20);
     expect(stretches.seen).toBeGreaterThanOrEqual(3);
   });

@@ -7,7 +7,7 @@ describe('a write is one sibling, however often it was tried (rules 2 and 14)', 
     const story = new Story({ seed: 1 });
     const { world } = story;
     // The first answer never reaches the client: its coordinator dies.
-    const merged = world.tap({ to: 'p', kind: 'merged' }, 'drop');
+    const merged = world.tap({ to: 'p', kind: 'mergeReply' }, 'drop');
     story.put('p', 'X', { idempotencyKey: 'order-7' });
     world.until(() => merged.seen > 0, 1_000);
     world.crash('p');
@@ -75,7 +75,7 @@ describe('a write is one sibling, however often it was tried (rules 2 and 14)', 
     const story = new Story({ seed: 5 });
     const { world, A, B, C } = story;
     // A commits and answers, late; W = 3 is met by A, B and C with two dots between them.
-    const late = world.tap({ from: A, to: 'p', kind: 'led' }, 'hold');
+    const late = world.tap({ from: A, to: 'p', kind: 'leadReply' }, 'hold');
     const put = story.put('p', 'X', { w: 3, sloppy: false, timeoutMs: 2_000 });
     world.until(() => story.holds(C).length > 0, 2_000);
     expect(put.isOver).toBe(false);
@@ -97,7 +97,7 @@ describe('a write is one sibling, however often it was tried (rules 2 and 14)', 
   it('which a session finds though the lead of one attempt died with its dot', () => {
     const story = new Story({ seed: 6, storage: 3 });
     const { world, A, B, C } = story;
-    const late = world.tap({ from: A, to: 'p', kind: 'led' }, 'hold');
+    const late = world.tap({ from: A, to: 'p', kind: 'leadReply' }, 'hold');
     const put = story.put('p', 'X', { w: 3, timeoutMs: 2_000 });
     world.until(() => story.holds(C).length > 0, 2_000);
     late.release();

@@ -46,9 +46,9 @@ function closedInParts(seed: number): string {
   if (trimmed(story.holds(B)).includes('b') || !trimmed(story.holds(A)).includes('b')) return 'b came to B';
 
   // The client repeats X. A is slow, so B is asked too; both say "closed", and their frames interleave.
-  const isPart = (n: number) => (m: object) => (m as MessageOf<'led'>).part === n;
-  const [a0, a1] = [0, 1].map((n) => world.tap({ from: A, kind: 'led', where: isPart(n) }, 'hold'));
-  const [b0, b1] = [0, 1].map((n) => world.tap({ from: B, kind: 'led', where: isPart(n) }, 'hold'));
+  const isPart = (n: number) => (m: object) => (m as MessageOf<'leadReply'>).part === n;
+  const [a0, a1] = [0, 1].map((n) => world.tap({ from: A, kind: 'leadReply', where: isPart(n) }, 'hold'));
+  const [b0, b1] = [0, 1].map((n) => world.tap({ from: B, kind: 'leadReply', where: isPart(n) }, 'hold'));
   if (a0 === undefined || a1 === undefined || b0 === undefined || b1 === undefined) throw new Error('taps');
   const again = story.put('p', 'X', x);
   world.until(() => a1.seen > 0 && b1.seen > 0, 4_000);
@@ -94,7 +94,7 @@ function readOverTwoLives(seed: number): string | undefined {
   story.written(story.put('p', value('a', 512), { w: 3 }));
   story.written(story.put('p', value('c', 512), { w: 3 }));
   story.settle();
-  const partOf = (n: number) => (m: Message) => m.kind === 'found' && m.part === n;
+  const partOf = (n: number) => (m: Message) => m.kind === 'readReply' && m.part === n;
   const copy = world.tap({ from: 'p', to: A, kind: 'read' }, { copyAfterMs: 6_000 });
   const lastLost = world.tap({ from: A, to: 'p', where: partOf(1) }, 'drop');
   const call = story.get('p', { r: 3, sloppy: false, timeoutMs: 30_000 });
@@ -129,7 +129,7 @@ describe('a read that asks a node again, which is the same life of it', () => {
     story.written(story.put('p', value('a', 512), { w: 3 }));
     story.written(story.put('p', value('c', 512), { w: 3 }));
     story.settle();
-    const partOf = (n: number) => (m: Message) => m.kind === 'found' && m.part === n && m.parts > 1;
+    const partOf = (n: number) => (m: Message) => m.kind === 'readReply' && m.part === n && m.parts > 1;
     const late = world.tap({ to: 'p', where: partOf(1), times: 1 }, 'hold');
     const call = story.get('p', { r: 3, sloppy: false, timeoutMs: 20_000 });
     world.until(() => late.seen > 0, 2_000);

@@ -15,14 +15,14 @@ describe('a write that reads first, is repeated, and reads its own first attempt
     story.settle();
     const asking = { idempotencyKey: 'i', condition: { kind: 'matches' as const, etags: ['*'] } };
     // The first coordinator dies when the lead has committed.
-    const led = world.tap({ from: A, to: 'p', kind: 'led' }, 'watch');
+    const led = world.tap({ from: A, to: 'p', kind: 'leadReply' }, 'watch');
     story.put('p', 'X', asking);
     world.until(() => led.seen > 0, 1_000);
     world.crash('p');
     expect(story.holds(A)).toEqual(['X']);
     // The client repeats its put through another one. C hangs; A answers the read and crashes.
     world.freeze(C);
-    const found = world.tap({ from: A, to: 'q', kind: 'found' }, 'watch');
+    const found = world.tap({ from: A, to: 'q', kind: 'readReply' }, 'watch');
     const call = story.put('q', 'X', asking);
     world.until(() => found.seen > 0, 1_000);
     world.crash(A);
@@ -40,8 +40,8 @@ describe('a write that reads first, is repeated, and reads its own first attempt
     const story = new Story({ seed: 1, storage: 3 });
     const { world } = story;
     const asking = { idempotencyKey: 'i', condition: { kind: 'absent' as const } };
-    const lost = world.tap({ to: 'p', kind: 'merged' }, 'drop');
-    const ledToo = world.tap({ to: 'p', kind: 'led' }, 'drop');
+    const lost = world.tap({ to: 'p', kind: 'mergeReply' }, 'drop');
+    const ledToo = world.tap({ to: 'p', kind: 'leadReply' }, 'drop');
     const first = story.failed(story.put('p', 'X', { ...asking, timeoutMs: 1_000 }));
     expect(first).toMatchObject({ outcome: 'unknown' });
     lost.stop();

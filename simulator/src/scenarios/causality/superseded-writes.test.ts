@@ -9,7 +9,7 @@ import { foundIn, Story } from '../story.ts';
 function twinAttempts(seed: number) {
   const story = new Story({ seed });
   const { world, A, B, C } = story;
-  const lost = world.tap({ from: A, to: 'p', kind: 'led' }, 'drop');
+  const lost = world.tap({ from: A, to: 'p', kind: 'leadReply' }, 'drop');
   const put = story.put('p', 'X', { timeoutMs: 1_000 });
   world.until(() => lost.seen > 0, 1_000);
   world.isolate(A);
@@ -54,7 +54,7 @@ describe('a write that was superseded stays dead when another attempt at it turn
     const story = new Story({ seed: 3 });
     const { world, A, B, C, D, E } = story;
     // A leads and its answer is lost; A is all that q can reach, while p goes on through B and C.
-    const lost = world.tap({ from: A, to: 'p', kind: 'led' }, 'drop');
+    const lost = world.tap({ from: A, to: 'p', kind: 'leadReply' }, 'drop');
     const put = story.put('p', 'X', { timeoutMs: 1_000 });
     world.until(() => lost.seen > 0, 1_000);
     world.cut([A, 'q'], [B, C, D, E, 'p']);
@@ -74,7 +74,7 @@ describe('a write that was superseded stays dead when another attempt at it turn
   it('when those who took the delete had never met the write, and whom the reader met is gone', () => {
     const story = new Story({ seed: 4 });
     const { world, A, B, C } = story;
-    const lost = world.tap({ from: A, to: 'p', kind: 'led' }, 'drop');
+    const lost = world.tap({ from: A, to: 'p', kind: 'leadReply' }, 'drop');
     const copies = world.tap({ kind: 'merge' }, 'drop');
     const put = story.put('p', 'X', { w: 1, timeoutMs: 1_000 });
     world.until(() => lost.seen > 0, 1_000);
@@ -212,7 +212,7 @@ describe('a put with the context of more closed writes than it can name', () => 
     story.written(story.put('p', 'b', { w: 1 }));
     world.run(6_000);
     for (const tap of others) tap.stop();
-    world.tap({ from: C, kind: 'found' }, { delayMs: 400 });
+    world.tap({ from: C, kind: 'readReply' }, { delayMs: 400 });
     const { values, context } = story.found(story.get('q', { r: 2 }));
     expect(values).toEqual(['a', 'b', 'v299']);
     story.written(story.put('q', 'both', { context }));
@@ -239,7 +239,7 @@ describe('a put with the context of more closed writes than it can name', () => 
     function ledBefore(story: Story, context: Context, apart: () => void) {
       const { world, D } = story;
       const asked = world.tap({ from: 'q', to: D, kind: 'lead', times: 1 }, 'watch');
-      const mute = world.tap({ from: D, to: 'q', kind: 'led' }, 'drop');
+      const mute = world.tap({ from: D, to: 'q', kind: 'leadReply' }, 'drop');
       const Z = story.put('q', 'Z', { context, w: 1, timeoutMs: 50_000 });
       world.until(() => mute.seen > 0, 1_000);
       mute.stop();
@@ -351,7 +351,7 @@ function replacedElsewhere(seed: number, overwrites: number) {
   world.isolate(C);
   world.run(6_000);
   const copies = world.tap({ to: A, kind: 'merge' }, 'drop');
-  const mute = world.tap({ from: A, to: 'p', kind: 'led' }, 'drop');
+  const mute = world.tap({ from: A, to: 'p', kind: 'leadReply' }, 'drop');
   const put = story.put('p', 'X', { context, idempotencyKey: `x${seed}` });
   world.until(() => mute.seen > 0, 1_000);
   world.isolate(A);
@@ -380,7 +380,7 @@ function afterOverwrites(seed: number): readonly string[] {
   story.settle();
   context = story.found(story.get('p', { r: 3 })).context;
   // X: A leads it and cannot say so; B leads it again, and C gets it.
-  const mute = world.tap({ from: A, kind: 'led' }, 'drop');
+  const mute = world.tap({ from: A, kind: 'leadReply' }, 'drop');
   const call = story.put('p', 'X', { context, idempotencyKey: 'x', sloppy: false });
   world.until(() => mute.seen > 0, 1_000);
   world.isolate(A);
@@ -398,7 +398,7 @@ function afterOverwrites(seed: number): readonly string[] {
   world.run(3_000);
   story.written(story.remove('q', { context: later.context, sloppy: false, w: 3 }));
   story.settle(1_000);
-  const late = world.tap({ from: [B, C], kind: 'found' }, { delayMs: 300 });
+  const late = world.tap({ from: [B, C], kind: 'readReply' }, { delayMs: 300 });
   const answer = story.answer(story.get('q', { r: 1, sloppy: false }));
   late.stop();
   if (answer.kind !== 'read') throw new Error(JSON.stringify(answer));

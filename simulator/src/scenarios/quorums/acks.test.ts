@@ -6,8 +6,8 @@ describe('W copies are on W different replicas', () => {
     const story = new Story({ seed: 1 });
     const { world, A, B, C } = story;
     world.tap({ from: C, to: 'p' }, 'drop');
-    world.tap({ to: 'p', kind: 'led' }, { copyAfterMs: 1 });
-    world.tap({ to: 'p', kind: 'merged' }, { copyAfterMs: 1 });
+    world.tap({ to: 'p', kind: 'leadReply' }, { copyAfterMs: 1 });
+    world.tap({ to: 'p', kind: 'mergeReply' }, { copyAfterMs: 1 });
     const put = story.put('p', 'X', { w: 3, sloppy: false, timeoutMs: 1_000 });
     expect(story.failed(put)).toMatchObject({ need: 3, got: 2, outcome: 'unknown' });
     expect([story.holds(A), story.holds(B)]).toEqual([['X'], ['X']]);
@@ -19,7 +19,7 @@ describe('W copies are on W different replicas', () => {
     const { world, A, B, C, D } = story;
     // A is slow, so B leads and D stands in for A; then A has led as well. C hangs, and nobody is left to stand in for it.
     world.freeze(C);
-    const late = world.tap({ from: A, to: 'p', kind: 'led' }, 'hold');
+    const late = world.tap({ from: A, to: 'p', kind: 'leadReply' }, 'hold');
     const put = story.put('p', 'X', { w: 3, timeoutMs: 2_000 });
     world.until(() => story.holds(D).length > 0, 2_000);
     late.release();

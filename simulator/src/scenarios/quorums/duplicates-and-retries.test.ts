@@ -132,7 +132,7 @@ const secondLeadAfterMs = (seed: number, timeoutMs: number) => {
   const story = new Story({ seed });
   const { world, A } = story;
   const leads = world.tap({ kind: 'lead' }, 'watch');
-  world.tap({ from: A, to: 'p', kind: 'led' }, 'drop');
+  world.tap({ from: A, to: 'p', kind: 'leadReply' }, 'drop');
   const put = story.put('p', 'X', { timeoutMs });
   world.until(() => leads.seen === 2, timeoutMs);
   const afterMs = world.nowMs - put.askedMs;
@@ -161,7 +161,7 @@ describe('when another lead is tried (rule 14)', () => {
     const story = new Story({ seed: 23 });
     const { world, A } = story;
     const leads = world.tap({ kind: 'lead' }, 'watch');
-    world.tap({ from: A, to: 'p', kind: 'led' }, { delayMs: 900 });
+    world.tap({ from: A, to: 'p', kind: 'leadReply' }, { delayMs: 900 });
     expect(story.written(story.put('p', 'X', { timeoutMs: 4_000 })).writes).toMatchObject([{ sole: true }]);
     expect(leads.seen).toBe(1);
   });
@@ -180,7 +180,7 @@ describe('when another lead is tried (rule 14)', () => {
     // A hangs until its deadline has passed in its own clock, so that it refuses; B is slow, not silent.
     const leads = world.tap({ kind: 'lead' }, 'watch');
     const first = world.tap({ to: A, kind: 'lead', times: 1 }, 'hold');
-    world.tap({ from: B, to: 'p', kind: 'led' }, { delayMs: 700 });
+    world.tap({ from: B, to: 'p', kind: 'leadReply' }, { delayMs: 700 });
     const put = story.put('p', 'X', { timeoutMs: 4_000 });
     world.until(() => leads.seen === 2, 4_000);
     // In its new life A refuses what it never got.

@@ -115,7 +115,7 @@ it('a read whose answer was lost asks again, and does not wait for its deadline 
   story.settle();
   world.crash(C);
   world.run(3_000);
-  world.tap({ from: [A, B], to: 'q', kind: 'found', times: 1 }, 'drop');
+  world.tap({ from: [A, B], to: 'q', kind: 'readReply', times: 1 }, 'drop');
   const call = story.get('q', { sloppy: false });
   expect(story.found(call).values).toEqual(['V']);
   expect(call.tookMs).toBeLessThan(2_000);

@@ -182,7 +182,7 @@ it('a delete without context is not acknowledged by one stale owner: what it was
   world.heal();
   world.run(4_000);
   expect(story.holds(A)).toEqual(['V1']);
-  const lost = world.tap({ from: [B, C], to: 'q', kind: 'found' }, 'drop');
+  const lost = world.tap({ from: [B, C], to: 'q', kind: 'readReply' }, 'drop');
   expect(story.failed(story.remove('q'))).toMatchObject({ code: 'quorum_unavailable', outcome: 'none' });
   lost.stop();
   expect(story.found(story.get('p', { r: 3 })).values).toEqual(['V1', 'V2']);
@@ -194,8 +194,8 @@ it('a write that reads first is not begun at its deadline, when the read has use
   const { world, A, B, C } = story;
   story.written(story.put('p', 'V', { w: 3 }));
   story.settle();
-  const late = world.tap({ from: A, to: 'q', kind: 'found' }, 'hold');
-  world.tap({ from: [B, C], to: 'q', kind: 'found' }, 'drop');
+  const late = world.tap({ from: A, to: 'q', kind: 'readReply' }, 'hold');
+  world.tap({ from: [B, C], to: 'q', kind: 'readReply' }, 'drop');
   const leads = world.tap({ from: 'q', kind: 'lead' }, 'watch');
   const call = story.put('q', 'W', { timeoutMs: 1_000, condition: { kind: 'matches', etags: ['*'] } });
   world.run(900);

@@ -42,7 +42,7 @@ describe('W and PW', () => {
   it('and not before the last owner that is still asked has it', () => {
     const story = without(7, ({ B }) => [B]);
     const { world, C, D } = story;
-    const late = world.tap({ from: C, to: 'p', kind: 'merged' }, 'hold');
+    const late = world.tap({ from: C, to: 'p', kind: 'mergeReply' }, 'hold');
     const put = story.put('p', 'X', { w: 2, pw: 2 });
     world.until(() => story.holds(D).length > 0, 1_000);
     world.run(20);

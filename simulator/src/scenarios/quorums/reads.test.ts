@@ -29,7 +29,7 @@ describe('read repair', () => {
 
     it(`reaches ${name} when it answers late`, () => {
       const story = oneBehind(2, behind);
-      const late = story.world.tap({ from: behind(story), to: 'p', kind: 'found' }, { delayMs: 300 });
+      const late = story.world.tap({ from: behind(story), to: 'p', kind: 'readReply' }, { delayMs: 300 });
       const read = story.get('p');
       expect(story.found(read).values).toEqual(['Y']);
       expect(read.tookMs).toBeLessThan(100);
@@ -121,7 +121,7 @@ describe('a read of replicas that differ', () => {
     const { world, A } = story;
     story.written(story.put('p', 'X', { w: 3 }));
     story.settle();
-    world.tap({ from: A, to: 'q', kind: 'found' }, 'drop');
+    world.tap({ from: A, to: 'q', kind: 'readReply' }, 'drop');
     const reads = Array.from({ length: 60 }, () => story.get('q'));
     for (const read of reads) {
       expect(story.found(read).values).toEqual(['X']);

@@ -64,7 +64,7 @@ it('the repeat of a write that was superseded is told so, also when a reap round
   world.run(62_000 - world.nowMs);
   const others = world.storage.filter((name) => name !== lead);
   const copies = others.map((to) => world.tap({ from: 'p', to, kind: 'merge' }, 'drop'));
-  const led = world.tap({ to: 'p', kind: 'led' }, 'watch');
+  const led = world.tap({ to: 'p', kind: 'leadReply' }, 'watch');
   const again = story.put('p', 'X', { idempotencyKey: 'k', timeoutMs: 60_000 });
   expect(world.until(() => led.seen > 0, 1_000)).toBeDefined();
   expect(world.until(() => world.newest?.reaping !== undefined, 50_000)).toBeDefined();

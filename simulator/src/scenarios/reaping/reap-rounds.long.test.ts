@@ -329,7 +329,7 @@ describe('reap rounds (rule 8)', () => {
       const story = reaping(16);
       const { world, A } = story;
       const { acks, put } = lateFor(story, A, () => ({
-        acks: world.tap({ to: 'p', kind: 'merged' }, 'drop'),
+        acks: world.tap({ to: 'p', kind: 'mergeReply' }, 'drop'),
         put: story.put('p', 'X', { key: story.anotherKey(), w: 3, timeoutMs: 60_000 }),
       }));
       acks.stop();
@@ -342,7 +342,7 @@ describe('reap rounds (rule 8)', () => {
     const story = reaping(11);
     const { world } = story;
     world.run(75_000);
-    const acks = world.tap({ to: 'p', kind: 'merged' }, 'drop');
+    const acks = world.tap({ to: 'p', kind: 'mergeReply' }, 'drop');
     const put = story.put('p', 'X', { w: 3, timeoutMs: 60_000 });
     world.run(1_000);
     const { context } = story.found(story.get('q', { r: 3 }));
@@ -395,7 +395,7 @@ describe('reap rounds (rule 8)', () => {
     world.restart(A);
     world.run(3_000);
     expect(world.until(() => world.nowMs > 60_000, ROUND_MS)).toBeDefined();
-    const acks = world.tap({ to: 'p', kind: 'merged' }, 'drop');
+    const acks = world.tap({ to: 'p', kind: 'mergeReply' }, 'drop');
     const put = story.put('p', 'two', { context: first, w: 3, timeoutMs: 60_000 });
     expect(world.until(() => world.newest?.reaping !== undefined, ROUND_MS)).toBeDefined();
     acks.stop();

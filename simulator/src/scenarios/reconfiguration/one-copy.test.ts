@@ -120,7 +120,7 @@ describe('members that come and go while there is one copy of each key (rule 10)
   it('a write that was under way when the topology changed is led by the same owner', () => {
     const story = new Story({ seed: 3, storage: 3, replicas: 1 });
     const { world } = story;
-    const lost = world.tap({ to: 'p', kind: 'led' }, 'drop');
+    const lost = world.tap({ to: 'p', kind: 'leadReply' }, 'drop');
     const call = story.put('p', 'V', { sloppy: false });
     world.until(() => lost.seen > 0, 1_000);
     lost.stop();

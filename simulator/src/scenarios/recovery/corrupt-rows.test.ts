@@ -46,7 +46,7 @@ describe('a damaged row that was repaired', () => {
     story.damage(A);
     story.found(story.get('q'));
     story.settle();
-    const late = world.tap({ from: C, to: 'q', kind: 'found' }, 'hold');
+    const late = world.tap({ from: C, to: 'q', kind: 'readReply' }, 'hold');
     const call = story.get('q');
     world.until(() => late.seen > 0, 1_000);
     world.run(50);
@@ -146,11 +146,11 @@ describe('a damaged row that was repaired', () => {
     story.found(story.get('q'));
     story.settle();
     expect(story.isSuspect(C)).toBe(true);
-    const fromC = world.tap({ from: C, to: 'q', kind: 'found' }, 'watch');
+    const fromC = world.tap({ from: C, to: 'q', kind: 'readReply' }, 'watch');
     for (let i = 0; i < 10; i++) story.found(story.get('q'));
     expect(fromC.frames.reduce((sum, { bytes }) => sum + bytes.length, 0)).toBeLessThan(10_000);
     // The one with the state is late: the suspect's is no reason not to hedge.
-    world.tap({ from: A, to: 'q', kind: 'found' }, { delayMs: 3_000 });
+    world.tap({ from: A, to: 'q', kind: 'readReply' }, { delayMs: 3_000 });
     const call = story.get('q', { r: 1 });
     story.found(call);
     expect(call.tookMs).toBeLessThan(100);

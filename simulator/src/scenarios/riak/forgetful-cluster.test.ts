@@ -189,7 +189,7 @@ class Forgetful {
 
 function statesIn(message: Message): readonly Uint8Array[] {
   if (message.kind === 'merge') return [message.state];
-  if (message.kind === 'found') return message.content === 'state' ? [message.state] : [];
+  if (message.kind === 'readReply') return message.content === 'state' ? [message.state] : [];
   return message.kind === 'hintPage' ? message.entries.map(({ state }) => state) : [];
 }
 

@@ -99,7 +99,7 @@ describe('a put that is led twice while a handoff is under way', () => {
     const { world, A, D } = story;
     for (const owner of story.owners) world.crash(owner);
     world.run(3_000);
-    const lost = world.tap({ to: 'p', kind: 'led' }, 'drop');
+    const lost = world.tap({ to: 'p', kind: 'leadReply' }, 'drop');
     story.put('p', 'X', { idempotencyKey: 'order-7' });
     world.until(() => lost.seen > 0, 1_000);
     world.crash('p');

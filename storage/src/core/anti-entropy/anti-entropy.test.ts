@@ -81,7 +81,7 @@ describe('owners that differ', () => {
     net.run(ALL_ROUNDS_MS);
     expect(areEqual(net)).toBe(true);
     const [answer] = net.ask(net.pod('a'), read(net, { key: KEYS[5] as Uint8Array }));
-    expect(answer).toMatchObject({ kind: 'found', content: 'state' });
+    expect(answer).toMatchObject({ kind: 'readReply', content: 'state' });
   });
 
   it('and one of which has nothing at all: it gets every row once, from one of the others', () => {
@@ -161,7 +161,7 @@ describe('owners that differ', () => {
       const key = KEYS[i] as Uint8Array;
       for (const name of ['a', 'b', 'c']) {
         const [led] = net.ask(net.pod(name), lead(net, copyOf(i + 10), { key }));
-        expect(led).toMatchObject({ kind: 'led' });
+        expect(led).toMatchObject({ kind: 'leadReply' });
         net.run(7);
       }
     }
@@ -270,7 +270,7 @@ describe('an owner whose disk is full', () => {
     const sentToB = net.sent.filter(({ to }) => to.name === 'b').map(({ message }) => message.kind);
     expect(sentToB).not.toContain('rowsResponse');
     for (const name of ['a', 'c'])
-      expect(net.pod(name).store.get('rows', locate(ONLY_AT_B))).toMatchObject({ kind: 'found' });
+      expect(net.pod(name).store.get('rows', locate(ONLY_AT_B))).toMatchObject({ kind: 'readReply' });
     Object.assign(net.pod('b').store, { readOnly: false });
     net.run(ALL_ROUNDS_MS);
     expect(areEqual(net)).toBe(true);
@@ -365,11 +365,11 @@ describe('a row that went bad', () => {
     damage(net.pod('b'), 'rows', at);
     const what = () => net.ask(net.pod('b'), read(net, { key, want: 'digest' }))[0];
     while (isCorrupt(net.pod('b'))) net.run(1_000);
-    expect(what()).toMatchObject({ kind: 'found', content: 'suspect' });
+    expect(what()).toMatchObject({ kind: 'readReply', content: 'suspect' });
     net.run(HEALABLE_MS - 5_000);
-    expect(what()).toMatchObject({ kind: 'found', content: 'suspect' });
+    expect(what()).toMatchObject({ kind: 'readReply', content: 'suspect' });
     net.run(10_000);
-    expect(what()).toMatchObject({ kind: 'found', content: 'digest' });
+    expect(what()).toMatchObject({ kind: 'readReply', content: 'digest' });
     expect(net.events('b')).toContain('row_healed');
   });
 
@@ -480,7 +480,7 @@ describe('messages that nobody should send', () => {
     expect(bytes).toBeLessThan(2 * REPAIR.bytesPerSecond);
     // The pod still does what it is there for.
     const [led] = net.ask(a, lead(net, copyOf(5), { key: KEYS[0] as Uint8Array }));
-    expect(led).toMatchObject({ kind: 'led' });
+    expect(led).toMatchObject({ kind: 'leadReply' });
   });
 
   it('from a node that owns nothing of it are not answered', () => {

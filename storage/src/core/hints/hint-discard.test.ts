@@ -153,5 +153,5 @@ it('is not for a full disk, nor for a pod that is no coordinator', () => {
   expect(net.tell(e, { name: 'c', epoch, topology }, question)).toEqual([]);
   Object.assign(e.store, { readOnly: true });
   expect(ask(net, e, look)).toMatchObject({ status: 'read_only', keys: 0 });
-  expect(e.store.get('hints', locate(FIRST)).kind).toBe('found');
+  expect(e.store.get('hints', locate(FIRST)).kind).toBe('readReply');
 });

@@ -71,7 +71,7 @@ describe('a member that comes back with an empty disk (rule 13)', () => {
     expect(document(a).epoch).toBe(3);
     expect(rowsOf(a)).toEqual(rowsOf(net.pod('b')));
     expect(net.events('a')).toContain('refilled');
-    expect(answer(net, a)).toMatchObject({ kind: 'found', role: 'owner', content: 'digest' });
+    expect(answer(net, a)).toMatchObject({ kind: 'readReply', role: 'owner', content: 'digest' });
   });
 
   // @rule 13
@@ -82,9 +82,9 @@ describe('a member that comes back with an empty disk (rule 13)', () => {
     net.run(20_000);
     expect(stateOfA(a)).toMatchObject({ disk: NEW_DISK, state: 'refilling' });
     expect(a.node.readiness.ready).toBe(true);
-    expect(answer(net, a)).toMatchObject({ kind: 'found', role: 'owner', content: 'suspect' });
+    expect(answer(net, a)).toMatchObject({ kind: 'readReply', role: 'owner', content: 'suspect' });
     expect(net.ask(a, lead(net, copyOf(9), { key: KEY }))).toMatchObject([
-      { kind: 'led', outcome: 'minted' },
+      { kind: 'leadReply', outcome: 'minted' },
     ]);
     expect(answer(net, a)).toMatchObject({ content: 'suspect' });
     expect(net.events('a')).not.toContain('row_suspect');

@@ -16,7 +16,7 @@ export function tellNames(
   replicas: Replicas,
   vnodes: number,
   { id, from, end, vnodes: wanted, withDead }: List,
-): MessageOf<'listed'> {
+): MessageOf<'listReply'> {
   const found = store.names(from, end, NAMES_MAX);
   const names: ListedName[] = [];
   let bytes = 0;
@@ -28,11 +28,11 @@ export function tellNames(
     const name = isRow(row) && row.suspectSince === undefined ? nameOf(key, row) : unsure(key);
     if (withDead || name.lives !== 'no') names.push(name);
     if (isRow(row)) bytes += row.state.length;
-    if (bytes >= BYTES_MAX) return { kind: 'listed', id, names, reached: behind(key) };
+    if (bytes >= BYTES_MAX) return { kind: 'listReply', id, names, reached: behind(key) };
   }
   const last = found.at(-1);
   const reached = last === undefined || found.length < NAMES_MAX ? end : behind(last.key);
-  return { kind: 'listed', id, names, reached };
+  return { kind: 'listReply', id, names, reached };
 }
 
 function nameOf(key: Uint8Array, row: Parameters<typeof stateOf>[0]): ListedName {

@@ -101,19 +101,19 @@ export class ReplicaRequests {
     const isHolder = mayHold && this.options.store.get('hints', at).kind === 'found';
     const isOwner = isKeeper && !isHolder;
     const answer = {
-      kind: 'found' as const,
+      kind: 'readReply' as const,
       id: message.id,
-      as: isOwner ? ('owner' as const) : ('holder' as const),
-      what: 'absent' as const,
+      role: isOwner ? ('owner' as const) : ('holder' as const),
+      content: 'absent' as const,
       digest: NO_DIGEST,
-      sole: '',
+      singleAttempt: '',
       part: 0,
       parts: 1,
       state: NO_STATE,
       shownIn: this.replicas.epoch,
-      owedBy: isOwner ? this.exchange.owedBy(turn) : [],
+      hintHolders: isOwner ? this.exchange.owedBy(turn) : [],
     };
-    const reply = (fields: Partial<MessageOf<'found'>>) =>
+    const reply = (fields: Partial<MessageOf<'readReply'>>) =>
       turn.effects.push(send(addressOf(from), { ...answer, ...fields }));
     const row = isHolder ? this.heldAndKept(turn, at) : this.replicas.find(isOwner ? 'rows' : 'hints', at);
     // What was lost with the disk, or an owner-to-be has not got yet, may be on its way here still: nothing that is here, or
@@ -218,7 +218,7 @@ export class ReplicaRequests {
     alarmOnDoubleDots(turn, result.doubleDots);
     const after = result.row ?? before;
     const led = {
-      kind: 'led' as const,
+      kind: 'leadReply' as const,
       id: message.id,
       outcome: result.outcome,
       context: result.context,
@@ -247,7 +247,7 @@ export class ReplicaRequests {
     const part = { state: incoming, requires: message.requires };
     // The deadline is that of the read which asked the others: so long before it at most was it begun.
     const readMs = message.deadlineMs - TIMEOUT_MS_MAX - CLOCK_ERROR_MS;
-    const othersReadMs = message.repairs ? readMs : undefined;
+    const othersReadMs = message.clearsSuspect ? readMs : undefined;
     const result = mergeInto(
       before,
       part,
@@ -272,7 +272,7 @@ export class ReplicaRequests {
     }
     this.replicas.mutations++;
     this.replicas.keep(turn, isOwner, at, before, result);
-    turn.effects.push(send(addressOf(from), { kind: 'merged', id: message.id }));
+    turn.effects.push(send(addressOf(from), { kind: 'mergeReply', id: message.id }));
   }
 
   /**
