@@ -63,7 +63,7 @@ export class ScriptedEnv implements OperationEnv {
   nowMs = 0;
   ring = new Ring(TOPOLOGY, DIGEST_KEY);
   /** By slot, while the vnode moves. */
-  seconds: PreferenceList['transitionReplicas'] = [];
+  transitionReplicas: PreferenceList['transitionReplicas'] = [];
   readonly digestKey = DIGEST_KEY;
   readonly siblingsMax = 1_000;
   awaitsMembers = false;
@@ -86,7 +86,7 @@ export class ScriptedEnv implements OperationEnv {
   }
 
   preferences(): PreferenceList {
-    return { owners: OWNERS, lead: 'a', seconds: this.seconds, fallbacks: FALLBACKS };
+    return { owners: OWNERS, lead: 'a', transitionReplicas: this.transitionReplicas, fallbacks: FALLBACKS };
   }
 
   node(name: string): NodeView {

@@ -35,7 +35,7 @@ export interface Write {
   readonly covers: ReadonlySet<WriteId>;
   readonly supersedes: ReadonlySet<WriteId>;
   /** A fact about the write, fixed at its birth: one attempt through one lead was made, and no other ever will be. */
-  readonly sole: boolean;
+  readonly singleAttempt: boolean;
   readonly copy: Omit<Sibling, 'dots'>;
   /** A client's retry reaches another coordinator, which stamps its own time. */
   readonly retriedByClient: boolean;
@@ -79,7 +79,7 @@ export class Execution {
   /** Every message ever sent. */
   readonly messages: Message[] = [];
   readonly writes: Write[] = [];
-  readonly sole = new Set<WriteId>();
+  readonly singleAttempt = new Set<WriteId>();
   /** Where a replica or a reader saw something else than was meant. */
   readonly wrong: string[] = [];
   /** Deliveries of last parts that need others. */
@@ -140,7 +140,7 @@ export class Execution {
     // As the coordinator does it: a page that shows everything is none.
     const isPage = shown.length < state.siblings.length;
     this.held.push({
-      context: contextOf(isPage ? only(shown) : state, this.sole),
+      context: contextOf(isPage ? only(shown) : state, this.singleAttempt),
       covers: new Set(isPage ? ids : [...means.merged, ...means.covered]),
       seen: new Set([...ids, ...ids.flatMap((id) => [...this.write(id).supersedes])]),
     });
@@ -152,12 +152,18 @@ export class Execution {
       assemble(partsOf(this.replica(at), this.maxBytes).map(({ state }) => state)),
     );
     return [
-      states.reduce((a, b) => merge(a, b, this.sole).state, emptyState),
+      states.reduce((a, b) => merge(a, b, this.singleAttempt).state, emptyState),
       from.map((at) => this.meaning(at)).reduce(bothOf, NOTHING),
     ];
   }
 
-  private put({ at, context, deleted, sole, retriedByClient }: Extract<Step, { kind: 'put' }>): void {
+  private put({
+    at,
+    context,
+    deleted,
+    singleAttempt,
+    retriedByClient,
+  }: Extract<Step, { kind: 'put' }>): void {
     const n = this.writes.length;
     const sent = must(
       this.held[this.held.length - 1 - (context % this.held.length)],
@@ -175,22 +181,22 @@ export class Execution {
       context: sent.context,
       covers: sent.covers,
       supersedes: sent.seen,
-      sole,
+      singleAttempt,
       copy,
       retriedByClient,
     };
     this.writes.push(write);
-    if (sole) this.sole.add(write.writeId);
+    if (singleAttempt) this.singleAttempt.add(write.writeId);
     const dots = this.attempt(write, at, 0);
     this.held.push({
-      context: contextWith(sent.context, write.writeId, dots, sole),
+      context: contextWith(sent.context, write.writeId, dots, singleAttempt),
       covers: new Set([...sent.covers, write.writeId]),
       seen: new Set([...sent.seen, write.writeId]),
     });
   }
 
   private retry({ write, at }: Extract<Step, { kind: 'retry' }>): void {
-    const retried = this.writes.filter(({ sole }) => !sole);
+    const retried = this.writes.filter(({ singleAttempt }) => !singleAttempt);
     const again = retried[write % Math.max(1, retried.length)];
     if (again !== undefined) this.attempt(again, at, 1 + (write % 3));
   }
@@ -242,7 +248,7 @@ export class Execution {
   }
 
   private mergeInto(at: number, incoming: KeyState, means: Meaning): void {
-    this.replicas[this.index(at)] = merge(this.replica(at), incoming, this.sole).state;
+    this.replicas[this.index(at)] = merge(this.replica(at), incoming, this.singleAttempt).state;
     this.meanings[this.index(at)] = bothOf(this.meaning(at), means);
     this.expectShown(`replica ${this.index(at)}`, this.replica(at), this.meaning(at));
   }
@@ -291,7 +297,7 @@ export type Step =
       readonly at: number;
       readonly context: number;
       readonly deleted: boolean;
-      readonly sole: boolean;
+      readonly singleAttempt: boolean;
       readonly retriedByClient: boolean;
     }
   | { readonly kind: 'retry'; readonly write: number; readonly at: number }
@@ -324,7 +330,7 @@ const steps = fc.array<Step>(
         // 0 is the newest context held by any client, larger numbers older ones.
         context: fc.oneof({ arbitrary: fc.nat({ max: 2 }), weight: 3 }, fc.nat({ max: 40 })),
         deleted: fc.boolean(),
-        sole: fc.boolean(),
+        singleAttempt: fc.boolean(),
         retriedByClient: fc.boolean(),
       }),
     },
@@ -372,7 +378,7 @@ export const solePlans: fc.Arbitrary<Plan> = plans.map((plan) => ({
   ...plan,
   steps: plan.steps
     .filter((step) => step.kind !== 'retry')
-    .map((step) => (step.kind === 'put' ? { ...step, sole: true } : step)),
+    .map((step) => (step.kind === 'put' ? { ...step, singleAttempt: true } : step)),
 }));
 
 /** The plan with nothing cut: every get shows all there is, every state travels in one part. */
@@ -391,13 +397,16 @@ export function execute(plan: Plan): Execution {
 }
 
 /** Every state there is at the end of an execution: of replicas, of messages and what they were cut from, and all. */
-export function statesOf({ replicas, messages, sole }: Execution): readonly KeyState[] {
+export function statesOf({ replicas, messages, singleAttempt }: Execution): readonly KeyState[] {
   const sent = messages.flatMap(({ part, whole }) => [part.state, whole]);
-  return [...replicas, ...sent, replicas.reduce((a, b) => merge(a, b, sole).state)];
+  return [...replicas, ...sent, replicas.reduce((a, b) => merge(a, b, singleAttempt).state)];
 }
 
 /** What all orders and all groupings of merging `states` come to, as hex; one entry when merging is lawful. */
-export function everyMerge(states: readonly KeyState[], sole: ReadonlySet<WriteId>): readonly string[] {
+export function everyMerge(
+  states: readonly KeyState[],
+  singleAttempt: ReadonlySet<WriteId>,
+): readonly string[] {
   const results = new Map<number, Map<string, KeyState>>();
   for (let set = 1; set < 1 << states.length; set++) {
     const found = new Map<string, KeyState>();
@@ -407,7 +416,7 @@ export function everyMerge(states: readonly KeyState[], sole: ReadonlySet<WriteI
     // Every way to split the set in a left and a right half.
     for (let left = (set - 1) & set; left > 0; left = (left - 1) & set) {
       for (const a of results.get(left)?.values() ?? []) {
-        for (const b of results.get(set & ~left)?.values() ?? []) keep(merge(a, b, sole).state);
+        for (const b of results.get(set & ~left)?.values() ?? []) keep(merge(a, b, singleAttempt).state);
       }
     }
     results.set(set, found);

@@ -90,13 +90,13 @@ export type Kinds = { readonly [K in MessageKind]: fc.Arbitrary<MessageOf<K>> };
 
 /** An arbitrary for every kind there is: a new kind does not compile before it has one. */
 export function kindsOf(of: Ingredients): Kinds {
-  const { id, deadlineMs, key, hintSlots, dots: requires, writeIds: sole, state, digest } = of;
+  const { id, deadlineMs, key, hintSlots, dots: requires, writeIds: singleAttempt, state, digest } = of;
   const request = { id, deadlineMs, key };
   const part = { part: of.number, parts: of.number, state };
   const after = fc.oneof(fc.constant(new Uint8Array(0)), key);
   const status = fc.constantFrom('alive' as const, 'suspect' as const, 'down' as const);
   const members = fc.array(fc.record({ name: of.name, status, incarnation: of.number }), { maxLength: 16 });
-  const entries = fc.array(fc.record({ key, digest, ...part, sole, requires }), { maxLength: 3 });
+  const entries = fc.array(fc.record({ key, digest, ...part, singleAttempt, requires }), { maxLength: 3 });
   const range = { vnode: of.number, level: fc.nat({ max: 255 }), index: of.number };
   const choice = { epoch: of.number, topology: digest };
   const ballot = fc.record({ round: fc.integer({ min: 1, max: 2 ** 32 }), node: of.name });
@@ -133,7 +133,7 @@ export function kindsOf(of: Ingredients): Kinds {
       kind: fc.constant('merge'),
       ...request,
       hintSlots,
-      sole,
+      singleAttempt,
       clearsSuspect: fc.boolean(),
       requires,
       state,

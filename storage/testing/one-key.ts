@@ -90,8 +90,8 @@ export class Replica {
     return this.bytes instanceof Uint8Array ? stateOf(this.row) : emptyState;
   }
 
-  get sole(): ReadonlySet<WriteId> {
-    return new Set(this.bytes instanceof Uint8Array ? soleOf(this.state, this.row.sole) : []);
+  get singleAttempt(): ReadonlySet<WriteId> {
+    return new Set(this.bytes instanceof Uint8Array ? soleOf(this.state, this.row.singleAttempt) : []);
   }
 
   get minter(): Minter {
@@ -114,9 +114,9 @@ export class Replica {
     return result;
   }
 
-  merge(state: KeyState, sole: Iterable<WriteId> = [], othersReadMs?: number): MergeResult {
+  merge(state: KeyState, singleAttempt: Iterable<WriteId> = [], othersReadMs?: number): MergeResult {
     const part = { state, requires: [] };
-    const result = mergeInto(this.before, part, [...sole], othersReadMs, this.minter, OWNER);
+    const result = mergeInto(this.before, part, [...singleAttempt], othersReadMs, this.minter, OWNER);
     if (result.kind === 'vacant') this.bytes = undefined;
     else if (result.kind === 'merged' && result.row !== undefined) this.bytes = encodeRow(result.row);
     return result;
@@ -145,8 +145,8 @@ export function put(at: Replica, copy: Copy, context: Context = emptyContext): A
 
 /** The context that a get of these replicas returns. */
 export function seen(...replicas: readonly Replica[]): Context {
-  const sole = new Set(replicas.flatMap((replica) => [...replica.sole]));
-  return contextOf(joined(...replicas.map((replica) => replica.state)), sole);
+  const singleAttempt = new Set(replicas.flatMap((replica) => [...replica.singleAttempt]));
+  return contextOf(joined(...replicas.map((replica) => replica.state)), singleAttempt);
 }
 
 export function joined(...states: readonly KeyState[]): KeyState {
@@ -156,8 +156,8 @@ export function joined(...states: readonly KeyState[]): KeyState {
 /** Each gets what the other has. */
 export function exchange(a: Replica, b: Replica): void {
   const before = a.state;
-  a.merge(b.state, b.sole);
-  b.merge(before, a.sole);
+  a.merge(b.state, b.singleAttempt);
+  b.merge(before, a.singleAttempt);
 }
 
 /** The write numbers of the siblings, for tests that use few of them. */

@@ -28,7 +28,14 @@ export function lead(net: Net, copy: Copy, more: Fields<'lead'> = {}): MessageOf
 }
 
 export function merge(net: Net, state: KeyState, more: Fields<'merge'> = {}): MessageOf<'merge'> {
-  const fields = { key: KEY, hintSlots: 0, sole: [], heals: false, requires: [], state: encodeState(state) };
+  const fields = {
+    key: KEY,
+    hintSlots: 0,
+    singleAttempt: [],
+    clearsSuspect: false,
+    requires: [],
+    state: encodeState(state),
+  };
   return { kind: 'merge', ...fresh(net), ...fields, ...more };
 }
 

@@ -14,7 +14,7 @@ import { Membership } from './cluster/cluster-state.ts';
 import { ECHO_RETRY_MS } from './cluster/node-view.ts';
 import { Operations } from './rpc/operations.ts';
 import { type RequestLimits, Requests } from './request/requests.ts';
-import { type CoordinatorEffect, type CoordinatorTimer, Turn } from './step.ts';
+import { type CoordinatorEffect, type CoordinatorTimer, Step } from './step.ts';
 
 export interface RequestEvent {
   readonly kind: 'request';
@@ -64,7 +64,7 @@ export interface CoordinatorOptions extends RequestLimits {
 export class Coordinator implements Machine<CoordinatorEvent, CoordinatorEffect> {
   mutations = 0;
   readonly membership: Membership;
-  private readonly turn = new Turn();
+  private readonly step = new Step();
   private readonly operations: Operations;
   private readonly requests: Requests;
   private readonly changes: Changes;
@@ -73,12 +73,12 @@ export class Coordinator implements Machine<CoordinatorEvent, CoordinatorEffect>
 
   constructor(options: CoordinatorOptions) {
     const { cluster, clusterKey, siblingsMax } = options;
-    this.membership = new Membership(this.turn, cluster, clusterKey, options.smallBytesMax);
-    this.operations = new Operations(this.turn, this.membership, clusterKey, siblingsMax);
-    this.requests = new Requests(this.turn, this.membership, this.operations, options);
-    this.changes = new Changes(this.turn, this.membership);
-    this.losses = new Losses(this.turn, this.membership);
-    this.listings = new Listings(this.turn, this.membership, this.operations);
+    this.membership = new Membership(this.step, cluster, clusterKey, options.smallBytesMax);
+    this.operations = new Operations(this.step, this.membership, clusterKey, siblingsMax);
+    this.requests = new Requests(this.step, this.membership, this.operations, options);
+    this.changes = new Changes(this.step, this.membership);
+    this.losses = new Losses(this.step, this.membership);
+    this.listings = new Listings(this.step, this.membership, this.operations);
   }
 
   /** Requests of clients that wait for their answer. */
@@ -92,11 +92,11 @@ export class Coordinator implements Machine<CoordinatorEvent, CoordinatorEffect>
   }
 
   handle(event: CoordinatorEvent, now: Now): readonly CoordinatorEffect[] {
-    this.turn.begin(now);
+    this.step.begin(now);
     this.mutations++;
     switch (event.kind) {
       case 'start':
-        this.turn.effects.push({ kind: 'epoch', epoch: 0, topology: NO_TOPOLOGY });
+        this.step.effects.push({ kind: 'epoch', epoch: 0, topology: NO_TOPOLOGY });
         this.pulse();
         break;
       case 'request':
@@ -112,7 +112,7 @@ export class Coordinator implements Machine<CoordinatorEvent, CoordinatorEffect>
         this.losses.begin(event.request);
         break;
       case 'backup':
-        this.turn.send(this.membership.node(event.node).address, { kind: 'backupRequest' });
+        this.step.send(this.membership.node(event.node).address, { kind: 'backupRequest' });
         break;
       case 'message':
         this.receive(event.from, event.message);
@@ -132,7 +132,7 @@ export class Coordinator implements Machine<CoordinatorEvent, CoordinatorEffect>
       case 'stop':
         break;
     }
-    return this.turn.effects;
+    return this.step.effects;
   }
 
   private receive(from: FrameHeader, message: Message): void {
@@ -156,7 +156,7 @@ export class Coordinator implements Machine<CoordinatorEvent, CoordinatorEffect>
           break;
         case 'changeResponse':
           if (!this.changes.told(from.name, from.epoch, message))
-            this.turn.notify('warn', 'unexpected_answer', { kind: logNameOf(message.kind), from: from.name });
+            this.step.log('warn', 'unexpected_answer', { kind: logNameOf(message.kind), from: from.name });
           break;
         case 'discardResponse':
           this.losses.told(from.name, message);
@@ -176,11 +176,11 @@ export class Coordinator implements Machine<CoordinatorEvent, CoordinatorEffect>
           membership.tell(from);
           break;
         default:
-          this.turn.notify('warn', 'unexpected_message', { kind: logNameOf(message.kind), from: from.name });
+          this.step.log('warn', 'unexpected_message', { kind: logNameOf(message.kind), from: from.name });
       }
     } catch (error) {
       if (!(error instanceof DecodeError)) throw error;
-      this.turn.notify('warn', 'bad_state', { from: from.name, reason: error.message });
+      this.step.log('warn', 'bad_state', { from: from.name, reason: error.message });
     }
   }
 
@@ -190,7 +190,7 @@ export class Coordinator implements Machine<CoordinatorEvent, CoordinatorEffect>
         this.pulse();
         break;
       case 'change':
-        this.changes.check(timer.turn);
+        this.changes.check(timer.step);
         break;
       case 'loss':
         this.losses.expire(timer.messageId);
@@ -205,7 +205,7 @@ export class Coordinator implements Machine<CoordinatorEvent, CoordinatorEffect>
   }
 
   private pulse(): void {
-    this.turn.wake(ECHO_RETRY_MS, { kind: 'heartbeat' });
+    this.step.wake(ECHO_RETRY_MS, { kind: 'heartbeat' });
     this.operations.forgetUnanswered();
     if (this.membership.isConnected) this.membership.echoAll();
   }

@@ -6,14 +6,14 @@ import type { Answer } from './client.ts';
 export type CoordinatorTimer =
   | { readonly kind: 'heartbeat' }
   | { readonly kind: 'admission'; readonly id: number }
-  | { readonly kind: 'change'; readonly turn: number }
+  | { readonly kind: 'change'; readonly step: number }
   | { readonly kind: 'loss'; readonly messageId: number }
   | { readonly kind: 'operations'; readonly atMs: number };
 
 export type CoordinatorEffect = HostEffect<CoordinatorTimer, Answer>;
 
 /** The event that is being handled: when it came, and what comes of it. All parts of the machine share one. */
-export class Turn {
+export class Step {
   now: Now = { monoMs: 0, wallMs: 0 };
   effects: CoordinatorEffect[] = [];
   private lastId = 0;
@@ -44,7 +44,7 @@ export class Turn {
     this.effects.push({ kind: 'respond', id, answer });
   }
 
-  notify(level: LogEvent['level'], event: string, fields: LogEvent['fields'] = {}): void {
+  log(level: LogEvent['level'], event: string, fields: LogEvent['fields'] = {}): void {
     this.effects.push({ kind: 'notify', entry: { level, event, fields } });
   }
 }

@@ -33,8 +33,8 @@ const CONTEXT: Context = {
     ],
   },
   writes: [
-    { writeId: 'aaaaaaaaaaaaaaaa', sole: true },
-    { writeId: '\x00\xff34567890123456', sole: false },
+    { writeId: 'aaaaaaaaaaaaaaaa', singleAttempt: true },
+    { writeId: '\x00\xff34567890123456', singleAttempt: false },
   ],
 };
 
@@ -61,7 +61,7 @@ function bytesOf(write: (writer: Writer) => void): Uint8Array {
 }
 
 const manyWrites = (n: number) =>
-  Array.from({ length: n }, (_, i) => ({ writeId: `${i}`.padStart(16, '0'), sole: false }));
+  Array.from({ length: n }, (_, i) => ({ writeId: `${i}`.padStart(16, '0'), singleAttempt: false }));
 
 describe('a token', () => {
   it('says what was put into it', () => {

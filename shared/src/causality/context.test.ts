@@ -59,10 +59,10 @@ describe('the context of a put (law 4)', () => {
     fc.assert(
       fc.property(plans, fc.nat({ max: 3 }), fc.nat({ max: 3 }), (plan, from, at) => {
         const execution = execute(plan);
-        const { replicas, sole } = execution;
-        const sent = contextOf(must(replicas[from % replicas.length], 'a replica'), sole);
+        const { replicas, singleAttempt } = execution;
+        const sent = contextOf(must(replicas[from % replicas.length], 'a replica'), singleAttempt);
         const put = delta(sent, next);
-        const lead = merge(must(replicas[at % replicas.length], 'a replica'), put, sole).state;
+        const lead = merge(must(replicas[at % replicas.length], 'a replica'), put, singleAttempt).state;
         const returned = contextWith(sent, next.writeId, next.dots, true);
         expect(covers(lead.history, returned.history)).toBe(true);
         for (const dot of minted(execution)) {
@@ -71,9 +71,9 @@ describe('the context of a put (law 4)', () => {
         expect(next.dots.every((dot) => hasDot(returned.history, dot))).toBe(true);
         expect(returned.writes).toEqual([
           ...sent.writes
-            .filter(({ sole: isSole }) => !isSole)
+            .filter(({ singleAttempt: isSole }) => !isSole)
             .toSorted((a, b) => (a.writeId < b.writeId ? -1 : 1)),
-          { writeId: next.writeId, sole: true },
+          { writeId: next.writeId, singleAttempt: true },
         ]);
       }),
       { numRuns: 200 },
@@ -107,7 +107,7 @@ describe('the context of a put (law 4)', () => {
     const dots = [...write(0, 'a', 1).dots, ...write(0, 'b', 1).dots];
     const context = contextWith(emptyContext, writeIdOf(0), dots, false);
     expect(dots.every((dot) => hasDot(context.history, dot))).toBe(true);
-    expect(context.writes).toEqual([{ writeId: writeIdOf(0), sole: false }]);
+    expect(context.writes).toEqual([{ writeId: writeIdOf(0), singleAttempt: false }]);
   });
 
   it('names its write once, however often the put is made', () => {
@@ -140,7 +140,7 @@ describe('the context of a get', () => {
     const context = contextOf(state, new Set([writeIdOf(1)]));
     expect(context.history).toBe(state.history);
     expect(context.writes).toEqual(
-      ids(state).map((writeId) => ({ writeId, sole: writeId === writeIdOf(1) })),
+      ids(state).map((writeId) => ({ writeId, singleAttempt: writeId === writeIdOf(1) })),
     );
     expect(soleWrites(context)).toEqual([writeIdOf(1)]);
   });
@@ -170,7 +170,7 @@ describe('the closed ids of a context', () => {
     expect(state.closed).toHaveLength(MAX);
     const context = contextOf(state, new Set(state.closed));
     expect(context.writes).toEqual(
-      [...state.closed, ...ids(state)].map((writeId) => ({ writeId, sole: false })),
+      [...state.closed, ...ids(state)].map((writeId) => ({ writeId, singleAttempt: false })),
     );
     expect(delta(context, next).closed).toEqual([...ids(state), ...state.closed].toSorted());
     expect(soleWrites(context)).toEqual([]);
@@ -181,7 +181,7 @@ describe('the closed ids of a context', () => {
     const context = contextOf(state, NONE);
     expect(context).toEqual({
       history: state.history,
-      writes: [{ writeId: ids(state)[0], sole: false }],
+      writes: [{ writeId: ids(state)[0], singleAttempt: false }],
       cut: true,
     });
     expect(isCut(contextSchema.read(new Reader(encode(context))))).toBe(true);
@@ -278,13 +278,15 @@ describe('the delta of a put', () => {
         fc.array(fc.nat({ max: 3 }), { maxLength: 5 }),
         fc.nat({ max: 3 }),
         (plan, extra, from) => {
-          const { replicas, messages, sole } = execute(plan);
-          const sent = contextOf(must(replicas[from % replicas.length], 'a replica'), sole);
+          const { replicas, messages, singleAttempt } = execute(plan);
+          const sent = contextOf(must(replicas[from % replicas.length], 'a replica'), singleAttempt);
           const put = delta(sent, next);
           const into = (states: readonly KeyState[], at: number) =>
-            states.map((state, i) => (i === at % states.length ? merge(state, put, sole).state : state));
+            states.map((state, i) =>
+              i === at % states.length ? merge(state, put, singleAttempt).state : state,
+            );
           const final = (states: readonly KeyState[]) =>
-            hex(states.reduce((a, b) => merge(a, b, sole).state));
+            hex(states.reduce((a, b) => merge(a, b, singleAttempt).state));
           const once = final(into(replicas, 0));
           expect(final(extra.reduce(into, into(replicas, 1)))).toBe(once);
           const wholes = messages.map(({ whole }) => whole);
@@ -296,13 +298,13 @@ describe('the delta of a put', () => {
   });
 
   it('closes the writes it has seen, but for sole ones and itself', () => {
-    const seen = [0, 1, 2].map((n) => ({ writeId: writeIdOf(n), sole: n === 1 }));
+    const seen = [0, 1, 2].map((n) => ({ writeId: writeIdOf(n), singleAttempt: n === 1 }));
     const put = delta({ ...emptyContext, writes: seen }, write(2, 'a', 1));
     expect(put.closed).toEqual([writeIdOf(0)]);
   });
 
   it('closes in sorted order, each id once', () => {
-    const seen = [3, 1, 2, 1].map((n) => ({ writeId: writeIdOf(n), sole: false }));
+    const seen = [3, 1, 2, 1].map((n) => ({ writeId: writeIdOf(n), singleAttempt: false }));
     expect(delta({ ...emptyContext, writes: seen }, next).closed).toEqual(
       [1, 2, 3].map(writeIdOf).toSorted(),
     );
@@ -313,9 +315,9 @@ describe('an encoded context', () => {
   it('comes back as it was', () => {
     fc.assert(
       fc.property(plans, (plan) => {
-        const { replicas, sole } = execute(plan);
+        const { replicas, singleAttempt } = execute(plan);
         for (const replica of replicas) {
-          const context = contextOf(replica, sole);
+          const context = contextOf(replica, singleAttempt);
           expect(decode(encode(context))).toEqual(context);
         }
       }),

@@ -45,7 +45,7 @@ export interface Context {
 
 export interface SeenWrite {
   readonly writeId: WriteId;
-  readonly sole: boolean;
+  readonly singleAttempt: boolean;
 }
 
 export const emptyContext: Context = { history: emptyHistory, writes: [] };
@@ -54,9 +54,9 @@ export const emptyContext: Context = { history: emptyHistory, writes: [] };
  * The context of a read. It names closed writes too: otherwise a replica that holds the second dot of a closed write, and
  * receives the next put before the write that closed it, would show both.
  */
-export function contextOf(state: KeyState, sole: ReadonlySet<WriteId>): Context {
+export function contextOf(state: KeyState, singleAttempt: ReadonlySet<WriteId>): Context {
   const { siblings, history, closed } = state;
-  return bounded(history, closed, seenOf(siblings, sole), () => only(siblings).history);
+  return bounded(history, closed, seenOf(siblings, singleAttempt), () => only(siblings).history);
 }
 
 /**
@@ -68,25 +68,32 @@ export function contextOfSome(siblings: readonly Sibling[], whole: Context): Con
   return { ...whole, history: only(siblings).history, writes, cut: true };
 }
 
-function seenOf(siblings: readonly Sibling[], sole: ReadonlySet<WriteId>): readonly SeenWrite[] {
-  return siblings.map(({ writeId }) => ({ writeId, sole: sole.has(writeId) }));
+function seenOf(siblings: readonly Sibling[], singleAttempt: ReadonlySet<WriteId>): readonly SeenWrite[] {
+  return siblings.map(({ writeId }) => ({ writeId, singleAttempt: singleAttempt.has(writeId) }));
 }
 
 /**
  * What a put returns: the context that it was sent with, and the write itself. Everything that the context named is
  * superseded by now, and a sole write that is gone has nothing to close.
  */
-export function contextWith(sent: Context, writeId: WriteId, dots: readonly Dot[], sole: boolean): Context {
+export function contextWith(
+  sent: Context,
+  writeId: WriteId,
+  dots: readonly Dot[],
+  singleAttempt: boolean,
+): Context {
   const own = historyOf(dots);
   const history = union(sent.history, own);
   const closed = sent.cut === true ? [] : closedBy(sent, writeId);
-  const context = bounded(history, closed, [{ writeId, sole }], () => (dots.length > 0 ? own : history));
+  const context = bounded(history, closed, [{ writeId, singleAttempt }], () =>
+    dots.length > 0 ? own : history,
+  );
   return sent.cut === true ? { ...context, cut: true } : context;
 }
 
 /** The ids that a write with this context closes. */
 function closedBy({ writes }: Context, writeId: WriteId): Closed {
-  const closed = writes.filter((seen) => !seen.sole && seen.writeId !== writeId);
+  const closed = writes.filter((seen) => !seen.singleAttempt && seen.writeId !== writeId);
   return compact(sortedIds(closed.map((seen) => seen.writeId)));
 }
 
@@ -106,7 +113,7 @@ function bounded(
 ): Context {
   const bytes = historyBytes(history);
   if (bytes + closed.length * SEEN_WRITE_BYTES <= PAST_BYTES_MAX)
-    return { history, writes: [...closed.map((writeId) => ({ writeId, sole: false })), ...alive] };
+    return { history, writes: [...closed.map((writeId) => ({ writeId, singleAttempt: false })), ...alive] };
   const least = bytes > PAST_BYTES_MAX ? dotsOfAlive() : history;
   if (historyBytes(least) < bytes) return { history: least, writes: alive, cut: true };
   return closed.length > 0 ? { history, writes: alive, cut: true } : { history, writes: alive };
@@ -165,7 +172,7 @@ export function delta(context: Context, sibling: Sibling): KeyState {
 
 /** The writes of a context that need no closing. */
 export function soleWrites(context: Context): readonly WriteId[] {
-  return context.writes.filter((seen) => seen.sole).map((seen) => seen.writeId);
+  return context.writes.filter((seen) => seen.singleAttempt).map((seen) => seen.writeId);
 }
 
 const SEEN_MAX = CONTEXT_BYTES_MAX / WRITE_ID_BYTES;
@@ -173,14 +180,14 @@ assert(
   4 * SIBLINGS_MAX + WRITES_OF_CUT_CONTEXT <= SEEN_MAX,
   'what four sides of a partition have written can be replaced',
 );
-const seenWrites = list(struct({ writeId: id(WRITE_ID_BYTES), sole: bool }), SEEN_MAX);
+const seenWrites = list(struct({ writeId: id(WRITE_ID_BYTES), singleAttempt: bool }), SEEN_MAX);
 
 const supersededWrite = optional(id(WRITE_ID_BYTES));
 const givenIn = optional(varint);
 const givenBy = optional(id(16));
 
 /** The encoding has no field for `cut`, so a last entry says it. Older releases take it for a write that needs no closing. */
-const CUT: SeenWrite = { writeId: '\0'.repeat(WRITE_ID_BYTES), sole: true };
+const CUT: SeenWrite = { writeId: '\0'.repeat(WRITE_ID_BYTES), singleAttempt: true };
 
 export const contextSchema = {
   write: (writer: Writer, context: Context): void => {
@@ -202,7 +209,7 @@ export const contextSchema = {
       incarnation: givenBy.read(reader),
     };
     const last = writes.at(-1);
-    const isMarked = last?.sole === true && last.writeId === CUT.writeId;
+    const isMarked = last?.singleAttempt === true && last.writeId === CUT.writeId;
     return isMarked ? { ...context, writes: writes.slice(0, -1), cut: true } : context;
   },
   layout: `context(history,${seenWrites.layout},${supersededWrite.layout},${givenIn.layout},${givenBy.layout})`,

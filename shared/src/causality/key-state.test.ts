@@ -60,7 +60,7 @@ const hex = (state: KeyState) => toHex(encodeState(state));
 describe('every execution of two attempts at one write and two overwrites on three replicas', () => {
   const X = writeIdOf(0);
   const overwrites = [writeIdOf(1), writeIdOf(2)];
-  const sole = new Set(overwrites);
+  const singleAttempt = new Set(overwrites);
   const READS = [[0], [1], [2], [0, 1], [0, 2], [1, 2]];
 
   interface Model {
@@ -80,7 +80,7 @@ describe('every execution of two attempts at one write and two overwrites on thr
 
   const nameHere = (state: Model) => [nameThere(state), ...state.seenBy.map((seen) => seen.join())].join(':');
 
-  const merged = (a: KeyState, b: KeyState) => merge(a, b, sole).state;
+  const merged = (a: KeyState, b: KeyState) => merge(a, b, singleAttempt).state;
 
   const viewOf = (state: Model, from: readonly number[]): KeyState =>
     from.map((i) => must(state.replicas[i], 'a replica')).reduce(merged);
@@ -114,7 +114,7 @@ describe('every execution of two attempts at one write and two overwrites on thr
         const view = viewOf(state, from);
         const seenBy = [...state.seenBy, seenIn(state, ids(view)).toSorted()];
         for (const at of [0, 1, 2]) {
-          const put = delta(contextOf(view, sole), attempt(n, 'y', n));
+          const put = delta(contextOf(view, singleAttempt), attempt(n, 'y', n));
           yield { ...state, seenBy, replicas: led(state, at, put) };
         }
       }
@@ -149,7 +149,7 @@ describe('every execution of two attempts at one write and two overwrites on thr
       ];
       const dead = superseded(state);
       const expected = written.filter((id) => !dead.includes(id)).toSorted();
-      const all = everyMerge(state.replicas, sole);
+      const all = everyMerge(state.replicas, singleAttempt);
       const final = state.replicas.reduce(merged);
       if (all.length !== 1) wrong.push(`order matters: ${nameHere(state)}`);
       if (ids(final).join() !== expected.join()) wrong.push(`wrong siblings: ${nameHere(state)}`);
@@ -176,8 +176,8 @@ describe('merging, in any execution', () => {
   it('comes to the same bytes in every order and grouping', () => {
     fc.assert(
       fc.property(plans, (plan) => {
-        const { replicas, sole } = execute(plan);
-        expect(everyMerge(replicas, sole)).toHaveLength(1);
+        const { replicas, singleAttempt } = execute(plan);
+        expect(everyMerge(replicas, singleAttempt)).toHaveLength(1);
       }),
       { numRuns: 500 },
     );
@@ -188,15 +188,16 @@ describe('merging, in any execution', () => {
     fc.assert(
       fc.property(plans, (plan) => {
         const execution = execute(plan);
-        const { replicas, messages, sole } = execution;
-        const final = replicas.reduce((a, b) => merge(a, b, sole).state);
-        for (const old of statesOf(execution)) expect(hex(merge(old, old, sole).state)).toBe(hex(old));
+        const { replicas, messages, singleAttempt } = execution;
+        const final = replicas.reduce((a, b) => merge(a, b, singleAttempt).state);
+        for (const old of statesOf(execution))
+          expect(hex(merge(old, old, singleAttempt).state)).toBe(hex(old));
         for (const { part, whole } of messages) {
           // Whoever has seen everything has seen what a part requires.
           const again = must(completed(final, part), 'a part that is taken');
           for (const old of [again, whole]) {
-            expect(hex(merge(final, old, sole).state)).toBe(hex(final));
-            expect(hex(merge(old, final, sole).state)).toBe(hex(final));
+            expect(hex(merge(final, old, singleAttempt).state)).toBe(hex(final));
+            expect(hex(merge(old, final, singleAttempt).state)).toBe(hex(final));
           }
         }
       }),
@@ -208,7 +209,7 @@ describe('merging, in any execution', () => {
     fc.assert(
       fc.property(plans, (plan) => {
         const execution = execute(plan);
-        const final = execution.replicas.reduce((a, b) => merge(a, b, execution.sole).state);
+        const final = execution.replicas.reduce((a, b) => merge(a, b, execution.singleAttempt).state);
         expect(ids(final)).toEqual(execution.expected());
       }),
       { numRuns: 2000 },
@@ -241,7 +242,7 @@ describe('merging, in any execution', () => {
     fc.assert(
       fc.property(plansWithLosses, (plan) => {
         const execution = execute(plan);
-        const { replicas, meanings, writes, messages, sole } = execution;
+        const { replicas, meanings, writes, messages, singleAttempt } = execution;
         for (const [i, replica] of replicas.entries()) {
           const own = must(meanings[i], 'what the replica means');
           for (const id of falseSiblings(execution, replica)) {
@@ -252,7 +253,7 @@ describe('merging, in any execution', () => {
             for (const { part, means } of messages) {
               const incoming = completed(replica, part);
               if (incoming === undefined) continue;
-              const next = merge(replica, incoming, sole).state;
+              const next = merge(replica, incoming, singleAttempt).state;
               if (means.covered.has(id)) count.ended++;
               expect(findWrite(next, id) === undefined).toBe(means.covered.has(id));
             }
@@ -278,11 +279,11 @@ describe('merging, in any execution', () => {
   it('never meets a dot under two writes', () => {
     fc.assert(
       fc.property(plansWithLosses, (plan) => {
-        const { replicas, messages, sole } = execute(plan);
+        const { replicas, messages, singleAttempt } = execute(plan);
         for (const replica of replicas) {
           for (const { part, whole } of messages) {
             for (const state of [whole, completed(replica, part) ?? part.state])
-              expect(merge(replica, state, sole).doubleDots).toBe(0);
+              expect(merge(replica, state, singleAttempt).doubleDots).toBe(0);
           }
         }
       }),
@@ -370,9 +371,9 @@ describe('two attempts at one write (protocol.md, rule 1)', () => {
 
   // @rule 1
   it('need no closed id where there was only one: a dead sole write is forgotten but for its dot', () => {
-    const sole = new Set([writeIdOf(0)]);
-    const overwrite = delta(contextOf(atA, sole), attempt(1, 'b', 1));
-    expect(merge(atA, overwrite, sole).state).toMatchObject({
+    const singleAttempt = new Set([writeIdOf(0)]);
+    const overwrite = delta(contextOf(atA, singleAttempt), attempt(1, 'b', 1));
+    expect(merge(atA, overwrite, singleAttempt).state).toMatchObject({
       siblings: [{ writeId: writeIdOf(1) }],
       closed: [],
     });
@@ -417,16 +418,16 @@ describe('some siblings of a state (protocol.md, rule 3)', () => {
     fc.assert(
       fc.property(plansWithLosses, fc.nat({ max: 255 }), (plan, mask) => {
         const execution = execute(plan);
-        const { replicas, sole } = execution;
+        const { replicas, singleAttempt } = execution;
         for (const from of replicas) {
           const some = only(from.siblings.filter((_, i) => ((mask >> (i % 8)) & 1) === 1));
           for (const to of replicas) {
-            const { state } = merge(to, some, sole);
+            const { state } = merge(to, some, singleAttempt);
             // Nothing dies, and what the whole state kills or brings, it kills or brings ever after.
             expect(ids(state)).toEqual(expect.arrayContaining([...ids(to)]));
-            const all = merge(to, from, sole).state;
+            const all = merge(to, from, singleAttempt).state;
             expect(ids(state)).toEqual(expect.arrayContaining(ids(some).filter((id) => findWrite(all, id))));
-            expect(hex(merge(state, from, sole).state)).toBe(hex(all));
+            expect(hex(merge(state, from, singleAttempt).state)).toBe(hex(all));
           }
         }
       }),
@@ -552,7 +553,7 @@ describe('siblings are exact (invariants.md, I4)', () => {
 
   it('two clients doing 1,000 read-modify-writes on one key never see more than two siblings', () => {
     // Each client leads through its own replica; every delta reaches the other one late, out of order, and twice.
-    const sole = new Set<WriteId>();
+    const singleAttempt = new Set<WriteId>();
     const clients = ['a', 'b'].map((lead) => ({
       lead,
       replica: emptyState,
@@ -566,21 +567,21 @@ describe('siblings are exact (invariants.md, I4)', () => {
       const other = must(clients[me === clients[0] ? 1 : 0], 'two clients');
       while (me.inbox.length > 0 && random() % 3 === 0) {
         const at = random() % me.inbox.length;
-        me.replica = merge(me.replica, must(me.inbox[at], 'a message'), sole).state;
+        me.replica = merge(me.replica, must(me.inbox[at], 'a message'), singleAttempt).state;
         if (random() % 2 === 0) me.inbox.splice(at, 1);
       }
       most = Math.max(
         most,
         me.replica.siblings.length,
-        merge(me.replica, other.replica, sole).state.siblings.length,
+        merge(me.replica, other.replica, singleAttempt).state.siblings.length,
       );
       // Half the time from what the last put returned, without reading again.
-      if (random() % 2 === 0) me.context = contextOf(me.replica, sole);
+      if (random() % 2 === 0) me.context = contextOf(me.replica, singleAttempt);
       const counter = lastCounter(me.replica.history, makeActor(me.lead, 'AAAAAAAAAAA', 0)) + 1;
       const write = attempt(0, me.lead, counter, { writeId: String(n).padStart(16, '0') });
-      sole.add(write.writeId);
+      singleAttempt.add(write.writeId);
       const put = delta(me.context, write);
-      me.replica = merge(me.replica, put, sole).state;
+      me.replica = merge(me.replica, put, singleAttempt).state;
       me.context = contextWith(me.context, write.writeId, write.dots, true);
       expect(covers(me.replica.history, me.context.history)).toBe(true);
       other.inbox.push(put);

@@ -81,7 +81,7 @@ export interface Merged {
  * A write that dies is closed, unless it is `sole` (its coordinator got a dot from the first lead it tried and will
  * never ask another): a sole write has no twin that could turn up, so its id need not be remembered.
  */
-export function merge(a: KeyState, b: KeyState, sole: WriteIds): Merged {
+export function merge(a: KeyState, b: KeyState, singleAttempt: WriteIds): Merged {
   const history = union(a.history, b.history);
   const alreadyClosed = unionOfSorted(a.closed, b.closed);
   const closing: WriteId[] = [];
@@ -100,7 +100,7 @@ export function merge(a: KeyState, b: KeyState, sole: WriteIds): Merged {
     doubleDots += verdictA.doubleDots + verdictB.doubleDots + differingBodies(left, right);
     const wasClosed = isClosed(alreadyClosed, sibling.writeId);
     if (wasClosed || verdictA.died || verdictB.died) {
-      if (!wasClosed && !sole.has(sibling.writeId)) closing.push(sibling.writeId);
+      if (!wasClosed && !singleAttempt.has(sibling.writeId)) closing.push(sibling.writeId);
     } else {
       siblings.push(sibling);
     }

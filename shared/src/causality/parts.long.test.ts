@@ -57,15 +57,15 @@ const ids = (state: KeyState) => state.siblings.map(({ writeId }) => writeId);
 const names = (state: KeyState) => ids(state).map((id) => id.replaceAll('.', ''));
 
 /** A replica that is sent a part: it merges it, or answers `incomplete`. */
-function sent(own: KeyState, part: StatePart, sole = NONE): KeyState | 'incomplete' {
+function sent(own: KeyState, part: StatePart, singleAttempt = NONE): KeyState | 'incomplete' {
   const incoming = completed(own, part);
-  return incoming === undefined ? 'incomplete' : merge(own, incoming, sole).state;
+  return incoming === undefined ? 'incomplete' : merge(own, incoming, singleAttempt).state;
 }
 
 /** After parts that may be refused. */
-const after = (own: KeyState, parts: readonly StatePart[], sole = NONE): KeyState =>
+const after = (own: KeyState, parts: readonly StatePart[], singleAttempt = NONE): KeyState =>
   parts.reduce((state, part) => {
-    const next = sent(state, part, sole);
+    const next = sent(state, part, singleAttempt);
     return next === 'incomplete' ? state : next;
   }, own);
 
@@ -252,10 +252,10 @@ describe('parts, in any execution', () => {
     fc.assert(
       fc.property(plansWithLosses, fc.nat({ max: 400 }), (plan, at) => {
         const execution = execute(plan);
-        const { replicas, messages, sole } = execution;
+        const { replicas, messages, singleAttempt } = execution;
         const arriving = [...messages.map(({ part }) => part), ...partsOf(pick(sendersOf(execution), at), 1)];
         const lost = [emptyState, ...replicas].flatMap((own) =>
-          arriving.flatMap((part) => lostWrites(execution, own, after(own, [part], sole))),
+          arriving.flatMap((part) => lostWrites(execution, own, after(own, [part], singleAttempt))),
         );
         expect(lost).toEqual([]);
       }),
@@ -266,9 +266,9 @@ describe('parts, in any execution', () => {
   it('but for the last take nothing at all, and the last does what the whole state would', () => {
     fc.assert(
       fc.property(plansWithLosses, (plan) => {
-        const { replicas, messages, sole } = execute(plan);
+        const { replicas, messages, singleAttempt } = execute(plan);
         const wrong = [emptyState, ...replicas].flatMap((own) =>
-          messages.flatMap((message) => wrongMerge(own, message, sole) ?? []),
+          messages.flatMap((message) => wrongMerge(own, message, singleAttempt) ?? []),
         );
         expect(wrong).toEqual([]);
       }),
@@ -281,15 +281,15 @@ describe('parts, in any execution', () => {
     fc.assert(
       fc.property(deliveries, ({ plan, receiver, sender, maxBytes, arriving }) => {
         const execution = execute(plan);
-        const { sole } = execution;
+        const { singleAttempt } = execution;
         const own = pick([emptyState, ...execution.replicas], receiver);
         const state = pick(sendersOf(execution), sender);
         const parts = partsOf(state, maxBytes);
-        const merged = merge(own, state, sole).state;
+        const merged = merge(own, state, singleAttempt).state;
         let isWhole = false;
         let now = own;
         for (const part of arriving.map((at) => pick(parts, at))) {
-          const next = sent(now, part, sole);
+          const next = sent(now, part, singleAttempt);
           if (next !== 'incomplete') now = next;
           isWhole ||= part === parts.at(-1) && next !== 'incomplete';
           count.whole += Number(isWhole && parts.length > 1);
@@ -298,9 +298,9 @@ describe('parts, in any execution', () => {
           expect(hex(now) === hex(merged) || (!isWhole && keepsAll(own, now))).toBe(true);
         }
         // What did arrive has done no harm, and the rest is as welcome as before.
-        expect(hex(merge(now, state, sole).state)).toBe(hex(merged));
-        expect(hex(after(now, parts, sole))).toBe(hex(merged));
-        expect(hex(after(now, [...parts.toReversed(), ...parts], sole))).toBe(hex(merged));
+        expect(hex(merge(now, state, singleAttempt).state)).toBe(hex(merged));
+        expect(hex(after(now, parts, singleAttempt))).toBe(hex(merged));
+        expect(hex(after(now, [...parts.toReversed(), ...parts], singleAttempt))).toBe(hex(merged));
       }),
       { numRuns: 2000 },
     );
@@ -322,23 +322,27 @@ describe('parts, in any execution', () => {
 });
 
 /** What anybody may send: its own state, a put, or the merge of all replicas. */
-function sendersOf({ replicas, messages, sole }: Execution): readonly KeyState[] {
+function sendersOf({ replicas, messages, singleAttempt }: Execution): readonly KeyState[] {
   return [
-    replicas.reduce((a, b) => merge(a, b, sole).state),
+    replicas.reduce((a, b) => merge(a, b, singleAttempt).state),
     ...replicas,
     ...messages.map(({ whole }) => whole),
   ];
 }
 
 /** What is wrong with how a receiver takes a message. */
-function wrongMerge(own: KeyState, { part, whole }: Message, sole: ReadonlySet<WriteId>): string | undefined {
-  const next = sent(own, part, sole);
+function wrongMerge(
+  own: KeyState,
+  { part, whole }: Message,
+  singleAttempt: ReadonlySet<WriteId>,
+): string | undefined {
+  const next = sent(own, part, singleAttempt);
   const isReady = part.requires.every((dot) => hasDot(own.history, dot));
   if (next === 'incomplete') return isReady ? 'refused though all it requires was seen' : undefined;
   if (!isReady) return 'merged without what it requires';
   // The last part is the one that knows all the sender knows.
   if (part.state.history === whole.history) {
-    return hex(next) === hex(merge(own, whole, sole).state) ? undefined : 'not as the whole state';
+    return hex(next) === hex(merge(own, whole, singleAttempt).state) ? undefined : 'not as the whole state';
   }
   if (next.closed.some((id) => findWrite(own, id) !== undefined)) return 'closed a write';
   return keepsAll(own, next) ? undefined : 'killed a sibling';
@@ -380,7 +384,7 @@ describe('every execution in parts', () => {
   const READS = [[0], [1], [2], [0, 1], [0, 2], [1, 2]];
   const EMPTY: Replica = { state: emptyState, means: NOTHING };
   function explore({ twice, overwrites, disksLost }: Bounds) {
-    const sole = new Set(Array.from({ length: overwrites }, (_, i) => writeIdOf(2 + i)));
+    const singleAttempt = new Set(Array.from({ length: overwrites }, (_, i) => writeIdOf(2 + i)));
     const delivered = { refused: 0, mergedLast: 0 };
     const called = new WeakMap<Replica, string>();
     const nameOf = (replica: Replica): string => {
@@ -396,7 +400,7 @@ describe('every execution in parts', () => {
     const nameOfModel = ({ replicas, attempted, overwritten, lost }: Model) =>
       [...replicas.map(nameOf), attempted.join(), overwritten, lost].join(':');
     const both = (a: Replica, b: Replica): Replica => ({
-      state: merge(a.state, b.state, sole).state,
+      state: merge(a.state, b.state, singleAttempt).state,
       means: bothOf(a.means, b.means),
     });
     const into = ({ replicas }: Model, at: number, more: Replica): readonly Replica[] =>
@@ -422,7 +426,7 @@ describe('every execution in parts', () => {
           const view = from.map((i) => must(model.replicas[i], 'a replica')).reduce(both);
           for (const [shown, covered] of pagesOf(view)) {
             const n = 2 + model.overwritten;
-            const put = delta(contextOf(shown, sole), writeOf(n, 'y', n));
+            const put = delta(contextOf(shown, singleAttempt), writeOf(n, 'y', n));
             const means = { merged: new Set([writeIdOf(n)]), covered };
             for (const at of [0, 1, 2]) {
               yield {
@@ -500,23 +504,23 @@ describe('a history too large to travel beside siblings', () => {
     fc.assert(
       fc.property(deliveries, ({ plan, receiver, sender, maxBytes, arriving }) => {
         const execution = execute(plan);
-        const { sole } = execution;
+        const { singleAttempt } = execution;
         const own = pick([emptyState, ...execution.replicas], receiver);
         const state = pick(sendersOf(execution), sender);
         const parts = cut(state, maxBytes);
-        const merged = merge(own, state, sole).state;
+        const merged = merge(own, state, singleAttempt).state;
         let now = own;
         for (const part of arriving.map((at) => pick(parts, at))) {
-          const next = sent(now, part, sole);
+          const next = sent(now, part, singleAttempt);
           count.refused += Number(next === 'incomplete');
           if (next === 'incomplete') continue;
           expect(lostWrites(execution, now, next)).toEqual([]);
           now = next;
         }
         count.cut += Number(parts.filter(({ requires }) => requires.length > 0).length > 1);
-        expect(hex(merge(now, state, sole).state)).toBe(hex(merged));
-        expect(hex(after(now, parts, sole))).toBe(hex(merged));
-        expect(hex(after(now, [...parts.toReversed(), ...parts], sole))).toBe(hex(merged));
+        expect(hex(merge(now, state, singleAttempt).state)).toBe(hex(merged));
+        expect(hex(after(now, parts, singleAttempt))).toBe(hex(merged));
+        expect(hex(after(now, [...parts.toReversed(), ...parts], singleAttempt))).toBe(hex(merged));
         expect(assemble(parts.map((part) => decodeState(encodeState(part.state))))).toEqual(state);
       }),
       { numRuns: 2000 },

@@ -16,9 +16,9 @@ it('names the siblings that it was made for, however many there are', () => {
   fc.assert(
     fc.property(fc.array(fc.boolean(), { maxLength: 200 }), (marks) => {
       const siblings = marks.map((_, i) => siblingOf(i));
-      const sole = siblings.filter((_, i) => marks[i]).map(({ writeId }) => writeId);
-      const mask = soleMask({ siblings }, new Set(sole));
-      expect(soleOf({ siblings }, mask)).toEqual(sole);
+      const singleAttempt = siblings.filter((_, i) => marks[i]).map(({ writeId }) => writeId);
+      const mask = soleMask({ siblings }, new Set(singleAttempt));
+      expect(soleOf({ siblings }, mask)).toEqual(singleAttempt);
       expect(mask.endsWith('\0')).toBe(false);
     }),
   );

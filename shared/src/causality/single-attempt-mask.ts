@@ -10,19 +10,22 @@ export type SoleMask = string;
 /** 8,192 siblings; those behind them are not marked. */
 export const SOLE_MASK_BYTES_MAX = 1_024;
 
-export function soleMask({ siblings }: Pick<KeyState, 'siblings'>, sole: WriteIds): SoleMask {
-  const marked = siblings.findLastIndex(({ writeId }) => sole.has(writeId));
+export function soleMask({ siblings }: Pick<KeyState, 'siblings'>, singleAttempt: WriteIds): SoleMask {
+  const marked = siblings.findLastIndex(({ writeId }) => singleAttempt.has(writeId));
   const bytes = new Uint8Array(Math.min(SOLE_MASK_BYTES_MAX, (marked + 8) >>> 3));
   for (let i = 0; i < bytes.length * 8 && i <= marked; i++) {
-    if (sole.has((siblings[i] as Sibling).writeId))
+    if (singleAttempt.has((siblings[i] as Sibling).writeId))
       bytes[i >>> 3] = (bytes[i >>> 3] as number) | (1 << (i & 7));
   }
   return latin1(bytes);
 }
 
 /** Those of these writes that are in a part of their state. */
-export function soleIn({ siblings }: Pick<KeyState, 'siblings'>, sole: WriteIds): readonly WriteId[] {
-  return siblings.filter(({ writeId }) => sole.has(writeId)).map(({ writeId }) => writeId);
+export function soleIn(
+  { siblings }: Pick<KeyState, 'siblings'>,
+  singleAttempt: WriteIds,
+): readonly WriteId[] {
+  return siblings.filter(({ writeId }) => singleAttempt.has(writeId)).map(({ writeId }) => writeId);
 }
 
 /** The writes that a mask over the siblings of this state names. */

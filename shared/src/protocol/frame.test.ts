@@ -214,7 +214,7 @@ describe('the size of a frame', () => {
     const [lead] = fc.sample(anyKinds.lead, { numRuns: 1, seed: 1 });
     const writes = Array.from({ length: Math.floor(CONTEXT_BYTES_MAX / 17) }, (_, i) => ({
       writeId: String(i).padStart(16, '#'),
-      sole: false,
+      singleAttempt: false,
     }));
     const largest = {
       ...must(lead, 'a lead'),

@@ -103,7 +103,7 @@ export const merge = struct({
    * The state has all that every other owner had when a read asked them, whose deadline this is: it can make a suspect
    * row whole.
    */
-  heals: bool,
+  clearsSuspect: bool,
   /** Dots of earlier parts of a state that came in several (`causality/parts.ts`). */
   requires: list(dot, FRAME_BYTES_MAX / 16),
   state,

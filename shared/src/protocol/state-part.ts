@@ -9,7 +9,7 @@ export const statePart = struct({
   digest,
   part: varint,
   parts: varint,
-  sole: list(writeId, FRAME_BYTES_MAX / 16),
+  singleAttempt: list(writeId, FRAME_BYTES_MAX / 16),
   requires: list(dot, FRAME_BYTES_MAX / 16),
   state: bytes(FRAME_BYTES_MAX),
 });

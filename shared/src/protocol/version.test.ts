@@ -139,7 +139,7 @@ function samples(): readonly string[] {
   builder.add({ kind: 'refused', id: 2 ** 40, reason: 'internal', monoMs: 0 });
   const roster = rosterDigest(KEY, CONFIG, DISKS);
   const said = sealed(KEY, { config: configDigest(KEY, CONFIG), name: 'a', disk: DISKS[0] ?? '', roster });
-  const context = { history: STATE.history, writes: [{ writeId: X, sole: true }] };
+  const context = { history: STATE.history, writes: [{ writeId: X, singleAttempt: true }] };
   return [
     toHex(encodeState(STATE)),
     toHex(digestOf(KEY, STATE)),

@@ -121,13 +121,13 @@ describe('a preference list while slots move', () => {
       owners: ['c', 'a', 'b'],
       transitionReplicas: [undefined, undefined, 'g'],
     });
-    expect(its.of(1).seconds).toEqual([undefined, undefined, undefined]);
+    expect(its.of(1).transitionReplicas).toEqual([undefined, undefined, undefined]);
     for (let vnode = 0; vnode < VNODES; vnode++) {
       // The one that is joining is none of them anywhere.
       const expected = ['d', 'e', 'f'];
       expect(its.of(vnode).fallbacks.toSorted()).toEqual(expected);
     }
-    expect(lists.every(({ seconds }) => seconds.length === 0)).toBe(true);
+    expect(lists.every(({ transitionReplicas }) => transitionReplicas.length === 0)).toBe(true);
   });
 
   it('asks those who leave last to keep hints, in the order of the vnode among themselves and the others', () => {

@@ -13,7 +13,7 @@ export interface PreferenceList {
   /** The owner that is asked first: to lead a write, and for a whole value. */
   readonly lead: string;
   /** By slot, whoever takes its writes too while it moves; empty when nothing does. */
-  readonly seconds: readonly (string | undefined)[];
+  readonly transitionReplicas: readonly (string | undefined)[];
   readonly fallbacks: readonly string[];
 }
 
@@ -52,7 +52,7 @@ export class PreferenceLists {
     return {
       owners: ring.owners(vnode),
       lead: must(this.leads[vnode], 'a vnode has a lead'),
-      seconds: ring.transitionReplicas(vnode),
+      transitionReplicas: ring.transitionReplicas(vnode),
       fallbacks: fallbacks.map(({ name }) => name),
     };
   }

@@ -121,7 +121,7 @@ describe('a ledger blames', () => {
     const [a, b] = [write('a'), write('b')];
     const closing = (...records: readonly WriteRecord[]) => ({
       ...covering(a),
-      writes: records.map(({ writeId }) => ({ writeId, sole: false })),
+      writes: records.map(({ writeId }) => ({ writeId, singleAttempt: false })),
     });
     ledger.afterGet([a.writeId], closing(a), NOTHING_ASKED, 'a get');
     expect(blamed).toEqual([]);

@@ -117,7 +117,7 @@ export class Clients {
     if (step.id % 4 === 0) return { ...held, context: this.tokens.throughToken(key, held.context) };
     if (step.id % 4 !== 1) return held;
     // As on a busy key, where writes are read before they are known to be sole.
-    const writes = held.context.writes.map((seen) => ({ ...seen, sole: false }));
+    const writes = held.context.writes.map((seen) => ({ ...seen, singleAttempt: false }));
     return { ...held, context: { ...held.context, writes } };
   }
 

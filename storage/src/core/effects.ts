@@ -18,7 +18,7 @@ export type StorageEvent =
 export type StorageEffect = HostEffect<StorageTimer, never>;
 
 /** The event that is being handled: when it came, and what comes of it. */
-export interface Turn {
+export interface Step {
   readonly now: Now;
   readonly effects: StorageEffect[];
 }
@@ -35,10 +35,6 @@ export function after(afterMs: number, timer: StorageTimer): StorageEffect {
   return { kind: 'schedule', afterMs, timer };
 }
 
-export function notice(
-  level: LogEvent['level'],
-  event: string,
-  fields: LogEvent['fields'] = {},
-): StorageEffect {
+export function log(level: LogEvent['level'], event: string, fields: LogEvent['fields'] = {}): StorageEffect {
   return { kind: 'notify', entry: { level, event, fields } };
 }

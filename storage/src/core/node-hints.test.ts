@@ -466,7 +466,7 @@ function entry(net: Net, key = KEY, n = 1): MessageOf<'hintPage'>['entries'][num
     digest: row?.digest ?? '',
     part: 0,
     parts: 1,
-    sole: [],
+    singleAttempt: [],
     requires: [],
     state: row?.state ?? new Uint8Array(0),
   };

@@ -285,9 +285,13 @@ describe('a key with a full history and a value of the largest size', () => {
     expect(made.ask(a, lead(made, copyOf(2)))).toMatchObject([{ outcome: 'minted' }]);
     expect(found(made, a)).toMatchObject([{ content: 'state' }]);
     // The value is known to be sole: nothing need be remembered of it, and it can be replaced.
-    const sole = contextOf(stored(a), new Set(state.siblings.map(({ writeId }) => writeId)));
-    const writesSeen = sole.writes.filter(({ writeId }) => writeId === copyOf(1).writeId);
-    const replacing = { ...sole, writes: writesSeen, history: historyOf(state.siblings[0]?.dots ?? []) };
+    const singleAttempt = contextOf(stored(a), new Set(state.siblings.map(({ writeId }) => writeId)));
+    const writesSeen = singleAttempt.writes.filter(({ writeId }) => writeId === copyOf(1).writeId);
+    const replacing = {
+      ...singleAttempt,
+      writes: writesSeen,
+      history: historyOf(state.siblings[0]?.dots ?? []),
+    };
     expect(made.ask(a, lead(made, copyOf(3), { context: replacing }))).toMatchObject([{ outcome: 'minted' }]);
     expect(writes(stored(a))).toEqual([2, 3]);
   });

@@ -17,12 +17,12 @@ import { decodeTopology, NO_TOPOLOGY, Ring, type Topology } from '@circlet/share
 import { AntiEntropy, type AntiEntropyOptions, isAntiEntropyMessage } from './anti-entropy/anti-entropy.ts';
 import {
   after,
-  notice,
+  log,
   send,
   type StorageEffect,
   type StorageEvent,
   type StorageTimer,
-  type Turn,
+  type Step,
 } from './effects.ts';
 import type { Backups } from './backup/backups.ts';
 import { Bootstrap, type BootstrapOptions } from './cluster/bootstrap.ts';
@@ -77,7 +77,7 @@ export interface Figures {
   readonly hintHolders: number;
 }
 
-export class StorageNode implements Machine<StorageEvent, StorageEffect>, Turn {
+export class StorageNode implements Machine<StorageEvent, StorageEffect>, Step {
   /** Of the event being handled; see `Turn`. */
   now: Now = { monoMs: 0, wallMs: 0 };
   effects: StorageEffect[] = [];
@@ -184,7 +184,7 @@ export class StorageNode implements Machine<StorageEvent, StorageEffect>, Turn {
 
   private start(): void {
     this.changes++;
-    if (this.replicas.mayHaveLostCommits) this.effects.push(notice('alarm', 'log_cut_short'));
+    if (this.replicas.mayHaveLostCommits) this.effects.push(log('alarm', 'log_cut_short'));
     const stored = this.store.readMeta('topology');
     if (stored === undefined) {
       this.effects.push({ kind: 'epoch', epoch: 0, topology: NO_TOPOLOGY });
@@ -244,15 +244,15 @@ export class StorageNode implements Machine<StorageEvent, StorageEffect>, Turn {
     this.effects.push({ kind: 'epoch', epoch: topology.epoch, topology: ring.digest });
     const { name } = this.options;
     this.effects.push(
-      notice('info', 'topology_adopted', { epoch: topology.epoch, members: topology.members.length }),
+      log('info', 'topology_adopted', { epoch: topology.epoch, members: topology.members.length }),
     );
     const lost = topology.lost.filter((epoch) => epoch === topology.epoch).length;
-    if (lost > 0) this.effects.push(notice('alarm', 'all_copies_lost', { vnodes: lost, restore: 'backups' }));
+    if (lost > 0) this.effects.push(log('alarm', 'all_copies_lost', { vnodes: lost, restore: 'backups' }));
     if (!this.isMember) {
       // Another disk has our name; or we wait until somebody has us join, or have left.
       const isKnown = ring.member(name) !== undefined;
       const event = isKnown ? 'disk_not_in_topology' : 'not_a_member';
-      this.effects.push(notice(isKnown ? 'alarm' : 'warn', event, { epoch: topology.epoch }));
+      this.effects.push(log(isKnown ? 'alarm' : 'warn', event, { epoch: topology.epoch }));
     }
     // Another disk under our name is not us: whoever had it must be seen to be gone.
     const names = topology.members.map((member) => member.name).filter((of) => of !== name || this.isMember);
@@ -372,7 +372,7 @@ export class StorageNode implements Machine<StorageEvent, StorageEffect>, Turn {
         break;
       default:
         this.effects.push(
-          notice('warn', 'unexpected_message', { kind: logNameOf(message.kind), from: from.name }),
+          log('warn', 'unexpected_message', { kind: logNameOf(message.kind), from: from.name }),
         );
     }
   }
@@ -382,7 +382,7 @@ export class StorageNode implements Machine<StorageEvent, StorageEffect>, Turn {
     if (from.name === this.options.name) {
       // Somebody else answered what this life asked; an answer to an earlier life only comes late.
       const isClone = from.boot !== this.options.boot && from.toBoot === this.options.boot;
-      if (isClone) this.effects.push(notice('alarm', 'identity_clone', { name: from.name }));
+      if (isClone) this.effects.push(log('alarm', 'identity_clone', { name: from.name }));
       if (message.kind !== 'heartbeatAck') return;
     }
     this.decoding(from, message.kind, () => this.peerMessage(from, message));
@@ -395,7 +395,7 @@ export class StorageNode implements Machine<StorageEvent, StorageEffect>, Turn {
     } catch (error) {
       if (!(error instanceof DecodeError)) throw error;
       this.effects.push(
-        notice('warn', 'bad_message', { kind: logNameOf(kind), from: from.name, reason: error.message }),
+        log('warn', 'bad_message', { kind: logNameOf(kind), from: from.name, reason: error.message }),
       );
     }
   }
@@ -443,7 +443,7 @@ export class StorageNode implements Machine<StorageEvent, StorageEffect>, Turn {
         this.antiEntropy.receive(this, from.name, message);
     } else {
       this.effects.push(
-        notice('warn', 'unexpected_message', { kind: logNameOf(message.kind), from: from.name }),
+        log('warn', 'unexpected_message', { kind: logNameOf(message.kind), from: from.name }),
       );
     }
   }

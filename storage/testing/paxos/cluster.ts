@@ -71,14 +71,14 @@ export class EpochCluster {
   }
 
   private handle(pod: EpochPod, event: PodEvent): Turn {
-    const turn = pod.handle(event, this.nowMs);
-    for (const { to, message } of turn.said) {
+    const step = pod.handle(event, this.nowMs);
+    for (const { to, message } of step.said) {
       this.sent++;
       const receiver = this.pods.get(to);
       if (receiver === undefined || this.loses(pod.name, to, message)) continue;
       const atMs = this.nowMs + 1 + this.prng.next() * 19;
       this.queue.push(atMs, { to: receiver, event: { kind: 'message', from: pod.name, message } });
     }
-    return turn;
+    return step;
   }
 }

@@ -7,26 +7,26 @@ import { describe, expect, it } from 'vitest';
 import { type Change, Changes } from './changes.ts';
 import type { Answer } from '../client.ts';
 import { TOPOLOGY } from '../../../testing/scripted-env.ts';
-import { type CoordinatorTimer, Turn } from '../step.ts';
+import { type CoordinatorTimer, Step } from '../step.ts';
 
 const JOIN: Change = { verb: 'join', names: ['f'], weight: 0 };
 const DIGEST = 'd'.repeat(16);
 
 /** The test is the members, the clock and the operators. */
-class OperationEnv extends Turn {
+class OperationEnv extends Step {
   readonly cluster = 'test';
   proposers: string[] | undefined = ['a', 'b', 'c'];
   readonly sent: { readonly to: string; readonly ask: ChangeAsk }[] = [];
   readonly answers = new Map<number, Answer>();
   readonly changes = new Changes(this, this);
-  private timers: { readonly atMs: number; readonly turn: number }[] = [];
+  private timers: { readonly atMs: number; readonly step: number }[] = [];
 
   override send({ name: to }: Address, ask: Message): void {
     if (ask.kind === 'changeRequest') this.sent.push({ to, ask });
   }
 
   override wake(afterMs: number, timer: CoordinatorTimer): void {
-    if (timer.kind === 'change') this.timers.push({ atMs: this.nowMs + afterMs, turn: timer.turn });
+    if (timer.kind === 'change') this.timers.push({ atMs: this.nowMs + afterMs, step: timer.step });
   }
 
   override respond(id: number, answer: Answer): void {
@@ -44,7 +44,7 @@ class OperationEnv extends Turn {
       if (due === undefined) break;
       this.timers = this.timers.filter((timer) => timer !== due);
       this.at(due.atMs);
-      this.changes.check(due.turn);
+      this.changes.check(due.step);
     }
     this.at(untilMs);
   }

@@ -1,7 +1,7 @@
 import type { ChangeAsk, ChangeTold } from '@circlet/shared/protocol/change.ts';
 import { decodeTopology, type Topology, type TopologyDigest } from '@circlet/shared/ring/topology.ts';
 import type { Membership } from '../cluster/cluster-state.ts';
-import type { Turn } from '../step.ts';
+import type { Step } from '../step.ts';
 
 /**
  * What an operator asks of the members (protocol.md, rule 10). The members plan and choose; the coordinator only carries the
@@ -57,7 +57,7 @@ const SILENT_MS = 2_000;
 const WITHIN_MS = 10_000;
 
 export class Changes {
-  private readonly turn: Turn;
+  private readonly step: Step;
   private readonly members: Pick<Membership, 'cluster' | 'proposers'>;
   private asking: Asking | undefined;
   /** Two members that propose one document compete: whoever answered before is asked again. */
@@ -65,21 +65,21 @@ export class Changes {
   /** Of the last timer: earlier ones mean nothing. */
   private timer = 0;
 
-  constructor(turn: Turn, members: Pick<Membership, 'cluster' | 'proposers'>) {
-    this.turn = turn;
+  constructor(step: Step, members: Pick<Membership, 'cluster' | 'proposers'>) {
+    this.step = step;
     this.members = members;
   }
 
   begin(request: ChangeRequest): void {
-    const { turn } = this;
+    const { step } = this;
     if (this.asking !== undefined) {
-      turn.respond(request.id, { kind: 'untold', why: 'overloaded' });
+      step.respond(request.id, { kind: 'untold', why: 'overloaded' });
     } else if (this.members.proposers === undefined) {
-      turn.respond(request.id, { kind: 'untold', why: 'not_ready' });
+      step.respond(request.id, { kind: 'untold', why: 'not_ready' });
     } else {
-      const deadlineMs = turn.nowMs + WITHIN_MS;
+      const deadlineMs = step.nowMs + WITHIN_MS;
       const nobody = { asked: new Set<string>(), waitedFor: new Set<string>() };
-      this.asking = { request, messageId: turn.nextId(), deadlineMs, ...nobody };
+      this.asking = { request, messageId: step.nextId(), deadlineMs, ...nobody };
       this.step(this.asking);
     }
   }
@@ -110,8 +110,8 @@ export class Changes {
 
   /** Asks one more, if there is one. */
   private step(asking: Asking): void {
-    const { turn } = this;
-    const leftMs = asking.deadlineMs - turn.nowMs;
+    const { step } = this;
+    const leftMs = asking.deadlineMs - step.nowMs;
     const usable = this.members.proposers?.filter((name) => !asking.asked.has(name)) ?? [];
     const next = usable.find((name) => name === this.lastTold) ?? usable[0];
     if (leftMs <= 0 || (next === undefined && asking.waitedFor.size === 0)) {
@@ -122,16 +122,16 @@ export class Changes {
       asking.asked.add(next);
       asking.waitedFor.add(next);
       const { change, commits } = asking.request;
-      turn.send(
+      step.send(
         { role: 'storage', name: next },
         { kind: 'changeRequest', id: asking.messageId, ...change, commits },
       );
     }
-    turn.wake(Math.min(SILENT_MS, leftMs), { kind: 'change', turn: ++this.timer });
+    step.wake(Math.min(SILENT_MS, leftMs), { kind: 'change', step: ++this.timer });
   }
 
   private end({ request }: Asking, answer: ChangeAnswer): void {
     this.asking = undefined;
-    this.turn.respond(request.id, answer);
+    this.step.respond(request.id, answer);
   }
 }

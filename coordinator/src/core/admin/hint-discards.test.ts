@@ -6,10 +6,10 @@ import { beforeEach, expect, it } from 'vitest';
 import type { Answer } from '../client.ts';
 import { Losses } from './hint-discards.ts';
 import { DIGEST_KEY, TOPOLOGY } from '../../../testing/scripted-env.ts';
-import { type CoordinatorTimer, Turn } from '../step.ts';
+import { type CoordinatorTimer, Step } from '../step.ts';
 
 /** The test is the holders, the clock and the operators. */
-class OperationEnv extends Turn {
+class OperationEnv extends Step {
   ring: Ring | undefined = new Ring(TOPOLOGY, DIGEST_KEY);
   readonly gone = new Set<string>();
   readonly sent: { readonly to: string; readonly ask: Message }[] = [];

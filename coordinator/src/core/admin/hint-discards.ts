@@ -1,7 +1,7 @@
 import type { LossTold } from '@circlet/shared/protocol/hint-discard.ts';
 import type { Untold } from './changes.ts';
 import type { Membership } from '../cluster/cluster-state.ts';
-import type { Turn } from '../step.ts';
+import type { Step } from '../step.ts';
 
 /** What an operator asks of one holder of hints: to be shown them, and to discard what was shown (protocol.md, rule 6). */
 export interface LossRequest {
@@ -24,26 +24,26 @@ const WITHIN_MS = 5_000;
 
 /** Carries questions to holders and back. Each may be asked again: it discards nothing but what was shown. */
 export class Losses {
-  private readonly turn: Turn;
+  private readonly step: Step;
   private readonly members: Pick<Membership, 'ring' | 'isUsable'>;
   private readonly asked = new Map<number, Asked>();
 
-  constructor(turn: Turn, members: Pick<Membership, 'ring' | 'isUsable'>) {
-    this.turn = turn;
+  constructor(step: Step, members: Pick<Membership, 'ring' | 'isUsable'>) {
+    this.step = step;
     this.members = members;
   }
 
   begin({ id, holder, target, look }: LossRequest): void {
-    const { turn } = this;
+    const { step } = this;
     const why = this.obstacle(holder);
     if (why !== undefined) {
-      turn.respond(id, { kind: 'untold', why });
+      step.respond(id, { kind: 'untold', why });
       return;
     }
-    const messageId = turn.nextId();
+    const messageId = step.nextId();
     this.asked.set(messageId, { requestId: id, holder });
-    turn.send({ role: 'storage', name: holder }, { kind: 'discardRequest', id: messageId, target, look });
-    turn.wake(WITHIN_MS, { kind: 'loss', messageId });
+    step.send({ role: 'storage', name: holder }, { kind: 'discardRequest', id: messageId, target, look });
+    step.wake(WITHIN_MS, { kind: 'loss', messageId });
   }
 
   told(from: string, { id, status, look, keys, bytes, oldestAgeMs }: LossTold): void {
@@ -70,6 +70,6 @@ export class Losses {
     const asked = this.asked.get(messageId);
     if (asked === undefined) return;
     this.asked.delete(messageId);
-    this.turn.respond(asked.requestId, answer);
+    this.step.respond(asked.requestId, answer);
   }
 }

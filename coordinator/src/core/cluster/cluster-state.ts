@@ -9,7 +9,7 @@ import { type PreferenceList, PreferenceLists } from '@circlet/shared/ring/prefe
 import { decodeTopology, type Member, Ring, type Topology } from '@circlet/shared/ring/topology.ts';
 import { NodeView } from './node-view.ts';
 import { Settling } from './settling.ts';
-import type { Turn } from '../step.ts';
+import type { Step } from '../step.ts';
 
 /**
  * What this coordinator knows of the cluster: the topology, which it learns from storage pods and never decides, and each
@@ -20,7 +20,7 @@ export class Membership {
   ring: Ring | undefined;
   isConnected = false;
   readonly cluster: string;
-  private readonly turn: Turn;
+  private readonly step: Step;
   private readonly smallBytesMax: number;
   private readonly clusterKey: SipKey;
   private readonly nodes = new Map<string, NodeView>();
@@ -36,8 +36,8 @@ export class Membership {
   /** Members that the topology before did not have. */
   private newcomers: readonly string[] = [];
 
-  constructor(turn: Turn, cluster: string, clusterKey: SipKey, smallBytesMax = SMALL_BYTES_MAX) {
-    this.turn = turn;
+  constructor(step: Step, cluster: string, clusterKey: SipKey, smallBytesMax = SMALL_BYTES_MAX) {
+    this.step = step;
     this.smallBytesMax = smallBytesMax;
     this.cluster = cluster;
     this.clusterKey = clusterKey;
@@ -56,7 +56,7 @@ export class Membership {
   seen(name: string): Pick<NodeView, 'pulse' | 'wallClock'> & { readonly reachable: boolean } {
     const view = this.nodes.get(name);
     return {
-      reachable: view?.isReachable(this.turn.nowMs) ?? false,
+      reachable: view?.isReachable(this.step.nowMs) ?? false,
       pulse: view?.pulse,
       wallClock: view?.wallClock,
     };
@@ -68,19 +68,19 @@ export class Membership {
 
   /** A member that came with this topology is not ready, and may be in a moment. */
   get awaitsMembers(): boolean {
-    const { nowMs } = this.turn;
+    const { nowMs } = this.step;
     if (nowMs - this.adoptedMs > NEWCOMERS_MS) return false;
     return this.newcomers.some((name) => !this.node(name).isUsable(nowMs));
   }
 
   isUsable(name: string): boolean {
-    return this.isConnected && this.node(name).isUsable(this.turn.nowMs);
+    return this.isConnected && this.node(name).isUsable(this.step.nowMs);
   }
 
   /** Active members that can propose a change, in name order: one whose disk is full can propose nothing. */
   get proposers(): readonly string[] | undefined {
     const canPropose = ({ name, state }: Member) =>
-      this.isConnected && state === 'active' && this.node(name).isWritable(this.turn.nowMs);
+      this.isConnected && state === 'active' && this.node(name).isWritable(this.step.nowMs);
     return this.ring?.topology.members.filter(canPropose).map(({ name }) => name);
   }
 
@@ -93,7 +93,7 @@ export class Membership {
 
   connected(isUp: boolean): void {
     this.isConnected = isUp;
-    this.connectedMs = this.turn.nowMs;
+    this.connectedMs = this.step.nowMs;
     this.settling = new Settling();
     if (isUp) this.echoAll();
   }
@@ -103,34 +103,34 @@ export class Membership {
     if (this.ring?.member(name) === undefined) return undefined;
     const view = this.node(name);
     const isRestarted = view.boot !== undefined && view.boot !== boot;
-    this.bus.heardMs = this.turn.nowMs;
-    view.heard(boot, this.turn.nowMs);
+    this.bus.heardMs = this.step.nowMs;
+    view.heard(boot, this.step.nowMs);
     // It is of no use until its new process has answered an echo.
     if (isRestarted && !isEcho) this.heartbeat(view);
     return view;
   }
 
   echoAll(): void {
-    const { turn, ring } = this;
+    const { step, ring } = this;
     if (ring === undefined || this.isForsaken(ring)) {
-      this.askedAllMs = turn.nowMs;
-      turn.send(EVERY_STORAGE, { kind: 'topologyRequest' });
+      this.askedAllMs = step.nowMs;
+      step.send(EVERY_STORAGE, { kind: 'topologyRequest' });
     }
     if (ring === undefined) return;
     const views = ring.topology.members.map(({ name }) => this.node(name));
     // The answer of any other pod ends the doubt.
     const isInDoubt = views.some((view) => view.isInDoubt);
-    for (const view of views) if (isInDoubt || view.echoDue(turn.nowMs)) this.heartbeat(view);
+    for (const view of views) if (isInDoubt || view.echoDue(step.nowMs)) this.heartbeat(view);
     this.settle();
   }
 
   private heartbeat(view: NodeView): void {
-    const { turn } = this;
+    const { step } = this;
     const { name } = view;
-    view.echoSentMs = turn.nowMs;
+    view.echoSentMs = step.nowMs;
     // A pod is asked to read only after it has answered an echo, so it knows the allowance by then.
-    turn.send({ role: 'storage', name }, { kind: 'allowance', readId: undefined, bytes: this.smallBytesMax });
-    turn.send({ role: 'storage', name }, { kind: 'heartbeat', id: 0, sentMs: Math.floor(turn.nowMs) });
+    step.send({ role: 'storage', name }, { kind: 'allowance', readId: undefined, bytes: this.smallBytesMax });
+    step.send({ role: 'storage', name }, { kind: 'heartbeat', id: 0, sentMs: Math.floor(step.nowMs) });
   }
 
   private settle(): void {
@@ -139,22 +139,22 @@ export class Membership {
     const met = members.filter(
       ({ name }) => this.isUsable(name) && this.node(name).heardMs >= this.connectedMs,
     );
-    this.settling.observe(met.length, members.length, replicas, this.turn.nowMs);
+    this.settling.observe(met.length, members.length, replicas, this.step.nowMs);
   }
 
   heartbeatAck(from: FrameHeader, view: NodeView, message: MessageOf<'heartbeatAck'>): void {
-    const { ring: ours, turn } = this;
-    if (message.sentMs > turn.nowMs) return;
-    if (view.heartbeatAck(message, turn.nowMs)) turn.notify('alarm', 'clock_jump', { node: from.name });
+    const { ring: ours, step } = this;
+    if (message.sentMs > step.nowMs) return;
+    if (view.heartbeatAck(message, step.nowMs)) step.log('alarm', 'clock_jump', { node: from.name });
     this.settle();
     if (from.topology === ours?.digest) {
       // Only a disk that its topology names is ready.
-      if (message.ready) this.census.heard(from.name, ours.topology.generation, ours.digest, turn.nowMs);
+      if (message.ready) this.census.heard(from.name, ours.topology.generation, ours.digest, step.nowMs);
     } else if (
       from.epoch > 0 &&
-      this.census.incarnationOf(from.name, from.topology, turn.nowMs - TOLD_AGAIN_MS) === undefined
+      this.census.incarnationOf(from.name, from.topology, step.nowMs - TOLD_AGAIN_MS) === undefined
     ) {
-      turn.send(addressOf(from), { kind: 'topologyRequest' });
+      step.send(addressOf(from), { kind: 'topologyRequest' });
     }
   }
 
@@ -162,14 +162,14 @@ export class Membership {
 
   tell(to: FrameHeader): void {
     if (this.ring !== undefined)
-      this.turn.send(addressOf(to), { kind: 'topologyResponse', document: this.ring.bytes });
+      this.step.send(addressOf(to), { kind: 'topologyResponse', document: this.ring.bytes });
   }
 
   /** True when it is the one to follow from now on. */
   told(from: FrameHeader, document: Uint8Array): boolean {
     const topology = decodeTopology(document);
     if (topology.cluster !== this.cluster) return false;
-    this.census.heard(from.name, topology.generation, from.topology, this.turn.nowMs);
+    this.census.heard(from.name, topology.generation, from.topology, this.step.nowMs);
     const before = this.ring;
     if (before !== undefined && !this.isToFollow(before.topology, topology)) return false;
     this.adopt(new Ring(topology, this.clusterKey), before);
@@ -177,17 +177,17 @@ export class Membership {
   }
 
   private adopt(ring: Ring, before: Ring | undefined): void {
-    const { turn } = this;
+    const { step } = this;
     const { epoch, generation, members } = ring.topology;
     if (before !== undefined && before.topology.generation !== generation)
-      turn.notify('alarm', 'topology_replaced', { epoch });
+      step.log('alarm', 'topology_replaced', { epoch });
     const isNew = ({ name, disk }: Member) => before !== undefined && before.member(name)?.disk !== disk;
     this.newcomers = members.filter(isNew).map(({ name }) => name);
-    this.adoptedMs = turn.nowMs;
+    this.adoptedMs = step.nowMs;
     this.ring = ring;
     this.lists = new PreferenceLists(ring);
-    turn.effects.push({ kind: 'epoch', epoch, topology: ring.digest });
-    turn.notify('info', 'topology_adopted', { epoch, members: members.length });
+    step.effects.push({ kind: 'epoch', epoch, topology: ring.digest });
+    step.log('info', 'topology_adopted', { epoch, members: members.length });
     for (const name of this.nodes.keys()) if (ring.member(name) === undefined) this.nodes.delete(name);
   }
 
@@ -199,12 +199,12 @@ export class Membership {
    */
   private isToFollow(ours: Topology, other: Topology): boolean {
     if (other.generation === ours.generation) return other.epoch > ours.epoch;
-    return this.census.isOutnumbered(ours, other, this.turn.nowMs - LATELY_MS);
+    return this.census.isOutnumbered(ours, other, this.step.nowMs - LATELY_MS);
   }
 
   /** No majority acts on our topology: there may be another cluster, whose pods have names that we do not know. */
   private isForsaken({ topology }: Ring): boolean {
-    const sinceMs = this.turn.nowMs - LATELY_MS;
+    const sinceMs = this.step.nowMs - LATELY_MS;
     return this.askedAllMs < sinceMs && this.adoptedMs < sinceMs && !this.census.isAlive(topology, sinceMs);
   }
 }

@@ -3,7 +3,7 @@ import { behind, type ListedName } from '@circlet/shared/protocol/listing.ts';
 import type { OperationEnv, Operation, Reply, RequestFailure } from '../rpc/operation.ts';
 import type { Membership } from '../cluster/cluster-state.ts';
 import type { Operations } from '../rpc/operations.ts';
-import type { Turn } from '../step.ts';
+import type { Step } from '../step.ts';
 
 /** A stretch of keys in the order of their bytes, as full keys. */
 export interface ListRequest {
@@ -293,34 +293,34 @@ export class ListOperation implements Operation {
 const LISTINGS_MAX = 16;
 
 export class Listings {
-  private readonly turn: Turn;
+  private readonly step: Step;
   private readonly membership: Pick<Membership, 'ring' | 'isConnected'>;
   private readonly operations: Pick<Operations, 'begin'>;
   private underWay = 0;
 
   constructor(
-    turn: Turn,
+    step: Step,
     membership: Pick<Membership, 'ring' | 'isConnected'>,
     operations: Pick<Operations, 'begin'>,
   ) {
-    this.turn = turn;
+    this.step = step;
     this.membership = membership;
     this.operations = operations;
   }
 
   begin(request: ListRequest): void {
-    const { turn, membership } = this;
+    const { step, membership } = this;
     const isKnown = membership.ring !== undefined && membership.isConnected;
     if (!isKnown || this.underWay >= LISTINGS_MAX) {
-      turn.respond(request.id, { kind: 'untold', why: isKnown ? 'overloaded' : 'not_ready' });
+      step.respond(request.id, { kind: 'untold', why: isKnown ? 'overloaded' : 'not_ready' });
       return;
     }
     this.underWay++;
-    const deadlineMs = turn.nowMs + request.timeoutMs;
+    const deadlineMs = step.nowMs + request.timeoutMs;
     const done = (answer: ListAnswer) => {
       this.underWay--;
-      turn.respond(request.id, answer);
+      step.respond(request.id, answer);
     };
-    this.operations.begin(new ListOperation(turn.nextId(), request, deadlineMs, done));
+    this.operations.begin(new ListOperation(step.nextId(), request, deadlineMs, done));
   }
 }

@@ -17,7 +17,7 @@ interface Repaired {
 interface Repair {
   /** All that the read saw. */
   readonly state: KeyState;
-  readonly to: readonly { readonly node: string; readonly heals: boolean }[];
+  readonly to: readonly { readonly node: string; readonly clearsSuspect: boolean }[];
 }
 
 /**
@@ -26,10 +26,10 @@ interface Repair {
  */
 export function readRepair(env: OperationEnv, read: Operation, of: Repaired, replies: Replies): void {
   const { state, to } = repairOf(env, of, replies) ?? NOTHING;
-  for (const { node, heals } of to) {
+  for (const { node, clearsSuspect } of to) {
     env.count('read_repair');
-    for (const question of mergeQuestions(of.key, state, [...replies.sole], 0, heals)) {
-      env.ask(read, node, question, heals ? of.deadlineMs : env.nowMs + of.quorum.timeoutMs);
+    for (const question of mergeQuestions(of.key, state, [...replies.singleAttempt], 0, clearsSuspect)) {
+      env.ask(read, node, question, clearsSuspect ? of.deadlineMs : env.nowMs + of.quorum.timeoutMs);
     }
   }
 }
@@ -51,16 +51,16 @@ export function repairOf(
   const isVacant = state.siblings.length + state.history.actors.length + state.closed.length === 0;
   const digest = isVacant ? undefined : latin1(digestOf(env.digestKey, state));
   // Whoever takes a slot over may have the only copy that is left, and is not read: then only the pod itself can ask all.
-  const { seconds } = env.preferences(vnodeOf(positionOf(key), env.ring.vnodes));
-  const isMoving = seconds.some((name) => name !== undefined);
+  const { transitionReplicas } = env.preferences(vnodeOf(positionOf(key), env.ring.vnodes));
+  const isMoving = transitionReplicas.some((name) => name !== undefined);
   const to = answered.flatMap(({ node, isOwner, reply }) => {
     if (!isOwner || reply === undefined) return [];
     const isSuspect = reply.what === 'suspect';
     // What heals is as old as the read, and the receiver judges its age by the deadline.
     const inTime = env.nowMs < deadlineMs && env.node(node).isInStep;
-    const heals = isSuspect && inTime && !isMoving && replies.haveAllShown(node);
+    const clearsSuspect = isSuspect && inTime && !isMoving && replies.haveAllShown(node);
     const isBehind = reply.digest !== digest && (isSuspect || !isVacant);
-    return heals || isBehind ? [{ node, heals }] : [];
+    return clearsSuspect || isBehind ? [{ node, clearsSuspect }] : [];
   });
   return { state, to };
 }

@@ -212,7 +212,7 @@ describe('a read with owners missing', () => {
 
   it('asks the second node of a slot that moves only when it holds hints: it may lack what its owner has', () => {
     const env = new ScriptedEnv(['b', 'e', 'f', 'g']);
-    env.seconds = ['f', undefined, 'g'];
+    env.transitionReplicas = ['f', undefined, 'g'];
     const reading = begin({ timeoutMs: 1_000 }, env);
     env.found(reading.operation, 'b', undefined, { hintHolders: ['f'] });
     env.found(reading.operation, 'e', undefined);
@@ -383,7 +383,7 @@ describe('a suspect row', () => {
   });
 
   it('is made whole within the deadline of the read, by which its owner judges how old that is, or not at all', () => {
-    for (const [passMs, rttMs, heals] of [
+    for (const [passMs, rttMs, clearsSuspect] of [
       [0, 0, true],
       [4_001, 0, false],
       // What is said of its clock could be late by as much as the owner allows for.
@@ -399,8 +399,10 @@ describe('a suspect row', () => {
       env.found(operation, 'a', undefined, SUSPECT);
       if (env.questions().includes('c state')) env.found(operation, 'c', X);
       if (env.questions().includes('b state')) env.found(operation, 'b', X);
-      expect(merges(reading).map((merge) => [merge.node, merge.clearsSuspect])).toEqual([['a', heals]]);
-      expect(env.to('a', 'merge').deadlineMs).toBe(heals ? 4_000 : passMs + 4_000);
+      expect(merges(reading).map((merge) => [merge.node, merge.clearsSuspect])).toEqual([
+        ['a', clearsSuspect],
+      ]);
+      expect(env.to('a', 'merge').deadlineMs).toBe(clearsSuspect ? 4_000 : passMs + 4_000);
     }
   });
 
@@ -440,9 +442,9 @@ describe('a suspect row', () => {
   });
 });
 
-const sole = ({ results }: Reading) =>
+const singleAttempt = ({ results }: Reading) =>
   results.flatMap((result) =>
-    result.kind === 'read' ? result.reading.context.writes.map((seen) => seen.sole) : [],
+    result.kind === 'read' ? result.reading.context.writes.map((seen) => seen.singleAttempt) : [],
   );
 
 describe('sole marks', () => {
@@ -451,7 +453,7 @@ describe('sole marks', () => {
     const { env, operation } = reading;
     env.found(operation, 'a', XY, { singleAttempt: '\x01' });
     env.found(operation, 'b', XY, { singleAttempt: '\x02' });
-    expect(sole(reading)).toEqual([true, true]);
+    expect(singleAttempt(reading)).toEqual([true, true]);
   });
 
   it('of another state say nothing about this one', () => {
@@ -460,7 +462,7 @@ describe('sole marks', () => {
     env.found(operation, 'a', XY);
     env.found(operation, 'b', Y, { singleAttempt: '\x01' });
     env.found(operation, 'b', Y, { singleAttempt: '' });
-    expect(sole(reading)).toEqual([false, false]);
+    expect(singleAttempt(reading)).toEqual([false, false]);
   });
 });
 

@@ -88,10 +88,10 @@ export class ReadOperation implements Operation {
 
   begin(env: OperationEnv): void {
     const vnode = vnodeOf(positionOf(this.options.key), env.ring.vnodes);
-    const { owners, lead, seconds, fallbacks } = env.preferences(vnode);
+    const { owners, lead, transitionReplicas, fallbacks } = env.preferences(vnode);
     this.replies.owners = owners;
     this.fallbacks = fallbacks;
-    this.seconds = seconds;
+    this.seconds = transitionReplicas;
     const usable = owners.filter((name) => env.node(name).isUsable(env.nowMs));
     const best = quickest(env, usable, lead, 'reads');
     for (const name of usable) this.ask(env, name, name === best ? 'state' : 'digest');
@@ -421,7 +421,7 @@ export class ReadOperation implements Operation {
     this.replies.learnSole();
     const epoch = this.replies.shownIn() ?? env.ring.topology.epoch;
     const { generation } = env.ring.topology;
-    const context = { ...contextOf(state, this.replies.sole), epoch, incarnation: generation };
+    const context = { ...contextOf(state, this.replies.singleAttempt), epoch, incarnation: generation };
     this.options.done(env, {
       kind: 'read',
       reading: { state, context, atMs: this.options.atMs },

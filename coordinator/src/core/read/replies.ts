@@ -26,7 +26,7 @@ export interface Contact {
 interface Vouch {
   readonly what: Found['content'];
   readonly digest: string;
-  readonly sole: SoleMask;
+  readonly singleAttempt: SoleMask;
   readonly isAuthoritative: boolean;
   readonly isHolder: boolean;
   readonly shownIn: number;
@@ -44,7 +44,7 @@ export class Replies {
   /** In the order they were asked. A handful: looked through faster than a map is made. */
   contacts: Contact[] = [];
   /** Writes that are known to have no twin (rule 2), whoever said so. */
-  readonly sole = new Set<WriteId>();
+  readonly singleAttempt = new Set<WriteId>();
 
   of(node: string): Contact | undefined {
     return this.contacts.find((contact) => contact.node === node);
@@ -94,7 +94,7 @@ export class Replies {
     contact.reply = {
       what: content,
       digest,
-      sole: singleAttempt,
+      singleAttempt,
       isAuthoritative: content !== 'suspect' && (role === 'owner' ? contact.isOwner : role === 'holder'),
       isHolder: role === 'holder',
       shownIn,
@@ -204,14 +204,14 @@ export class Replies {
   /** Flags are no part of a digest: a replica that only sent one may know what the one with the state does not. */
   learnSole(): void {
     for (const { reply } of this.contacts) {
-      if (reply === undefined || reply.sole === '') continue;
+      if (reply === undefined || reply.singleAttempt === '') continue;
       const same = this.contacts.find((c) => c.reply?.state !== undefined && c.reply.digest === reply.digest);
-      if (same?.reply?.state !== undefined) this.learn(same.reply.state, reply.sole);
+      if (same?.reply?.state !== undefined) this.learn(same.reply.state, reply.singleAttempt);
     }
   }
 
   private learn(state: KeyState, mask: SoleMask): void {
-    for (const writeId of soleOf(state, mask)) this.sole.add(writeId);
+    for (const writeId of soleOf(state, mask)) this.singleAttempt.add(writeId);
   }
 
   /** Those who count and have shown their state. */
@@ -223,7 +223,7 @@ export class Replies {
 
   private mergeAll(states: readonly KeyState[]): KeyState {
     let merged = states[0] ?? emptyState;
-    for (const state of states.slice(1)) merged = merge(merged, state, this.sole).state;
+    for (const state of states.slice(1)) merged = merge(merged, state, this.singleAttempt).state;
     return merged;
   }
 }

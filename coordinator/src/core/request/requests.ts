@@ -19,7 +19,7 @@ import type { Membership } from '../cluster/cluster-state.ts';
 import type { Operations } from '../rpc/operations.ts';
 import { brokenCondition } from './precondition.ts';
 import { ReadOperation, type ReadResult } from '../read/read.ts';
-import type { Turn } from '../step.ts';
+import type { Step } from '../step.ts';
 import { WriteOperation, type WriteResult } from '../write/write.ts';
 
 export interface RequestLimits {
@@ -55,7 +55,7 @@ interface Read {
  */
 export class Requests {
   readonly admission: Admission;
-  private readonly turn: Turn;
+  private readonly step: Step;
   private readonly membership: Membership;
   private readonly operations: Operations;
   private readonly limits: RequestLimits;
@@ -70,13 +70,13 @@ export class Requests {
   /** What has been told so far of those that are explained, by request. */
   private readonly accounts = new Map<number, readonly OperationReport[]>();
 
-  constructor(turn: Turn, membership: Membership, operations: Operations, limits: RequestLimits) {
-    this.turn = turn;
+  constructor(step: Step, membership: Membership, operations: Operations, limits: RequestLimits) {
+    this.step = step;
     this.membership = membership;
     this.operations = operations;
     this.limits = limits;
     this.smallBytesMax = limits.smallBytesMax ?? SMALL_BYTES_MAX;
-    this.admission = new Admission(turn, limits.bytesMax);
+    this.admission = new Admission(step, limits.bytesMax);
   }
 
   /** Requests that wait for their answer. */
@@ -96,7 +96,7 @@ export class Requests {
       return;
     }
     this.answering.add(request.id);
-    const deadlineMs = this.turn.nowMs + request.quorum.timeoutMs;
+    const deadlineMs = this.step.nowMs + request.quorum.timeoutMs;
     if (request.kind === 'get') {
       this.get({ ...request, atLeast: this.ofThisCluster(request.atLeast) }, deadlineMs);
       return;
@@ -128,7 +128,7 @@ export class Requests {
   }
 
   private overloaded(outcome: Outcome | undefined): Failure {
-    this.turn.notify('debug', 'request_refused_overloaded');
+    this.step.log('debug', 'request_refused_overloaded');
     return overloaded(outcome);
   }
 
@@ -146,7 +146,7 @@ export class Requests {
     this.read({ ...request, quorum: firm }, undefined, deadlineMs, (result) => {
       if (result.kind === 'failed') {
         this.fail(request, unwritten(result.failure));
-      } else if (this.turn.nowMs >= deadlineMs) {
+      } else if (this.step.nowMs >= deadlineMs) {
         // A write that is begun at its deadline may be born past it: its lead's clock is known to some milliseconds.
         const need = quorum.w;
         this.fail(request, { code: 'quorum_unavailable', need, got: 0, from: 'any', outcome: 'none' });
@@ -179,7 +179,7 @@ export class Requests {
   private write(request: WriteRequest, context: Context, deadlineMs: number, found?: Reading): void {
     const { key, quorum, write, returnValue } = request;
     const operation = new WriteOperation({
-      id: this.turn.nextId(),
+      id: this.step.nextId(),
       key,
       quorum,
       write,
@@ -234,7 +234,7 @@ export class Requests {
     const { request, deadlineMs, done } = read;
     const start = (finished: (() => void) | undefined) => this.startRead(read, bytes, finished);
     const refuse = () => done?.({ kind: 'failed', failure: this.overloaded(undefined) });
-    if (this.reserved.has(request.id) && this.turn.nowMs < deadlineMs) start(undefined);
+    if (this.reserved.has(request.id) && this.step.nowMs < deadlineMs) start(undefined);
     else
       this.admission.enter(
         { bytes, deadlineMs, start, refuse },
@@ -249,7 +249,7 @@ export class Requests {
     const subject = { does: 'read' as const, key, quorum };
     let isAnswered = done === undefined;
     const operation: ReadOperation = new ReadOperation({
-      id: this.turn.nextId(),
+      id: this.step.nextId(),
       key,
       quorum,
       atMs: request.kind === 'get' ? request.atMs : request.write.writtenAtMs,
@@ -309,7 +309,7 @@ export class Requests {
     const accounts = this.accounts.get(id);
     this.accounts.delete(id);
     const whole = accounts === undefined ? answer : { ...answer, accounts };
-    this.turn.respond(id, this.twinned.delete(id) ? { ...whole, mayHaveTwin: true } : whole);
+    this.step.respond(id, this.twinned.delete(id) ? { ...whole, mayHaveTwin: true } : whole);
   }
 }
 

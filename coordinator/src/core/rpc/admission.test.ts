@@ -1,19 +1,19 @@
 import { describe, expect, it } from 'vitest';
 import { Admission, LargeKeys, WINDOW_BYTES } from './admission.ts';
-import { Turn } from '../step.ts';
+import { Step } from '../step.ts';
 
 const MIB = 1024 * 1024;
 
 function rig(bytesMax: number) {
-  const turn = new Turn();
-  const admission = new Admission(turn, bytesMax);
+  const step = new Step();
+  const admission = new Admission(step, bytesMax);
   const running = new Map<string, () => void>();
   const refused: string[] = [];
   const enter = (name: string, bytes: number, otherBytes = 0) =>
     admission.enter(
       {
         bytes,
-        deadlineMs: turn.nowMs + 5_000,
+        deadlineMs: step.nowMs + 5_000,
         start: (finished) => running.set(name, finished),
         refuse: () => refused.push(name),
       },
@@ -23,8 +23,8 @@ function rig(bytesMax: number) {
     running.get(name)?.();
     running.delete(name);
   };
-  const at = (monoMs: number) => turn.begin({ monoMs, wallMs: 0 });
-  return { turn, admission, running, refused, enter, finish, at };
+  const at = (monoMs: number) => step.begin({ monoMs, wallMs: 0 });
+  return { turn: step, admission, running, refused, enter, finish, at };
 }
 
 describe('the admission of large transfers', () => {
@@ -53,10 +53,10 @@ describe('the admission of large transfers', () => {
   });
 
   it('refuses a transfer that has waited for half of its time, and gives its bytes back', () => {
-    const { turn, admission, running, refused, enter, finish, at } = rig(64 * MIB);
+    const { turn: step, admission, running, refused, enter, finish, at } = rig(64 * MIB);
     enter('a', WINDOW_BYTES);
     enter('b', MIB);
-    const [wake] = turn.effects;
+    const [wake] = step.effects;
     if (wake?.kind !== 'schedule' || wake.timer.kind !== 'admission') throw new Error('no timer was set');
     expect(wake.afterMs).toBe(2_500);
     at(2_500);

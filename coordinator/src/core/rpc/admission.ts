@@ -1,7 +1,7 @@
 import { latin1 } from '@circlet/shared/codec/bytes.ts';
 import { HEAVY_ROW_BYTES } from '@circlet/shared/protocol/allowance.ts';
 import type { FullKey } from '@circlet/shared/ring/key.ts';
-import type { Turn } from '../step.ts';
+import type { Step } from '../step.ts';
 
 /** A read or a write of more than `SMALL_BYTES_MAX`. */
 export interface Transfer {
@@ -32,20 +32,20 @@ export class Admission {
   /** Of the transfers in the queue and in the window. */
   bytes = 0;
   private windowBytes = 0;
-  private readonly turn: Turn;
+  private readonly step: Step;
   private readonly bytesMax: number;
   /** By id, in the order of arrival. */
   private readonly queue = new Map<number, Queued>();
   private isStarting = false;
 
-  constructor(turn: Turn, bytesMax: number) {
-    this.turn = turn;
+  constructor(step: Step, bytesMax: number) {
+    this.step = step;
     this.bytesMax = bytesMax;
   }
 
   /** `otherBytes` count against the budget too. A transfer that is larger than the whole budget is admitted when it is alone. */
   enter(transfer: Transfer, otherBytes: number): void {
-    const { nowMs } = this.turn;
+    const { nowMs } = this.step;
     const patienceMs = (transfer.deadlineMs - nowMs) / 2;
     const held = this.bytes + otherBytes;
     const hasRoom = held === 0 || held + transfer.bytes <= this.bytesMax;
@@ -55,11 +55,11 @@ export class Admission {
       transfer.refuse();
       return;
     }
-    const id = this.turn.nextId();
+    const id = this.step.nextId();
     this.bytes += transfer.bytes;
     this.queue.set(id, { transfer, sinceMs: nowMs });
     this.startNext();
-    if (this.queue.has(id)) this.turn.wake(patienceMs, { kind: 'admission', id });
+    if (this.queue.has(id)) this.step.wake(patienceMs, { kind: 'admission', id });
   }
 
   /** The timer of a queued transfer. */
@@ -79,7 +79,7 @@ export class Admission {
     for (const [id, { transfer }] of this.queue) {
       if (this.windowBytes >= WINDOW_BYTES) break;
       this.queue.delete(id);
-      if (this.turn.nowMs >= transfer.deadlineMs) {
+      if (this.step.nowMs >= transfer.deadlineMs) {
         this.bytes -= transfer.bytes;
         transfer.refuse();
         continue;

@@ -75,9 +75,9 @@ const SOLE_MAX = 4_096;
 export function mergeQuestions(
   key: Uint8Array,
   state: KeyState,
-  sole: readonly WriteId[],
+  singleAttempt: readonly WriteId[],
   hintSlots: number,
-  heals: boolean,
+  clearsSuspect: boolean,
 ): readonly Extract<Question, { kind: 'merge' }>[] {
   const parts = partsOf(state, STATE_PART_BYTES_MAX);
   const last = lastTellsAll(parts) ? parts.at(-1) : undefined;
@@ -85,9 +85,9 @@ export function mergeQuestions(
     kind: 'merge',
     key,
     hintSlots,
-    singleAttempt: sole.slice(0, SOLE_MAX),
+    singleAttempt: singleAttempt.slice(0, SOLE_MAX),
     // Only what cannot come before all the others makes the state whole.
-    heals: heals && part === last,
+    clearsSuspect: clearsSuspect && part === last,
     requires: part.requires,
     state: encodeState(part.state),
   }));

@@ -11,7 +11,7 @@ import { Hedges } from '../read/hedges.ts';
 import { InFlight } from './in-flight.ts';
 import type { Membership } from '../cluster/cluster-state.ts';
 import type { NodeView } from '../cluster/node-view.ts';
-import type { Turn } from '../step.ts';
+import type { Step } from '../step.ts';
 
 /** A question that was asked and not answered. */
 interface Outstanding extends Asked {
@@ -43,15 +43,15 @@ export class Operations implements OperationEnv {
   readonly siblingsMax: number;
   readonly hedges = new Hedges();
   readonly largeKeys = new LargeKeys();
-  private readonly turn: Turn;
+  private readonly step: Step;
   private readonly membership: Membership;
   private readonly underWay = new InFlight<UnderWay>();
   private readonly outstanding = new InFlight<Outstanding>();
   /** When the host will wake us for an operation. */
   private alarmMs = Number.POSITIVE_INFINITY;
 
-  constructor(turn: Turn, membership: Membership, digestKey: SipKey, siblingsMax: number) {
-    this.turn = turn;
+  constructor(step: Step, membership: Membership, digestKey: SipKey, siblingsMax: number) {
+    this.step = step;
     this.membership = membership;
     this.digestKey = digestKey;
     this.siblingsMax = siblingsMax;
@@ -89,13 +89,13 @@ export class Operations implements OperationEnv {
 
   /** A step of an operation that is traced. */
   tell({ tracedFor }: Operation, step: Told): void {
-    if (tracedFor !== undefined) this.turn.respond(tracedFor, { kind: 'step', ...step });
+    if (tracedFor !== undefined) this.step.respond(tracedFor, { kind: 'step', ...step });
   }
 
   // ---- the desk ----
 
   get nowMs(): number {
-    return this.turn.nowMs;
+    return this.step.nowMs;
   }
 
   get ring(): Ring {
@@ -138,7 +138,7 @@ export class Operations implements OperationEnv {
   }
 
   count(event: string): void {
-    this.turn.notify('debug', event);
+    this.step.log('debug', event);
   }
 
   // ---- questions and answers ----
@@ -150,7 +150,7 @@ export class Operations implements OperationEnv {
     question: Question,
     deadlineMs: number,
     again: boolean,
-    id = this.turn.nextId(),
+    id = this.step.nextId(),
     knownAs = id,
   ): number {
     const view = this.node(node);
@@ -174,8 +174,8 @@ export class Operations implements OperationEnv {
     if (operation.tracedFor !== undefined)
       this.tell(operation, { step: 'asked', operation: operation.id, asked });
     if (question.kind === 'read' && operation.allowance !== undefined)
-      this.turn.send(view.address, { kind: 'allowance', readId: id, bytes: operation.allowance });
-    this.turn.send(view.address, { ...question, id, deadlineMs: view.inItsClock(deadlineMs) });
+      this.step.send(view.address, { kind: 'allowance', readId: id, bytes: operation.allowance });
+    this.step.send(view.address, { ...question, id, deadlineMs: view.inItsClock(deadlineMs) });
     return id;
   }
 
@@ -210,14 +210,14 @@ export class Operations implements OperationEnv {
     const asked = this.outstanding.get(id);
     if (asked === undefined || asked.node !== from.name) return;
     this.over(asked, reason);
-    this.turn.notify('debug', 'request_refused', { reason, from: from.name });
+    this.step.log('debug', 'request_refused', { reason, from: from.name });
     // Whatever comes of asking again: the life that was meant may have done it before it ended.
     if (reason === 'wrong_boot') asked.operation.mayBeDone(asked.knownAs);
     const isOurView = reason === 'wrong_boot' || reason === 'expired';
     if (isOurView && !asked.again && this.nowMs < asked.deadlineMs) {
       // Its clock or its life is not what we thought; its answer says what they are (protocol.md, rule 15).
       if (this.node(from.name).clock.add(asked.sentMs, monoMs, this.nowMs))
-        this.turn.notify('alarm', 'clock_jump', { node: from.name });
+        this.step.log('alarm', 'clock_jump', { node: from.name });
       this.send(asked.operation, asked.node, asked.question, asked.deadlineMs, true, id, asked.knownAs);
       return;
     }
@@ -263,7 +263,7 @@ export class Operations implements OperationEnv {
       this.count('request_repeated');
       // Under a new id: if the first answer comes after all, its parts must not mix with those of the second (rule 3).
       this.outstanding.delete(id);
-      this.send(operation, node, question, deadlineMs, false, this.turn.nextId(), knownAs);
+      this.send(operation, node, question, deadlineMs, false, this.step.nextId(), knownAs);
     }
   }
 
@@ -300,7 +300,7 @@ export class Operations implements OperationEnv {
   private alarm(atMs: number): void {
     if (atMs >= this.alarmMs) return;
     this.alarmMs = atMs;
-    this.turn.wake(Math.max(0, atMs - this.nowMs), { kind: 'operations', atMs });
+    this.step.wake(Math.max(0, atMs - this.nowMs), { kind: 'operations', atMs });
   }
 
   /** The alarm for this moment. */

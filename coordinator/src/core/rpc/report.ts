@@ -69,13 +69,13 @@ export function accountOf(
   repairs: readonly string[],
 ): OperationReport {
   const vnode = vnodeOf(positionOf(key), env.ring.vnodes);
-  const { owners, seconds, fallbacks } = env.preferences(vnode);
+  const { owners, transitionReplicas, fallbacks } = env.preferences(vnode);
   const roleOf = (node: string): NodeRole => {
     if (owners.includes(node)) return 'owner';
-    return seconds.includes(node) ? 'second' : 'fallback';
+    return transitionReplicas.includes(node) ? 'second' : 'fallback';
   };
   const isWrite = does === 'write';
-  const candidates = [...owners, ...seconds.filter((name) => name !== undefined), ...fallbacks];
+  const candidates = [...owners, ...transitionReplicas.filter((name) => name !== undefined), ...fallbacks];
   return {
     does,
     epoch: env.ring.topology.epoch,

@@ -71,7 +71,7 @@ export class Minted {
   }
 
   /** All that are known to have no twin. */
-  get sole(): readonly WriteId[] {
+  get singleAttempt(): readonly WriteId[] {
     const known = soleWrites(this.found?.context ?? this.context);
     return this.isSole ? [...known, this.write.writeId] : known;
   }

@@ -13,7 +13,7 @@ export interface Target extends Copy {
 
 /** Where the copies of a write go (Dynamo, section 4.6): to the owners, and for each that cannot take it to a fallback. */
 export class Placement {
-  preferences: PreferenceList = { owners: [], lead: '', seconds: [], fallbacks: [] };
+  preferences: PreferenceList = { owners: [], lead: '', transitionReplicas: [], fallbacks: [] };
   /** In the order they were chosen. A handful: looked through faster than a map is made. */
   targets: Target[] = [];
 

@@ -26,7 +26,7 @@ const FOURTH: Seconds = [undefined, undefined, undefined, 'f'];
 
 function deskWith(seconds: Seconds, up?: readonly string[]): ScriptedEnv {
   const env = new ScriptedEnv(up);
-  env.seconds = seconds;
+  env.transitionReplicas = seconds;
   return env;
 }
 
@@ -252,7 +252,7 @@ describe('a write under which a move begins', () => {
     const { env, operation } = writing;
     env.led(operation, 'a');
     env.merged(operation, 'b');
-    env.seconds = B_TO_F;
+    env.transitionReplicas = B_TO_F;
     operation.restart(env);
     expect(env.questions(3)).toEqual(['a merge', 'b merge', 'c merge', 'f merge']);
     for (const node of OWNERS) env.merged(operation, node);
@@ -265,7 +265,7 @@ describe('a write under which a move begins', () => {
     const writing = begin({ w: 3 }, deskWith(B_TO_F));
     const { env, operation } = writing;
     env.led(operation, 'a');
-    env.seconds = [];
+    env.transitionReplicas = [];
     operation.restart(env);
     expect(env.questions(4)).toEqual(['a merge', 'b merge', 'c merge']);
     for (const node of OWNERS) env.merged(operation, node);
@@ -290,7 +290,7 @@ describe('whoever is there, answers and refuses, in any order', () => {
   /** Every node of the slot has it, or a fallback does in its stead: as many copies as the slot has nodes. */
   function isMet(env: ScriptedEnv, acked: ReadonlySet<string>, { w, pw, sloppy }: Quorum): boolean {
     const slots = OWNERS.map((owner, slot) => {
-      const its = [owner, env.seconds[slot]].filter((name) => name !== undefined);
+      const its = [owner, env.transitionReplicas[slot]].filter((name) => name !== undefined);
       const hints = env.asked.filter(
         ({ question }) =>
           (question.kind === 'lead' || question.kind === 'merge') && question.hintSlots === 1 << slot,
@@ -365,7 +365,11 @@ describe('a write when a topology has just brought members that are not ready ye
       DIGEST_KEY,
     );
     const state = stateWith(sibling('X', 'a', 1, 0));
-    const context = { history: state.history, writes: [{ writeId: idOf('X'), sole: false }], epoch: 3 };
+    const context = {
+      history: state.history,
+      writes: [{ writeId: idOf('X'), singleAttempt: false }],
+      epoch: 3,
+    };
     const writing = begin({ sloppy: false }, env, {}, emptyContext, { state, context, atMs: 0 });
     for (const node of ['f', 'g']) env.comes(node);
     env.pass(writing.operation, 20);

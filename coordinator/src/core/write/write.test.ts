@@ -27,7 +27,7 @@ describe('a write', () => {
     expect(writing.results).toEqual([]);
     env.merged(operation, 'b');
     expect(contexts(writing)).toEqual([
-      { ...GIVEN, history: historyOf([dotOf('a')]), writes: [{ writeId: idOf('X'), sole: true }] },
+      { ...GIVEN, history: historyOf([dotOf('a')]), writes: [{ writeId: idOf('X'), singleAttempt: true }] },
     ]);
     // The last copy is still worth waiting for.
     expect(env.finishedAtMs).toBeUndefined();
@@ -39,8 +39,8 @@ describe('a write', () => {
     const context = {
       history: historyOf([dotOf('b', 4)]),
       writes: [
-        { writeId: idOf('S'), sole: true },
-        { writeId: idOf('T'), sole: false },
+        { writeId: idOf('S'), singleAttempt: true },
+        { writeId: idOf('T'), singleAttempt: false },
       ],
     };
     const writing = begin({}, new ScriptedEnv(), {}, context);
@@ -157,7 +157,7 @@ describe('a lead that refuses', () => {
     expect(env.questions(2)).toEqual(['c merge', 'd merge']);
     env.merged(operation, 'c');
     // Two were asked, so there may be a twin.
-    expect(contexts(writing)).toMatchObject([{ writes: [{ sole: false }] }]);
+    expect(contexts(writing)).toMatchObject([{ writes: [{ singleAttempt: false }] }]);
   });
 
   it('means `none` when all of them do, and `overloaded` when all were busy', () => {
@@ -227,7 +227,7 @@ describe('a lead that refuses', () => {
     const minted = begin({ w: 1 });
     minted.operation.mayBeDone(minted.env.to('a', 'lead').id);
     minted.env.led(minted.operation, 'a');
-    expect(contexts(minted)).toMatchObject([{ writes: [{ sole: false }] }]);
+    expect(contexts(minted)).toMatchObject([{ writes: [{ singleAttempt: false }] }]);
   });
 });
 
@@ -279,7 +279,7 @@ describe('a lead that is silent', () => {
     expect(writing.results).toEqual([]);
     env.led(operation, 'a');
     expect(contexts(writing)).toMatchObject([
-      { history: historyOf([dotOf('a'), dotOf('b')]), writes: [{ sole: false }] },
+      { history: historyOf([dotOf('a'), dotOf('b')]), writes: [{ singleAttempt: false }] },
     ]);
   });
 
@@ -354,7 +354,7 @@ describe('a lead that holds the write already', () => {
     expect(writing.results).toEqual([]);
     env.merged(operation, 'b');
     // Held there before it was asked: another attempt was made, so there may be a twin.
-    expect(contexts(writing)).toMatchObject([{ writes: [{ writeId: idOf('X'), sole: false }] }]);
+    expect(contexts(writing)).toMatchObject([{ writes: [{ writeId: idOf('X'), singleAttempt: false }] }]);
   });
 
   // @rule 22
@@ -377,7 +377,7 @@ describe('a lead that holds the write already', () => {
     expect(contexts(writing)).toEqual([
       {
         history: historyOf([]),
-        writes: [{ writeId: idOf('X'), sole: false }],
+        writes: [{ writeId: idOf('X'), singleAttempt: false }],
         superseded: idOf('X'),
         ...GIVEN,
       },
@@ -465,7 +465,7 @@ describe('a write under which the topology changes', () => {
     expect(env.questions()).toEqual(['a lead', 'a lead', 'a lead']);
     env.led(operation, 'a');
     env.merged(operation, 'c');
-    expect(contexts(writing)).toMatchObject([{ writes: [{ sole: false }] }]);
+    expect(contexts(writing)).toMatchObject([{ writes: [{ singleAttempt: false }] }]);
   });
 
   it('sends its state to everybody again once it has a dot', () => {

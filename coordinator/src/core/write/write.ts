@@ -101,7 +101,7 @@ export class WriteOperation implements Operation {
     const preferences = env.preferences(vnode);
     this.placement.preferences = preferences;
     this.choose(env, preferences.owners, 'owner');
-    this.choose(env, preferences.seconds, 'second');
+    this.choose(env, preferences.transitionReplicas, 'second');
     const verdict = writeVerdict(this.options.quorum, this.placement.tally());
     if (verdict.kind === 'impossible' && env.awaitsMembers) {
       this.isWaiting = true;
@@ -311,12 +311,12 @@ export class WriteOperation implements Operation {
   }
 
   private sendState(env: OperationEnv, target: Target): void {
-    const { state, sole } = this.minted;
+    const { state, singleAttempt } = this.minted;
     if (state === undefined) return;
     target.status = 'open';
     target.sentMs = env.nowMs;
     target.unacked.clear();
-    for (const question of mergeQuestions(this.options.key, state, sole, slotsOwed(target), false)) {
+    for (const question of mergeQuestions(this.options.key, state, singleAttempt, slotsOwed(target), false)) {
       target.unacked.add(env.ask(this, target.node, question, this.options.deadlineMs));
     }
   }

@@ -217,7 +217,7 @@ describe.each([
     expect(story.holds(lead)).toEqual(['twice']);
     for (let n = 1; n <= 100; n++) {
       // As on a busy key, where a write is read before it is known to be sole.
-      const writes = context.writes.map((seen) => ({ ...seen, sole: false }));
+      const writes = context.writes.map((seen) => ({ ...seen, singleAttempt: false }));
       context = story.written(story.put('p', `${n}`, { context: { ...context, writes }, ...named(n) }));
     }
     expect(context.writes.length).toBeLessThan(5);

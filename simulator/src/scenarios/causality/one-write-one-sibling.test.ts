@@ -84,7 +84,7 @@ describe('a write is one sibling, however often it was tried (rules 2 and 14)', 
     // Every dot that arrived before the answer is in the context (rule 14).
     const dots = [A, B].map((node) => story.stateAt(node)?.siblings[0]?.dots[0]);
     for (const dot of dots) expect(context.history.actors).toContain(dot?.actor);
-    expect(context.writes).toMatchObject([{ sole: false }]);
+    expect(context.writes).toMatchObject([{ singleAttempt: false }]);
 
     const read = story.found(story.get('q', { r: 3 }));
     expect(read.values).toEqual(['X']);

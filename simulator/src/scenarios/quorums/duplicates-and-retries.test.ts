@@ -7,7 +7,7 @@ describe('a second copy of a lead request does nothing (rule 14)', () => {
     const story = new Story({ seed: 1 });
     story.world.tap({ kind: 'lead' }, { copyAfterMs: 3 });
     const context = story.written(story.put('p', 'X'));
-    expect(context.writes).toMatchObject([{ sole: true }]);
+    expect(context.writes).toMatchObject([{ singleAttempt: true }]);
     story.settle();
     expect(story.stateAt(story.A)?.siblings[0]?.dots).toHaveLength(1);
     expect(story.found(story.get('q', { r: 3 })).values).toEqual(['X']);
@@ -162,7 +162,9 @@ describe('when another lead is tried (rule 14)', () => {
     const { world, A } = story;
     const leads = world.tap({ kind: 'lead' }, 'watch');
     world.tap({ from: A, to: 'p', kind: 'leadReply' }, { delayMs: 900 });
-    expect(story.written(story.put('p', 'X', { timeoutMs: 4_000 })).writes).toMatchObject([{ sole: true }]);
+    expect(story.written(story.put('p', 'X', { timeoutMs: 4_000 })).writes).toMatchObject([
+      { singleAttempt: true },
+    ]);
     expect(leads.seen).toBe(1);
   });
 

@@ -3,7 +3,7 @@ import { FANOUT, isRange, LEVEL_MAX, prefixesOf, rangeOf } from '@circlet/shared
 import type { Message, MessageOf } from '@circlet/shared/protocol/message.ts';
 import { isPage } from '@circlet/shared/protocol/state-part.ts';
 import type { Ring } from '@circlet/shared/ring/topology.ts';
-import { after, notice, toPeer, type Turn } from '../effects.ts';
+import { after, log, toPeer, type Step } from '../effects.ts';
 import type { Pruner } from '../reaping/pruner.ts';
 import type { Replicas } from '../replica/replicas.ts';
 import { RING_END, type Store } from '../store/store.ts';
@@ -145,47 +145,47 @@ export class AntiEntropy {
   }
 
   /** Once a second, in a pod that is ready. */
-  tick(turn: Turn, isAlive: (name: string) => boolean): void {
+  tick(step: Step, isAlive: (name: string) => boolean): void {
     const { parts } = this;
     const { repair } = this.options;
     if (parts === undefined) return;
     if (repair === undefined) {
       // Others compare themselves and take part in reap rounds: what these leave has to be folded, or nobody is told a row.
-      this.wake(turn, parts);
+      this.wake(step, parts);
       return;
     }
-    const { monoMs } = turn.now;
+    const { monoMs } = step.now;
     this.nextRoundMs ??= monoMs + repair.everyMs * this.firstRoundAt;
     if (monoMs >= this.nextRoundMs) {
       // After a standstill there is one round, not all that were missed.
       this.nextRoundMs = Math.max(this.nextRoundMs + repair.everyMs, monoMs);
-      this.beginRound(turn, parts, isAlive);
+      this.beginRound(step, parts, isAlive);
     }
-    this.scrub(turn, parts, repair);
-    this.askForRepairs(turn, parts);
-    this.wake(turn, parts);
+    this.scrub(step, parts, repair);
+    this.askForRepairs(step, parts);
+    this.wake(step, parts);
   }
 
   /** The time of a step that was asked for has come. */
-  step(turn: Turn, dueMs: number): void {
+  step(step: Step, dueMs: number): void {
     this.isStepDue = false;
     const { budget, parts } = this;
     if (parts === undefined) return;
-    budget.begin(turn.now.monoMs, dueMs);
+    budget.begin(step.now.monoMs, dueMs);
     while (!budget.isSpent && this.isBusy(parts)) {
       // By turns: what is counted already can be repaired while the rest is.
       const builds = !parts.trees.isComplete && (this.hasWorked || !parts.walk.isBusy);
-      if (builds) this.build(turn, parts);
+      if (builds) this.build(step, parts);
       else if (this.folds.isRunning)
         budget.read(this.folds.step(BUILD_ROWS, (at) => this.replicas.settle(at)));
-      else parts.walk.work(turn);
+      else parts.walk.work(step);
       this.hasWorked = !builds;
     }
-    this.wake(turn, parts);
+    this.wake(step, parts);
   }
 
   /** From a member of the topology. Throws {@link DecodeError} before anything is changed. */
-  receive(turn: Turn, peer: string, message: AntiEntropyMessage): void {
+  receive(step: Step, peer: string, message: AntiEntropyMessage): void {
     const { parts } = this;
     if (parts === undefined) return;
     check(message, parts.ring.vnodes);
@@ -194,23 +194,23 @@ export class AntiEntropy {
     // So would rows, and whoever lacks some asks again.
     if (this.folds.isRunning && message.kind === 'rowsRequest') return;
     if (message.kind === 'rowsResponse') {
-      this.take(turn, peer, parts, message);
+      this.take(step, peer, parts, message);
     } else {
       const { walk } = parts;
       if (message.kind === 'treeRows') this.figures.compared += message.rows.length;
       if (message.kind === 'rowsRequest')
         walk.add({ kind: 'give', peer, id: message.id, prefixes: message.prefixes, more: message.id === 0 });
       else if (message.kind === 'treeRoots')
-        walk.add({ kind: 'round', peer, roots: message.roots, sinceMs: turn.now.monoMs });
+        walk.add({ kind: 'round', peer, roots: message.roots, sinceMs: step.now.monoMs });
       else walk.add({ kind: 'compare', peer, message });
     }
-    this.wake(turn, parts);
+    this.wake(step, parts);
   }
 
-  private beginRound(turn: Turn, { ring, walk }: Parts, isAlive: (name: string) => boolean): void {
+  private beginRound(step: Step, { ring, walk }: Parts, isAlive: (name: string) => boolean): void {
     const { name, store } = this.options;
     if (!this.folds.isDone || store.readOnly) return;
-    const { monoMs } = turn.now;
+    const { monoMs } = step.now;
     const peers = ring.topology.members.map((member) => member.name);
     const others = peers.filter((peer) => peer !== name && isAlive(peer) && walk.isWith(peer));
     const sinceMs = (peer: string) => this.toldMs.get(peer) ?? 0;
@@ -220,58 +220,58 @@ export class AntiEntropy {
     // Its turn it was, also when all is being compared already: two that fill a third would both send everything.
     this.toldMs.set(peer, monoMs);
     const roots = walk.rootsFor(peer, monoMs);
-    if (roots !== undefined) turn.effects.push(toPeer(peer, roots));
+    if (roots !== undefined) step.effects.push(toPeer(peer, roots));
   }
 
-  private wake(turn: Turn, parts: Parts): void {
+  private wake(step: Step, parts: Parts): void {
     if (this.isStepDue || !this.isBusy(parts)) return;
     this.isStepDue = true;
-    turn.effects.push(after(STEP_MS, { kind: 'repair', dueMs: turn.now.monoMs + STEP_MS }));
+    step.effects.push(after(STEP_MS, { kind: 'repair', dueMs: step.now.monoMs + STEP_MS }));
   }
 
   private isBusy({ trees, walk }: Parts): boolean {
     return walk.isBusy || !trees.isComplete || this.folds.isRunning;
   }
 
-  private build(turn: Turn, { trees }: Parts): void {
+  private build(step: Step, { trees }: Parts): void {
     const entries = trees.build(BUILD_ROWS);
     this.budget.read(entries);
-    for (const entry of entries) if (isSuspect(entry)) this.found(entry.at.prefix, turn.now.monoMs);
+    for (const entry of entries) if (isSuspect(entry)) this.found(entry.at.prefix, step.now.monoMs);
     if (trees.isComplete)
-      turn.effects.push(notice('info', 'trees_built', { rows: this.options.store.count('rows') }));
+      step.effects.push(log('info', 'trees_built', { rows: this.options.store.count('rows') }));
   }
 
   /** Merges what another owner has. */
-  private take(turn: Turn, from: string, { walk }: Parts, message: MessageOf<'rowsResponse'>): void {
+  private take(step: Step, from: string, { walk }: Parts, message: MessageOf<'rowsResponse'>): void {
     if (this.options.store.readOnly) return;
-    const taken = this.replicas.takeStates(turn, from, message.entries);
+    const taken = this.replicas.takeStates(step, from, message.entries);
     if (taken === undefined) return;
-    for (const { prefix, isNew } of taken) walk.heard(prefix, turn.now.monoMs, isNew);
+    for (const { prefix, isNew } of taken) walk.heard(prefix, step.now.monoMs, isNew);
     for (const { entry, prefix, isNew } of taken)
       if (!isNew && entry.parts === 1) walk.covers(prefix, entry.digest);
     const repaired = taken.filter(({ isNew }) => isNew).length;
     this.figures.repaired += repaired;
-    if (repaired > 0) turn.effects.push(notice('debug', 'rows_repaired', { rows: repaired, from }));
+    if (repaired > 0) step.effects.push(log('debug', 'rows_repaired', { rows: repaired, from }));
     const isBeyond = ({ entry, digest }: (typeof taken)[number]) =>
       entry.part === entry.parts - 1 && digest !== entry.digest;
     const beyond = message.more ? taken.filter(isBeyond).map(({ prefix }) => prefix) : [];
     if (beyond.length > 0) walk.add({ kind: 'give', peer: from, id: 0, prefixes: beyond, more: false });
-    if (message.answers !== 0 && taken.length === message.entries.length) this.answered(turn, from, message);
+    if (message.answers !== 0 && taken.length === message.entries.length) this.answered(step, from, message);
   }
 
   // ---- rows that went bad ----
 
-  private scrub(turn: Turn, { scrub }: Parts, { scrubRowsPerSecond }: RepairOptions): void {
-    const { monoMs } = turn.now;
-    const { suspects, vanished, unnamed } = scrub.step(scrubRowsPerSecond, turn.now);
+  private scrub(step: Step, { scrub }: Parts, { scrubRowsPerSecond }: RepairOptions): void {
+    const { monoMs } = step.now;
+    const { suspects, vanished, unnamed } = scrub.step(scrubRowsPerSecond, step.now);
     for (const prefix of suspects) this.found(prefix, monoMs);
-    if (vanished > 0) turn.effects.push(notice('alarm', 'rows_vanished', { leaves: vanished }));
+    if (vanished > 0) step.effects.push(log('alarm', 'rows_vanished', { leaves: vanished }));
     if (unnamed.length === 0 || this.options.store.readOnly) return;
-    turn.effects.push(notice('alarm', 'names_damaged', { names: unnamed.length }));
+    step.effects.push(log('alarm', 'names_damaged', { names: unnamed.length }));
     for (const at of unnamed) this.options.store.name(at);
   }
 
-  private askForRepairs(turn: Turn, { ring }: Parts): void {
+  private askForRepairs(step: Step, { ring }: Parts): void {
     if (this.options.store.readOnly) return;
     const { name } = this.options;
     const othersOf = (prefix: number) => {
@@ -280,25 +280,25 @@ export class AntiEntropy {
       // Also those whom a slot moves to or from: they may have the only copy that is left.
       return ring.writeReplicas(vnode).filter((keeper) => keeper !== name);
     };
-    for (const { prefix, id, others } of this.repairs.due(turn.now.monoMs, othersOf)) {
+    for (const { prefix, id, others } of this.repairs.due(step.now.monoMs, othersOf)) {
       for (const other of others)
-        turn.effects.push(toPeer(other, { kind: 'rowsRequest', id, prefixes: [prefix] }));
-      if (others.length === 0) this.heal(turn, this.repairs.ended(id));
+        step.effects.push(toPeer(other, { kind: 'rowsRequest', id, prefixes: [prefix] }));
+      if (others.length === 0) this.heal(step, this.repairs.ended(id));
     }
   }
 
-  private answered(turn: Turn, from: string, message: MessageOf<'rowsResponse'>): void {
-    if (this.repairs.told(from, message)) this.heal(turn, this.repairs.ended(message.answers));
+  private answered(step: Step, from: string, message: MessageOf<'rowsResponse'>): void {
+    if (this.repairs.told(from, message)) this.heal(step, this.repairs.ended(message.answers));
   }
 
   /** Everybody has told what he has of it, if there is anybody. */
-  private heal(turn: Turn, asked: Asked | undefined): void {
+  private heal(step: Step, asked: Asked | undefined): void {
     if (asked === undefined) return;
     const { prefix, askedMs } = asked;
     const rows = rowsAt(this.options.store, prefix);
     const isLost = rows.some(({ kind }) => kind === 'corrupt');
-    const lostMs = isLost ? this.repairs.lostSince(prefix, turn.now.monoMs) : turn.now.monoMs;
-    const waitsFrom = this.replicas.heal(turn, rows, askedMs, lostMs);
+    const lostMs = isLost ? this.repairs.lostSince(prefix, step.now.monoMs) : step.now.monoMs;
+    const waitsFrom = this.replicas.heal(step, rows, askedMs, lostMs);
     if (waitsFrom !== undefined) this.repairs.waits(prefix, waitsFrom);
     else this.repairs.done(prefix);
   }

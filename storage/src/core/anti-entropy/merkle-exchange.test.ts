@@ -2,7 +2,7 @@ import { wholeHash } from '@circlet/shared/merkle/hash.ts';
 import { wholeVnode } from '@circlet/shared/merkle/range.ts';
 import { positionOf, prefixOf } from '@circlet/shared/ring/position.ts';
 import { beforeEach, describe, expect, it } from 'vitest';
-import type { Turn } from '../effects.ts';
+import type { Step } from '../effects.ts';
 import { MemoryStore } from '../store/memory-store.ts';
 import { ringOf } from '../../../testing/ring.ts';
 import { Budget } from '../transfer/budget.ts';
@@ -18,7 +18,7 @@ describe('what a peer says', () => {
   let trees: Trees;
   let budget: Budget;
   let walk: Walk;
-  let turn: Turn;
+  let turn: Step;
 
   beforeEach(() => {
     store = new MemoryStore();

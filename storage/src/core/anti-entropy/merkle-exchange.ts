@@ -25,7 +25,7 @@ import { STATE_PART_BYTES_MAX } from '@circlet/shared/protocol/limits.ts';
 import type { MessageOf } from '@circlet/shared/protocol/message.ts';
 import type { StatePartSent } from '@circlet/shared/protocol/state-part.ts';
 import { RESTORED_DISK, type Ring } from '@circlet/shared/ring/topology.ts';
-import { toPeer, type Turn } from '../effects.ts';
+import { toPeer, type Step } from '../effects.ts';
 import { inFrames, partBytes } from '../transfer/state-parts.ts';
 import type { Entry, Store } from '../store/store.ts';
 import type { Budget } from '../transfer/budget.ts';
@@ -103,22 +103,22 @@ export class Walk {
   }
 
   /** Does the last task, or the next part of it. */
-  work(turn: Turn): void {
+  work(step: Step): void {
     const task = this.tasks.next();
     if (task === undefined) return;
     this.budget.rows--;
     switch (task.kind) {
       case 'round':
-        this.compareRoots(turn, task);
+        this.compareRoots(step, task);
         break;
       case 'compare':
-        this.compare(turn, task);
+        this.compare(step, task);
         break;
       case 'reconcile':
-        this.reconcile(turn, task);
+        this.reconcile(step, task);
         break;
       case 'give':
-        this.give(turn, task);
+        this.give(step, task);
         break;
       default:
         unreachable(task);
@@ -169,20 +169,20 @@ export class Walk {
     return prefixesOf(range, this.ring.vnodes)[0];
   }
 
-  private send(turn: Turn, peer: string, message: Sent): void {
+  private send(step: Step, peer: string, message: Sent): void {
     this.budget.bytes -= sizeOf(message);
-    turn.effects.push(toPeer(peer, message));
+    step.effects.push(toPeer(peer, message));
   }
 
   // ---- down the trees ----
 
-  private compare(turn: Turn, { peer, message }: Compare): void {
+  private compare(step: Step, { peer, message }: Compare): void {
     const { vnode, level, index } = message;
     if (!this.isCompared(vnode, peer)) return;
-    this.walked.set(vnode, turn.now.monoMs);
+    this.walked.set(vnode, step.now.monoMs);
     const range = { vnode, level, index };
     if (message.kind === 'treeNodes') {
-      this.compareNodes(turn, peer, range, message);
+      this.compareNodes(step, peer, range, message);
     } else if (!message.full || message.rows.length > 0) {
       const theirs = new Map(message.rows.map(({ offset, ...listed }) => [offset, listed]));
       this.add({
@@ -192,57 +192,57 @@ export class Walk {
         theirs,
         full: message.full,
         from: this.firstOf(range),
-        sinceMs: turn.now.monoMs,
+        sinceMs: step.now.monoMs,
       });
     }
   }
 
-  private compareRoots(turn: Turn, round: Round): void {
+  private compareRoots(step: Step, round: Round): void {
     const { peer, roots } = round;
     // What it lacked then may be just what the round has waited behind.
-    const isStale = turn.now.monoMs - round.sinceMs > STALE_MS;
+    const isStale = step.now.monoMs - round.sinceMs > STALE_MS;
     for (const [i, { vnode, hash }] of roots.entries()) {
       if (this.budget.isSpent && i > 0) {
         this.add({ ...round, roots: roots.slice(i) });
         return;
       }
       this.budget.rows--;
-      if (!this.isCompared(vnode, peer) || this.mustWait(vnode, `from ${peer}`, turn.now.monoMs)) continue;
+      if (!this.isCompared(vnode, peer) || this.mustWait(vnode, `from ${peer}`, step.now.monoMs)) continue;
       const ours = this.trees.hash(wholeVnode(vnode));
       if (hash === wholeHash(ours)) continue;
-      this.walked.set(vnode, turn.now.monoMs);
-      this.describe(turn, peer, wholeVnode(vnode), ours, hash === NOTHING_WHOLE && !isStale);
+      this.walked.set(vnode, step.now.monoMs);
+      this.describe(step, peer, wholeVnode(vnode), ours, hash === NOTHING_WHOLE && !isStale);
     }
   }
 
-  private compareNodes(turn: Turn, peer: string, range: Range, { hashes, full }: TreeNodes): void {
+  private compareNodes(step: Step, peer: string, range: Range, { hashes, full }: TreeNodes): void {
     this.childrenOf(range).forEach((ours, child) => {
       const theirs = hashes[child] ?? NOTHING_SHORT;
       if (theirs === shortHash(ours)) return;
-      if (!full) this.describe(turn, peer, childOf(range, child), ours, theirs === NOTHING_SHORT);
-      else if (theirs !== NOTHING_SHORT) this.inquire(turn, peer, childOf(range, child), ours);
+      if (!full) this.describe(step, peer, childOf(range, child), ours, theirs === NOTHING_SHORT);
+      else if (theirs !== NOTHING_SHORT) this.inquire(step, peer, childOf(range, child), ours);
     });
   }
 
   /** Has a pod whose disk is full list what it has in a range, or tell it when there is nothing here. */
-  private inquire(turn: Turn, peer: string, range: Range, ours: Words128): void {
-    if (isNothing(ours) || range.level === LEVEL_MAX) this.sendRows(turn, peer, range, []);
-    else this.sendNodes(turn, peer, range);
+  private inquire(step: Step, peer: string, range: Range, ours: Words128): void {
+    if (isNothing(ours) || range.level === LEVEL_MAX) this.sendRows(step, peer, range, []);
+    else this.sendNodes(step, peer, range);
   }
 
-  private sendNodes(turn: Turn, peer: string, range: Range): void {
+  private sendNodes(step: Step, peer: string, range: Range): void {
     const hashes = this.childrenOf(range).map(shortHash);
-    this.send(turn, peer, { kind: 'treeNodes', ...range, full: this.store.readOnly, hashes });
+    this.send(step, peer, { kind: 'treeNodes', ...range, full: this.store.readOnly, hashes });
   }
 
-  private sendRows(turn: Turn, peer: string, range: Range, rows: MessageOf<'treeRows'>['rows']): void {
-    this.send(turn, peer, { kind: 'treeRows', ...range, full: this.store.readOnly, rows });
+  private sendRows(step: Step, peer: string, range: Range, rows: MessageOf<'treeRows'>['rows']): void {
+    this.send(step, peer, { kind: 'treeRows', ...range, full: this.store.readOnly, rows });
   }
 
   /** Says what is in a range that the other has otherwise: its rows if they are few, else the hashes of its parts. */
-  private describe(turn: Turn, peer: string, range: Range, ours: Words128, isEmptyThere: boolean): void {
+  private describe(step: Step, peer: string, range: Range, ours: Words128, isEmptyThere: boolean): void {
     if (isNothing(ours)) {
-      if (!this.store.readOnly) this.sendRows(turn, peer, range, []);
+      if (!this.store.readOnly) this.sendRows(step, peer, range, []);
       return;
     }
     if (isEmptyThere || range.level === LEVEL_MAX) {
@@ -253,13 +253,13 @@ export class Walk {
         theirs: new Map(),
         full: false,
         from: this.firstOf(range),
-        sinceMs: turn.now.monoMs,
+        sinceMs: step.now.monoMs,
       });
       return;
     }
     const rows = this.fewRowsIn(range);
     if (rows === undefined) {
-      this.sendNodes(turn, peer, range);
+      this.sendNodes(step, peer, range);
       return;
     }
     const first = this.firstOf(range);
@@ -268,7 +268,7 @@ export class Walk {
       hash: shortHash(place.hash),
       dots: dotsIn(place),
     }));
-    this.sendRows(turn, peer, range, listed);
+    this.sendRows(step, peer, range, listed);
   }
 
   /** All that can be listed by their hashes; undefined when they are more, or larger than what the tree says of its parts. */
@@ -301,37 +301,37 @@ export class Walk {
   // ---- rows ----
 
   /** A damaged row is in the tree and cannot be sent: left to the scrub, it would draw the same walk in every round, in place of others. */
-  private read(turn: Turn, entries: readonly Entry[]): void {
+  private read(step: Step, entries: readonly Entry[]): void {
     this.budget.read(entries);
-    for (const { kind, at } of entries) if (kind === 'corrupt') this.damaged(at.prefix, turn.now.monoMs);
+    for (const { kind, at } of entries) if (kind === 'corrupt') this.damaged(at.prefix, step.now.monoMs);
   }
 
   /** Sends what the other has not, or has otherwise, and at the end asks for what only it has. */
-  private reconcile(turn: Turn, task: Reconcile): void {
+  private reconcile(step: Step, task: Reconcile): void {
     const { peer, range, theirs } = task;
     if (!this.isCompared(range.vnode, peer)) return;
-    this.walked.set(range.vnode, turn.now.monoMs);
+    this.walked.set(range.vnode, step.now.monoMs);
     const [first, end] = prefixesOf(range, this.ring.vnodes);
-    const isStale = !task.full && task.from === first && turn.now.monoMs - task.sinceMs > STALE_MS;
+    const isStale = !task.full && task.from === first && step.now.monoMs - task.sinceMs > STALE_MS;
     if (isStale && range.level <= TREE_DEPTH) {
       // Another owner may have sent all of it since.
-      this.describe(turn, peer, range, this.trees.hash(range), false);
+      this.describe(step, peer, range, this.trees.hash(range), false);
       return;
     }
     const entries = Math.max(1, Math.min(Math.floor(this.budget.rows), ROWS_PER_TASK));
     const stretch = stretchOf(this.store, task.from, end, { entries, bytes: STATE_PART_BYTES_MAX });
-    for (const place of stretch.places) this.read(turn, place.entries);
-    const from = this.sendDiffering(turn, task, stretch);
+    for (const place of stretch.places) this.read(step, place.entries);
+    const from = this.sendDiffering(step, task, stretch);
     if (from < end) {
       this.add({ ...task, from });
     } else if (theirs.size > 0) {
       const prefixes = [...theirs.keys()].map((offset) => first + offset);
-      this.send(turn, peer, { kind: 'rowsRequest', id: 0, prefixes });
+      this.send(step, peer, { kind: 'rowsRequest', id: 0, prefixes });
     }
   }
 
   /** Until about a frame is full. The place that comes next. */
-  private sendDiffering(turn: Turn, { peer, range, theirs, full }: Reconcile, stretch: Stretch): number {
+  private sendDiffering(step: Step, { peer, range, theirs, full }: Reconcile, stretch: Stretch): number {
     const first = this.firstOf(range);
     const missing: StatePartSent[] = [];
     const other: StatePartSent[] = [];
@@ -359,19 +359,19 @@ export class Walk {
       (has === undefined ? missing : other).push(...parts);
       for (const part of parts) bytes += partBytes(part);
     }
-    this.tell(turn, peer, missing, false);
-    this.tell(turn, peer, other, true);
+    this.tell(step, peer, missing, false);
+    this.tell(step, peer, other, true);
     return reached;
   }
 
-  private tell(turn: Turn, peer: string, entries: readonly StatePartSent[], more: boolean): void {
+  private tell(step: Step, peer: string, entries: readonly StatePartSent[], more: boolean): void {
     if (entries.length === 0) return;
     const told = { answers: 0, page: 0, pages: 1, more: more && !this.store.readOnly };
     for (const each of inFrames(entries))
-      this.send(turn, peer, { kind: 'rowsResponse', ...told, entries: each });
+      this.send(step, peer, { kind: 'rowsResponse', ...told, entries: each });
   }
 
-  private give(turn: Turn, task: Give): void {
+  private give(step: Step, task: Give): void {
     const { peer, id } = task;
     const entries: StatePartSent[] = [];
     let bytes = 0;
@@ -380,7 +380,7 @@ export class Walk {
       if (bytes > STATE_PART_BYTES_MAX) break;
       const rows = rowsAt(this.store, prefix);
       this.budget.rows--;
-      this.read(turn, rows);
+      this.read(step, rows);
       const parts = partsOfEntries(rows);
       entries.push(...parts);
       for (const part of parts) bytes += partBytes(part);
@@ -388,12 +388,12 @@ export class Walk {
     }
     const later = task.prefixes.slice(done);
     if (id === 0) {
-      this.tell(turn, peer, entries, task.more);
+      this.tell(step, peer, entries, task.more);
     } else {
       const frames = inFrames(entries);
       frames.forEach((each, page) => {
         const of = { answers: id, page, pages: frames.length, more: false };
-        this.send(turn, peer, { kind: 'rowsResponse', ...of, entries: each });
+        this.send(step, peer, { kind: 'rowsResponse', ...of, entries: each });
       });
     }
     if (later.length > 0) this.add({ ...task, prefixes: later });

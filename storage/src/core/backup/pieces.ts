@@ -117,8 +117,11 @@ const ORIGIN = 'origin';
 function merged(before: Row | undefined, row: Row, digestKey: SipKey): Row {
   const state = { ...stateOf(row), folded: undefined };
   const other = before === undefined ? emptyState : stateOf(before);
-  const sole = idsOf([...soleOf(state, row.sole), ...soleOf(other, before?.sole ?? '')]);
-  return { ...row, ...seal(digestKey, merge(other, state, sole).state, sole) };
+  const singleAttempt = idsOf([
+    ...soleOf(state, row.singleAttempt),
+    ...soleOf(other, before?.singleAttempt ?? ''),
+  ]);
+  return { ...row, ...seal(digestKey, merge(other, state, singleAttempt).state, singleAttempt) };
 }
 
 const OF_NO_LIFE = { own: undefined, suspectSince: undefined, changedIn: 0, ...OWES_NOTHING };

@@ -4,7 +4,7 @@ import { addressOf, type FrameHeader } from '@circlet/shared/protocol/frame.ts';
 import type { MessageOf } from '@circlet/shared/protocol/message.ts';
 import type { FoundingConfig } from '@circlet/shared/ring/founding.ts';
 import type { Topology } from '@circlet/shared/ring/topology.ts';
-import { notice, send, toPeer, type Turn } from '../effects.ts';
+import { log, send, toPeer, type Step } from '../effects.ts';
 import { Founding, FoundingRefused } from './founding.ts';
 import type { Store } from '../store/store.ts';
 
@@ -29,31 +29,31 @@ export class Bootstrap {
     this.options = options;
   }
 
-  begin(turn: Turn): void {
+  begin(step: Step): void {
     const { founding, store, clusterKey, name } = this.options;
     if (founding === undefined) return;
     try {
       this.founding = new Founding(store, clusterKey, founding, name);
     } catch (error) {
       if (!(error instanceof FoundingRefused)) throw error;
-      turn.effects.push(notice('alarm', 'founding_refused', { reason: error.message }));
+      step.effects.push(log('alarm', 'founding_refused', { reason: error.message }));
     }
   }
 
   /** The topology that was founded, when it was. */
-  call(turn: Turn): Topology | undefined {
+  call(step: Step): Topology | undefined {
     const { founding } = this;
-    turn.effects.push(send(EVERY_STORAGE, { kind: 'topologyRequest' }));
+    step.effects.push(send(EVERY_STORAGE, { kind: 'topologyRequest' }));
     this.calls++;
     if (founding === undefined) return undefined;
     for (const other of founding.others) {
-      turn.effects.push(toPeer(other, { kind: 'foundingRequest', presence: founding.presence }));
+      step.effects.push(toPeer(other, { kind: 'foundingRequest', presence: founding.presence }));
     }
     return this.founded(founding);
   }
 
   heard(
-    turn: Turn,
+    step: Step,
     from: FrameHeader,
     { kind, presence }: MessageOf<'foundingRequest'> | MessageOf<'foundingResponse'>,
   ): Topology | undefined {
@@ -61,9 +61,9 @@ export class Bootstrap {
     if (founding === undefined) return undefined;
     const verdict = founding.hear(from.name, presence);
     if (verdict !== 'taken')
-      turn.effects.push(notice('warn', 'founding_mismatch', { from: from.name, reason: verdict }));
+      step.effects.push(log('warn', 'founding_mismatch', { from: from.name, reason: verdict }));
     if (verdict !== 'forged' && kind === 'foundingRequest')
-      turn.effects.push(send(addressOf(from), { kind: 'foundingResponse', presence: founding.presence }));
+      step.effects.push(send(addressOf(from), { kind: 'foundingResponse', presence: founding.presence }));
     return this.founded(founding);
   }
 

@@ -1,6 +1,6 @@
 import { expect, it } from 'vitest';
 import { Coordinators } from './coordinators.ts';
-import type { Turn } from '../effects.ts';
+import type { Step } from '../effects.ts';
 
 it('a storage pod that was rerouted tells each coordinator that it heard in the last ten seconds, once', () => {
   const coordinators = new Coordinators();
@@ -8,9 +8,9 @@ it('a storage pod that was rerouted tells each coordinator that it heard in the 
   coordinators.heard('gone', 1);
   coordinators.heard('old', 9_000);
   coordinators.heard('new', 11_000);
-  const turn: Turn = { now: { monoMs: 11_500, wallMs: 0 }, effects: [] };
-  coordinators.tellRerouted(turn);
-  expect(turn.effects).toEqual(
+  const step: Step = { now: { monoMs: 11_500, wallMs: 0 }, effects: [] };
+  coordinators.tellRerouted(step);
+  expect(step.effects).toEqual(
     ['old', 'new'].map((name) => ({
       kind: 'send',
       to: { role: 'coordinator', name },

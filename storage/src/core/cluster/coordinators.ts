@@ -1,4 +1,4 @@
-import { send, type Turn } from '../effects.ts';
+import { send, type Step } from '../effects.ts';
 
 /** Longer than a stall of the bus takes to be noticed, and than the pause between two echoes. */
 const KNOWN_MS = 10_000;
@@ -17,7 +17,7 @@ export class Coordinators {
     }
   }
 
-  tellRerouted({ effects }: Turn): void {
+  tellRerouted({ effects }: Step): void {
     for (const name of this.heardMs.keys())
       effects.push(send({ role: 'coordinator', name }, { kind: 'rerouted' }));
   }

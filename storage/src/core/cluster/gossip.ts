@@ -1,7 +1,7 @@
 import type { MessageOf } from '@circlet/shared/protocol/message.ts';
 import type { SwimEffect, SwimMessage, SwimTimer } from '@circlet/shared/swim/contract.ts';
 import { Swim } from '@circlet/shared/swim/swim.ts';
-import { after, notice, toPeer, type Turn } from '../effects.ts';
+import { after, log, toPeer, type Step } from '../effects.ts';
 
 /** Who of the members is alive, as the pods tell each other ({@link Swim}). */
 export class Gossip {
@@ -33,16 +33,16 @@ export class Gossip {
     return this.swim.members();
   }
 
-  adopt(turn: Turn, names: readonly string[]): void {
+  adopt(step: Step, names: readonly string[]): void {
     this.heard.clear();
     this.swim.setRoster(names);
-    this.perform(turn, this.swim.start(turn.now.monoMs));
+    this.perform(step, this.swim.start(step.now.monoMs));
   }
 
-  receive(turn: Turn, from: string, wire: MessageOf<'swim'>): void {
+  receive(step: Step, from: string, wire: MessageOf<'swim'>): void {
     this.heard.add(from);
     const message = fromWire(wire);
-    if (message !== undefined) this.perform(turn, this.swim.receive(from, message, turn.now.monoMs));
+    if (message !== undefined) this.perform(step, this.swim.receive(from, message, step.now.monoMs));
   }
 
   /** It said something, whatever it was. */
@@ -50,29 +50,29 @@ export class Gossip {
     this.met.add(name);
   }
 
-  timer(turn: Turn, timer: SwimTimer): void {
-    this.perform(turn, this.swim.timer(timer, turn.now.monoMs));
+  timer(step: Step, timer: SwimTimer): void {
+    this.perform(step, this.swim.timer(timer, step.now.monoMs));
   }
 
-  unreachable(turn: Turn, name: string): void {
-    this.perform(turn, this.swim.unreachable(name, turn.now.monoMs));
+  unreachable(step: Step, name: string): void {
+    this.perform(step, this.swim.unreachable(name, step.now.monoMs));
   }
 
-  private perform(turn: Turn, effects: readonly SwimEffect[]): void {
+  private perform(step: Step, effects: readonly SwimEffect[]): void {
     for (const effect of effects) {
       switch (effect.kind) {
         case 'send':
-          turn.effects.push(toPeer(effect.to, toWire(effect.message)));
+          step.effects.push(toPeer(effect.to, toWire(effect.message)));
           break;
         case 'schedule':
-          turn.effects.push(after(effect.afterMs, { kind: 'swim', timer: effect.timer }));
+          step.effects.push(after(effect.afterMs, { kind: 'swim', timer: effect.timer }));
           break;
         case 'changed':
-          turn.effects.push(notice('info', 'member_changed', { member: effect.name, status: effect.status }));
+          step.effects.push(log('info', 'member_changed', { member: effect.name, status: effect.status }));
           if (effect.status === 'alive') this.isBack(effect.name);
           break;
         case 'notice':
-          turn.effects.push(notice('warn', 'bad_gossip', { from: effect.from, reason: effect.notice }));
+          step.effects.push(log('warn', 'bad_gossip', { from: effect.from, reason: effect.notice }));
           break;
       }
     }

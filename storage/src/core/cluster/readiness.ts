@@ -1,5 +1,5 @@
 import type { Ring } from '@circlet/shared/ring/topology.ts';
-import { after, notice, send, type Turn } from '../effects.ts';
+import { after, log, send, type Step } from '../effects.ts';
 import type { SplitBrainGuard } from './split-brain-guard.ts';
 
 const ECHO_RETRY_MS = 100;
@@ -14,7 +14,7 @@ const PEER_ECHO_WAIT_MS = 2_000;
 export class Readiness {
   isConnected = false;
   /** It is asked at any time: that of the last event. */
-  private readonly turn: Turn;
+  private readonly step: Step;
   private readonly self: string;
   private readonly standing: SplitBrainGuard;
   private readonly peerWaitMs: number;
@@ -26,9 +26,9 @@ export class Readiness {
   private isOpen = true;
   private wasReady = false;
 
-  constructor(turn: Turn, self: string, standing: SplitBrainGuard, peerWaitMs = PEER_ECHO_WAIT_MS) {
+  constructor(step: Step, self: string, standing: SplitBrainGuard, peerWaitMs = PEER_ECHO_WAIT_MS) {
     this.peerWaitMs = peerWaitMs;
-    this.turn = turn;
+    this.step = step;
     this.self = self;
     this.standing = standing;
   }
@@ -54,7 +54,7 @@ export class Readiness {
   private get hasEcho(): boolean {
     if (this.echoedAtMs === undefined) return false;
     const isAlone = this.ring?.topology.members.length === 1;
-    return isAlone || this.peerHeard || this.turn.now.monoMs - this.echoedAtMs >= this.peerWaitMs;
+    return isAlone || this.peerHeard || this.step.now.monoMs - this.echoedAtMs >= this.peerWaitMs;
   }
 
   adopt(ring: Ring, isMember: boolean): void {
@@ -78,7 +78,7 @@ export class Readiness {
 
   /** An echo to ourselves: what we subscribed to is reachable through the bus, not only connected to it. */
   proveReach(): void {
-    const { effects, now } = this.turn;
+    const { effects, now } = this.step;
     if (!this.isConnected || this.ring === undefined) return;
     const self = { role: 'storage' as const, name: this.self };
     effects.push(send(self, { kind: 'heartbeat', id: 0, sentMs: Math.floor(now.monoMs) }));
@@ -86,7 +86,7 @@ export class Readiness {
   }
 
   heartbeatAck(): void {
-    this.echoedAtMs ??= this.turn.now.monoMs;
+    this.echoedAtMs ??= this.step.now.monoMs;
     this.observe();
   }
 
@@ -97,7 +97,7 @@ export class Readiness {
 
   check(): void {
     if (this.echoedAtMs === undefined) this.proveReach();
-    else if (!this.hasEcho) this.turn.effects.push(after(ECHO_RETRY_MS, { kind: 'readiness' }));
+    else if (!this.hasEcho) this.step.effects.push(after(ECHO_RETRY_MS, { kind: 'readiness' }));
     this.observe();
   }
 
@@ -106,6 +106,6 @@ export class Readiness {
     const { ready } = this;
     if (ready === this.wasReady) return;
     this.wasReady = ready;
-    this.turn.effects.push(notice('info', ready ? 'ready' : 'not_ready'));
+    this.step.effects.push(log('info', ready ? 'ready' : 'not_ready'));
   }
 }

@@ -3,7 +3,7 @@ import { equalBytes } from '@circlet/shared/codec/bytes.ts';
 import type { FrameHeader } from '@circlet/shared/protocol/frame.ts';
 import { TopologySightings } from '@circlet/shared/ring/topology-sightings.ts';
 import { encodeTopology, type Ring, type Topology } from '@circlet/shared/ring/topology.ts';
-import { notice, type Turn } from '../effects.ts';
+import { log, type Step } from '../effects.ts';
 
 /**
  * Whether this pod may act on the topology that it has, by what other storage pods tell of theirs (protocol.md, rule 11):
@@ -32,14 +32,14 @@ export class SplitBrainGuard {
     return this.rival !== undefined;
   }
 
-  adopt(ring: Ring, isMember: boolean, turn: Turn): void {
+  adopt(ring: Ring, isMember: boolean, step: Step): void {
     this.ring = ring;
     this.rival = undefined;
-    if (isMember) this.joined(this.self, turn);
+    if (isMember) this.joined(this.self, step);
   }
 
   /** It acts on our topology. */
-  joined(name: string, { now }: Turn): void {
+  joined(name: string, { now }: Step): void {
     const { ring, rival } = this;
     if (ring === undefined) return;
     this.census.heard(name, ring.topology.generation, ring.digest, now.monoMs);
@@ -47,30 +47,30 @@ export class SplitBrainGuard {
   }
 
   /** Its document is another one of our epoch. */
-  compare(turn: Turn, name: string, topology: Topology): void {
+  compare(step: Step, name: string, topology: Topology): void {
     const { bytes, topology: ours } = must(this.ring, 'a pod that compares has a topology');
     if (this.conflicted || equalBytes(encodeTopology(topology), bytes)) return;
     this.conflicted = true;
-    turn.effects.push(notice('alarm', 'topology_conflict', { epoch: ours.epoch, with: name }));
+    step.effects.push(log('alarm', 'topology_conflict', { epoch: ours.epoch, with: name }));
   }
 
   /** Whether it has told lately that its topology is of another incarnation: there is nothing to say to each other. */
-  isStranger({ name, topology }: FrameHeader, { now }: Turn): boolean {
+  isStranger({ name, topology }: FrameHeader, { now }: Step): boolean {
     const incarnation = this.census.incarnationOf(name, topology, now.monoMs - TOLD_AGAIN_MS);
     return incarnation !== undefined && incarnation !== this.ring?.topology.generation;
   }
 
   /** Its topology is of another incarnation; whether ours gives way. */
-  parted(turn: Turn, { name, topology: digest }: FrameHeader, topology: Topology): boolean {
+  parted(step: Step, { name, topology: digest }: FrameHeader, topology: Topology): boolean {
     if (this.census.incarnationOf(name, digest, Number.NEGATIVE_INFINITY) === undefined)
-      turn.effects.push(notice('warn', 'topology_of_another_cluster', { from: name }));
-    this.census.heard(name, topology.generation, digest, turn.now.monoMs);
+      step.effects.push(log('warn', 'topology_of_another_cluster', { from: name }));
+    this.census.heard(name, topology.generation, digest, step.now.monoMs);
     return this.isOutnumberedBy(topology);
   }
 
-  stop(turn: Turn, rival: Topology): void {
+  stop(step: Step, rival: Topology): void {
     if (this.rival === undefined)
-      turn.effects.push(notice('alarm', 'disk_of_former_cluster', { reason: WHAT_TO_DO }));
+      step.effects.push(log('alarm', 'disk_of_former_cluster', { reason: WHAT_TO_DO }));
     this.rival = rival;
   }
 

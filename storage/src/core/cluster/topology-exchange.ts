@@ -1,6 +1,6 @@
 import { addressOf, type FrameHeader } from '@circlet/shared/protocol/frame.ts';
 import { decodeTopology, NO_TOPOLOGY, type Ring, type Topology } from '@circlet/shared/ring/topology.ts';
-import { send, type Turn } from '../effects.ts';
+import { send, type Step } from '../effects.ts';
 import type { Reconfiguration } from '../reconfiguration/reconfiguration.ts';
 import type { Readiness } from './readiness.ts';
 import type { SplitBrainGuard } from './split-brain-guard.ts';
@@ -44,27 +44,27 @@ export class TopologyExchange {
    * Whether the sender acts on our topology; if not, the one who is behind gets the document. With two documents of one
    * epoch a coordinator is behind, for it can only have learnt one, and a storage pod has to show its own.
    */
-  isShared(turn: Turn, from: FrameHeader): boolean {
+  isShared(step: Step, from: FrameHeader): boolean {
     const epoch = this.ring?.topology.epoch ?? 0;
     if (from.epoch === epoch && from.topology === (this.ring?.digest ?? NO_TOPOLOGY)) return true;
     const isBehind = from.epoch < epoch || (from.epoch === epoch && from.role === 'coordinator');
-    if (isBehind) this.tell(turn, from);
-    else this.ask(turn, from);
+    if (isBehind) this.tell(step, from);
+    else this.ask(step, from);
     return false;
   }
 
-  ask(turn: Turn, whom: FrameHeader): void {
-    turn.effects.push(send(addressOf(whom), { kind: 'topologyRequest' }));
+  ask(step: Step, whom: FrameHeader): void {
+    step.effects.push(send(addressOf(whom), { kind: 'topologyRequest' }));
   }
 
-  tell(turn: Turn, to: FrameHeader): void {
+  tell(step: Step, to: FrameHeader): void {
     const { ring, isMember } = this;
     // Where our name is another disk's, it is for that one to speak: who is told counts by names.
     if (ring === undefined || (ring.member(this.self.name) !== undefined && !isMember)) return;
-    turn.effects.push(send(addressOf(to), { kind: 'topologyResponse', document: ring.bytes }));
+    step.effects.push(send(addressOf(to), { kind: 'topologyResponse', document: ring.bytes }));
   }
 
-  told(turn: Turn, from: FrameHeader, document: Uint8Array): void {
+  told(step: Step, from: FrameHeader, document: Uint8Array): void {
     const topology = decodeTopology(document);
     // What an earlier life was told may come from a cluster that is gone.
     if (topology.cluster !== this.self.cluster || from.toBoot !== this.self.boot) return;
@@ -74,22 +74,22 @@ export class TopologyExchange {
       const isMember = topology.members.some(({ name }) => name === from.name);
       if (from.role === 'storage' && isMember) this.learn(topology);
     } else if (topology.generation !== ours.generation) {
-      this.toldAnother(turn, from, topology);
+      this.toldAnother(step, from, topology);
     } else if (topology.epoch > ours.epoch) {
       this.learn(topology);
     } else if (topology.epoch === ours.epoch && from.role === 'storage') {
-      this.standing.compare(turn, from.name, topology);
+      this.standing.compare(step, from.name, topology);
       this.readiness.observe();
     }
   }
 
   /** It is told ours: by its epoch it may take itself for ahead, and would never ask. */
-  private toldAnother(turn: Turn, from: FrameHeader, topology: Topology): void {
-    if (!this.standing.isStranger(from, turn)) this.tell(turn, from);
-    if (from.role !== 'storage' || !this.standing.parted(turn, from, topology)) return;
+  private toldAnother(step: Step, from: FrameHeader, topology: Topology): void {
+    if (!this.standing.isStranger(from, step)) this.tell(step, from);
+    if (from.role !== 'storage' || !this.standing.parted(step, from, topology)) return;
     // Who has nothing, and no part in what it follows, goes over.
     if (this.reconfiguration.isFree) this.learn(topology);
-    else this.standing.stop(turn, topology);
+    else this.standing.stop(step, topology);
     this.readiness.observe();
   }
 }

@@ -1,5 +1,5 @@
 import type { LossAsk, LossTold } from '@circlet/shared/protocol/hint-discard.ts';
-import { notice, type Turn } from '../effects.ts';
+import { log, type Step } from '../effects.ts';
 import type { HintLedger, HintObserver } from './hint-ledger.ts';
 import type { Locator, Store } from '../store/store.ts';
 
@@ -25,19 +25,19 @@ export class HintLoss {
     hints.observer = undefined;
   }
 
-  asked(turn: Turn, { id, target, look: of }: LossAsk): LossTold {
+  asked(step: Step, { id, target, look: of }: LossAsk): LossTold {
     const { hints, look } = this;
     const told = { id, look: of ?? 0, keys: 0, bytes: 0, oldestAgeMs: 0 };
     if (hints === undefined) return { ...told, status: 'outdated' };
-    if (of === undefined) return { ...told, ...this.show(turn, hints, target) };
+    if (of === undefined) return { ...told, ...this.show(step, hints, target) };
     if (look?.id !== of || look.target !== target || look.isOverfull) return { ...told, status: 'outdated' };
     if (this.store.readOnly) return { ...told, status: 'read_only' };
-    if (!look.isDone) discard(turn, hints, look);
+    if (!look.isDone) discard(step, hints, look);
     const { isDone, keys, bytes } = look;
     return { ...told, status: isDone ? 'lost' : 'losing', keys, bytes };
   }
 
-  private show({ now }: Turn, hints: HintLedger, target: string): Omit<LossTold, 'id'> {
+  private show({ now }: Step, hints: HintLedger, target: string): Omit<LossTold, 'id'> {
     const look = new Look(++this.lastLook, target);
     this.look = look;
     hints.observer = look;
@@ -76,14 +76,14 @@ class Look implements HintObserver {
   readonly isSpared = ({ prefix }: Locator): boolean => this.written.has(prefix);
 }
 
-function discard(turn: Turn, hints: HintLedger, look: Look): void {
+function discard(step: Step, hints: HintLedger, look: Look): void {
   const { target } = look;
   const { keys, bytes, reached } = hints.discard(target, look.reached, look.isSpared);
   look.keys += keys;
   look.bytes += bytes;
   look.reached = reached;
   look.isDone = reached === undefined;
-  if (keys > 0) turn.effects.push(notice('alarm', 'hints_discarded', { target, hints: keys, bytes }));
+  if (keys > 0) step.effects.push(log('alarm', 'hints_discarded', { target, hints: keys, bytes }));
 }
 
 /** Some megabytes of memory. */

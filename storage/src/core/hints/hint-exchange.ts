@@ -1,7 +1,7 @@
 import type { HeartbeatAck } from '@circlet/shared/protocol/heartbeat.ts';
 import type { Message, MessageKind, MessageOf } from '@circlet/shared/protocol/message.ts';
 import { checkFullKey } from '@circlet/shared/ring/key.ts';
-import { notice, toPeer, type Turn } from '../effects.ts';
+import { log, toPeer, type Step } from '../effects.ts';
 import type { HintLedger } from './hint-ledger.ts';
 import { HintPulls } from './hint-pull.ts';
 import { HintDeliveryErrors } from './hint-delivery-errors.ts';
@@ -52,26 +52,26 @@ export class HintExchange {
   }
 
   /** Holders of writes that this node owns and may not have. */
-  owedBy({ now }: Turn): readonly string[] {
+  owedBy({ now }: Step): readonly string[] {
     return this.pulls.owedBy(now.monoMs);
   }
 
   /** Tells whoever can hear it that there is something to pull. */
-  offerAll(turn: Turn, isAlive: (name: string) => boolean): void {
+  offerAll(step: Step, isAlive: (name: string) => boolean): void {
     if (this.hints === undefined) return;
     const lost = this.hints.observe();
-    if (lost > 0) turn.effects.push(notice('alarm', 'hint_lost', { hints: lost }));
+    if (lost > 0) step.effects.push(log('alarm', 'hint_lost', { hints: lost }));
     const { owed } = this.hints;
     this.setbacks.keep((target) => owed.some((of) => of.target === target));
     for (const { target } of owed) {
-      if (!isAlive(target)) this.setbacks.met(target, 'away', turn.now.monoMs);
-      else if (this.store.readOnly) this.setbacks.met(target, 'holder_full', turn.now.monoMs);
-      else this.offer(turn, target);
+      if (!isAlive(target)) this.setbacks.met(target, 'away', step.now.monoMs);
+      else if (this.store.readOnly) this.setbacks.met(target, 'holder_full', step.now.monoMs);
+      else this.offer(step, target);
     }
   }
 
   /** What is held for others, for operators. */
-  held({ now }: Turn): HeartbeatAck['hintsHeld'] {
+  held({ now }: Step): HeartbeatAck['hintsHeld'] {
     return (this.hints?.owed ?? []).map(({ target, keys, bytes, oldestAtMs }) => ({
       target,
       keys,
@@ -81,24 +81,24 @@ export class HintExchange {
     }));
   }
 
-  offer(turn: Turn, target: string): void {
+  offer(step: Step, target: string): void {
     const keys = this.hints?.owedToNode(target) ?? 0;
     if (keys === 0 || this.store.readOnly) return;
-    turn.effects.push(toPeer(target, { kind: 'hintOffer', keys }));
-    this.setbacks.offered(target, turn.now.monoMs);
+    step.effects.push(toPeer(target, { kind: 'hintOffer', keys }));
+    this.setbacks.offered(target, step.now.monoMs);
   }
 
   /** From a member of the topology. */
-  receive(turn: Turn, from: string, boot: string, message: HintMessage): void {
+  receive(step: Step, from: string, boot: string, message: HintMessage): void {
     switch (message.kind) {
       case 'hintOffer': {
         if (this.store.readOnly) {
-          this.pulls.declined(from, message.keys, turn.now.monoMs);
-          if (message.keys > 0) turn.effects.push(toPeer(from, { kind: 'hintRefused', why: 'full' }));
+          this.pulls.declined(from, message.keys, step.now.monoMs);
+          if (message.keys > 0) step.effects.push(toPeer(from, { kind: 'hintRefused', why: 'full' }));
           return;
         }
-        const pull = this.pulls.offered(from, message.keys, turn.now.monoMs);
-        if (pull !== undefined) turn.effects.push(toPeer(from, { kind: 'hintPull', ...pull }));
+        const pull = this.pulls.offered(from, message.keys, step.now.monoMs);
+        if (pull !== undefined) step.effects.push(toPeer(from, { kind: 'hintPull', ...pull }));
         return;
       }
       case 'hintPull':
@@ -106,11 +106,11 @@ export class HintExchange {
         this.pulledBy.set(from, boot);
         if (message.after.length > 0) checkFullKey(message.after);
         for (const page of this.hints?.page(from, message.after) ?? []) {
-          turn.effects.push(toPeer(from, { kind: 'hintPage', id: message.id, ...page }));
+          step.effects.push(toPeer(from, { kind: 'hintPage', id: message.id, ...page }));
         }
         return;
       case 'hintPage':
-        this.take(turn, from, message);
+        this.take(step, from, message);
         return;
       case 'hintAck':
         // Discharging writes: on a full disk it would discard this machine, and the reads with it. It is offered anew.
@@ -118,22 +118,22 @@ export class HintExchange {
         if (this.pulledBy.get(from) === boot)
           for (const { key, digest } of message.entries) this.hints?.discharge(from, key, digest);
         if (this.hints?.owedToNode(from) === 0)
-          turn.effects.push(toPeer(from, { kind: 'hintOffer', keys: 0 }));
+          step.effects.push(toPeer(from, { kind: 'hintOffer', keys: 0 }));
         return;
       case 'hintRefused':
-        if ((this.hints?.owedToNode(from) ?? 0) > 0) this.setbacks.met(from, message.why, turn.now.monoMs);
+        if ((this.hints?.owedToNode(from) ?? 0) > 0) this.setbacks.met(from, message.why, step.now.monoMs);
     }
   }
 
-  private take(turn: Turn, from: string, page: MessageOf<'hintPage'>): void {
+  private take(step: Step, from: string, page: MessageOf<'hintPage'>): void {
     if (!this.pulls.expects(from, page) || this.store.readOnly) return;
-    const taken = this.replicas.takeStates(turn, from, page.entries);
+    const taken = this.replicas.takeStates(step, from, page.entries);
     if (taken === undefined || taken.length < page.entries.length)
-      turn.effects.push(toPeer(from, { kind: 'hintRefused', why: 'unmerged' }));
+      step.effects.push(toPeer(from, { kind: 'hintRefused', why: 'unmerged' }));
     if (taken === undefined) return;
     const entries = taken.map(({ entry }) => entry);
-    const { ack, pull } = this.pulls.merged(from, page, entries, turn.now.monoMs);
-    if (ack.entries.length > 0) turn.effects.push(toPeer(from, { kind: 'hintAck', ...ack }));
-    if (pull !== undefined) turn.effects.push(toPeer(from, { kind: 'hintPull', ...pull }));
+    const { ack, pull } = this.pulls.merged(from, page, entries, step.now.monoMs);
+    if (ack.entries.length > 0) step.effects.push(toPeer(from, { kind: 'hintAck', ...ack }));
+    if (pull !== undefined) step.effects.push(toPeer(from, { kind: 'hintPull', ...pull }));
   }
 }

@@ -12,7 +12,7 @@ function entry(name: string, part = 0, parts = 1, digest = `digest of ${name}`):
     digest: digest.padEnd(16).slice(0, 16),
     part,
     parts,
-    sole: [],
+    singleAttempt: [],
     requires: [],
     state: NO_KEY,
   };

@@ -1,5 +1,5 @@
 import type { Ring } from '@circlet/shared/ring/topology.ts';
-import type { Turn } from '../effects.ts';
+import type { Step } from '../effects.ts';
 import type { HintLedger } from './hint-ledger.ts';
 import type { Replicas } from '../replica/replicas.ts';
 import { decodeRow } from '../store/row.ts';
@@ -31,20 +31,20 @@ export class OwnHints {
   }
 
   /** Once a second. */
-  tick(turn: Turn): void {
+  tick(step: Step): void {
     if (this.store.readOnly) return;
     this.clearing.step((entries) => {
-      for (const entry of entries) this.take(turn, entry);
+      for (const entry of entries) this.take(step, entry);
     }, MERGING_SHARE);
   }
 
   /** The hint stays for whoever else is owed it. */
-  private take(turn: Turn, entry: Entry): void {
+  private take(step: Step, entry: Entry): void {
     if (entry.kind === 'corrupt') return;
     const { key } = entry.at;
     const row = decodeRow(entry.value);
     const parts = partsOfRow(key, row);
-    const taken = this.replicas.takeStates(turn, this.name, parts);
+    const taken = this.replicas.takeStates(step, this.name, parts);
     if (taken?.length === parts.length) this.hints.discharge(this.name, key, row.digest);
   }
 }

@@ -27,13 +27,13 @@ const TOLD = [
 
 /** States by number: the model compares and merges the same few all the time. */
 class States {
-  readonly sole: ReadonlySet<string>;
+  readonly singleAttempt: ReadonlySet<string>;
   private readonly all: KeyState[] = [];
   private readonly numbers = new Map<string, number>();
   private readonly known = new Map<string, number>();
 
-  constructor(sole: ReadonlySet<string>) {
-    this.sole = sole;
+  constructor(singleAttempt: ReadonlySet<string>) {
+    this.singleAttempt = singleAttempt;
     this.numberOf(emptyState);
   }
 
@@ -50,7 +50,7 @@ class States {
   }
 
   merged(a: number, b: number): number {
-    return this.once(`${a}+${b}`, () => merge(this.of(a), this.of(b), this.sole).state);
+    return this.once(`${a}+${b}`, () => merge(this.of(a), this.of(b), this.singleAttempt).state);
   }
 
   folded(a: number, at: number): number {
@@ -90,7 +90,7 @@ interface World {
 
 interface Rules {
   /** X has no twin, so that no closed id is left of it. */
-  readonly sole: boolean;
+  readonly singleAttempt: boolean;
   readonly lastEpoch: number;
   /** What is left out, to see that the model would find it. */
   readonly without?: 'refusal' | 'fallbacks' | 'changes';
@@ -113,7 +113,7 @@ class Model {
 
   constructor(rules: Rules) {
     this.rules = rules;
-    this.states = new States(new Set(rules.sole ? ['x'.repeat(16)] : []));
+    this.states = new States(new Set(rules.singleAttempt ? ['x'.repeat(16)] : []));
   }
 
   /** How many places it has been in. */
@@ -163,7 +163,8 @@ class Model {
 
   private lead(world: World, lead: Node, shown: number): void {
     const write = must(WRITES[world.done], 'a write');
-    const context = shown === NOTHING ? emptyContext : contextOf(this.states.of(shown), this.states.sole);
+    const context =
+      shown === NOTHING ? emptyContext : contextOf(this.states.of(shown), this.states.singleAttempt);
     const state = this.states.numberOf(delta(context, siblingOf(write, lead)));
     const { epoch } = memberOf(world, lead);
     const others = NODES.filter((node) => node !== lead && (node !== 2 || write === 'x'));
@@ -251,15 +252,15 @@ function withFrame(frames: World['frames'], to: Node, epoch: number, state: numb
 describe('reap rounds, in every order of what can happen', () => {
   // 217,215 places each.
   // @rule 8
-  it.each([true, false])('bring nothing back and lose nothing (no twin: %s)', (sole) => {
-    const model = new Model({ sole, lastEpoch: 5 });
+  it.each([true, false])('bring nothing back and lose nothing (no twin: %s)', (singleAttempt) => {
+    const model = new Model({ singleAttempt, lastEpoch: 5 });
     expect(model.run()).toBeGreaterThan(20_000);
     expect([...model.found]).toEqual([]);
   });
 
   // @rule 8
   it.each(['refusal', 'fallbacks', 'changes'] as const)('would without the %s', (without) => {
-    const model = new Model({ sole: true, lastEpoch: 3, without });
+    const model = new Model({ singleAttempt: true, lastEpoch: 3, without });
     model.run();
     expect([...model.found]).not.toEqual([]);
   });

@@ -9,7 +9,7 @@ import type { Message } from '@circlet/shared/protocol/message.ts';
 import type { BusyRow, Obstacle, ReapReady, ReapTold } from '@circlet/shared/protocol/reaping.ts';
 import { type Ring, successorOf, type Topology } from '@circlet/shared/ring/topology.ts';
 import type { Trees } from '../anti-entropy/trees.ts';
-import { toPeer, type Turn } from '../effects.ts';
+import { toPeer, type Step } from '../effects.ts';
 import { HEALABLE_MS } from '../replica/replica.ts';
 import type { Store } from '../store/store.ts';
 import { compareOwners } from './comparison.ts';
@@ -116,47 +116,47 @@ export class Reaper {
 
   /** Once a second, in a node that is ready. What it returns is to be proposed. */
   tick(
-    turn: Turn,
+    step: Step,
     condition: Condition,
     status: (name: string) => Liveness | undefined,
   ): Topology | undefined {
     const { ring } = this;
     const { name, everyMs } = this.options;
     if (ring === undefined) return undefined;
-    this.startedMs ??= turn.now.monoMs;
+    this.startedMs ??= step.now.monoMs;
     // So long after it the next one can be called for.
-    if (turn.now.monoMs - this.lastCutMs > HEALABLE_MS) this.had = this.options.folds.busy = undefined;
+    if (step.now.monoMs - this.lastCutMs > HEALABLE_MS) this.had = this.options.folds.busy = undefined;
     const { had } = this;
     const { reaping } = ring.topology;
-    const atMs = Math.max(0, Math.floor(turn.now.wallMs));
+    const atMs = Math.max(0, Math.floor(step.now.wallMs));
     const rows = had && this.options.folds.busy?.report(this.options.clusterKey);
     if (reaping !== undefined && had !== undefined && reaping.by !== name) {
       if (rows !== undefined && rows.length > 0)
-        turn.effects.push(toPeer(reaping.by, { kind: 'reapBusy', rows }));
-      turn.effects.push(toPeer(reaping.by, { kind: 'reapReport', atMs, ...had }));
+        step.effects.push(toPeer(reaping.by, { kind: 'reapBusy', rows }));
+      step.effects.push(toPeer(reaping.by, { kind: 'reapReport', atMs, ...had }));
     }
     if (everyMs === undefined) return undefined;
     const isOurs = reaping !== undefined && reaping.by === name && reaping.boot === this.options.boot;
     if (isOurs && had !== undefined) {
       this.told.set(name, { atMs, ...had });
       this.busy.set(name, rows ?? []);
-      const next = this.ended(ring, atMs, turn.now.monoMs - this.lastCutMs);
+      const next = this.ended(ring, atMs, step.now.monoMs - this.lastCutMs);
       if (next !== undefined) return next;
     }
-    return this.callOthers(turn, ring, everyMs, condition, status);
+    return this.callOthers(step, ring, everyMs, condition, status);
   }
 
   /** From a member, in our topology. */
-  receive(turn: Turn, from: FrameHeader, message: ReapMessage, condition: Condition): void {
+  receive(step: Step, from: FrameHeader, message: ReapMessage, condition: Condition): void {
     switch (message.kind) {
       case 'reapRequest': {
-        this.compareClocks(turn, message.atMs);
+        this.compareClocks(step, message.atMs);
         const answer = this.readiness(condition);
         if (answer.waitsFor === 'nothing') {
-          this.proveRoom(turn);
+          this.proveRoom(step);
           this.called = { by: from.name, boot: from.boot };
         }
-        turn.effects.push(toPeer(from.name, { kind: 'reapReady', ...answer }));
+        step.effects.push(toPeer(from.name, { kind: 'reapReady', ...answer }));
         return;
       }
       case 'reapReady':
@@ -174,7 +174,7 @@ export class Reaper {
    * A disk that filled up while nobody wrote is found full by the next write. That is to be this turn, which comes to nothing then, and
    * not the one that adopts the epoch of the round: whoever cannot write that down answers nobody who has.
    */
-  private proveRoom({ now }: Turn): void {
+  private proveRoom({ now }: Step): void {
     if (this.ring === undefined) return;
     // The same again would take no room.
     const writer = new Writer(this.ring.bytes.length + 8);
@@ -195,12 +195,12 @@ export class Reaper {
     return this.isClockOff ? 'clock' : 'nothing';
   }
 
-  private compareClocks({ now }: Turn, atMs: number): void {
+  private compareClocks({ now }: Step, atMs: number): void {
     this.isClockOff = Math.abs(now.wallMs - atMs) > CLOCK_ERROR_MS;
   }
 
   private callOthers(
-    turn: Turn,
+    step: Step,
     ring: Ring,
     everyMs: number,
     condition: Condition,
@@ -208,7 +208,7 @@ export class Reaper {
   ): Topology | undefined {
     const { name, boot } = this.options;
     const { topology } = ring;
-    const { monoMs, wallMs } = turn.now;
+    const { monoMs, wallMs } = step.now;
     const names = topology.members.map((member) => member.name);
     const isAtRest = topology.move === undefined && topology.members.every(({ state }) => state === 'active');
     const areThere = names.every((other) => other === name || status(other) === 'alive');
@@ -236,12 +236,12 @@ export class Reaper {
     this.nextCallMs = monoMs + RETRY_MS;
     const atMs = Math.max(0, Math.floor(wallMs));
     // Our own clock is what this call goes by, whatever an earlier one of another member went by.
-    this.compareClocks(turn, atMs);
+    this.compareClocks(step, atMs);
     if (this.obstacle(condition) !== 'nothing') return undefined;
-    this.proveRoom(turn);
+    this.proveRoom(step);
     this.call = { sinceMs: monoMs, ready: new Map([[name, condition.dead]]) };
     for (const other of names)
-      if (other !== name) turn.effects.push(toPeer(other, { kind: 'reapRequest', atMs }));
+      if (other !== name) step.effects.push(toPeer(other, { kind: 'reapRequest', atMs }));
     return undefined;
   }
 

@@ -1,7 +1,7 @@
 import type { Liveness } from '@circlet/shared/swim/member.ts';
 import { ChangeRefused } from '@circlet/shared/placement/change.ts';
 import type { Ring, Topology, TopologyDigest } from '@circlet/shared/ring/topology.ts';
-import { notice, toPeer, type Turn } from '../effects.ts';
+import { log, toPeer, type Step } from '../effects.ts';
 import type { Reconfiguration } from './reconfiguration.ts';
 
 export interface DrainView {
@@ -33,7 +33,7 @@ export class Drain {
   }
 
   /** Once a second. What it returns was chosen and is to be adopted. */
-  tick(turn: Turn, view: DrainView, reconfiguration: Reconfiguration): Topology | undefined {
+  tick(turn: Step, view: DrainView, reconfiguration: Reconfiguration): Topology | undefined {
     if (this.step === undefined || this.isOver) return undefined;
     const { members, move } = view.ring.topology;
     const self = view.ring.member(this.name);
@@ -62,38 +62,38 @@ export class Drain {
     if (topology === ring?.digest) this.informed.add(name);
   }
 
-  private propose(turn: Turn, reconfiguration: Reconfiguration): Topology | undefined {
+  private propose(step: Step, reconfiguration: Reconfiguration): Topology | undefined {
     try {
-      const chosen = reconfiguration.leave(turn);
-      this.say(turn, 'asks the members to let it leave');
+      const chosen = reconfiguration.leave(step);
+      this.say(step, 'asks the members to let it leave');
       return chosen;
     } catch (error) {
       if (!(error instanceof ChangeRefused)) throw error;
-      this.say(turn, `cannot leave yet: ${error.message}`);
+      this.say(step, `cannot leave yet: ${error.message}`);
       return undefined;
     }
   }
 
-  private conclude(turn: Turn, { ring, hintsHeld }: DrainView): void {
+  private conclude(step: Step, { ring, hintsHeld }: DrainView): void {
     if (hintsHeld > 0) {
-      this.say(turn, `is no member, and nobody fetched its hints (${hintsHeld}): stop it, and keep its disk`);
+      this.say(step, `is no member, and nobody fetched its hints (${hintsHeld}): stop it, and keep its disk`);
       return;
     }
     const { members } = ring.topology;
     const uninformed = members.filter(({ name }) => !this.informed.has(name));
     if (2 * uninformed.length < members.length) {
       this.isOver = true;
-      turn.effects.push(notice('info', 'drained'));
+      step.effects.push(log('info', 'drained'));
       return;
     }
-    this.say(turn, 'has left, and waits until most members know');
-    const sentMs = Math.floor(turn.now.monoMs);
-    for (const { name } of uninformed) turn.effects.push(toPeer(name, { kind: 'heartbeat', id: 0, sentMs }));
+    this.say(step, 'has left, and waits until most members know');
+    const sentMs = Math.floor(step.now.monoMs);
+    for (const { name } of uninformed) step.effects.push(toPeer(name, { kind: 'heartbeat', id: 0, sentMs }));
   }
 
-  private say(turn: Turn, step: string): void {
+  private say(turn: Step, step: string): void {
     if (step === this.step) return;
     this.step = step;
-    turn.effects.push(notice('info', 'draining', { step }));
+    turn.effects.push(log('info', 'draining', { step }));
   }
 }

@@ -1,7 +1,7 @@
 import type { Liveness } from '@circlet/shared/swim/member.ts';
 import { finished, switched } from '@circlet/shared/placement/change.ts';
 import type { Ring, Topology } from '@circlet/shared/ring/topology.ts';
-import { toPeer, type Turn } from '../effects.ts';
+import { toPeer, type Step } from '../effects.ts';
 
 /**
  * Takes a move from one step to the next (protocol.md, rule 10). Every member says once a second whether it is ready for it, to
@@ -27,7 +27,7 @@ export class Moves {
   }
 
   /** Once a second: the document to propose, when it is ours to do so and its time has come. */
-  tick(turn: Turn, isDone: boolean, status: (name: string) => Liveness | undefined): Topology | undefined {
+  tick(step: Step, isDone: boolean, status: (name: string) => Liveness | undefined): Topology | undefined {
     const { name, ring } = this;
     const { topology } = ring;
     if (topology.move === undefined) return undefined;
@@ -35,10 +35,10 @@ export class Moves {
       (member) => member.state !== 'joining' && (member.name === name || status(member.name) === 'alive'),
     );
     if (first !== undefined && first.name !== name) {
-      turn.effects.push(toPeer(first.name, { kind: 'moved', isDone }));
+      step.effects.push(toPeer(first.name, { kind: 'moved', isDone }));
       return undefined;
     }
-    const { monoMs } = turn.now;
+    const { monoMs } = step.now;
     this.heard(name, isDone, monoMs);
     const isReady = (of: string) => monoMs - (this.readyMs.get(of) ?? Number.NEGATIVE_INFINITY) < READY_MS;
     // A disk that was lost is refilled first: until then its slots count on the others.

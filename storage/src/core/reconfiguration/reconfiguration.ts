@@ -10,7 +10,7 @@ import type { RefillAsk } from '@circlet/shared/protocol/refill.ts';
 import { begun, ChangeRefused, refilled, withDisk } from '@circlet/shared/placement/change.ts';
 import type { Member, Ring, Topology } from '@circlet/shared/ring/topology.ts';
 import type { Trees } from '../anti-entropy/trees.ts';
-import { notice, send, toPeer, type Turn } from '../effects.ts';
+import { log, send, toPeer, type Step } from '../effects.ts';
 import { TopologyPaxos } from '../paxos/topology-paxos.ts';
 import type { Outcome } from '../paxos/contract.ts';
 import type { Gossip } from '../cluster/gossip.ts';
@@ -111,7 +111,7 @@ export class Reconfiguration {
     this.choice = new TopologyPaxos({ store: options.store, self: options.name, random: this.prng.next });
   }
 
-  adopt(ring: Ring, trees: Trees, { now }: Turn): void {
+  adopt(ring: Ring, trees: Trees, { now }: Step): void {
     this.ring = ring;
     this.trees = trees;
     this.steps.clear();
@@ -149,58 +149,58 @@ export class Reconfiguration {
 
   /** Once a second. What it returns was chosen and is to be adopted. */
   tick(
-    turn: Turn,
+    step: Step,
     hints: HintsHeld,
     { status, isThere }: Pick<Gossip, 'status' | 'isThere'>,
   ): Topology | undefined {
     const { ring, refill, choice } = this;
     if (ring === undefined) return undefined;
     if (!this.isMember) {
-      this.askForTopology(turn, ring);
-      if (this.self !== undefined) this.callForReplacement(turn, ring);
-      else if (this.isEmpty) this.call(turn, ring);
+      this.askForTopology(step, ring);
+      if (this.self !== undefined) this.callForReplacement(step, ring);
+      else if (this.isEmpty) this.call(step, ring);
       return undefined;
     }
-    this.restored?.tick(turn, isThere);
-    if (this.isClosed) return this.came(turn, choice.tick(turn.now.monoMs));
+    this.restored?.tick(step, isThere);
+    if (this.isClosed) return this.came(step, choice.tick(step.now.monoMs));
     this.leftovers?.tick();
-    this.ownHints?.tick(turn);
-    refill?.tick(turn, (name) => status(name) === 'alive');
+    this.ownHints?.tick(step);
+    refill?.tick(step, (name) => status(name) === 'alive');
     const { trees } = this;
     if (refill?.isDone !== false && trees !== undefined)
-      this.recall.tick(turn, status, () => this.newRefill(ring, trees, true));
+      this.recall.tick(step, status, () => this.newRefill(ring, trees, true));
     const isFilled =
       refill?.isDone !== false && !this.replicas.mayHaveLostCommits && this.restored?.areSorted !== false;
     const isFree = choice.proposal !== 'running';
     if (this.self?.state === 'refilling' && isFilled && isFree) {
-      turn.effects.push(notice('info', 'refilled'));
-      return this.put(turn, refilled(ring.topology, this.options.name));
+      step.effects.push(log('info', 'refilled'));
+      return this.put(step, refilled(ring.topology, this.options.name));
     }
     const isFreeOfHints =
       this.ownHints?.areTaken !== false &&
       !hints.holdsUpMove &&
       (this.self?.state !== 'leaving' || hints.held === 0);
-    const next = this.moves?.tick(turn, isFilled && isFreeOfHints && !hints.lacksRows, status);
-    if (next !== undefined && isFree) return this.put(turn, next);
-    if (this.isElsewhere) this.call(turn, ring);
-    const wanted = isFree ? this.unasked(turn, ring, status) : undefined;
-    if (wanted !== undefined) return this.put(turn, wanted);
-    return this.came(turn, choice.tick(turn.now.monoMs));
+    const next = this.moves?.tick(step, isFilled && isFreeOfHints && !hints.lacksRows, status);
+    if (next !== undefined && isFree) return this.put(step, next);
+    if (this.isElsewhere) this.call(step, ring);
+    const wanted = isFree ? this.unasked(step, ring, status) : undefined;
+    if (wanted !== undefined) return this.put(step, wanted);
+    return this.came(step, choice.tick(step.now.monoMs));
   }
 
   /** The time of a step of refills has come. */
-  step(turn: Turn, dueMs: number): void {
-    this.steps.step(turn, dueMs);
+  step(step: Step, dueMs: number): void {
+    this.steps.step(step, dueMs);
   }
 
   /** About a topology that need not be ours: the message says which. Throws {@link DecodeError} before any change. */
   vote(
-    turn: Turn,
+    step: Step,
     from: string,
     message: EpochMessage,
   ): { chosen: Topology | undefined; isBehind: boolean; isAhead: boolean } {
-    const { verdict, ...outcome } = this.choice.receive(from, message, turn.now.monoMs);
-    const chosen = this.came(turn, outcome);
+    const { verdict, ...outcome } = this.choice.receive(from, message, step.now.monoMs);
+    const chosen = this.came(step, outcome);
     return {
       chosen,
       isBehind: verdict === 'behind',
@@ -210,7 +210,7 @@ export class Reconfiguration {
 
   /** In our topology. Throws {@link DecodeError} before anything is changed. */
   receive(
-    turn: Turn,
+    step: Step,
     { name: from, boot }: FrameHeader,
     message: SuccessionMessage,
     status: (name: string) => Liveness | undefined,
@@ -219,61 +219,61 @@ export class Reconfiguration {
     if (ring === undefined || !this.isMember) return undefined;
     switch (message.kind) {
       case 'replace':
-        return this.replace(turn, ring, from, message.disk, status);
+        return this.replace(step, ring, from, message.disk, status);
       case 'refillRequest':
         checkRefillAsk(ring, this.options.name, from, message);
         // It is asked again, and then has no more than the other owners.
-        if (!this.folds.isRunning) this.steps.do(turn, from, (then) => this.tell(then, ring, from, message));
+        if (!this.folds.isRunning) this.steps.do(step, from, (then) => this.tell(then, ring, from, message));
         return undefined;
       case 'refillResponse':
-        (this.refill?.isDone === false ? this.refill : this.recall).told(turn, from, boot, message);
+        (this.refill?.isDone === false ? this.refill : this.recall).told(step, from, boot, message);
         return undefined;
       case 'candidate':
       case 'volunteer':
-        this.changes.called(from, message, turn.now.monoMs);
+        this.changes.called(from, message, step.now.monoMs);
         return undefined;
       case 'moved':
-        this.moves?.heard(from, message.isDone, turn.now.monoMs);
+        this.moves?.heard(from, message.isDone, step.now.monoMs);
         return undefined;
       default:
         return unreachable(message);
     }
   }
 
-  private tell(turn: Turn, { vnodes }: Ring, to: string, ask: RefillAsk): void {
+  private tell(step: Step, { vnodes }: Ring, to: string, ask: RefillAsk): void {
     const { steps, trees, bytesPerSecond } = this;
     // Who asks again has a new id. Pages of two answers to a late copy would pass for one answer.
     const answered = this.answered.get(to) ?? [];
     if (trees === undefined || answered.includes(ask.id)) return;
     this.answered.set(to, [...answered.slice(1 - ANSWERED_MAX), ask.id]);
     const asked = { store: this.options.store, trees, vnodes, budget: steps.budget, bytesPerSecond };
-    for (const told of tellForRefill(asked, ask)) turn.effects.push(toPeer(to, told));
+    for (const told of tellForRefill(asked, ask)) step.effects.push(toPeer(to, told));
   }
 
   /** An operator asks, through a coordinator. */
   asked(
-    turn: Turn,
+    step: Step,
     from: FrameHeader,
     ask: MessageOf<'changeRequest'>,
     status: (name: string) => Liveness | undefined,
   ): Topology | undefined {
     if (!this.isMember) return undefined;
     const isRunning = this.choice.proposal === 'running';
-    const { answer, proposes } = this.changes.asked(ask, turn.now.monoMs, status, isRunning);
-    turn.effects.push(send(addressOf(from), { kind: 'changeResponse', id: ask.id, ...answer }));
-    return proposes === undefined ? undefined : this.put(turn, proposes);
+    const { answer, proposes } = this.changes.asked(ask, step.now.monoMs, status, isRunning);
+    step.effects.push(send(addressOf(from), { kind: 'changeResponse', id: ask.id, ...answer }));
+    return proposes === undefined ? undefined : this.put(step, proposes);
   }
 
   /** One member does it, so that they do not outbid each other: the first by name. Only when all are there, or the move could not end. */
   private unasked(
-    turn: Turn,
+    step: Step,
     { topology }: Ring,
     status: (name: string) => Liveness | undefined,
   ): Topology | undefined {
     if (topology.members[0]?.name !== this.options.name) return undefined;
     if (topology.members.slice(1).some(({ name }) => status(name) !== 'alive')) return undefined;
     try {
-      return this.changes.unasked(turn.now.monoMs);
+      return this.changes.unasked(step.now.monoMs);
     } catch (error) {
       // Something else is under way: they call on.
       if (!(error instanceof ChangeRefused)) throw error;
@@ -282,10 +282,10 @@ export class Reconfiguration {
   }
 
   /** Has this node leave. Throws {@link ChangeRefused}. */
-  leave(turn: Turn): Topology | undefined {
+  leave(step: Step): Topology | undefined {
     const { ring, choice } = this;
     if (ring === undefined || !this.isMember || choice.proposal === 'running') return undefined;
-    return this.put(turn, begun(ring.topology, { kind: 'leave', names: [this.options.name] }));
+    return this.put(step, begun(ring.topology, { kind: 'leave', names: [this.options.name] }));
   }
 
   private get self(): Member | undefined {
@@ -322,10 +322,10 @@ export class Reconfiguration {
   }
 
   /** Nobody has a reason to tell a pod that is no member, and what it knows may be of a cluster that is gone. */
-  private askForTopology(turn: Turn, { topology: { members } }: Ring): void {
+  private askForTopology(step: Step, { topology: { members } }: Ring): void {
     const member = members[this.askedLast++ % members.length];
     if (member !== undefined && member.name !== this.options.name)
-      turn.effects.push(toPeer(member.name, { kind: 'topologyRequest' }));
+      step.effects.push(toPeer(member.name, { kind: 'topologyRequest' }));
   }
 
   // ---- a lost disk ----
@@ -334,13 +334,13 @@ export class Reconfiguration {
    * Our name is known with another disk. Only a pod that has nothing may take its place, or nothing but what a backup brought:
    * what an old disk has is not wanted.
    */
-  private callForReplacement(turn: Turn, ring: Ring): void {
+  private callForReplacement(step: Step, ring: Ring): void {
     const { store, name } = this.options;
     const isRestored = this.restored !== undefined && !store.readOnly;
     if (this.self === undefined || !(this.isEmpty || isRestored)) return;
     const others = ring.topology.members.filter((member) => member.name !== name);
     const other = others[this.called++ % others.length];
-    if (other !== undefined) turn.effects.push(toPeer(other.name, { kind: 'replace', disk: store.disk }));
+    if (other !== undefined) step.effects.push(toPeer(other.name, { kind: 'replace', disk: store.disk }));
   }
 
   /** Founders are not told where they will stand, and a volume can come up again in another zone. */
@@ -350,20 +350,20 @@ export class Reconfiguration {
   }
 
   /** Whoever may take us in, or be asked to, learns of us, some each second. */
-  private call(turn: Turn, { topology: { members } }: Ring): void {
+  private call(step: Step, { topology: { members } }: Ring): void {
     const { name, store, joins } = this.options;
     const kind = joins.isEager === true && !this.isGoing ? 'volunteer' : 'candidate';
     const candidate: Called = { kind, disk: store.disk, zone: joins.zone, weight: joins.weight };
-    if (this.isMember) this.changes.called(name, candidate, turn.now.monoMs);
+    if (this.isMember) this.changes.called(name, candidate, step.now.monoMs);
     for (let i = 0; i < Math.min(members.length, CALLS_PER_TICK); i++) {
       const member = members[this.called++ % members.length];
-      if (member !== undefined && member.name !== name) turn.effects.push(toPeer(member.name, candidate));
+      if (member !== undefined && member.name !== name) step.effects.push(toPeer(member.name, candidate));
     }
   }
 
   /** The pod that had the name must have been silent for long: then whatever it holds is fenced by the epoch. */
   private replace(
-    turn: Turn,
+    step: Step,
     ring: Ring,
     name: string,
     disk: string,
@@ -372,28 +372,28 @@ export class Reconfiguration {
     const member = ring.member(name);
     if (member === undefined || member.disk === disk || this.choice.proposal === 'running') return undefined;
     if (status(name) !== 'down') return undefined;
-    turn.effects.push(notice('warn', 'disk_replaced', { member: name }));
-    return this.put(turn, withDisk(ring.topology, name, disk));
+    step.effects.push(log('warn', 'disk_replaced', { member: name }));
+    return this.put(step, withDisk(ring.topology, name, disk));
   }
 
   /** Has what others decide on chosen too, when nothing else is being chosen. */
-  propose(turn: Turn, next: Topology): Topology | undefined {
-    return this.choice.proposal === 'running' ? undefined : this.put(turn, next);
+  propose(step: Step, next: Topology): Topology | undefined {
+    return this.choice.proposal === 'running' ? undefined : this.put(step, next);
   }
 
-  private put(turn: Turn, next: Topology): Topology | undefined {
-    const { refused, ...outcome } = this.choice.propose(next, turn.now.monoMs);
+  private put(step: Step, next: Topology): Topology | undefined {
+    const { refused, ...outcome } = this.choice.propose(next, step.now.monoMs);
     if (refused !== undefined)
-      turn.effects.push(
-        notice('warn', 'proposal_refused', {
+      step.effects.push(
+        log('warn', 'proposal_refused', {
           reason: typeof refused === 'string' ? refused : refused.unsound,
         }),
       );
-    return this.came(turn, outcome);
+    return this.came(step, outcome);
   }
 
-  private came(turn: Turn, { letters, chosen }: Outcome): Topology | undefined {
-    for (const { to, message } of letters) turn.effects.push(send({ role: 'storage', name: to }, message));
+  private came(step: Step, { letters, chosen }: Outcome): Topology | undefined {
+    for (const { to, message } of letters) step.effects.push(send({ role: 'storage', name: to }, message));
     // It is told again when there is room.
     return this.options.store.readOnly ? undefined : chosen;
   }

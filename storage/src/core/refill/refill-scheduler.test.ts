@@ -1,10 +1,10 @@
 import { beforeEach, describe, expect, it } from 'vitest';
-import type { Turn } from '../effects.ts';
+import type { Step } from '../effects.ts';
 import { Steps } from './refill-scheduler.ts';
 
 describe('refills, on both sides', () => {
   let steps: Steps;
-  let turn: Turn;
+  let turn: Step;
   let done: string[];
 
   beforeEach(() => {

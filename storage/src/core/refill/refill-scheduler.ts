@@ -1,7 +1,7 @@
 import { Budget, STEP_MS } from '../transfer/budget.ts';
-import { after, type Turn } from '../effects.ts';
+import { after, type Step } from '../effects.ts';
 
-type Work = (turn: Turn) => void;
+type Work = (step: Step) => void;
 
 /**
  * Refills, on the side that asks and on the side that is asked, within a {@link Budget}: at once while there is some of it left, else in
@@ -22,27 +22,27 @@ export class Steps {
   }
 
   /** What is done must not throw. Whatever else waits for this node is out of date. */
-  do(turn: Turn, node: string, work: Work): void {
+  do(step: Step, node: string, work: Work): void {
     this.waiting.set(node, work);
-    this.work(turn);
+    this.work(step);
   }
 
   /** The time of a step has come. */
-  step(turn: Turn, dueMs: number): void {
+  step(step: Step, dueMs: number): void {
     this.isDue = false;
-    this.budget.begin(turn.now.monoMs, dueMs);
-    if (this.waiting.size > 0 || this.budget.isSpent) this.work(turn);
+    this.budget.begin(step.now.monoMs, dueMs);
+    if (this.waiting.size > 0 || this.budget.isSpent) this.work(step);
   }
 
-  private work(turn: Turn): void {
+  private work(step: Step): void {
     for (const [node, work] of this.waiting) {
       if (this.budget.isSpent) break;
       this.waiting.delete(node);
-      work(turn);
+      work(step);
     }
     // After the last piece, too: what it took is made up for, and the next finds out whether requests wait.
     if (this.isDue) return;
     this.isDue = true;
-    turn.effects.push(after(STEP_MS, { kind: 'refill', dueMs: turn.now.monoMs + STEP_MS }));
+    step.effects.push(after(STEP_MS, { kind: 'refill', dueMs: step.now.monoMs + STEP_MS }));
   }
 }

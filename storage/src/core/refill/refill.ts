@@ -8,7 +8,7 @@ import { isPage } from '@circlet/shared/protocol/state-part.ts';
 import type { Ring } from '@circlet/shared/ring/topology.ts';
 import { stretchOf } from '../transfer/positions.ts';
 import type { Trees } from '../anti-entropy/trees.ts';
-import { toPeer, type Turn } from '../effects.ts';
+import { toPeer, type Step } from '../effects.ts';
 import type { Replicas } from '../replica/replicas.ts';
 import { Patience } from '../transfer/adaptive-timeout.ts';
 import { partBytes } from '../transfer/state-parts.ts';
@@ -78,12 +78,12 @@ export class Refill {
   }
 
   /** Once a second: begins, and asks again what was not answered. */
-  tick(turn: Turn, isAlive: (name: string) => boolean): void {
+  tick(step: Step, isAlive: (name: string) => boolean): void {
     if (this.isWaiting || this.store.readOnly) return;
     const silent = this.open === undefined ? undefined : this.left[0]?.owner;
     if (this.open !== undefined && silent !== undefined) {
       const patience = this.patienceWith(silent);
-      if (turn.now.monoMs - this.open.askedMs < patience.ms) return;
+      if (step.now.monoMs - this.open.askedMs < patience.ms) return;
       patience.gaveUp(this.open.id);
     }
     // One that does not answer must not hold up what the others have.
@@ -94,12 +94,12 @@ export class Refill {
     const next = this.left.findIndex(({ owner }) => isAlive(owner));
     if (next < 0) return;
     this.left.unshift(...this.left.splice(next, 1));
-    this.askNext(turn);
+    this.askNext(step);
   }
 
-  private askNext(turn: Turn): void {
+  private askNext(step: Step): void {
     this.isWaiting = true;
-    this.steps.do(turn, this.name, (then) => {
+    this.steps.do(step, this.name, (then) => {
       this.isWaiting = false;
       const [source] = this.left;
       if (source !== undefined) this.ask(then, source);
@@ -107,7 +107,7 @@ export class Refill {
   }
 
   /** Throws {@link DecodeError} before anything is changed. */
-  told(turn: Turn, from: string, boot: string, message: MessageOf<'refillResponse'>): void {
+  told(step: Step, from: string, boot: string, message: MessageOf<'refillResponse'>): void {
     const { id, page, pages, reached, entries } = message;
     const { open } = this;
     const [source] = this.left;
@@ -120,7 +120,7 @@ export class Refill {
     if (!isFurther || reached < open.first || reached > source.end)
       throw new DecodeError('an answer about another stretch');
     if (!isPage({ page, pages })) throw new DecodeError('not a page of an answer');
-    const taken = this.replicas.takeStates(turn, from, entries);
+    const taken = this.replicas.takeStates(step, from, entries);
     // Something did not fit: the stretch is asked about again, by the tick.
     if (taken === undefined || taken.length !== entries.length) return;
     // Each life of an owner answers a copy of the question, and their pages do not make one answer.
@@ -128,7 +128,7 @@ export class Refill {
     open.boot = boot;
     open.pages.add(page);
     // A place may be larger than what comes in the time that silence is given.
-    open.askedMs = turn.now.monoMs;
+    open.askedMs = step.now.monoMs;
     const bytes = entries.reduce((sum, entry) => sum + partBytes(entry), 0);
     this.steps.budget.bytes -= bytes;
     this.bytes += bytes;
@@ -138,7 +138,7 @@ export class Refill {
     source.first = reached;
     source.isCompared = true;
     if (reached >= source.end) this.left.shift();
-    if (!this.isDone) this.askNext(turn);
+    if (!this.isDone) this.askNext(step);
   }
 
   private patienceWith(owner: string): Patience {
@@ -147,7 +147,7 @@ export class Refill {
     return patience;
   }
 
-  private ask(turn: Turn, source: Pulled): void {
+  private ask(step: Step, source: Pulled): void {
     const { vnode, first } = source;
     const parts = partHashes(this.trees, vnode);
     const isListed = source.isCompared || parts.every((hash) => hash === NOTHING_SHORT);
@@ -157,9 +157,9 @@ export class Refill {
       : { places: [], reached: first };
     for (const place of places) this.steps.budget.read(place.entries);
     const id = ++this.lastId;
-    this.open = { id, first, end, askedMs: turn.now.monoMs, pages: new Set(), boot: undefined };
+    this.open = { id, first, end, askedMs: step.now.monoMs, pages: new Set(), boot: undefined };
     const rows = places.map(({ prefix, hash }) => ({ offset: prefix - first, hash: shortHash(hash) }));
-    turn.effects.push(toPeer(source.owner, { kind: 'refillRequest', id, vnode, first, end, rows, parts }));
+    step.effects.push(toPeer(source.owner, { kind: 'refillRequest', id, vnode, first, end, rows, parts }));
   }
 }
 

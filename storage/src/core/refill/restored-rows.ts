@@ -1,7 +1,7 @@
 import { RESTORED_DISK, type Ring } from '@circlet/shared/ring/topology.ts';
 import { prefixesOf, wholeVnode } from '@circlet/shared/merkle/range.ts';
 import { originOf } from '../backup/pieces.ts';
-import type { Turn } from '../effects.ts';
+import type { Step } from '../effects.ts';
 import type { Replicas } from '../replica/replicas.ts';
 import { justBefore, type Store } from '../store/store.ts';
 import { ThrottledScan } from './throttled-scan.ts';
@@ -55,9 +55,9 @@ export class RestoredRows {
   }
 
   /** Once a second, in a member. `isThere`: heard in this topology, and alive. */
-  tick(turn: Turn, isThere: (name: string) => boolean): void {
+  tick(step: Step, isThere: (name: string) => boolean): void {
     if (this.store.readOnly || this.areSorted) return;
-    if (this.areOfToday) this.owe(turn);
+    if (this.areOfToday) this.owe(step);
     else this.drop(isThere);
   }
 
@@ -72,13 +72,13 @@ export class RestoredRows {
     if (this.dropping.isDone) this.store.writeMeta(SORTED, Uint8Array.of(OF_TODAY));
   }
 
-  private owe(turn: Turn): void {
+  private owe(step: Step): void {
     this.owing ??= new ThrottledScan(
       this.store,
       this.ring,
       (vnode) => this.ring.slotOf(vnode, this.name) < 0,
     );
-    this.owing.step((entries) => this.replicas.owe(turn, entries));
+    this.owing.step((entries) => this.replicas.owe(step, entries));
     if (this.owing.isDone) this.store.writeMeta(SORTED, Uint8Array.of(ALL));
   }
 

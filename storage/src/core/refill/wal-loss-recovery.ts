@@ -1,6 +1,6 @@
 import type { Liveness } from '@circlet/shared/swim/member.ts';
 import type { MessageOf } from '@circlet/shared/protocol/message.ts';
-import { notice, type Turn } from '../effects.ts';
+import { log, type Step } from '../effects.ts';
 import { HEALABLE_MS } from '../replica/replica.ts';
 import type { Replicas } from '../replica/replicas.ts';
 import type { Store } from '../store/store.ts';
@@ -30,20 +30,20 @@ export class Recall {
   }
 
   /** Once a second, while nothing else is fetched. */
-  tick(turn: Turn, status: (name: string) => Liveness | undefined, begin: () => Refill): void {
+  tick(step: Step, status: (name: string) => Liveness | undefined, begin: () => Refill): void {
     if (!this.replicas.mayHaveLostCommits) return;
-    const { monoMs } = turn.now;
+    const { monoMs } = step.now;
     this.bornMs ??= monoMs;
     if (monoMs <= this.bornMs + HEALABLE_MS || this.store.readOnly) return;
     this.refill ??= begin();
-    this.refill.tick(turn, (name) => status(name) === 'alive');
+    this.refill.tick(step, (name) => status(name) === 'alive');
     if (!this.refill.isDone) return;
     this.refill = undefined;
     this.replicas.recalled();
-    turn.effects.push(notice('info', 'recalled'));
+    step.effects.push(log('info', 'recalled'));
   }
 
-  told(turn: Turn, from: string, boot: string, message: MessageOf<'refillResponse'>): void {
-    this.refill?.told(turn, from, boot, message);
+  told(step: Step, from: string, boot: string, message: MessageOf<'refillResponse'>): void {
+    this.refill?.told(step, from, boot, message);
   }
 }

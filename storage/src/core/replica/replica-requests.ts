@@ -11,7 +11,7 @@ import type { MessageOf, ReplicaRequest } from '@circlet/shared/protocol/message
 import { NO_DIGEST, NO_STATE, type RefusalReason } from '@circlet/shared/protocol/replica.ts';
 import { checkFullKey, type FullKey } from '@circlet/shared/ring/key.ts';
 import { positionOf, vnodeOf } from '@circlet/shared/ring/position.ts';
-import { notice, send, type Turn } from '../effects.ts';
+import { log, send, type Step } from '../effects.ts';
 import { tellNames } from './listing.ts';
 import { Allowances } from './allowances.ts';
 import type { HintExchange } from '../hints/hint-exchange.ts';
@@ -48,46 +48,46 @@ export class ReplicaRequests {
     this.readiness = readiness;
   }
 
-  handle(turn: Turn, from: FrameHeader, message: ReplicaRequest): void {
-    const reason = this.reasonToRefuse(turn, from, message);
-    if (reason === undefined) this.serve(turn, from, message);
-    else refuse(turn, from, message, reason);
+  handle(step: Step, from: FrameHeader, message: ReplicaRequest): void {
+    const reason = this.reasonToRefuse(step, from, message);
+    if (reason === undefined) this.serve(step, from, message);
+    else refuse(step, from, message, reason);
   }
 
-  private reasonToRefuse(turn: Turn, from: FrameHeader, message: ReplicaRequest): RefusalReason | undefined {
+  private reasonToRefuse(step: Step, from: FrameHeader, message: ReplicaRequest): RefusalReason | undefined {
     if (from.toBoot !== this.options.boot) return 'wrong_boot';
     // A deadline further away than any that is given comes from a sender that has our clock wrong.
-    const leftMs = message.deadlineMs - turn.now.monoMs;
+    const leftMs = message.deadlineMs - step.now.monoMs;
     if (leftMs < 0 || leftMs > TIMEOUT_MS_MAX + CLOCK_ERROR_MS) return 'expired';
-    if (!this.topologies.isShared(turn, from)) return 'wrong_epoch';
+    if (!this.topologies.isShared(step, from)) return 'wrong_epoch';
     if (!this.readiness.ready) return 'not_ready';
     const isWrite = message.kind === 'lead' || message.kind === 'merge';
     return isWrite && this.options.store.readOnly ? 'read_only' : undefined;
   }
 
-  private serve(turn: Turn, from: FrameHeader, message: ReplicaRequest): void {
+  private serve(step: Step, from: FrameHeader, message: ReplicaRequest): void {
     try {
       if (message.kind === 'list') {
-        this.list(turn, from, message);
+        this.list(step, from, message);
         return;
       }
       checkFullKey(message.key);
-      if (message.kind === 'read') this.read(turn, from, message);
-      else this.change(turn, from, message);
+      if (message.kind === 'read') this.read(step, from, message);
+      else this.change(step, from, message);
     } catch (error) {
       if (!(error instanceof DecodeError)) throw error;
-      turn.effects.push(notice('warn', 'bad_state', { from: from.name, reason: error.message }));
+      step.effects.push(log('warn', 'bad_state', { from: from.name, reason: error.message }));
     }
   }
 
-  private list(turn: Turn, from: FrameHeader, message: MessageOf<'list'>): void {
+  private list(step: Step, from: FrameHeader, message: MessageOf<'list'>): void {
     const { replicas, options } = this;
     const { ring } = replicas;
-    if (ring === undefined || replicas.isRefilling) refuse(turn, from, message, 'not_ready');
-    else turn.effects.push(send(addressOf(from), tellNames(options.store, replicas, ring.vnodes, message)));
+    if (ring === undefined || replicas.isRefilling) refuse(step, from, message, 'not_ready');
+    else step.effects.push(send(addressOf(from), tellNames(options.store, replicas, ring.vnodes, message)));
   }
 
-  private read(turn: Turn, from: FrameHeader, message: MessageOf<'read'>): void {
+  private read(step: Step, from: FrameHeader, message: MessageOf<'read'>): void {
     const { at, isOwner: isKeeper, isRead } = this.replicas.place(message.key);
     // What it took as a fallback, before it came to keep the key, it holds until the owners have it.
     const mayHold = isKeeper && !isRead && !this.replicas.mayHaveLostCommits;
@@ -95,7 +95,7 @@ export class ReplicaRequests {
       (mayHold || !isKeeper ? this.oversize(from, message, 'hints', at) : undefined) ??
       (isKeeper ? this.oversize(from, message, 'rows', at) : undefined);
     if (bytes !== undefined) {
-      turn.effects.push(send(addressOf(from), { kind: 'oversize', id: message.id, bytes }));
+      step.effects.push(send(addressOf(from), { kind: 'oversize', id: message.id, bytes }));
       return;
     }
     const isHolder = mayHold && this.options.store.get('hints', at).kind === 'found';
@@ -111,11 +111,11 @@ export class ReplicaRequests {
       parts: 1,
       state: NO_STATE,
       shownIn: this.replicas.epoch,
-      hintHolders: isOwner ? this.exchange.owedBy(turn) : [],
+      hintHolders: isOwner ? this.exchange.owedBy(step) : [],
     };
     const reply = (fields: Partial<MessageOf<'readReply'>>) =>
-      turn.effects.push(send(addressOf(from), { ...answer, ...fields }));
-    const row = isHolder ? this.heldAndKept(turn, at) : this.replicas.find(isOwner ? 'rows' : 'hints', at);
+      step.effects.push(send(addressOf(from), { ...answer, ...fields }));
+    const row = isHolder ? this.heldAndKept(step, at) : this.replicas.find(isOwner ? 'rows' : 'hints', at);
     // What was lost with the disk, or an owner-to-be has not got yet, may be on its way here still: nothing that is here, or
     // is not, can be vouched for.
     const isUnsure = isOwner && !isRead;
@@ -126,15 +126,15 @@ export class ReplicaRequests {
     const isDamaged = row === 'corrupt' || row.suspectSince !== undefined;
     const isSuspect = isDamaged || isUnsure;
     const shownIn = this.replicas.shownIn(row);
-    if (isDamaged) turn.effects.push(notice('alarm', 'row_suspect', { table: isOwner ? 'rows' : 'hints' }));
-    if (isDamaged && isOwner) this.replicas.rows?.suspect(at, turn.now);
+    if (isDamaged) step.effects.push(log('alarm', 'row_suspect', { table: isOwner ? 'rows' : 'hints' }));
+    if (isDamaged && isOwner) this.replicas.rows?.suspect(at, step.now);
     if (row === 'corrupt') {
       reply({ content: 'suspect' });
     } else if (message.want === 'digest') {
       reply({
         content: isSuspect ? 'suspect' : 'digest',
         digest: row.digest,
-        singleAttempt: row.sole,
+        singleAttempt: row.singleAttempt,
         shownIn,
       });
     } else {
@@ -145,7 +145,7 @@ export class ReplicaRequests {
         reply({
           content,
           digest: row.digest,
-          singleAttempt: row.sole,
+          singleAttempt: row.singleAttempt,
           part,
           parts: states.length,
           state,
@@ -167,26 +167,29 @@ export class ReplicaRequests {
   }
 
   /** A hint, with what has come since of a key that this node has come to keep: a delete of it may be among that. */
-  private heldAndKept(turn: Turn, at: Locator): Before {
+  private heldAndKept(step: Step, at: Locator): Before {
     const [hint, own] = [this.replicas.find('hints', at), this.replicas.find('rows', at)];
     if (!isRow(hint) || !isRow(own) || (hint.suspectSince ?? own.suspectSince) !== undefined) return hint;
     const state = decodeState(hint.state);
-    const [sole, minter] = [soleOf(state, hint.sole), this.replicas.minter(turn)];
-    const both = mergeInto(own, { state, requires: [] }, sole, undefined, minter, { owed: 0, wallMs: 0 });
+    const [singleAttempt, minter] = [soleOf(state, hint.singleAttempt), this.replicas.minter(step)];
+    const both = mergeInto(own, { state, requires: [] }, singleAttempt, undefined, minter, {
+      owed: 0,
+      wallMs: 0,
+    });
     return both.kind === 'merged' ? (both.row ?? own) : hint;
   }
 
-  private change(turn: Turn, from: FrameHeader, message: Change): void {
+  private change(step: Step, from: FrameHeader, message: Change): void {
     const place = this.replicas.place(message.key);
     const before = this.replicas.find(place.isOwner ? 'rows' : 'hints', place.at);
     const barred = this.barred(place.isOwner, message, before);
-    if (barred !== undefined) refuse(turn, from, message, barred);
-    else if (message.kind === 'merge') this.merge(turn, from, message, place, before);
-    else this.lead(turn, from, message, place, before);
+    if (barred !== undefined) refuse(step, from, message, barred);
+    else if (message.kind === 'merge') this.merge(step, from, message, place, before);
+    else this.lead(step, from, message, place, before);
   }
 
   private lead(
-    turn: Turn,
+    step: Step,
     from: FrameHeader,
     message: MessageOf<'lead'>,
     { at, isOwner }: Place,
@@ -194,28 +197,28 @@ export class ReplicaRequests {
   ): void {
     const bytes = isRow(before) ? before.state.length : 0;
     if (bytes > HEAVY_ROW_BYTES && this.allowances.of(from.boot, message.id) !== undefined)
-      turn.effects.push(send(addressOf(from), { kind: 'oversize', id: message.id, bytes }));
+      step.effects.push(send(addressOf(from), { kind: 'oversize', id: message.id, bytes }));
     if (this.isBehind(message, before)) {
-      refuse(turn, from, message, 'incomplete');
+      refuse(step, from, message, 'incomplete');
       return;
     }
     const owed = isOwner ? 0 : this.slotsOwed(message, before);
-    const result = lead(before, message, this.replicas.minter(turn), { owed, wallMs: turn.now.wallMs });
+    const result = lead(before, message, this.replicas.minter(step), { owed, wallMs: step.now.wallMs });
     if (result.kind === 'refused') {
       if (result.reason === 'sequence_passed')
-        turn.effects.push(send(addressOf(from), { kind: 'sequencePassed', id: message.id }));
-      else refuse(turn, from, message, result.reason);
+        step.effects.push(send(addressOf(from), { kind: 'sequencePassed', id: message.id }));
+      else refuse(step, from, message, result.reason);
       return;
     }
     if (this.isTooMuch(isOwner, message.key, before, result.row)) {
-      refuse(turn, from, message, 'busy');
+      refuse(step, from, message, 'busy');
       return;
     }
     this.replicas.mutations++;
     this.replicas.serial = result.serial;
-    if (result.row !== undefined) this.replicas.write(turn, isOwner, at, before, result.row);
-    else if (!isOwner) this.oweMore(turn, at, before, owed);
-    alarmOnDoubleDots(turn, result.doubleDots);
+    if (result.row !== undefined) this.replicas.write(step, isOwner, at, before, result.row);
+    else if (!isOwner) this.oweMore(step, at, before, owed);
+    alarmOnDoubleDots(step, result.doubleDots);
     const after = result.row ?? before;
     const led = {
       kind: 'leadReply' as const,
@@ -230,12 +233,12 @@ export class ReplicaRequests {
     const isTold = result.outcome === 'closed' || isCut(message.context);
     const states = isTold && isRow(after) ? inParts(after.state) : [NO_STATE];
     states.forEach((state, part) => {
-      turn.effects.push(send(addressOf(from), { ...led, part, parts: states.length, state }));
+      step.effects.push(send(addressOf(from), { ...led, part, parts: states.length, state }));
     });
   }
 
   private merge(
-    turn: Turn,
+    step: Step,
     from: FrameHeader,
     message: MessageOf<'merge'>,
     { at, isOwner }: Place,
@@ -243,7 +246,7 @@ export class ReplicaRequests {
   ): void {
     const owed = isOwner ? 0 : this.slotsOwed(message, before);
     const incoming = decodeState(message.state);
-    const hinting = { owed, wallMs: turn.now.wallMs };
+    const hinting = { owed, wallMs: step.now.wallMs };
     const part = { state: incoming, requires: message.requires };
     // The deadline is that of the read which asked the others: so long before it at most was it begun.
     const readMs = message.deadlineMs - TIMEOUT_MS_MAX - CLOCK_ERROR_MS;
@@ -253,26 +256,26 @@ export class ReplicaRequests {
       part,
       message.singleAttempt,
       othersReadMs,
-      this.replicas.minter(turn),
+      this.replicas.minter(step),
       hinting,
     );
     if (result.kind === 'clone') {
-      turn.effects.push(notice('alarm', 'identity_clone', { name: this.options.name }));
-      refuse(turn, from, message, 'internal');
+      step.effects.push(log('alarm', 'identity_clone', { name: this.options.name }));
+      refuse(step, from, message, 'internal');
       return;
     }
     if (result.kind === 'incomplete') {
-      refuse(turn, from, message, 'incomplete');
+      refuse(step, from, message, 'incomplete');
       return;
     }
     if (result.kind === 'overfull') throw new DecodeError('too many dots of one write');
     if (result.kind === 'merged' && this.isTooMuch(isOwner, message.key, before, result.row)) {
-      refuse(turn, from, message, 'busy');
+      refuse(step, from, message, 'busy');
       return;
     }
     this.replicas.mutations++;
-    this.replicas.keep(turn, isOwner, at, before, result);
-    turn.effects.push(send(addressOf(from), { kind: 'mergeReply', id: message.id }));
+    this.replicas.keep(step, isOwner, at, before, result);
+    step.effects.push(send(addressOf(from), { kind: 'mergeReply', id: message.id }));
   }
 
   /**
@@ -318,17 +321,17 @@ export class ReplicaRequests {
   }
 
   /** A twin attempt that found its write held here still stands in for its slots. */
-  private oweMore(turn: Turn, at: Locator, before: Before, owed: number): void {
+  private oweMore(step: Step, at: Locator, before: Before, owed: number): void {
     if (!isRow(before) || (before.owed | owed) === before.owed) return;
-    this.replicas.write(turn, false, at, before, { ...before, owed: before.owed | owed });
+    this.replicas.write(step, false, at, before, { ...before, owed: before.owed | owed });
   }
 }
 
 /** Says no, with our clock: the sender may have it wrong (protocol.md, rule 15). */
-function refuse(turn: Turn, to: FrameHeader, { id }: ReplicaRequest, reason: RefusalReason): void {
-  const monoMs = Math.floor(turn.now.monoMs);
-  turn.effects.push(send(addressOf(to), { kind: 'refused', id, reason, monoMs }));
-  turn.effects.push(notice('debug', 'request_refused', { reason }));
+function refuse(step: Step, to: FrameHeader, { id }: ReplicaRequest, reason: RefusalReason): void {
+  const monoMs = Math.floor(step.now.monoMs);
+  step.effects.push(send(addressOf(to), { kind: 'refused', id, reason, monoMs }));
+  step.effects.push(log('debug', 'request_refused', { reason }));
 }
 
 /** The state as it is when it fits a frame, else in parts for a coordinator that assembles them (rule 3). */

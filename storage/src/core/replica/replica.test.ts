@@ -93,7 +93,7 @@ describe('law 3: no dot is issued twice', () => {
   it('routine fallback: it led, handed off and dropped the row, and the next write survives', () => {
     const [a, f] = [new Replica('a'), new Replica('f')];
     const x = put(f, X);
-    a.merge(f.state, f.sole);
+    a.merge(f.state, f.singleAttempt);
     f.bytes = undefined;
     const y = put(f, Y);
     a.merge(y.delta);
@@ -284,7 +284,7 @@ describe('rule 8: a write that was under way when a reap round began', () => {
   it('is superseded when the row that held it does not any more, and its name is kept from then on', () => {
     const a = new Replica('a');
     const dots = led(a);
-    put(a, Y, { ...seen(a), writes: [{ writeId: X.writeId, sole: true }] });
+    put(a, Y, { ...seen(a), writes: [{ writeId: X.writeId, singleAttempt: true }] });
     expect(a.state.closed).toEqual([]);
     expect(again(a, dots)).toMatchObject({ kind: 'led', outcome: 'closed', dots: [] });
     expect(a.state.closed).toEqual([X.writeId]);
@@ -446,8 +446,8 @@ describe('the cap on closed writes', () => {
     expect([writes(a.state), a.state.closed.length]).toEqual([[2], CLOSED_MAX + 1]);
     // A tombstone that is known to have no twin closes nothing when the next put replaces it.
     const { history } = seen(a);
-    const sole = { history, writes: [{ writeId: tombstone(2).writeId, sole: true }] };
-    expect(a.lead(leadOf(Z, sole))).toMatchObject({ outcome: 'minted' });
+    const singleAttempt = { history, writes: [{ writeId: tombstone(2).writeId, singleAttempt: true }] };
+    expect(a.lead(leadOf(Z, singleAttempt))).toMatchObject({ outcome: 'minted' });
     a.merge(closing(CLOSED_RESERVE, CLOSED_MAX));
     expect(a.lead(leadOf(tombstone(4), seen(a)))).toEqual({ kind: 'refused', reason: 'history_full' });
   });
@@ -468,9 +468,9 @@ describe('the cap on closed writes', () => {
     const a = full();
     const x = put(a, X);
     expect(a.lead(leadOf(Y))).toMatchObject({ outcome: 'minted' });
-    const sole = { ...x.returned, writes: [{ writeId: X.writeId, sole: true }] };
-    expect(a.lead(leadOf(Z, sole))).toMatchObject({ outcome: 'minted' });
-    const known = a.state.closed.slice(0, 50).map((writeId) => ({ writeId, sole: false }));
+    const singleAttempt = { ...x.returned, writes: [{ writeId: X.writeId, singleAttempt: true }] };
+    expect(a.lead(leadOf(Z, singleAttempt))).toMatchObject({ outcome: 'minted' });
+    const known = a.state.closed.slice(0, 50).map((writeId) => ({ writeId, singleAttempt: false }));
     expect(a.lead(leadOf(copyOf(4), { ...emptyContext, writes: known }))).toMatchObject({
       outcome: 'minted',
     });
@@ -678,11 +678,11 @@ describe('a row', () => {
     const x = put(a, X);
     a.merge(x.delta, [X.writeId]);
     b.merge(x.delta);
-    expect([...a.sole]).toEqual([X.writeId]);
+    expect([...a.singleAttempt]).toEqual([X.writeId]);
     expect(a.row.digest).toBe(b.row.digest);
     put(a, Y);
     a.merge(put(b, Z).delta);
-    expect([...a.sole]).toEqual([X.writeId]);
+    expect([...a.singleAttempt]).toEqual([X.writeId]);
     // Sole, so it has no twin that could turn up: its id is not remembered when it dies.
     put(a, copyOf(4), seen(a));
     expect(a.state.closed).not.toContain(X.writeId);
@@ -693,7 +693,7 @@ describe('a row', () => {
     const a = new Replica('a');
     const { delta } = put(a, X);
     expect(a.merge(delta, [X.writeId])).toHaveProperty('row');
-    expect([...a.sole]).toEqual([X.writeId]);
+    expect([...a.singleAttempt]).toEqual([X.writeId]);
   });
 
   it('of two replicas with one state has one digest, which only the cluster’s key gives', () => {
@@ -709,7 +709,13 @@ describe('a row', () => {
     const a = new Replica('a');
     put(a, X);
     const suspectSince = { boot: a.boot, monoMs: 2 ** 50 };
-    const full = { ...a.row, suspectSince, owed: 5, hintedAtMs: 1_700_000_000_000, sole: '\x01\0\0\0\x80' };
+    const full = {
+      ...a.row,
+      suspectSince,
+      owed: 5,
+      hintedAtMs: 1_700_000_000_000,
+      singleAttempt: '\x01\0\0\0\x80',
+    };
     for (const row of [a.row, full, { ...full, own: undefined, state: new Uint8Array(0) }]) {
       expect(decodeRow(encodeRow(row))).toEqual(row);
     }

@@ -92,14 +92,14 @@ export function lead(before: Before, request: Lead, minter: Minter, hinting: Hin
       : mint(row, state, request.context.history, minter);
   const { writeId, deleted, writtenAtMs, ttlSeconds, check, body } = request;
   const sibling: Sibling = { writeId, dots: [dot], deleted, writtenAtMs, ttlSeconds, check, body };
-  const sole = idsOf([...soleWrites(context), ...soleOf(state, row?.sole ?? '')]);
-  const { state: written, doubleDots } = merge(state, delta(context, sibling), sole);
+  const singleAttempt = idsOf([...soleWrites(context), ...soleOf(state, row?.singleAttempt ?? '')]);
+  const { state: written, doubleDots } = merge(state, delta(context, sibling), singleAttempt);
   const reason = exceededLimit(state, written, request, expiryTime(written, hinting));
   if (reason !== undefined) return { kind: 'refused', reason };
   // A write that was delayed past its own TTL is stored all the same: a lead holds what it mints.
   const next = isExpired(sibling, expiryTime(written, hinting))
     ? written
-    : withoutExpired(written, hinting, sole);
+    : withoutExpired(written, hinting, singleAttempt);
   return {
     kind: 'led',
     outcome: 'minted',
@@ -108,7 +108,7 @@ export function lead(before: Before, request: Lead, minter: Minter, hinting: Hin
     ttlSeconds,
     context: left,
     row: {
-      ...seal(minter.digestKey, next, sole),
+      ...seal(minter.digestKey, next, singleAttempt),
       own: { actor: dot.actor, last: dot.counter },
       suspectSince: suspicion(before, undefined, minter),
       changedIn: minter.epoch,
@@ -151,7 +151,7 @@ function expiryTime({ siblings }: KeyState, { wallMs }: Hinting): number {
  * Every replica that takes a write removes the expired values beside it, so a key that is put with a TTL again and again
  * does not grow. The latest of them stays while an older value does: where the last write wins, it hides that value.
  */
-function withoutExpired(state: KeyState, hinting: Hinting, sole: WriteIds): KeyState {
+function withoutExpired(state: KeyState, hinting: Hinting, singleAttempt: WriteIds): KeyState {
   if (hinting.wallMs === 0 || state.siblings.every(({ ttlSeconds }) => ttlSeconds === undefined))
     return state;
   const nowMs = expiryTime(state, hinting);
@@ -160,8 +160,11 @@ function withoutExpired(state: KeyState, hinting: Hinting, sole: WriteIds): KeyS
   const oldest = byTime.find((sibling) => !isExpired(sibling, nowMs));
   if (oldest === undefined || expired.length === 0) return state;
   const hides = oldest.writtenAtMs <= (expired.at(-1)?.writtenAtMs ?? 0);
-  return merge(state, { ...emptyState, history: only(hides ? expired.slice(0, -1) : expired).history }, sole)
-    .state;
+  return merge(
+    state,
+    { ...emptyState, history: only(hides ? expired.slice(0, -1) : expired).history },
+    singleAttempt,
+  ).state;
 }
 
 /** Whether a client may send the write again. */
@@ -189,15 +192,15 @@ function restate(
   const hasSeen = reconfirms.some((dot) => hasDot(state.history, dot));
   if (row === undefined || row.suspectSince !== undefined || owed !== 0 || !hasSeen)
     return { kind: 'refused', reason: 'not_owner' };
-  const sole = idsOf(soleOf(state, row.sole));
-  const { state: next } = merge(state, { ...emptyState, closed: [writeId] }, sole);
+  const singleAttempt = idsOf(soleOf(state, row.singleAttempt));
+  const { state: next } = merge(state, { ...emptyState, closed: [writeId] }, singleAttempt);
   return {
     kind: 'led',
     outcome: 'closed',
     dots: [],
     writtenAtMs,
     context,
-    row: { ...row, ...seal(minter.digestKey, next, sole), changedIn: minter.epoch },
+    row: { ...row, ...seal(minter.digestKey, next, singleAttempt), changedIn: minter.epoch },
     serial: minter.serial,
     doubleDots: 0,
   };
@@ -312,7 +315,7 @@ export type MergeResult =
 export function mergeInto(
   before: Before,
   part: StatePart,
-  sole: readonly WriteId[],
+  singleAttempt: readonly WriteId[],
   othersReadMs: number | undefined,
   minter: Minter,
   hinting: Hinting,
@@ -322,7 +325,7 @@ export function mergeInto(
   const state = row === undefined ? emptyState : stateOf(row);
   const incoming = completed(state, part);
   if (incoming === undefined) return { kind: 'incomplete' };
-  const allSole = idsOf([...sole, ...soleOf(state, row?.sole ?? '')]);
+  const allSole = idsOf([...singleAttempt, ...soleOf(state, row?.singleAttempt ?? '')]);
   const merged = merge(state, incoming, allSole);
   if (merged.state.siblings.some(({ dots }) => dots.length > DOTS_PER_WRITE_MAX)) {
     return { kind: 'overfull' };
@@ -379,7 +382,7 @@ export const HEALABLE_MS = TIMEOUT_MS_MAX + CLOCK_ERROR_MS;
 function sameRow(a: Row, b: Row): boolean {
   return (
     a.digest === b.digest &&
-    a.sole === b.sole &&
+    a.singleAttempt === b.singleAttempt &&
     a.suspectSince?.boot === b.suspectSince?.boot &&
     a.suspectSince?.monoMs === b.suspectSince?.monoMs &&
     a.owed === b.owed

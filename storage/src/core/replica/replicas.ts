@@ -9,7 +9,7 @@ import type { StatePartSent } from '@circlet/shared/protocol/state-part.ts';
 import { checkFullKey, type FullKey } from '@circlet/shared/ring/key.ts';
 import { positionOf, prefixOf, vnodeOf } from '@circlet/shared/ring/position.ts';
 import type { Ring } from '@circlet/shared/ring/topology.ts';
-import { notice, type Turn } from '../effects.ts';
+import { log, type Step } from '../effects.ts';
 import type { HintLedger, HintLimits } from '../hints/hint-ledger.ts';
 import {
   type Before,
@@ -80,19 +80,19 @@ export class Replicas {
   }
 
   /** Merges what another node holds or has: those parts that are here now; undefined when nothing counts. */
-  takeStates(turn: Turn, from: string, entries: readonly StatePartSent[]): readonly Taken[] | undefined {
-    const decoded = entries.flatMap((entry) => this.readEntry(turn, from, entry) ?? []);
+  takeStates(step: Step, from: string, entries: readonly StatePartSent[]): readonly Taken[] | undefined {
+    const decoded = entries.flatMap((entry) => this.readEntry(step, from, entry) ?? []);
     const taken: Taken[] = [];
     for (const { entry, at, part } of decoded) {
       const before = this.find('rows', at);
-      const result = mergeInto(before, part, entry.sole, undefined, this.minter(turn), NOT_A_HINT);
+      const result = mergeInto(before, part, entry.singleAttempt, undefined, this.minter(step), NOT_A_HINT);
       if (result.kind === 'clone') {
-        turn.effects.push(notice('alarm', 'identity_clone', { name: this.options.name }));
+        step.effects.push(log('alarm', 'identity_clone', { name: this.options.name }));
         return undefined;
       }
       if (result.kind !== 'merged' && result.kind !== 'vacant') continue;
       this.mutations++;
-      this.keep(turn, true, at, before, result);
+      this.keep(step, true, at, before, result);
       const isNew = result.kind === 'merged' && result.row !== undefined;
       const row = isNew ? result.row : before;
       taken.push({ entry, prefix: at.prefix, digest: isRow(row) ? row.digest : NO_DIGEST, isNew });
@@ -104,39 +104,39 @@ export class Replicas {
    * All other owners have told what they have in one place of the ring, asked at `askedMs`, and it is merged: the rows there
    * may vouch again, if that was long enough after the damage (`suspicion`). When the wait begins that is not over yet.
    */
-  heal(turn: Turn, entries: readonly Entry[], askedMs: number, lostMs: number): number | undefined {
+  heal(step: Step, entries: readonly Entry[], askedMs: number, lostMs: number): number | undefined {
     let waitsFrom: number | undefined;
     for (const entry of entries) {
       const sinceMs =
         entry.kind === 'corrupt'
-          ? this.giveUp(turn, entry.at, askedMs, lostMs)
-          : this.vouch(turn, entry.at, askedMs);
+          ? this.giveUp(step, entry.at, askedMs, lostMs)
+          : this.vouch(step, entry.at, askedMs);
       if (sinceMs !== undefined) waitsFrom = Math.max(waitsFrom ?? sinceMs, sinceMs);
     }
     return waitsFrom;
   }
 
   /** Nobody has anything for what cannot be read here: in the end it is as if it had not been. */
-  private giveUp(turn: Turn, at: Locator, askedMs: number, lostMs: number): number | undefined {
+  private giveUp(step: Step, at: Locator, askedMs: number, lostMs: number): number | undefined {
     if (askedMs <= lostMs + HEALABLE_MS) return lostMs;
     this.mutations++;
     this.store.delete('rows', at);
     this.rows?.replaced(at);
-    turn.effects.push(notice('alarm', 'row_lost'));
+    step.effects.push(log('alarm', 'row_lost'));
     return undefined;
   }
 
-  private vouch(turn: Turn, at: Locator, askedMs: number): number | undefined {
+  private vouch(step: Step, at: Locator, askedMs: number): number | undefined {
     const before = this.find('rows', at);
     if (!isRow(before) || before.suspectSince === undefined) return undefined;
     const nothing = { state: emptyState, requires: [] };
-    const result = mergeInto(before, nothing, [], askedMs, this.minter(turn), NOT_A_HINT);
+    const result = mergeInto(before, nothing, [], askedMs, this.minter(step), NOT_A_HINT);
     if (result.kind !== 'merged' && result.kind !== 'vacant') return undefined;
     this.mutations++;
-    this.keep(turn, true, at, before, result);
+    this.keep(step, true, at, before, result);
     if (result.kind === 'vacant') return undefined;
     const since = (result.row ?? before).suspectSince;
-    if (since === undefined) turn.effects.push(notice('info', 'row_healed'));
+    if (since === undefined) step.effects.push(log('info', 'row_healed'));
     return since?.monoMs;
   }
 
@@ -158,24 +158,24 @@ export class Replicas {
   }
 
   /** Rows that others keep, and may not have: from now on they are owed to them. */
-  owe(turn: Turn, entries: readonly Entry[]): void {
+  owe(step: Step, entries: readonly Entry[]): void {
     for (const entry of entries) {
       if (entry.kind === 'found') {
         const row = decodeRow(entry.value);
         const before = this.before(this.store.get('hints', entry.at));
         const part = { state: stateOf(row), requires: [] };
-        const hinting = { owed: this.allSlots, wallMs: turn.now.wallMs };
-        const sole = soleOf(part.state, row.sole);
-        const result = mergeInto(before, part, sole, undefined, this.minter(turn), hinting);
+        const hinting = { owed: this.allSlots, wallMs: step.now.wallMs };
+        const singleAttempt = soleOf(part.state, row.singleAttempt);
+        const result = mergeInto(before, part, singleAttempt, undefined, this.minter(step), hinting);
         assert(result.kind === 'merged', 'a row is a whole state of another life');
-        this.keep(turn, false, entry.at, before, result);
+        this.keep(step, false, entry.at, before, result);
       }
       this.drop([entry]);
     }
   }
 
   /** Undefined for an entry that is not what it should be: it stays where it is, and the others are taken. */
-  private readEntry(turn: Turn, from: string, entry: StatePartSent) {
+  private readEntry(step: Step, from: string, entry: StatePartSent) {
     try {
       checkFullKey(entry.key);
       const { at, isOwner } = this.place(entry.key);
@@ -188,7 +188,7 @@ export class Replicas {
       return { entry, at, part: { state, requires: entry.requires } };
     } catch (error) {
       if (!(error instanceof DecodeError)) throw error;
-      turn.effects.push(notice('warn', 'bad_state', { from, reason: error.message }));
+      step.effects.push(log('warn', 'bad_state', { from, reason: error.message }));
       return undefined;
     }
   }
@@ -200,7 +200,7 @@ export class Replicas {
 
   /** What came of a merge is stored. */
   keep(
-    turn: Turn,
+    step: Step,
     isOwner: boolean,
     at: Locator,
     before: Before,
@@ -213,17 +213,17 @@ export class Replicas {
         this.store.delete('rows', at);
         this.rows?.changed(at, before, undefined);
         // It stood for one that was damaged, and of which nobody had anything.
-        turn.effects.push(notice('alarm', 'row_lost'));
+        step.effects.push(log('alarm', 'row_lost'));
       } else {
         this.hints?.drop(at, before);
       }
       return;
     }
-    if (result.row !== undefined) this.write(turn, isOwner, at, before, result.row);
-    alarmOnDoubleDots(turn, result.doubleDots);
+    if (result.row !== undefined) this.write(step, isOwner, at, before, result.row);
+    alarmOnDoubleDots(step, result.doubleDots);
   }
 
-  write({ now }: Turn, isOwner: boolean, at: Locator, before: Before, row: Row): void {
+  write({ now }: Step, isOwner: boolean, at: Locator, before: Before, row: Row): void {
     if (isOwner) {
       this.store.put('rows', at, encodeRow(row));
       this.folds.busy?.written(at, before, this.epoch);
@@ -252,8 +252,12 @@ export class Replicas {
     const state = stateOf(row);
     const rest = fold(state);
     if (rest === state) return row;
-    const sole = idsOf(soleOf(state, row.sole));
-    const folded = rest && { ...row, ...seal(this.options.clusterKey, rest, sole), changedIn: this.epoch };
+    const singleAttempt = idsOf(soleOf(state, row.singleAttempt));
+    const folded = rest && {
+      ...row,
+      ...seal(this.options.clusterKey, rest, singleAttempt),
+      changedIn: this.epoch,
+    };
     // On a full disk it is folded each time that it is met.
     if (this.store.readOnly) return folded;
     this.mutations++;
@@ -292,7 +296,7 @@ export class Replicas {
     return { at: { prefix: prefixOf(position), key }, isOwner: ring.slotOf(vnode, name) >= 0, isRead };
   }
 
-  minter({ now }: Turn): Minter {
+  minter({ now }: Step): Minter {
     const { name, boot, clusterKey } = this.options;
     const { serial, epoch } = this;
     return { node: name, boot, digestKey: clusterKey, serial, monoMs: now.monoMs, epoch };
@@ -310,8 +314,8 @@ export interface Taken {
 
 const NOT_A_HINT: Hinting = { owed: 0, wallMs: 0 };
 
-export function alarmOnDoubleDots(turn: Turn, doubleDots: number): void {
-  if (doubleDots > 0) turn.effects.push(notice('alarm', 'dot_issued_twice', { dots: doubleDots }));
+export function alarmOnDoubleDots(step: Step, doubleDots: number): void {
+  if (doubleDots > 0) step.effects.push(log('alarm', 'dot_issued_twice', { dots: doubleDots }));
 }
 
 export function isRow(before: Before): before is Row {

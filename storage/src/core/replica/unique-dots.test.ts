@@ -26,7 +26,7 @@ interface Write {
   readonly context: Context;
   readonly supersedes: ReadonlySet<WriteId>;
   /** One attempt was made and no other will be; the coordinator says so with the merge. */
-  readonly sole: boolean;
+  readonly singleAttempt: boolean;
 }
 
 interface Client {
@@ -40,7 +40,7 @@ type Step =
       readonly at: number;
       readonly client: number;
       readonly deleted: boolean;
-      readonly sole: boolean;
+      readonly singleAttempt: boolean;
     }
   | { readonly kind: 'retry'; readonly at: number; readonly write: number }
   | { readonly kind: 'get'; readonly from: readonly number[] }
@@ -64,7 +64,7 @@ class World {
   readonly troubles: string[] = [];
   private readonly writes: Write[] = [];
   private readonly clients: Client[] = [{ context: emptyContext, seen: new Set() }];
-  private readonly sole = new Set<WriteId>();
+  private readonly singleAttempt = new Set<WriteId>();
   private readonly snapshots = this.replicas.map((): (Uint8Array | undefined)[] => []);
 
   run(step: Step): void {
@@ -73,14 +73,14 @@ class World {
         this.put(step);
         break;
       case 'retry': {
-        const again = this.writes.filter(({ sole }) => !sole);
+        const again = this.writes.filter(({ singleAttempt }) => !singleAttempt);
         const write = again[step.write % Math.max(1, again.length)];
         if (write !== undefined) this.attempt(write, step.at);
         break;
       }
       case 'get': {
         const state = joined(...step.from.map((i) => this.replica(i).state));
-        this.clients.push({ context: contextOf(state, this.sole), seen: this.seenIn(state) });
+        this.clients.push({ context: contextOf(state, this.singleAttempt), seen: this.seenIn(state) });
         break;
       }
       case 'deliver':
@@ -110,23 +110,23 @@ class World {
 
   everythingMerged(): readonly WriteId[] {
     const all = [...this.messages, ...this.replicas.map(({ state }) => state)];
-    const { siblings } = all.reduce((a, b) => merge(a, b, this.sole).state, emptyState);
+    const { siblings } = all.reduce((a, b) => merge(a, b, this.singleAttempt).state, emptyState);
     return siblings.map(({ writeId }) => writeId);
   }
 
-  private put({ at, client, deleted, sole }: Extract<Step, { kind: 'put' }>): void {
+  private put({ at, client, deleted, singleAttempt }: Extract<Step, { kind: 'put' }>): void {
     const { context, seen } = must(
       this.clients.at(-1 - (client % this.clients.length)),
       'there is always a blind one',
     );
     const copy = copyOf(this.writes.length, deleted ? { deleted, body: new Uint8Array(0) } : {});
-    const write = { copy, context, supersedes: seen, sole };
+    const write = { copy, context, supersedes: seen, singleAttempt };
     this.writes.push(write);
-    if (sole) this.sole.add(copy.writeId);
+    if (singleAttempt) this.singleAttempt.add(copy.writeId);
     this.attempt(write, at);
   }
 
-  private attempt({ copy, context, supersedes, sole }: Write, at: number): void {
+  private attempt({ copy, context, supersedes, singleAttempt }: Write, at: number): void {
     const replica = this.replica(at);
     const led = replica.lead(leadOf(copy, context));
     if (led.kind === 'refused') {
@@ -146,16 +146,20 @@ class World {
       this.issued.set(dot, owner);
     }
     this.messages.push(delta(context, { ...copy, writtenAtMs: led.writtenAtMs, dots: led.dots }));
-    const returned = contextWith(context, copy.writeId, led.dots, sole);
+    const returned = contextWith(context, copy.writeId, led.dots, singleAttempt);
     this.clients.push({ context: returned, seen: new Set([...supersedes, copy.writeId]) });
   }
 
-  private merge(to: number, state: KeyState, heals = false): void {
+  private merge(to: number, state: KeyState, clearsSuspect = false): void {
     const replica = this.replica(to);
     const isCorrupt = replica.bytes === 'corrupt';
     const since = isCorrupt || replica.before === undefined ? undefined : replica.row.suspectSince;
-    const isHealed = heals && since?.boot === replica.boot;
-    const result = replica.merge(state, this.sole, heals ? Number.POSITIVE_INFINITY : undefined);
+    const isHealed = clearsSuspect && since?.boot === replica.boot;
+    const result = replica.merge(
+      state,
+      this.singleAttempt,
+      clearsSuspect ? Number.POSITIVE_INFINITY : undefined,
+    );
     if (result.kind === 'vacant') {
       if (isCorrupt || (since !== undefined && !isHealed)) this.troubles.push('a suspect row is gone');
       return;
@@ -204,7 +208,7 @@ const steps: fc.Arbitrary<readonly Step[]> = fc.array(
         at: replica,
         client,
         deleted: fc.boolean(),
-        sole: fc.boolean(),
+        singleAttempt: fc.boolean(),
       }),
     },
     { weight: 3, arbitrary: fc.record({ kind: is('retry'), at: replica, write: fc.nat({ max: 30 }) }) },

@@ -24,7 +24,7 @@ export interface Row {
   readonly digest: string;
   /** The actor that this replica last minted with, and the last counter it issued (law 3). */
   readonly own: { readonly actor: Actor; readonly last: number } | undefined;
-  readonly sole: SoleMask;
+  readonly singleAttempt: SoleMask;
   /**
    * Set when the row failed its checksum and has not been made whole from all other owners since: the first write after
    * that, on the monotonic clock of one life of the process.
@@ -48,7 +48,7 @@ export interface Row {
 
 /** Stores that have another are refused by their format. */
 const VERSION = 4;
-const sole = binary(SOLE_MASK_BYTES_MAX);
+const singleAttempt = binary(SOLE_MASK_BYTES_MAX);
 const disks = list(diskId, REPLICAS_MAX);
 
 const writer = new Writer(4096);
@@ -70,7 +70,7 @@ export function encodeRow(row: Row): Uint8Array {
     actorId.write(writer, row.own.actor);
     writer.varint(row.own.last);
   }
-  sole.write(writer, row.sole);
+  singleAttempt.write(writer, row.singleAttempt);
   writer.latin1(row.digest);
   writer.bytes(row.state);
   return writer.finish();
@@ -86,10 +86,10 @@ export function decodeRow(bytes: Uint8Array): Row {
   const covered = disks.read(reader);
   const hintedAtMs = reader.varint();
   const own = reader.u8() === 0 ? undefined : { actor: actorId.read(reader), last: reader.varint() };
-  const mask = sole.read(reader);
+  const mask = singleAttempt.read(reader);
   const digest = reader.latin1(16);
   const state = reader.bytes(reader.left);
-  return { state, digest, own, sole: mask, suspectSince, changedIn, owed, covered, hintedAtMs };
+  return { state, digest, own, singleAttempt: mask, suspectSince, changedIn, owed, covered, hintedAtMs };
 }
 
 export function stateOf(row: Row): KeyState {
@@ -97,7 +97,11 @@ export function stateOf(row: Row): KeyState {
 }
 
 /** The encoded form of a state with everything that is derived from it. */
-export function seal(key: SipKey, state: KeyState, known: WriteIds): Pick<Row, 'state' | 'digest' | 'sole'> {
+export function seal(
+  key: SipKey,
+  state: KeyState,
+  known: WriteIds,
+): Pick<Row, 'state' | 'digest' | 'singleAttempt'> {
   const { bytes, digest } = encodeWithDigest(key, state);
-  return { state: bytes, digest: latin1(digest), sole: soleMask(state, known) };
+  return { state: bytes, digest: latin1(digest), singleAttempt: soleMask(state, known) };
 }

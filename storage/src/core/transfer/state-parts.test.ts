@@ -13,5 +13,5 @@ it('a row goes to others in parts that say of their own siblings whether they ar
   const row = seal(DIGEST_KEY, replica.state, new Set(ids));
   const parts = partsOfRow(keyOf('k'), { ...row, ...LOCAL });
   expect(parts.length).toBeGreaterThan(1);
-  expect(parts.flatMap(({ sole }) => sole)).toEqual(ids);
+  expect(parts.flatMap(({ singleAttempt }) => singleAttempt)).toEqual(ids);
 });

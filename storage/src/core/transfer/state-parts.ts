@@ -10,13 +10,13 @@ import { type Row, stateOf } from '../store/row.ts';
 /** A row as it goes to another storage pod: whole, or in parts that are valid states themselves (rule 3). */
 export function partsOfRow(key: FullKey, row: Row): readonly StatePartSent[] {
   const state = stateOf(row);
-  const sole = new Set(soleOf(state, row.sole));
+  const singleAttempt = new Set(soleOf(state, row.singleAttempt));
   return partsOf(state, STATE_PART_BYTES_MAX).map((each, part, { length: parts }) => ({
     key,
     digest: row.digest,
     part,
     parts,
-    sole: soleIn(each.state, sole),
+    singleAttempt: soleIn(each.state, singleAttempt),
     requires: each.requires,
     state: parts === 1 ? row.state : encodeState(each.state),
   }));
@@ -38,6 +38,6 @@ export function inFrames(entries: readonly StatePartSent[]): readonly (readonly 
   return frames;
 }
 
-export function partBytes({ state, key, sole, requires }: StatePartSent): number {
-  return state.length + key.length + sole.length * WRITE_ID_BYTES + dotsBytes(requires);
+export function partBytes({ state, key, singleAttempt, requires }: StatePartSent): number {
+  return state.length + key.length + singleAttempt.length * WRITE_ID_BYTES + dotsBytes(requires);
 }
