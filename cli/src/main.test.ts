@@ -31,11 +31,11 @@ test.each([
   expect(ran.stdout.toString()).toContain(EXIT_CODES_HELP);
 });
 
-test('help and README know every exit code', () => {
-  const readme = readFileSync(join(import.meta.dirname, '..', 'README.md'), 'utf8');
+test('--help and docs/reference/cli.md list every exit code', () => {
+  const page = readFileSync(join(import.meta.dirname, '../../docs/reference/cli.md'), 'utf8');
   for (const code of Object.values(EXIT)) {
     expect(EXIT_CODES_HELP).toMatch(new RegExp(`^ {2}${code} `, 'm'));
-    expect(readme).toMatch(new RegExp(`^\\| ${code} +\\|`, 'm'));
+    expect(page).toMatch(new RegExp(`^\\| ${code} +\\|`, 'm'));
   }
 });
 

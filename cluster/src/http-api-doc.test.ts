@@ -6,9 +6,9 @@ import { promisify } from 'node:util';
 import { expect, it } from 'vitest';
 import { startEmbedded } from './embedded.ts';
 
-const PAGE = readFileSync(new URL('../../docs/http-api.md', import.meta.url), 'utf8');
+const PAGE = readFileSync(new URL('../../docs/reference/http-api.md', import.meta.url), 'utf8');
 
-it('every example in docs/http-api.md works when it is pasted, and gets the status that stands behind it', async () => {
+it('every example in docs/reference/http-api.md works when it is pasted, and gets its documented status', async () => {
   const script = [...PAGE.matchAll(/^```sh\n(.*?)^```$/gms)].map(([, block = '']) => block).join('');
   const promised = [...script.matchAll(/# (\d{3})$/gm)].map(([, status]) => status);
   expect(promised.length).toBeGreaterThan(20);

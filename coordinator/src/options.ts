@@ -6,7 +6,7 @@ const MEBIBYTE = 1024 * 1024;
 
 const originList = words({
   fallback: [],
-  help: 'Origins of web pages that may call the HTTP API (CORS), separated by commas, such as https://app.example.org.',
+  help: 'Origins of web pages that may call the HTTP API (CORS), separated by commas.',
 });
 
 export const coordinatorOptions = {
@@ -14,81 +14,81 @@ export const coordinatorOptions = {
   ...clusterOptions,
   host: text({
     fallback: '127.0.0.1',
-    help: 'Address to listen on. Without credentials only loopback is allowed.',
+    help: 'Address of the HTTP API. Without credentials, only loopback is allowed.',
   }),
   port: integer({
     min: 0,
     max: 65535,
     fallback: 8080,
-    help: 'Port of the HTTP API; 0 takes any free one and logs it.',
+    help: 'Port of the HTTP API. 0 picks a free port and logs it.',
   }),
   adminListen: text({
     pattern: /^(?:none|(?:\[[0-9A-Fa-f:]+\]|[A-Za-z0-9.-]+):\d{1,5})$/,
     expected: 'host:port or none',
     fallback: 'none',
-    help: 'Where membership changes are asked for, host:port, apart from the HTTP API; none turns them off. Without credentials only loopback is allowed.',
+    help: 'Address (host:port) of the admin listener for topology changes, hints and backups, or none. Without credentials, only loopback is allowed.',
   }),
   accessFile: text({
     fallback: '',
-    help: 'File that says who may do what (docs/operations/security.md). Read again when it changes.',
+    help: 'File with the tokens, roles and rights (docs/operations/security.md). It is reloaded when it changes. Required without --insecure-dev.',
   }),
   oidcIssuer: text({
     pattern: /^(?:|https:\/\/.+|http:\/\/(?:127\.|localhost[:/]).+)$/,
     expected: 'a URL that begins with https://',
     fallback: '',
-    help: 'OpenID Connect provider whose JWTs are taken as well. Their roles have their rights in the access file.',
+    help: 'OpenID Connect provider whose JWTs are accepted. The access file defines the rights of their roles.',
   }),
-  oidcAudience: text({ fallback: 'circlet', help: 'Audience that these JWTs have to name.' }),
+  oidcAudience: text({ fallback: 'circlet', help: 'Audience that a JWT must have.' }),
   oidcRolesClaim: text({
     fallback: 'groups',
-    help: 'Claim of these JWTs that lists roles; a nested one as a dotted path, such as realm_access.roles.',
+    help: 'JWT claim that lists the roles. Write a nested claim as a dotted path, such as realm_access.roles.',
   }),
   oidcJwks: text({
     pattern: /^(?!http:\/\/)|^http:\/\/(?:127(?:\.\d+){3}|localhost)[:/]/,
     expected: 'a file, or a URL that begins with https://',
     fallback: '',
-    help: "File or URL with the provider's public keys, for one whose discovery document cannot be fetched. Empty: discovery names them.",
+    help: "File or HTTPS URL with the provider's public keys. Without it, they are found by discovery.",
   }),
   corsOrigins: { ...originList, parse: (given: string) => originList.parse(given).map(checkedOrigin) },
   tlsCertFile: text({
     fallback: '',
-    help: 'File with the certificate of the HTTP API and the admin listener, and those that vouch for it. Empty: they are not encrypted.',
+    help: 'File with the certificate chain of the HTTP API and the admin listener. Without it, they are not encrypted.',
   }),
-  tlsKeyFile: text({ fallback: '', help: 'File with the key of that certificate.' }),
+  tlsKeyFile: text({ fallback: '', help: 'File with the private key for --tls-cert-file.' }),
   metricsHost,
   metricsPort: integer({
     min: 0,
     max: 65535,
     fallback: 0,
-    help: 'Port for health and metrics; 0 takes any free one and logs it.',
+    help: 'Port for health checks and metrics. 0 picks a free port and logs it.',
   }),
   requestsMax: integer({
     min: 1,
     max: 100_000,
     fallback: 2_000,
-    help: 'Requests under way before further ones are answered 429. More of them wait longer, and are not served faster.',
+    help: 'Most operations in flight; further ones get 429. A higher limit adds latency, not throughput.',
   }),
   bytesMax: integer({
     min: MEBIBYTE,
     max: 16_384 * MEBIBYTE,
     fallback: 64 * MEBIBYTE,
-    help: 'Bytes of values held for reads, writes and unsent responses before further large requests are answered 429.',
+    help: 'Most bytes held for large reads, writes and unsent responses; further large requests get 429.',
   }),
   connectionsMax: integer({
     min: 1,
     max: 1_000_000,
     fallback: 4_096,
-    help: 'Open HTTP connections before further ones are closed. Health has a port of its own.',
+    help: 'Most open HTTP connections; further ones are closed. The metrics port is not affected.',
   }),
   reconcilers: text({
     fallback: '',
-    help: 'Directory of the modules that merge concurrent values in buckets that name one. Every coordinator needs the same. Empty: none.',
+    help: 'Directory of reconciler modules, which merge siblings. Every coordinator needs the same modules.',
   }),
   siblingsMax: integer({
     min: 2,
     max: SIBLINGS_MAX,
     fallback: SIBLINGS_DEFAULT_MAX,
-    help: 'Concurrent values of one key before a write that would add another is answered 409. Repair is never limited.',
+    help: 'Most siblings per key; a write that would add another gets 409. Repair is never limited.',
   }),
 } as const;
 

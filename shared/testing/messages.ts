@@ -118,7 +118,7 @@ export function kindsOf(of: Ingredients): Kinds {
   });
   return {
     lead: fc.tuple(lead, of.write).map(([fields, write]) => ({ kind: 'lead', ...fields, ...write })),
-    led: fc.record({
+    leadReply: fc.record({
       kind: fc.constant('leadReply'),
       id,
       outcome: fc.constantFrom('minted', 'held', 'closed'),
@@ -138,9 +138,9 @@ export function kindsOf(of: Ingredients): Kinds {
       requires,
       state,
     }),
-    merged: fc.record({ kind: fc.constant('mergeReply'), id }),
+    mergeReply: fc.record({ kind: fc.constant('mergeReply'), id }),
     read: fc.record({ kind: fc.constant('read'), ...request, want: fc.constantFrom('digest', 'state') }),
-    found: fc.record({
+    readReply: fc.record({
       kind: fc.constant('readReply'),
       id,
       role: fc.constantFrom('owner', 'holder', 'stranger'),
@@ -324,7 +324,7 @@ export function kindsOf(of: Ingredients): Kinds {
       vnodes: fc.uint8Array({ maxLength: 512 }),
       withDead: fc.boolean(),
     }),
-    listed: fc.record({
+    listReply: fc.record({
       kind: fc.constant('listReply'),
       id: of.number,
       names: fc.array(

@@ -7,7 +7,8 @@ import {
 import { flag, integer, text } from '@circlet/shared/config/options.ts';
 import { WEIGHT_MAX, ZONE } from '@circlet/shared/ring/topology.ts';
 
-export const DATA_DIR_HELP = 'Directory of this pod alone; it is created, and must survive restarts.';
+export const DATA_DIR_HELP =
+  'Data directory, for this node only. It is created if missing, and must survive restarts.';
 
 export const storageOptions = {
   name: podName,
@@ -17,88 +18,88 @@ export const storageOptions = {
     pattern: ZONE,
     expected: 'letters, digits, dots and dashes, 63 at most',
     fallback: 'default',
-    help: 'Where this pod stands, when it joins a cluster that exists, or arranges itself (--joins-by-itself): copies of a key lie in different zones.',
+    help: 'Failure zone of this node; the replicas of a key are spread over zones. It applies when the node joins, or at any start with --joins-by-itself.',
   }),
   weight: integer({
     min: 1,
     max: WEIGHT_MAX,
     fallback: 1,
-    help: 'How much this pod is to have when it joins, as a multiple of what one of weight 1 has.',
+    help: "This node's share of the data when it joins, relative to a node of weight 1.",
   }),
   joinsByItself: flag({
-    help: 'Whether members take this pod in when it comes with an empty disk, and believe it when it stands in another zone, without "circlet cluster": where something else decides how many there are, and where.',
+    help: 'Join the cluster when the disk is empty, and apply a changed --zone, without "circlet cluster". Use it under an orchestrator such as Kubernetes.',
   }),
   engine: text({
     pattern: /^(?:sqlite|memory)$/,
     expected: 'sqlite or memory',
     fallback: 'sqlite',
-    help: 'Storage engine: sqlite, or memory. The memory engine writes nothing to disk: a restarted pod is empty, and the other replicas refill it.',
+    help: 'Storage engine: sqlite or memory. The memory engine writes nothing to disk: a restarted node is empty, and the other replicas refill it.',
   }),
   dataDir: text({ fallback: '', help: `${DATA_DIR_HELP} The sqlite engine needs it.` }),
   cacheKib: integer({
     min: 1024,
     max: 64 * 1024 * 1024,
     fallback: 64 * 1024,
-    help: 'SQLite page cache, KiB. Reads of keys outside it cost a disk read; it is most of what the pod takes.',
+    help: "SQLite page cache in KiB, which is most of the node's memory. Size it to the data that is read often.",
   }),
   hintKeysMax: integer({
     min: 0,
     max: 1_000_000_000,
     fallback: 1_000_000,
-    help: 'Keys held for other nodes before this one answers busy to further hints. A held one is never dropped.',
+    help: 'Most keys to store as hints for other nodes. Further hints are refused; stored ones are never dropped.',
   }),
   hintMibMax: integer({
     min: 0,
     max: 1024 * 1024 * 1024,
     fallback: 10 * 1024,
-    help: 'MiB of keys and states held for other nodes before this one answers busy to whatever adds to them. Leave the disk room for it.',
+    help: 'Most MiB to store as hints for other nodes. Leave this much free on the disk.',
   }),
   antiEntropySeconds: integer({
     min: 0,
     max: 86_400,
     fallback: 5,
-    help: 'How often one of the other owners is compared with; 0 turns background repair, scrub and reap rounds off: then nothing that was deleted ever leaves the disks.',
+    help: 'Seconds between comparisons with another owner. 0 turns off anti-entropy, the scrub and reap rounds, so deleted data is never removed.',
   }),
   repairKibPerSecond: integer({
     min: 1,
     max: 1024 * 1024,
     fallback: 8 * 1024,
-    help: 'What anti-entropy may send to other nodes, KiB a second.',
+    help: 'Rate limit for anti-entropy, in KiB per second. Moves and refills have a separate budget of the same size, so this also sets how fast a node joins or is refilled.',
   }),
   scrubRowsPerSecond: integer({
     min: 1,
     max: 1_000_000,
     fallback: 500,
-    help: 'Rows that are read again to verify their checksums, a second: a million take half an hour. Large rows take longer: 1 MiB a second, or 2 KiB for each of these.',
+    help: 'Rows per second that the scrub reads to verify their checksums. Large rows are also limited to 2 KiB per second for each of these rows.',
   }),
   reapSeconds: integer({
     min: 60,
     max: 365 * 86_400,
     fallback: 86_400,
-    help: 'How far apart the rounds are that take away what was deleted, and so how long the repeat of a request is known for one at least. Give all pods the same.',
+    help: 'Seconds between reap rounds, which remove deleted data. Idempotency keys are remembered for at least this long. Use the same value on all nodes.',
   }),
   backupDir: text({
     fallback: '',
-    help: 'Directory for backups, on another volume than the data; pods may share it. Empty: this pod makes none.',
+    help: 'Directory for backups, on a different volume from the data; nodes may share it. Without it, the node makes no backups.',
   }),
   backupEveryHours: integer({
     min: 0,
     max: 10_000,
     fallback: 24,
-    help: 'How old the last backup may become before the next is made; 0 leaves it to "circlet backup".',
+    help: 'Hours between automatic backups. With 0, only "circlet backup" starts one.',
   }),
   backupKeep: integer({
     min: 1,
     max: 10_000,
     fallback: 7,
-    help: 'How many backups of this pod are kept: older ones are deleted when a new one is whole.',
+    help: "Number of this node's backups to keep. Older ones are deleted when a new one is complete.",
   }),
   metricsHost,
   metricsPort: integer({
     min: 0,
     max: 65535,
     fallback: 0,
-    help: 'Port for health and metrics; 0 takes any free one and logs it.',
+    help: 'Port for health checks and metrics. 0 picks a free port and logs it.',
   }),
 } as const;
 

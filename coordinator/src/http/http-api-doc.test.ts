@@ -6,8 +6,8 @@ import { statusOf } from '../service/problems.ts';
 import { rulesOf } from './parse/quorum-params.ts';
 import { ADMIN_ROUTES, type AnyRoute, ROUTES } from './routes.ts';
 
-/** What people are told (docs/http-api.md) is what programs get. */
-const PAGE = readFileSync(new URL('../../../docs/http-api.md', import.meta.url), 'utf8');
+/** What people are told (docs/reference/http-api.md) is what programs get. */
+const PAGE = readFileSync(new URL('../../../docs/reference/http-api.md', import.meta.url), 'utf8');
 
 /** The first two cells of each row of the table below a heading. */
 function rowsBelow(heading: string): readonly (readonly [string, string])[] {
@@ -22,7 +22,7 @@ function rowsBelow(heading: string): readonly (readonly [string, string])[] {
 /** 429 promises that nothing happened; where that is not known it is a 503. */
 const ALSO: Partial<Record<ProblemCode, number>> = { overloaded: 503 };
 
-describe('docs/http-api.md', () => {
+describe('docs/reference/http-api.md', () => {
   it('lists every problem code there is, with its status, and no other', () => {
     const codes = Object.keys(PROBLEMS) as ProblemCode[];
     const there = codes.map((code) => [
@@ -33,7 +33,7 @@ describe('docs/http-api.md', () => {
   });
 
   it.each<[string, readonly AnyRoute[]]>([
-    ['# The HTTP API', ROUTES],
+    ['# HTTP API', ROUTES],
     ['## The admin listener', ADMIN_ROUTES],
   ])('lists every path there is with its methods, and no other: %s', (heading, routes) => {
     const methods = new Map<string, string[]>();

@@ -45,7 +45,7 @@ const merge: Question = {
   key: new Uint8Array(1),
   hintSlots: 0,
   singleAttempt: [],
-  repairs: false,
+  clearsSuspect: false,
   requires: [],
   state: new Uint8Array(0),
 };

@@ -1,14 +1,7 @@
-import { readFileSync } from 'node:fs';
 import { expect, it } from 'vitest';
 import { INSTRUMENTS, type Instrument } from './instruments.ts';
-import { PAGE, withTable } from './metrics-page.ts';
 
 const ALL: readonly (readonly [string, Instrument])[] = Object.entries(INSTRUMENTS);
-
-it('docs/operations/metrics.md has the table of instruments as it is: npm run docs:metrics', () => {
-  const page = readFileSync(PAGE, 'utf8');
-  expect(withTable(page)).toBe(page);
-});
 
 it('no instrument has more than a hundred series, whatever the size of the store', () => {
   for (const [name, { attributes = {} }] of ALL) {

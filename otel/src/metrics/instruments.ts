@@ -1,59 +1,59 @@
 /**
- * What operators watch: every instrument there is. docs/operations/metrics.md is made of this table (`npm run docs:metrics`). Units are
- * UCUM's. Nothing that clients name is in any of them, and an attribute has a handful of values, whatever is stored.
+ * Every metric that Circlet exports. `npm run docs:metrics` generates docs/reference/metrics.md from this table.
+ * Units follow UCUM. No attribute holds a name chosen by a client, so cardinality does not grow with the data.
  */
 export interface Instrument {
   readonly kind: 'gauge' | 'counter' | 'histogram';
   readonly unit: string;
-  /** One sentence, for whoever reads the metric itself. */
+  /** One sentence, exported as the metric's help text. */
   readonly description: string;
-  /** By attribute, its values: all of them, or what they name. */
+  /** Each attribute's possible values, or a description of them. */
   readonly attributes?: Readonly<Record<string, readonly string[] | 'a storage pod' | 'our own event names'>>;
-  /** When somebody should look, in Markdown. */
+  /** When an operator should act, in Markdown. */
   readonly worry: string;
   readonly of: 'coordinators' | 'storage pods' | 'all pods';
 }
 
 export const INSTRUMENTS = {
-  // ---- is it serving? ----
+  // ---- requests ----
   'circlet.request.duration': {
     kind: 'histogram',
     unit: 's',
-    description: 'Requests of clients, from their head to their answer.',
+    description: 'Duration of client requests, from receipt of the headers to the response.',
     attributes: {
       'circlet.operation': ['get', 'put', 'delete', 'list', 'batch', 'other'],
       'circlet.outcome': ['ok', 'refused', 'failed'],
     },
     worry:
-      'more than one in a thousand `failed` (5xx) for five minutes; a p99 beyond what clients were promised. `refused` (4xx) is theirs',
+      'More than 0.1% are `failed` (5xx) for five minutes, or the p99 exceeds your target. `refused` counts 4xx.',
     of: 'coordinators',
   },
   'circlet.ready': {
     kind: 'gauge',
     unit: '1',
-    description: 'Whether this coordinator can serve: 1, or 0.',
-    worry: 'no coordinator has 1: Kubernetes sends them no requests, and nothing else here shows that',
+    description: '1 if this coordinator is ready to serve, else 0.',
+    worry: 'No coordinator is ready. None then receives requests, so no failure rate shows the outage.',
     of: 'coordinators',
   },
   'circlet.request.active': {
     kind: 'gauge',
     unit: '{request}',
-    description: 'Requests that wait for replicas now.',
-    worry: 'it stays near `--requests-max`: further ones are answered 429',
+    description: 'Requests that are waiting for replicas.',
+    worry: 'It stays near `--requests-max`, beyond which requests get 429.',
     of: 'coordinators',
   },
   'circlet.request.memory': {
     kind: 'gauge',
     unit: 'By',
-    description: 'Values of reads and writes under way, and responses that are being built or sent.',
+    description: 'Bytes held for reads and writes in flight, and for unsent responses.',
     attributes: { 'circlet.held': ['values', 'responses'] },
-    worry: 'their sum stays near `--bytes-max`: further large requests are answered 429',
+    worry: 'The sum stays near `--bytes-max`, beyond which large requests get 429.',
     of: 'coordinators',
   },
   'circlet.quorum.count': {
     kind: 'counter',
     unit: '{request}',
-    description: 'Reads and writes by what came of them.',
+    description: 'Reads and writes, by outcome.',
     attributes: {
       'circlet.quorum.outcome': [
         'met',
@@ -67,194 +67,190 @@ export const INSTRUMENTS = {
       ],
     },
     worry:
-      '`quorum_unavailable` and `timeout` grow: too few replicas can be reached, or they are slow. `gave_way`: reads are answered with fewer than R, as long as that goes on',
+      '`quorum_unavailable` or `timeout` grows: replicas are unreachable or slow. `gave_way` counts reads whose default R degraded to fewer replicas.',
     of: 'coordinators',
   },
   'circlet.replica.call.duration': {
     kind: 'histogram',
     unit: 's',
-    description: 'Questions of this coordinator to a storage pod, until their answer.',
+    description: 'Time from a request to a storage node until its reply.',
     attributes: { 'circlet.node': 'a storage pod', 'circlet.call': ['read', 'write'] },
-    worry: 'one pod is slower than the others: its disk, its processor or the way to it',
+    worry: 'One node is slower than the others. Check its disk, CPU and network.',
     of: 'coordinators',
   },
   'circlet.sibling.count': {
     kind: 'histogram',
     unit: '{value}',
-    description: 'Concurrent values that a read has found.',
-    worry: 'more than a few: clients write without the context of their read',
+    description: 'Siblings found per read.',
+    worry: 'Reads find more than a few: clients are writing without a context.',
     of: 'coordinators',
   },
   'circlet.clock.offset': {
     kind: 'gauge',
     unit: 's',
-    description: 'How far the wall clock of a coordinator is ahead of those of the storage pods.',
-    worry:
-      '0.1 either way. Beyond 0.5 it takes no writes of buckets in which [the last write wins](../http-api.md#concurrent-values) (`clock_off`)',
+    description: 'How far the wall clock of this coordinator is ahead of the storage nodes.',
+    worry: 'It exceeds 0.1 s either way. Beyond 0.5 s, writes to `lww` buckets fail with `clock_off`.',
     of: 'coordinators',
   },
-  // ---- is it converging? ----
+  // ---- replication ----
   'circlet.member.count': {
     kind: 'gauge',
     unit: '{member}',
-    description: 'Members of the cluster by what they are, each once.',
+    description: 'Cluster members by state, each counted once.',
     attributes: { 'circlet.member.state': ['active', 'joining', 'leaving', 'refilling', 'suspect', 'down'] },
-    worry: 'any is `down` for minutes, or anything but `active` for hours: `circlet status`',
+    worry: 'A member is `down` for minutes, or not `active` for hours. Run `circlet status`.',
     of: 'storage pods',
   },
   'circlet.hint.count': {
     kind: 'gauge',
     unit: '{hint}',
-    description: 'Writes held for other pods, once for each of them.',
-    worry: 'it grows though no member is down',
+    description: 'Hints stored for other nodes, counted once per target.',
+    worry: 'It grows although no member is down.',
     of: 'storage pods',
   },
   'circlet.hint.size': {
     kind: 'gauge',
     unit: 'By',
-    description: 'Keys and states of these writes.',
-    worry:
-      'it comes near `--hint-mib-max`: a full pod takes no more, and writes fail when all others are full or down',
+    description: 'Bytes of the stored hints.',
+    worry: 'It approaches `--hint-mib-max`. Writes fail once every fallback is full or down.',
     of: 'storage pods',
   },
   'circlet.hint.age': {
     kind: 'gauge',
     unit: 's',
-    description: 'Age of the oldest of these writes; 0 without any.',
-    worry: 'an hour, with no member down: `circlet hints` says what goes wrong',
+    description: 'Age of the oldest stored hint, or 0 if there is none.',
+    worry: 'It reaches an hour while no member is down. Run `circlet hints`.',
     of: 'storage pods',
   },
   'circlet.hint.holder.count': {
     kind: 'gauge',
     unit: '{member}',
-    description: 'Members that hold writes for this pod, which it has not fetched yet.',
-    worry: 'it is above 0 for an hour',
+    description: 'Members with hints that this node has not fetched yet.',
+    worry: 'It stays above 0 for an hour.',
     of: 'storage pods',
   },
   'circlet.repair.compared': {
     kind: 'counter',
     unit: '{row}',
     description:
-      'Rows that were compared one by one with those of another owner, because a part of the tree differed; not those of a part that one of them lacked altogether.',
-    worry: 'it grows for hours while nothing is repaired',
+      'Rows that anti-entropy compared individually, excluding ranges that one side lacked entirely.',
+    worry: 'It grows for hours while nothing is repaired.',
     of: 'storage pods',
   },
   'circlet.repair.repaired': {
     kind: 'counter',
     unit: '{row}',
-    description: 'Rows that had something new when another owner sent them.',
-    worry: 'it grows though all members are up: writes go past this pod',
+    description: 'Rows that were updated with data from another owner.',
+    worry: 'It grows although all members are up: writes are missing this node.',
     of: 'storage pods',
   },
   'circlet.transfer.count': {
     kind: 'gauge',
     unit: '{transfer}',
-    description: 'Vnodes that the pod has still to fetch, once for each pod that it fetches them from.',
-    worry: 'it is above 0 and has not fallen for ten minutes: `circlet cluster watch`',
+    description: 'Vnodes that this node still has to fetch, counted once per source.',
+    worry: 'It is above 0 and has not fallen for ten minutes. Run `circlet cluster watch`.',
     of: 'storage pods',
   },
   'circlet.reap.row.count': {
     kind: 'gauge',
     unit: '{row}',
-    description: 'Rows of which reap rounds have something to take.',
-    worry:
-      'it grows from [round](../guarantees.md#what-is-deleted-is-forgotten) to round (`--reap-seconds`, a day)',
+    description: 'Rows with data for a reap round to remove.',
+    worry: 'It grows from one round to the next (`--reap-seconds`).',
     of: 'storage pods',
   },
   'circlet.reap.age': {
     kind: 'gauge',
     unit: 's',
-    description: 'Time since the last reap round that took something; absent before the first.',
-    worry: 'three rounds, while `circlet.reap.row.count` is above 0',
+    description: 'Time since the last reap round that removed data; absent before the first.',
+    worry: 'It exceeds three intervals while `circlet.reap.row.count` is above 0.',
     of: 'storage pods',
   },
   'circlet.reap.blocked': {
     kind: 'gauge',
     unit: '1',
-    description: '1 for each thing that holds the next reap round up.',
+    description: '1 for each obstacle that blocks the next reap round.',
     attributes: { 'circlet.reap.obstacle': ['start', 'hints', 'space', 'clock', 'change'] },
-    worry:
-      'for a day: deliver the hints, make room, set the clock, or end the change. Members that are not `active` hold rounds up as well',
+    worry: 'It stays 1 for a day. Members that are not `active` also block rounds.',
     of: 'storage pods',
   },
-  // ---- is it about to fill up? ----
+  // ---- capacity ----
   'circlet.disk.available': {
     kind: 'gauge',
     unit: 'By',
-    description: 'Free space where the pod has its data.',
-    worry: 'less than hints may still take (`--hint-mib-max`): a pod whose disk is full serves reads only',
+    description: 'Free space on the data volume.',
+    worry: 'It is less than hints may still take (`--hint-mib-max`). A full node serves reads only.',
     of: 'storage pods',
   },
   'circlet.store.size': {
     kind: 'gauge',
     unit: 'By',
-    description: 'The file that the pod keeps its rows and hints in.',
-    worry: 'it will have filled the disk within a week',
+    description: 'Size of the file that stores the rows and hints.',
+    worry: 'It will fill the disk within a week.',
     of: 'storage pods',
   },
   'circlet.store.keys': {
     kind: 'gauge',
     unit: '{key}',
-    description: 'Keys that the pod has as one of their owners.',
-    worry: 'pods of equal weight differ by more than a third',
+    description: 'Keys that this node stores as an owner.',
+    worry: 'Nodes of equal weight differ by more than a third.',
     of: 'storage pods',
   },
-  // ---- what is slow? ----
+  // ---- latency and process ----
   'circlet.commit.duration': {
     kind: 'histogram',
     unit: 's',
-    description: 'Commits with something to write, to the disk and back.',
-    worry: 'a p99 above 0.05: every write waits for it',
+    description: 'Duration of commits that write to disk.',
+    worry: 'The p99 exceeds 0.05 s. Every write waits for a commit.',
     of: 'storage pods',
   },
   'circlet.commit.events': {
     kind: 'histogram',
     unit: '{event}',
-    description: 'Messages and timers that were handled in one commit.',
-    worry: 'a median above 100: the pod is behind',
+    description: 'Messages and timers per commit group.',
+    worry: 'The median exceeds 100: the node is falling behind.',
     of: 'storage pods',
   },
   'circlet.traffic.messages': {
     kind: 'counter',
     unit: '{message}',
-    description: 'Messages sent to other pods.',
+    description: 'Messages sent to other processes, by purpose.',
     attributes: {
       'circlet.traffic': ['requests', 'membership', 'hints', 'anti_entropy', 'refill', 'operators'],
     },
-    worry: 'background work sends more than requests do, for hours',
+    worry: 'Background work sends more than requests do, for hours.',
     of: 'all pods',
   },
   'circlet.traffic.size': {
     kind: 'counter',
     unit: 'By',
-    description: 'Bytes of these messages.',
+    description: 'Bytes sent to other processes, by purpose.',
     attributes: {
       'circlet.traffic': ['requests', 'membership', 'hints', 'anti_entropy', 'refill', 'operators'],
     },
-    worry: 'the network is nearly full',
+    worry: 'The network is nearly saturated.',
     of: 'all pods',
   },
-  // The rest is named as Prometheus' own clients name it: dashboards for Node know these.
+  // These follow the naming of Prometheus's client libraries, so standard Node dashboards work.
   nodejs_eventloop_lag_seconds: {
     kind: 'gauge',
     unit: 's',
-    description: 'How late timers were since the last look.',
+    description: 'Event loop delay since the previous scrape.',
     attributes: { quantile: ['0.5', '0.99', '1'] },
-    worry: 'a p99 above 0.1: something takes the processor away, or one turn takes too long',
+    worry: 'The p99 exceeds 0.1 s: the process lacks CPU time, or one task runs too long.',
     of: 'all pods',
   },
   process_cpu_seconds: {
     kind: 'counter',
     unit: 's',
-    description: 'Processor time of the process.',
-    worry: 'a pod uses a whole processor: it has no more than one thread for its work',
+    description: 'CPU time of the process.',
+    worry: 'The process uses a whole core, which is all that its one working thread can use.',
     of: 'all pods',
   },
   process_resident_memory_bytes: {
     kind: 'gauge',
     unit: 'By',
     description: 'Resident memory.',
-    worry: 'near the limit of the container',
+    worry: 'It approaches the memory limit.',
     of: 'all pods',
   },
   nodejs_memory_bytes: {
@@ -262,30 +258,30 @@ export const INSTRUMENTS = {
     unit: 'By',
     description: 'Memory of the JavaScript engine, by kind.',
     attributes: { kind: ['heap_total', 'heap_used', 'external', 'array_buffers'] },
-    worry: '`heap_used` grows for days',
+    worry: '`heap_used` grows for days.',
     of: 'all pods',
   },
   process_start_time_seconds: {
     kind: 'gauge',
     unit: 's',
-    description: 'When the process began, since 1970.',
-    worry: 'it keeps changing: the process dies and is started again',
+    description: 'Start time of the process, as Unix time.',
+    worry: 'It keeps changing: the process is restarting.',
     of: 'all pods',
   },
   'circlet.alarm.time': {
     kind: 'gauge',
     unit: 's',
-    description: 'When the last thing was logged as an error, since 1970; 0 while there was none.',
-    worry: 'less than an hour ago: the log says what it was. A counter would not show the first one',
+    description: 'Unix time of the last error-level log event, or 0 if there was none.',
+    worry:
+      'It is within the last hour. Read the log. This is a timestamp because the rate of a new counter would miss the first event.',
     of: 'all pods',
   },
   'circlet.events': {
     kind: 'counter',
     unit: '{event}',
-    description: 'Notable things, by name.',
+    description: 'Log events, by name and level.',
     attributes: { event: 'our own event names', level: ['debug', 'info', 'warn', 'error'] },
-    worry:
-      'those that are logged as errors are alarms. `gauges_unreadable`: metrics were missing from an answer',
+    worry: 'Any event has level `error`. `gauges_unreadable` means that a scrape lacked some metrics.',
     of: 'all pods',
   },
 } as const satisfies Record<string, Instrument>;

@@ -13,34 +13,34 @@ export const clusterOptions = {
     expected: 'lower-case letters, digits and dashes, 32 at most',
     fallback: 'circlet',
     scope: 'cluster',
-    help: 'Cluster id. Two clusters that share a NATS must have different ones.',
+    help: 'Cluster id. Clusters that share a NATS server need different ids.',
   }),
   secretsFile: text({
     scope: 'cluster',
-    help: 'File with the cluster key and the context keys; the same content in every pod (docs/operations/security.md).',
+    help: 'File with the cluster key and the context keys, identical for every process (docs/operations/security.md).',
   }),
   natsServers: words({
     fallback: ['nats://127.0.0.1:4222'],
-    help: 'NATS servers, comma-separated. Any of them is enough to start.',
+    help: 'NATS servers, separated by commas. One reachable server is enough.',
   }),
   natsNkeyFile: text({
     fallback: '',
-    help: "File with the seed of an nkey that NATS knows for this pod's role (docs/operations/security.md).",
+    help: "File with the nkey seed of this role's NATS user (docs/operations/security.md). Required without --insecure-dev.",
   }),
   natsCaFile: text({
     fallback: '',
-    help: 'File with the certificates that vouch for the NATS servers. Empty: the connection is not encrypted.',
+    help: 'File with the CA certificates that verify the NATS servers. Without it, the connection is not encrypted.',
   }),
-  natsCertFile: text({ fallback: '', help: 'File with the certificate that is shown to the NATS servers.' }),
-  natsKeyFile: text({ fallback: '', help: 'File with the key of that certificate.' }),
+  natsCertFile: text({ fallback: '', help: 'File with the client certificate for NATS.' }),
+  natsKeyFile: text({ fallback: '', help: 'File with the private key for --nats-cert-file.' }),
   insecureDev: flag({
-    help: 'Run without credentials: no HTTP authentication, no NATS credentials. HTTP then binds to loopback only.',
+    help: 'Run without HTTP authentication or NATS credentials. The HTTP API then listens on loopback only.',
   }),
   logLevel: text({
     pattern: /^(?:trace|debug|info|warn|error|silent)$/,
     expected: 'trace, debug, info, warn, error or silent',
     fallback: 'info',
-    help: 'Least severe level that is logged.',
+    help: 'Lowest level that is logged.',
   }),
 } as const;
 
@@ -55,12 +55,12 @@ export interface NatsCredentials {
 export const podName = text({
   pattern: NODE_NAME,
   expected: 'a DNS label: lower-case letters, digits and dashes, 63 at most',
-  help: 'Name of this pod, stable over restarts: a node is known by it, never by its address.',
+  help: 'Name of this process, stable across restarts. The cluster identifies a node by its name, not its address.',
 });
 
 export const metricsHost = text({
   fallback: '127.0.0.1',
-  help: 'Address for health and metrics. They need no credentials: let nobody but probes and Prometheus reach another one than loopback.',
+  help: 'Address for health checks and metrics. They need no credentials, so admit only probes and Prometheus.',
 });
 
 /** What decides the ring. Only storage pods found a cluster; all others learn the result. */
@@ -68,21 +68,21 @@ export const foundingOptions = {
   initialMembers: words({
     fallback: [],
     scope: 'cluster',
-    help: 'The storage pods that found the cluster, as name[=zone[:weight]], comma-separated. Empty: join an existing one only.',
+    help: 'The nodes that found the cluster, as name[=zone[:weight]], separated by commas. Without it, the node can only join an existing cluster.',
   }),
   vnodes: integer({
     min: 1,
     max: VNODES_MAX,
     fallback: 256,
     scope: 'cluster',
-    help: 'Parts of the ring, a power of two, fixed for the life of the cluster: at least ten for each node you may ever have.',
+    help: 'Number of vnodes, a power of two. It is fixed at founding, so allow at least ten for each node that you may ever have.',
   }),
   replicas: integer({
     min: 1,
     max: REPLICAS_MAX,
     fallback: 3,
     scope: 'cluster',
-    help: 'Copies of every key (N).',
+    help: 'Replicas of each key (N). It is fixed at founding.',
   }),
 } as const;
 

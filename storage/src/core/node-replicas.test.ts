@@ -225,7 +225,7 @@ describe('a read', () => {
     expect(found(made, a, { want: 'digest' })).toMatchObject([{ content: 'suspect' }]);
     made.ask(a, merge(made, elsewhere(3)));
     expect(shown()).toEqual([['suspect', [2, 3]]]);
-    const heal = () => made.ask(a, merge(made, before, { repairs: true }));
+    const heal = () => made.ask(a, merge(made, before, { clearsSuspect: true }));
     heal();
     expect(shown()).toEqual([['suspect', [1, 2, 3]]]);
     // Two deadlines: that of the last write from before the damage, and that of the read, which began so long ago at most.

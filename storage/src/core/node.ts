@@ -389,7 +389,7 @@ export class StorageNode implements Machine<StorageEvent, StorageEffect>, Step {
   }
 
   /** Every handler decodes before it changes anything. */
-  private decoding(from: FrameHeader, kind: Message['kind'], handle: () => void): void {
+  private decoding(from: FrameHeader, kind: MessageKind, handle: () => void): void {
     try {
       handle();
     } catch (error) {

@@ -67,7 +67,7 @@ export class Differences {
       key: locate(n).key,
       hintSlots: 0,
       singleAttempt,
-      repairs: false,
+      clearsSuspect: false,
       requires: [],
       state: encodeState(stateOf(n, version)),
     };

@@ -80,7 +80,7 @@ export class Changes {
       const deadlineMs = step.nowMs + WITHIN_MS;
       const nobody = { asked: new Set<string>(), waitedFor: new Set<string>() };
       this.asking = { request, messageId: step.nextId(), deadlineMs, ...nobody };
-      this.step(this.asking);
+      this.advance(this.asking);
     }
   }
 
@@ -101,15 +101,15 @@ export class Changes {
     const { asking } = this;
     if (asking === undefined || !ids.includes(asking.messageId)) return;
     asking.waitedFor.delete(node);
-    this.step(asking);
+    this.advance(asking);
   }
 
   check(timer: number): void {
-    if (this.asking !== undefined && timer === this.timer) this.step(this.asking);
+    if (this.asking !== undefined && timer === this.timer) this.advance(this.asking);
   }
 
   /** Asks one more, if there is one. */
-  private step(asking: Asking): void {
+  private advance(asking: Asking): void {
     const { step } = this;
     const leftMs = asking.deadlineMs - step.nowMs;
     const usable = this.members.proposers?.filter((name) => !asking.asked.has(name)) ?? [];

@@ -4,8 +4,8 @@ import { type Copy, tallyOf } from './copies.ts';
 import type { Tally } from '../request/quorum.ts';
 
 const OWNERS = ['a', 'b', 'c'];
-const STILL = { owners: OWNERS, seconds: [] };
-const MOVING = { owners: OWNERS, seconds: [undefined, 'f', undefined, 'g'] };
+const STILL = { owners: OWNERS, transitionReplicas: [] };
+const MOVING = { owners: OWNERS, transitionReplicas: [undefined, 'f', undefined, 'g'] };
 
 /** `b acked` is the copy of the owner b, `b* acked` while b is refilled, `f open` that of the second f, `d for f failed` a hint. */
 function copies(...texts: readonly string[]): readonly Copy[] {
@@ -14,7 +14,7 @@ function copies(...texts: readonly string[]): readonly Copy[] {
     const named = words.at(-2) ?? '';
     const of = named.replace('*', '');
     const half = OWNERS.includes(of) ? 'owner' : 'second';
-    const slot = half === 'owner' ? OWNERS.indexOf(of) : MOVING.seconds.indexOf(of);
+    const slot = half === 'owner' ? OWNERS.indexOf(of) : MOVING.transitionReplicas.indexOf(of);
     return {
       slot,
       half,
@@ -149,7 +149,7 @@ describe('whatever has become of the copies', () => {
           .map(({ copy }) => copy);
         const nodes = {
           owners: of.map((_, slot) => `owner ${slot}`),
-          seconds: of.map(({ second }, slot) => (second === null ? undefined : `second ${slot}`)),
+          transitionReplicas: of.map(({ second }, slot) => (second === null ? undefined : `second ${slot}`)),
         };
         expect(tallyOf(shuffled, nodes)).toEqual(naive(of));
       }),

@@ -25,7 +25,7 @@ type Nodes = Pick<PreferenceList, 'owners' | 'transitionReplicas'>;
 export function tallyOf(copies: readonly Copy[], nodes: Nodes): Tally {
   const tally = { owners: 0, others: 0, ownersOpen: 0, othersOpen: 0 };
   for (let slot = 0; slot < nodes.owners.length; slot++) {
-    const standing = standingOf(slot, copies, nodes.seconds[slot] !== undefined);
+    const standing = standingOf(slot, copies, nodes.transitionReplicas[slot] !== undefined);
     if (standing !== undefined) tally[standing]++;
   }
   return tally;

@@ -1,4 +1,4 @@
-import { querySchemas } from '@circlet/api/query.ts';
+import type { querySchemas } from '@circlet/api/query.ts';
 import type * as z from 'zod';
 
 /** What a bucket says instead of the defaults, as a request would say it. */
