@@ -66,19 +66,19 @@ export const coordinatorOptions = {
     min: 1,
     max: 100_000,
     fallback: 2_000,
-    help: 'Most operations in flight; further ones get 429. A higher limit adds latency, not throughput.',
+    help: 'Limit on operations in flight; further ones get 429. A higher limit adds latency, not throughput.',
   }),
   bytesMax: integer({
     min: MEBIBYTE,
     max: 16_384 * MEBIBYTE,
     fallback: 64 * MEBIBYTE,
-    help: 'Most bytes held for large reads, writes and unsent responses; further large requests get 429.',
+    help: 'Limit on the bytes held for large reads, writes and unsent responses; further large requests get 429.',
   }),
   connectionsMax: integer({
     min: 1,
     max: 1_000_000,
     fallback: 4_096,
-    help: 'Most open HTTP connections; further ones are closed. The metrics port is not affected.',
+    help: 'Limit on open HTTP connections; further ones are closed. The metrics port is not affected.',
   }),
   reconcilers: text({
     fallback: '',
@@ -88,7 +88,7 @@ export const coordinatorOptions = {
     min: 2,
     max: SIBLINGS_MAX,
     fallback: SIBLINGS_DEFAULT_MAX,
-    help: 'Most siblings per key; a write that would add another gets 409. Repair is never limited.',
+    help: 'Limit on siblings per key; a write that would add another gets 409. Repair is never limited.',
   }),
 } as const;
 

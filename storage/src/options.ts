@@ -46,13 +46,13 @@ export const storageOptions = {
     min: 0,
     max: 1_000_000_000,
     fallback: 1_000_000,
-    help: 'Most keys to store as hints for other nodes. Further hints are refused; stored ones are never dropped.',
+    help: 'Limit on the keys stored as hints for other nodes. Further hints are refused; stored ones are never dropped.',
   }),
   hintMibMax: integer({
     min: 0,
     max: 1024 * 1024 * 1024,
     fallback: 10 * 1024,
-    help: 'Most MiB to store as hints for other nodes. Leave this much free on the disk.',
+    help: 'Limit on the MiB stored as hints for other nodes. Leave this much free on the disk.',
   }),
   antiEntropySeconds: integer({
     min: 0,
@@ -70,7 +70,7 @@ export const storageOptions = {
     min: 1,
     max: 1_000_000,
     fallback: 500,
-    help: 'Rows per second that the scrub reads to verify their checksums. Large rows are also limited to 2 KiB per second for each of these rows.',
+    help: 'Rows per second that the scrub reads to verify their checksums. It reads at most 2 KiB per row on average, or 1 MiB per second if that is more.',
   }),
   reapSeconds: integer({
     min: 60,

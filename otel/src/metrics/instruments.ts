@@ -8,7 +8,7 @@ export interface Instrument {
   /** One sentence, exported as the metric's help text. */
   readonly description: string;
   /** Each attribute's possible values, or a description of them. */
-  readonly attributes?: Readonly<Record<string, readonly string[] | 'a storage pod' | 'our own event names'>>;
+  readonly attributes?: Readonly<Record<string, readonly string[] | 'a storage node' | 'the event name'>>;
   /** When an operator should act, in Markdown. */
   readonly worry: string;
   readonly of: 'coordinators' | 'storage pods' | 'all pods';
@@ -74,7 +74,7 @@ export const INSTRUMENTS = {
     kind: 'histogram',
     unit: 's',
     description: 'Time from a request to a storage node until its reply.',
-    attributes: { 'circlet.node': 'a storage pod', 'circlet.call': ['read', 'write'] },
+    attributes: { 'circlet.node': 'a storage node', 'circlet.call': ['read', 'write'] },
     worry: 'One node is slower than the others. Check its disk, CPU and network.',
     of: 'coordinators',
   },
@@ -280,7 +280,7 @@ export const INSTRUMENTS = {
     kind: 'counter',
     unit: '{event}',
     description: 'Log events, by name and level.',
-    attributes: { event: 'our own event names', level: ['debug', 'info', 'warn', 'error'] },
+    attributes: { event: 'the event name', level: ['debug', 'info', 'warn', 'error'] },
     worry: 'Any event has level `error`. `gauges_unreadable` means that a scrape lacked some metrics.',
     of: 'all pods',
   },

@@ -68,7 +68,7 @@ export const foundingOptions = {
   initialMembers: words({
     fallback: [],
     scope: 'cluster',
-    help: 'The nodes that found the cluster, as name[=zone[:weight]], separated by commas. Without it, the node can only join an existing cluster.',
+    help: 'The founding nodes of a new cluster, as name[=zone[:weight]], separated by commas. Without it, the node can only join an existing cluster.',
   }),
   vnodes: integer({
     min: 1,
