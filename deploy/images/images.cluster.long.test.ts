@@ -28,7 +28,7 @@ import { writeSecrets } from '../kustomize/new-secrets.ts';
 import { renderedFile } from '../kustomize/render.ts';
 import { baseOfThisMachine } from '../testing/base-image.ts';
 
-/** What the images may add to their base, in MB. */
+/** The most that an image may add to its base, in MB. */
 const OWN_MB_MAX = 70;
 const ROLES = ['storage', 'coordinator'] as const;
 const MEMBERS = ['storage-0', 'storage-1', 'storage-2'];
@@ -37,13 +37,13 @@ const TOOLS = ['buildah', 'podman', 'runc'];
 const missing = TOOLS.filter((tool) => spawnSync(tool, ['--version']).status !== 0);
 const why =
   missing.length > 0
-    ? `for want of ${missing.join(', ')}`
+    ? `as these are not installed: ${missing.join(', ')}`
     : process.getuid?.() === 0
       ? ''
-      : 'as we are not root';
+      : 'as the tests do not run as root';
 if (why !== '') process.stderr.write(`SKIPPED: the images are neither built nor run here, ${why}\n`);
 
-/** Both images are built on a base made of this machine's own files, so no registry of images is needed; npm's is. */
+/** The base image is built from this machine's files, so the tests need npm's registry but no image registry. */
 describe.skipIf(why !== '')('the images', () => {
   const scratch = mkdtempSync(join(tmpdir(), 'circlet-images-'));
   const storeBy = (driver: string) => [
@@ -51,7 +51,7 @@ describe.skipIf(why !== '')('the images', () => {
     `--root=${join(scratch, driver)}`,
     `--runroot=${join(scratch, `${driver}-run`)}`,
   ];
-  // Without overlays each layer and each container is a copy of everything: a minute more.
+  // Without overlayfs, every layer and container is a full copy, which takes a minute longer.
   const store = storeBy(
     spawnSync('buildah', [...storeBy('overlay'), 'info']).status === 0 ? 'overlay' : 'vfs',
   );
@@ -99,12 +99,12 @@ describe.skipIf(why !== '')('the images', () => {
       child.kill('SIGTERM');
       if (child.exitCode === null) await once(child, 'exit');
     }
-    // What is mounted there is to be let go of first.
+    // Containers hold mounts in the scratch directory, so remove them first.
     run('podman', 'rm', '--all', '--force');
     rmSync(scratch, { recursive: true, force: true });
   }, 300_000);
 
-  it.each(ROLES)('%s: small, labelled, without a shell or root to start', (role) => {
+  it.each(ROLES)('%s is small, labelled, and starts without a shell or root', (role) => {
     const [base = 0] = sizes.values();
     expect((sizes.get(role) ?? 0) - base).toBeLessThan(OWN_MB_MAX);
     const [{ Config: config }] = JSON.parse(run('podman', 'image', 'inspect', role)) as [
@@ -120,11 +120,11 @@ describe.skipIf(why !== '')('the images', () => {
     expect(config.Labels).toMatchObject({ 'org.opencontainers.image.title': `Circlet ${role}` });
   });
 
-  it('run a cluster, with the settings that Kubernetes would give them', async () => {
+  it('run a cluster with the settings of the dev overlay', async () => {
     const manifests = manifestsIn(readFileSync(renderedFile('dev'), 'utf8'));
     const [nats = 0, monitor = 0, route = 0, http = 0, admin = 0, api = 0, ...metrics] = await freePorts(11);
     const data = (key: string) =>
-      must(manifests.find((of) => of.kind === 'ConfigMap' && of.data?.[key])?.data, key);
+      must(manifests.find((each) => each.kind === 'ConfigMap' && each.data?.[key])?.data, key);
     const secrets = join(scratch, 'secrets');
     writeSecrets(secrets);
     const grants = [{ buckets: ['*'], may: ['read', 'write', 'admin'] }];
@@ -132,11 +132,11 @@ describe.skipIf(why !== '')('the images', () => {
       join(secrets, 'access.json'),
       JSON.stringify({ tokens: [{ name: 'test', sha256: hash('sha256', 'token', 'hex'), grants }] }),
     );
-    // Kubernetes mounts them for the pod's user.
+    // Kubernetes makes Secrets readable by the pod's user.
     for (const name of ['cluster', 'access.json', 'storage.seed', 'coordinator.seed'])
       chmodSync(join(secrets, name), 0o444);
 
-    // One server of the three, where the one file includes the other as in its container.
+    // One NATS server, with the container's directory layout so that nats.conf finds keys.conf.
     const etc = join(scratch, 'etc/nats');
     for (const each of [etc, join(scratch, 'secrets/nats')]) mkdirSync(each, { recursive: true });
     copyFileSync(join(secrets, 'nats-keys.conf'), join(scratch, 'secrets/nats/keys.conf'));
@@ -154,7 +154,7 @@ describe.skipIf(why !== '')('the images', () => {
       }),
     );
 
-    // As much of the Kubernetes API as a pod asks before it stops.
+    // A mock of the one Kubernetes API call that the preStop hook makes.
     const account = join(scratch, 'account');
     mkdirSync(account);
     for (const name of ['token', 'namespace']) writeFileSync(join(account, name), name);
@@ -206,7 +206,7 @@ describe.skipIf(why !== '')('the images', () => {
       mkdirSync(volume, { recursive: true });
       chownSync(volume, 10_001, 10_001);
       const mounts = [
-        // The base has a shell, which nothing may need.
+        // Hides the base image's shell, to prove that nothing needs it.
         '/dev/null:/bin/sh:ro',
         `${account}:/var/run/secrets/kubernetes.io/serviceaccount:ro`,
         `${volume}:/data`,
@@ -214,7 +214,7 @@ describe.skipIf(why !== '')('the images', () => {
         `${join(secrets, 'access.json')}:/secrets/access/access.json:ro`,
         `${join(secrets, `${role}.seed`)}:/secrets/nats/seed:ro`,
       ];
-      // What a machine may be without: Kubernetes sets neither limit.
+      // Podman's default limits may exceed what this machine allows. Kubernetes sets neither limit.
       const limits = ['--ulimit', 'nofile=4096:4096', '--ulimit', 'nproc=4096:4096'];
       const restricted = [
         '--read-only',
@@ -241,8 +241,8 @@ describe.skipIf(why !== '')('the images', () => {
           'host',
           ...limits,
           ...restricted,
-          ...env.flatMap((of) => ['--env', of]),
-          ...mounts.flatMap((of) => ['--volume', of]),
+          ...env.flatMap((pair) => ['--env', pair]),
+          ...mounts.flatMap((mount) => ['--volume', mount]),
           role,
         ],
         { stdio: ['ignore', 'ignore', 'inherit'] },
@@ -259,16 +259,16 @@ describe.skipIf(why !== '')('the images', () => {
 
     const url = `http://127.0.0.1:${http}`;
     const client = clientAt(url, 'token');
-    await untilSucceeds('a write is taken', () => client.put('b', 'k', 'v'));
+    await untilSucceeds('a write is accepted', () => client.put('b', 'k', 'v'));
     await expect(clientAt(url).get('b', 'k')).rejects.toMatchObject({ code: 'unauthorized' });
 
-    // From the client's request to a commit, through both images.
-    await until('its trace has come', () =>
+    // The trace runs from the client's request to a commit, through both images.
+    await until('the trace has arrived', () =>
       Promise.resolve(traces.all().some((spans) => spans.some(({ name }) => name === 'commit'))),
     );
     receiver.close();
 
-    // What Kubernetes does to a pod that it moves.
+    // A pod is evicted and restarted.
     const first = must(running.get('storage-0'), 'storage-0');
     expect(await preStop('storage-0')).toEqual([0, null]);
     execFileSync('podman', [...store, 'kill', '--signal', 'TERM', 'storage-0']);
@@ -276,16 +276,16 @@ describe.skipIf(why !== '')('the images', () => {
     expect(first.exitCode).toBe(0);
     start('storage', 'storage-0', { CIRCLET_METRICS_PORT: metrics[0] ?? 0 });
     const readAll = async () => textOf(await client.get('b', 'k', { r: 3 }));
-    await untilSucceeds('all three have it', readAll);
+    await untilSucceeds('all three replicas have the value', readAll);
 
-    // And to one that is scaled up, and down again.
+    // A pod is added by a scale-up and removed by a scale-down.
     start('storage', 'storage-3', { CIRCLET_METRICS_PORT: metrics[4] ?? 0 });
     const isMember = async () => (await client.nodes()).some(({ name }) => name === 'storage-3');
-    await until('it is taken in', isMember, 60_000);
+    await until('storage-3 has joined', isMember, 60_000);
     const ended = once(must(running.get('storage-3'), 'storage-3'), 'exit');
     await preStop('storage-3');
     expect(await ended).toEqual([0, null]);
-    await until('it has left', async () => !(await isMember()));
+    await until('storage-3 has left', async () => !(await isMember()));
     expect(await readAll()).toBe('v');
   }, 180_000);
 });

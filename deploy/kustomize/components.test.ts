@@ -18,7 +18,7 @@ const named = (manifests: readonly Manifest[], kind: string) =>
   );
 const TLS_PORT = { name: 'https', port: 443, appProtocol: 'https', targetPort: 'http' };
 
-it('with "https" the Ingress leads to a port that proxies take for TLS, and keeps its nginx settings', () => {
+it('with "https" the Ingress targets a port that proxies recognize as TLS, and keeps its nginx settings', () => {
   const manifests = manifestsIn(readFileSync(renderedFile('production'), 'utf8'));
   const { spec, metadata } = named(manifests, 'Ingress');
   expect(spec.rules[0].http.paths[0].backend.service).toEqual({ name: 'circlet', port: { name: 'https' } });
@@ -31,7 +31,7 @@ it('with "https" the Ingress leads to a port that proxies take for TLS, and keep
 
 /** These need CRDs, so an overlay that used them could not be applied to every cluster. */
 describe.runIf(hasKubectl)('components that no overlay uses', () => {
-  it('"gateway" routes /v1 alone to a port of the Service, without retries', () => {
+  it('"gateway" routes only /v1 to a port of the Service, without retries', () => {
     const manifests = manifestsIn(render('dev', ['gateway']));
     const route = named(manifests, 'HTTPRoute');
     expect(() => new HTTPRoute(route).validate()).not.toThrow();

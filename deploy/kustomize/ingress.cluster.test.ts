@@ -127,7 +127,7 @@ describe.runIf(NGINX)('behind nginx with the settings of the ingress component',
     expect(await kept(`${await startNginx(SHIPPED, [port])}/v1/kv/meta/3`)).toEqual([200, Object.keys(meta)]);
   });
 
-  it('a key with dot segments does not pass in a path, and does in a batch', async () => {
+  it('a key with dot segments is unreachable by path but works in a batch', async () => {
     const url = await startNginx(SHIPPED, [port]);
     const key = '../../../x';
     expect(
@@ -142,7 +142,7 @@ describe.runIf(NGINX)('behind nginx with the settings of the ingress component',
     expect(await textAt(direct, 'b', key)).toBe('v');
   });
 
-  /** A coordinator as nginx sees one that dies: it carries out a write, and resets the connection in place of the response. */
+  /** Simulates a coordinator that crashes after a write: it resets the connection instead of responding. */
   async function dyingCoordinator(): Promise<number> {
     const server = createServer((client) => {
       const coordinator = connect(port, '127.0.0.1');

@@ -4,10 +4,10 @@ import { join, resolve } from 'node:path';
 import { newSecrets } from '@circlet/shared/adapters/secrets.ts';
 import { nkeys } from '@nats-io/transport-node';
 
-/** As their StatefulSet and its Service name them. */
+/** The DNS names that the NATS StatefulSet and its Service give the servers. */
 export const NATS_SERVERS = ['nats-0.nats', 'nats-1.nats', 'nats-2.nats'];
 
-/** The files that an overlay makes its Secrets of. */
+/** The files from which an overlay generates its Secrets. */
 export const SECRETS = [
   'cluster',
   'access.json',
@@ -17,8 +17,8 @@ export const SECRETS = [
 ] as const;
 
 /**
- * `npm run k8s:secrets -- DIR`: new and random ones. They are in no repository; keep them where you keep such things, or have an
- * operator of yours make the Secrets. An existing file is never written over: a cluster's secret cannot be had back.
+ * `npm run k8s:secrets -- DIR`: writes a new set of random secrets, which git ignores.
+ * An existing file is never overwritten, because a lost cluster key cannot be recovered.
  */
 export function writeSecrets(directory: string): void {
   const [storage, coordinator] = [nkeys.createUser(), nkeys.createUser()];
@@ -45,7 +45,7 @@ ROUTES: ${JSON.stringify(NATS_SERVERS.map((host) => `nats://circlet:${password}@
       writeFileSync(path, texts[name], { flush: true });
     }
   } catch (error) {
-    // The seeds match only the nats-keys.conf of the same run, so a part of the set must not stay.
+    // The seeds match only the nats-keys.conf of the same run, so a partial set must not remain.
     for (const path of created) rmSync(path);
     throw new Error(`${error instanceof Error ? error.message : String(error)}. No secret was written.`, {
       cause: error,
@@ -66,7 +66,7 @@ if (import.meta.main) {
   try {
     writeSecrets(path);
     process.stdout.write(
-      `${path}: ${SECRETS.join(', ')}\nAdd who may do what to access.json: "circlet token".\n`,
+      `${path}: ${SECRETS.join(', ')}\nAdd your clients to access.json: see "circlet token".\n`,
     );
   } catch (error) {
     process.stderr.write(`k8s:secrets: ${error instanceof Error ? error.message : String(error)}\n`);

@@ -21,8 +21,8 @@ import {
 import { NATS_SERVERS, writeSecrets } from './new-secrets.ts';
 import { OVERLAYS, render, renderedFile } from './render.ts';
 
-/** Secrets that are not made of files: who makes them is said in docs/operations/kubernetes.md. */
-const ELSEWHERE = [
+/** Secrets that the operator provides (docs/operations/kubernetes.md). */
+const EXTERNAL_SECRETS = [
   'circlet-https',
   'circlet-nats-client-tls',
   'circlet-nats-tls',
@@ -35,9 +35,11 @@ afterAll(() => rmSync(scratch, { recursive: true }));
 
 const hasKubectl = spawnSync('kubectl', ['version', '--client']).status === 0;
 if (!hasKubectl)
-  process.stderr.write('SKIPPED: whether the rendered overlays are up to date, for want of kubectl\n');
+  process.stderr.write(
+    'SKIPPED: the check that the rendered overlays are current, as kubectl is not installed\n',
+  );
 
-describe.each(OVERLAYS)('%s', (overlay) => {
+describe.each(OVERLAYS)('the %s overlay', (overlay) => {
   const text = readFileSync(renderedFile(overlay), 'utf8');
   const manifests = manifestsIn(text);
   const ofKind = (...kinds: readonly string[]) => manifests.filter(({ kind }) => kinds.includes(kind));
@@ -45,17 +47,17 @@ describe.each(OVERLAYS)('%s', (overlay) => {
   const containers = workloads.flatMap(({ pod }) => containersOf(pod));
   const selected = (selector: Selector) => workloads.filter(({ labels }) => isSelected(selector, labels));
 
-  it.runIf(hasKubectl)('is what is rendered: npm run k8s:render', () => {
+  it.runIf(hasKubectl)('matches its file in rendered/ (npm run k8s:render)', () => {
     expect(render(overlay)).toBe(text);
   });
 
-  it('fits the schemas of Kubernetes', async () => {
+  it('conforms to the Kubernetes schemas', async () => {
     for (const manifest of manifests) {
       const { apiVersion, kind } = manifest;
       const module = (await import(/* @vite-ignore */ `kubernetes-models/${apiVersion}`)) as Record<
         string,
         new (
-          of: Manifest,
+          fields: Manifest,
         ) => { validate(): void }
       >;
       const Model = must(module[kind], kind);
@@ -64,14 +66,14 @@ describe.each(OVERLAYS)('%s', (overlay) => {
   });
 
   it('has no field that Kubernetes does not know', () => {
-    expect(compiled(manifests)).toBe('');
+    expect(typeErrors(manifests)).toBe('');
     const [first, ...rest] = manifests;
-    expect(compiled([{ ...must(first, 'a manifest'), misspelt: true } as Manifest, ...rest])).toContain(
+    expect(typeErrors([{ ...must(first, 'a manifest'), misspelt: true } as Manifest, ...rest])).toContain(
       'misspelt',
     );
   });
 
-  it('selects pods that there are, and each workload its own', () => {
+  it('has selectors that match existing pods, and each workload selects only its own', () => {
     for (const { manifest, labels } of workloads.filter(
       ({ manifest: { spec } }) => spec.selector !== undefined,
     )) {
@@ -82,16 +84,18 @@ describe.each(OVERLAYS)('%s', (overlay) => {
       ...ofKind('Service').map(({ spec }) => ({ matchLabels: spec.selector })),
       ...ofKind('PodDisruptionBudget').map(({ spec }) => spec.selector),
       ...ofKind('NetworkPolicy').map(({ spec }) => spec.podSelector),
-      ...workloads.flatMap(({ pod }) => pod.topologySpreadConstraints ?? []).map((of) => of.labelSelector),
+      ...workloads
+        .flatMap(({ pod }) => pod.topologySpreadConstraints ?? [])
+        .map((rule) => rule.labelSelector),
     ];
     for (const selector of selectors) expect(selected(selector), JSON.stringify(selector)).not.toEqual([]);
   });
 
-  it('names ports, volumes, accounts, settings and secrets that there are', () => {
+  it('refers only to ports, volumes, accounts, ConfigMaps and Secrets that exist', () => {
     const namesOf = (...kinds: readonly string[]) => ofKind(...kinds).map(({ metadata }) => metadata.name);
     for (const { spec, metadata } of ofKind('Service')) {
       const [target] = selected({ matchLabels: spec.selector });
-      const ports = must(target, metadata.name).pod.containers.flatMap((of) => of.ports ?? []);
+      const ports = must(target, metadata.name).pod.containers.flatMap((container) => container.ports ?? []);
       for (const { targetPort } of spec.ports) expect(ports.map(({ name }) => name)).toContain(targetPort);
     }
     for (const { pod } of workloads) {
@@ -108,7 +112,7 @@ describe.each(OVERLAYS)('%s', (overlay) => {
           if (valueFrom?.secretKeyRef) expect(namesOf('Secret')).toContain(valueFrom.secretKeyRef.name);
       }
       for (const { secret, configMap, persistentVolumeClaim } of pod.volumes ?? []) {
-        if (secret) expect([...namesOf('Secret'), ...ELSEWHERE]).toContain(secret.secretName);
+        if (secret) expect([...namesOf('Secret'), ...EXTERNAL_SECRETS]).toContain(secret.secretName);
         if (configMap) expect(namesOf('ConfigMap')).toContain(configMap.name);
         if (persistentVolumeClaim)
           expect(namesOf('PersistentVolumeClaim')).toContain(persistentVolumeClaim.claimName);
@@ -120,20 +124,20 @@ describe.each(OVERLAYS)('%s', (overlay) => {
       expect(namesOf(spec.scaleTargetRef.kind)).toContain(spec.scaleTargetRef.name);
   });
 
-  it('sets nothing that the pods do not read', () => {
+  it('sets only variables that the pods read', () => {
     const [settings] = ofKind('ConfigMap').filter(({ data }) => data?.['CIRCLET_CLUSTER'] !== undefined);
     const shared = Object.keys(settings?.data ?? {});
     const known = { storage: helpText(storageOptions), coordinator: helpText(coordinatorOptions) };
     const isRead = (help: string, name: string) =>
       !name.startsWith('CIRCLET_') || help.includes(`, ${name}\n`);
     for (const [name, help] of Object.entries(known)) {
-      const own = must(containers.find((of) => of.name === name)?.env, name).map((of) => of.name);
-      expect(own.filter((of) => !isRead(help, of))).toEqual([]);
+      const own = must(containers.find((each) => each.name === name)?.env, name).map((each) => each.name);
+      expect(own.filter((variable) => !isRead(help, variable))).toEqual([]);
     }
-    expect(shared.filter((of) => !Object.values(known).some((help) => isRead(help, of)))).toEqual([]);
+    expect(shared.filter((name) => !Object.values(known).some((help) => isRead(help, name)))).toEqual([]);
   });
 
-  it('keeps to the restricted Pod Security profile, and mounts no token but that of storage pods', () => {
+  it('meets the restricted Pod Security profile, and gives only storage pods an API token', () => {
     for (const { pod, manifest } of workloads) {
       expect(pod.securityContext).toMatchObject({
         runAsNonRoot: true,
@@ -156,7 +160,7 @@ describe.each(OVERLAYS)('%s', (overlay) => {
     expect(namespace?.metadata.labels).toMatchObject({ 'pod-security.kubernetes.io/enforce': 'restricted' });
   });
 
-  it('asks for what each container needs, and pins its image', () => {
+  it('gives each container resource requests, a memory limit and a pinned image', () => {
     for (const { image, resources } of containers) {
       expect(resources).toEqual({
         requests: { cpu: expect.any(String), memory: expect.any(String) },
@@ -166,11 +170,11 @@ describe.each(OVERLAYS)('%s', (overlay) => {
     }
   });
 
-  it('spreads what there is more than one of over nodes and zones, and lets one go at a time', () => {
+  it('spreads replicated workloads over nodes and zones, and allows one disruption at a time', () => {
     const several = workloads.filter(
       ({ manifest: { spec, kind } }) => kind === 'StatefulSet' || spec.replicas !== 1,
     );
-    for (const { manifest, pod, labels } of several.filter((of) => of.manifest.kind !== 'CronJob')) {
+    for (const { manifest, pod, labels } of several.filter((each) => each.manifest.kind !== 'CronJob')) {
       const spread = pod.topologySpreadConstraints?.map(({ topologyKey }) => topologyKey);
       expect(spread, manifest.metadata.name).toEqual([
         'topology.kubernetes.io/zone',
@@ -181,7 +185,7 @@ describe.each(OVERLAYS)('%s', (overlay) => {
     }
   });
 
-  it('has a claim for the data that can never change, as Kubernetes would refuse it', () => {
+  it('keeps the volume claim template unchanged, because Kubernetes refuses updates to it', () => {
     const [storage] = ofKind('StatefulSet').filter(({ metadata }) => metadata.name === 'storage');
     expect(storage?.spec.volumeClaimTemplates).toEqual([
       {
@@ -191,7 +195,7 @@ describe.each(OVERLAYS)('%s', (overlay) => {
     ]);
   });
 
-  it('names each NATS server to the others and to the pods', () => {
+  it('lists every NATS server in the routes and in the client settings', () => {
     const [nats] = ofKind('StatefulSet').filter(({ metadata }) => metadata.name === 'nats');
     const hosts = Array.from({ length: nats?.spec.replicas as number }, (_, i) => `nats://nats-${i}.nats`);
     const [settings] = ofKind('ConfigMap').filter(({ data }) => data?.['CIRCLET_NATS_SERVERS'] !== undefined);
@@ -199,14 +203,16 @@ describe.each(OVERLAYS)('%s', (overlay) => {
     expect(NATS_SERVERS.map((host) => `nats://${host}`)).toEqual(hosts);
   });
 
-  it('replaces NATS servers no faster than DNS forgets their addresses', () => {
+  it('replaces NATS servers no faster than their DNS records expire', () => {
     const nats = ofKind('StatefulSet').find(({ metadata }) => metadata.name === 'nats');
     expect(nats?.spec.minReadySeconds).toBeGreaterThan(30);
   });
 
-  it('allows each role exactly its subjects', () => {
-    const said = [...(natsConfig(manifests)['nats.conf'] ?? '').matchAll(/(?:publish|subscribe): (\[.*\])/g)];
-    const allowed = said.map(([, list = '']) => JSON.parse(list) as unknown);
+  it('allows each role exactly the NATS subjects that it uses', () => {
+    const lists = [
+      ...(natsConfig(manifests)['nats.conf'] ?? '').matchAll(/(?:publish|subscribe): (\[.*\])/g),
+    ];
+    const allowed = lists.map(([, list = '']) => JSON.parse(list) as unknown);
     const needed = (['storage', 'coordinator'] as const).flatMap((role) => {
       const { publish, subscribe } = permissionsOf('circlet', role);
       return [publish, subscribe];
@@ -214,8 +220,8 @@ describe.each(OVERLAYS)('%s', (overlay) => {
     expect(allowed).toEqual(needed);
   });
 
-  it('has a configuration that nats-server takes', () => {
-    // As in the container, where the one includes the other.
+  it('has a configuration that nats-server accepts', () => {
+    // Mirrors the container's directories, because nats.conf includes keys.conf by a relative path.
     const root = join(scratch, overlay);
     const [directory, tls] = [join(root, 'etc/nats'), join(root, 'secrets/tls')];
     for (const each of [directory, tls, join(root, 'secrets/nats')]) mkdirSync(each, { recursive: true });
@@ -240,7 +246,7 @@ describe.each(OVERLAYS)('%s', (overlay) => {
   });
 });
 
-it.runIf(hasKubectl)('the base has no secret', () => {
+it.runIf(hasKubectl)('the base contains no secret', () => {
   const base = join(import.meta.dirname, 'base');
   const { stdout } = spawnSync('kubectl', ['kustomize', base], { encoding: 'utf8' });
   expect(stdout).toContain('kind: StatefulSet');
@@ -254,13 +260,13 @@ function natsConfig(manifests: readonly Manifest[]): Labels {
   );
 }
 
-/** What TypeScript says of them as literals: unlike the schemas, it minds fields that there are not. */
-function compiled(manifests: readonly Manifest[]): string {
+/** TypeScript's errors for the manifests as literals. Unlike the schemas, it rejects unknown fields. */
+function typeErrors(manifests: readonly Manifest[]): string {
   const lines = manifests.map(({ apiVersion, kind }, i) => {
     const type = `import('kubernetes-models/${apiVersion}/${kind}').I${kind}`;
     return `export const m${i}: ${type} = ${JSON.stringify(manifests[i])};`;
   });
-  // Where the types are found.
+  // Inside the repository, so that the types resolve.
   const directory = mkdtempSync(join(import.meta.dirname, '.scratch-'));
   const file = join(directory, 'manifests.ts');
   try {

@@ -6,15 +6,15 @@ import { parseDocument } from 'yaml';
 import { SECRETS } from './new-secrets.ts';
 
 /**
- * `npm run k8s:render -- production`: what `kubectl apply -k` would apply, with a placeholder for each secret.
- * `npm run k8s:render`: writes that of all overlays to `rendered/`, so that a change of the manifests shows what it does to each.
+ * `npm run k8s:render -- production` prints what `kubectl apply -k` would apply, with empty secrets.
+ * `npm run k8s:render` writes every overlay to `rendered/`, so that a diff shows the effect of a change.
  */
 const HERE = import.meta.dirname;
 export const OVERLAYS = readdirSync(join(HERE, 'overlays'));
 
-/** `components`: added behind those of the overlay. */
+/** Renders an overlay, with `components` appended to its own. */
 export function render(overlay: string, components: readonly string[] = []): string {
-  // A copy, as what lies in secrets/ is not to be shown.
+  // Rendering a copy keeps the contents of secrets/ out of the output.
   const copy = mkdtempSync(join(tmpdir(), 'circlet-render-'));
   try {
     cpSync(join(HERE, '..'), copy, {

@@ -20,11 +20,11 @@ interface Case {
   /** By selector, the values in `production` and in `staging`, in promtool's notation. */
   readonly series: Readonly<Record<string, readonly [production: string, staging: string]>>;
   readonly minutes?: number;
-  /** Of the alert, beside its namespace and severity. */
+  /** The alert's labels other than namespace and severity. */
   readonly labels?: Readonly<Record<string, string>>;
 }
 
-const OF_POD = { instance: 'pod' };
+const POD_LABELS = { instance: 'pod' };
 const POD = { circlet_alarm_time: ['0x90', '0x90'] } as const;
 const DOWN = 'circlet_member_count{circlet_member_state="down"}';
 
@@ -79,14 +79,14 @@ const CASES: readonly Case[] = [
     alert: 'CircletDiskFull',
     when: 'a disk has 500 MB left',
     series: { circlet_disk_available: ['500000000x90', '9000000000x90'] },
-    labels: OF_POD,
+    labels: POD_LABELS,
   },
   {
     alert: 'CircletDiskFilling',
     when: 'a disk loses a megabyte a minute',
     series: { circlet_disk_available: ['5000000000-1000000x400', '5000000000x400'] },
     minutes: 400,
-    labels: OF_POD,
+    labels: POD_LABELS,
   },
   {
     alert: 'CircletTransfersStuck',
@@ -104,13 +104,13 @@ const CASES: readonly Case[] = [
     alert: 'CircletAlarm',
     when: 'a pod logged an error',
     series: { circlet_alarm_time: ['5000x90', '0x90'] },
-    labels: OF_POD,
+    labels: POD_LABELS,
   },
   {
     alert: 'CircletClockOff',
     when: 'a clock is behind',
     series: { circlet_clock_offset: ['-0.3x90', '0.01x90'] },
-    labels: OF_POD,
+    labels: POD_LABELS,
   },
   {
     alert: 'CircletEventLoopLate',
@@ -120,13 +120,13 @@ const CASES: readonly Case[] = [
       circlet_alarm_time: ['0x90', '_'],
       'nodejs_eventloop_lag_seconds{quantile="0.99"}': ['0.3x90', '0.3x90'],
     },
-    labels: { ...OF_POD, quantile: '0.99' },
+    labels: { ...POD_LABELS, quantile: '0.99' },
   },
   {
     alert: 'CircletPodRestarts',
     when: 'a pod keeps restarting',
     series: { ...POD, process_start_time_seconds: ['0+60x90', '0x90'] },
-    labels: OF_POD,
+    labels: POD_LABELS,
   },
 ];
 
@@ -140,8 +140,8 @@ const ruleOf = (name: string) =>
     name,
   );
 
-/** What promtool objects to; empty if nothing. The files are written as JSON, which is YAML too. */
-function objections(args: readonly string[], documents: Readonly<Record<string, object>>): string {
+/** promtool's errors, or an empty string. The files are written as JSON, which is valid YAML. */
+function promtoolErrors(args: readonly string[], documents: Readonly<Record<string, object>>): string {
   const cwd = mkdtempSync(join(tmpdir(), 'circlet-alerts-'));
   onTestFinished(() => rmSync(cwd, { recursive: true }));
   writeFileSync(join(cwd, 'alerts.yaml'), RULES);
@@ -151,8 +151,13 @@ function objections(args: readonly string[], documents: Readonly<Record<string, 
   return status === 0 ? '' : `exit code ${status}: ${stdout}${stderr}`;
 }
 
-/** Has `promtool test rules` check that exactly these instances of the alert fire. */
-function tested(alert: string, input: readonly object[], minutes: number, firing: readonly object[]): string {
+/** Checks with `promtool test rules` that exactly these instances of the alert fire. */
+function ruleTestErrors(
+  alert: string,
+  input: readonly object[],
+  minutes: number,
+  firing: readonly object[],
+): string {
   const { labels, annotations } = ruleOf(alert);
   const expected = firing.map((own) => ({ exp_labels: { ...labels, ...own }, exp_annotations: annotations }));
   const test = {
@@ -165,7 +170,7 @@ function tested(alert: string, input: readonly object[], minutes: number, firing
     evaluation_interval: minutes > 1_000 ? '10m' : '1m',
     tests: [test],
   };
-  return objections(['test', 'rules', 'cases.yaml'], { 'cases.yaml': cases });
+  return promtoolErrors(['test', 'rules', 'cases.yaml'], { 'cases.yaml': cases });
 }
 
 it('every alert has a case and a link to its runbook', () => {
@@ -186,7 +191,7 @@ describe.runIf(PROMTOOL)('promtool', () => {
           return { series: `${name}{namespace="${namespace}",instance="pod",${matchers}`, values: values[i] };
         }),
       );
-      expect(tested(alert, input, minutes, [{ namespace: 'production', ...labels }])).toBe('');
+      expect(ruleTestErrors(alert, input, minutes, [{ namespace: 'production', ...labels }])).toBe('');
     },
   );
 
@@ -196,7 +201,7 @@ describe.runIf(PROMTOOL)('promtool', () => {
     ['is silent while one coordinator is ready', ['0x9', '1x9'], []],
   ])('CircletNobodyServes %s', (_, pods, firing) => {
     const input = pods.map((values, i) => ({ series: `circlet_ready{instance="${i}"}`, values }));
-    expect(tested('CircletNobodyServes', input, 9, firing)).toBe('');
+    expect(ruleTestErrors('CircletNobodyServes', input, 9, firing)).toBe('');
   });
 
   it('parses every query of the dashboards', () => {
@@ -204,6 +209,6 @@ describe.runIf(PROMTOOL)('promtool', () => {
       .flatMap(({ panels }) => panels.flatMap(({ lines }) => Object.values(lines)))
       .map((expr, i) => ({ record: `query_${i}`, expr: expr.replaceAll('$__rate_interval', '5m') }));
     const queries = { groups: [{ name: 'dashboards', rules }] };
-    expect(objections(['check', 'rules', 'queries.yaml'], { 'queries.yaml': queries })).toBe('');
+    expect(promtoolErrors(['check', 'rules', 'queries.yaml'], { 'queries.yaml': queries })).toBe('');
   });
 });

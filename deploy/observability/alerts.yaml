@@ -1,4 +1,4 @@
-# Made by "npm run observability" of panels.ts.
+# Generated from panels.ts by "npm run observability".
 groups:
   - name: circlet
     rules:
@@ -8,7 +8,7 @@ groups:
         labels:
           severity: page
         annotations:
-          summary: "There is no coordinator that can serve."
+          summary: "No coordinator is ready to serve requests."
           runbook: docs/operations/alerts.md#circletnobodyserves
           runbook_url: https://git.example.org/circlet/blob/main/docs/operations/alerts.md#circletnobodyserves
       - alert: CircletRequestsFail
@@ -17,7 +17,7 @@ groups:
         labels:
           severity: page
         annotations:
-          summary: "More than one request in a thousand fails."
+          summary: "More than 0.1% of requests fail."
           runbook: docs/operations/alerts.md#circletrequestsfail
           runbook_url: https://git.example.org/circlet/blob/main/docs/operations/alerts.md#circletrequestsfail
       - alert: CircletRequestsSlow
@@ -26,7 +26,7 @@ groups:
         labels:
           severity: page
         annotations:
-          summary: "One request in a hundred takes more than half a second."
+          summary: "The p99 request latency exceeds 0.5 s."
           runbook: docs/operations/alerts.md#circletrequestsslow
           runbook_url: https://git.example.org/circlet/blob/main/docs/operations/alerts.md#circletrequestsslow
       - alert: CircletMemberDown
@@ -35,7 +35,7 @@ groups:
         labels:
           severity: ticket
         annotations:
-          summary: "A storage pod cannot be reached by the others."
+          summary: "A storage node is unreachable."
           runbook: docs/operations/alerts.md#circletmemberdown
           runbook_url: https://git.example.org/circlet/blob/main/docs/operations/alerts.md#circletmemberdown
       - alert: CircletHintsOld
@@ -44,7 +44,7 @@ groups:
         labels:
           severity: ticket
         annotations:
-          summary: "Writes wait for a pod that is there."
+          summary: "Hints are over an hour old although no node is down."
           runbook: docs/operations/alerts.md#circlethintsold
           runbook_url: https://git.example.org/circlet/blob/main/docs/operations/alerts.md#circlethintsold
       - alert: CircletDiskFull
@@ -53,7 +53,7 @@ groups:
         labels:
           severity: page
         annotations:
-          summary: "A storage pod has less than a gigabyte left, and will serve reads only."
+          summary: "A storage node has less than 1 GB of free disk space."
           runbook: docs/operations/alerts.md#circletdiskfull
           runbook_url: https://git.example.org/circlet/blob/main/docs/operations/alerts.md#circletdiskfull
       - alert: CircletDiskFilling
@@ -62,7 +62,7 @@ groups:
         labels:
           severity: ticket
         annotations:
-          summary: "A storage pod will be full within a week."
+          summary: "A storage node’s disk will be full within a week."
           runbook: docs/operations/alerts.md#circletdiskfilling
           runbook_url: https://git.example.org/circlet/blob/main/docs/operations/alerts.md#circletdiskfilling
       - alert: CircletTransfersStuck
@@ -71,7 +71,7 @@ groups:
         labels:
           severity: ticket
         annotations:
-          summary: "Pods that are to be filled get no further."
+          summary: "A move or refill is making no progress."
           runbook: docs/operations/alerts.md#circlettransfersstuck
           runbook_url: https://git.example.org/circlet/blob/main/docs/operations/alerts.md#circlettransfersstuck
       - alert: CircletReapingStuck
@@ -80,7 +80,7 @@ groups:
         labels:
           severity: ticket
         annotations:
-          summary: "What was deleted has not been forgotten for days, and takes space."
+          summary: "Reap rounds have been blocked for three days."
           runbook: docs/operations/alerts.md#circletreapingstuck
           runbook_url: https://git.example.org/circlet/blob/main/docs/operations/alerts.md#circletreapingstuck
       - alert: CircletAlarm
@@ -89,7 +89,7 @@ groups:
         labels:
           severity: ticket
         annotations:
-          summary: "A pod has met something that should not be: its log says more."
+          summary: "A process logged an error in the last hour."
           runbook: docs/operations/alerts.md#circletalarm
           runbook_url: https://git.example.org/circlet/blob/main/docs/operations/alerts.md#circletalarm
       - alert: CircletClockOff
@@ -98,7 +98,7 @@ groups:
         labels:
           severity: ticket
         annotations:
-          summary: "The clock of a coordinator is off."
+          summary: "A coordinator’s clock is more than 0.1 s off."
           runbook: docs/operations/alerts.md#circletclockoff
           runbook_url: https://git.example.org/circlet/blob/main/docs/operations/alerts.md#circletclockoff
       - alert: CircletEventLoopLate
@@ -107,7 +107,7 @@ groups:
         labels:
           severity: ticket
         annotations:
-          summary: "A pod comes to its work late."
+          summary: "A process’s event loop lags by more than 0.1 s."
           runbook: docs/operations/alerts.md#circleteventlooplate
           runbook_url: https://git.example.org/circlet/blob/main/docs/operations/alerts.md#circleteventlooplate
       - alert: CircletPodRestarts
@@ -116,6 +116,6 @@ groups:
         labels:
           severity: ticket
         annotations:
-          summary: "A pod dies again and again."
+          summary: "A process restarted more than three times in an hour."
           runbook: docs/operations/alerts.md#circletpodrestarts
           runbook_url: https://git.example.org/circlet/blob/main/docs/operations/alerts.md#circletpodrestarts

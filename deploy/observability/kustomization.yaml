@@ -1,8 +1,8 @@
 apiVersion: kustomize.config.k8s.io/v1alpha1
 kind: Component
-# The rules, and the dashboards as Grafana's sidecar takes them.
+# The alert rules, and the dashboards with the label that Grafana's sidecar looks for.
 generatorOptions:
-  # Others find them by name.
+  # Prometheus and Grafana refer to these ConfigMaps by name.
   disableNameSuffixHash: true
 configMapGenerator:
   - name: circlet-alerts

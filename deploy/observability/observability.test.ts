@@ -6,11 +6,11 @@ import { files } from './write.ts';
 
 const read = (path: string) => readFileSync(new URL(path, import.meta.url), 'utf8');
 
-it.each([...files()])('%s is what panels.ts says: npm run observability', (path, text) => {
+it.each([...files()])('%s is up to date with panels.ts (npm run observability)', (path, text) => {
   expect(read(path)).toBe(text);
 });
 
-/** Names as Prometheus shows them, with their attributes. */
+/** The labels of each series, by its Prometheus name. */
 const SERIES = new Map(
   Object.entries(INSTRUMENTS).flatMap(([name, instrument]) => {
     const shown = name.replaceAll('.', '_');
@@ -27,21 +27,23 @@ const queries = [
   ...Object.entries(ALERTS).map(([name, { expr }]) => [name, expr] as const),
 ];
 
-describe('every query asks for what there is', () => {
+describe('every query uses only metrics and labels that exist', () => {
   it.each(queries)('%s', (_, expr) => {
     const metrics = [...expr.matchAll(/\b(?:circlet|process|nodejs)_\w+(?=[[{) ]|$)/g)].map(([name]) => name);
-    const labels = Object.values(INSTRUMENTS).flatMap((of) =>
-      'attributes' in of ? Object.keys(of.attributes).map((name) => name.replaceAll('.', '_')) : [],
+    const labels = Object.values(INSTRUMENTS).flatMap((instrument) =>
+      'attributes' in instrument
+        ? Object.keys(instrument.attributes).map((name) => name.replaceAll('.', '_'))
+        : [],
     );
-    const asked = metrics.filter((name) => !labels.includes(name));
-    expect(asked.length).toBeGreaterThan(0);
-    expect(asked.filter((name) => !SERIES.has(name))).toEqual([]);
+    const queried = metrics.filter((name) => !labels.includes(name));
+    expect(queried.length).toBeGreaterThan(0);
+    expect(queried.filter((name) => !SERIES.has(name))).toEqual([]);
     for (const [, label = ''] of expr.matchAll(/[{,]\s*(?!namespace=)(\w+)=~?"/g))
-      expect(asked.some((name) => SERIES.get(name)?.includes(label))).toBe(true);
+      expect(queried.some((name) => SERIES.get(name)?.includes(label))).toBe(true);
   });
 });
 
-it('every series on a dashboard is of the selected namespace', () => {
+it('every dashboard query is limited to the selected namespace', () => {
   const lines = panels.flatMap((panel) => Object.values(panel.lines));
   const unselected = (expr: string) =>
     // The right side of a join takes its namespace from the left.
@@ -52,7 +54,7 @@ it('every series on a dashboard is of the selected namespace', () => {
   expect(lines.flatMap(unselected)).toEqual([]);
 });
 
-it('every alert has its runbook, and no other', () => {
+it('docs/operations/alerts.md has exactly one runbook for each alert', () => {
   const page = read('../../docs/operations/alerts.md');
   expect([...page.matchAll(/^## (\w+)$/gm)].map(([, name]) => name)).toEqual(Object.keys(ALERTS));
 });

@@ -1,10 +1,10 @@
 /**
- * The dashboards, one for each question that an operator asks, and the alerts. `npm run observability` writes the files that Grafana and
- * Prometheus read; a test compares them.
+ * The dashboards and alerts. `npm run observability` generates the files for Grafana and Prometheus from
+ * them, and a test checks that those files are current.
  */
 export interface Panel {
   readonly title: string;
-  /** What to make of it. */
+  /** How to read the panel. */
   readonly description: string;
   readonly unit: 's' | 'reqps' | 'short' | 'bytes' | 'percentunit' | 'Bps';
   /** PromQL, with a legend for each line. */
@@ -26,11 +26,11 @@ const quantile = (q: number, metric: string, by: string) =>
 
 export const DASHBOARDS: Readonly<Record<string, Dashboard>> = {
   serving: {
-    title: 'Circlet: is it serving?',
+    title: 'Circlet: requests',
     panels: [
       {
         title: 'Requests',
-        description: 'By operation, as clients make them.',
+        description: 'Client requests per second, by operation.',
         unit: 'reqps',
         lines: {
           '{{circlet_operation}}': `sum by (circlet_operation) (${rate('circlet_request_duration_count')})`,
@@ -38,15 +38,16 @@ export const DASHBOARDS: Readonly<Record<string, Dashboard>> = {
       },
       {
         title: 'Failed requests',
-        description: 'Answers of 500 and above, of all. Those of 4xx are the clients’ own.',
+        description:
+          'The share of responses with a 5xx status. 4xx responses are client errors and do not count.',
         unit: 'percentunit',
         lines: {
           failed: `sum(${rate('circlet_request_duration_count', 'circlet_outcome="failed"')}) / sum(${rate('circlet_request_duration_count')})`,
         },
       },
       {
-        title: 'How long requests take',
-        description: 'Nearly all are below the upper line.',
+        title: 'Request latency',
+        description: 'Median and p99, by operation.',
         unit: 's',
         lines: {
           'p99 {{circlet_operation}}': quantile(0.99, 'circlet_request_duration', 'circlet_operation'),
@@ -54,8 +55,9 @@ export const DASHBOARDS: Readonly<Record<string, Dashboard>> = {
         },
       },
       {
-        title: 'What came of reads and writes',
-        description: 'Anything but "met" says what is missing: replicas, time, or newer copies.',
+        title: 'Quorum outcomes',
+        description:
+          'Any outcome other than "met" means that replicas were missing, slow or stale, or the request was refused.',
         unit: 'reqps',
         lines: {
           '{{circlet_quorum_outcome}}': `sum by (circlet_quorum_outcome) (${rate('circlet_quorum_count_total')})`,
@@ -63,38 +65,38 @@ export const DASHBOARDS: Readonly<Record<string, Dashboard>> = {
       },
       {
         title: 'Members',
-        description: 'By what they are. Any that is down or suspect cannot be reached by the others.',
+        description: 'Members by state. Other nodes cannot reach a member that is suspect or down.',
         unit: 'short',
         lines: {
           '{{circlet_member_state}}': `max by (circlet_member_state) (${series('circlet_member_count')})`,
         },
       },
       {
-        title: 'Requests that wait',
-        description: 'For replicas, at this moment.',
+        title: 'Requests in flight',
+        description: 'Requests that are waiting for replicas.',
         unit: 'short',
         lines: { '{{instance}}': series('circlet_request_active') },
       },
     ],
   },
   converging: {
-    title: 'Circlet: is it converging?',
+    title: 'Circlet: replication',
     panels: [
       {
         title: 'Hints',
-        description: 'Writes that pods hold for others. They go within a minute once those are back.',
+        description: 'Writes stored for other nodes. Delivery starts when the target returns.',
         unit: 'short',
         lines: { '{{instance}}': series('circlet_hint_count') },
       },
       {
         title: 'Oldest hint',
-        description: 'How long somebody has lacked a write.',
+        description: 'How long an owner has been missing a write.',
         unit: 's',
         lines: { '{{instance}}': series('circlet_hint_age') },
       },
       {
         title: 'Rows repaired',
-        description: 'That another owner had newer. Few, unless a pod was away.',
+        description: 'Rows that anti-entropy compared and updated. The rate is low unless a node was down.',
         unit: 'short',
         lines: {
           'repaired {{instance}}': rate('circlet_repair_repaired_total'),
@@ -103,101 +105,102 @@ export const DASHBOARDS: Readonly<Record<string, Dashboard>> = {
       },
       {
         title: 'Vnodes to fetch',
-        description: 'While members change, or a lost disk is filled. It falls to 0.',
+        description: 'Remaining transfers of a move or refill. The number should fall to 0.',
         unit: 'short',
         lines: { '{{instance}}': series('circlet_transfer_count') },
       },
       {
-        title: 'Background traffic',
-        description: 'What all of this sends, beside what clients ask for.',
+        title: 'Traffic between processes',
+        description: 'Bytes sent over NATS, by purpose.',
         unit: 'Bps',
         lines: { '{{circlet_traffic}}': `sum by (circlet_traffic) (${rate('circlet_traffic_size_total')})` },
       },
       {
-        title: 'Waiting for a reap round',
-        description: 'Rows with something deleted or replaced. Each round takes most of them.',
+        title: 'Rows awaiting a reap round',
+        description: 'Rows with tombstones or superseded history. Each round clears most of them.',
         unit: 'short',
         lines: { '{{instance}}': series('circlet_reap_row_count') },
       },
     ],
   },
   filling: {
-    title: 'Circlet: is it about to fill up?',
+    title: 'Circlet: capacity',
     panels: [
       {
         title: 'Free space',
-        description: 'A pod without any serves reads only.',
+        description: 'A node with a full disk serves reads only.',
         unit: 'bytes',
         lines: { '{{instance}}': series('circlet_disk_available') },
       },
       {
         title: 'Free space in a week',
-        description: 'If it goes on as in the last day. Below 0 it will have been full.',
+        description: 'Extrapolated from the last day. Below 0, the disk will be full by then.',
         unit: 'bytes',
         lines: { '{{instance}}': `predict_linear(${series('circlet_disk_available')}[1d], 7 * 86400)` },
       },
       {
-        title: 'Stores',
-        description: 'The file of each pod.',
+        title: 'Store size',
+        description: 'The size of each node’s SQLite file.',
         unit: 'bytes',
         lines: { '{{instance}}': series('circlet_store_size') },
       },
       {
         title: 'Keys',
-        description: 'Pods of equal weight have about as many.',
+        description: 'Nodes of equal weight should have similar counts.',
         unit: 'short',
         lines: { '{{instance}}': series('circlet_store_keys') },
       },
       {
-        title: 'Hints',
-        description: 'They fill the disks of those who are up while others are down.',
+        title: 'Hint size',
+        description: 'Hints fill the disks of running nodes while other nodes are down.',
         unit: 'bytes',
         lines: { '{{instance}}': series('circlet_hint_size') },
       },
       {
         title: 'Memory',
-        description: 'Of each process.',
+        description: 'Resident memory of each process.',
         unit: 'bytes',
-        lines: { '{{instance}}': ours(series('process_resident_memory_bytes')) },
+        lines: { '{{instance}}': circletOnly(series('process_resident_memory_bytes')) },
       },
     ],
   },
   slow: {
-    title: 'Circlet: what is slow?',
+    title: 'Circlet: latency',
     panels: [
       {
-        title: 'Storage pods, as coordinators see them',
-        description: 'One above the others is slow itself, or hard to reach.',
+        title: 'Replica latency',
+        description: 'Measured by the coordinators. An outlier is a slow node or a slow link.',
         unit: 's',
         lines: { 'p99 {{circlet_node}}': quantile(0.99, 'circlet_replica_call_duration', 'circlet_node') },
       },
       {
-        title: 'Commits',
-        description: 'Every write waits for one on each of its replicas.',
+        title: 'Commit latency',
+        description: 'Every write waits for a commit on W replicas.',
         unit: 's',
         lines: { 'p99 {{instance}}': quantile(0.99, 'circlet_commit_duration', 'instance') },
       },
       {
-        title: 'Events in a commit',
-        description: 'More of them when more is asked for than can be done one by one.',
+        title: 'Commit group size',
+        description: 'Events per commit. The number grows with load.',
         unit: 'short',
         lines: { 'p50 {{instance}}': quantile(0.5, 'circlet_commit_events', 'instance') },
       },
       {
-        title: 'Event loop',
-        description: 'How late timers are: something took the processor, or one turn was long.',
+        title: 'Event loop lag',
+        description: 'Lag means that the process lacks CPU time, or that one task ran long.',
         unit: 's',
-        lines: { 'p99 {{instance}}': ours(series('nodejs_eventloop_lag_seconds', 'quantile="0.99"')) },
+        lines: { 'p99 {{instance}}': circletOnly(series('nodejs_eventloop_lag_seconds', 'quantile="0.99"')) },
       },
       {
-        title: 'Processors',
-        description: 'Of one each: a pod does its work in one thread.',
+        title: 'CPU',
+        description: 'As a share of one core, because each process works on one thread.',
         unit: 'percentunit',
-        lines: { '{{instance}}': ours(rate('process_cpu_seconds_total')) },
+        lines: { '{{instance}}': circletOnly(rate('process_cpu_seconds_total')) },
       },
       {
-        title: 'Concurrent values',
-        description: 'That reads find. Many are slow to carry, and clients have to merge them.',
+        title: 'Siblings',
+        description:
+          'Siblings found per read. Many siblings slow requests down, and clients must merge them.',
         unit: 'short',
         lines: { p99: quantile(0.99, 'circlet_sibling_count', '') },
       },
@@ -205,13 +208,13 @@ export const DASHBOARDS: Readonly<Record<string, Dashboard>> = {
   },
 };
 
-/** More than one in a thousand. */
+/** An expression that holds when more than 0.1% of the counted events failed. */
 function failing(counter: string, failed: string): string {
   return `sum by (namespace) (rate(${counter}{${failed}}[5m])) / sum by (namespace) (rate(${counter}[5m])) > 0.001`;
 }
 
-/** Metrics of any process have the same names: of ours alone. */
-function ours(expr: string): string {
+/** Limits a generic process metric, which other software also exports, to Circlet's processes. */
+function circletOnly(expr: string): string {
   return `${expr} and on (namespace, job, instance) circlet_alarm_time`;
 }
 
@@ -231,83 +234,83 @@ const CLUSTERS = 'group by (namespace) (last_over_time(circlet_ready[1d]) or cir
  */
 export const ALERTS: Readonly<Record<string, Alert>> = {
   CircletNobodyServes: {
-    // Those that cannot serve are sent no requests: nothing fails then.
+    // A coordinator that is not ready receives no requests, so the failure rate would not show this.
     expr: `(${CLUSTERS} unless on (namespace) circlet_ready == 1) or absent(${CLUSTERS})`,
     for: '2m',
     severity: 'page',
-    summary: 'There is no coordinator that can serve.',
+    summary: 'No coordinator is ready to serve requests.',
   },
   CircletRequestsFail: {
-    // A batch is answered 200 whatever came of what is in it; a listing has no quorum.
+    // Both counters are needed: a batch returns 200 even if its operations fail, and a listing has no quorum.
     expr: `${failing('circlet_quorum_count_total', 'circlet_quorum_outcome=~"quorum_unavailable|timeout|internal"')} or ${failing('circlet_request_duration_count', 'circlet_outcome="failed"')}`,
     for: '5m',
     severity: 'page',
-    summary: 'More than one request in a thousand fails.',
+    summary: 'More than 0.1% of requests fail.',
   },
   CircletRequestsSlow: {
     expr: 'histogram_quantile(0.99, sum by (namespace, le) (rate(circlet_request_duration_bucket{circlet_operation=~"get|put|delete"}[5m]))) > 0.5',
     for: '10m',
     severity: 'page',
-    summary: 'One request in a hundred takes more than half a second.',
+    summary: 'The p99 request latency exceeds 0.5 s.',
   },
   CircletMemberDown: {
     expr: 'max by (namespace) (circlet_member_count{circlet_member_state="down"}) > 0',
     for: '10m',
     severity: 'ticket',
-    summary: 'A storage pod cannot be reached by the others.',
+    summary: 'A storage node is unreachable.',
   },
   CircletHintsOld: {
     expr: 'max by (namespace) (circlet_hint_age) > 3600 and on (namespace) max by (namespace) (circlet_member_count{circlet_member_state="down"}) == 0',
     for: '10m',
     severity: 'ticket',
-    summary: 'Writes wait for a pod that is there.',
+    summary: 'Hints are over an hour old although no node is down.',
   },
   CircletDiskFull: {
     expr: 'circlet_disk_available < 1e9',
     for: '1m',
     severity: 'page',
-    summary: 'A storage pod has less than a gigabyte left, and will serve reads only.',
+    summary: 'A storage node has less than 1 GB of free disk space.',
   },
   CircletDiskFilling: {
     expr: 'predict_linear(circlet_disk_available[1d], 7 * 86400) < 0',
     for: '6h',
     severity: 'ticket',
-    summary: 'A storage pod will be full within a week.',
+    summary: 'A storage node’s disk will be full within a week.',
   },
   CircletTransfersStuck: {
     expr: 'sum by (namespace) (circlet_transfer_count) > 0 and sum by (namespace) (delta(circlet_transfer_count[30m])) >= 0',
     for: '30m',
     severity: 'ticket',
-    summary: 'Pods that are to be filled get no further.',
+    summary: 'A move or refill is making no progress.',
   },
   CircletReapingStuck: {
     expr: 'max by (namespace, circlet_reap_obstacle) (circlet_reap_blocked) == 1',
     for: '3d',
     severity: 'ticket',
-    summary: 'What was deleted has not been forgotten for days, and takes space.',
+    summary: 'Reap rounds have been blocked for three days.',
   },
   CircletAlarm: {
     expr: 'time() - circlet_alarm_time < 3600',
     for: '0m',
     severity: 'ticket',
-    summary: 'A pod has met something that should not be: its log says more.',
+    summary: 'A process logged an error in the last hour.',
   },
   CircletClockOff: {
     expr: 'abs(circlet_clock_offset) > 0.1',
     for: '10m',
     severity: 'ticket',
-    summary: 'The clock of a coordinator is off.',
+    summary: 'A coordinator’s clock is more than 0.1 s off.',
   },
   CircletEventLoopLate: {
-    expr: ours('nodejs_eventloop_lag_seconds{quantile="0.99"} > 0.1'),
+    expr: circletOnly('nodejs_eventloop_lag_seconds{quantile="0.99"} > 0.1'),
     for: '15m',
     severity: 'ticket',
-    summary: 'A pod comes to its work late.',
+    summary: 'A process’s event loop lags by more than 0.1 s.',
   },
   CircletPodRestarts: {
-    expr: ours('changes(process_start_time_seconds[1h]) > 3'),
+    expr: circletOnly('changes(process_start_time_seconds[1h]) > 3'),
     for: '0m',
     severity: 'ticket',
-    summary: 'A pod dies again and again.',
+    summary: 'A process restarted more than three times in an hour.',
   },
 };

@@ -1,7 +1,7 @@
 import { writeFileSync } from 'node:fs';
 import { ALERTS, type Dashboard, DASHBOARDS, type Panel } from './panels.ts';
 
-/** `npm run observability`: the files that Grafana and Prometheus read, made of `panels.ts`. */
+/** The files that `npm run observability` generates from `panels.ts`, by path. */
 export function files(): ReadonlyMap<string, string> {
   const dashboards = Object.entries(DASHBOARDS).map(
     ([name, dashboard]) =>
@@ -11,7 +11,7 @@ export function files(): ReadonlyMap<string, string> {
 }
 
 const DATASOURCE = { type: 'prometheus', uid: '$source' };
-/** Every Circlet pod has this metric. Where series have no such label the variable is empty, which selects them too. */
+/** Every Circlet pod has this metric. Without a namespace label the variable is empty, which still matches. */
 const NAMESPACE = {
   name: 'namespace',
   label: 'Namespace',
@@ -26,7 +26,7 @@ const COLUMNS = 2;
 const WIDTH = 24 / COLUMNS;
 const HEIGHT = 8;
 
-/** A dashboard as Grafana 10 and later import it; the data source and the cluster are chosen at the top. */
+/** A dashboard for Grafana 10 or later, with variables for the data source and the cluster. */
 function grafana(name: string, { title, panels }: Dashboard): object {
   return {
     uid: `circlet-${name}`,
@@ -66,10 +66,10 @@ function panelOf({ title, description, unit, lines }: Panel, i: number): object 
 }
 
 const RUNBOOKS = 'docs/operations/alerts.md';
-/** Where your copy of this repository can be read in a browser. */
+/** Set this to the web address of your copy of this repository. */
 const REPOSITORY_URL = 'https://git.example.org/circlet/blob/main';
 
-/** Rules for Prometheus. Strings are written as in JSON, which YAML takes. */
+/** The Prometheus rules. Strings are quoted as JSON, which is valid YAML. */
 function rules(): string {
   const alerts = Object.entries(ALERTS).map(
     ([name, { expr, for: lasts, severity, summary }]) => `      - alert: ${name}
@@ -83,7 +83,7 @@ function rules(): string {
           runbook_url: ${REPOSITORY_URL}/${RUNBOOKS}#${name.toLowerCase()}
 `,
   );
-  return `# Made by "npm run observability" of panels.ts.
+  return `# Generated from panels.ts by "npm run observability".
 groups:
   - name: circlet
     rules:

@@ -15,8 +15,8 @@ import { dirname, join } from 'node:path';
 const CERTIFICATES = '/etc/ssl/certs/ca-certificates.crt';
 
 /**
- * An image with the Node that runs this, npm, a shell for it, and the libraries that they need: enough to build ours on, as on
- * `node:26-slim`, where no registry can be reached. Returns its name.
+ * Builds a substitute for `node:26-slim` from this machine's Node, npm, shell and their libraries, so that no
+ * image registry is needed. Returns the image's name.
  */
 export function baseOfThisMachine(root: string, buildah: (...args: readonly string[]) => string): string {
   const copy = (from: string, to = from) => {

@@ -1,6 +1,6 @@
 import { parseAllDocuments } from 'yaml';
 
-/** What is in the manifests, as far as it is looked at here. That they are well-formed is for the schemas. */
+/** Types for the manifest fields that the tests read. The Kubernetes schemas check everything else. */
 export interface Labels {
   readonly [name: string]: string;
 }
@@ -58,7 +58,7 @@ export interface Manifest {
   readonly apiVersion: string;
   readonly kind: string;
   readonly metadata: { readonly name: string; readonly labels?: Labels; readonly annotations?: Labels };
-  // oxlint-disable-next-line typescript/no-explicit-any -- the schemas know each kind's.
+  // oxlint-disable-next-line typescript/no-explicit-any -- the schemas check each kind's spec.
   readonly spec: any;
   readonly data?: Labels;
 }
@@ -72,7 +72,7 @@ export function manifestsIn(text: string): readonly Manifest[] {
   return parseAllDocuments(text).map((document) => document.toJS() as Manifest);
 }
 
-/** Everything that makes pods. */
+/** The resources that create pods. */
 export function workloadsOf(manifests: readonly Manifest[]): readonly Workload[] {
   const makers = manifests.filter(({ kind }) => ['Deployment', 'StatefulSet', 'CronJob'].includes(kind));
   return makers.map((manifest) => {

@@ -30,7 +30,7 @@ const manifest = (file: string) =>
     file,
   );
 
-/** What the component's Ingress sets. */
+/** The settings from the annotations of the component's Ingress. */
 export const ANNOTATED: Labels = Object.fromEntries(
   Object.entries(manifest('ingress.yaml').metadata.annotations ?? {}).map(([name, value]) => [
     name.replace('nginx.ingress.kubernetes.io/', ''),
@@ -38,7 +38,7 @@ export const ANNOTATED: Labels = Object.fromEntries(
   ]),
 );
 
-/** The same, and what the component asks of the controller's ConfigMap. */
+/** Those settings, plus the component's patch for the controller's ConfigMap. */
 export const SHIPPED: Labels = { ...ANNOTATED, ...manifest('ingress-nginx-settings.yaml').data };
 
 /** Runs nginx until the test ends, configured as ingress-nginx would. The first upstream port is tried first. Returns its URL. */
@@ -68,7 +68,7 @@ export async function startNginx(settings: Labels, upstreams: readonly number[])
 function configOf(settings: Labels, port: number, upstreams: readonly number[]): string {
   const unknown = Object.keys(settings).filter((name) => !(name in DEFAULTS));
   if (unknown.length > 0) throw new Error(`no nginx directive is known for ${unknown.join(', ')}`);
-  const of = { ...DEFAULTS, ...settings };
+  const config = { ...DEFAULTS, ...settings };
   const servers = upstreams.map(
     (each, i) => `server 127.0.0.1:${each} max_fails=0${i === 0 ? '' : ' backup'};`,
   );
@@ -82,8 +82,8 @@ events {}
 http {
   access_log off;
   ${temporary.join(' ')}
-  large_client_header_buffers ${of['large-client-header-buffers']};
-  ignore_invalid_headers ${of['ignore-invalid-headers'] === 'true' ? 'on' : 'off'};
+  large_client_header_buffers ${config['large-client-header-buffers']};
+  ignore_invalid_headers ${config['ignore-invalid-headers'] === 'true' ? 'on' : 'off'};
   upstream circlet { ${servers.join(' ')} keepalive 32; }
   server {
     listen 127.0.0.1:${port};
@@ -93,12 +93,12 @@ http {
       proxy_http_version 1.1;
       proxy_set_header Connection "";
       proxy_buffering off;
-      proxy_buffer_size ${of['proxy-buffer-size']};
-      proxy_buffers ${of['proxy-buffers-number']} ${of['proxy-buffer-size']};
-      proxy_busy_buffers_size ${of['proxy-busy-buffers-size']};
-      proxy_next_upstream ${of['proxy-next-upstream']};
-      proxy_read_timeout ${of['proxy-read-timeout']}s;
-      client_max_body_size ${of['proxy-body-size']};
+      proxy_buffer_size ${config['proxy-buffer-size']};
+      proxy_buffers ${config['proxy-buffers-number']} ${config['proxy-buffer-size']};
+      proxy_busy_buffers_size ${config['proxy-busy-buffers-size']};
+      proxy_next_upstream ${config['proxy-next-upstream']};
+      proxy_read_timeout ${config['proxy-read-timeout']}s;
+      client_max_body_size ${config['proxy-body-size']};
     }
   }
 }

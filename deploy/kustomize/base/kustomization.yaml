@@ -1,6 +1,7 @@
 apiVersion: kustomize.config.k8s.io/v1beta1
 kind: Kustomization
-# Secrets are not here: each overlay makes them of files that are in no repository (docs/operations/kubernetes.md).
+# The base has no Secrets. Each overlay generates them from files that git ignores
+# (docs/operations/kubernetes.md).
 resources:
   - coordinator/deployment.yaml
   - coordinator/service.yaml
@@ -16,7 +17,7 @@ resources:
   - nats/disruption-budget.yaml
   - nats/service-account.yaml
 configMapGenerator:
-  # What every pod is told alike. The first three are fixed for the life of a cluster.
+  # Settings shared by all pods. The first three cannot change after the cluster is founded.
   - name: circlet
     literals:
       - CIRCLET_CLUSTER=circlet

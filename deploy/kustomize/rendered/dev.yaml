@@ -89,8 +89,8 @@ metadata:
 apiVersion: v1
 data:
   nats.conf: |
-    # Core NATS alone: nothing is stored, and nothing is believed because it arrived. Valid for nats-server 2.9 and later; run 2.14.
-    # Keys of pods and servers, from the Secret "circlet-nats-keys": STORAGE_NKEY, COORDINATOR_NKEY, ROUTE_PASSWORD, ROUTES.
+    # Core NATS only, without persistence. The syntax is valid from nats-server 2.9 on, but run 2.14 or later.
+    # The Secret "circlet-nats-keys" defines STORAGE_NKEY, COORDINATOR_NKEY, ROUTE_PASSWORD and ROUTES.
     include "../../secrets/nats/keys.conf"
 
     server_name: $POD_NAME
@@ -98,14 +98,15 @@ data:
     http: "0.0.0.0:8222"
     pid_file: "/run/nats/nats.pid"
     max_payload: 1MB
-    # A frozen peer shows in nothing but missed pings.
+    # Missed pings are the only sign of a frozen peer.
     ping_interval: "5s"
     ping_max: 2
     write_deadline: "5s"
     lame_duck_grace_period: "2s"
     lame_duck_duration: "30s"
 
-    # For clients, and below for the routes between servers: nothing, unless components/nats-tls puts something there.
+    # TLS for clients, and below for routes between servers. The file is empty unless components/nats-tls replaces
+    # it.
     include "tls.conf"
 
     cluster {
@@ -113,12 +114,13 @@ data:
       include "tls.conf"
       listen: "0.0.0.0:6222"
       no_advertise: true
-      # Or whoever gets to this port could say anything to anybody.
+      # Without a password, any process that reaches this port could publish on every subject.
       authorization { user: circlet, password: $ROUTE_PASSWORD }
       routes: $ROUTES
     }
 
-    # Each role to its own subjects and no others: "permissionsOf" in shared/src/protocol/permissions.ts, which a test compares.
+    # Each role may use only its own subjects. A test compares these lists with "permissionsOf" in
+    # shared/src/protocol/permissions.ts.
     authorization {
       users: [
         {
@@ -138,10 +140,10 @@ data:
       ]
     }
   tls.conf: |
-    # Unencrypted.
+    # No TLS. The component "nats-tls" replaces this file.
 kind: ConfigMap
 metadata:
-  name: nats-8hkk48d7t7
+  name: nats-chdm2976db
   namespace: circlet-dev
 ---
 apiVersion: v1
@@ -618,7 +620,7 @@ spec:
         whenUnsatisfiable: ScheduleAnyway
       volumes:
       - configMap:
-          name: nats-8hkk48d7t7
+          name: nats-chdm2976db
         name: config
       - name: keys
         secret:

@@ -89,7 +89,7 @@ metadata:
 apiVersion: v1
 data:
   alerts.yaml: |
-    # Made by "npm run observability" of panels.ts.
+    # Generated from panels.ts by "npm run observability".
     groups:
       - name: circlet
         rules:
@@ -99,7 +99,7 @@ data:
             labels:
               severity: page
             annotations:
-              summary: "There is no coordinator that can serve."
+              summary: "No coordinator is ready to serve requests."
               runbook: docs/operations/alerts.md#circletnobodyserves
               runbook_url: https://git.example.org/circlet/blob/main/docs/operations/alerts.md#circletnobodyserves
           - alert: CircletRequestsFail
@@ -108,7 +108,7 @@ data:
             labels:
               severity: page
             annotations:
-              summary: "More than one request in a thousand fails."
+              summary: "More than 0.1% of requests fail."
               runbook: docs/operations/alerts.md#circletrequestsfail
               runbook_url: https://git.example.org/circlet/blob/main/docs/operations/alerts.md#circletrequestsfail
           - alert: CircletRequestsSlow
@@ -117,7 +117,7 @@ data:
             labels:
               severity: page
             annotations:
-              summary: "One request in a hundred takes more than half a second."
+              summary: "The p99 request latency exceeds 0.5 s."
               runbook: docs/operations/alerts.md#circletrequestsslow
               runbook_url: https://git.example.org/circlet/blob/main/docs/operations/alerts.md#circletrequestsslow
           - alert: CircletMemberDown
@@ -126,7 +126,7 @@ data:
             labels:
               severity: ticket
             annotations:
-              summary: "A storage pod cannot be reached by the others."
+              summary: "A storage node is unreachable."
               runbook: docs/operations/alerts.md#circletmemberdown
               runbook_url: https://git.example.org/circlet/blob/main/docs/operations/alerts.md#circletmemberdown
           - alert: CircletHintsOld
@@ -135,7 +135,7 @@ data:
             labels:
               severity: ticket
             annotations:
-              summary: "Writes wait for a pod that is there."
+              summary: "Hints are over an hour old although no node is down."
               runbook: docs/operations/alerts.md#circlethintsold
               runbook_url: https://git.example.org/circlet/blob/main/docs/operations/alerts.md#circlethintsold
           - alert: CircletDiskFull
@@ -144,7 +144,7 @@ data:
             labels:
               severity: page
             annotations:
-              summary: "A storage pod has less than a gigabyte left, and will serve reads only."
+              summary: "A storage node has less than 1 GB of free disk space."
               runbook: docs/operations/alerts.md#circletdiskfull
               runbook_url: https://git.example.org/circlet/blob/main/docs/operations/alerts.md#circletdiskfull
           - alert: CircletDiskFilling
@@ -153,7 +153,7 @@ data:
             labels:
               severity: ticket
             annotations:
-              summary: "A storage pod will be full within a week."
+              summary: "A storage node’s disk will be full within a week."
               runbook: docs/operations/alerts.md#circletdiskfilling
               runbook_url: https://git.example.org/circlet/blob/main/docs/operations/alerts.md#circletdiskfilling
           - alert: CircletTransfersStuck
@@ -162,7 +162,7 @@ data:
             labels:
               severity: ticket
             annotations:
-              summary: "Pods that are to be filled get no further."
+              summary: "A move or refill is making no progress."
               runbook: docs/operations/alerts.md#circlettransfersstuck
               runbook_url: https://git.example.org/circlet/blob/main/docs/operations/alerts.md#circlettransfersstuck
           - alert: CircletReapingStuck
@@ -171,7 +171,7 @@ data:
             labels:
               severity: ticket
             annotations:
-              summary: "What was deleted has not been forgotten for days, and takes space."
+              summary: "Reap rounds have been blocked for three days."
               runbook: docs/operations/alerts.md#circletreapingstuck
               runbook_url: https://git.example.org/circlet/blob/main/docs/operations/alerts.md#circletreapingstuck
           - alert: CircletAlarm
@@ -180,7 +180,7 @@ data:
             labels:
               severity: ticket
             annotations:
-              summary: "A pod has met something that should not be: its log says more."
+              summary: "A process logged an error in the last hour."
               runbook: docs/operations/alerts.md#circletalarm
               runbook_url: https://git.example.org/circlet/blob/main/docs/operations/alerts.md#circletalarm
           - alert: CircletClockOff
@@ -189,7 +189,7 @@ data:
             labels:
               severity: ticket
             annotations:
-              summary: "The clock of a coordinator is off."
+              summary: "A coordinator’s clock is more than 0.1 s off."
               runbook: docs/operations/alerts.md#circletclockoff
               runbook_url: https://git.example.org/circlet/blob/main/docs/operations/alerts.md#circletclockoff
           - alert: CircletEventLoopLate
@@ -198,7 +198,7 @@ data:
             labels:
               severity: ticket
             annotations:
-              summary: "A pod comes to its work late."
+              summary: "A process’s event loop lags by more than 0.1 s."
               runbook: docs/operations/alerts.md#circleteventlooplate
               runbook_url: https://git.example.org/circlet/blob/main/docs/operations/alerts.md#circleteventlooplate
           - alert: CircletPodRestarts
@@ -207,7 +207,7 @@ data:
             labels:
               severity: ticket
             annotations:
-              summary: "A pod dies again and again."
+              summary: "A process restarted more than three times in an hour."
               runbook: docs/operations/alerts.md#circletpodrestarts
               runbook_url: https://git.example.org/circlet/blob/main/docs/operations/alerts.md#circletpodrestarts
 kind: ConfigMap
@@ -220,7 +220,7 @@ data:
   converging.json: |
     {
       "uid": "circlet-converging",
-      "title": "Circlet: is it converging?",
+      "title": "Circlet: replication",
       "tags": [
         "circlet"
       ],
@@ -258,7 +258,7 @@ data:
           "id": 1,
           "type": "timeseries",
           "title": "Hints",
-          "description": "Writes that pods hold for others. They go within a minute once those are back.",
+          "description": "Writes stored for other nodes. Delivery starts when the target returns.",
           "datasource": {
             "type": "prometheus",
             "uid": "$source"
@@ -302,7 +302,7 @@ data:
           "id": 2,
           "type": "timeseries",
           "title": "Oldest hint",
-          "description": "How long somebody has lacked a write.",
+          "description": "How long an owner has been missing a write.",
           "datasource": {
             "type": "prometheus",
             "uid": "$source"
@@ -346,7 +346,7 @@ data:
           "id": 3,
           "type": "timeseries",
           "title": "Rows repaired",
-          "description": "That another owner had newer. Few, unless a pod was away.",
+          "description": "Rows that anti-entropy compared and updated. The rate is low unless a node was down.",
           "datasource": {
             "type": "prometheus",
             "uid": "$source"
@@ -399,7 +399,7 @@ data:
           "id": 4,
           "type": "timeseries",
           "title": "Vnodes to fetch",
-          "description": "While members change, or a lost disk is filled. It falls to 0.",
+          "description": "Remaining transfers of a move or refill. The number should fall to 0.",
           "datasource": {
             "type": "prometheus",
             "uid": "$source"
@@ -442,8 +442,8 @@ data:
         {
           "id": 5,
           "type": "timeseries",
-          "title": "Background traffic",
-          "description": "What all of this sends, beside what clients ask for.",
+          "title": "Traffic between processes",
+          "description": "Bytes sent over NATS, by purpose.",
           "datasource": {
             "type": "prometheus",
             "uid": "$source"
@@ -486,8 +486,8 @@ data:
         {
           "id": 6,
           "type": "timeseries",
-          "title": "Waiting for a reap round",
-          "description": "Rows with something deleted or replaced. Each round takes most of them.",
+          "title": "Rows awaiting a reap round",
+          "description": "Rows with tombstones or superseded history. Each round clears most of them.",
           "datasource": {
             "type": "prometheus",
             "uid": "$source"
@@ -532,7 +532,7 @@ data:
   filling.json: |
     {
       "uid": "circlet-filling",
-      "title": "Circlet: is it about to fill up?",
+      "title": "Circlet: capacity",
       "tags": [
         "circlet"
       ],
@@ -570,7 +570,7 @@ data:
           "id": 1,
           "type": "timeseries",
           "title": "Free space",
-          "description": "A pod without any serves reads only.",
+          "description": "A node with a full disk serves reads only.",
           "datasource": {
             "type": "prometheus",
             "uid": "$source"
@@ -614,7 +614,7 @@ data:
           "id": 2,
           "type": "timeseries",
           "title": "Free space in a week",
-          "description": "If it goes on as in the last day. Below 0 it will have been full.",
+          "description": "Extrapolated from the last day. Below 0, the disk will be full by then.",
           "datasource": {
             "type": "prometheus",
             "uid": "$source"
@@ -656,8 +656,8 @@ data:
         {
           "id": 3,
           "type": "timeseries",
-          "title": "Stores",
-          "description": "The file of each pod.",
+          "title": "Store size",
+          "description": "The size of each node’s SQLite file.",
           "datasource": {
             "type": "prometheus",
             "uid": "$source"
@@ -701,7 +701,7 @@ data:
           "id": 4,
           "type": "timeseries",
           "title": "Keys",
-          "description": "Pods of equal weight have about as many.",
+          "description": "Nodes of equal weight should have similar counts.",
           "datasource": {
             "type": "prometheus",
             "uid": "$source"
@@ -744,8 +744,8 @@ data:
         {
           "id": 5,
           "type": "timeseries",
-          "title": "Hints",
-          "description": "They fill the disks of those who are up while others are down.",
+          "title": "Hint size",
+          "description": "Hints fill the disks of running nodes while other nodes are down.",
           "datasource": {
             "type": "prometheus",
             "uid": "$source"
@@ -789,7 +789,7 @@ data:
           "id": 6,
           "type": "timeseries",
           "title": "Memory",
-          "description": "Of each process.",
+          "description": "Resident memory of each process.",
           "datasource": {
             "type": "prometheus",
             "uid": "$source"
@@ -834,7 +834,7 @@ data:
   serving.json: |
     {
       "uid": "circlet-serving",
-      "title": "Circlet: is it serving?",
+      "title": "Circlet: requests",
       "tags": [
         "circlet"
       ],
@@ -872,7 +872,7 @@ data:
           "id": 1,
           "type": "timeseries",
           "title": "Requests",
-          "description": "By operation, as clients make them.",
+          "description": "Client requests per second, by operation.",
           "datasource": {
             "type": "prometheus",
             "uid": "$source"
@@ -916,7 +916,7 @@ data:
           "id": 2,
           "type": "timeseries",
           "title": "Failed requests",
-          "description": "Answers of 500 and above, of all. Those of 4xx are the clients’ own.",
+          "description": "The share of responses with a 5xx status. 4xx responses are client errors and do not count.",
           "datasource": {
             "type": "prometheus",
             "uid": "$source"
@@ -959,8 +959,8 @@ data:
         {
           "id": 3,
           "type": "timeseries",
-          "title": "How long requests take",
-          "description": "Nearly all are below the upper line.",
+          "title": "Request latency",
+          "description": "Median and p99, by operation.",
           "datasource": {
             "type": "prometheus",
             "uid": "$source"
@@ -1012,8 +1012,8 @@ data:
         {
           "id": 4,
           "type": "timeseries",
-          "title": "What came of reads and writes",
-          "description": "Anything but \"met\" says what is missing: replicas, time, or newer copies.",
+          "title": "Quorum outcomes",
+          "description": "Any outcome other than \"met\" means that replicas were missing, slow or stale, or the request was refused.",
           "datasource": {
             "type": "prometheus",
             "uid": "$source"
@@ -1057,7 +1057,7 @@ data:
           "id": 5,
           "type": "timeseries",
           "title": "Members",
-          "description": "By what they are. Any that is down or suspect cannot be reached by the others.",
+          "description": "Members by state. Other nodes cannot reach a member that is suspect or down.",
           "datasource": {
             "type": "prometheus",
             "uid": "$source"
@@ -1100,8 +1100,8 @@ data:
         {
           "id": 6,
           "type": "timeseries",
-          "title": "Requests that wait",
-          "description": "For replicas, at this moment.",
+          "title": "Requests in flight",
+          "description": "Requests that are waiting for replicas.",
           "datasource": {
             "type": "prometheus",
             "uid": "$source"
@@ -1146,7 +1146,7 @@ data:
   slow.json: |
     {
       "uid": "circlet-slow",
-      "title": "Circlet: what is slow?",
+      "title": "Circlet: latency",
       "tags": [
         "circlet"
       ],
@@ -1183,8 +1183,8 @@ data:
         {
           "id": 1,
           "type": "timeseries",
-          "title": "Storage pods, as coordinators see them",
-          "description": "One above the others is slow itself, or hard to reach.",
+          "title": "Replica latency",
+          "description": "Measured by the coordinators. An outlier is a slow node or a slow link.",
           "datasource": {
             "type": "prometheus",
             "uid": "$source"
@@ -1227,8 +1227,8 @@ data:
         {
           "id": 2,
           "type": "timeseries",
-          "title": "Commits",
-          "description": "Every write waits for one on each of its replicas.",
+          "title": "Commit latency",
+          "description": "Every write waits for a commit on W replicas.",
           "datasource": {
             "type": "prometheus",
             "uid": "$source"
@@ -1271,8 +1271,8 @@ data:
         {
           "id": 3,
           "type": "timeseries",
-          "title": "Events in a commit",
-          "description": "More of them when more is asked for than can be done one by one.",
+          "title": "Commit group size",
+          "description": "Events per commit. The number grows with load.",
           "datasource": {
             "type": "prometheus",
             "uid": "$source"
@@ -1315,8 +1315,8 @@ data:
         {
           "id": 4,
           "type": "timeseries",
-          "title": "Event loop",
-          "description": "How late timers are: something took the processor, or one turn was long.",
+          "title": "Event loop lag",
+          "description": "Lag means that the process lacks CPU time, or that one task ran long.",
           "datasource": {
             "type": "prometheus",
             "uid": "$source"
@@ -1359,8 +1359,8 @@ data:
         {
           "id": 5,
           "type": "timeseries",
-          "title": "Processors",
-          "description": "Of one each: a pod does its work in one thread.",
+          "title": "CPU",
+          "description": "As a share of one core, because each process works on one thread.",
           "datasource": {
             "type": "prometheus",
             "uid": "$source"
@@ -1403,8 +1403,8 @@ data:
         {
           "id": 6,
           "type": "timeseries",
-          "title": "Concurrent values",
-          "description": "That reads find. Many are slow to carry, and clients have to merge them.",
+          "title": "Siblings",
+          "description": "Siblings found per read. Many siblings slow requests down, and clients must merge them.",
           "datasource": {
             "type": "prometheus",
             "uid": "$source"
@@ -1456,8 +1456,8 @@ metadata:
 apiVersion: v1
 data:
   nats.conf: |
-    # Core NATS alone: nothing is stored, and nothing is believed because it arrived. Valid for nats-server 2.9 and later; run 2.14.
-    # Keys of pods and servers, from the Secret "circlet-nats-keys": STORAGE_NKEY, COORDINATOR_NKEY, ROUTE_PASSWORD, ROUTES.
+    # Core NATS only, without persistence. The syntax is valid from nats-server 2.9 on, but run 2.14 or later.
+    # The Secret "circlet-nats-keys" defines STORAGE_NKEY, COORDINATOR_NKEY, ROUTE_PASSWORD and ROUTES.
     include "../../secrets/nats/keys.conf"
 
     server_name: $POD_NAME
@@ -1465,14 +1465,15 @@ data:
     http: "0.0.0.0:8222"
     pid_file: "/run/nats/nats.pid"
     max_payload: 1MB
-    # A frozen peer shows in nothing but missed pings.
+    # Missed pings are the only sign of a frozen peer.
     ping_interval: "5s"
     ping_max: 2
     write_deadline: "5s"
     lame_duck_grace_period: "2s"
     lame_duck_duration: "30s"
 
-    # For clients, and below for the routes between servers: nothing, unless components/nats-tls puts something there.
+    # TLS for clients, and below for routes between servers. The file is empty unless components/nats-tls replaces
+    # it.
     include "tls.conf"
 
     cluster {
@@ -1480,12 +1481,13 @@ data:
       include "tls.conf"
       listen: "0.0.0.0:6222"
       no_advertise: true
-      # Or whoever gets to this port could say anything to anybody.
+      # Without a password, any process that reaches this port could publish on every subject.
       authorization { user: circlet, password: $ROUTE_PASSWORD }
       routes: $ROUTES
     }
 
-    # Each role to its own subjects and no others: "permissionsOf" in shared/src/protocol/permissions.ts, which a test compares.
+    # Each role may use only its own subjects. A test compares these lists with "permissionsOf" in
+    # shared/src/protocol/permissions.ts.
     authorization {
       users: [
         {
@@ -1513,7 +1515,7 @@ data:
     }
 kind: ConfigMap
 metadata:
-  name: nats-tfdm45ckf9
+  name: nats-4c8gmkgh79
   namespace: circlet-production
 ---
 apiVersion: v1
@@ -1945,7 +1947,7 @@ spec:
         whenUnsatisfiable: ScheduleAnyway
       volumes:
       - configMap:
-          name: nats-tfdm45ckf9
+          name: nats-4c8gmkgh79
         name: config
       - name: keys
         secret:

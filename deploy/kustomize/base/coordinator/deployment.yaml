@@ -39,7 +39,7 @@ spec:
           labelSelector:
             matchLabels: *labels
           matchLabelKeys: [pod-template-hash]
-      # Requests under way have their timeout to finish.
+      # Gives requests in flight time to finish.
       terminationGracePeriodSeconds: 30
       containers:
         - name: coordinator
@@ -93,7 +93,7 @@ spec:
             failureThreshold: 6
           lifecycle:
             preStop:
-              # Until load balancers have heard that it is going.
+              # Keeps serving until load balancers have removed the pod.
               sleep:
                 seconds: 5
           resources:

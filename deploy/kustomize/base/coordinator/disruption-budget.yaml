@@ -6,7 +6,7 @@ metadata:
     app.kubernetes.io/name: circlet
     app.kubernetes.io/component: coordinator
 spec:
-  # The others take its requests.
+  # The remaining coordinators take over the requests.
   maxUnavailable: 1
   unhealthyPodEvictionPolicy: AlwaysAllow
   selector:

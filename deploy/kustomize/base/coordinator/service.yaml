@@ -14,7 +14,8 @@ spec:
       port: 80
       targetPort: http
 ---
-# For operators: "kubectl port-forward service/circlet-admin 8180". Network policies let nobody else in.
+# For operators: "kubectl port-forward service/circlet-admin 8180". The network policies admit only the backup
+# job.
 apiVersion: v1
 kind: Service
 metadata:

@@ -6,7 +6,7 @@ metadata:
     app.kubernetes.io/name: circlet
     app.kubernetes.io/component: nats
 spec:
-  # Pods connect to the others within a tenth of a second.
+  # Clients move to another server within 0.1 s.
   maxUnavailable: 1
   unhealthyPodEvictionPolicy: AlwaysAllow
   selector:

@@ -9,7 +9,8 @@ spec:
   serviceName: nats
   replicas: 3
   podManagementPolicy: Parallel
-  # A new pod has a new address, and DNS may give the old one for 30 s: sooner than that, all three could be out of reach.
+  # DNS may return a replaced pod's old address for 30 s. A faster rollout could make all three servers
+  # unreachable.
   minReadySeconds: 35
   selector:
     matchLabels: *labels
@@ -37,7 +38,7 @@ spec:
           whenUnsatisfiable: ScheduleAnyway
           labelSelector:
             matchLabels: *labels
-      # `lame_duck_duration`, and some.
+      # Longer than `lame_duck_duration` in nats.conf.
       terminationGracePeriodSeconds: 60
       containers:
         - name: nats
@@ -55,7 +56,7 @@ spec:
               valueFrom:
                 fieldRef:
                   fieldPath: metadata.name
-            # Go's runtime sees the processors of the node, and its idle threads look for work on each.
+            # By default Go runs a thread for each of the machine's CPUs, and idle threads spin.
             - name: GOMAXPROCS
               value: "1"
             - name: GOMEMLIMIT
@@ -79,7 +80,7 @@ spec:
             failureThreshold: 6
           lifecycle:
             preStop:
-              # Clients are asked to go elsewhere first.
+              # Lame-duck mode moves clients to another server before this one stops.
               exec:
                 command: [nats-server, --signal, ldm=/run/nats/nats.pid]
           resources:

@@ -6,7 +6,7 @@ metadata:
     app.kubernetes.io/name: circlet
     app.kubernetes.io/component: storage
 spec:
-  # With three copies, two needed for each read and write, one may be away. Two would refuse some keys.
+  # With N=3 and quorums of 2, one pod may be down. With two down, requests for some keys would fail.
   maxUnavailable: 1
   unhealthyPodEvictionPolicy: AlwaysAllow
   selector:

@@ -1,4 +1,5 @@
-# A pod that is told to stop asks how many there are to be: whether it comes back, or is to hand over what it has first.
+# A terminating pod reads the StatefulSet's replica count to tell a restart from a scale-down, which needs a
+# drain.
 apiVersion: rbac.authorization.k8s.io/v1
 kind: Role
 metadata:

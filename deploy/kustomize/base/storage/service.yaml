@@ -1,4 +1,4 @@
-# Names for the pods, which the StatefulSet needs. Nothing connects to them: they talk over NATS.
+# The StatefulSet requires a headless Service. Nothing connects through it: the pods communicate over NATS.
 apiVersion: v1
 kind: Service
 metadata:

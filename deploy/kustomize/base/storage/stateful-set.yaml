@@ -8,12 +8,12 @@ metadata:
 spec:
   serviceName: storage
   replicas: 3
-  # All at once: they need each other to found a cluster, and to find it again.
+  # The pods need each other to found the cluster and to become ready, so they must start together.
   podManagementPolicy: Parallel
   selector:
     matchLabels: *labels
   persistentVolumeClaimRetentionPolicy:
-    # A pod that has left leaves an empty disk, and takes it again when there are to be more.
+    # A pod that has left the cluster leaves an empty volume, which a later scale-up reuses.
     whenScaled: Retain
     whenDeleted: Retain
   template:
@@ -21,7 +21,7 @@ spec:
       labels: *labels
     spec:
       serviceAccountName: storage
-      # For `circlet-scale-reader` alone.
+      # Needed only for the Role `circlet-scale-reader`.
       automountServiceAccountToken: true
       enableServiceLinks: false
       securityContext:
@@ -43,8 +43,10 @@ spec:
           whenUnsatisfiable: ScheduleAnyway
           labelSelector:
             matchLabels: *labels
-      # One that is scaled away hands over all that it has first. One that only restarts is gone within seconds.
-      # Keep it well below a node autoscaler's own grace period: docs/operations/kubernetes.md, "Node autoscalers".
+      # A pod removed by a scale-down hands over all its data first. A pod that only restarts stops within
+      # seconds.
+      # Keep this well below a node autoscaler's grace period: docs/operations/kubernetes.md, "Node
+      # autoscalers".
       terminationGracePeriodSeconds: 21600
       containers:
         - name: storage
@@ -63,7 +65,8 @@ spec:
             - name: CIRCLET_ZONE
               valueFrom:
                 fieldRef:
-                  # Kubernetes 1.35 and later copy it from the node. Without it there is one zone.
+                  # Kubernetes 1.35 and later copy this label from the node. Without it, all pods are in one
+                  # zone.
                   fieldPath: metadata.labels['topology.kubernetes.io/zone']
             - name: CIRCLET_DATA_DIR
               value: /data/store
@@ -83,7 +86,7 @@ spec:
               port: metrics
             periodSeconds: 2
             failureThreshold: 300
-            # Whoever hangs hands nothing over: it is not waited for.
+            # A hung pod cannot hand over its data, so it does not get the long grace period.
             terminationGracePeriodSeconds: 30
           readinessProbe:
             httpGet:
@@ -136,7 +139,7 @@ spec:
         - name: tmp
           emptyDir:
             sizeLimit: 64Mi
-  # Nothing in it can be changed later: no labels that come from overlays.
+  # Kubernetes refuses any later change to this template, so overlays must not add labels to it.
   volumeClaimTemplates:
     - metadata:
         name: data

@@ -1,7 +1,7 @@
 apiVersion: kustomize.config.k8s.io/v1alpha1
 kind: Component
-# Once a day all storage pods back themselves up, while they serve, to a volume that they share (docs/operations/backup.md). The job fails when one of
-# them does. It needs a token with "admin" of all buckets in the Secret "circlet-operator".
+# A daily job makes every storage pod back itself up to a shared volume (docs/operations/backup.md), and fails
+# if any backup fails. The Secret "circlet-operator" must hold a token with "admin" on all buckets.
 resources:
   - volume.yaml
   - job.yaml
@@ -30,6 +30,6 @@ patches:
       - op: add
         path: /spec/template/spec/containers/0/env/-
         value:
-          # When the job says so.
+          # The CronJob sets the schedule.
           name: CIRCLET_BACKUP_EVERY_HOURS
           value: "0"

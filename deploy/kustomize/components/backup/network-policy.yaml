@@ -11,7 +11,7 @@ spec:
       app.kubernetes.io/component: backup
   policyTypes: [Egress]
   egress:
-    # Names: clusters have their servers in different places, OpenShift at a port of its own.
+    # DNS, to any address because its location differs between clusters. OpenShift uses port 5353.
     - ports:
         - { protocol: UDP, port: 53 }
         - { protocol: TCP, port: 53 }

@@ -1,4 +1,4 @@
-# Of coordinators alone: they keep nothing. How many storage pods there are is for somebody to decide.
+# Only the stateless coordinators autoscale. Scaling storage moves data, so an operator decides it.
 apiVersion: autoscaling/v2
 kind: HorizontalPodAutoscaler
 metadata:

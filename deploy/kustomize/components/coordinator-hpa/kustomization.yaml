@@ -3,7 +3,7 @@ kind: Component
 resources:
   - autoscaler.yaml
 patches:
-  # Or each "kubectl apply" would set it back.
+  # Otherwise each "kubectl apply" would reset the replica count.
   - target:
       kind: Deployment
       name: coordinator

@@ -7,13 +7,14 @@ metadata:
     app.kubernetes.io/component: coordinator
 spec:
   parentRefs:
-    # Its listener has the certificate, and must allow routes of this namespace. Tokens must not travel over a plain listener.
+    # The listener holds the certificate and must allow routes from this namespace. Use HTTPS: requests carry
+    # tokens.
     - name: gateway
       namespace: gateway-system
       sectionName: https
   hostnames: [circlet.example.org]
   rules:
-    # No retries: a repeated write is another write. The admin listener is not routed.
+    # No retries, because a retried write is a second write. The admin listener is not routed.
     - matches:
         - path:
             type: PathPrefix
@@ -22,5 +23,5 @@ spec:
         - name: circlet
           port: 80
       timeouts:
-        # A client may ask for a timeout of 60 s.
+        # A client may request a timeout of 60 s.
         request: 75s

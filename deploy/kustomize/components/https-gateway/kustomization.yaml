@@ -1,7 +1,7 @@
 apiVersion: kustomize.config.k8s.io/v1alpha1
 kind: Component
-# With "gateway" and "https", and behind both: the Gateway speaks TLS to the coordinators and verifies their certificate.
-# The ConfigMap "circlet-ca" has the issuer's certificate as ca.crt.
+# The Gateway connects to the coordinators over TLS and verifies their certificate. List this component after
+# "gateway" and "https". The ConfigMap "circlet-ca" must hold the issuer's certificate as ca.crt.
 resources:
   - backend-tls-policy.yaml
 patches:

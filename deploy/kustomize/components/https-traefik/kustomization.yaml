@@ -1,7 +1,7 @@
 apiVersion: kustomize.config.k8s.io/v1alpha1
 kind: Component
-# With "ingress" and "https" behind Traefik. By default Traefik verifies a pod's certificate against its IP address and the public
-# authorities, which fails.
+# For "ingress" and "https" with Traefik. By default, Traefik verifies a pod's certificate against its IP
+# address and the public authorities, which fails.
 resources:
   - servers-transport.yaml
 patches:
@@ -11,5 +11,5 @@ patches:
       metadata:
         name: circlet
         annotations:
-          # NAMESPACE-circlet@kubernetescrd: in any other namespace, set it in the overlay.
+          # The format is NAMESPACE-circlet@kubernetescrd. For another namespace, patch it in the overlay.
           traefik.ingress.kubernetes.io/service.serverstransport: circlet-production-circlet@kubernetescrd

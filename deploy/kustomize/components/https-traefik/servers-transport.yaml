@@ -10,5 +10,5 @@ spec:
   rootCAs:
     - secret: circlet-https
   forwardingTimeouts:
-    # A coordinator closes an idle connection after 65 s, and the proxy must be first.
+    # The proxy must close an idle connection before the coordinator does, at 65 s.
     idleConnTimeout: 60s

@@ -1,7 +1,8 @@
 apiVersion: kustomize.config.k8s.io/v1alpha1
 kind: Component
-# The HTTP API and the admin listener are encrypted inside the cluster too. The Secret "circlet-https" has ca.crt, tls.crt and tls.key for "circlet" and
-# "circlet-admin". Name this component behind those that it changes: ingress and backup.
+# Encrypts the HTTP API and the admin listener inside the cluster too. The Secret "circlet-https" must hold
+# ca.crt, tls.crt and tls.key for "circlet" and "circlet-admin". List this component after "ingress" and
+# "backup", which it patches.
 patches:
   - target:
       kind: Deployment
@@ -30,7 +31,8 @@ patches:
         value:
           name: CIRCLET_TLS_KEY_FILE
           value: /secrets/https/tls.key
-  # Traefik and other proxies choose TLS by the port's name, number or appProtocol. Port 80 stays for clients that use it, with TLS too.
+  # Proxies such as Traefik select TLS by the port's name, number or appProtocol. Port 80 remains, and also
+  # carries TLS.
   - target:
       kind: Service
       name: circlet

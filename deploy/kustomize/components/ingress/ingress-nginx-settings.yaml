@@ -1,8 +1,9 @@
-# Not a resource of this component: ingress-nginx has no annotations for these, so they go into the controller's own ConfigMap and
-# hold for all of its hosts. docs/operations/proxies.md says how to apply them, and what fails without them.
+# A patch for the controller's own ConfigMap, not a resource of this component. ingress-nginx has no
+# annotations for these settings, so they apply to all of its hosts. See docs/operations/kubernetes.md,
+# "Ingress controllers".
 data:
-  # A context of up to 12 KiB in a request.
+  # A request can carry a context of up to 12 KiB.
   large-client-header-buffers: 4 16k
-  # Only for metadata names with anything but letters, digits and dashes. Leave it out if another application behind this controller
-  # takes "_" in a header name for "-".
+  # Needed only for metadata names with characters other than letters, digits and dashes. Omit it if another
+  # application behind this controller treats "_" in a header name as "-".
   ignore-invalid-headers: "false"

@@ -5,17 +5,17 @@ metadata:
   labels:
     app.kubernetes.io/name: circlet
     app.kubernetes.io/component: coordinator
-  # For ingress-nginx; docs/operations/proxies.md explains each. Traefik's defaults need no change.
+  # For ingress-nginx; see docs/operations/sizing.md, "Proxies". Traefik's defaults need no change.
   annotations:
-    # A repeated PUT or DELETE is another write.
+    # A retried PUT or DELETE is a second write.
     nginx.ingress.kubernetes.io/proxy-next-upstream: "off"
-    # The head of a response, with its context and metadata.
+    # Room for response headers with a large context and metadata.
     nginx.ingress.kubernetes.io/proxy-buffer-size: 32k
-    # Some releases default to 8k, and nginx refuses that beside the line above.
+    # Some releases default to 8k, which nginx rejects together with the buffer size above.
     nginx.ingress.kubernetes.io/proxy-busy-buffers-size: 64k
     # A batch has up to 4 MiB.
     nginx.ingress.kubernetes.io/proxy-body-size: 5m
-    # A client may ask for a timeout of 60 s.
+    # A client may request a timeout of 60 s.
     nginx.ingress.kubernetes.io/proxy-read-timeout: "75"
 spec:
   tls:
@@ -25,7 +25,7 @@ spec:
     - host: circlet.example.org
       http:
         paths:
-          # Admin calls have a listener of their own, which nothing here leads to.
+          # The admin listener has its own port and is not exposed.
           - path: /v1
             pathType: Prefix
             backend:

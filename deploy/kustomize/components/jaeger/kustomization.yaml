@@ -1,6 +1,7 @@
 apiVersion: kustomize.config.k8s.io/v1alpha1
 kind: Component
-# Jaeger v2 with the last 100,000 traces in memory, and pods that send theirs to it. "kubectl port-forward service/jaeger 16686".
+# Sends every trace to a Jaeger v2 that keeps the last 100,000 in memory. Open it with "kubectl port-forward
+# service/jaeger 16686".
 resources:
   - jaeger.yaml
 configMapGenerator:

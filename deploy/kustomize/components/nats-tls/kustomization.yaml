@@ -1,7 +1,8 @@
 apiVersion: kustomize.config.k8s.io/v1alpha1
 kind: Component
-# Everything that goes over NATS is encrypted, and both sides show certificates: clients and servers, and servers among themselves. Two Secrets with ca.crt,
-# tls.crt and tls.key: "circlet-nats-tls" of the servers, and "circlet-nats-client-tls" of the pods. docs/operations/kubernetes.md has what must be in them.
+# Mutual TLS for all NATS connections, including routes between servers. It needs two Secrets with ca.crt,
+# tls.crt and tls.key: "circlet-nats-tls" for the servers and "circlet-nats-client-tls" for the clients.
+# See docs/operations/kubernetes.md, "Certificates".
 configMapGenerator:
   - name: nats
     behavior: merge

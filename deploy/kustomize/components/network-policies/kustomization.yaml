@@ -1,6 +1,7 @@
 apiVersion: kustomize.config.k8s.io/v1alpha1
 kind: Component
-# Nobody reaches anything but what is said here. Pods of clients have the label "circlet-client: true", or their namespace "circlet-clients: true": that of
-# the ingress controller needs it too. The namespace of Prometheus has "circlet-metrics: true".
+# Denies all traffic that policies.yaml does not allow. Label client pods "circlet-client: true", or their
+# namespace "circlet-clients: true"; the ingress controller is a client too. Label the namespace of Prometheus
+# "circlet-metrics: true".
 resources:
   - policies.yaml

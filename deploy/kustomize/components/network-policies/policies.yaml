@@ -9,7 +9,7 @@ spec:
     matchLabels: *circlet
   policyTypes: [Ingress, Egress]
   egress:
-    # Names: clusters have their servers in different places, OpenShift at a port of its own.
+    # DNS, to any address because its location differs between clusters. OpenShift uses port 5353.
     - ports:
         - { protocol: UDP, port: 53 }
         - { protocol: TCP, port: 53 }
@@ -92,7 +92,7 @@ spec:
         - port: 4222
     - ports:
         - port: 4318
-    # The Kubernetes API, for how many pods there are to be.
+    # The Kubernetes API, from which a terminating pod reads the StatefulSet's replica count.
     - ports:
         - port: 443
         - port: 6443

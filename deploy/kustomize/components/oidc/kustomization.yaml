@@ -1,7 +1,7 @@
 apiVersion: kustomize.config.k8s.io/v1alpha1
 kind: Component
-# Coordinators take JWTs of your provider as well: set it here or in the overlay. They have to reach it: name this component behind
-# "network-policies", if you have that.
+# Coordinators also accept JWTs from your provider. Set the issuer here or in the overlay.
+# List this component after "network-policies", so that it can allow egress to the provider.
 configMapGenerator:
   - name: circlet
     behavior: merge

@@ -1,6 +1,6 @@
 apiVersion: kustomize.config.k8s.io/v1alpha1
 kind: Component
-# Traces go to a collector that the cluster has already, one in a hundred. Set its address here or in the overlay.
+# Sends 1% of traces to an existing collector. Set its address here or in the overlay.
 configMapGenerator:
   - name: circlet
     behavior: merge

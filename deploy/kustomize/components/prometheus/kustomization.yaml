@@ -1,6 +1,6 @@
 apiVersion: kustomize.config.k8s.io/v1alpha1
 kind: Component
-# Annotations by which Prometheus finds the pods, its rules, and dashboards for Grafana.
+# Adds scrape annotations, the alert rules and the Grafana dashboards.
 components:
   - ../../../observability
 patches:

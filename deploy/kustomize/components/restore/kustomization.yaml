@@ -1,6 +1,7 @@
 apiVersion: kustomize.config.k8s.io/v1alpha1
 kind: Component
-# A storage pod whose volume is empty begins with its newest backup (docs/operations/backup.md). Behind the component "backup".
+# Restores a storage pod's newest backup if its volume is empty (docs/operations/backup.md). List this
+# component after "backup".
 patches:
   - patch: |-
       apiVersion: apps/v1
@@ -28,7 +29,8 @@ patches:
                     value: /secrets/cluster/secrets
                 resources:
                   requests:
-                    # A pod takes the most that any of its containers asks for.
+                    # Kept low, because the scheduler reserves the largest request of any of the pod's
+                    # containers.
                     cpu: 50m
                     memory: 512Mi
                   limits:

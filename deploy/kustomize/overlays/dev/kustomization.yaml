@@ -1,7 +1,8 @@
 apiVersion: kustomize.config.k8s.io/v1beta1
 kind: Kustomization
-# For one's own machine (kind, minikube): small, traced, on one node.
-# The files in secrets/ are made by "npm run k8s:secrets -- deploy/kustomize/overlays/dev/secrets", and are in no repository.
+# For a single machine (kind, minikube): small resource requests, and every request traced.
+# Create the files in secrets/ with "npm run k8s:secrets -- deploy/kustomize/overlays/dev/secrets". Git
+# ignores them.
 namespace: circlet-dev
 resources:
   - ../../base
@@ -19,7 +20,7 @@ secretGenerator:
   - name: circlet-access
     files: [secrets/access.json]
     options:
-      # Coordinators read it again when it changes; with a name of its own for each content they would all be started anew.
+      # Coordinators reload this file. A hashed name would restart them all on every change.
       disableNameSuffixHash: true
   - name: circlet-nats-storage
     files: [seed=secrets/storage.seed]

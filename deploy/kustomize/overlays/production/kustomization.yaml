@@ -1,7 +1,8 @@
 apiVersion: kustomize.config.k8s.io/v1beta1
 kind: Kustomization
-# Spread over zones, encrypted and scaled. Set the images, the host of the ingress and the address of the collector.
-# The files in secrets/ are made by "npm run k8s:secrets -- deploy/kustomize/overlays/production/secrets", and are in no repository.
+# Spread over zones, encrypted and autoscaled. Set the images, the Ingress's host and the collector's address.
+# Create the files in secrets/ with "npm run k8s:secrets -- deploy/kustomize/overlays/production/secrets". Git
+# ignores them.
 namespace: circlet-production
 resources:
   - ../../base
@@ -13,11 +14,13 @@ components:
   - ../../components/network-policies
   - ../../components/coordinator-hpa
   - ../../components/ingress
-  - ../../components/https
-  # It needs a storage class for volumes that all pods can write (ReadWriteMany): name it there, or no storage pod starts.
+  # Backups need a ReadWriteMany storage class. Name it in the backup volume, or no storage pod starts.
   # - ../../components/backup
   # - ../../components/restore
-# From your own registry, better by digest than by tag: docs/operations/kubernetes.md says how they are built.
+  # Must come after "ingress" and "backup", which it patches.
+  - ../../components/https
+# Use your own registry, preferably with digests. docs/operations/kubernetes.md explains how to build the
+# images.
 images:
   - name: circlet-coordinator
     newName: registry.example.org/circlet-coordinator
@@ -31,7 +34,7 @@ secretGenerator:
   - name: circlet-access
     files: [secrets/access.json]
     options:
-      # Coordinators read it again when it changes; with a name of its own for each content they would all be started anew.
+      # Coordinators reload this file. A hashed name would restart them all on every change.
       disableNameSuffixHash: true
   - name: circlet-nats-storage
     files: [seed=secrets/storage.seed]
@@ -43,7 +46,8 @@ replicas:
   - name: storage
     count: 5
 patches:
-  # Rather one less than two on one node. Zones are only preferred: a volume cannot leave its own, and would keep a pod from coming back.
+  # Never put two storage pods on one machine. Zone spread is only preferred: a volume cannot change zones, so
+  # a hard rule could keep a pod from restarting.
   - target:
       kind: StatefulSet
       name: storage

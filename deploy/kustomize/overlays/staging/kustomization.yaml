@@ -1,7 +1,9 @@
 apiVersion: kustomize.config.k8s.io/v1beta1
 kind: Kustomization
-# As production, with all traces and less room. The volume for backups needs a storage class that all pods can write (ReadWriteMany).
-# The files in secrets/ are made by "npm run k8s:secrets -- deploy/kustomize/overlays/staging/secrets", and are in no repository.
+# Like production, but smaller and with every request traced. The backup volume needs a ReadWriteMany storage
+# class.
+# Create the files in secrets/ with "npm run k8s:secrets -- deploy/kustomize/overlays/staging/secrets". Git
+# ignores them.
 namespace: circlet-staging
 resources:
   - ../../base
@@ -14,7 +16,8 @@ components:
   - ../../components/restore
   - ../../components/https
   - ../../components/oidc
-# From your own registry: docs/operations/kubernetes.md says how they are built.
+# Use your own registry, preferably with digests. docs/operations/kubernetes.md explains how to build the
+# images.
 images:
   - name: circlet-coordinator
     newName: registry.example.org/circlet-coordinator
@@ -28,7 +31,7 @@ secretGenerator:
   - name: circlet-access
     files: [secrets/access.json]
     options:
-      # Coordinators read it again when it changes; with a name of its own for each content they would all be started anew.
+      # Coordinators reload this file. A hashed name would restart them all on every change.
       disableNameSuffixHash: true
   - name: circlet-nats-storage
     files: [seed=secrets/storage.seed]
