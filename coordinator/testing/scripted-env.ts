@@ -10,7 +10,13 @@ import { NO_DIGEST, NO_STATE } from '@circlet/shared/protocol/replica.ts';
 import type { PreferenceList } from '@circlet/shared/ring/preference-list.ts';
 import { Ring, type Topology } from '@circlet/shared/ring/topology.ts';
 import type { Quorum } from '../src/core/client.ts';
-import type { OperationEnv, Operation, Question, Reply, RequestFailure } from '../src/core/rpc/operation.ts';
+import type {
+  OperationEnv,
+  Operation,
+  OutgoingRequest,
+  Reply,
+  RequestFailure,
+} from '../src/core/rpc/operation.ts';
 import { NodeView } from '../src/core/cluster/node-view.ts';
 import { pulse } from './node-report.ts';
 
@@ -54,7 +60,7 @@ export const QUORUM: Quorum = {
 interface Asked {
   readonly id: number;
   readonly node: string;
-  readonly question: Question;
+  readonly question: OutgoingRequest;
   readonly deadlineMs: number;
 }
 
@@ -96,7 +102,7 @@ export class ScriptedEnv implements OperationEnv {
     return view;
   }
 
-  ask(_: Operation, node: string, question: Question, deadlineMs: number): number {
+  sendRequest(_: Operation, node: string, question: OutgoingRequest, deadlineMs: number): number {
     const id = this.asked.length + 1;
     this.asked.push({ id, node, question, deadlineMs });
     return id;
@@ -106,7 +112,7 @@ export class ScriptedEnv implements OperationEnv {
     this.wakeMs = atMs;
   }
 
-  finished(): void {
+  finish(): void {
     this.finishedAtMs ??= this.nowMs;
   }
 
@@ -131,7 +137,7 @@ export class ScriptedEnv implements OperationEnv {
     while (this.wakeMs <= untilMs && this.finishedAtMs === undefined) {
       this.nowMs = Math.max(this.nowMs, this.wakeMs);
       this.wakeMs = Number.POSITIVE_INFINITY;
-      operation.check(this);
+      operation.onTimer(this);
     }
     this.nowMs = untilMs;
   }
@@ -144,7 +150,7 @@ export class ScriptedEnv implements OperationEnv {
   }
 
   /** The last question of this kind to a node. */
-  to(node: string, kind: Question['kind']): Asked {
+  to(node: string, kind: OutgoingRequest['kind']): Asked {
     return must(
       this.asked.findLast((each) => each.node === node && each.question.kind === kind),
       `${node} was asked to ${kind}`,
@@ -200,12 +206,12 @@ export class ScriptedEnv implements OperationEnv {
     this.reply(operation, node, { kind: 'readReply', ...answer, ...fields });
   }
 
-  refuse(operation: Operation, node: string, kind: Question['kind'], why: RequestFailure): void {
+  refuse(operation: Operation, node: string, kind: OutgoingRequest['kind'], why: RequestFailure): void {
     operation.onFailure(this, node, this.to(node, kind).id, why);
   }
 
   private reply(operation: Operation, node: string, reply: Reply): void {
-    operation.replied(this, node, reply.id, reply);
+    operation.onReply(this, node, reply.id, reply);
   }
 }
 

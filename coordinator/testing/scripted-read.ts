@@ -2,18 +2,18 @@ import type { Context } from '@circlet/shared/causality/context.ts';
 import { decodeState } from '@circlet/shared/causality/state-codec.ts';
 import type { Quorum } from '../src/core/client.ts';
 import type { Operation } from '../src/core/rpc/operation.ts';
-import { ReadOperation, type ReadResult } from '../src/core/read/read.ts';
+import { ReadOperation, type ReadOperationResult } from '../src/core/read/read.ts';
 import { KEY, lettersIn, QUORUM, ScriptedEnv, sibling, stateWith } from './scripted-env.ts';
 
 /** One read of three owners (a, b, c) and two fallbacks (d, e), whose answers the test gives. */
 export interface Reading {
   readonly env: ScriptedEnv;
   readonly operation: Operation;
-  readonly results: ReadResult[];
+  readonly results: ReadOperationResult[];
 }
 
 export function begin(quorum: Partial<Quorum> = {}, env = new ScriptedEnv(), atLeast?: Context): Reading {
-  const results: ReadResult[] = [];
+  const results: ReadOperationResult[] = [];
   const whole = { ...QUORUM, ...quorum };
   const operation = new ReadOperation({
     id: 1,

@@ -3,13 +3,13 @@ import { decodeState } from '@circlet/shared/causality/state-codec.ts';
 import type { NewWrite, Quorum, Reading } from '../src/core/client.ts';
 import type { Operation } from '../src/core/rpc/operation.ts';
 import { idOf, KEY, QUORUM, ScriptedEnv } from './scripted-env.ts';
-import { WriteOperation, type WriteResult } from '../src/core/write/write.ts';
+import { WriteOperation, type WriteOperationResult } from '../src/core/write/write.ts';
 
 /** One write to three owners (a, b, c) and two fallbacks (d, e), whose answers the test gives. */
 export interface Writing {
   readonly env: ScriptedEnv;
   readonly operation: Operation;
-  readonly results: WriteResult[];
+  readonly results: WriteOperationResult[];
 }
 
 export function begin(
@@ -19,7 +19,7 @@ export function begin(
   context: Context = emptyContext,
   found?: Reading,
 ): Writing {
-  const results: WriteResult[] = [];
+  const results: WriteOperationResult[] = [];
   const body = Uint8Array.of(1, 2, 3);
   const whole = { ...QUORUM, ...quorum };
   const operation = new WriteOperation({

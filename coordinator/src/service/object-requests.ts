@@ -12,7 +12,7 @@ import type { OperationReport } from '../core/rpc/report.ts';
 import { type Body, encodeBody } from '../core/request/body.ts';
 import { type ClientAnswer, type Condition, overloaded, type Quorum, type Reading } from '../core/client.ts';
 import { etagOf } from '../core/request/etag.ts';
-import type { Ticket, WriteNumbers } from '../core/write/write-numbers.ts';
+import type { WriteTicket, WriteNumbers } from '../core/write/write-numbers.ts';
 import { crc32 } from '../node/builtins.ts';
 import type { CoordinatorPort, Submission, WriteSubmission } from './port.ts';
 import { type Problem, problemOf, invalidParameter } from './problems.ts';
@@ -170,10 +170,10 @@ export class ObjectRequests {
     checkRepeatable(write);
     const { key } = write;
     const body = write.body === undefined ? NO_BODY : encodeBody(write.body);
-    const { writeId, answered } = this.ticketFor(write, body);
+    const { writeId, complete } = this.ticketFor(write, body);
     const request = this.writeRequest(write, body, writeId);
     const answer = hasToWin(write) ? await this.win(write, request) : await this.submit(request, write);
-    answered(answer);
+    complete(answer);
     // Beside what has won so far, the tag of this write alone is that of nothing.
     const isAlone = write.method === 'PUT' && !(replacesUnseen(write) && request.write.keyed);
     if (answer.kind !== 'read') return this.settled(key, answer, 'write', isAlone);
@@ -239,7 +239,7 @@ export class ObjectRequests {
   private ticketFor(
     { principal, key, method, ttlSeconds, sent, condition, idempotency }: Write,
     body: Uint8Array,
-  ): Ticket {
+  ): WriteTicket {
     if (idempotency === undefined) return this.options.writeNumbers.issue(key);
     const etags = condition?.kind === 'matches' ? condition.etags : undefined;
     const writeId = keyedWriteId({
@@ -252,7 +252,7 @@ export class ObjectRequests {
       context: sent?.token,
       etags,
     });
-    return { writeId, answered: () => undefined };
+    return { writeId, complete: () => undefined };
   }
 
   private writeRequest(write: Write, body: Uint8Array, writeId: WriteId): WriteSubmission {

@@ -6,7 +6,7 @@ import { type HrTime, SpanKind } from '@opentelemetry/api';
 import { InMemorySpanExporter, SimpleSpanProcessor, TracerProvider } from '@opentelemetry/sdk-trace';
 import { beforeEach, describe, expect, it, vi } from 'vitest';
 import type { OperationReport, Asked, OperationEvent } from '../core/rpc/report.ts';
-import type { Question } from '../core/rpc/operation.ts';
+import type { OutgoingRequest } from '../core/rpc/operation.ts';
 import { RequestTraces } from './request-traces.ts';
 
 const exporter = new InMemorySpanExporter();
@@ -39,8 +39,8 @@ const account: OperationReport = {
   repairs: [],
 };
 
-const read: Question = { kind: 'read', key: new Uint8Array(1), want: 'state' };
-const merge: Question = {
+const read: OutgoingRequest = { kind: 'read', key: new Uint8Array(1), want: 'state' };
+const merge: OutgoingRequest = {
   kind: 'merge',
   key: new Uint8Array(1),
   hintSlots: 0,
@@ -50,7 +50,7 @@ const merge: Question = {
   state: new Uint8Array(0),
 };
 
-function asked(id: number, node: string, question: Question, outcome?: Asked['outcome']): Asked {
+function asked(id: number, node: string, question: OutgoingRequest, outcome?: Asked['outcome']): Asked {
   return { id, node, question, deadlineMs: 100, sentMs: 0, heardMs: undefined, outcome };
 }
 

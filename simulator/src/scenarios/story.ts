@@ -278,7 +278,7 @@ export class Story {
       via,
       { kind: 'write', key, quorum, write, context, condition, returnValue },
       (call) => {
-        ticket?.answered(call.answer as ClientAnswer);
+        ticket?.complete(call.answer as ClientAnswer);
         asking.answered?.(call);
       },
     );

@@ -96,7 +96,7 @@ export class ListOperation implements Operation {
     this.begin(env);
   }
 
-  replied(env: OperationEnv, node: string, requestId: number, reply: Reply): void {
+  onReply(env: OperationEnv, node: string, requestId: number, reply: Reply): void {
     const source = this.sources.find(({ question }) => question?.id === requestId);
     if (reply.kind !== 'listReply' || source?.node !== node) return;
     source.question = undefined;
@@ -116,14 +116,14 @@ export class ListOperation implements Operation {
   }
 
   /** A listing that was done changes nothing. */
-  mayBeDone(): void {}
+  markPossiblyDone(): void {}
 
-  gone(env: OperationEnv, node: string): void {
+  onNodeGone(env: OperationEnv, node: string): void {
     for (const source of this.sources.filter((each) => each.node === node)) this.replace(env, source);
     this.advance(env);
   }
 
-  check(env: OperationEnv): void {
+  onTimer(env: OperationEnv): void {
     if (this.isOver) return;
     if (env.nowMs >= this.deadlineMs) {
       // Up to here nothing is missing: the next page goes on from here.
@@ -271,7 +271,10 @@ export class ListOperation implements Operation {
     const vnodes = new Uint8Array(Math.ceil(env.ring.vnodes / 8));
     for (const vnode of source.vnodes) vnodes[vnode >> 3] = (vnodes[vnode >> 3] ?? 0) | (1 << (vnode & 7));
     const question = { kind: 'list' as const, from: source.reached, end, vnodes, withDead: r > 1 };
-    source.question = { id: env.ask(this, source.node, question, this.deadlineMs), askedMs: env.nowMs };
+    source.question = {
+      id: env.sendRequest(this, source.node, question, this.deadlineMs),
+      askedMs: env.nowMs,
+    };
     source.restsUntilMs = env.nowMs + PACE_MS;
     env.wake(this, Math.min(this.deadlineMs, env.nowMs + this.silentMs));
   }
@@ -279,7 +282,7 @@ export class ListOperation implements Operation {
   private end(env: OperationEnv, next: Uint8Array | undefined): void {
     if (this.isOver) return;
     this.isOver = true;
-    env.finished(this);
+    env.finish(this);
     this.done({
       kind: 'listed',
       names: this.names,

@@ -63,7 +63,7 @@ describe('a read whose replicas are all slow', () => {
     env.found(operation, 'c', Y);
     env.pass(operation, SILENT_MS);
     expect(env.counted.filter((event) => event === 'read_unanswered')).toHaveLength(3);
-    operation.gone(env, 'a');
+    operation.onNodeGone(env, 'a');
     expect(answers(reading)).toEqual(['quorum_unavailable']);
   });
 
@@ -133,7 +133,7 @@ describe('a read of which too few come', () => {
     const { env, operation } = reading;
     for (const node of ALL) {
       expect(answers(reading)).toEqual([]);
-      operation.gone(env, node);
+      operation.onNodeGone(env, node);
     }
     expect(failures(reading)).toMatchObject([{ code: 'quorum_unavailable', need: 2, got: 0 }]);
   });

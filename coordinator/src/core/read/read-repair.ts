@@ -4,45 +4,55 @@ import { latin1 } from '@circlet/shared/codec/bytes.ts';
 import type { FullKey } from '@circlet/shared/ring/key.ts';
 import { positionOf, vnodeOf } from '@circlet/shared/ring/position.ts';
 import type { Quorum } from '../client.ts';
-import { type OperationEnv, mergeQuestions, type Operation } from '../rpc/operation.ts';
+import { type OperationEnv, mergeRequests, type Operation } from '../rpc/operation.ts';
 import type { Replies } from './replies.ts';
 
-interface Repaired {
+interface RepairOptions {
   readonly key: FullKey;
   readonly quorum: Quorum;
-  /** Of the read. */
+  /** The read's deadline. */
   readonly deadlineMs: number;
 }
 
-interface Repair {
-  /** All that the read saw. */
+interface RepairPlan {
+  /** The merge of all states that the read received. */
   readonly state: KeyState;
   readonly to: readonly { readonly node: string; readonly clearsSuspect: boolean }[];
 }
 
 /**
- * Read repair (Dynamo, section 5): the merge of all that a read saw goes to every owner that answered and has anything else,
- * whether or not its answer was needed.
+ * Performs read repair (Dynamo, section 5): sends the merge of all states received to every owner that
+ * replied with a different one, whether or not its reply was needed for the quorum.
  */
-export function readRepair(env: OperationEnv, read: Operation, of: Repaired, replies: Replies): void {
-  const { state, to } = repairOf(env, of, replies) ?? NOTHING;
+export function readRepair(
+  env: OperationEnv,
+  read: Operation,
+  options: RepairOptions,
+  replies: Replies,
+): void {
+  const { state, to } = planRepair(env, options, replies) ?? NO_REPAIR;
   for (const { node, clearsSuspect } of to) {
     env.count('read_repair');
-    for (const question of mergeQuestions(of.key, state, [...replies.singleAttempt], 0, clearsSuspect)) {
-      env.ask(read, node, question, clearsSuspect ? of.deadlineMs : env.nowMs + of.quorum.timeoutMs);
+    for (const request of mergeRequests(options.key, state, [...replies.singleAttempt], 0, clearsSuspect)) {
+      env.sendRequest(
+        read,
+        node,
+        request,
+        clearsSuspect ? options.deadlineMs : env.nowMs + options.quorum.timeoutMs,
+      );
     }
   }
 }
 
-/** Who lacks what, by the answers so far; undefined when nobody does. */
-export function repairOf(
+/** Returns the repair that the replies so far call for, or undefined if the replicas agree. */
+export function planRepair(
   env: OperationEnv,
-  { key, deadlineMs }: Repaired,
+  { key, deadlineMs }: RepairOptions,
   replies: Replies,
-): Repair | undefined {
+): RepairPlan | undefined {
   const answered = replies.contacts.filter(({ reply }) => reply !== undefined);
   const digests = new Set(answered.filter(({ isOwner }) => isOwner).map(({ reply }) => reply?.digest));
-  const hasSuspect = answered.some(({ reply }) => reply?.what === 'suspect');
+  const hasSuspect = answered.some(({ reply }) => reply?.content === 'suspect');
   const hasHolder = answered.some(
     ({ isOwner, reply }) => !isOwner && reply?.isAuthoritative === true && reply.state !== undefined,
   );
@@ -50,19 +60,20 @@ export function repairOf(
   const state = replies.mergedWithSuspects();
   const isVacant = state.siblings.length + state.history.actors.length + state.closed.length === 0;
   const digest = isVacant ? undefined : latin1(digestOf(env.digestKey, state));
-  // Whoever takes a slot over may have the only copy that is left, and is not read: then only the pod itself can ask all.
+  // A transition replica may hold the only remaining copy, and reads skip it. During a move, only the suspect
+  // node itself can query all replicas.
   const { transitionReplicas } = env.preferences(vnodeOf(positionOf(key), env.ring.vnodes));
   const isMoving = transitionReplicas.some((name) => name !== undefined);
   const to = answered.flatMap(({ node, isOwner, reply }) => {
     if (!isOwner || reply === undefined) return [];
-    const isSuspect = reply.what === 'suspect';
-    // What heals is as old as the read, and the receiver judges its age by the deadline.
+    const isSuspect = reply.content === 'suspect';
+    // The state is as old as the read, and the receiver judges that age by the deadline.
     const inTime = env.nowMs < deadlineMs && env.node(node).isInStep;
-    const clearsSuspect = isSuspect && inTime && !isMoving && replies.haveAllShown(node);
+    const clearsSuspect = isSuspect && inTime && !isMoving && replies.haveOtherOwnersSentState(node);
     const isBehind = reply.digest !== digest && (isSuspect || !isVacant);
     return clearsSuspect || isBehind ? [{ node, clearsSuspect }] : [];
   });
   return { state, to };
 }
 
-const NOTHING: Repair = { state: emptyState, to: [] };
+const NO_REPAIR: RepairPlan = { state: emptyState, to: [] };

@@ -495,7 +495,7 @@ describe('what nobody asked for', () => {
       part: 0,
       parts: 1,
     } as const;
-    operation.replied(env, 'd', 99, {
+    operation.onReply(env, 'd', 99, {
       kind: 'readReply',
       ...found,
       state: NO_STATE,
@@ -503,8 +503,8 @@ describe('what nobody asked for', () => {
       hintHolders: [],
     });
     operation.onFailure(env, 'e', 99, 'busy');
-    operation.replied(env, 'a', 99, { kind: 'mergeReply', id: 99 });
-    operation.mayBeDone(1);
+    operation.onReply(env, 'a', 99, { kind: 'mergeReply', id: 99 });
+    operation.markPossiblyDone(1);
     expect(env.questions()).toHaveLength(3);
     expect(reading.results).toEqual([]);
   });

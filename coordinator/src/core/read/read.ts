@@ -6,26 +6,15 @@ import { positionOf, vnodeOf } from '@circlet/shared/ring/position.ts';
 import { type Failure, overloaded, type Quorum, type Reading } from '../client.ts';
 import type { OperationEnv, Operation, Reply, RequestFailure } from '../rpc/operation.ts';
 import { readVerdict, type Shortfall } from '../request/quorum.ts';
-import { readRepair, repairOf } from './read-repair.ts';
+import { readRepair, planRepair } from './read-repair.ts';
 import { type Contact, Replies, settle } from './replies.ts';
 import { quickest } from '../cluster/snitch.ts';
 
-/**
- * One read (Dynamo, SOSP'07 section 4.5): the whole state from one owner, digests from the others; answer as soon as R of
- * them agree or merge; then repair every owner that turned out to be behind.
- *
- *     asking --R vouch--> answered --the others replied, or a second passed--> repaired
- *        |  \--cannot be met--> asking everybody who might know --> answered | failed
- *        \--silent for a quarter of the time--> another one is asked, and the answer counts if it comes
- *
- * Silence is not refusal. Nobody is waited for who was silent when there is something to answer; but "no" is said at the
- * deadline as long as somebody who was silent could still make it a yes, and at once when nobody could.
- */
-export type ReadResult =
+export type ReadOperationResult =
   | {
       readonly kind: 'read';
       readonly reading: Reading;
-      /** Fewer than R answered, and it was a default that gave way. */
+      /** The read fell back from the default R to fewer replies. */
       readonly gaveWay: boolean;
     }
   | { readonly kind: 'failed'; readonly failure: Failure };
@@ -34,50 +23,69 @@ export interface ReadOptions {
   readonly id: number;
   readonly key: FullKey;
   readonly quorum: Quorum;
-  /** See `GetRequest`. */
+  /** The wall-clock time against which expiry is judged. */
   readonly atMs: number;
   readonly atLeast: Context | undefined;
   readonly deadlineMs: number;
-  /** The coordinator's own, with a short timeout of its own choice: giving up on a pod says nothing about it to clients. */
-  readonly isOwn?: boolean | undefined;
+  /**
+   * Marks the coordinator's internal reads. Their timeout is short, so exceeding it must not mark a node as
+   * unreachable for clients.
+   */
+  readonly isInternal?: boolean | undefined;
   readonly tracedFor?: number | undefined;
   readonly allowance?: number | undefined;
-  readonly done: (env: OperationEnv, result: ReadResult) => void;
-  /** A replica has a row of so many bytes, beyond the allowance. The operation is over, whether or not `done` was called. */
-  readonly outgrown?: (bytes: number) => void;
+  readonly done: (env: OperationEnv, result: ReadOperationResult) => void;
+  /**
+   * Called when a replica's row exceeds the allowance, with the row's size. The operation then ends, whether
+   * or not `done` was called.
+   */
+  readonly onOversize?: (bytes: number) => void;
 }
 
-/** How long after the answer the other replies are waited for, to compare and repair. */
+/** How long read repair waits for the remaining replies after the client is answered. */
 const REPAIR_WAIT_MS = 1_000;
-/** Before there are samples: a local replica answers in well under this. */
-const HEDGE_UNKNOWN_MS = 20;
+/** The hedge delay until there are latency samples. A replica on the local network replies well within it. */
+const HEDGE_DEFAULT_MS = 20;
 const HEDGE_MIN_MS = 4;
-/** How long a holder of hints may delay "not found". */
+/** How long a hint holder may delay "not found". */
 const HOLDER_WAIT_MS = 100;
 
-const NO_NODE: readonly string[] = [];
+const NO_NODES: readonly string[] = [];
 
+/**
+ * Runs one quorum read (Dynamo, section 4.5). It requests the state from one owner and digests from the
+ * others, answers as soon as R authoritative replies agree or have been merged, and then repairs the owners
+ * that are behind.
+ *
+ *    reading --R authoritative replies--> answered --the others replied, or 1 s passed--> repaired
+ *       |  \--R cannot be met--> escalated: query every node that may hold the key --> answered | failed
+ *       \--no reply for a quarter of the timeout--> query a fallback; a late reply still counts
+ *
+ * A timeout is not a refusal. A read that has an answer does not wait for nodes that timed out. A read that
+ * would fail waits until the deadline if a late reply could still make it succeed, and otherwise fails at
+ * once.
+ */
 export class ReadOperation implements Operation {
   readonly id: number;
   readonly tracedFor: number | undefined;
   readonly allowance: number | undefined;
-  /** Of the largest state that a replica has sent. */
+  /** The size of the largest state that a replica has sent. */
   stateBytes = 0;
   private readonly options: ReadOptions;
   private readonly replies = new Replies();
   private fallbacks: readonly string[] = [];
-  /** Nodes of slots that move. They are not read, but one may hold a hint from before it came to be one. */
-  private seconds: readonly (string | undefined)[] = [];
-  private readonly owedBy = new Set<string>();
+  /** Normally not read, but a transition replica may hold a hint from its time as a fallback. */
+  private transitionReplicas: readonly (string | undefined)[] = [];
+  private readonly hintHolders = new Set<string>();
   private hedged = false;
-  /** A replica refused it for overload. */
+  /** A replica refused the read because it is overloaded. */
   private isShed = false;
-  /** Everybody who might know was asked; since when. */
+  /** When the read escalated to every node that may hold the key. */
   private escalatedMs: number | undefined;
-  /** When one last answered that had been given up on. */
-  private cameBackMs: number | undefined;
+  /** When a node that had timed out last replied. */
+  private lateReplyMs: number | undefined;
   private answeredMs: number | undefined;
-  private over = false;
+  private isOver = false;
 
   constructor(options: ReadOptions) {
     this.id = options.id;
@@ -91,13 +99,13 @@ export class ReadOperation implements Operation {
     const { owners, lead, transitionReplicas, fallbacks } = env.preferences(vnode);
     this.replies.owners = owners;
     this.fallbacks = fallbacks;
-    this.seconds = transitionReplicas;
+    this.transitionReplicas = transitionReplicas;
     const usable = owners.filter((name) => env.node(name).isUsable(env.nowMs));
     const best = quickest(env, usable, lead, 'reads');
-    for (const name of usable) this.ask(env, name, name === best ? 'state' : 'digest');
+    for (const name of usable) this.query(env, name, name === best ? 'state' : 'digest');
     for (let missing = owners.length - usable.length; missing > 0; missing--) this.useFallback(env);
     const hedgeMs =
-      best === undefined ? HEDGE_UNKNOWN_MS : env.node(best).reads.quantile(0.95, HEDGE_UNKNOWN_MS);
+      best === undefined ? HEDGE_DEFAULT_MS : env.node(best).reads.quantile(0.95, HEDGE_DEFAULT_MS);
     env.wake(this, Math.min(this.options.deadlineMs, env.nowMs + Math.max(HEDGE_MIN_MS, hedgeMs)));
     this.evaluate(env);
   }
@@ -108,206 +116,219 @@ export class ReadOperation implements Operation {
       return;
     }
     this.replies.contacts = [];
-    this.owedBy.clear();
+    this.hintHolders.clear();
     this.escalatedMs = undefined;
-    this.cameBackMs = undefined;
+    this.lateReplyMs = undefined;
     this.begin(env);
   }
 
-  replied(env: OperationEnv, node: string, requestId: number, reply: Reply): void {
-    const contact = this.replies.of(node);
-    if (reply.kind === 'oversize') this.outgrown(env, reply.bytes);
+  onReply(env: OperationEnv, node: string, requestId: number, reply: Reply): void {
+    const contact = this.replies.contactOf(node);
+    if (reply.kind === 'oversize') this.onOversize(env, reply.bytes);
     if (contact === undefined || reply.kind !== 'readReply') return;
-    // Parts are about as large as each other.
+    // An estimate: all parts are about the same size.
     this.stateBytes = Math.max(this.stateBytes, reply.state.length * reply.parts);
-    if (!this.replies.isWhole(contact, requestId, reply)) return;
-    if (settle(contact) === 'late') this.cameBackMs = env.nowMs;
-    this.replies.heard(contact, reply);
-    for (const holder of reply.hintHolders) this.owedBy.add(holder);
+    if (!this.replies.addPart(contact, requestId, reply)) return;
+    if (settle(contact) === 'late') this.lateReplyMs = env.nowMs;
+    this.replies.recordReply(contact, reply);
+    for (const holder of reply.hintHolders) this.hintHolders.add(holder);
     this.evaluate(env);
   }
 
-  private outgrown(env: OperationEnv, bytes: number): void {
-    if (this.over) return;
+  private onOversize(env: OperationEnv, bytes: number): void {
+    if (this.isOver) return;
     this.answeredMs ??= env.nowMs;
-    this.options.outgrown?.(bytes);
+    this.options.onOversize?.(bytes);
     this.end(env);
   }
 
-  onFailure(env: OperationEnv, node: string, _requestId: number, why: RequestFailure): void {
-    const contact = this.replies.of(node);
+  onFailure(env: OperationEnv, node: string, _requestId: number, failure: RequestFailure): void {
+    const contact = this.replies.contactOf(node);
     if (contact === undefined) return;
     settle(contact);
     contact.failed = true;
-    if (why === 'busy') this.isShed = true;
-    if (why === 'unreachable') env.count('read_unreachable');
+    if (failure === 'busy') this.isShed = true;
+    if (failure === 'unreachable') env.count('read_unreachable');
     if (this.answeredMs === undefined) this.useFallback(env);
     this.evaluate(env);
   }
 
-  /** A read that was done changes nothing. */
-  mayBeDone(): void {}
+  /** Reads have no side effects, so there is nothing to record. */
+  markPossiblyDone(): void {}
 
-  repairs(env: OperationEnv): readonly string[] {
-    return repairOf(env, this.options, this.replies)?.to.map(({ node }) => node) ?? [];
+  repairTargets(env: OperationEnv): readonly string[] {
+    return planRepair(env, this.options, this.replies)?.to.map(({ node }) => node) ?? [];
   }
 
-  check(env: OperationEnv): void {
-    if (this.over) return;
+  onTimer(env: OperationEnv): void {
+    if (this.isOver) return;
     const { deadlineMs } = this.options;
     if (this.answeredMs !== undefined) {
       this.repair(env);
       return;
     }
     if (env.nowMs >= deadlineMs) {
-      this.conclude(env);
+      this.decideAtDeadline(env);
       return;
     }
     this.hedge(env);
     for (const contact of this.replies.contacts)
-      if (env.nowMs >= contact.askedMs + this.silentMs) this.giveUpOn(env, contact);
-    env.wake(this, Math.min(deadlineMs, this.nextMs(env.nowMs)));
+      if (env.nowMs >= contact.sentMs + this.nodeTimeoutMs) this.giveUpOn(env, contact);
+    env.wake(this, Math.min(deadlineMs, this.nextWakeMs(env.nowMs)));
     this.evaluate(env);
   }
 
-  gone(env: OperationEnv, node: string): void {
-    const contact = this.replies.of(node);
-    if (this.over || contact === undefined) return;
+  onNodeGone(env: OperationEnv, node: string): void {
+    const contact = this.replies.contactOf(node);
+    if (this.isOver || contact === undefined) return;
     this.giveUpOn(env, contact);
-    // It died with what it was asked: nobody waits for that, though it would count.
+    // The node crashed with the request, so stop expecting a late reply. One that arrives anyway still
+    // counts.
     contact.late = 0;
     this.evaluate(env);
   }
 
-  // ---- asking ----
+  // ---- sending requests ----
 
-  private ask(env: OperationEnv, name: string, want: 'digest' | 'state'): void {
-    this.replies.asked(name, want, env.nowMs);
-    env.ask(this, name, { kind: 'read', key: this.options.key, want }, this.options.deadlineMs);
+  private query(env: OperationEnv, name: string, want: 'digest' | 'state'): void {
+    this.replies.recordRequest(name, want, env.nowMs);
+    env.sendRequest(this, name, { kind: 'read', key: this.options.key, want }, this.options.deadlineMs);
   }
 
-  /** One more fallback in place of an owner that cannot be asked: it may hold what the owner missed. */
+  /** Queries one more fallback in place of an unavailable owner: it may hold writes that the owner missed. */
   private useFallback(env: OperationEnv): void {
     if (!this.options.quorum.sloppy) return;
     const next = this.fallbacks.find(
-      (name) => this.replies.of(name) === undefined && env.node(name).isUsable(env.nowMs),
+      (name) => this.replies.contactOf(name) === undefined && env.node(name).isUsable(env.nowMs),
     );
-    if (next !== undefined) this.ask(env, next, 'state');
+    if (next !== undefined) this.query(env, next, 'state');
   }
 
-  /** The replica with the whole state is slow: ask another one for it too. */
+  /** Requests the state from a second owner when the first is slow. */
   private hedge(env: OperationEnv): void {
     if (this.hedged || this.replies.knownDigests().size > 0) return;
     const other = this.replies.contacts.find(
       ({ isOwner, wants, failed, reply }) =>
-        isOwner && wants === 'digest' && !failed && (reply === undefined || reply.what === 'digest'),
+        isOwner && wants === 'digest' && !failed && (reply === undefined || reply.content === 'digest'),
     );
     if (other === undefined || !env.mayHedge()) return;
     this.hedged = true;
     env.count('read_hedged');
-    this.ask(env, other.node, 'state');
+    this.query(env, other.node, 'state');
   }
 
-  private get silentMs(): number {
+  private get nodeTimeoutMs(): number {
     return this.options.quorum.timeoutMs / 4;
   }
 
-  /** When to look next at who is silent, or has been waited for long enough. */
-  private nextMs(nowMs: number): number {
-    let nextMs = nowMs + this.silentMs;
+  /** Returns the next time at which a request or a wait expires. */
+  private nextWakeMs(nowMs: number): number {
+    let nextWakeMs = nowMs + this.nodeTimeoutMs;
     const sooner = (ms: number) => {
-      if (ms > nowMs && ms < nextMs) nextMs = ms;
+      if (ms > nowMs && ms < nextWakeMs) nextWakeMs = ms;
     };
-    for (const { open, askedMs } of this.replies.contacts) if (open > 0) sooner(askedMs + this.silentMs);
+    for (const { open, sentMs } of this.replies.contacts) if (open > 0) sooner(sentMs + this.nodeTimeoutMs);
     if (this.escalatedMs !== undefined) sooner(this.escalatedMs + HOLDER_WAIT_MS);
-    if (this.cameBackMs !== undefined) sooner(this.cameBackMs + this.silentMs);
-    return nextMs;
+    if (this.lateReplyMs !== undefined) sooner(this.lateReplyMs + this.nodeTimeoutMs);
+    return nextWakeMs;
   }
 
-  /** A node that hangs for a quarter of the time there is counts as gone; its answer is still taken if it comes. */
+  /** Stops waiting for a node and queries a fallback instead. A late reply from the node still counts. */
   private giveUpOn(env: OperationEnv, contact: Contact): void {
     if (contact.open === 0) return;
     contact.failed = true;
     contact.late += contact.open;
     contact.open = 0;
-    if (this.options.isOwn !== true) env.node(contact.node).unanswered(contact.askedMs, env.nowMs);
+    if (this.options.isInternal !== true) env.node(contact.node).unanswered(contact.sentMs, env.nowMs);
     env.count('read_unanswered');
     this.useFallback(env);
-    this.askAgain(env, contact);
+    this.retry(env, contact);
   }
 
-  /** It was heard since it was asked: not it but a frame was lost, or it is slow. Once, and not more often than hedges are. */
-  private askAgain(env: OperationEnv, contact: Contact): void {
-    const { node, askedMs, wants } = contact;
+  /**
+   * Resends a request if the node has sent anything since: then it is alive, and either a frame was lost or
+   * it is slow. Each node is retried at most once, within the hedge budget.
+   */
+  private retry(env: OperationEnv, contact: Contact): void {
+    const { node, sentMs, wants } = contact;
     const view = env.node(node);
-    if (contact.askedAgain || view.heardMs <= askedMs || !view.isUsable(env.nowMs) || !env.mayHedge()) return;
-    contact.askedAgain = true;
-    // Whichever of the two answers comes first settles it: nobody waits for the other.
+    if (contact.wasRetried || view.heardMs <= sentMs || !view.isUsable(env.nowMs) || !env.mayHedge()) return;
+    contact.wasRetried = true;
+    // The first of the two replies settles the contact, and the read does not wait for the second.
     contact.late = 0;
-    this.ask(env, node, wants);
+    this.query(env, node, wants);
   }
 
-  /** Before saying no: all N owners, and all who hold hints for them, whatever was thought of them. */
+  /**
+   * Queries all N owners and every hint holder before the read fails or reports "not found", including nodes
+   * that it skipped at first.
+   */
   private escalate(env: OperationEnv): void {
     this.escalatedMs = env.nowMs;
     const { sloppy } = this.options.quorum;
-    // Offers and pulses tell of hints within a second of a recovery; before that, the first to stand in hold them.
+    // Hint offers and heartbeats reveal hints only up to a second after a recovery. Until then, assume that
+    // the first fallbacks hold them.
     const likely = this.fallbacks.slice(0, this.replies.owners.length);
     const wanted = sloppy ? [...this.replies.owners, ...this.holders(env), ...likely] : this.replies.owners;
     for (const name of wanted) {
-      if (this.replies.of(name) === undefined && env.node(name).isWorthAsking(env.nowMs))
-        this.ask(env, name, 'state');
+      if (this.replies.contactOf(name) === undefined && env.node(name).isWorthAsking(env.nowMs))
+        this.query(env, name, 'state');
     }
     env.wake(this, Math.min(this.options.deadlineMs, env.nowMs + HOLDER_WAIT_MS));
   }
 
-  /** Members that hold hints for the owners, by the owners' word or their own: others, or owners since. */
+  /**
+   * Returns the members that hold hints for the owners, according to the owners' replies or their own
+   * heartbeats. A holder may have become an owner since.
+   */
   private holders(env: OperationEnv): readonly string[] {
-    const owe = (name: string) =>
+    const holdsHints = (name: string) =>
       env.node(name).pulse?.hintsHeld.some(({ target }) => this.replies.owners.includes(target));
-    return [...this.replies.owners, ...this.fallbacks, ...this.seconds].filter(
-      (name): name is string => name !== undefined && (this.owedBy.has(name) || owe(name) === true),
+    return [...this.replies.owners, ...this.fallbacks, ...this.transitionReplicas].filter(
+      (name): name is string =>
+        name !== undefined && (this.hintHolders.has(name) || holdsHints(name) === true),
     );
   }
 
-  // ---- judging ----
+  // ---- deciding the result ----
 
-  /** Whether a client finds something: what has expired is a deletion to it. */
+  /** Whether the client would see a value. An expired value counts as deleted. */
   private hasValue(state: KeyState): boolean {
     return liveSiblings(asOf(state, this.options.atMs)).length > 0;
   }
 
   private evaluate(env: OperationEnv): void {
-    if (this.over) return;
-    for (const { node } of this.replies.differing()) this.ask(env, node, 'state');
+    if (this.isOver) return;
+    for (const { node } of this.replies.differing()) this.query(env, node, 'state');
     if (this.answeredMs !== undefined) {
       if (!this.replies.isRepairAwaited) this.repair(env);
       return;
     }
     const verdict = readVerdict(this.options.quorum, this.replies.tally());
     if (verdict.kind === 'met' && this.isFirstOwnerAwaited) return;
-    if (verdict.kind === 'met') this.answerIfFit(env);
-    else if (verdict.kind === 'impossible') this.giveWay(env, short('quorum_unavailable', verdict));
+    if (verdict.kind === 'met') this.answerIfAcceptable(env);
+    else if (verdict.kind === 'impossible')
+      this.degradeOrFail(env, quorumFailure('quorum_unavailable', verdict));
   }
 
-  private answerIfFit(env: OperationEnv): void {
+  private answerIfAcceptable(env: OperationEnv): void {
     const { atLeast, quorum } = this.options;
     const state = this.replies.merged();
-    if (atLeast !== undefined && !isAtLeast(state, atLeast) && !this.isForgotten(env, atLeast)) {
-      this.orElse(env, () => this.refuse(env, { code: 'stale_replicas' }));
+    if (atLeast !== undefined && !isAtLeast(state, atLeast) && !this.isReaped(env, atLeast)) {
+      this.escalateThen(env, () => this.failUnlessLateReply(env, { code: 'stale_replicas' }));
       return;
     }
     if (!this.hasValue(state)) {
-      // Nothing there: as many owners must say so, and nobody may be holding a write for them.
+      // "Not found" needs R owners, and no hint holder may have a write for them.
       const { owners } = this.replies.tally();
       if (owners < quorum.r) {
-        const failure = short('quorum_unavailable', { need: quorum.r, got: owners, from: 'owners' });
-        this.orElse(env, () => this.refuse(env, failure));
+        const failure = quorumFailure('quorum_unavailable', { need: quorum.r, got: owners, from: 'owners' });
+        this.escalateThen(env, () => this.failUnlessLateReply(env, failure));
         return;
       }
-      const holders = quorum.sloppy ? this.holders(env) : NO_NODE;
-      if (holders.some((name) => this.isUnasked(name))) {
-        this.orElse(env, () => this.answer(env, state));
+      const holders = quorum.sloppy ? this.holders(env) : NO_NODES;
+      if (holders.some((name) => this.needsEscalation(name))) {
+        this.escalateThen(env, () => this.answer(env, state));
         return;
       }
       if (this.isHolderOpen(env, holders)) return;
@@ -316,109 +337,122 @@ export class ReadOperation implements Operation {
   }
 
   /**
-   * What a client has seen before the last reap round of the vnode, and no owner knows of, was deleted and is forgotten
-   * (protocol.md, rule 9).
+   * Whether the writes that the context names and the state lacks must have been deleted and reaped: the
+   * context predates the vnode's last reap round, and every owner has replied authoritatively (rule 9).
    */
-  private isForgotten(env: OperationEnv, { epoch }: Context): boolean {
-    const cut = env.ring.reapEpochOf(vnodeOf(positionOf(this.options.key), env.ring.vnodes));
-    return epoch !== undefined && epoch < cut && this.replies.haveAllOwnersVouched;
+  private isReaped(env: OperationEnv, { epoch }: Context): boolean {
+    const reapEpoch = env.ring.reapEpochOf(vnodeOf(positionOf(this.options.key), env.ring.vnodes));
+    return epoch !== undefined && epoch < reapEpoch && this.replies.areAllOwnersAuthoritative;
   }
 
-  /** R cannot be met. A default R gives way to everything reachable, if that has anything to show (rule 7). */
-  private giveWay(env: OperationEnv, failure: Failure): void {
-    this.orElse(env, () => {
+  /**
+   * Handles an R that cannot be met. A default R degrades to all reachable replicas, provided they have a
+   * value (rule 7).
+   */
+  private degradeOrFail(env: OperationEnv, failure: Failure): void {
+    this.escalateThen(env, () => {
       const state = this.replies.merged();
-      if (!this.isWorthShowing(state)) this.refuse(env, failure);
+      if (!this.isAcceptableDegraded(state)) this.failUnlessLateReply(env, failure);
       else if (!this.mayOthersFollow(env)) this.answer(env, state, true);
     });
   }
 
-  private isNew(state: KeyState): boolean {
+  private coversContext(state: KeyState): boolean {
     const { atLeast } = this.options;
     return atLeast === undefined || isAtLeast(state, atLeast);
   }
 
-  /** Whether it may be the answer though R was not met. */
-  private isWorthShowing(state: KeyState): boolean {
+  /** Whether the state may be returned although R was not met. */
+  private isAcceptableDegraded(state: KeyState): boolean {
     const arePrimariesMet = this.replies.tally().owners >= this.options.quorum.pr;
-    return this.givesWay && arePrimariesMet && this.isNew(state) && this.hasValue(state);
+    return this.mayDegrade && arePrimariesMet && this.coversContext(state) && this.hasValue(state);
   }
 
-  private get givesWay(): boolean {
+  private get mayDegrade(): boolean {
     const { sloppy, rIsExplicit } = this.options.quorum;
     return sloppy && !rIsExplicit;
   }
 
   /**
-   * One that was given up on was only slow, and so may be the others: R did not give way to those who hang, so as to be
-   * content with the first who comes back. They have as long again.
+   * Whether to wait before degrading. If one node that timed out has replied, the others may only be slow
+   * too, so they get one more node timeout. Degrading is meant for nodes that hang, not for settling on the
+   * first late reply.
    */
   private mayOthersFollow(env: OperationEnv): boolean {
     if (this.isFirstOwnerAwaited) return true;
-    if (this.cameBackMs === undefined || env.nowMs >= this.cameBackMs + this.silentMs) return false;
+    if (this.lateReplyMs === undefined || env.nowMs >= this.lateReplyMs + this.nodeTimeoutMs) return false;
     return readVerdict(this.options.quorum, this.replies.tally('late')).kind !== 'impossible';
   }
 
-  /** Fallbacks have what they were given once, which all owners may have replaced since: one of these is waited for, however slow. */
+  /**
+   * Whether no owner has replied but one still can. The read waits for it however slow it is, because the
+   * owners may have replaced the value in a fallback's hint.
+   */
   private get isFirstOwnerAwaited(): boolean {
     const { owners, ownersOpen } = this.replies.tally('late');
     return owners === 0 && ownersOpen > 0;
   }
 
-  /** Says no; but not before the deadline while one that was given up on could make it a yes. */
-  private refuse(env: OperationEnv, failure: Failure): void {
-    if (!this.mayStillCome()) this.fail(env, failure);
+  /** Fails the read, unless a late reply before the deadline could still make it succeed. */
+  private failUnlessLateReply(env: OperationEnv, failure: Failure): void {
+    if (!this.mayGetLateReply()) this.fail(env, failure);
   }
 
-  private mayStillCome(): boolean {
+  private mayGetLateReply(): boolean {
     const { quorum } = this.options;
     const tally = this.replies.tally('late');
     if (tally.ownersOpen + tally.othersOpen === 0) return false;
     if (readVerdict(quorum, tally).kind !== 'impossible') return true;
-    return this.givesWay && tally.owners + tally.ownersOpen >= quorum.pr;
+    return this.mayDegrade && tally.owners + tally.ownersOpen >= quorum.pr;
   }
 
-  /** The deadline: what has come is all there is. */
-  private conclude(env: OperationEnv): void {
+  /** Decides the read at its deadline, from the replies received. */
+  private decideAtDeadline(env: OperationEnv): void {
     const state = this.replies.merged();
     const isMet = readVerdict(this.options.quorum, this.replies.tally()).kind === 'met';
-    const isFound = isMet && this.isNew(state) && this.hasValue(state);
+    const isFound = isMet && this.coversContext(state) && this.hasValue(state);
     if (isFound || this.isAbsent(state)) this.answer(env, state);
-    else if (this.isWorthShowing(state)) this.answer(env, state, true);
-    else this.fail(env, this.tooLate(state));
+    else if (this.isAcceptableDegraded(state)) this.answer(env, state, true);
+    else this.fail(env, this.deadlineFailure(state));
   }
 
-  /** R owners have said so, and nothing was waited for but whoever may hold a hint. */
+  /** Whether R owners confirm that there is no value, so that the read was waiting only for hint holders. */
   private isAbsent(state: KeyState): boolean {
     const { quorum } = this.options;
     const tally = this.replies.tally();
-    return readVerdict(quorum, tally).kind === 'met' && tally.owners >= quorum.r && this.isNew(state);
+    return readVerdict(quorum, tally).kind === 'met' && tally.owners >= quorum.r && this.coversContext(state);
   }
 
-  /** First asks all who might know; `resort` when they have spoken. */
-  private orElse(env: OperationEnv, resort: () => void): void {
+  /** Escalates if the read has not yet done so, and calls `resort` once no request is pending. */
+  private escalateThen(env: OperationEnv, resort: () => void): void {
     if (this.escalatedMs === undefined) this.escalate(env);
     if (!this.replies.isAnyOpen) resort();
   }
 
-  /** Holders are waited for before "not found", but not for long: one that hangs must not hang the answer. */
+  /**
+   * Whether "not found" should still wait for a hint holder. The wait is short, so that a holder that hangs
+   * cannot stall the read.
+   */
   private isHolderOpen(env: OperationEnv, holders: readonly string[]): boolean {
     if (this.escalatedMs === undefined || env.nowMs - this.escalatedMs >= HOLDER_WAIT_MS) return false;
     const counts = ({ isOwner, node }: Contact) => !isOwner || holders.includes(node);
     return this.replies.contacts.some((contact) => counts(contact) && contact.open > 0);
   }
 
-  /** Not yet, or with the other owners: then it is waited for from now on. */
-  private isUnasked(name: string): boolean {
-    const contact = this.replies.of(name);
+  /**
+   * Whether a holder requires escalation: it has not been queried, or its reply is pending and the wait for
+   * holders has not started.
+   */
+  private needsEscalation(name: string): boolean {
+    const contact = this.replies.contactOf(name);
     return this.escalatedMs === undefined && (contact === undefined || contact.open > 0);
   }
 
-  // ---- the end ----
+  // ---- completion ----
 
   private answer(env: OperationEnv, state: KeyState, gaveWay = false): void {
     this.answeredMs = env.nowMs;
-    this.replies.learnSole();
+    this.replies.collectSingleAttemptFlags();
     const epoch = this.replies.shownIn() ?? env.ring.topology.epoch;
     const { generation } = env.ring.topology;
     const context = { ...contextOf(state, this.replies.singleAttempt), epoch, incarnation: generation };
@@ -437,7 +471,10 @@ export class ReadOperation implements Operation {
     this.repairSoon(env);
   }
 
-  /** Also after a failure: it may be for want of the very row that those who did answer can repair. */
+  /**
+   * Runs or schedules read repair. A failed read repairs too: it may have failed because of the very row that
+   * the other replies can repair.
+   */
   private repairSoon(env: OperationEnv): void {
     if (this.replies.isRepairAwaited && env.nowMs < this.options.deadlineMs) {
       env.wake(this, Math.min(this.options.deadlineMs, env.nowMs + REPAIR_WAIT_MS));
@@ -452,23 +489,23 @@ export class ReadOperation implements Operation {
   }
 
   private end(env: OperationEnv): void {
-    if (this.over) return;
-    this.over = true;
-    env.finished(this);
+    if (this.isOver) return;
+    this.isOver = true;
+    env.finish(this);
   }
 
-  private tooLate(state: KeyState): Failure {
+  private deadlineFailure(state: KeyState): Failure {
     const { r, pr, sloppy } = this.options.quorum;
     const { owners, others } = this.replies.tally();
     const got = owners + (sloppy ? others : 0);
-    if (got < r) return short('timeout', { need: r, got, from: sloppy ? 'any' : 'owners' });
-    if (owners >= pr && !this.isNew(state)) return { code: 'stale_replicas' };
-    // Enough answered, of whom too few are owners: for PR, or to say that nothing is there.
-    return short('timeout', { need: owners < pr ? pr : r, got: owners, from: 'owners' });
+    if (got < r) return quorumFailure('timeout', { need: r, got, from: sloppy ? 'any' : 'owners' });
+    if (owners >= pr && !this.coversContext(state)) return { code: 'stale_replicas' };
+    // Enough nodes replied, but too few of them are owners to meet `pr` or to report "not found".
+    return quorumFailure('timeout', { need: owners < pr ? pr : r, got: owners, from: 'owners' });
   }
 }
 
-/** A read changes nothing, so there is no outcome. */
-function short(code: 'quorum_unavailable' | 'timeout', { need, got, from }: Shortfall): Failure {
+/** Builds a quorum failure. It has no outcome, because a read changes nothing. */
+function quorumFailure(code: 'quorum_unavailable' | 'timeout', { need, got, from }: Shortfall): Failure {
   return { code, need, got, from, outcome: undefined };
 }

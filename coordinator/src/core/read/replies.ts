@@ -5,26 +5,29 @@ import { decodeState } from '@circlet/shared/causality/state-codec.ts';
 import { type Found, NO_DIGEST } from '@circlet/shared/protocol/replica.ts';
 import type { Tally } from '../request/quorum.ts';
 
-/** One node that was asked. */
+/** One node that a read has contacted. */
 export interface Contact {
   readonly node: string;
   readonly isOwner: boolean;
   wants: 'digest' | 'state';
-  /** Requests to it without an answer yet. */
+  /** Requests to the node that are still awaited. */
   open: number;
-  /** Requests that were given up on, and not made again: until the deadline an answer may come. */
+  /** Requests that timed out and were not resent. Their replies can still arrive until the deadline. */
   late: number;
-  askedMs: number;
+  sentMs: number;
   failed: boolean;
-  askedAgain: boolean;
-  reply: Vouch | undefined;
-  /** Parts of its state so far, and which question they answer: those of two answers are parts of two states (rule 3). */
+  wasRetried: boolean;
+  reply: ReplicaReply | undefined;
+  /**
+   * The state parts received so far, all for one request: two replies may describe two different states (rule
+   * 3).
+   */
   parts: KeyState[];
-  partsAnswer: number;
+  partsRequestId: number;
 }
 
-interface Vouch {
-  readonly what: Found['content'];
+interface ReplicaReply {
+  readonly content: Found['content'];
   readonly digest: string;
   readonly singleAttempt: SoleMask;
   readonly isAuthoritative: boolean;
@@ -34,25 +37,24 @@ interface Vouch {
 }
 
 /**
- * What the nodes that were asked for a key have said of it, and what that comes to.
- *
- * Who vouches: a readable owner, or a fallback that holds the key. A fallback that holds nothing, and a row that
- * failed its checksum, count for nothing; "not found" needs R owners (protocol.md, rule 7).
+ * Collects the replicas' replies to one read, counts them towards the quorum, and merges their states.
+ * A reply is authoritative if it comes from a readable owner, or from a fallback that holds the key. An empty
+ * fallback and a row that failed its checksum do not count, and "not found" needs R owners (rule 7).
  */
 export class Replies {
   owners: readonly string[] = [];
-  /** In the order they were asked. A handful: looked through faster than a map is made. */
+  /** In the order of first contact. There are so few that scanning them is faster than building a map. */
   contacts: Contact[] = [];
-  /** Writes that are known to have no twin (rule 2), whoever said so. */
+  /** Writes that any replica has reported as single-attempt (rule 2). */
   readonly singleAttempt = new Set<WriteId>();
 
-  of(node: string): Contact | undefined {
+  contactOf(node: string): Contact | undefined {
     return this.contacts.find((contact) => contact.node === node);
   }
 
-  /** One more request to a node. */
-  asked(node: string, wants: Contact['wants'], nowMs: number): void {
-    let contact = this.of(node);
+  /** Records that a request was sent to a node. */
+  recordRequest(node: string, wants: Contact['wants'], nowMs: number): void {
+    let contact = this.contactOf(node);
     if (contact === undefined) {
       contact = {
         node,
@@ -60,39 +62,39 @@ export class Replies {
         wants,
         open: 0,
         late: 0,
-        askedMs: 0,
+        sentMs: 0,
         failed: false,
-        askedAgain: false,
+        wasRetried: false,
         reply: undefined,
         parts: [],
-        partsAnswer: 0,
+        partsRequestId: 0,
       };
       this.contacts.push(contact);
     }
     contact.wants = wants;
     contact.open++;
-    contact.askedMs = nowMs;
+    contact.sentMs = nowMs;
   }
 
-  /** False for a part of a state of which others are still to come. */
-  isWhole(contact: Contact, requestId: number, found: Found): boolean {
-    if (found.state.length === 0) return true;
-    if (found.part === 0) {
+  /** Adds one message of a reply, and returns false while parts of the state are still missing. */
+  addPart(contact: Contact, requestId: number, reply: Found): boolean {
+    if (reply.state.length === 0) return true;
+    if (reply.part === 0) {
       contact.parts = [];
-      contact.partsAnswer = requestId;
+      contact.partsRequestId = requestId;
     }
-    if (requestId !== contact.partsAnswer || found.part !== contact.parts.length) return false;
-    const part = decodeState(found.state);
-    if (found.parts === 1) this.learn(part, found.singleAttempt);
+    if (requestId !== contact.partsRequestId || reply.part !== contact.parts.length) return false;
+    const part = decodeState(reply.state);
+    if (reply.parts === 1) this.addSingleAttemptFlags(part, reply.singleAttempt);
     contact.parts.push(part);
-    return contact.parts.length === found.parts;
+    return contact.parts.length === reply.parts;
   }
 
-  heard(contact: Contact, { content, digest, singleAttempt, role, shownIn, state }: Found): void {
-    // A digest that arrives behind the state says nothing new.
+  recordReply(contact: Contact, { content, digest, singleAttempt, role, shownIn, state }: Found): void {
+    // A digest that arrives after the node's state adds nothing.
     if (contact.reply?.state !== undefined && content !== 'state') return;
     contact.reply = {
-      what: content,
+      content,
       digest,
       singleAttempt,
       isAuthoritative: content !== 'suspect' && (role === 'owner' ? contact.isOwner : role === 'holder'),
@@ -102,9 +104,12 @@ export class Replies {
     };
   }
 
-  // ---- is it enough? ----
+  // ---- counting the quorum ----
 
-  /** `late`: those who were given up on could still count as well. */
+  /**
+   * Counts the authoritative replies and the pending ones. With `late`, requests that timed out count as
+   * pending too.
+   */
   tally(awaited: 'open' | 'late' = 'open'): Tally {
     const known = this.knownDigests();
     const isAwaited = ({ open, late }: Contact) => open > 0 || (awaited === 'late' && late > 0);
@@ -114,10 +119,11 @@ export class Replies {
       const { reply } = contact;
       const isSettled =
         reply?.isAuthoritative === true &&
-        (reply.what === 'absent' || reply.state !== undefined || known.has(reply.digest));
-      // A digest waits for the state it is of, which may be under way from somebody else.
-      const isOpen = isAwaited(contact) || (reply?.what === 'digest' && reply.isAuthoritative && isStateOpen);
-      // One that came to own the key may have no more than a hint of it yet.
+        (reply.content === 'absent' || reply.state !== undefined || known.has(reply.digest));
+      // A digest counts only once a state with that digest has arrived, and another node may be sending it.
+      const isOpen =
+        isAwaited(contact) || (reply?.content === 'digest' && reply.isAuthoritative && isStateOpen);
+      // A node that has just become an owner may hold only a hint for the key so far.
       const isOwner = contact.isOwner && reply?.isHolder !== true;
       if (isSettled) tally[isOwner ? 'owners' : 'others']++;
       else if (isOpen) tally[contact.isOwner ? 'ownersOpen' : 'othersOpen']++;
@@ -125,7 +131,7 @@ export class Replies {
     return tally;
   }
 
-  /** Of the states that count. */
+  /** Returns the digests of the authoritative states received. */
   knownDigests(): ReadonlySet<string> {
     const known = new Set<string>();
     for (const { reply } of this.contacts)
@@ -137,85 +143,99 @@ export class Replies {
     return this.contacts.some(({ open }) => open > 0);
   }
 
-  /** Whoever may yet show what the owners have; of those who were given up on, only these. */
+  /**
+   * Whether read repair should wait for more replies. Of the nodes that timed out, it waits only for owners.
+   */
   get isRepairAwaited(): boolean {
     return this.contacts.some(({ open, late, isOwner }) => open > 0 || (isOwner && late > 0));
   }
 
-  get haveAllOwnersVouched(): boolean {
-    return this.owners.every((name) => this.of(name)?.reply?.isAuthoritative === true);
+  get areAllOwnersAuthoritative(): boolean {
+    return this.owners.every((name) => this.contactOf(name)?.reply?.isAuthoritative === true);
   }
 
   /**
-   * Whether every owner but this one has shown what it has. One that is damaged itself has shown what is left: what both
-   * had lost before, no third read could bring back, so two of them need not wait for each other.
+   * Whether the states of all owners except one have arrived. A suspect owner counts once it has sent what it
+   * has left: no further read could recover what both have lost, so two suspect owners need not wait for each
+   * other.
    */
-  haveAllShown(but: string): boolean {
+  haveOtherOwnersSentState(except: string): boolean {
     const known = this.knownDigests();
     return this.owners.every((name) => {
-      if (name === but) return true;
-      const reply = this.of(name)?.reply;
-      if (reply?.what === 'suspect') return !isUnseen(reply) || known.has(reply.digest);
-      return reply?.isAuthoritative === true && (reply.what === 'absent' || known.has(reply.digest));
+      if (name === except) return true;
+      const reply = this.contactOf(name)?.reply;
+      if (reply?.content === 'suspect') return !isDigestOnly(reply) || known.has(reply.digest);
+      return reply?.isAuthoritative === true && (reply.content === 'absent' || known.has(reply.digest));
     });
   }
 
-  /** Who has another digest than any state we have must show its state; a suspect one too, for those who are behind. */
+  /**
+   * Returns the nodes whose state must be requested because their digest matches no state received. Suspect
+   * owners are included, since their state can repair owners that are behind.
+   */
   differing(): readonly Contact[] {
     const known = this.knownDigests();
     const awaited = new Set<string>();
     return this.contacts.filter(({ reply, wants, open }) => {
-      if (reply === undefined || !isUnseen(reply) || known.has(reply.digest) || awaited.has(reply.digest))
+      if (reply === undefined || !isDigestOnly(reply) || known.has(reply.digest) || awaited.has(reply.digest))
         return false;
-      // The state that is still under way from another owner may well be this one.
-      const isToAsk = wants === 'digest' && !this.isStateUnderWay;
-      if (isToAsk || (wants === 'state' && open > 0)) awaited.add(reply.digest);
-      return isToAsk;
+      // The state that another owner is still sending may have this digest.
+      const needsState = wants === 'digest' && !this.isStateInFlight;
+      if (needsState || (wants === 'state' && open > 0)) awaited.add(reply.digest);
+      return needsState;
     });
   }
 
-  private get isStateUnderWay(): boolean {
+  private get isStateInFlight(): boolean {
     return this.contacts.some(
       ({ isOwner, wants, open, reply, failed }) =>
         isOwner && wants === 'state' && open > 0 && reply === undefined && !failed,
     );
   }
 
-  // ---- what do they say? ----
+  // ---- merging the states ----
 
   merged(): KeyState {
-    return this.mergeAll(this.shown().flatMap(({ state }) => state ?? []));
+    return this.mergeAll(this.repliesWithState().flatMap(({ state }) => state ?? []));
   }
 
-  /** All that anybody has: what does not count for an answer is worth keeping all the same. */
+  /**
+   * Merges suspect states too. They must not decide the client's response, but read repair should preserve
+   * them.
+   */
   mergedWithSuspects(): KeyState {
     const suspects = this.contacts.flatMap(({ reply }) =>
-      reply?.what === 'suspect' && reply.state !== undefined ? [reply.state] : [],
+      reply?.content === 'suspect' && reply.state !== undefined ? [reply.state] : [],
     );
     return this.mergeAll([this.merged(), ...suspects]);
   }
 
-  /** The newest epoch in which any of it was shown. */
+  /**
+   * Returns the highest epoch that a reply with an authoritative state reported, for the client's context.
+   */
   shownIn(): number | undefined {
-    const epochs = this.shown().map(({ shownIn }) => shownIn);
+    const epochs = this.repliesWithState().map(({ shownIn }) => shownIn);
     return epochs.length === 0 ? undefined : Math.max(...epochs);
   }
 
-  /** Flags are no part of a digest: a replica that only sent one may know what the one with the state does not. */
-  learnSole(): void {
+  /**
+   * Collects single-attempt flags from all replies. Digests do not cover the flags, so a replica that sent
+   * only a digest may know flags that the sender of the state does not.
+   */
+  collectSingleAttemptFlags(): void {
     for (const { reply } of this.contacts) {
       if (reply === undefined || reply.singleAttempt === '') continue;
       const same = this.contacts.find((c) => c.reply?.state !== undefined && c.reply.digest === reply.digest);
-      if (same?.reply?.state !== undefined) this.learn(same.reply.state, reply.singleAttempt);
+      if (same?.reply?.state !== undefined) this.addSingleAttemptFlags(same.reply.state, reply.singleAttempt);
     }
   }
 
-  private learn(state: KeyState, mask: SoleMask): void {
+  private addSingleAttemptFlags(state: KeyState, mask: SoleMask): void {
     for (const writeId of soleOf(state, mask)) this.singleAttempt.add(writeId);
   }
 
-  /** Those who count and have shown their state. */
-  private shown(): readonly Vouch[] {
+  /** Returns the authoritative replies that carry a state. */
+  private repliesWithState(): readonly ReplicaReply[] {
     return this.contacts.flatMap(({ reply }) =>
       reply?.isAuthoritative === true && reply.state !== undefined ? [reply] : [],
     );
@@ -228,14 +248,14 @@ export class Replies {
   }
 }
 
-/** It has something, of which only the digest came. */
-function isUnseen({ what, digest, state }: Vouch): boolean {
-  return what === 'digest' || (what === 'suspect' && state === undefined && digest !== NO_DIGEST);
+/** Whether the node holds a state of which only the digest has arrived. */
+function isDigestOnly({ content, digest, state }: ReplicaReply): boolean {
+  return content === 'digest' || (content === 'suspect' && state === undefined && digest !== NO_DIGEST);
 }
 
-/** One request to it is answered, or refused. */
+/** Marks one request to the node as replied to or refused, and returns whether that request had timed out. */
 export function settle(contact: Contact): 'open' | 'late' {
-  const sort = contact.late > 0 ? 'late' : 'open';
-  contact[sort] = Math.max(0, contact[sort] - 1);
-  return sort;
+  const counter = contact.late > 0 ? 'late' : 'open';
+  contact[counter] = Math.max(0, contact[counter] - 1);
+  return counter;
 }

@@ -18,9 +18,9 @@ import type { Operation } from '../rpc/operation.ts';
 import type { Membership } from '../cluster/cluster-state.ts';
 import type { Operations } from '../rpc/operations.ts';
 import { brokenCondition } from './precondition.ts';
-import { ReadOperation, type ReadResult } from '../read/read.ts';
+import { ReadOperation, type ReadOperationResult } from '../read/read.ts';
 import type { Step } from '../step.ts';
-import { WriteOperation, type WriteResult } from '../write/write.ts';
+import { WriteOperation, type WriteOperationResult } from '../write/write.ts';
 
 export interface RequestLimits {
   /** Requests under way before further ones are refused with 429. */
@@ -42,7 +42,7 @@ interface Read {
   readonly atLeast: Context | undefined;
   readonly deadlineMs: number;
   /** Undefined when the request is answered, and the read goes on only to repair. */
-  readonly done: ((result: ReadResult) => void) | undefined;
+  readonly done: ((result: ReadOperationResult) => void) | undefined;
 }
 
 /**
@@ -221,7 +221,7 @@ export class Requests {
     request: ClientRequest,
     atLeast: Context | undefined,
     deadlineMs: number,
-    done: (result: ReadResult) => void,
+    done: (result: ReadOperationResult) => void,
   ): void {
     this.operations.hedges.earn();
     const read = { request, atLeast, deadlineMs, done };
@@ -255,7 +255,7 @@ export class Requests {
       atMs: request.kind === 'get' ? request.atMs : request.write.writtenAtMs,
       atLeast,
       deadlineMs,
-      isOwn: request.isOwn,
+      isInternal: request.isOwn,
       tracedFor: isAnswered ? undefined : tracedFor(request),
       // With room to grow, or a read of a key that is being written might never catch up with it.
       allowance: bytes === undefined ? undefined : 2 * bytes,
@@ -266,7 +266,7 @@ export class Requests {
         this.settled(request, operation, subject, settledAs(result));
         done(result);
       },
-      outgrown: (larger) => {
+      onOversize: (larger) => {
         this.operations.largeKeys.learn(key, larger);
         if (!isAnswered) this.settled(request, operation, subject, 'oversize');
         this.admitRead(isAnswered ? { ...read, done: undefined } : read, larger);
@@ -313,7 +313,7 @@ export class Requests {
   }
 }
 
-function settledAs(result: ReadResult | WriteResult): Settled {
+function settledAs(result: ReadOperationResult | WriteOperationResult): Settled {
   if (result.kind === 'failed') return result.failure.code;
   return result.kind === 'read' && result.gaveWay ? 'gaveWay' : 'met';
 }

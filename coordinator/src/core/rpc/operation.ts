@@ -10,28 +10,32 @@ import type { PreferenceList } from '@circlet/shared/ring/preference-list.ts';
 import type { Ring } from '@circlet/shared/ring/topology.ts';
 import type { NodeView } from '../cluster/node-view.ts';
 
-/** What an operation may ask of the coordinator while it handles something. */
+/** The services that the coordinator gives an operation while it handles an event. */
 export interface OperationEnv {
   readonly nowMs: number;
   readonly ring: Ring;
   readonly digestKey: SipKey;
   readonly siblingsMax: number;
-  /** A member that came with this topology is not ready, and may be in a moment: what cannot be done may soon be. */
+  /**
+   * A member added by this topology is not ready yet, so a quorum that is impossible now may be possible in a
+   * moment.
+   */
   readonly awaitsMembers: boolean;
   preferences(vnode: number): PreferenceList;
   node(name: string): NodeView;
-  /** Sends a request on behalf of an operation, which will hear the answer, a refusal, or that nobody is there. */
-  ask(operation: Operation, node: string, question: Question, deadlineMs: number): number;
-  /** Calls `check` at about this time. */
+  /** Sends a request and returns its id. The operation gets the result through `onReply` or `onFailure`. */
+  sendRequest(operation: Operation, node: string, request: OutgoingRequest, deadlineMs: number): number;
+  /** Schedules the operation's `onTimer` for about this time, replacing any earlier schedule. */
   wake(operation: Operation, atMs: number): void;
-  /** The operation will neither ask nor answer any more. */
-  finished(operation: Operation): void;
-  /** A read may be sent twice, but only a tenth of them (see {@link Hedges}). */
+  /** Ends the operation: it sends no more requests and no answer. */
+  finish(operation: Operation): void;
+  /** Takes one token from the hedge budget, if there is one ({@link HedgeBudget}). */
   mayHedge(): boolean;
   count(event: string): void;
 }
 
-export type Question =
+/** A request to a replica, without the id and deadline that are added when it is sent. */
+export type OutgoingRequest =
   | ({ readonly kind: 'lead' } & Omit<Lead, 'id' | 'deadlineMs'>)
   | ({ readonly kind: 'merge' } & Omit<Merge, 'id' | 'deadlineMs'>)
   | ({ readonly kind: 'read' } & Omit<Read, 'id' | 'deadlineMs'>)
@@ -44,49 +48,57 @@ export type Reply =
   | MessageOf<'oversize'>
   | MessageOf<'listReply'>;
 
-/** Why a question will not be answered. `unreachable`: the bus knows nobody who would take it. */
+/** Why a request will get no reply. `unreachable`: the bus has no subscriber for the node. */
 export type RequestFailure = RefusalReason | 'sequence_passed' | 'unreachable';
 
-/** One read or one write of one key, or the listing of many. */
+/** A state machine for one read or write of a key, or for one page of a listing. */
 export interface Operation {
   readonly id: number;
-  /** The request of this process that it is traced for. */
+  /** The id of the client request that traces this operation. */
   readonly tracedFor?: number | undefined;
-  /** Of a read that was admitted as a large one: how many bytes each reply may have. */
+  /** For a read admitted as large: the most bytes that each reply may carry. */
   readonly allowance?: number | undefined;
   begin(env: OperationEnv): void;
-  replied(env: OperationEnv, node: string, requestId: number, reply: Reply): void;
-  onFailure(env: OperationEnv, node: string, requestId: number, why: RequestFailure): void;
-  /** The request is asked again, of the node's present life: an earlier one may have done it and died. */
-  mayBeDone(requestId: number): void;
-  check(env: OperationEnv): void;
-  /** The node is gone from the bus: what it has not answered yet it has perhaps done, and will hardly answer. */
-  gone(env: OperationEnv, node: string): void;
-  /** Of a read: owners that are to be sent what they lack, as far as is known. */
-  repairs?(env: OperationEnv): readonly string[];
-  /** The topology changed: an operation runs in one epoch, so it starts again (protocol.md, rule 10). */
+  onReply(env: OperationEnv, node: string, requestId: number, reply: Reply): void;
+  onFailure(env: OperationEnv, node: string, requestId: number, failure: RequestFailure): void;
+  /**
+   * Reports that the node has restarted, so its earlier boot may have executed the request before it stopped.
+   */
+  markPossiblyDone(requestId: number): void;
+  onTimer(env: OperationEnv): void;
+  /**
+   * Reports that the node has left the bus. It may have executed its pending requests, but is unlikely to
+   * reply.
+   */
+  onNodeGone(env: OperationEnv, node: string): void;
+  /** For a read: returns the owners that need read repair, according to the replies so far. */
+  repairTargets?(env: OperationEnv): readonly string[];
+  /** Restarts the operation after a topology change, because an operation runs within one epoch (rule 10). */
   restart(env: OperationEnv): void;
 }
 
-/** So many have room beside a part of a state. Whoever is not told of one keeps its id for nothing. */
-const SOLE_MAX = 4_096;
+/**
+ * The most single-attempt write ids that fit in a frame beside one state part. Omitting an id is safe: the
+ * receiver only stores it needlessly once that write is superseded.
+ */
+const SINGLE_ATTEMPT_IDS_MAX = 4_096;
 
-/** A state as the questions that carry it whole: one, or several that the receiver puts together. */
-export function mergeQuestions(
+/** Encodes a state as merge requests: one, or several if the state does not fit in a frame. */
+export function mergeRequests(
   key: Uint8Array,
   state: KeyState,
   singleAttempt: readonly WriteId[],
   hintSlots: number,
   clearsSuspect: boolean,
-): readonly Extract<Question, { kind: 'merge' }>[] {
+): readonly Extract<OutgoingRequest, { kind: 'merge' }>[] {
   const parts = partsOf(state, STATE_PART_BYTES_MAX);
   const last = lastTellsAll(parts) ? parts.at(-1) : undefined;
   return parts.map((part) => ({
     kind: 'merge',
     key,
     hintSlots,
-    singleAttempt: singleAttempt.slice(0, SOLE_MAX),
-    // Only what cannot come before all the others makes the state whole.
+    singleAttempt: singleAttempt.slice(0, SINGLE_ATTEMPT_IDS_MAX),
+    // Only a part that the receiver refuses without all the others may clear the suspect flag.
     clearsSuspect: clearsSuspect && part === last,
     requires: part.requires,
     state: encodeState(part.state),

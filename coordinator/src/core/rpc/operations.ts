@@ -6,8 +6,8 @@ import type { PreferenceList } from '@circlet/shared/ring/preference-list.ts';
 import type { Ring } from '@circlet/shared/ring/topology.ts';
 import { type OperationReport, accountOf, type Asked, type OperationEvent, type Subject } from './report.ts';
 import { LargeKeys } from './admission.ts';
-import type { OperationEnv, Operation, Question, Reply, RequestFailure } from './operation.ts';
-import { Hedges } from '../read/hedges.ts';
+import type { OperationEnv, Operation, OutgoingRequest, Reply, RequestFailure } from './operation.ts';
+import { HedgeBudget } from '../read/hedge-budget.ts';
 import { InFlight } from './in-flight.ts';
 import type { Membership } from '../cluster/cluster-state.ts';
 import type { NodeView } from '../cluster/node-view.ts';
@@ -41,7 +41,7 @@ interface UnderWay {
 export class Operations implements OperationEnv {
   readonly digestKey: SipKey;
   readonly siblingsMax: number;
-  readonly hedges = new Hedges();
+  readonly hedges = new HedgeBudget();
   readonly largeKeys = new LargeKeys();
   private readonly step: Step;
   private readonly membership: Membership;
@@ -84,7 +84,7 @@ export class Operations implements OperationEnv {
   /** How it came about so far. */
   account(operation: Operation, subject: Subject): OperationReport {
     const { beganMs = this.nowMs, asked = [] } = this.underWay.get(operation.id) ?? {};
-    return accountOf(this, subject, beganMs, asked, operation.repairs?.(this) ?? []);
+    return accountOf(this, subject, beganMs, asked, operation.repairTargets?.(this) ?? []);
   }
 
   /** A step of an operation that is traced. */
@@ -114,7 +114,7 @@ export class Operations implements OperationEnv {
     return this.membership.node(name);
   }
 
-  ask(operation: Operation, node: string, question: Question, deadlineMs: number): number {
+  sendRequest(operation: Operation, node: string, question: OutgoingRequest, deadlineMs: number): number {
     return this.send(operation, node, question, deadlineMs, false);
   }
 
@@ -125,7 +125,7 @@ export class Operations implements OperationEnv {
     this.alarm(atMs);
   }
 
-  finished(operation: Operation): void {
+  finish(operation: Operation): void {
     const entry = this.underWay.get(operation.id);
     if (entry === undefined) return;
     this.underWay.delete(operation.id);
@@ -147,7 +147,7 @@ export class Operations implements OperationEnv {
   private send(
     operation: Operation,
     node: string,
-    question: Question,
+    question: OutgoingRequest,
     deadlineMs: number,
     again: boolean,
     id = this.step.nextId(),
@@ -203,7 +203,7 @@ export class Operations implements OperationEnv {
     const view = this.node(from.name);
     const { kind } = asked.question;
     if (kind !== 'list') (kind === 'read' ? view.reads : view.writes).add(this.nowMs - asked.sentMs);
-    asked.operation.replied(this, from.name, asked.knownAs, message);
+    asked.operation.onReply(this, from.name, asked.knownAs, message);
   }
 
   refused(from: FrameHeader, { id, reason, monoMs }: MessageOf<'refused'>): void {
@@ -212,7 +212,7 @@ export class Operations implements OperationEnv {
     this.over(asked, reason);
     this.step.log('debug', 'request_refused', { reason, from: from.name });
     // Whatever comes of asking again: the life that was meant may have done it before it ended.
-    if (reason === 'wrong_boot') asked.operation.mayBeDone(asked.knownAs);
+    if (reason === 'wrong_boot') asked.operation.markPossiblyDone(asked.knownAs);
     const isOurView = reason === 'wrong_boot' || reason === 'expired';
     if (isOurView && !asked.again && this.nowMs < asked.deadlineMs) {
       // Its clock or its life is not what we thought; its answer says what they are (protocol.md, rule 15).
@@ -280,7 +280,7 @@ export class Operations implements OperationEnv {
   private gone(node: string): void {
     const waiting = new Set<Operation>();
     for (const asked of this.outstanding.values()) if (asked.node === node) waiting.add(asked.operation);
-    for (const operation of waiting) operation.gone(this, node);
+    for (const operation of waiting) operation.onNodeGone(this, node);
   }
 
   /** Questions that nobody will answer any more: their operation is over and their deadline has passed. */
@@ -317,7 +317,7 @@ export class Operations implements OperationEnv {
     this.alarm(nextMs);
     for (const entry of due) {
       entry.wakeMs = Number.POSITIVE_INFINITY;
-      entry.operation.check(this);
+      entry.operation.onTimer(this);
     }
   }
 }

@@ -2,14 +2,14 @@ import { toHex } from '@circlet/shared/codec/bytes.ts';
 import type { FullKey } from '@circlet/shared/ring/key.ts';
 import { positionOf, vnodeOf } from '@circlet/shared/ring/position.ts';
 import type { Failure, Quorum } from '../client.ts';
-import type { OperationEnv, Question, Reply, RequestFailure } from './operation.ts';
+import type { OperationEnv, OutgoingRequest, Reply, RequestFailure } from './operation.ts';
 import type { WhyNot } from '../cluster/node-view.ts';
 
 /** A question to a storage pod, and what has become of it. The books are kept for every request: nobody knows which will fail. */
 export interface Asked {
   readonly id: number;
   readonly node: string;
-  readonly question: Question;
+  readonly question: OutgoingRequest;
   readonly deadlineMs: number;
   readonly sentMs: number;
   /** Both undefined until it is answered, refused, or known to have reached nobody. */

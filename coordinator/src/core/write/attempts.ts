@@ -4,49 +4,67 @@ import { decodeState } from '@circlet/shared/causality/state-codec.ts';
 import type { MessageOf } from '@circlet/shared/protocol/message.ts';
 import type { RequestFailure } from '../rpc/operation.ts';
 
-/** One request to a node to lead a write. Each may mint a dot, whether or not we hear of it (protocol.md, rule 14). */
+/**
+ * One request to a node to lead a write. Every attempt may mint a dot, even if its reply never arrives (rule
+ * 14).
+ */
 export interface Attempt {
   readonly node: string;
   readonly requestId: number;
   readonly sentMs: number;
-  /** `past`: it was asked in a topology that is over, and is not heard any more. */
+  /**
+   * `silent`: timed out, but a late reply still counts. `past`: sent under an earlier topology, so its reply
+   * is ignored.
+   */
   status: 'open' | 'led' | 'refused' | 'silent' | 'past';
-  /** It may have done something that we do not know of. */
+  /**
+   * The coordinator stopped waiting for the reply, so the node may have minted a dot that the coordinator
+   * does not know.
+   */
   wasSilent: boolean;
-  /** The same of an earlier life of the node, which may have died before it answered. */
-  mayBeDone: boolean;
-  why: RequestFailure | undefined;
-  /** Whoever has seen one of these can say later what became of the write: its own, or those of what has superseded it. */
+  /**
+   * The request was addressed to an earlier boot of the node, which may have executed it and crashed before
+   * replying.
+   */
+  possiblyDone: boolean;
+  failure: RequestFailure | undefined;
+  /**
+   * Dots that let a node report later what became of the write: the write's own, or those of the write that
+   * superseded it.
+   */
   dots: readonly Dot[];
-  /** Of its state, where it tells that. */
+  /** The parts of the lead's state received so far, if its reply carries the state. */
   parts: KeyState[];
 }
 
 export function newAttempt(node: string, requestId: number, sentMs: number): Attempt {
-  const unheard = { wasSilent: false, mayBeDone: false, why: undefined, dots: [] };
-  return { node, requestId, sentMs, status: 'open', ...unheard, parts: [] };
+  const initial = { wasSilent: false, mayBeDone: false, why: undefined, dots: [] };
+  return { node, requestId, sentMs, status: 'open', ...initial, parts: [] };
 }
 
-export function markUnheard(attempt: Attempt, status: 'silent' | 'past'): void {
+export function markNoReply(attempt: Attempt, status: 'silent' | 'past'): void {
   attempt.status = status;
   attempt.wasSilent = true;
 }
 
-/** The lead hung, or broke on the write. */
-export function isBroken({ status, wasSilent, why }: Attempt): boolean {
-  return (wasSilent && status !== 'past') || why === 'internal';
+/** Whether the lead hung or failed with an internal error on this write. */
+export function isBroken({ status, wasSilent, failure }: Attempt): boolean {
+  return (wasSilent && status !== 'past') || failure === 'internal';
 }
 
-/** It was refused by its lead, or never reached one: nothing will come of it. */
-export function isUndone({ status, wasSilent, mayBeDone, why }: Attempt): boolean {
-  return status === 'refused' && !wasSilent && !mayBeDone && why !== 'internal';
+/** Whether the attempt certainly had no effect: its lead refused it, or it never reached the lead. */
+export function hadNoEffect({ status, wasSilent, possiblyDone, failure }: Attempt): boolean {
+  return status === 'refused' && !wasSilent && !possiblyDone && failure !== 'internal';
 }
 
 /**
- * A lead tells its state when the write is already superseded there, as what superseded it must reach W copies instead (rule 22), or when
- * the context of the write is cut. True when this was the last part of it. Two leads' parts are parts of two states: what only one of them has would count as dead.
+ * Adds one part of a lead's state, and returns true if it was the last. A lead sends its state when the
+ * write's context is truncated, or when the write is already superseded there, because the superseding state
+ * must then reach W copies instead (rule 22).
+ * Parts are collected per attempt. If the parts of two leads were mixed, a sibling that only one lead holds
+ * would look superseded.
  */
-export function takePart(attempt: Attempt, { part, parts, state }: MessageOf<'leadReply'>): boolean {
+export function addPart(attempt: Attempt, { part, parts, state }: MessageOf<'leadReply'>): boolean {
   if (part === 0) attempt.parts = [];
   if (part !== attempt.parts.length) return false;
   attempt.parts.push(decodeState(state));
@@ -54,10 +72,11 @@ export function takePart(attempt: Attempt, { part, parts, state }: MessageOf<'le
 }
 
 /**
- * Of what is there in place of a write that its lead has superseded. Only of one that is there alone: it has seen all that was there
- * before. Of several, one may have come beside the write, and who has seen that one may never have heard of the write.
+ * Returns the dots of the sibling that superseded the write at its lead, or none if there are several
+ * siblings. A single sibling has superseded everything before it. One of several may be concurrent with the
+ * write, so a node that has seen it may never have seen the write.
  */
-export function dotsOfHeir({ parts }: Attempt): readonly Dot[] {
-  const [heir, ...others] = parts.flatMap(({ siblings }) => siblings);
-  return heir === undefined || others.length > 0 ? [] : heir.dots;
+export function dotsOfSuccessor({ parts }: Attempt): readonly Dot[] {
+  const [successor, ...others] = parts.flatMap(({ siblings }) => siblings);
+  return successor === undefined || others.length > 0 ? [] : successor.dots;
 }

@@ -2,19 +2,25 @@ import type { PreferenceList } from '@circlet/shared/ring/preference-list.ts';
 import type { Tally } from '../request/quorum.ts';
 
 /**
- * How the copies of a write count: by slot. An owner and those who stood in for it are one copy, because their hints go
- * when the owner has it. Counted by node, W would be met by copies that are about to become one.
+ * One copy of a write. The quorum counts slots, not nodes: an owner and the fallbacks used in its place are
+ * one copy, because their hints are deleted once the owner has the write. Counting nodes would let copies
+ * that are about to become one satisfy W.
  */
 export interface Copy {
-  /** Of the vnode: the node's own, or that of the node it stands in for. */
+  /**
+   * The slot in the vnode's preference list: the node's own, or that of the node for which it holds a hint.
+   */
   readonly slot: number;
-  /** Which of the two nodes that a slot has while it moves. */
-  readonly half: 'owner' | 'second';
-  /** With a fallback, that owes it to them. */
+  /**
+   * Which of the slot's two nodes the copy is for while the slot moves: the owner or the transition replica.
+   */
+  readonly role: 'owner' | 'transition';
+  /** The copy is a hint on a fallback. */
   readonly isHint: boolean;
   /**
-   * With a member that is refilled. Some may not have heard yet that it is, and read the disk that it had: until all other
-   * owners have, which they have when it is full again, it counts as a fallback does.
+   * The copy is on a refilling member. A coordinator that has not learned of the refill may still read that
+   * member's old disk, so the copy counts like a fallback's until the refill ends, by when all other owners
+   * know.
    */
   readonly isRefilling: boolean;
   status: 'idle' | 'open' | 'acked' | 'failed';
@@ -22,52 +28,60 @@ export interface Copy {
 
 type Nodes = Pick<PreferenceList, 'owners' | 'transitionReplicas'>;
 
+/** Counts the slots that have acknowledged the write and the slots that still can. */
 export function tallyOf(copies: readonly Copy[], nodes: Nodes): Tally {
   const tally = { owners: 0, others: 0, ownersOpen: 0, othersOpen: 0 };
   for (let slot = 0; slot < nodes.owners.length; slot++) {
-    const standing = standingOf(slot, copies, nodes.transitionReplicas[slot] !== undefined);
-    if (standing !== undefined) tally[standing]++;
+    const status = slotStatus(slot, copies, nodes.transitionReplicas[slot] !== undefined);
+    if (status !== undefined) tally[status]++;
   }
   return tally;
 }
 
-/** Nobody reads a slot that is being added, so its copy is no part of what a quorum of readers must meet. */
+/**
+ * Whether a slot counts towards W. A slot that is being added is not read yet, so its copy would not overlap
+ * any read quorum.
+ */
 export function isCounted(slot: number, { owners }: Nodes): boolean {
   return slot < owners.length;
 }
 
-/** As what a slot counts. */
-type SplitBrainGuard = keyof Tally;
+/** The field of the tally that a slot counts in. */
+type SlotStatus = keyof Tally;
 
 /**
- * Not everybody learns of the next step of a move at once: some read one of the slot's nodes while others read the other one.
- * So the slot has the write when both have it (protocol.md, rules 10 and 13).
+ * Returns how a slot counts. Coordinators learn of each phase of a move at different times, so some read the
+ * slot's owner while others read its transition replica. A moving slot therefore has the write only when both
+ * nodes have it (rules 10 and 13).
  */
-function standingOf(slot: number, copies: readonly Copy[], isMoving: boolean): SplitBrainGuard | undefined {
+function slotStatus(slot: number, copies: readonly Copy[], isMoving: boolean): SlotStatus | undefined {
   const owner = bestOf(slot, 'owner', copies);
   if (!isMoving) return owner;
-  const second = bestOf(slot, 'second', copies);
-  if (owner === second) return owner;
-  if (owner === undefined || second === undefined) return undefined;
-  if (!isOpen(owner) && !isOpen(second)) return 'others';
-  return isOfOwner(owner) && isOfOwner(second) ? 'ownersOpen' : 'othersOpen';
+  const transition = bestOf(slot, 'transition', copies);
+  if (owner === transition) return owner;
+  if (owner === undefined || transition === undefined) return undefined;
+  if (!isOpen(owner) && !isOpen(transition)) return 'others';
+  return isOfOwner(owner) && isOfOwner(transition) ? 'ownersOpen' : 'othersOpen';
 }
 
-const isOpen = (standing: SplitBrainGuard) => standing === 'ownersOpen' || standing === 'othersOpen';
-const isOfOwner = (standing: SplitBrainGuard) => standing === 'owners' || standing === 'ownersOpen';
+const isOpen = (status: SlotStatus) => status === 'ownersOpen' || status === 'othersOpen';
+const isOfOwner = (status: SlotStatus) => status === 'owners' || status === 'ownersOpen';
 
-const isOwned = ({ isHint, isRefilling }: Copy) => !isHint && !isRefilling;
+const countsAsOwner = ({ isHint, isRefilling }: Copy) => !isHint && !isRefilling;
 
-/** What is best known of the copies for one node. */
-function bestOf(slot: number, half: Copy['half'], copies: readonly Copy[]): SplitBrainGuard | undefined {
-  let best: SplitBrainGuard | undefined;
+/**
+ * Returns the best status among the copies for one of a slot's nodes: the node's own copy and the hints for
+ * it.
+ */
+function bestOf(slot: number, role: Copy['role'], copies: readonly Copy[]): SlotStatus | undefined {
+  let best: SlotStatus | undefined;
   for (const copy of copies) {
-    if (copy.slot !== slot || copy.half !== half) continue;
+    if (copy.slot !== slot || copy.role !== role) continue;
     if (copy.status === 'acked') {
-      if (isOwned(copy)) return 'owners';
+      if (countsAsOwner(copy)) return 'owners';
       best = 'others';
     } else if (copy.status !== 'failed' && best !== 'others') {
-      best = isOwned(copy) || best === 'ownersOpen' ? 'ownersOpen' : 'othersOpen';
+      best = countsAsOwner(copy) || best === 'ownersOpen' ? 'ownersOpen' : 'othersOpen';
     }
   }
   return best;

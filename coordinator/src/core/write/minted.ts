@@ -18,20 +18,24 @@ import type { MessageOf } from '@circlet/shared/protocol/message.ts';
 import type { NewWrite, Reading } from '../client.ts';
 
 /**
- * What its leads have made of a write: its dots, and the state that everybody else is to merge. That is the write as a delta,
- * or what superseded it before it was led again (rule 22).
+ * Accumulates the leads' replies to one write: its dots, and the state that the other replicas must merge.
+ * That state is the write as a delta or, if the write was superseded before a retry, the state that
+ * superseded it (rule 22).
  */
-export class Minted {
-  /** Once there is a dot. */
+export class MintedWrite {
+  /** Undefined until a lead has replied, unless the write was found by a preceding read. */
   state: KeyState | undefined;
-  /** What the client sent, less what its lead says to be forgotten. */
+  /** The client's context, without the entries that the lead reports as reaped. */
   context: Context;
-  /** No other lead can have given it a dot. */
-  isSole = false;
+  /** No other lead can have minted a dot for the write. */
+  isSingleAttempt = false;
   private readonly write: NewWrite;
   private readonly found: Reading | undefined;
   private dots: readonly Dot[];
-  /** The newest epoch in which anything of it was shown: that of the context which the client gets. */
+  /**
+   * The highest epoch reported with any of the state. It becomes the epoch of the context returned to the
+   * client.
+   */
   private shownIn: number;
 
   constructor(write: NewWrite, sent: Context, found: Reading | undefined) {
@@ -43,8 +47,11 @@ export class Minted {
     this.dots = found === undefined ? [] : (findWrite(found.state, write.writeId)?.dots ?? []);
   }
 
-  /** `parts`: of the lead's state, when it has superseded the write, or is to be copied whole. */
-  take(parts: readonly KeyState[], reply: MessageOf<'leadReply'>): void {
+  /**
+   * Adds a lead's reply. `parts` is the lead's whole state, sent if the write is superseded there or its
+   * context is truncated.
+   */
+  addReply(parts: readonly KeyState[], reply: MessageOf<'leadReply'>): void {
     this.context = reply.context ?? this.context;
     if (reply.outcome === 'closed') {
       this.state = merge(this.state ?? emptyState, assemble(parts), NONE).state;
@@ -55,7 +62,7 @@ export class Minted {
     this.shownIn = Math.max(this.shownIn, reply.shownIn);
   }
 
-  /** The write with all its dots. */
+  /** Returns the write as a delta with all dots known so far, including the reply's. */
   private deltaWith(reply: MessageOf<'leadReply'>): KeyState {
     const fresh = reply.dots.filter((dot) => !this.dots.some((own) => compareDots(own, dot) === 0));
     this.dots = [...this.dots, ...fresh].toSorted(compareDots);
@@ -65,24 +72,27 @@ export class Minted {
     return delta(this.context, sibling);
   }
 
-  forget(): void {
+  reset(): void {
     this.state = undefined;
     this.dots = [];
   }
 
-  /** All that are known to have no twin. */
+  /** The ids of all writes known to be single-attempt. */
   get singleAttempt(): readonly WriteId[] {
     const known = soleWrites(this.found?.context ?? this.context);
-    return this.isSole ? [...known, this.write.writeId] : known;
+    return this.isSingleAttempt ? [...known, this.write.writeId] : known;
   }
 
-  /** What the client gets: what it sent and its write, never what else the lead knows (law 4). */
-  get answer(): Context {
-    const { context: sent, dots, isSole, write } = this;
+  /**
+   * The context returned to the client: what it sent plus this write, never anything else that the lead knows
+   * (design principle 4).
+   */
+  get responseContext(): Context {
+    const { context: sent, dots, isSingleAttempt, write } = this;
     const context =
       dots.length === 0
         ? contextOfSuperseded(sent, write.writeId)
-        : contextWith(sent, write.writeId, dots, isSole);
+        : contextWith(sent, write.writeId, dots, isSingleAttempt);
     return { ...context, epoch: this.shownIn };
   }
 }

@@ -3,30 +3,33 @@ import { type Copy, isCounted, tallyOf } from './copies.ts';
 import type { OperationEnv } from '../rpc/operation.ts';
 import type { Tally } from '../request/quorum.ts';
 
-/** A node that is to have a copy, and how far that has got. */
+/** A node that should receive a copy, and the progress of that copy. */
 export interface Target extends Copy {
   readonly node: string;
   sentMs: number;
-  /** Parts of the state it has not acknowledged yet, by request. */
+  /** The ids of the merge requests, one per state part, that the node has not acknowledged yet. */
   readonly unacked: Set<number>;
 }
 
-/** Where the copies of a write go (Dynamo, section 4.6): to the owners, and for each that cannot take it to a fallback. */
+/**
+ * Tracks where a write's copies go (Dynamo, section 4.6): to the owners, and to a fallback for each
+ * unavailable owner.
+ */
 export class Placement {
   preferences: PreferenceList = { owners: [], lead: '', transitionReplicas: [], fallbacks: [] };
-  /** In the order they were chosen. A handful: looked through faster than a map is made. */
+  /** In the order chosen. There are so few that scanning them is faster than building a map. */
   targets: Target[] = [];
 
-  of(node: string): Target | undefined {
+  targetOf(node: string): Target | undefined {
     return this.targets.find((target) => target.node === node);
   }
 
-  add(env: OperationEnv, node: string, slot: number, half: Copy['half'], isHint: boolean): Target {
+  add(env: OperationEnv, node: string, slot: number, role: Copy['role'], isHint: boolean): Target {
     const isRefilling = env.ring.member(node)?.state === 'refilling';
     const target: Target = {
       node,
       slot,
-      half,
+      role,
       isHint,
       isRefilling,
       status: 'idle',
@@ -37,29 +40,32 @@ export class Placement {
     return target;
   }
 
-  /** A fallback for a node that cannot take the write: it owes it the hint. */
-  useFallback(env: OperationEnv, slot: number, half: Copy['half']): Target | undefined {
+  /**
+   * Adds the next writable fallback, if there is one, to hold a hint for a slot whose node cannot take the
+   * write.
+   */
+  useFallback(env: OperationEnv, slot: number, role: Copy['role']): Target | undefined {
     if (!isCounted(slot, this.preferences)) return undefined;
     const next = this.preferences.fallbacks.find(
-      (name) => this.of(name) === undefined && env.node(name).isWritable(env.nowMs),
+      (name) => this.targetOf(name) === undefined && env.node(name).isWritable(env.nowMs),
     );
     if (next === undefined) return undefined;
     env.count('write_hinted');
-    return this.add(env, next, slot, half, true);
+    return this.add(env, next, slot, role, true);
   }
 
   tally(): Tally {
     return tallyOf(this.targets, this.preferences);
   }
 
-  /** Every copy and hint that could be placed is: nothing is under way any more. */
+  /** Whether every copy and hint that counts has been acknowledged or has failed. */
   get isSettled(): boolean {
     return this.targets.every(
       ({ slot, status }) => status === 'acked' || status === 'failed' || !isCounted(slot, this.preferences),
     );
   }
 
-  /** Somebody was given up on who may have it, and say so yet. */
+  /** Whether a target that timed out may still acknowledge. */
   get isAnyLate(): boolean {
     return this.targets.some(
       ({ slot, status, unacked }) =>
@@ -68,7 +74,10 @@ export class Placement {
   }
 }
 
-/** What is owed is owed to the slot, and so to both its nodes while it moves: one of them will be no owner in the end. */
-export function slotsOwed({ slot, isHint }: Copy): number {
+/**
+ * Returns the bit mask of the slots that a hint is for. A hint targets a slot, and so both of its nodes
+ * during a move, because only one of the two will be the owner in the end.
+ */
+export function hintSlotsOf({ slot, isHint }: Copy): number {
   return isHint ? 1 << slot : 0;
 }

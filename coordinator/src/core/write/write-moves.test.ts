@@ -202,7 +202,7 @@ describe('a slot that is being added', () => {
     const silent = begin({ w: 3 }, deskWith(FOURTH));
     silent.env.led(silent.operation, 'a');
     silent.env.merged(silent.operation, 'b');
-    silent.operation.gone(silent.env, 'f');
+    silent.operation.onNodeGone(silent.env, 'f');
     for (const { env } of [away, refused, silent])
       for (const node of FALLBACKS) expect(env.asked.map((each) => each.node)).not.toContain(node);
   });
@@ -211,7 +211,7 @@ describe('a slot that is being added', () => {
     const writing = begin({ w: 3, sloppy: false }, deskWith(FOURTH));
     const { env, operation } = writing;
     env.led(operation, 'a');
-    operation.gone(env, 'f');
+    operation.onNodeGone(env, 'f');
     env.merged(operation, 'b');
     env.refuse(operation, 'c', 'merge', 'not_ready');
     expect(failure(writing)).toMatchObject([{ need: 3, got: 2, from: 'owners', outcome: 'unknown' }]);

@@ -19,10 +19,10 @@ describe('the id of a write without an Idempotency-Key', () => {
   it('says that earlier writes are settled only up to the first that is still under way', () => {
     const ids = numbers();
     const [first, second, third] = [ids.issue(KEY), ids.issue(KEY), ids.issue(KEY)];
-    first.answered(SOLE);
-    third.answered(SOLE);
+    first.complete(SOLE);
+    third.complete(SOLE);
     const fourth = ids.issue(KEY);
-    second.answered(SOLE);
+    second.complete(SOLE);
     expect(
       [fourth, ids.issue(KEY)].map(({ writeId: id }) => [id.length, numberOf(id), settledBelowOf(id)]),
     ).toEqual([
@@ -37,9 +37,9 @@ describe('the id of a write without an Idempotency-Key', () => {
   ])('is of a new issuer after a write that %s, which is therefore never settled', (_, answer) => {
     const ids = numbers();
     const [unclear, other] = [ids.issue(KEY), ids.issue(KEY)];
-    unclear.answered(answer);
+    unclear.complete(answer);
     const next = ids.issue(KEY);
-    other.answered(SOLE);
+    other.complete(SOLE);
     expect(sourceOf(next.writeId)).not.toBe(sourceOf(unclear.writeId));
     expect(settledBelowOf(ids.issue(KEY).writeId)).toBe(0);
   });
@@ -47,14 +47,14 @@ describe('the id of a write without an Idempotency-Key', () => {
   it('is not held back by a slow write elsewhere on the ring', () => {
     const ids = numbers();
     ids.issue(fullKey(Buffer.from('b'), Buffer.from('slow')));
-    ids.issue(KEY).answered(SOLE);
+    ids.issue(KEY).complete(SOLE);
     expect(settledBelowOf(ids.issue(KEY).writeId)).toBe(1);
   });
 
   it('is of a new issuer when one write holds up thousands', () => {
     const ids = numbers();
     const stuck = ids.issue(KEY);
-    for (let i = 0; i < 10_000; i++) ids.issue(KEY).answered(SOLE);
+    for (let i = 0; i < 10_000; i++) ids.issue(KEY).complete(SOLE);
     const next = ids.issue(KEY);
     expect(sourceOf(next.writeId)).not.toBe(sourceOf(stuck.writeId));
     expect(settledBelowOf(next.writeId)).toBe(numberOf(next.writeId));

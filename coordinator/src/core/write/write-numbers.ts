@@ -5,15 +5,14 @@ import type { ClientAnswer } from '../client.ts';
 
 /**
  * Issues the ids of writes that have no Idempotency-Key.
- *
- * On a busy key a write is often superseded before its coordinator has told the replicas that it is sole, and they must
- * remember its id. So every id also says up to which number all earlier writes of its issuer turned out to be sole, and
- * replicas forget those (`causality/closed.ts`). A write that may have two dots is never covered by such a promise: the
- * coordinator becomes a new issuer instead.
+ * On a busy key a write is often superseded before the replicas learn that it was single-attempt, so they
+ * must store its id. To bound that, every id carries a watermark: all writes of the same issuer below that
+ * number turned out to be single-attempt, and replicas drop their ids (`causality/superseded-ids.ts`). The
+ * watermark never passes a write that may have two dots; the coordinator starts a new issuer instead.
  */
 export class WriteNumbers {
   private readonly random: (bytes: number) => string;
-  /** By stretch of the ring, so that a slow storage pod holds back the promises about its own keys only. */
+  /** One issuer per ring range, so that a slow node holds back only the watermarks for its own keys. */
   private readonly issuers = new Map<number, Issuer>();
 
   /** `random` returns random bytes as a binary string. */
@@ -21,58 +20,63 @@ export class WriteNumbers {
     this.random = random;
   }
 
-  issue(key: FullKey): Ticket {
-    const stretch = vnodeOf(positionOf(key), STRETCHES);
-    let issuer = this.issuers.get(stretch);
+  issue(key: FullKey): WriteTicket {
+    const range = vnodeOf(positionOf(key), RING_RANGES);
+    let issuer = this.issuers.get(range);
     if (issuer === undefined || issuer.isSpent) {
       issuer = new Issuer(this.random(ISSUER_BYTES));
-      this.issuers.set(stretch, issuer);
+      this.issuers.set(range, issuer);
     }
     return issuer.issue();
   }
 }
 
-export interface Ticket {
+export interface WriteTicket {
   readonly writeId: WriteId;
-  /** Takes the answer to the write, once. */
-  readonly answered: (answer: ClientAnswer) => void;
+  /** Reports the write's result to the issuer. Call it exactly once. */
+  readonly complete: (answer: ClientAnswer) => void;
 }
 
 class Issuer {
   private readonly name: string;
   private next = 0;
-  /** The lowest number that is not settled. */
-  private lowest = 0;
-  /** Settled numbers above it. */
-  private readonly early = new Set<number>();
-  private hasTwin = false;
+  /** The watermark: the lowest number whose write is not yet known to be single-attempt. */
+  private watermark = 0;
+  /** Numbers above the watermark whose writes have completed out of order. */
+  private readonly completedAhead = new Set<number>();
+  private hasDuplicateAttempt = false;
 
   constructor(name: string) {
     this.name = name;
   }
 
   get isSpent(): boolean {
-    return this.hasTwin || this.next > NUMBER_MAX || this.early.size > EARLY_MAX;
+    return (
+      this.hasDuplicateAttempt || this.next > NUMBER_MAX || this.completedAhead.size > COMPLETED_AHEAD_MAX
+    );
   }
 
-  issue(): Ticket {
+  issue(): WriteTicket {
     const number = this.next++;
     return {
-      writeId: numberedId(this.name, number, this.lowest),
-      answered: (answer) => this.answered(number, answer),
+      writeId: numberedId(this.name, number, this.watermark),
+      complete: (answer) => this.complete(number, answer),
     };
   }
 
-  private answered(number: number, answer: ClientAnswer): void {
-    // After an internal error nothing is known of the write.
+  private complete(number: number, answer: ClientAnswer): void {
+    // After an internal error the number of attempts is unknown.
     if (answer.mayHaveTwin === true || (answer.kind === 'failed' && answer.failure.code === 'internal'))
-      this.hasTwin = true;
-    else if (number > this.lowest) this.early.add(number);
-    else for (this.lowest++; this.early.delete(this.lowest); ) this.lowest++;
+      this.hasDuplicateAttempt = true;
+    else if (number > this.watermark) this.completedAhead.add(number);
+    else for (this.watermark++; this.completedAhead.delete(this.watermark); ) this.watermark++;
   }
 }
 
-/** As many as a cluster has vnodes by default. */
-const STRETCHES = 256;
-/** One write that takes long holds the promise back, and busy keys collect ids meanwhile. A new issuer ends that. */
-const EARLY_MAX = 1_024;
+/** The default number of vnodes. */
+const RING_RANGES = 256;
+/**
+ * One slow write holds back the watermark while busy keys accumulate ids. After this many later writes, a new
+ * issuer takes over.
+ */
+const COMPLETED_AHEAD_MAX = 1_024;

@@ -216,16 +216,16 @@ describe('a lead that refuses', () => {
   it('in a later life than it was asked in may have done it before', () => {
     const writing = begin({ sloppy: false, w: 1 }, new ScriptedEnv(['a']));
     const { env, operation } = writing;
-    operation.mayBeDone(env.to('a', 'lead').id);
+    operation.markPossiblyDone(env.to('a', 'lead').id);
     env.refuse(operation, 'a', 'lead', 'not_ready');
     expect(failure(writing)).toMatchObject([{ outcome: 'unknown' }]);
     // Nor does a later life that is only busy undo what the one before may have committed.
     const busy = begin({ sloppy: false, w: 1 }, new ScriptedEnv(['a']));
-    busy.operation.mayBeDone(busy.env.to('a', 'lead').id);
+    busy.operation.markPossiblyDone(busy.env.to('a', 'lead').id);
     busy.env.refuse(busy.operation, 'a', 'lead', 'busy');
     expect(failure(busy)).toMatchObject([{ code: 'quorum_unavailable', outcome: 'unknown' }]);
     const minted = begin({ w: 1 });
-    minted.operation.mayBeDone(minted.env.to('a', 'lead').id);
+    minted.operation.markPossiblyDone(minted.env.to('a', 'lead').id);
     minted.env.led(minted.operation, 'a');
     expect(contexts(minted)).toMatchObject([{ writes: [{ singleAttempt: false }] }]);
   });
@@ -403,9 +403,9 @@ describe('a copy in several parts', () => {
     );
     const sent = env.asked.filter(({ node }) => node === 'b');
     expect(sent.length).toBeGreaterThan(1);
-    for (const { id } of sent.slice(1)) operation.replied(env, 'b', id, { kind: 'mergeReply', id });
+    for (const { id } of sent.slice(1)) operation.onReply(env, 'b', id, { kind: 'mergeReply', id });
     expect(writing.results).toEqual([]);
-    operation.replied(env, 'b', sent[0]?.id ?? 0, { kind: 'mergeReply', id: sent[0]?.id ?? 0 });
+    operation.onReply(env, 'b', sent[0]?.id ?? 0, { kind: 'mergeReply', id: sent[0]?.id ?? 0 });
     expect(writing.results).toHaveLength(1);
   });
 });

@@ -4,38 +4,28 @@ import type { FullKey } from '@circlet/shared/ring/key.ts';
 import { positionOf, vnodeOf } from '@circlet/shared/ring/position.ts';
 import {
   type Attempt,
-  dotsOfHeir,
+  dotsOfSuccessor,
   isBroken,
-  isUndone,
-  markUnheard,
+  hadNoEffect,
+  markNoReply,
   newAttempt,
-  takePart,
+  addPart,
 } from './attempts.ts';
 import type { Failure, FinalRefusal, NewWrite, Outcome, Quorum, Reading } from '../client.ts';
 import type { Copy } from './copies.ts';
 import {
   type OperationEnv,
-  mergeQuestions,
+  mergeRequests,
   type Operation,
   type Reply,
   type RequestFailure,
 } from '../rpc/operation.ts';
-import { Minted } from './minted.ts';
-import { Placement, slotsOwed, type Target } from './placement.ts';
+import { MintedWrite } from './minted.ts';
+import { Placement, hintSlotsOf, type Target } from './placement.ts';
 import { type Shortfall, shortfall, writeVerdict } from '../request/quorum.ts';
 import { quickest } from '../cluster/snitch.ts';
 
-/**
- * One write: a lead replica gives it a dot and commits it, then everybody else merges it.
- *
- *     leading --led--> replicating --W distinct slots committed--> answered --all copies and hints placed--> over
- *        \--refused, unreachable, silent--> leading through the next (same write-id)
- *
- * For every owner that cannot be reached a fallback takes the copy and owes it as a hint; in sloppy mode it counts for W,
- * never for `pw`. While a slot moves, all this goes for its second node too ({@link Copy}). Attempts through two leads may
- * mint two dots: they are one write (law 5), so acks are counted per write, by distinct slot (protocol.md, rule 14).
- */
-export type WriteResult =
+export type WriteOperationResult =
   | { readonly kind: 'written'; readonly context: Context }
   | { readonly kind: 'failed'; readonly failure: Failure };
 
@@ -46,62 +36,88 @@ export interface WriteOptions {
   readonly write: NewWrite;
   readonly context: Context;
   /**
-   * What was read, when the write is in it: done before, and its answer lost. It must not be led again with the context of
-   * that reading, which can name a dot of its own: a lead without the write would mint another, and where the two met, the
-   * write would have superseded itself.
+   * The result of the preceding read, if it already contains this write: an earlier try succeeded and its
+   * response was lost. The write must not be led again with that read's context, which can name the write's
+   * own dot. A lead that lacks the write would mint a second dot, and on merging the write would supersede
+   * itself.
    */
   readonly found?: Reading | undefined;
   readonly deadlineMs: number;
   readonly tracedFor?: number | undefined;
-  readonly done: (env: OperationEnv, result: WriteResult) => void;
+  readonly done: (env: OperationEnv, result: WriteOperationResult) => void;
 }
 
-/** After two leads that hung or broke, a third is not tried: the write itself may be what breaks them (rule 20). */
+/**
+ * After two leads have hung or failed, no third is tried: the write itself may be what breaks them (rule 20).
+ */
 const BROKEN_LEADS_MAX = 2;
-const WRITE_UNKNOWN_MS = 50;
+const ASSUMED_LATENCY_MS = 50;
 const MEMBER_WAIT_MS = 20;
-/** What a read has found missing is under way then. Each time twice as long is waited, as all of the write is sent again. */
-const BEHIND_WAIT_MS = 50;
-const BEHIND_WAIT_MS_MAX = 1_000;
+/**
+ * The backoff when every possible lead is behind the client's context. The missing writes are usually in
+ * flight. The wait doubles each time, because every retry resends the whole write.
+ */
+const BACKOFF_MS_MIN = 50;
+const BACKOFF_MS_MAX = 1_000;
 
+/**
+ * Runs one quorum write in two phases. First one replica, the lead, mints a dot and commits the write. Then
+ * the coordinator sends the result to the other replicas, which merge it.
+ *
+ *    leading --leadReply--> replicating --W slots acked--> client answered --all copies and hints placed--> over
+ *       \--refused, unreachable or timed out--> leading through the next replica (same write id)
+ *
+ * A fallback stores a hint for each unreachable owner. The hint counts towards W in sloppy mode, but never
+ * towards `pw`. While a slot moves, its transition replica is treated like its owner ({@link Copy}). Two
+ * leads may mint two dots for one write (design principle 5), so acknowledgements are counted per write and
+ * by distinct slot (rule 14).
+ */
 export class WriteOperation implements Operation {
   readonly id: number;
   readonly tracedFor: number | undefined;
   private readonly options: WriteOptions;
   private readonly placement = new Placement();
   private attempts: Attempt[] = [];
-  private readonly minted: Minted;
-  /** The epoch in which its state was read. */
-  private readIn = 0;
-  /** Who gave the write a dot before a reap round began, and is the only one to be asked for it again. */
-  private restater: Pick<Attempt, 'node' | 'dots'> | undefined;
-  /** Above 0 when somebody could have led it, but for what its context has seen. */
-  private behindMs = 0;
-  private askAgainMs = Number.POSITIVE_INFINITY;
-  private answered = false;
-  private over = false;
-  /** Nothing was asked yet: members that are needed are on their way. */
+  private readonly minted: MintedWrite;
+  /** The epoch in which the state to replicate was read from a replica. */
+  private readEpoch = 0;
+  /**
+   * Set when a reap round invalidates the minted state: the lead that minted the dot, and the only node that
+   * may reconfirm it.
+   */
+  private originalLead: Pick<Attempt, 'node' | 'dots'> | undefined;
+  /**
+   * The current backoff. Above 0 once a replica has refused to lead only because it was behind the client's
+   * context.
+   */
+  private backoffMs = 0;
+  private retryAtMs = Number.POSITIVE_INFINITY;
+  private isAnswered = false;
+  private isOver = false;
+  /** Nothing has been sent yet, because the quorum needs new members that are about to become ready. */
   private isWaiting = false;
 
   constructor(options: WriteOptions) {
     this.id = options.id;
     this.tracedFor = options.tracedFor;
     this.options = options;
-    this.minted = new Minted(options.write, options.context, options.found);
+    this.minted = new MintedWrite(options.write, options.context, options.found);
   }
 
-  /** Whether the write may have, or get, a second dot. Final once the write is answered. */
+  /**
+   * Whether the write has, or may still get, a second dot. The value is final once the client is answered.
+   */
   get mayHaveTwin(): boolean {
-    return this.restater !== undefined || (!this.minted.isSole && this.outcome() !== 'none');
+    return this.originalLead !== undefined || (!this.minted.isSingleAttempt && this.outcome() !== 'none');
   }
 
   begin(env: OperationEnv): void {
-    if (this.options.found !== undefined && this.readIn === 0) this.readIn = env.ring.topology.epoch;
+    if (this.options.found !== undefined && this.readEpoch === 0) this.readEpoch = env.ring.topology.epoch;
     const vnode = vnodeOf(positionOf(this.options.key), env.ring.vnodes);
     const preferences = env.preferences(vnode);
     this.placement.preferences = preferences;
-    this.choose(env, preferences.owners, 'owner');
-    this.choose(env, preferences.transitionReplicas, 'second');
+    this.addTargets(env, preferences.owners, 'owner');
+    this.addTargets(env, preferences.transitionReplicas, 'transition');
     const verdict = writeVerdict(this.options.quorum, this.placement.tally());
     if (verdict.kind === 'impossible' && env.awaitsMembers) {
       this.isWaiting = true;
@@ -109,131 +125,140 @@ export class WriteOperation implements Operation {
       return;
     }
     if (verdict.kind === 'impossible') {
-      // Known before anything is sent, so it can never appear.
+      // No request has been sent in this epoch, so the outcome is `none` unless an earlier attempt may have
+      // succeeded.
       const reachable = this.reachable(verdict.from);
       this.fail(env, { ...reachable, code: 'quorum_unavailable', outcome: this.outcome() });
-      // Nothing was asked, so nothing would wake it, also when there is a copy already.
+      // No reply or timer would wake the operation, so end it here even if a copy already exists.
       this.end(env);
       return;
     }
     if (this.minted.state === undefined) this.leadNext(env);
     else this.sendToIdle(env);
-    env.wake(this, Math.min(this.options.deadlineMs, env.nowMs + this.silentMs(env, undefined)));
+    env.wake(this, Math.min(this.options.deadlineMs, env.nowMs + this.nodeTimeoutMs(env, undefined)));
   }
 
   restart(env: OperationEnv): void {
-    if (this.over) return;
-    if (this.answered) {
+    if (this.isOver) return;
+    if (this.isAnswered) {
       this.end(env);
       return;
     }
-    for (const attempt of this.attempts) if (attempt.status === 'open') markUnheard(attempt, 'past');
-    if (this.minted.state !== undefined && this.readIn < env.ring.fence) this.forget();
+    for (const attempt of this.attempts) if (attempt.status === 'open') markNoReply(attempt, 'past');
+    if (this.minted.state !== undefined && this.readEpoch < env.ring.fence) this.discardMintedState();
     this.isWaiting = false;
     this.placement.targets = [];
     this.begin(env);
   }
 
-  /** What was read before a reap round began is not sent behind it (rule 8): its lead says anew what has become of the write. */
-  private forget(): void {
-    this.minted.forget();
-    this.restater = this.attempts.find(({ dots }) => dots.length > 0) ?? NO_NODE;
+  /**
+   * Discards state that was read before a reap round began and must not be sent after it (rule 8). The
+   * original lead then reconfirms the write.
+   */
+  private discardMintedState(): void {
+    this.minted.reset();
+    this.originalLead = this.attempts.find(({ dots }) => dots.length > 0) ?? NO_NODE;
   }
 
-  replied(env: OperationEnv, node: string, requestId: number, reply: Reply): void {
-    // Nothing is counted late, not even by a pod that stood still: a damaged row is made whole on the strength of that.
-    if (env.nowMs > this.options.deadlineMs) this.check(env);
-    else if (reply.kind === 'leadReply') this.led(env, requestId, reply);
-    else if (reply.kind === 'mergeReply') this.merged(env, node, requestId);
+  onReply(env: OperationEnv, node: string, requestId: number, reply: Reply): void {
+    // Never count a reply after the deadline, even if this process was paused: the repair of a corrupt row
+    // relies on that bound.
+    if (env.nowMs > this.options.deadlineMs) this.onTimer(env);
+    else if (reply.kind === 'leadReply') this.onLeadReply(env, requestId, reply);
+    else if (reply.kind === 'mergeReply') this.onMergeReply(env, node, requestId);
   }
 
-  onFailure(env: OperationEnv, node: string, requestId: number, why: RequestFailure): void {
-    if (this.over) return;
+  onFailure(env: OperationEnv, node: string, requestId: number, failure: RequestFailure): void {
+    if (this.isOver) return;
     const attempt = this.attempts.find((each) => each.requestId === requestId);
-    if (attempt !== undefined) this.leadRefused(env, attempt, why);
-    else this.copyRefused(env, node, requestId);
+    if (attempt !== undefined) this.onLeadRefused(env, attempt, failure);
+    else this.onCopyRefused(env, node, requestId);
     this.evaluate(env);
   }
 
-  mayBeDone(requestId: number): void {
+  markPossiblyDone(requestId: number): void {
     const attempt = this.attempts.find((each) => each.requestId === requestId);
-    if (attempt !== undefined) attempt.mayBeDone = true;
+    if (attempt !== undefined) attempt.possiblyDone = true;
   }
 
-  check(env: OperationEnv): void {
-    if (this.over) return;
+  onTimer(env: OperationEnv): void {
+    if (this.isOver) return;
     if (this.isWaiting && env.nowMs < this.options.deadlineMs) {
       this.restart(env);
       return;
     }
     if (env.nowMs >= this.options.deadlineMs) {
-      if (!this.answered) this.failAtDeadline(env);
+      if (!this.isAnswered) this.failAtDeadline(env);
       this.end(env);
       return;
     }
-    this.giveUpOn(env, (node, sentMs) => env.nowMs - sentMs >= this.silentMs(env, node));
+    this.giveUpOn(env, (node, sentMs) => env.nowMs - sentMs >= this.nodeTimeoutMs(env, node));
     this.evaluate(env);
-    if (this.over) return;
-    if (env.nowMs >= this.askAgainMs) {
-      this.askAgainMs = Number.POSITIVE_INFINITY;
+    if (this.isOver) return;
+    if (env.nowMs >= this.retryAtMs) {
+      this.retryAtMs = Number.POSITIVE_INFINITY;
       this.leadNext(env);
     }
-    if (this.over) return;
+    if (this.isOver) return;
     env.wake(this, Math.min(this.options.deadlineMs, env.nowMs + this.options.quorum.timeoutMs / 8));
   }
 
-  gone(env: OperationEnv, node: string): void {
-    if (this.over) return;
+  onNodeGone(env: OperationEnv, node: string): void {
+    if (this.isOver) return;
     this.giveUpOn(env, (name) => name === node);
     this.evaluate(env);
   }
 
-  private choose(env: OperationEnv, names: readonly (string | undefined)[], half: Copy['half']): void {
+  /** Adds each writable node as a target, and a fallback for each of the others. */
+  private addTargets(env: OperationEnv, names: readonly (string | undefined)[], role: Copy['role']): void {
     for (let slot = 0; slot < names.length; slot++) {
       const name = names[slot];
       if (name === undefined) continue;
-      if (env.node(name).isWritable(env.nowMs)) this.placement.add(env, name, slot, half, false);
-      else this.useFallback(env, slot, half);
+      if (env.node(name).isWritable(env.nowMs)) this.placement.add(env, name, slot, role, false);
+      else this.useFallback(env, slot, role);
     }
   }
 
-  // ---- step 1: a lead ----
+  // ---- phase 1: the lead mints a dot ----
 
   private leadNext(env: OperationEnv): void {
-    if (this.minted.state !== undefined || this.answered || this.over) return;
+    if (this.minted.state !== undefined || this.isAnswered || this.isOver) return;
     const broken = this.attempts.filter(isBroken).length;
     const next = broken >= BROKEN_LEADS_MAX ? undefined : this.nextLead(env);
-    if (next === undefined && this.restater !== undefined) {
-      this.failUnled(env);
+    if (next === undefined && this.originalLead !== undefined) {
+      this.failWithoutLead(env);
       return;
     }
     if (next === undefined) {
-      if (this.attempts.some(({ why }) => why === 'incomplete')) {
-        // They have not seen all that the client has, and will. Nothing was done there, unless by an earlier life, so they can be asked again.
-        this.attempts = this.attempts.filter(({ why, mayBeDone }) => why !== 'incomplete' || mayBeDone);
-        this.behindMs = Math.min(BEHIND_WAIT_MS_MAX, Math.max(BEHIND_WAIT_MS, 2 * this.behindMs));
-        this.askAgainMs = env.nowMs + this.behindMs;
-        env.wake(this, Math.min(this.options.deadlineMs, this.askAgainMs));
+      if (this.attempts.some(({ failure }) => failure === 'incomplete')) {
+        // These replicas are behind the client's context and will catch up. They did nothing, unless an
+        // earlier boot did, so they can be retried.
+        this.attempts = this.attempts.filter(
+          ({ failure, possiblyDone }) => failure !== 'incomplete' || possiblyDone,
+        );
+        this.backoffMs = Math.min(BACKOFF_MS_MAX, Math.max(BACKOFF_MS_MIN, 2 * this.backoffMs));
+        this.retryAtMs = env.nowMs + this.backoffMs;
+        env.wake(this, Math.min(this.options.deadlineMs, this.retryAtMs));
         return;
       }
-      // A lead that is only late may still answer; if none can be, this write never happens.
-      if (this.attempts.every((attempt) => attempt.status === 'refused')) this.failUnled(env);
+      // A lead that timed out may still reply. Only if all have refused is there nothing to wait for.
+      if (this.attempts.every((attempt) => attempt.status === 'refused')) this.failWithoutLead(env);
       return;
     }
     const { key, write, context } = this.options;
     next.status = 'open';
     next.sentMs = env.nowMs;
-    const requestId = env.ask(
+    const requestId = env.sendRequest(
       this,
       next.node,
       {
         kind: 'lead',
         key,
-        hintSlots: slotsOwed(next),
+        hintSlots: hintSlotsOf(next),
         writeId: write.writeId,
         keyed: write.keyed && write.isSequenced !== true,
         context,
-        reconfirms: this.restater?.dots ?? [],
+        reconfirms: this.originalLead?.dots ?? [],
         deleted: write.deleted,
         writtenAtMs: write.writtenAtMs,
         ttlSeconds: write.ttlSeconds,
@@ -245,66 +270,70 @@ export class WriteOperation implements Operation {
     );
     this.attempts.push(newAttempt(next.node, requestId, env.nowMs));
     if (this.attempts.length > 1) env.count('write_led_again');
-    env.wake(this, Math.min(this.options.deadlineMs, env.nowMs + this.silentMs(env, next.node)));
+    env.wake(this, Math.min(this.options.deadlineMs, env.nowMs + this.nodeTimeoutMs(env, next.node)));
   }
 
   /**
-   * An owner if there is one, the vnode's lead first, unless it is clearly slower than another; else a fallback. Never a
-   * second: one that is being filled knows neither the siblings that the write replaces nor whether it was done before.
+   * Chooses the next lead: the vnode's preferred lead unless another owner is clearly faster, then the other
+   * owners, then a fallback. A transition replica never leads: while it is being filled, it knows neither the
+   * siblings that the write replaces nor whether the write was already applied.
    */
   private nextLead(env: OperationEnv): Target | undefined {
-    if (this.restater !== undefined)
+    if (this.originalLead !== undefined)
       return this.placement.targets.find(
-        ({ node, status }) => node === this.restater?.node && status === 'idle',
+        ({ node, status }) => node === this.originalLead?.node && status === 'idle',
       );
-    // That another topology has come says nothing of a node, which may be the only one that can lead.
+    // An attempt that a topology change interrupted does not rule out its node, which may be the only
+    // possible lead.
     const isTried = (name: string) =>
       this.attempts.some(({ node, status }) => node === name && status !== 'past');
     const open = this.placement.targets.filter(({ node, status }) => status !== 'failed' && !isTried(node));
-    const owners = open.flatMap(({ node, half, isHint }) => (half === 'owner' && !isHint ? [node] : []));
+    const owners = open.flatMap(({ node, role, isHint }) => (role === 'owner' && !isHint ? [node] : []));
     const best = quickest(env, owners, this.placement.preferences.lead, 'writes');
-    if (best !== undefined) return this.placement.of(best);
+    if (best !== undefined) return this.placement.targetOf(best);
     return this.options.quorum.sloppy ? open.find(({ isHint }) => isHint) : undefined;
   }
 
-  private led(env: OperationEnv, requestId: number, reply: MessageOf<'leadReply'>): void {
+  private onLeadReply(env: OperationEnv, requestId: number, reply: MessageOf<'leadReply'>): void {
     const attempt = this.attempts.find((each) => each.requestId === requestId);
-    if (attempt === undefined || this.over) return;
-    if (reply.state.length > 0 && !takePart(attempt, reply)) return;
+    if (attempt === undefined || this.isOver) return;
+    if (reply.state.length > 0 && !addPart(attempt, reply)) return;
     attempt.status = 'led';
-    attempt.dots = reply.outcome === 'closed' ? dotsOfHeir(attempt) : reply.dots;
-    this.acked(attempt.node);
+    attempt.dots = reply.outcome === 'closed' ? dotsOfSuccessor(attempt) : reply.dots;
+    this.markAcked(attempt.node);
     const isFirst = this.minted.state === undefined;
-    this.minted.take(attempt.parts, reply);
-    this.readIn = env.ring.topology.epoch;
+    this.minted.addReply(attempt.parts, reply);
+    this.readEpoch = env.ring.topology.epoch;
     if (!isFirst) {
-      this.tellTwin(env);
+      this.sendDuplicateDot(env);
     } else {
-      // Its id is ours alone, the first lead gave it a dot, and no other will be asked: it can have no twin.
-      const isOnlyMint = this.attempts.length === 1 && !attempt.mayBeDone && reply.outcome === 'minted';
-      this.minted.isSole = isOnlyMint && !this.options.write.keyed;
+      // If only this coordinator knows the id and the first lead minted the dot, no other lead will ever be
+      // tried.
+      const isOnlyMint = this.attempts.length === 1 && !attempt.possiblyDone && reply.outcome === 'minted';
+      this.minted.isSingleAttempt = isOnlyMint && !this.options.write.keyed;
       this.sendToIdle(env);
     }
     this.evaluate(env);
   }
 
   /**
-   * A second attempt was done too. Its dot is in the context that the client gets, so the copies placed before are told
-   * of it: else a session would wait for the one node that has it. Nothing depends on whether they hear it.
+   * Sends the dot of a duplicate attempt to the replicas that were already sent the write. The client's
+   * context includes that dot, so its next read would otherwise depend on the one node that has it. This is
+   * best effort.
    */
-  private tellTwin(env: OperationEnv): void {
+  private sendDuplicateDot(env: OperationEnv): void {
     const { state, context } = this.minted;
     if (state === undefined) return;
     for (const target of this.placement.targets) {
       if (target.status === 'idle' || target.status === 'failed') continue;
       const { key, deadlineMs } = this.options;
-      for (const question of mergeQuestions(key, state, soleWrites(context), slotsOwed(target), false)) {
-        env.ask(this, target.node, question, deadlineMs);
+      for (const request of mergeRequests(key, state, soleWrites(context), hintSlotsOf(target), false)) {
+        env.sendRequest(this, target.node, request, deadlineMs);
       }
     }
   }
 
-  // ---- step 2: everybody else ----
+  // ---- phase 2: the other replicas merge the write ----
 
   private sendToIdle(env: OperationEnv): void {
     for (const target of this.placement.targets) if (target.status === 'idle') this.sendState(env, target);
@@ -316,80 +345,84 @@ export class WriteOperation implements Operation {
     target.status = 'open';
     target.sentMs = env.nowMs;
     target.unacked.clear();
-    for (const question of mergeQuestions(this.options.key, state, singleAttempt, slotsOwed(target), false)) {
-      target.unacked.add(env.ask(this, target.node, question, this.options.deadlineMs));
+    for (const request of mergeRequests(this.options.key, state, singleAttempt, hintSlotsOf(target), false)) {
+      target.unacked.add(env.sendRequest(this, target.node, request, this.options.deadlineMs));
     }
   }
 
-  private merged(env: OperationEnv, node: string, requestId: number): void {
-    const target = this.placement.of(node);
+  private onMergeReply(env: OperationEnv, node: string, requestId: number): void {
+    const target = this.placement.targetOf(node);
     if (target === undefined || !target.unacked.delete(requestId) || target.unacked.size > 0) return;
-    this.acked(node);
+    this.markAcked(node);
     this.evaluate(env);
   }
 
-  private acked(node: string): void {
-    const target = this.placement.of(node);
+  private markAcked(node: string): void {
+    const target = this.placement.targetOf(node);
     if (target !== undefined) target.status = 'acked';
   }
 
-  // ---- setbacks ----
+  // ---- refusals and timeouts ----
 
-  private leadRefused(env: OperationEnv, attempt: Attempt, why: RequestFailure): void {
+  private onLeadRefused(env: OperationEnv, attempt: Attempt, failure: RequestFailure): void {
     attempt.status = 'refused';
-    attempt.why = why;
+    attempt.failure = failure;
     if (this.minted.state !== undefined) {
-      // Another has led meanwhile. What keeps this one from leading need not keep it from taking its copy.
-      const target = this.placement.of(attempt.node);
+      // Another node has led the write meanwhile. A node that cannot lead may still accept its copy.
+      const target = this.placement.targetOf(attempt.node);
       if (target?.status === 'open' && target.unacked.size === 0) this.sendState(env, target);
       return;
     }
-    if (isFinal(why)) {
-      this.refusedForGood(env, why);
+    if (isFinal(failure)) {
+      this.failWithFinalRefusal(env, failure);
       return;
     }
-    const target = this.placement.of(attempt.node);
-    // It has not heard of all that the write replaces, and will with its copy.
-    if (why === 'incomplete' && target !== undefined) target.status = 'idle';
-    else this.targetFailed(env, attempt.node);
-    // A refusal by one that was given up as silent: another has been asked since, and one at a time leads.
+    const target = this.placement.targetOf(attempt.node);
+    // The node lacks some of what the write replaces, so it cannot lead, but it can merge its copy later.
+    if (failure === 'incomplete' && target !== undefined) target.status = 'idle';
+    else this.failTarget(env, attempt.node);
+    // Only one attempt is open at a time. If this refusal came after a timeout, the next lead was already
+    // tried.
     if (!this.attempts.some((each) => each.status === 'open')) this.leadNext(env);
   }
 
-  private copyRefused(env: OperationEnv, node: string, requestId: number): void {
-    const target = this.placement.of(node);
+  private onCopyRefused(env: OperationEnv, node: string, requestId: number): void {
+    const target = this.placement.targetOf(node);
     if (target === undefined || !target.unacked.has(requestId)) return;
     target.unacked.clear();
-    this.targetFailed(env, node);
+    this.failTarget(env, node);
   }
 
-  private targetFailed(env: OperationEnv, node: string): void {
-    const target = this.placement.of(node);
+  private failTarget(env: OperationEnv, node: string): void {
+    const target = this.placement.targetOf(node);
     if (target === undefined || target.status === 'acked') return;
     target.status = 'failed';
-    this.useFallback(env, target.slot, target.half);
+    this.useFallback(env, target.slot, target.role);
   }
 
-  private useFallback(env: OperationEnv, slot: number, half: Copy['half']): void {
-    const target = this.placement.useFallback(env, slot, half);
+  private useFallback(env: OperationEnv, slot: number, role: Copy['role']): void {
+    const target = this.placement.useFallback(env, slot, role);
     if (target !== undefined) this.sendState(env, target);
   }
 
-  /** Silence is not refusal: the write may have been done. Its owner gets a hint, and its answer is taken if it comes. */
+  /**
+   * Stops waiting for the nodes that `isLost` selects, and uses fallbacks for them. A timeout is not a
+   * refusal: the node may have applied the write, and a late reply still counts.
+   */
   private giveUpOn(env: OperationEnv, isLost: (node: string, sentMs: number) => boolean): void {
     for (const attempt of this.attempts) {
       if (attempt.status !== 'open' || !isLost(attempt.node, attempt.sentMs)) continue;
-      markUnheard(attempt, 'silent');
+      markNoReply(attempt, 'silent');
       env.node(attempt.node).unanswered(attempt.sentMs, env.nowMs);
-      this.targetFailed(env, attempt.node);
+      this.failTarget(env, attempt.node);
       this.leadNext(env);
     }
-    // One that is given up on may add another, which has just been asked.
+    // Iterate over a copy: a failed target may add a fallback, whose request has only just been sent.
     for (const target of this.placement.targets.slice()) {
       if (target.status !== 'open' || this.isLeading(target.node)) continue;
       if (!isLost(target.node, target.sentMs)) continue;
       env.node(target.node).unanswered(target.sentMs, env.nowMs);
-      this.targetFailed(env, target.node);
+      this.failTarget(env, target.node);
     }
   }
 
@@ -398,57 +431,65 @@ export class WriteOperation implements Operation {
   }
 
   /**
-   * How long a node may be silent before another is tried: hedging sooner would make twins routine (rule 14). At half the
-   * time there is no longer, or one slow answer among the last would leave no time to go round a node that hangs.
+   * Returns how long to wait for a node before trying another. A shorter wait would make duplicate attempts
+   * routine (rule 14). It is capped at half the timeout, or one slow recent reply would leave no time to
+   * route around a node that hangs.
    */
-  private silentMs(env: OperationEnv, node: string | undefined): number {
+  private nodeTimeoutMs(env: OperationEnv, node: string | undefined): number {
     const { timeoutMs } = this.options.quorum;
     const worst =
-      node === undefined ? WRITE_UNKNOWN_MS : env.node(node).writes.quantile(0.999, WRITE_UNKNOWN_MS);
+      node === undefined ? ASSUMED_LATENCY_MS : env.node(node).writes.quantile(0.999, ASSUMED_LATENCY_MS);
     return Math.min(timeoutMs / 2, Math.max(worst, timeoutMs / 4));
   }
 
-  // ---- the end ----
+  // ---- completion ----
 
+  /**
+   * Answers the client once the quorum is met or impossible, and ends the operation once all copies are
+   * placed.
+   */
   private evaluate(env: OperationEnv): void {
-    if (this.over) return;
-    if (!this.answered && this.minted.state !== undefined) {
+    if (this.isOver) return;
+    if (!this.isAnswered && this.minted.state !== undefined) {
       const verdict = writeVerdict(this.options.quorum, this.placement.tally());
       if (verdict.kind === 'met') {
         this.succeed(env);
-      } else if (verdict.kind === 'impossible' && !this.mayStillCome()) {
+      } else if (verdict.kind === 'impossible' && !this.mayGetLateReply()) {
         const { need, got, from } = verdict;
         this.fail(env, { code: 'quorum_unavailable', need, got, from, outcome: this.outcome() });
         return;
       }
     }
-    if (this.answered && this.placement.isSettled) this.end(env);
+    if (this.isAnswered && this.placement.isSettled) this.end(env);
   }
 
-  /** Somebody was silent and could still answer before the deadline. */
-  private mayStillCome(): boolean {
+  /** Whether a node that timed out could still reply before the deadline. */
+  private mayGetLateReply(): boolean {
     return this.placement.isAnyLate || this.attempts.some(({ status }) => status === 'silent');
   }
 
   private succeed(env: OperationEnv): void {
-    this.answered = true;
+    this.isAnswered = true;
     const { generation } = env.ring.topology;
-    this.options.done(env, { kind: 'written', context: { ...this.minted.answer, incarnation: generation } });
+    this.options.done(env, {
+      kind: 'written',
+      context: { ...this.minted.responseContext, incarnation: generation },
+    });
   }
 
-  private refusedForGood(env: OperationEnv, code: FinalRefusal): void {
+  private failWithFinalRefusal(env: OperationEnv, code: FinalRefusal): void {
     if (this.outcome() === 'none') {
       this.fail(env, { code });
     } else {
-      // An attempt before this one may have been done: that it is refused now does not undo it.
+      // An earlier attempt may have succeeded, and this refusal does not undo it.
       this.fail(env, { ...this.reachable('any'), code: 'quorum_unavailable', outcome: 'unknown' });
     }
   }
 
-  private failUnled(env: OperationEnv): void {
-    if (this.attempts.some((attempt) => attempt.why === 'internal')) {
+  private failWithoutLead(env: OperationEnv): void {
+    if (this.attempts.some((attempt) => attempt.failure === 'internal')) {
       this.fail(env, { code: 'internal', outcome: 'unknown' });
-    } else if (this.outcome() === 'none' && this.attempts.every((attempt) => attempt.why === 'busy')) {
+    } else if (this.outcome() === 'none' && this.attempts.every((attempt) => attempt.failure === 'busy')) {
       this.fail(env, { code: 'overloaded', outcome: 'none', retryAfterMs: 1_000 });
     } else {
       this.fail(env, { ...this.reachable('any'), code: 'quorum_unavailable', outcome: this.outcome() });
@@ -457,7 +498,7 @@ export class WriteOperation implements Operation {
 
   private failAtDeadline(env: OperationEnv): void {
     const outcome = this.outcome();
-    if (this.behindMs > 0 && outcome === 'none') {
+    if (this.backoffMs > 0 && outcome === 'none') {
       this.fail(env, { code: 'stale_replicas', outcome });
       return;
     }
@@ -465,9 +506,9 @@ export class WriteOperation implements Operation {
     this.fail(env, { ...this.reachable('any'), code, outcome });
   }
 
-  /** `none` only if every attempt was refused by its lead or never reached one (rule 14). */
+  /** Returns `none` only if every attempt was refused by its lead or never reached one (rule 14). */
   private outcome(): Outcome {
-    return this.options.found === undefined && this.attempts.every(isUndone) ? 'none' : 'unknown';
+    return this.options.found === undefined && this.attempts.every(hadNoEffect) ? 'none' : 'unknown';
   }
 
   private reachable(from: Shortfall['from']): Shortfall {
@@ -475,29 +516,29 @@ export class WriteOperation implements Operation {
   }
 
   private fail(env: OperationEnv, failure: Failure): void {
-    if (!this.answered) {
-      this.answered = true;
+    if (!this.isAnswered) {
+      this.isAnswered = true;
       this.options.done(env, { kind: 'failed', failure });
     }
-    // A copy that exists is still worth completing: the outcome is unknown, and more of it does no harm.
+    // Keep replicating a write that has a copy: its outcome is unknown anyway, and more copies do no harm.
     if (this.minted.state === undefined) this.end(env);
   }
 
   private end(env: OperationEnv): void {
-    if (this.over) return;
-    this.over = true;
-    env.finished(this);
+    if (this.isOver) return;
+    this.isOver = true;
+    env.finish(this);
   }
 }
 
-function isFinal(why: RequestFailure): why is FinalRefusal {
+function isFinal(failure: RequestFailure): failure is FinalRefusal {
   return (
-    why === 'too_many_siblings' ||
-    why === 'history_full' ||
-    why === 'idempotency_mismatch' ||
-    why === 'sequence_passed'
+    failure === 'too_many_siblings' ||
+    failure === 'history_full' ||
+    failure === 'idempotency_mismatch' ||
+    failure === 'sequence_passed'
   );
 }
 
-/** No pod has such a name. */
+/** Matches no node, so the write fails for lack of a lead. */
 const NO_NODE = { node: '', dots: [] };

@@ -1,8 +1,8 @@
 /**
- * A budget for hedged reads: each read earns a tenth of one, so that a cluster that is slow because it is overloaded is
- * not asked for twice as much (Dean and Barroso, "The Tail at Scale", 2013).
+ * A token bucket for hedged reads. Each read earns a tenth of a hedge, so that hedging cannot double the load
+ * on a cluster that is slow because it is overloaded (Dean and Barroso, "The Tail at Scale", 2013).
  */
-export class Hedges {
+export class HedgeBudget {
   private tokens = BURST;
 
   earn(): void {

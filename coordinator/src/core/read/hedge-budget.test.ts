@@ -1,7 +1,7 @@
 import { describe, expect, it } from 'vitest';
-import { Hedges } from './hedges.ts';
+import { HedgeBudget } from './hedge-budget.ts';
 
-const spendAll = (hedges: Hedges) => {
+const spendAll = (hedges: HedgeBudget) => {
   let n = 0;
   while (hedges.spend()) n++;
   return n;
@@ -9,14 +9,14 @@ const spendAll = (hedges: Hedges) => {
 
 describe('the budget for hedged reads', () => {
   it('allows a burst, and then one for every ten reads', () => {
-    const hedges = new Hedges();
+    const hedges = new HedgeBudget();
     expect(spendAll(hedges)).toBe(16);
     for (let i = 0; i < 101; i++) hedges.earn();
     expect(spendAll(hedges)).toBe(10);
   });
 
   it('saves no more than the burst', () => {
-    const hedges = new Hedges();
+    const hedges = new HedgeBudget();
     for (let i = 0; i < 10_000; i++) hedges.earn();
     expect(spendAll(hedges)).toBe(16);
   });
