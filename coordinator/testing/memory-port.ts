@@ -5,17 +5,17 @@ import {
   delta,
   emptyContext,
   isAtLeast,
-  soleWrites,
+  singleAttemptWrites,
 } from '@circlet/shared/causality/context.ts';
 import { asOf } from '@circlet/shared/causality/expiry.ts';
 import {
   emptyState,
   findWrite,
   type KeyState,
-  knows,
+  knowsWrite,
   liveSiblings,
   merge,
-  only,
+  stateOfOnly,
 } from '@circlet/shared/causality/key-state.ts';
 import { latin1 } from '@circlet/shared/codec/bytes.ts';
 import { sipKey } from '@circlet/shared/hash/siphash.ts';
@@ -127,7 +127,7 @@ export class MemoryPort implements CoordinatorPort {
           )
         : undefined;
     const known = findWrite(state, write.writeId);
-    const isThere = knows(state, write.writeId);
+    const isThere = knowsWrite(state, write.writeId);
     if (!isThere && condition?.kind === 'absent' && etag !== undefined)
       return failed({ code: 'precondition_failed', etag });
     if (
@@ -149,7 +149,7 @@ export class MemoryPort implements CoordinatorPort {
     if (isMismatch) return failed({ code: 'idempotency_mismatch' });
     const dots = known?.dots ?? [{ actor: 'node-1.AAAAAAAAAAA.1', counter: ++this.counter }];
     const change = delta(against, { ...write, dots });
-    const { state: next } = merge(state, change, new Set(soleWrites(against)));
+    const { state: next } = merge(state, change, new Set(singleAttemptWrites(against)));
     if (next.siblings.length > state.siblings.length && next.siblings.length > this.siblingsMax) {
       return failed({ code: 'too_many_siblings' });
     }
@@ -170,7 +170,7 @@ function failed(failure: Failure): ClientAnswer {
 
 /** A state that never saw anything but these. */
 export function restrictedTo(siblings: KeyState['siblings']): KeyState {
-  return only(siblings);
+  return stateOfOnly(siblings);
 }
 
 export const NODES = ['node-1', 'node-2', 'node-3', 'node-4'] as const;

@@ -230,7 +230,7 @@ export function sibling(letter: string, node: string, counter = 1, bytes = 3): S
 
 export function stateWith(...siblings: readonly Sibling[]): KeyState {
   const sorted = siblings.toSorted((a, b) => (a.writeId < b.writeId ? -1 : 1));
-  return { siblings: sorted, history: historyOf(siblings.flatMap(({ dots }) => dots)), closed: [] };
+  return { siblings: sorted, history: historyOf(siblings.flatMap(({ dots }) => dots)), supersededIds: [] };
 }
 
 export const lettersIn = (state: KeyState) => state.siblings.map(({ writeId }) => writeId.charAt(0));

@@ -9,11 +9,11 @@ import {
   findWrite,
   type KeyState,
   merge,
-  only,
+  stateOfOnly,
   type Sibling,
   type WriteId,
 } from '../src/causality/key-state.ts';
-import { assemble, completed, partsOf, type StatePart } from '../src/causality/parts.ts';
+import { assemble, completePart, partsOf, type StatePart } from '../src/causality/parts.ts';
 import { encodeState } from '../src/causality/state-codec.ts';
 
 /**
@@ -140,7 +140,7 @@ export class Execution {
     // As the coordinator does it: a page that shows everything is none.
     const isPage = shown.length < state.siblings.length;
     this.held.push({
-      context: contextOf(isPage ? only(shown) : state, this.singleAttempt),
+      context: contextOf(isPage ? stateOfOnly(shown) : state, this.singleAttempt),
       covers: new Set(isPage ? ids : [...means.merged, ...means.covered]),
       seen: new Set([...ids, ...ids.flatMap((id) => [...this.write(id).supersedes])]),
     });
@@ -210,7 +210,7 @@ export class Execution {
       this.send(delta(write.context, known), means);
       return known.dots;
     }
-    if (lead.closed.includes(write.writeId)) {
+    if (lead.supersededIds.includes(write.writeId)) {
       this.send(lead, this.meaning(at));
       return [];
     }
@@ -241,7 +241,7 @@ export class Execution {
     const first = message % Math.max(1, this.messages.length);
     const some = this.messages.slice(first, first + run);
     for (const { part, means } of reversed ? some.toReversed() : some) {
-      const incoming = completed(this.replica(to), part);
+      const incoming = completePart(this.replica(to), part);
       if (part.requires.length > 0) this.lastParts[incoming === undefined ? 'refused' : 'merged']++;
       if (incoming !== undefined) this.mergeInto(to, incoming, means);
     }

@@ -25,7 +25,7 @@ import {
   type Minter,
 } from '../src/core/replica/replica.ts';
 import { decodeRow, encodeRow, type Row, stateOf } from '../src/core/store/row.ts';
-import { soleOf } from '@circlet/shared/causality/single-attempt-mask.ts';
+import { idsInMask } from '@circlet/shared/causality/single-attempt-mask.ts';
 
 /** One key as replicas and a coordinator see it, for tests of `replica.ts`. Rows live as the bytes a store keeps. */
 export const DIGEST_KEY = sipKey(new Uint8Array(16).fill(7));
@@ -91,7 +91,7 @@ export class Replica {
   }
 
   get singleAttempt(): ReadonlySet<WriteId> {
-    return new Set(this.bytes instanceof Uint8Array ? soleOf(this.state, this.row.singleAttempt) : []);
+    return new Set(this.bytes instanceof Uint8Array ? idsInMask(this.state, this.row.singleAttempt) : []);
   }
 
   get minter(): Minter {

@@ -819,7 +819,7 @@ describe('a write that reads first and is sent again, because the reply to it wa
     ['If-Match', matching],
     ['a delete without context', removal],
   ])('%s: names itself alone when it was superseded since', (_, request) => {
-    const { rig, id } = resent(request, { ...after(sibling('Z', 'b')), closed: [idOf('X')] });
+    const { rig, id } = resent(request, { ...after(sibling('Z', 'b')), supersededIds: [idOf('X')] });
     for (const name of ['a', 'b']) rig.hear(name, { kind: 'mergeReply', id: rig.lastTo(name, 'merge').id });
     expect(rig.answers.get(id)).toMatchObject({
       kind: 'written',

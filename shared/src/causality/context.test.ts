@@ -10,16 +10,16 @@ import {
   contextWith,
   delta,
   emptyContext,
-  isCut,
+  isTruncated,
   PAST_BYTES_MAX,
-  remembered,
-  soleWrites,
+  withoutPruned,
+  singleAttemptWrites,
 } from './context.ts';
 import { type Dot, makeActor } from './dot.ts';
 import { everyMerge, type Execution, execute, plans, writeIdOf } from '../../testing/executions.ts';
 import { covers, hasDot, historyOf } from './history.ts';
-import { emptyState, type KeyState, merge, only, type Sibling, type WriteId } from './key-state.ts';
-import { completed, partsOf } from './parts.ts';
+import { emptyState, type KeyState, merge, stateOfOnly, type Sibling, type WriteId } from './key-state.ts';
+import { completePart, partsOf } from './parts.ts';
 import { encodeState } from './state-codec.ts';
 
 const NONE: ReadonlySet<WriteId> = new Set();
@@ -119,7 +119,7 @@ describe('the context of a put (law 4)', () => {
 describe('the context of a get', () => {
   it('covers exactly the dots of a page, so that a put keeps the other pages', () => {
     const whole = join(...[0, 1, 2].map((n) => delta(emptyContext, write(n, 'a', n + 1))));
-    const page = only(whole.siblings.slice(0, 1));
+    const page = stateOfOnly(whole.siblings.slice(0, 1));
     const put = delta(contextOf(page, NONE), next);
     expect(ids(join(whole, put))).toEqual([...ids(whole).slice(1), next.writeId].toSorted());
   });
@@ -128,9 +128,9 @@ describe('the context of a get', () => {
     const x = delta(emptyContext, write(0, 'a', 1));
     const hidden = delta(contextOf(x, NONE), write(1, 'b', 1));
     const whole = join(x, hidden, delta(emptyContext, write(2, 'c', 1)));
-    const page = only(whole.siblings.filter(({ writeId }) => writeId === writeIdOf(2)));
+    const page = stateOfOnly(whole.siblings.filter(({ writeId }) => writeId === writeIdOf(2)));
     const put = delta(contextOf(page, NONE), next);
-    expect(put.closed).toEqual([writeIdOf(2)]);
+    expect(put.supersededIds).toEqual([writeIdOf(2)]);
     expect(ids(join(x, put))).toEqual([writeIdOf(0), next.writeId].toSorted());
     expect(ids(join(x, whole, put))).toEqual([writeIdOf(1), next.writeId].toSorted());
   });
@@ -142,7 +142,7 @@ describe('the context of a get', () => {
     expect(context.writes).toEqual(
       ids(state).map((writeId) => ({ writeId, singleAttempt: writeId === writeIdOf(1) })),
     );
-    expect(soleWrites(context)).toEqual([writeIdOf(1)]);
+    expect(singleAttemptWrites(context)).toEqual([writeIdOf(1)]);
   });
 });
 
@@ -167,13 +167,13 @@ const MAX = 36;
 describe('the closed ids of a context', () => {
   it('are all there are, up to so many', () => {
     const state = overwritten(MAX + 1);
-    expect(state.closed).toHaveLength(MAX);
-    const context = contextOf(state, new Set(state.closed));
+    expect(state.supersededIds).toHaveLength(MAX);
+    const context = contextOf(state, new Set(state.supersededIds));
     expect(context.writes).toEqual(
-      [...state.closed, ...ids(state)].map((writeId) => ({ writeId, singleAttempt: false })),
+      [...state.supersededIds, ...ids(state)].map((writeId) => ({ writeId, singleAttempt: false })),
     );
-    expect(delta(context, next).closed).toEqual([...ids(state), ...state.closed].toSorted());
-    expect(soleWrites(context)).toEqual([]);
+    expect(delta(context, next).supersededIds).toEqual([...ids(state), ...state.supersededIds].toSorted());
+    expect(singleAttemptWrites(context)).toEqual([]);
   });
 
   it('are left out when there are more, and the context is cut', () => {
@@ -182,10 +182,10 @@ describe('the closed ids of a context', () => {
     expect(context).toEqual({
       history: state.history,
       writes: [{ writeId: ids(state)[0], singleAttempt: false }],
-      cut: true,
+      truncated: true,
     });
-    expect(isCut(contextSchema.read(new Reader(encode(context))))).toBe(true);
-    expect(isCut(contextOf(overwritten(MAX + 1), NONE))).toBe(false);
+    expect(isTruncated(contextSchema.read(new Reader(encode(context))))).toBe(true);
+    expect(isTruncated(contextOf(overwritten(MAX + 1), NONE))).toBe(false);
   });
 
   // @rule 1
@@ -206,7 +206,7 @@ describe('the closed ids of a context', () => {
       // A replica that has only the second attempt at a write closed since, and then the put.
       const attempt = keyed(n, 'b', 1);
       const twin = delta(emptyContext, attempt);
-      const isLeftOut = state.closed.includes(attempt.writeId);
+      const isLeftOut = state.supersededIds.includes(attempt.writeId);
       const behind = join(twin, put);
       expect(ids(behind)).toEqual([...(isLeftOut ? [attempt.writeId] : []), next.writeId].toSorted());
       // Whatever it merges next from a replica that knows of the closing ends it: whole, in parts, or as a later put.
@@ -214,7 +214,7 @@ describe('the closed ids of a context', () => {
       expect(ids(join(behind, state))).toEqual([next.writeId]);
       const caughtUp = join(state, delta(emptyContext, write(0, 'c', 1)));
       const inParts = partsOf(caughtUp, 1).reduce(
-        (own, part) => join(own, must(completed(own, part), 'parts in order are taken')),
+        (own, part) => join(own, must(completePart(own, part), 'parts in order are taken')),
         behind,
       );
       expect(hex(inParts)).toBe(hex(join(behind, caughtUp)));
@@ -231,10 +231,13 @@ describe('the closed ids of a context', () => {
     for (let n = 0; n < 200; n++) {
       const attempt = keyed(n, 'a', n + 1);
       context = contextWith(context, attempt.writeId, attempt.dots, false);
-      expect([isCut(context), context.writes.length]).toEqual(n <= MAX ? [false, n + 1] : [true, 1]);
+      expect([isTruncated(context), context.writes.length]).toEqual(n <= MAX ? [false, n + 1] : [true, 1]);
     }
     const folded = { ...overwritten(200), folded: { at: 5, closed: [] } };
-    expect([4, 5].map((epoch) => isCut(remembered({ ...context, epoch }, folded)))).toEqual([false, true]);
+    expect([4, 5].map((epoch) => isTruncated(withoutPruned({ ...context, epoch }, folded)))).toEqual([
+      false,
+      true,
+    ]);
   });
 
   it('beyond that never take a write with them that the context did not cover', () => {
@@ -254,7 +257,7 @@ describe('the history of a context', () => {
       }).state;
     expect(contextOf(state, NONE)).toMatchObject({
       history: historyOf(keyed(99, 'lead-99', 1).dots),
-      cut: true,
+      truncated: true,
     });
   });
 
@@ -266,7 +269,7 @@ describe('the history of a context', () => {
       expect(attempt.dots.every((dot) => hasDot(context.history, dot))).toBe(true);
       expect(encode(context).length).toBeLessThan(PAST_BYTES_MAX);
     }
-    expect(isCut(context)).toBe(true);
+    expect(isTruncated(context)).toBe(true);
   });
 });
 
@@ -300,12 +303,12 @@ describe('the delta of a put', () => {
   it('closes the writes it has seen, but for sole ones and itself', () => {
     const seen = [0, 1, 2].map((n) => ({ writeId: writeIdOf(n), singleAttempt: n === 1 }));
     const put = delta({ ...emptyContext, writes: seen }, write(2, 'a', 1));
-    expect(put.closed).toEqual([writeIdOf(0)]);
+    expect(put.supersededIds).toEqual([writeIdOf(0)]);
   });
 
   it('closes in sorted order, each id once', () => {
     const seen = [3, 1, 2, 1].map((n) => ({ writeId: writeIdOf(n), singleAttempt: false }));
-    expect(delta({ ...emptyContext, writes: seen }, next).closed).toEqual(
+    expect(delta({ ...emptyContext, writes: seen }, next).supersededIds).toEqual(
       [1, 2, 3].map(writeIdOf).toSorted(),
     );
   });

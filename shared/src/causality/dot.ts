@@ -1,11 +1,11 @@
 import { ascii } from '../codec/schema.ts';
 
 /**
- * A dot names one mint: the counter-th write that `actor` issued on one key.
+ * A dot identifies one attempt at a write: the counter-th write that `actor` minted for one key.
  *
- * An actor is `node.boot.serial`: the node's name, 64 random bits drawn when the process started (never read from
- * disk), and a number that this process uses for one stretch of one key only. No store, restored backup or second
- * pod under the same name can therefore issue a dot again (law 3; protocol.md, rule 4).
+ * An actor is `node.boot.serial`: the node's name, 64 random bits drawn at process start (never read from
+ * disk), and a number that this process uses for only one run of writes to one key. So no restart, restored
+ * backup or second process with the same name can issue a dot twice (design principle 3, rule 4).
  */
 export type Actor = string;
 
@@ -28,7 +28,7 @@ export function makeActor(node: string, boot: string, serial: number): Actor {
   return `${node}.${boot}.${serial.toString(36)}`;
 }
 
-/** Whether the actor was minted by this very process: same node, same boot. */
+/** Returns whether the actor belongs to this process: same node, same boot. */
 export function isActorOf(actor: Actor, node: string, boot: string): boolean {
   return (
     actor.length > node.length + boot.length + 1 &&
@@ -39,7 +39,7 @@ export function isActorOf(actor: Actor, node: string, boot: string): boolean {
   );
 }
 
-/** Bytewise, by actor and then counter: the one order in which dots are written. */
+/** Compares bytewise by actor, then by counter. This is the canonical order of dots. */
 export function compareDots(a: Dot, b: Dot): number {
   return a.actor < b.actor ? -1 : a.actor > b.actor ? 1 : a.counter - b.counter;
 }

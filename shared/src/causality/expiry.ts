@@ -1,25 +1,27 @@
 import type { KeyState, Sibling } from './key-state.ts';
 
 /**
- * A value with a time to live is one that deletes itself (protocol.md, rule 21). Its expiry is part of it from the first coordinator
- * on, so it comes at the same instant everywhere and changes no replica: a coordinator reads it as a deletion, until the next write
- * of the key or a reap round removes it.
+ * Returns whether a value's time to live has run out (rule 21). The first coordinator fixes the expiry time
+ * in the sibling, so all replicas agree on it and none has to write anything. Coordinators read an expired
+ * value as a tombstone until the next write of the key, or a reap round, removes it.
  */
 export function hasExpired({ deleted, writtenAtMs, ttlSeconds }: Sibling, nowMs: number): boolean {
   return !deleted && ttlSeconds !== undefined && writtenAtMs + ttlSeconds * 1000 <= nowMs;
 }
 
-/** Whether the sibling has expired, or is what a reap round left of one that had. */
+/**
+ * Returns whether the sibling has expired, or is the tombstone that a reap round made of an expired value.
+ */
 export function isExpired(sibling: Sibling, nowMs: number): boolean {
   return sibling.deleted ? sibling.ttlSeconds !== undefined : hasExpired(sibling, nowMs);
 }
 
-/** For how much longer it lives, rounded up; undefined for a value that stays. */
+/** Returns the remaining time to live, rounded up, or undefined for a value without a TTL. */
 export function secondsLeft({ writtenAtMs, ttlSeconds }: Sibling, nowMs: number): number | undefined {
   return ttlSeconds === undefined ? undefined : ttlSeconds - Math.floor((nowMs - writtenAtMs) / 1000);
 }
 
-/** The state as it reads at this moment, milliseconds since 1970; the very state while nothing of it has expired. */
+/** Returns the state with expired values replaced by tombstones, or the same object if none has expired. */
 export function asOf(state: KeyState, nowMs: number): KeyState {
   if (!state.siblings.some((sibling) => hasExpired(sibling, nowMs))) return state;
   const siblings = state.siblings.map((sibling) =>
@@ -28,7 +30,10 @@ export function asOf(state: KeyState, nowMs: number): KeyState {
   return { ...state, siblings };
 }
 
-/** What a value leaves that has expired: a deletion with a TTL. Nobody made it, so beside other values nothing is said of it. */
+/**
+ * Returns the tombstone of an expired value. It keeps the TTL, which marks it as not a client's delete, so
+ * responses omit it beside other values.
+ */
 export function deletionOf({ writeId, dots, writtenAtMs, ttlSeconds }: Sibling): Sibling {
   return { writeId, dots, deleted: true, writtenAtMs, ttlSeconds, check: 0, body: NO_BODY };
 }

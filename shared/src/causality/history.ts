@@ -3,11 +3,11 @@ import { type Reader, type Writer, DecodeError } from '../codec/bytes.ts';
 import { type Actor, actorId, type Dot } from './dot.ts';
 
 /**
- * The exact set of dots that a replica has seen of one key: a version vector generalised to ranges, so that gaps
- * ("dot clouds") need no second structure. `{a: [1,7, 9,9]}` has seen a's dots 1 to 7 and 9, but not 8.
+ * The exact set of dots that a replica has seen for one key: a version vector generalised to ranges, so that
+ * gaps ("dot clouds") need no second structure. `{a: [1,7, 9,9]}` has seen a's dots 1 to 7 and 9, but not 8.
  *
- * Exactness is what makes merging safe: a vector that claims "12" also claims 1 to 11, and claiming what was
- * never seen deletes acknowledged writes (the amnesia note in invariants.md). Immutable; actors sorted, ranges
+ * Exactness makes merging safe. A plain vector that claims 12 also claims 1 to 11, and claiming a dot that
+ * was never seen deletes an acknowledged write. A history is immutable. Actors are sorted, and ranges are
  * ascending, disjoint and not adjacent, so that equal sets have equal encodings.
  */
 export interface History {
@@ -34,16 +34,16 @@ export function hasDot(history: History, dot: Dot): boolean {
   return false;
 }
 
-/** The highest counter seen of an actor, 0 when none was. */
+/** Returns the highest counter seen for an actor, or 0 if there is none. */
 export function lastCounter(history: History, actor: Actor): number {
   return rangesOf(history, actor)?.at(-1) ?? 0;
 }
 
-/** How many dots it has. */
 export function countDots({ ranges }: History): number {
   let dots = 0;
-  for (const of of ranges) {
-    for (let i = 0; i < of.length; i += 2) dots += (of[i + 1] as number) - (of[i] as number) + 1;
+  for (const actorRanges of ranges) {
+    for (let i = 0; i < actorRanges.length; i += 2)
+      dots += (actorRanges[i + 1] as number) - (actorRanges[i] as number) + 1;
   }
   return dots;
 }
@@ -76,12 +76,12 @@ export function union(a: History, b: History): History {
   return { actors, ranges };
 }
 
-/** The dots that both have. */
-export function common(a: History, b: History): History {
+/** Returns the dots that are in both histories. */
+export function intersection(a: History, b: History): History {
   const actors: Actor[] = [];
   const ranges: (readonly number[])[] = [];
   for (const [i, actor] of a.actors.entries()) {
-    const both = commonRanges(a.ranges[i] ?? [], rangesOf(b, actor) ?? []);
+    const both = intersectRanges(a.ranges[i] ?? [], rangesOf(b, actor) ?? []);
     if (both.length === 0) continue;
     actors.push(actor);
     ranges.push(both);
@@ -89,7 +89,7 @@ export function common(a: History, b: History): History {
   return { actors, ranges };
 }
 
-/** Every dot of `b` is in `a`. */
+/** Returns whether every dot of `b` is in `a`. */
 export function covers(a: History, b: History): boolean {
   return b.actors.every((actor, i) => {
     const wanted = b.ranges[i] as readonly number[];
@@ -109,7 +109,10 @@ export function sameHistory(a: History, b: History): boolean {
   );
 }
 
-/** About what {@link writeHistory} takes, without encoding it: an upper bound for counters below 2^21. */
+/**
+ * Estimates the size of {@link writeHistory}'s output. The estimate is an upper bound for counters below
+ * 2^21.
+ */
 export function historyBytes({ actors, ranges }: History): number {
   return actors.reduce((sum, actor, i) => sum + actor.length + 2 + 3 * (ranges[i]?.length ?? 0), 1);
 }
@@ -133,7 +136,7 @@ export function writeHistory(writer: Writer, history: History): void {
 
 export function readHistory(reader: Reader): History {
   const n = reader.count(4);
-  // Of their size at once: an array that grows by its first item makes room for seventeen.
+  // Allocate at the final size: V8 reserves 17 elements on the first push to an empty array.
   const actors = new Array<Actor>(n);
   const ranges = new Array<readonly number[]>(n);
   for (let i = 0; i < n; i++) {
@@ -141,21 +144,21 @@ export function readHistory(reader: Reader): History {
     if (i > 0 && actor <= (actors[i - 1] as Actor)) throw new DecodeError('actors out of order');
     const count = reader.count(2);
     if (count === 0) throw new DecodeError('an actor without dots');
-    const of = new Array<number>(2 * count);
+    const actorRanges = new Array<number>(2 * count);
     let after = 0;
     for (let k = 0; k < count; k++) {
-      // The first range starts at 1 or later; a later one leaves a gap, or it would be the same range.
+      // The first range starts at 1 or later. A later range must leave a gap, or the two would be one range.
       const gap = reader.varint();
       if (gap < (k === 0 ? 1 : 2)) throw new DecodeError('ranges not canonical');
       const first = after + gap;
       const last = first + reader.varint();
       if (last > Number.MAX_SAFE_INTEGER) throw new DecodeError('counter above 2^53-1');
-      of[2 * k] = first;
-      of[2 * k + 1] = last;
+      actorRanges[2 * k] = first;
+      actorRanges[2 * k + 1] = last;
       after = last;
     }
     actors[i] = actor;
-    ranges[i] = of;
+    ranges[i] = actorRanges;
   }
   return { actors, ranges };
 }
@@ -186,7 +189,7 @@ function unionRanges(a: readonly number[], b: readonly number[]): readonly numbe
   return merged;
 }
 
-function commonRanges(a: readonly number[], b: readonly number[]): readonly number[] {
+function intersectRanges(a: readonly number[], b: readonly number[]): readonly number[] {
   const both: number[] = [];
   for (let i = 0; i < a.length; i += 2) {
     for (let j = 0; j < b.length; j += 2) {

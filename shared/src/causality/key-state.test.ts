@@ -24,11 +24,11 @@ import {
   type KeyState,
   liveSiblings,
   merge,
-  only,
+  stateOfOnly,
   type Sibling,
   type WriteId,
 } from './key-state.ts';
-import { completed, partsOf } from './parts.ts';
+import { completePart, partsOf } from './parts.ts';
 import { encodeState } from './state-codec.ts';
 
 const NONE: ReadonlySet<WriteId> = new Set();
@@ -104,7 +104,7 @@ describe('every execution of two attempts at one write and two overwrites on thr
     }
     if (!second) {
       const lead = must(state.replicas[1], 'replica B');
-      const known = findWrite(lead, X) !== undefined || lead.closed.includes(X);
+      const known = findWrite(lead, X) !== undefined || lead.supersededIds.includes(X);
       const replicas = known ? state.replicas : led(state, 1, delta(emptyContext, attempt(0, 'b', 1)));
       yield { ...state, attempts: [first, true], replicas };
     }
@@ -194,7 +194,7 @@ describe('merging, in any execution', () => {
           expect(hex(merge(old, old, singleAttempt).state)).toBe(hex(old));
         for (const { part, whole } of messages) {
           // Whoever has seen everything has seen what a part requires.
-          const again = must(completed(final, part), 'a part that is taken');
+          const again = must(completePart(final, part), 'a part that is taken');
           for (const old of [again, whole]) {
             expect(hex(merge(final, old, singleAttempt).state)).toBe(hex(final));
             expect(hex(merge(old, final, singleAttempt).state)).toBe(hex(final));
@@ -251,7 +251,7 @@ describe('merging, in any execution', () => {
             expect(writes.some((write) => write.covers.has(id))).toBe(true);
             expect(own.covered.has(id)).toBe(false);
             for (const { part, means } of messages) {
-              const incoming = completed(replica, part);
+              const incoming = completePart(replica, part);
               if (incoming === undefined) continue;
               const next = merge(replica, incoming, singleAttempt).state;
               if (means.covered.has(id)) count.ended++;
@@ -271,7 +271,7 @@ describe('merging, in any execution', () => {
     fc.assert(
       fc.property(solePlans, (plan) => {
         const { replicas } = execute(plan);
-        expect(replicas.flatMap(({ closed }) => closed)).toEqual([]);
+        expect(replicas.flatMap(({ supersededIds }) => supersededIds)).toEqual([]);
       }),
     );
   });
@@ -282,7 +282,7 @@ describe('merging, in any execution', () => {
         const { replicas, messages, singleAttempt } = execute(plan);
         for (const replica of replicas) {
           for (const { part, whole } of messages) {
-            for (const state of [whole, completed(replica, part) ?? part.state])
+            for (const state of [whole, completePart(replica, part) ?? part.state])
               expect(merge(replica, state, singleAttempt).doubleDots).toBe(0);
           }
         }
@@ -295,8 +295,8 @@ describe('merging, in any execution', () => {
       fc.property(plansWithLosses, (plan) => {
         for (const state of statesOf(execute(plan))) {
           expect(ids(state)).toEqual([...new Set(ids(state))].toSorted());
-          expect(state.closed).toEqual([...new Set(state.closed)].toSorted());
-          expect(state.closed.filter((id) => ids(state).includes(id))).toEqual([]);
+          expect(state.supersededIds).toEqual([...new Set(state.supersededIds)].toSorted());
+          expect(state.supersededIds.filter((id) => ids(state).includes(id))).toEqual([]);
           expect(state.siblings.flatMap(({ dots }) => dots).every((dot) => hasDot(state.history, dot))).toBe(
             true,
           );
@@ -324,7 +324,7 @@ describe('two attempts at one write (protocol.md, rule 1)', () => {
     for (const healed of [join(atA, deleted), join(deleted, atA)]) {
       expect(ids(healed)).toEqual([writeIdOf(1)]);
       expect(liveSiblings(healed)).toEqual([]);
-      expect(healed.closed).toEqual([writeIdOf(0)]);
+      expect(healed.supersededIds).toEqual([writeIdOf(0)]);
     }
   });
 
@@ -345,7 +345,7 @@ describe('two attempts at one write (protocol.md, rule 1)', () => {
     // It superseded A's attempt and names no ids: what it had seen was cut, as contexts with many closed writes are.
     const next = delta({ history: atA.history, writes: [] }, attempt(1, 'c', 1));
     expect(ids(join(both, next))).toEqual([writeIdOf(1)]);
-    expect(join(both, next).closed).toEqual([writeIdOf(0)]);
+    expect(join(both, next).supersededIds).toEqual([writeIdOf(0)]);
     expect(everyMerge([both, next, atB], NONE)).toHaveLength(1);
   });
 
@@ -375,16 +375,16 @@ describe('two attempts at one write (protocol.md, rule 1)', () => {
     const overwrite = delta(contextOf(atA, singleAttempt), attempt(1, 'b', 1));
     expect(merge(atA, overwrite, singleAttempt).state).toMatchObject({
       siblings: [{ writeId: writeIdOf(1) }],
-      closed: [],
+      supersededIds: [],
     });
-    expect(merge(atA, overwrite, NONE).state.closed).toEqual([writeIdOf(0)]);
+    expect(merge(atA, overwrite, NONE).state.supersededIds).toEqual([writeIdOf(0)]);
   });
 });
 
 describe('some siblings of a state (protocol.md, rule 3)', () => {
   const x = delta(emptyContext, attempt(0, 'a', 1));
   const whole = join(...[0, 1, 2, 3].map((n) => delta(emptyContext, attempt(n, 'a', n + 1))));
-  const chunk = only(whole.siblings.slice(0, 2));
+  const chunk = stateOfOnly(whole.siblings.slice(0, 2));
 
   it('a chunk of a state does not kill the siblings it does not carry', () => {
     expect(ids(chunk)).toHaveLength(2);
@@ -399,7 +399,7 @@ describe('some siblings of a state (protocol.md, rule 3)', () => {
 
   it('nor what a sibling that it does not carry had superseded', () => {
     const later = join(x, delta(read(x), attempt(1, 'b', 1)), delta(emptyContext, attempt(2, 'c', 1)));
-    const part = only(later.siblings.filter(({ writeId }) => writeId === writeIdOf(2)));
+    const part = stateOfOnly(later.siblings.filter(({ writeId }) => writeId === writeIdOf(2)));
     expect(ids(join(x, part))).toEqual([writeIdOf(0), writeIdOf(2)].toSorted());
     expect(ids(join(x, part, later))).toEqual([writeIdOf(1), writeIdOf(2)].toSorted());
   });
@@ -407,11 +407,15 @@ describe('some siblings of a state (protocol.md, rule 3)', () => {
   it('have seen just their own dots, with all attempts, and close nothing', () => {
     const twice = join(x, delta(emptyContext, attempt(0, 'b', 1)));
     const later = join(whole, delta(read(whole), attempt(4, 'b', 7)), twice);
-    expect(later.closed).toHaveLength(4);
+    expect(later.supersededIds).toHaveLength(4);
     for (const sibling of [...later.siblings, ...twice.siblings]) {
-      expect(only([sibling])).toEqual({ siblings: [sibling], history: historyOf(sibling.dots), closed: [] });
+      expect(stateOfOnly([sibling])).toEqual({
+        siblings: [sibling],
+        history: historyOf(sibling.dots),
+        supersededIds: [],
+      });
     }
-    expect(only([])).toEqual(emptyState);
+    expect(stateOfOnly([])).toEqual(emptyState);
   });
 
   it('bring to a replica whatever it has not seen', () => {
@@ -420,7 +424,7 @@ describe('some siblings of a state (protocol.md, rule 3)', () => {
         const execution = execute(plan);
         const { replicas, singleAttempt } = execution;
         for (const from of replicas) {
-          const some = only(from.siblings.filter((_, i) => ((mask >> (i % 8)) & 1) === 1));
+          const some = stateOfOnly(from.siblings.filter((_, i) => ((mask >> (i % 8)) & 1) === 1));
           for (const to of replicas) {
             const { state } = merge(to, some, singleAttempt);
             // Nothing dies, and what the whole state kills or brings, it kills or brings ever after.
@@ -452,7 +456,7 @@ describe('what a replica shows before it has merged the rest', () => {
     // K has superseded X; a page shows K and hides S; Z is put with it. The replica has X and nothing else.
     const k = delta(read(x), attempt(1, 'b', 1));
     const all = join(x, k, delta(emptyContext, attempt(2, 'c', 1)));
-    const page = only(all.siblings.filter(({ writeId }) => writeId === writeIdOf(1)));
+    const page = stateOfOnly(all.siblings.filter(({ writeId }) => writeId === writeIdOf(1)));
     const z = delta(read(page), attempt(3, 'b', 2));
     const behind = join(x, z);
     expect(ids(behind)).toEqual([writeIdOf(0), writeIdOf(3)].toSorted());
@@ -492,7 +496,7 @@ describe('one dot under two different writes (law 3 broken by somebody)', () => 
   it('two different writes under one dot are both kept and reported', () => {
     for (const { state, doubleDots } of [merge(x, y, NONE), merge(y, x, NONE)]) {
       expect(ids(state)).toEqual([writeIdOf(0), writeIdOf(1)].toSorted());
-      expect(state.closed).toEqual([]);
+      expect(state.supersededIds).toEqual([]);
       expect(doubleDots).toBeGreaterThan(0);
     }
   });
@@ -517,12 +521,12 @@ describe('one dot under two different writes (law 3 broken by somebody)', () => 
   it('both survive a part that carries one of them', () => {
     const both = join(x, y);
     for (const shown of both.siblings) {
-      const part = only([shown]);
+      const part = stateOfOnly([shown]);
       expect(part.siblings.every(({ dots }) => dots.every((dot) => hasDot(part.history, dot)))).toBe(true);
       expect(hex(join(both, part))).toBe(hex(both));
     }
     for (const part of partsOf(both, 1)) {
-      expect(hex(join(both, must(completed(both, part), 'a part that is taken')))).toBe(hex(both));
+      expect(hex(join(both, must(completePart(both, part), 'a part that is taken')))).toBe(hex(both));
     }
   });
 

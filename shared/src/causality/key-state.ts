@@ -1,4 +1,4 @@
-import { type Closed, compact, isAmong, isClosed, unionOfSorted } from './superseded-ids.ts';
+import { type SupersededIds, compact, isAmong, isSuperseded, unionOfSorted } from './superseded-ids.ts';
 import { type Dot, compareDots } from './dot.ts';
 import { emptyHistory, hasDot, type History, historyOf, union } from './history.ts';
 import type { WriteId } from './write-id.ts';
@@ -7,84 +7,104 @@ export { isAmong, sortedIds } from './superseded-ids.ts';
 export { WRITE_ID_BYTES, type WriteId } from './write-id.ts';
 
 /**
- * What a replica knows of one key: its siblings, the exact history of dots it has seen, and the ids of closed writes.
+ * A replica's state for one key: its siblings, the exact history of dots it has seen, and the ids of
+ * superseded writes.
  *
  *     put X (blind)            {X@a1}              history {a: 1}
  *     put Y (blind)            {X@a1, Y@b1}        history {a: 1, b: 1}
  *     put Z, context {a1,b1}   {Z@a2}              history {a: 1-2, b: 1}
  *     delete, context {..,a2}  {tombstone@a3}      history {a: 1-3, b: 1}
  *
- * Everything that moves data (replication, hint, read repair, handoff, anti-entropy) is `merge`.
+ * Everything that moves data (replication, hinted handoff, read repair, refill, anti-entropy) uses `merge`.
  */
 export interface KeyState {
-  /** Sorted by write-id. */
+  /** Sorted by write id. */
   readonly siblings: readonly Sibling[];
   readonly history: History;
-  /** Writes known to be dead, sorted: a twin attempt's dot that turns up later stays dead too. */
-  readonly closed: Closed;
-  /** What the last reap round left of it (`fold.ts`); undefined for a state that none has touched. */
-  readonly folded?: Folded | undefined;
+  /**
+   * Sorted ids of superseded writes. They keep a write dead when a duplicate attempt arrives later with
+   * another dot.
+   */
+  readonly supersededIds: SupersededIds;
+  /** Set once a reap round has pruned this state (`prune.ts`). */
+  readonly pruned?: PruneMark | undefined;
 }
 
-export interface Folded {
-  /** The epoch with which that round began: whoever was shown the key before it was shown nothing that is missing here. */
+export interface PruneMark {
+  /**
+   * The round's reap epoch. Any dot in a context from an earlier epoch that this state lacks was pruned, not
+   * missed.
+   */
   readonly at: number;
-  /** Those of the closed writes that were closed then, sorted. */
-  readonly closed: readonly WriteId[];
+  /** The sorted superseded ids that were already present in that round. The next round removes them. */
+  readonly agedIds: readonly WriteId[];
 }
 
-/** One logical write that nothing seen so far supersedes. All but the dots is fixed by its first coordinator. */
+/**
+ * One logical write that nothing seen so far supersedes. Its first coordinator fixes all fields but the dots.
+ */
 export interface Sibling {
   readonly writeId: WriteId;
   /** The dots that attempts minted for it, sorted; nearly always one. */
   readonly dots: readonly Dot[];
   /** A tombstone: the write was a delete, and its body is empty. */
   readonly deleted: boolean;
-  /** The coordinator's wall clock, milliseconds since 1970. Expiry and `lww` reads go by it; a merge only breaks a tie with it. */
+  /**
+   * The coordinator's wall clock, in milliseconds since 1970. Expiry and `lww` reads use it; a merge only
+   * breaks ties with it.
+   */
   readonly writtenAtMs: number;
-  /** After which it reads like a deletion (`expiry.ts`); undefined for a value that stays. At least 1. */
+  /**
+   * The time to live, at least 1, after which the value reads as a tombstone (`expiry.ts`). Undefined: no
+   * expiry.
+   */
   readonly ttlSeconds?: number | undefined;
-  /** CRC-32 of the body, computed where it entered the cluster and checked where it leaves it. */
+  /** CRC-32 of the body, computed when it enters the cluster and verified when it leaves. */
   readonly check: number;
   /** Content type, metadata and value; replicas never look inside. */
   readonly body: Uint8Array;
 }
 
-/** Some write-ids, to be asked for. */
+/** A set of write ids that supports only membership tests. */
 export type WriteIds = Pick<ReadonlySet<WriteId>, 'has'>;
 
-/** Nearly always one or two, of which a list is made and searched several times faster than a set. */
+/**
+ * Builds a {@link WriteIds}. There are nearly always one or two ids, and a list of those is several times
+ * faster than a set.
+ */
 export function idsOf(ids: readonly WriteId[]): WriteIds {
   return ids.length > 8 ? new Set(ids) : { has: (id) => ids.includes(id) };
 }
 
-export const emptyState: KeyState = { siblings: [], history: emptyHistory, closed: [] };
+export const emptyState: KeyState = { siblings: [], history: emptyHistory, supersededIds: [] };
 
-/** Whether it says as much as no state at all. */
-export function isEmptyState({ siblings, history, closed }: KeyState): boolean {
-  return siblings.length === 0 && history.actors.length === 0 && closed.length === 0;
+/** Returns whether the state is equivalent to having no row at all. */
+export function isEmptyState({ siblings, history, supersededIds }: KeyState): boolean {
+  return siblings.length === 0 && history.actors.length === 0 && supersededIds.length === 0;
 }
 
-export interface Merged {
+export interface MergeResult {
   readonly state: KeyState;
   /**
-   * Dots found under two different writes, or with two bodies: law 3 or a disk is broken somewhere. Both writes are kept,
-   * or the body with the smaller check; raise an alarm.
+   * The number of dots found under two different writes, or with two different bodies. Either a dot was
+   * issued twice (design principle 3) or a disk is corrupt, so the caller raises an alarm. The merge keeps
+   * both writes, or the body with the smaller checksum.
    */
   readonly doubleDots: number;
 }
 
 /**
- * The least state that knows all that both know: commutative, associative, idempotent (protocol.md, rule 1).
+ * Returns the least upper bound of two states. It is commutative, associative and idempotent (rule 1).
  *
- * A write lives if no side has seen one of its dots die: a dot in a side's history which that side does not hold.
- * A write that dies is closed, unless it is `sole` (its coordinator got a dot from the first lead it tried and will
- * never ask another): a sole write has no twin that could turn up, so its id need not be remembered.
+ * A write survives unless one side has seen it die: that side has one of the write's dots in its history but
+ * does not hold it. The id of a dead write is recorded as superseded, unless the write is single-attempt (its
+ * coordinator got a dot from the first lead it tried and will never try another). Such a write has no
+ * duplicate attempt that could arrive later.
  */
-export function merge(a: KeyState, b: KeyState, singleAttempt: WriteIds): Merged {
+export function merge(a: KeyState, b: KeyState, singleAttempt: WriteIds): MergeResult {
   const history = union(a.history, b.history);
-  const alreadyClosed = unionOfSorted(a.closed, b.closed);
-  const closing: WriteId[] = [];
+  const alreadySuperseded = unionOfSorted(a.supersededIds, b.supersededIds);
+  const newlySuperseded: WriteId[] = [];
   const siblings: Sibling[] = [];
   let doubleDots = 0;
   let i = 0;
@@ -94,45 +114,48 @@ export function merge(a: KeyState, b: KeyState, singleAttempt: WriteIds): Merged
     if (left !== undefined) i++;
     if (right !== undefined) j++;
     const sibling =
-      left === undefined ? (right as Sibling) : right === undefined ? left : oneWrite(left, right);
+      left === undefined ? (right as Sibling) : right === undefined ? left : joinCopies(left, right);
     const verdictA = sawDie(a, left, sibling);
     const verdictB = sawDie(b, right, sibling);
     doubleDots += verdictA.doubleDots + verdictB.doubleDots + differingBodies(left, right);
-    const wasClosed = isClosed(alreadyClosed, sibling.writeId);
-    if (wasClosed || verdictA.died || verdictB.died) {
-      if (!wasClosed && !singleAttempt.has(sibling.writeId)) closing.push(sibling.writeId);
+    const wasSuperseded = isSuperseded(alreadySuperseded, sibling.writeId);
+    if (wasSuperseded || verdictA.died || verdictB.died) {
+      if (!wasSuperseded && !singleAttempt.has(sibling.writeId)) newlySuperseded.push(sibling.writeId);
     } else {
       siblings.push(sibling);
     }
   }
-  // Siblings come in the order of their ids, so what died did too.
-  const closed = unionOfSorted(alreadyClosed, closing);
+  // Siblings are visited in id order, so the newly superseded ids are sorted too.
+  const supersededIds = unionOfSorted(alreadySuperseded, newlySuperseded);
   return {
-    state: compacted({ siblings, history, closed, folded: lastFold(a.folded, b.folded) }),
+    state: compacted({ siblings, history, supersededIds, pruned: mergePruneMarks(a.pruned, b.pruned) }),
     doubleDots,
   };
 }
 
 function compacted(state: KeyState): KeyState {
-  const closed = compact(state.closed);
-  if (closed === state.closed) return state;
-  const { siblings, history, folded } = state;
+  const supersededIds = compact(state.supersededIds);
+  if (supersededIds === state.supersededIds) return state;
+  const { siblings, history, pruned } = state;
   return {
     // A new run covers a sibling only if its writer used one sequence number for two writes.
-    siblings: siblings.filter(({ writeId }) => !isClosed(closed, writeId)),
+    siblings: siblings.filter(({ writeId }) => !isSuperseded(supersededIds, writeId)),
     history,
-    closed,
-    folded: folded && { at: folded.at, closed: folded.closed.filter((id) => isAmong(closed, id)) },
+    supersededIds,
+    pruned: pruned && { at: pruned.at, agedIds: pruned.agedIds.filter((id) => isAmong(supersededIds, id)) },
   };
 }
 
-/** Of two replicas one may not have been folded yet: what the other forgot comes back with it, until the next round. */
-export function lastFold(a: Folded | undefined, b: Folded | undefined): Folded | undefined {
+/**
+ * Merges two prune marks. If one replica has not pruned yet, a merge restores what the other removed, until
+ * the next round.
+ */
+export function mergePruneMarks(a: PruneMark | undefined, b: PruneMark | undefined): PruneMark | undefined {
   if (a === undefined || b === undefined) return a ?? b;
-  return { at: Math.max(a.at, b.at), closed: unionOfSorted(a.closed, b.closed) };
+  return { at: Math.max(a.at, b.at), agedIds: unionOfSorted(a.agedIds, b.agedIds) };
 }
 
-/** The next write in order, from whichever side or sides hold it. */
+/** Picks the write with the lowest id, from the side or sides that hold it. */
 function pair(
   left: Sibling | undefined,
   right: Sibling | undefined,
@@ -142,31 +165,35 @@ function pair(
 }
 
 /**
- * Two copies of one write: all dots of both. Attempts of one coordinator are equal in the rest; where a client's
- * retry made them differ, every replica must keep the same copy, so the smaller (time, check, TTL) wins.
+ * Joins two copies of one write, keeping the dots of both. One coordinator's attempts are otherwise equal. A
+ * client's retry can differ, and every replica must keep the same copy, so the smaller (time, checksum, TTL)
+ * wins.
  */
-function oneWrite(left: Sibling, right: Sibling): Sibling {
-  const kept = isKept(left, right) ? left : right;
+function joinCopies(left: Sibling, right: Sibling): Sibling {
+  const kept = prefersLeft(left, right) ? left : right;
   const dots = joinDots(left.dots, right.dots);
   return dots.length === kept.dots.length ? kept : { ...kept, dots };
 }
 
-function isKept(left: Sibling, right: Sibling): boolean {
-  // The other is from before a reap round that found the value expired.
+function prefersLeft(left: Sibling, right: Sibling): boolean {
+  // The tombstone wins: a reap round made it from the other copy, which had expired.
   if (left.deleted !== right.deleted) return left.deleted;
   if (left.writtenAtMs !== right.writtenAtMs) return left.writtenAtMs < right.writtenAtMs;
   if (left.check !== right.check) return left.check < right.check;
   return (left.ttlSeconds ?? 0) <= (right.ttlSeconds ?? 0);
 }
 
-/** A dot was minted for one copy and merging keeps the smallest, so the same dots with another body is damage. */
+/**
+ * Returns 1 if two copies have the same dots but different bodies. A dot is minted for one body and merges
+ * keep the smallest, so that means corruption.
+ */
 function differingBodies(left: Sibling | undefined, right: Sibling | undefined): number {
   if (left === undefined || right === undefined || left.check === right.check) return 0;
   if (left.deleted !== right.deleted) return 0;
   return joinDots(left.dots, right.dots).length === Math.min(left.dots.length, right.dots.length) ? 1 : 0;
 }
 
-/** Whether this side has seen a dot of the write and no longer holds it. */
+/** Returns whether this side has seen a dot of the write and no longer holds it. */
 function sawDie(
   side: KeyState,
   held: Sibling | undefined,
@@ -176,7 +203,8 @@ function sawDie(
   for (const dot of write.dots) {
     if (held?.dots.some((own) => compareDots(own, dot) === 0)) continue;
     if (!hasDot(side.history, dot)) continue;
-    // Held under another write: the dot was issued twice. That is no evidence of a death, so nothing is lost.
+    // A dot held under another write was issued twice. That is no evidence that this write died, so it is
+    // kept.
     if (!side.siblings.some((other) => other.dots.some((own) => compareDots(own, dot) === 0))) {
       return { died: true, doubleDots };
     }
@@ -195,9 +223,12 @@ export function findWrite(state: KeyState, writeId: WriteId): Sibling | undefine
   return state.siblings.find((sibling) => sibling.writeId === writeId);
 }
 
-/** Whether this very write is there, or was and has been superseded. A run does not say which content it closed. */
-export function knows(state: KeyState, writeId: WriteId): boolean {
-  return findWrite(state, writeId) !== undefined || isAmong(state.closed, writeId);
+/**
+ * Returns whether this exact write is a sibling or a superseded id. Runs do not count, as they have no
+ * content fingerprint.
+ */
+export function knowsWrite(state: KeyState, writeId: WriteId): boolean {
+  return findWrite(state, writeId) !== undefined || isAmong(state.supersededIds, writeId);
 }
 
 export function liveSiblings(state: KeyState): readonly Sibling[] {
@@ -205,9 +236,10 @@ export function liveSiblings(state: KeyState): readonly Sibling[] {
 }
 
 /**
- * These siblings and nothing else: a state that has seen only their dots, and can therefore kill nothing. It is what a
- * message or an answer that carries some of the siblings may claim (law 4; `parts.ts` shows why no more).
+ * Returns a state with only these siblings and their dots, which therefore supersedes nothing. A message or
+ * response that carries a subset of the siblings may claim no more (design principle 4; `parts.ts` explains
+ * why).
  */
-export function only(siblings: readonly Sibling[]): KeyState {
-  return { siblings, history: historyOf(siblings.flatMap((sibling) => sibling.dots)), closed: [] };
+export function stateOfOnly(siblings: readonly Sibling[]): KeyState {
+  return { siblings, history: historyOf(siblings.flatMap((sibling) => sibling.dots)), supersededIds: [] };
 }

@@ -25,11 +25,11 @@ import {
   findWrite,
   type KeyState,
   merge,
-  only,
+  stateOfOnly,
   type Sibling,
   type WriteId,
 } from './key-state.ts';
-import { assemble, completed, lastTellsAll, partsOf, type StatePart } from './parts.ts';
+import { assemble, completePart, lastPartProvesAll, partsOf, type StatePart } from './parts.ts';
 import { decodeState, encodeState } from './state-codec.ts';
 
 const NONE: ReadonlySet<WriteId> = new Set();
@@ -58,7 +58,7 @@ const names = (state: KeyState) => ids(state).map((id) => id.replaceAll('.', '')
 
 /** A replica that is sent a part: it merges it, or answers `incomplete`. */
 function sent(own: KeyState, part: StatePart, singleAttempt = NONE): KeyState | 'incomplete' {
-  const incoming = completed(own, part);
+  const incoming = completePart(own, part);
   return incoming === undefined ? 'incomplete' : merge(own, incoming, singleAttempt).state;
 }
 
@@ -115,7 +115,7 @@ describe('a part that arrives alone', () => {
   it('closes nothing: a second attempt at X lives until what closed X arrives', () => {
     const [withS, withK] = twoParts(senderOf('s2-k', 's1-s'));
     const twin = blind('x', 'd', 1);
-    expect(withS.state.closed).toEqual([]);
+    expect(withS.state.supersededIds).toEqual([]);
     expect(names(after(twin, [withS]))).toEqual(['s1-s', 'x']);
     expect(names(after(twin, [withS, withK]))).toEqual(['s1-s', 's2-k']);
   });
@@ -191,7 +191,7 @@ describe('the last part', () => {
 
   it('is the whole state where all fits one part', () => {
     expect(partsOf(four, encodeState(four).length)).toEqual([{ state: four, requires: [] }]);
-    expect(completed(emptyState, { state: four, requires: [] })).toBe(four);
+    expect(completePart(emptyState, { state: four, requires: [] })).toBe(four);
   });
 
   it('says of a write in the others no more than the sender knew of it', () => {
@@ -344,7 +344,7 @@ function wrongMerge(
   if (part.state.history === whole.history) {
     return hex(next) === hex(merge(own, whole, singleAttempt).state) ? undefined : 'not as the whole state';
   }
-  if (next.closed.some((id) => findWrite(own, id) !== undefined)) return 'closed a write';
+  if (next.supersededIds.some((id) => findWrite(own, id) !== undefined)) return 'closed a write';
   return keepsAll(own, next) ? undefined : 'killed a sibling';
 }
 
@@ -410,7 +410,8 @@ describe('every execution in parts', () => {
       for (const [i, { n, at, lead }] of BLIND.entries()) {
         if (model.attempted[i] === true || (i === 2 && !twice)) continue;
         const { state } = must(model.replicas[at], 'a replica');
-        const known = findWrite(state, writeIdOf(n)) !== undefined || state.closed.includes(writeIdOf(n));
+        const known =
+          findWrite(state, writeIdOf(n)) !== undefined || state.supersededIds.includes(writeIdOf(n));
         const put = {
           state: delta(emptyContext, writeOf(n, lead, 1)),
           means: { ...NOTHING, merged: new Set([writeIdOf(n)]) },
@@ -445,7 +446,7 @@ describe('every execution in parts', () => {
           const means = isWhole ? sender.means : { ...NOTHING, merged: new Set(ids(part.state)) };
           for (const to of [0, 1, 2]) {
             if (from === to) continue;
-            const state = completed(must(model.replicas[to], 'a replica').state, part);
+            const state = completePart(must(model.replicas[to], 'a replica').state, part);
             if (state === undefined) delivered.refused++;
             else if (part.requires.length > 0) delivered.mergedLast++;
             if (state !== undefined) yield { ...model, replicas: into(model, to, { state, means }) };
@@ -476,7 +477,7 @@ describe('every execution in parts', () => {
   function* pagesOf({ state, means }: Replica): Generator<readonly [KeyState, ReadonlySet<WriteId>]> {
     yield [state, new Set([...means.merged, ...means.covered])];
     if (state.siblings.length < 2) return;
-    for (const sibling of state.siblings) yield [only([sibling]), new Set([sibling.writeId])];
+    for (const sibling of state.siblings) yield [stateOfOnly([sibling]), new Set([sibling.writeId])];
   }
 
   it.each([
@@ -552,15 +553,15 @@ describe('a history too large to travel beside siblings', () => {
   it('has no last part that tells all, which others have', () => {
     const dead = join(blind('x', 'a', 1), blind('x', 'b', 1));
     const state = join(dead, delta(read(dead), write('y', 'c', 1)));
-    expect(state.closed).toHaveLength(1);
-    expect(lastTellsAll(cut(state, 1))).toBe(false);
-    expect(lastTellsAll(cut(join(dead), 1))).toBe(false);
-    expect(lastTellsAll(cut({ ...emptyState, closed: state.closed }, 1))).toBe(true);
-    expect(lastTellsAll(cut({ ...emptyState, closed: ['a', 'b'].map((id) => id.padEnd(16)) }, 1))).toBe(
-      false,
-    );
-    expect(lastTellsAll(partsOf(join(state, blind('z', 'd', 1)), 1))).toBe(true);
-    expect(lastTellsAll(partsOf(state, 1))).toBe(true);
+    expect(state.supersededIds).toHaveLength(1);
+    expect(lastPartProvesAll(cut(state, 1))).toBe(false);
+    expect(lastPartProvesAll(cut(join(dead), 1))).toBe(false);
+    expect(lastPartProvesAll(cut({ ...emptyState, supersededIds: state.supersededIds }, 1))).toBe(true);
+    expect(
+      lastPartProvesAll(cut({ ...emptyState, supersededIds: ['a', 'b'].map((id) => id.padEnd(16)) }, 1)),
+    ).toBe(false);
+    expect(lastPartProvesAll(partsOf(join(state, blind('z', 'd', 1)), 1))).toBe(true);
+    expect(lastPartProvesAll(partsOf(state, 1))).toBe(true);
   });
 
   it('fits frames, whatever it is made of', () => {

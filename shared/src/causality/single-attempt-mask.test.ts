@@ -1,7 +1,7 @@
 import * as fc from 'fast-check';
 import { expect, it } from 'vitest';
 import type { Sibling } from './key-state.ts';
-import { soleMask, soleOf } from './single-attempt-mask.ts';
+import { singleAttemptMask, idsInMask } from './single-attempt-mask.ts';
 
 const siblingOf = (i: number): Sibling => ({
   writeId: String(i).padStart(16, '.'),
@@ -17,8 +17,8 @@ it('names the siblings that it was made for, however many there are', () => {
     fc.property(fc.array(fc.boolean(), { maxLength: 200 }), (marks) => {
       const siblings = marks.map((_, i) => siblingOf(i));
       const singleAttempt = siblings.filter((_, i) => marks[i]).map(({ writeId }) => writeId);
-      const mask = soleMask({ siblings }, new Set(singleAttempt));
-      expect(soleOf({ siblings }, mask)).toEqual(singleAttempt);
+      const mask = singleAttemptMask({ siblings }, new Set(singleAttempt));
+      expect(idsInMask({ siblings }, mask)).toEqual(singleAttempt);
       expect(mask.endsWith('\0')).toBe(false);
     }),
   );

@@ -62,7 +62,7 @@ const RICH: KeyState = {
       [2, 2 ** 50],
     ],
   },
-  closed: ['\0'.repeat(16), 'z'.repeat(16)],
+  supersededIds: ['\0'.repeat(16), 'z'.repeat(16)],
 };
 const RICH_BODIES_BYTES = 4;
 
@@ -162,9 +162,21 @@ describe('bytes that are no canonical encoding', () => {
     ['another version', encodeState(RICH).with(0, 3), 'unknown key state version'],
     ['siblings out of order', richWith({ siblings: [TWICE_ATTEMPTED, TOMBSTONE] }), 'write-ids out of order'],
     ['a sibling twice', richWith({ siblings: [TWICE_ATTEMPTED, TWICE_ATTEMPTED] }), 'write-ids out of order'],
-    ['closed ids out of order', richWith({ closed: RICH.closed.toReversed() }), 'write-ids out of order'],
-    ['a closed id twice', richWith({ closed: ['a'.repeat(16), 'a'.repeat(16)] }), 'write-ids out of order'],
-    ['a sibling that is closed', richWith({ closed: [PLAIN.writeId] }), 'a closed write among the siblings'],
+    [
+      'closed ids out of order',
+      richWith({ supersededIds: RICH.supersededIds.toReversed() }),
+      'write-ids out of order',
+    ],
+    [
+      'a closed id twice',
+      richWith({ supersededIds: ['a'.repeat(16), 'a'.repeat(16)] }),
+      'write-ids out of order',
+    ],
+    [
+      'a sibling that is closed',
+      richWith({ supersededIds: [PLAIN.writeId] }),
+      'a closed write among the siblings',
+    ],
     ['a sibling without a dot', richWith({ siblings: [{ ...PLAIN, dots: [] }] }), 'a sibling without a dot'],
     [
       'a dot outside the history',
@@ -198,10 +210,14 @@ describe('bytes that are no canonical encoding', () => {
   });
 
   it('are refused with a dot of an actor outside the history', () => {
-    const of = (history: History): KeyState => ({ siblings: [PLAIN], history, closed: [] });
+    const of = (history: History): KeyState => ({ siblings: [PLAIN], history, supersededIds: [] });
     // The index of the last actor, in a history that has lost it.
     const complete = of(historyOf([{ actor: A, counter: 1 }, ...PLAIN.dots]));
-    const shorter = encodeState({ siblings: [], history: historyOf([{ actor: A, counter: 1 }]), closed: [] });
+    const shorter = encodeState({
+      siblings: [],
+      history: historyOf([{ actor: A, counter: 1 }]),
+      supersededIds: [],
+    });
     const forged = Uint8Array.from([
       ...shorter.slice(0, -1),
       ...encodeState(complete).slice(-headsBytes(complete) - PLAIN.body.length - 1),
@@ -251,7 +267,7 @@ describe('a digest', () => {
       changed({ check: 1 }),
       changed({ body: Uint8Array.of(1) }),
       { ...RICH, siblings: [TWICE_ATTEMPTED, PLAIN] },
-      { ...RICH, closed: RICH.closed.slice(1) },
+      { ...RICH, closed: RICH.supersededIds.slice(1) },
       {
         ...RICH,
         history: {

@@ -5,7 +5,7 @@ import { BODY_BYTES_MAX, DOTS_PER_WRITE_MAX } from '../protocol/limits.ts';
 import { compareDots, type Dot } from './dot.ts';
 import { hasDot, type History, readHistory, writeHistory } from './history.ts';
 import {
-  type Folded,
+  type PruneMark,
   isAmong,
   type KeyState,
   type Sibling,
@@ -16,13 +16,14 @@ import {
 /**
  * The canonical encoding of a key state: equal states have equal bytes, on the wire and on disk.
  *
- *     version  history  closed ids  fold?  sibling heads (id, flags, dots, time, TTL?, check, body length)   bodies
- *     '-------------------------------- head, what the digest covers --------------------------------'
+ *     version  history  superseded ids  prune mark?  sibling heads (id, flags, dots, time, TTL?, check, length)  bodies
+ *     '------------------------------------ head, which the digest covers -------------------------------------'
  *
- * A digest needs no bodies, because the heads carry their checks; a replica forwards bodies without looking inside.
+ * The digest needs no bodies, because the heads carry their checksums. A replica forwards bodies without
+ * parsing them.
  */
-const UNFOLDED = 1;
-const FOLDED = 2;
+const UNPRUNED = 1;
+const PRUNED = 2;
 const DELETED = 1;
 const EXPIRES = 2;
 
@@ -34,7 +35,7 @@ export function encodeState(state: KeyState): Uint8Array {
   return withBodies(state);
 }
 
-/** A state as a replica keeps it: its bytes, and their {@link digestOf}, for which the head is encoded once. */
+/** Returns a state's bytes and its {@link digestOf}, encoding the head only once. */
 export function encodeWithDigest(
   key: SipKey,
   state: KeyState,
@@ -43,13 +44,16 @@ export function encodeWithDigest(
   return { bytes: withBodies(state), digest };
 }
 
-/** The head is in the writer already. */
+/** Appends the bodies to the head that is already in the writer. */
 function withBodies(state: KeyState): Uint8Array {
   for (const sibling of state.siblings) writer.bytes(sibling.body);
   return writer.finish();
 }
 
-/** The keyed 128-bit digest by which replicas compare states. It covers nothing local (own actor, sole flags). */
+/**
+ * Returns the keyed 128-bit digest by which replicas compare states. It excludes local data (own actor,
+ * single-attempt marks).
+ */
 export function digestOf(key: SipKey, state: KeyState): Uint8Array {
   writer.reset();
   writeHead(state);
@@ -60,19 +64,19 @@ export function digestOf(key: SipKey, state: KeyState): Uint8Array {
 export function decodeState(bytes: Uint8Array): KeyState {
   const reader = new Reader(bytes);
   const version = reader.u8();
-  if (version !== UNFOLDED && version !== FOLDED) throw new DecodeError('unknown key state version');
+  if (version !== UNPRUNED && version !== PRUNED) throw new DecodeError('unknown key state version');
   const history = readHistory(reader);
-  const closed = readIds(reader);
-  const folded = version === FOLDED ? readFold(reader, closed) : undefined;
+  const supersededIds = readIds(reader);
+  const pruned = version === PRUNED ? readPruneMark(reader, supersededIds) : undefined;
   const bodyLengths: number[] = [];
-  const siblings = readHeads(reader, history, closed, bodyLengths);
+  const siblings = readHeads(reader, history, supersededIds, bodyLengths);
   for (let i = 0; i < siblings.length; i++)
     (siblings[i] as Head).body = reader.bytes(bodyLengths[i] as number);
   reader.finish();
-  return { siblings, history, closed, folded };
+  return { siblings, history, supersededIds, pruned };
 }
 
-/** Bytes of the encoding without the bodies. */
+/** Returns the size of the encoding without the bodies. */
 export function headSize(state: KeyState): number {
   writer.reset();
   writeHead(state);
@@ -80,40 +84,40 @@ export function headSize(state: KeyState): number {
 }
 
 function writeHead(state: KeyState): void {
-  writer.u8(state.folded === undefined ? UNFOLDED : FOLDED);
+  writer.u8(state.pruned === undefined ? UNPRUNED : PRUNED);
   writeHistory(writer, state.history);
-  writer.varint(state.closed.length);
-  for (const writeId of state.closed) writer.latin1(writeId);
-  if (state.folded !== undefined) writeFold(state.folded, state.closed);
+  writer.varint(state.supersededIds.length);
+  for (const writeId of state.supersededIds) writer.latin1(writeId);
+  if (state.pruned !== undefined) writePruneMark(state.pruned, state.supersededIds);
   writer.varint(state.siblings.length);
   for (const sibling of state.siblings) writeSiblingHead(sibling, state.history);
 }
 
-/** Which of the closed ids it names: for each, how many were passed over since the last one. */
-function writeFold({ at, closed: named }: Folded, closed: readonly WriteId[]): void {
+/** Encodes each aged id as the number of superseded ids skipped since the previous one. */
+function writePruneMark({ at, agedIds }: PruneMark, supersededIds: readonly WriteId[]): void {
   writer.varint(at);
-  writer.varint(named.length);
+  writer.varint(agedIds.length);
   let next = 0;
-  for (const writeId of named) {
-    const i = closed.indexOf(writeId, next);
-    assert(i >= 0, 'a fold names closed writes only');
+  for (const writeId of agedIds) {
+    const i = supersededIds.indexOf(writeId, next);
+    assert(i >= 0, 'every aged id is a superseded id');
     writer.varint(i - next);
     next = i + 1;
   }
 }
 
-function readFold(reader: Reader, closed: readonly WriteId[]): Folded {
+function readPruneMark(reader: Reader, supersededIds: readonly WriteId[]): PruneMark {
   const at = reader.varint();
-  const n = reader.count(1, closed.length);
-  const named: WriteId[] = [];
+  const n = reader.count(1, supersededIds.length);
+  const agedIds: WriteId[] = [];
   let next = 0;
   for (let i = 0; i < n; i++) {
     next += reader.varint();
-    const writeId = closed[next++];
+    const writeId = supersededIds[next++];
     if (writeId === undefined) throw new DecodeError('a fold that names a write which is not closed');
-    named.push(writeId);
+    agedIds.push(writeId);
   }
-  return { at, closed: named };
+  return { at, agedIds };
 }
 
 function writeSiblingHead(sibling: Sibling, history: History): void {
@@ -142,14 +146,14 @@ function readIds(reader: Reader): readonly WriteId[] {
   return ids;
 }
 
-/** A sibling whose body is still to come: all bodies follow all heads. */
+/** A sibling whose body has not been read yet: all bodies follow all heads. */
 type Head = Omit<Sibling, 'body'> & { body: Uint8Array };
 const NO_BODY = new Uint8Array(0);
 
 function readHeads(
   reader: Reader,
   history: History,
-  closed: readonly WriteId[],
+  supersededIds: readonly WriteId[],
   bodyLengths: number[],
 ): readonly Head[] {
   const n = reader.count(WRITE_ID_BYTES + 8);
@@ -157,7 +161,7 @@ function readHeads(
   for (let i = 0; i < n; i++) {
     const writeId = reader.latin1(WRITE_ID_BYTES);
     if (i > 0 && writeId <= (heads[i - 1] as Head).writeId) throw new DecodeError('write-ids out of order');
-    if (isAmong(closed, writeId)) throw new DecodeError('a closed write among the siblings');
+    if (isAmong(supersededIds, writeId)) throw new DecodeError('a closed write among the siblings');
     const flags = reader.u8();
     if (flags > DELETED + EXPIRES) throw new DecodeError('unknown sibling flag');
     const dots = readDots(reader, history);

@@ -1,8 +1,8 @@
 import * as fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
-import { compact, isClosed, RUNS_PER_WRITER_MAX, sortedIds, unionOfSorted } from './superseded-ids.ts';
+import { compact, isSuperseded, RUNS_PER_WRITER_MAX, sortedIds, unionOfSorted } from './superseded-ids.ts';
 import { makeActor } from './dot.ts';
-import { emptyState, merge, only } from './key-state.ts';
+import { emptyState, merge, stateOfOnly } from './key-state.ts';
 import { decodeState, encodeState } from './state-codec.ts';
 import { numberedId, RUN_LENGTH_MAX, runId, SEQUENCE_MAX, sequencedId, sourceOf } from './write-id.ts';
 
@@ -30,7 +30,7 @@ describe('the closed ids of a sequenced writer', () => {
         expect(compact(closed)).toBe(closed);
         for (const writer of ['a', 'b'])
           for (const n of range(0, 16))
-            expect(isClosed(closed, of(writer, n))).toBe(
+            expect(isSuperseded(closed, of(writer, n))).toBe(
               replicas.flat().some(([w, m]) => w === writer && m === n),
             );
       }),
@@ -40,14 +40,17 @@ describe('the closed ids of a sequenced writer', () => {
   it('are bounded when the writer skips numbers, and never close a number that it skipped', () => {
     const closed = closing(range(1, 100).map((n) => of('w', 2 * n)));
     expect(closed).toHaveLength(RUNS_PER_WRITER_MAX + 1);
-    expect(range(1, 201).filter((n) => isClosed(closed, of('w', n)))).toEqual(
+    expect(range(1, 201).filter((n) => isSuperseded(closed, of('w', n)))).toEqual(
       range(100 - RUNS_PER_WRITER_MAX, 100).map((n) => 2 * n),
     );
   });
 
   it('tell the newest write from another one under the same number', () => {
     const closed = closing([of('w', 1), of('w', 2)]);
-    expect([isClosed(closed, of('w', 2)), isClosed(closed, of('w', 2, 'xyz'))]).toEqual([true, false]);
+    expect([isSuperseded(closed, of('w', 2)), isSuperseded(closed, of('w', 2, 'xyz'))]).toEqual([
+      true,
+      false,
+    ]);
   });
 
   it('keep the newest numbers of a run that outgrows its id, up to the highest number', () => {
@@ -56,7 +59,7 @@ describe('the closed ids of a sequenced writer', () => {
     const closed = closing([full, of('w', last + 1), of('w', last + 2)]);
     expect(closed).toHaveLength(2);
     const oldest = last + 2 - RUN_LENGTH_MAX;
-    expect([oldest - 1, oldest, SEQUENCE_MAX].map((n) => isClosed(closed, of('w', n)))).toEqual([
+    expect([oldest - 1, oldest, SEQUENCE_MAX].map((n) => isSuperseded(closed, of('w', n)))).toEqual([
       false,
       true,
       true,
@@ -72,15 +75,15 @@ describe('the closed ids of a sequenced writer', () => {
       check: 0,
       body: new Uint8Array(0),
     });
-    const closed = closing([1, 2, 3, 5, 6].map((n) => of('w', n)));
-    const { state } = merge({ ...emptyState, closed }, only([sibling(2), sibling(4)]), NONE);
+    const supersededIds = closing([1, 2, 3, 5, 6].map((n) => of('w', n)));
+    const { state } = merge({ ...emptyState, supersededIds }, stateOfOnly([sibling(2), sibling(4)]), NONE);
     expect(state.siblings).toEqual([sibling(4)]);
   });
 
   it('lose the mark of a reap round when they become part of a run, and still encode', () => {
     const marked = { ...emptyState, closed: [of('w', 1)], folded: { at: 3, closed: [of('w', 1)] } };
-    const { state } = merge(marked, { ...emptyState, closed: [of('w', 2)] }, NONE);
-    expect(decodeState(encodeState(state)).folded).toEqual({ at: 3, closed: [] });
+    const { state } = merge(marked, { ...emptyState, supersededIds: [of('w', 2)] }, NONE);
+    expect(decodeState(encodeState(state)).pruned).toEqual({ at: 3, agedIds: [] });
   });
 });
 
@@ -106,7 +109,7 @@ it('hashed ids stay as they are, also those that begin with a marker by chance',
     fc.property(fc.uniqueArray(hashed, { selector: ([, rest]) => rest.slice(0, 6).join() }), (all) => {
       const ids = sortedIds(all.map(([first, rest]) => String.fromCharCode(first, ...rest)));
       expect(compact(ids)).toBe(ids);
-      expect(ids.filter((id) => !isClosed(ids, id))).toEqual([]);
+      expect(ids.filter((id) => !isSuperseded(ids, id))).toEqual([]);
     }),
   );
 });

@@ -13,17 +13,18 @@ import {
 } from './write-id.ts';
 
 /**
- * The closed writes of a key: a sorted list of the ids of superseded writes. A replica needs them to recognise a retry,
- * and to keep a write dead when a second attempt at it, with another dot, arrives late.
+ * The sorted ids of a key's superseded writes. A replica needs them to recognise a retry, and to keep a write
+ * dead when a duplicate attempt, with another dot, arrives late.
  *
  * The list grows with the number of writers, not of writes, because {@link compact} runs in every merge:
  *
- * - A sequenced writer keeps its newest id, whose fingerprint tells a retry from a reused number. Its older ids become runs.
- * - A numbered id goes as soon as a later id of its issuer promises that it has no second dot.
+ * - A sequenced writer keeps its newest id, whose fingerprint distinguishes a retry from a reused number. Its
+ *   older ids become runs.
+ * - A numbered id is dropped as soon as a later id of its issuer promises that it has no second dot.
  *
  * Only the ids of plain `Idempotency-Key`s accumulate, until reap rounds remove them.
  */
-export type Closed = readonly WriteId[];
+export type SupersededIds = readonly WriteId[];
 
 /**
  * Runs kept for one writer. A writer that numbers its writes of a key consecutively needs one. One that skips numbers
@@ -31,27 +32,27 @@ export type Closed = readonly WriteId[];
  */
 export const RUNS_PER_WRITER_MAX = 8;
 
-/** Returns the same list when there is nothing to compact. */
-export function compact(closed: Closed): Closed {
-  if (closed.length < 2) return closed;
-  const start = lowerBound(closed, SEQUENCED);
-  const end = lowerBound(closed, AFTER_MARKERS);
+/** Compacts sequenced and numbered ids. Returns the same list when there is nothing to compact. */
+export function compact(supersededIds: SupersededIds): SupersededIds {
+  if (supersededIds.length < 2) return supersededIds;
+  const start = lowerBound(supersededIds, SEQUENCED);
+  const end = lowerBound(supersededIds, AFTER_MARKERS);
   const kept: WriteId[] = [];
   for (let i = start; i < end; ) {
-    const source = sourceOf(closed[i] as WriteId);
+    const source = sourceOf(supersededIds[i] as WriteId);
     const first = i;
-    while (closed[i]?.startsWith(source) === true) i++;
-    const ids = closed.slice(first, i);
+    while (supersededIds[i]?.startsWith(source) === true) i++;
+    const ids = supersededIds.slice(first, i);
     for (const id of ids.length === 1 ? ids : source[0] === NUMBERED ? unsettled(ids) : asRuns(source, ids))
       kept.push(id);
   }
-  const isSame = kept.length === end - start && kept.every((id, i) => id === closed[start + i]);
-  return isSame ? closed : closed.slice(0, start).concat(kept, closed.slice(end));
+  const isSame = kept.length === end - start && kept.every((id, i) => id === supersededIds[start + i]);
+  return isSame ? supersededIds : supersededIds.slice(0, start).concat(kept, supersededIds.slice(end));
 }
 
 const AFTER_MARKERS = '\xf3';
 
-function unsettled(ids: Closed): Closed {
+function unsettled(ids: SupersededIds): SupersededIds {
   // An id never settles itself, so the id with the newest promise always stays to carry it.
   const settledBelow = ids.reduce(
     (most, id) => Math.max(most, Math.min(settledBelowOf(id), numberOf(id))),
@@ -60,7 +61,7 @@ function unsettled(ids: Closed): Closed {
   return ids.filter((id) => numberOf(id) >= settledBelow);
 }
 
-function asRuns(source: string, ids: Closed): Closed {
+function asRuns(source: string, ids: SupersededIds): SupersededIds {
   const last = sequenceOf(ids.at(-1) as WriteId);
   const newest = ids.filter((id) => !isRun(id) && sequenceOf(id) === last);
   const older = ids.filter((id) => !newest.includes(id));
@@ -75,38 +76,40 @@ function asRuns(source: string, ids: Closed): Closed {
   return [...runs.slice(0, RUNS_PER_WRITER_MAX).map((run) => runId(source, run)), ...newest].toSorted();
 }
 
-/** Whether the write is known to be superseded, by its own id or by a run. */
-export function isClosed(closed: Closed, id: WriteId): boolean {
-  if (id[0] !== SEQUENCED) return isAmong(closed, id);
+/** Returns whether the write is known to be superseded, by its own id or by a run. */
+export function isSuperseded(supersededIds: SupersededIds, id: WriteId): boolean {
+  if (id[0] !== SEQUENCED) return isAmong(supersededIds, id);
   const sequence = sequenceOf(id);
   const covers = ({ first, last }: Run): boolean => first <= sequence && sequence <= last;
-  return idsOfSource(closed, id).some((other) => other === id || (isRun(other) && covers(runOf(other))));
+  return idsOfSource(supersededIds, id).some(
+    (other) => other === id || (isRun(other) && covers(runOf(other))),
+  );
 }
 
-/** The closed ids that share their writer, or their issuer, with this id. */
-export function idsOfSource(closed: Closed, id: WriteId): Closed {
-  return idsStartingWith(closed, sourceOf(id));
+/** Returns the superseded ids that share their writer, or their issuer, with this id. */
+export function idsOfSource(supersededIds: SupersededIds, id: WriteId): SupersededIds {
+  return idsStartingWith(supersededIds, sourceOf(id));
 }
 
-export function idsStartingWith(sorted: Closed, prefix: string): Closed {
+export function idsStartingWith(sorted: SupersededIds, prefix: string): SupersededIds {
   const start = lowerBound(sorted, prefix);
   let end = start;
   while (sorted[end]?.startsWith(prefix) === true) end++;
   return sorted.slice(start, end);
 }
 
-/** Whether a sorted list has exactly this id. */
-export function isAmong(sorted: Closed, id: WriteId): boolean {
+/** Returns whether a sorted list contains exactly this id. */
+export function isAmong(sorted: SupersededIds, id: WriteId): boolean {
   return sorted[lowerBound(sorted, id)] === id;
 }
 
-export function sortedIds(ids: readonly WriteId[]): Closed {
+export function sortedIds(ids: readonly WriteId[]): SupersededIds {
   if (ids.length <= 1) return ids;
   return [...new Set(ids)].toSorted();
 }
 
 /** Returns one of the two lists when the other is empty. */
-export function unionOfSorted(a: Closed, b: Closed): Closed {
+export function unionOfSorted(a: SupersededIds, b: SupersededIds): SupersededIds {
   if (b.length === 0) return a;
   if (a.length === 0) return b;
   const both: WriteId[] = [];
@@ -127,8 +130,8 @@ export function unionOfSorted(a: Closed, b: Closed): Closed {
   return both;
 }
 
-/** The index of the first id that is not below `text`. */
-function lowerBound(sorted: Closed, text: string): number {
+/** Returns the index of the first id that is not below `text`. */
+function lowerBound(sorted: SupersededIds, text: string): number {
   let low = 0;
   let high = sorted.length;
   while (low < high) {

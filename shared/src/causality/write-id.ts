@@ -1,14 +1,15 @@
 /**
- * A write id names one logical write, however many attempts were made at it. It is 16 bytes as a binary string. Replicas
- * treat it as opaque, except for two families whose closed ids they compact (`closed.ts`):
+ * A write id identifies one logical write across all its attempts. It is 16 bytes, as a binary string.
+ * Replicas treat it as opaque, except for two families that they compact once superseded
+ * (`superseded-ids.ts`):
  *
  *     sequenced   F1  writer (6)  sequence (6)  0 + fingerprint (23 bits)    a write with `Circlet-Sequence`
- *     run         F1  writer (6)  last (6)      1 + length - 1 (23 bits)     consecutive closed writes of that writer
+ *     run         F1  writer (6)  last (6)      1 + length - 1 (23 bits)     consecutive superseded writes of that writer
  *     numbered    F2  issuer (7)  number (4)    settled below (4)            a write without an `Idempotency-Key`
  *
- * Numbers are big-endian, so a sorted list has the ids of one writer or issuer together and in order. Any other id is a
- * hash, and one in 128 begins with a marker by chance. That is harmless: compaction only relates ids that share a writer
- * or an issuer, and such an id shares its next six bytes with no other.
+ * Numbers are big-endian, so a sorted list has the ids of one writer or issuer together and in order. Any
+ * other id is a hash, and one in 128 begins with a marker by chance. That is harmless: compaction only
+ * relates ids that share a writer or an issuer, and such an id shares its next six bytes with no other.
  */
 export type WriteId = string;
 export const WRITE_ID_BYTES = 16;
@@ -33,12 +34,12 @@ export function numberedId(issuer: string, number: number, settledBelow: number)
   return NUMBERED + issuer + bytesOf(number, 4) + bytesOf(settledBelow, 4);
 }
 
-/** The prefix that all ids of one writer, or of one issuer, share. */
+/** Returns the prefix that all ids of one writer, or of one issuer, share. */
 export function sourceOf(id: WriteId): string {
   return id.slice(0, 1 + (id[0] === SEQUENCED ? WRITER_BYTES : ISSUER_BYTES));
 }
 
-/** Of a run, its last sequence number. */
+/** For a run, returns its last sequence number. */
 export const sequenceOf = (id: WriteId): number => numberAt(id, 7, 6);
 export const numberOf = (id: WriteId): number => numberAt(id, 8, 4);
 export const settledBelowOf = (id: WriteId): number => numberAt(id, 12, 4);
@@ -50,7 +51,7 @@ export interface Run {
 
 export const isRun = (id: WriteId): boolean => id[0] === SEQUENCED && id.charCodeAt(13) >= 0x80;
 
-/** The sequence numbers that a sequenced id or a run stands for. */
+/** Returns the sequence numbers that a sequenced id or a run stands for. */
 export function runOf(id: WriteId): Run {
   const last = sequenceOf(id);
   return { first: isRun(id) ? last - (numberAt(id, 13, 3) - RUN_LENGTH_MAX) : last, last };

@@ -1,7 +1,7 @@
 import { actorId } from '../causality/dot.ts';
 import { contextSchema } from '../causality/context.ts';
 import { WRITE_ID_BYTES } from '../causality/key-state.ts';
-import { SOLE_MASK_BYTES_MAX } from '../causality/single-attempt-mask.ts';
+import { SINGLE_ATTEMPT_MASK_BYTES_MAX } from '../causality/single-attempt-mask.ts';
 import {
   binary,
   bool,
@@ -129,7 +129,7 @@ export const readReply = struct({
   content: word('absent', 'digest', 'state', 'suspect'),
   digest,
   /** {@link SoleMask} of its siblings. */
-  singleAttempt: binary(SOLE_MASK_BYTES_MAX),
+  singleAttempt: binary(SINGLE_ATTEMPT_MASK_BYTES_MAX),
   part: varint,
   parts: varint,
   state,

@@ -74,7 +74,7 @@ const STATE: KeyState = {
       [2 ** 40, 2 ** 40 + 300],
     ],
   },
-  closed: ['c'.repeat(16), 'd'.repeat(16)],
+  supersededIds: ['c'.repeat(16), 'd'.repeat(16)],
 };
 
 const CONFIG = {

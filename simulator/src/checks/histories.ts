@@ -1,6 +1,6 @@
 import { compact, isAmong, unionOfSorted } from '@circlet/shared/causality/superseded-ids.ts';
 import type { Dot } from '@circlet/shared/causality/dot.ts';
-import { fold } from '@circlet/shared/causality/prune.ts';
+import { prune } from '@circlet/shared/causality/prune.ts';
 import { covers, hasDot } from '@circlet/shared/causality/history.ts';
 import { emptyState, type KeyState, type Sibling } from '@circlet/shared/causality/key-state.ts';
 import { latin1 } from '@circlet/shared/codec/bytes.ts';
@@ -64,22 +64,22 @@ export class Histories {
     const cut = this.cutAt(pod, at);
     if (changedIn >= cut) return this.withoutOldIds(state, changedIn === cut);
     const { expiredMs = 0 } = this.copies.topologies.of(pod)?.topology.reaped ?? {};
-    const rest = fold(state, cut, expiredMs);
+    const rest = prune(state, cut, expiredMs);
     if (rest !== state) this.checkRest(pod, state, rest, expiredMs);
     return rest;
   }
 
   /** All that a round may take from a row that was written while it ran: the ids that the round before had found closed, also when they come back. */
   private withoutOldIds(state: KeyState, isFirst: boolean): KeyState {
-    if (isFirst) for (const id of state.folded?.closed ?? []) this.oldIds.add(id);
-    const closed = state.closed.filter((id) => !this.oldIds.has(id));
-    return closed.length === state.closed.length ? state : { ...state, closed };
+    if (isFirst) for (const id of state.pruned?.agedIds ?? []) this.oldIds.add(id);
+    const supersededIds = state.supersededIds.filter((id) => !this.oldIds.has(id));
+    return supersededIds.length === state.supersededIds.length ? state : { ...state, supersededIds };
   }
 
   /** Rule 8 in words of our own: nothing goes whole but deletions and what has expired, and that a write is closed is known for one more round. */
   private checkRest(
     pod: string,
-    { siblings, closed, folded }: KeyState,
+    { siblings, supersededIds, pruned }: KeyState,
     rest: KeyState | undefined,
     expiredMs: number,
   ): void {
@@ -89,8 +89,8 @@ export class Histories {
       rest?.siblings.some((other) => other.writeId === writeId && !other.deleted) === true;
     if (siblings.some((sibling) => lives(sibling) && !isLeft(sibling)))
       this.options.blame('I8', `${pod} forgets a value that neither was deleted nor has expired`);
-    const young = closed.filter((id) => folded?.closed.includes(id) !== true);
-    if (!isWithin(young, rest?.closed ?? []))
+    const young = supersededIds.filter((id) => pruned?.agedIds.includes(id) !== true);
+    if (!isWithin(young, rest?.supersededIds ?? []))
       this.options.blame('I8', `${pod} forgets at the first round that a write was closed`);
   }
 
@@ -111,7 +111,7 @@ export class Histories {
 
 /** Whether everything that was seen, and all closed writes, are still known. */
 function hasAll(before: KeyState, after: KeyState): boolean {
-  return covers(after.history, before.history) && isWithin(before.closed, after.closed);
+  return covers(after.history, before.history) && isWithin(before.supersededIds, after.supersededIds);
 }
 
 /** Whether the second list of closed ids says all that the first does, in whatever form. */

@@ -440,7 +440,7 @@ export class KeyLedger {
       );
     if (unissued > 0) this.blame('I4', `${who} covers ${unissued} dots that nobody issued`);
     // What is forgotten since is not named any more, and a cut context may name the dots of live writes only.
-    const namesAll = sent?.context.epoch === context.epoch && context.cut !== true;
+    const namesAll = sent?.context.epoch === context.epoch && context.truncated !== true;
     if (sent !== undefined && namesAll && !covers(context.history, sent.context.history)) {
       this.blame('I5', `${who} covers less than the context it was sent with`);
     }

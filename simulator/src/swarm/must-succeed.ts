@@ -1,4 +1,4 @@
-import { isCut } from '@circlet/shared/causality/context.ts';
+import { isTruncated } from '@circlet/shared/causality/context.ts';
 import type { Call } from '../world/call.ts';
 import type { ReplicaWatch } from '../checks/replica-watch.ts';
 import type { Story } from '../scenarios/story.ts';
@@ -49,7 +49,7 @@ export function mustSucceed(of: {
     request.condition !== undefined || (request.write.deleted && request.context === undefined);
   const canWrite = sloppy ? nodes >= w && owners >= pw : owners >= Math.max(w, pw);
   // What it is to replace may be with an owner that is down, or gone with a disk.
-  const mayBeCut = readsFirst || (request.context !== undefined && isCut(request.context));
+  const mayBeCut = readsFirst || (request.context !== undefined && isTruncated(request.context));
   if (mayBeCut && call.answer?.kind === 'failed' && call.answer.failure.code === 'stale_replicas')
     return canWrite && owners === key.owners && isQuiet(of);
   return canWrite && (!readsFirst || canRead);

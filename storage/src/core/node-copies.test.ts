@@ -134,7 +134,7 @@ describe('a lead that the bus delivers twice (rule 14)', () => {
     const context = contextOf(state, new Set([copyOf(1).writeId]));
     a.deliver(a.frame(a.lead(copyOf(2), { context })));
     const after = must(a.stored(), 'it is stored');
-    expect([writes(after), after.closed]).toEqual([[2], []]);
+    expect([writes(after), after.supersededIds]).toEqual([[2], []]);
     expect(a.deliver(frame)).toEqual([]);
     expect(a.stored()).toEqual(after);
   });

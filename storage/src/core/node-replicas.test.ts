@@ -250,8 +250,8 @@ function fullState(): KeyState {
   expect(writer.size).toBeGreaterThan(CONTEXT_BYTES_MAX - 1000);
   const dots = [{ actor: actors[0] ?? '', counter: 1 }];
   const sibling = { ...copyOf(1, { body: new Uint8Array(BODY_BYTES_MAX).fill(7) }), dots };
-  const closed = Array.from({ length: CLOSED_MAX }, (_, i) => String(i).padStart(16, '#'));
-  return { siblings: [sibling], history, closed };
+  const supersededIds = Array.from({ length: CLOSED_MAX }, (_, i) => String(i).padStart(16, '#'));
+  return { siblings: [sibling], history, supersededIds };
 }
 
 describe('a key with a full history and a value of the largest size', () => {
@@ -266,7 +266,7 @@ describe('a key with a full history and a value of the largest size', () => {
     expect(whole).toMatchObject([{ content: 'state', part: 0, parts: 1 }]);
     expect(decodeState(whole[0]?.state ?? new Uint8Array(0))).toEqual(state);
 
-    const again = made.ask(a, lead(made, copyOf(9, { writeId: state.closed[5] ?? '' })));
+    const again = made.ask(a, lead(made, copyOf(9, { writeId: state.supersededIds[5] ?? '' })));
     expect(again).toMatchObject([{ kind: 'leadReply', outcome: 'closed', part: 0, parts: 1 }]);
     expect(again[0]?.kind === 'leadReply' && decodeState(again[0].state)).toEqual(state);
 
@@ -316,11 +316,11 @@ describe('a key of which two sides of a partition filled the history', () => {
   // Each side is within what its leads may close; the merge is not, and merges are never refused (rule 19).
   const sides = (): readonly KeyState[] => {
     const full = fullState();
-    const closed = full.closed.map((id) => `+${id.slice(1)}`);
+    const supersededIds = full.supersededIds.map((id) => `+${id.slice(1)}`);
     return [
       full,
-      { ...emptyState, closed },
-      { ...emptyState, closed: full.closed.map((id) => `-${id.slice(1)}`) },
+      { ...emptyState, supersededIds },
+      { ...emptyState, supersededIds: full.supersededIds.map((id) => `-${id.slice(1)}`) },
     ];
   };
 
@@ -338,7 +338,7 @@ describe('a key of which two sides of a partition filled the history', () => {
     const read_ = found(made, a).map(({ state }) => decodeState(state));
     expect(Buffer.compare(encodeState(assemble(read_)), whole)).toBe(0);
 
-    const again = made.ask(a, lead(made, copyOf(9, { writeId: sides()[1]?.closed[5] ?? '' })));
+    const again = made.ask(a, lead(made, copyOf(9, { writeId: sides()[1]?.supersededIds[5] ?? '' })));
     expect(again.length).toBeGreaterThan(1);
     const told = again.map((led) => decodeState(led.kind === 'leadReply' ? led.state : new Uint8Array(0)));
     expect(Buffer.compare(encodeState(assemble(told)), whole)).toBe(0);

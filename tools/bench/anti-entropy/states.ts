@@ -48,7 +48,7 @@ export function stateOf(n: number, version: number): KeyState {
     check: crc32(body),
     body,
   };
-  return { siblings: [sibling], history: historyOf(dots), closed: [] };
+  return { siblings: [sibling], history: historyOf(dots), supersededIds: [] };
 }
 
 /** The row of an owner that knows that the write has no twin, as nearly all are known to have none. */

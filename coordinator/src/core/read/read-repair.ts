@@ -58,7 +58,7 @@ export function planRepair(
   );
   if (digests.size <= 1 && !hasSuspect && !hasHolder) return undefined;
   const state = replies.mergedWithSuspects();
-  const isVacant = state.siblings.length + state.history.actors.length + state.closed.length === 0;
+  const isVacant = state.siblings.length + state.history.actors.length + state.supersededIds.length === 0;
   const digest = isVacant ? undefined : latin1(digestOf(env.digestKey, state));
   // A transition replica may hold the only remaining copy, and reads skip it. During a move, only the suspect
   // node itself can query all replicas.

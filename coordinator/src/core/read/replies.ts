@@ -1,6 +1,6 @@
 import { emptyState, type KeyState, merge, type WriteId } from '@circlet/shared/causality/key-state.ts';
 import { assemble } from '@circlet/shared/causality/parts.ts';
-import { type SoleMask, soleOf } from '@circlet/shared/causality/single-attempt-mask.ts';
+import { type SingleAttemptMask, idsInMask } from '@circlet/shared/causality/single-attempt-mask.ts';
 import { decodeState } from '@circlet/shared/causality/state-codec.ts';
 import { type Found, NO_DIGEST } from '@circlet/shared/protocol/replica.ts';
 import type { Tally } from '../request/quorum.ts';
@@ -29,7 +29,7 @@ export interface Contact {
 interface ReplicaReply {
   readonly content: Found['content'];
   readonly digest: string;
-  readonly singleAttempt: SoleMask;
+  readonly singleAttempt: SingleAttemptMask;
   readonly isAuthoritative: boolean;
   readonly isHolder: boolean;
   readonly shownIn: number;
@@ -230,8 +230,8 @@ export class Replies {
     }
   }
 
-  private addSingleAttemptFlags(state: KeyState, mask: SoleMask): void {
-    for (const writeId of soleOf(state, mask)) this.singleAttempt.add(writeId);
+  private addSingleAttemptFlags(state: KeyState, mask: SingleAttemptMask): void {
+    for (const writeId of idsInMask(state, mask)) this.singleAttempt.add(writeId);
   }
 
   /** Returns the authoritative replies that carry a state. */

@@ -1,5 +1,5 @@
-import { type Context, emptyContext, isCut, remembered } from '@circlet/shared/causality/context.ts';
-import { knows, type WriteId } from '@circlet/shared/causality/key-state.ts';
+import { type Context, emptyContext, isTruncated, withoutPruned } from '@circlet/shared/causality/context.ts';
+import { knowsWrite, type WriteId } from '@circlet/shared/causality/key-state.ts';
 import { SMALL_BYTES_MAX } from '@circlet/shared/protocol/limits.ts';
 import type { FullKey } from '@circlet/shared/ring/key.ts';
 import type { OperationReport, Settled, Subject } from '../rpc/report.ts';
@@ -108,7 +108,7 @@ export class Requests {
 
   /** What a cluster before this one had shown, no reap round of this one knows of: its epochs say nothing here. */
   private ofThisCluster(context: Context | undefined): Context | undefined {
-    const isOurs = context?.incarnation === this.membership.ring?.topology.generation;
+    const isOurs = context?.generation === this.membership.ring?.topology.generation;
     return context === undefined || isOurs ? context : { ...context, epoch: undefined };
   }
 
@@ -158,10 +158,12 @@ export class Requests {
 
   private writeOver(reading: Reading, request: WriteRequest, deadlineMs: number): void {
     // It was done before, and the reply to it was lost: whatever its condition meets now, it has been met.
-    if (knows(reading.state, request.write.writeId)) {
+    if (knowsWrite(reading.state, request.write.writeId)) {
       const { context: sent } = request;
       const context =
-        sent === undefined ? contextAgain(reading, request.write.writeId) : remembered(sent, reading.state);
+        sent === undefined
+          ? contextAgain(reading, request.write.writeId)
+          : withoutPruned(sent, reading.state);
       this.write(request, context, deadlineMs, reading);
       return;
     }
@@ -198,7 +200,7 @@ export class Requests {
     const start = (finished: () => void) => this.start(operation, { does: 'write', key, quorum }, finished);
     // Replicas rewrite a heavy row for any write, and the lead replies to a context that was cut short with the whole row.
     const { largeKeys } = this.operations;
-    const rowBytes = largeKeys.isHeavy(key) || isCut(context) ? (largeKeys.bytesOf(key) ?? 0) : 0;
+    const rowBytes = largeKeys.isHeavy(key) || isTruncated(context) ? (largeKeys.bytesOf(key) ?? 0) : 0;
     const bytes = Math.max(bytesOf(request), rowBytes);
     if (bytes <= this.smallBytesMax || this.reserved.has(request.id)) {
       this.smallBytes += bytes;

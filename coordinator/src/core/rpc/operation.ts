@@ -1,5 +1,5 @@
 import type { KeyState, WriteId } from '@circlet/shared/causality/key-state.ts';
-import { lastTellsAll, partsOf } from '@circlet/shared/causality/parts.ts';
+import { lastPartProvesAll, partsOf } from '@circlet/shared/causality/parts.ts';
 import { encodeState } from '@circlet/shared/causality/state-codec.ts';
 import type { SipKey } from '@circlet/shared/hash/siphash.ts';
 import { STATE_PART_BYTES_MAX } from '@circlet/shared/protocol/limits.ts';
@@ -92,7 +92,7 @@ export function mergeRequests(
   clearsSuspect: boolean,
 ): readonly Extract<OutgoingRequest, { kind: 'merge' }>[] {
   const parts = partsOf(state, STATE_PART_BYTES_MAX);
-  const last = lastTellsAll(parts) ? parts.at(-1) : undefined;
+  const last = lastPartProvesAll(parts) ? parts.at(-1) : undefined;
   return parts.map((part) => ({
     kind: 'merge',
     key,

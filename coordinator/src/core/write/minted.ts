@@ -3,7 +3,7 @@ import {
   contextOfSuperseded,
   contextWith,
   delta,
-  soleWrites,
+  singleAttemptWrites,
 } from '@circlet/shared/causality/context.ts';
 import { compareDots, type Dot } from '@circlet/shared/causality/dot.ts';
 import {
@@ -79,7 +79,7 @@ export class MintedWrite {
 
   /** The ids of all writes known to be single-attempt. */
   get singleAttempt(): readonly WriteId[] {
-    const known = soleWrites(this.found?.context ?? this.context);
+    const known = singleAttemptWrites(this.found?.context ?? this.context);
     return this.isSingleAttempt ? [...known, this.write.writeId] : known;
   }
 

@@ -1,5 +1,5 @@
 import { historyOf, withDot } from '@circlet/shared/causality/history.ts';
-import { only } from '@circlet/shared/causality/key-state.ts';
+import { stateOfOnly } from '@circlet/shared/causality/key-state.ts';
 import { encodeState } from '@circlet/shared/causality/state-codec.ts';
 import { describe, expect, it } from 'vitest';
 import type { Quorum } from '../client.ts';
@@ -48,7 +48,7 @@ describe('a write', () => {
     for (const { hintSlots, clearsSuspect, singleAttempt, state } of merges(writing)) {
       expect([hintSlots, clearsSuspect]).toEqual([0, false]);
       expect(singleAttempt).toEqual([idOf('S'), idOf('X')]);
-      expect(state.closed).toEqual([idOf('T')]);
+      expect(state.supersededIds).toEqual([idOf('T')]);
       expect(state.history).toEqual(historyOf([dotOf('a'), dotOf('b', 4)]));
       expect(lettersIn(state)).toEqual(['X']);
     }
@@ -363,7 +363,7 @@ describe('a lead that holds the write already', () => {
     const { env, operation } = writing;
     const alive = stateWith(sibling('Y', 'a', 2), sibling('Z', 'b'));
     const superseder = { ...alive, history: withDot(alive.history, dotOf('a', 1)), closed: [idOf('X')] };
-    const parts = [only([sibling('Y', 'a', 2)]), { ...superseder, siblings: [sibling('Z', 'b')] }];
+    const parts = [stateOfOnly([sibling('Y', 'a', 2)]), { ...superseder, siblings: [sibling('Z', 'b')] }];
     const closed = { outcome: 'closed' as const, dots: [], parts: 2 };
     // A part that comes out of order is not taken; in order they make the whole.
     env.led(operation, 'a', { ...closed, part: 1, state: encodeState(parts[1] ?? superseder) });
@@ -391,7 +391,7 @@ describe('a copy in several parts', () => {
     const { env, operation } = writing;
     const large = Array.from({ length: 4 }, (_, i) => sibling('ABCD'.charAt(i), 'c', i + 1, 400_000));
     const state = { ...stateWith(...large), closed: [idOf('X')] };
-    const parts = [...large.map((each) => only([each])), { ...state, siblings: [] }];
+    const parts = [...large.map((each) => stateOfOnly([each])), { ...state, siblings: [] }];
     parts.forEach((part, i) =>
       env.led(operation, 'a', {
         outcome: 'closed',

@@ -1,4 +1,4 @@
-import { type Context, soleWrites } from '@circlet/shared/causality/context.ts';
+import { type Context, singleAttemptWrites } from '@circlet/shared/causality/context.ts';
 import type { MessageOf } from '@circlet/shared/protocol/message.ts';
 import type { FullKey } from '@circlet/shared/ring/key.ts';
 import { positionOf, vnodeOf } from '@circlet/shared/ring/position.ts';
@@ -327,7 +327,13 @@ export class WriteOperation implements Operation {
     for (const target of this.placement.targets) {
       if (target.status === 'idle' || target.status === 'failed') continue;
       const { key, deadlineMs } = this.options;
-      for (const request of mergeRequests(key, state, soleWrites(context), hintSlotsOf(target), false)) {
+      for (const request of mergeRequests(
+        key,
+        state,
+        singleAttemptWrites(context),
+        hintSlotsOf(target),
+        false,
+      )) {
         env.sendRequest(this, target.node, request, deadlineMs);
       }
     }
@@ -473,7 +479,7 @@ export class WriteOperation implements Operation {
     const { generation } = env.ring.topology;
     this.options.done(env, {
       kind: 'written',
-      context: { ...this.minted.responseContext, incarnation: generation },
+      context: { ...this.minted.responseContext, generation },
     });
   }
 

@@ -1,6 +1,6 @@
 import { type Context, contextOfSome } from '@circlet/shared/causality/context.ts';
 import { hasDot } from '@circlet/shared/causality/history.ts';
-import { knows, type Sibling } from '@circlet/shared/causality/key-state.ts';
+import { knowsWrite, type Sibling } from '@circlet/shared/causality/key-state.ts';
 import type { SipKey } from '@circlet/shared/hash/siphash.ts';
 import type { NewWrite, Reading } from '../../core/client.ts';
 import { etagOf } from '../../core/request/etag.ts';
@@ -41,11 +41,11 @@ export function contextOfLosers(
 ): Context | undefined {
   if (!keyed) return context;
   // Its first attempt has replaced what there was to replace.
-  if (knows(state, writeId)) return undefined;
+  if (knowsWrite(state, writeId)) return undefined;
   const latestMs = latestOf(state.siblings);
   const losers = state.siblings.filter(({ writtenAtMs }) => writtenAtMs < latestMs);
   // Not cut, so that any replica can lead it: what the losers superseded has lost too, wherever it lingers.
-  return losers.length === 0 ? undefined : { ...contextOfSome(losers, context), cut: undefined };
+  return losers.length === 0 ? undefined : { ...contextOfSome(losers, context), truncated: undefined };
 }
 
 function latestOf(siblings: readonly Sibling[]): number {

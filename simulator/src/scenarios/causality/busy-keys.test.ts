@@ -85,7 +85,7 @@ describe('a key that is rewritten without a pause', () => {
         await call('PUT', bucket === 'lww' ? {} : (await call('GET')).context, 'last');
         await gateways.wait(100);
       });
-      for (const { closed } of states()) expect(closed.length).toBeLessThanOrEqual(closedMax);
+      for (const { supersededIds } of states()) expect(supersededIds.length).toBeLessThanOrEqual(closedMax);
       expect(rowBytes()).toBeLessThan(500 + 16 * closedMax);
     },
   );

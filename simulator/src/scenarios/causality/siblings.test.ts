@@ -33,7 +33,7 @@ describe('siblings are exact (I4)', () => {
     // One actor for each lead, however many writes.
     expect(story.stateAt(story.A)?.history.actors.length).toBeLessThanOrEqual(3);
     // Only a write that was read before its copies were placed is not known to be sole, and is closed when it dies.
-    expect(story.stateAt(story.A)?.closed.length).toBeLessThan(50);
+    expect(story.stateAt(story.A)?.supersededIds.length).toBeLessThan(50);
   });
 
   it('and so with a lead that hangs now and then', () => {

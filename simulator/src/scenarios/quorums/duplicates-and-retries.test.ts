@@ -19,7 +19,7 @@ describe('a second copy of a lead request does nothing (rule 14)', () => {
     const context = story.written(story.put('p', 'X'));
     story.written(story.remove('q', { context }));
     story.settle();
-    expect(story.stateAt(story.A)?.closed).toEqual([]);
+    expect(story.stateAt(story.A)?.supersededIds).toEqual([]);
     leads.replay();
     story.settle();
     for (const node of story.owners) expect(story.holds(node)).toEqual([]);

@@ -142,7 +142,7 @@ describe('a write that is superseded before its retry (rule 22)', () => {
     story.written(story.put('q', 'X', { idempotencyKey: 'k', w: 1 }));
     const { context } = story.found(story.get('q'));
     story.written(story.put('q', 'Y', { context, w: 1 }));
-    expect(story.stateAt(A)?.closed).toHaveLength(1);
+    expect(story.stateAt(A)?.supersededIds).toHaveLength(1);
 
     // The client of X tries again, through the same lead, with the others still away: W = 2 cannot be proven.
     const alone = story.put('q', 'X', { idempotencyKey: 'k', w: 2, timeoutMs: 1_000 });

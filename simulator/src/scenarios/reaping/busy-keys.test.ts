@@ -62,10 +62,12 @@ describe('a key that never rests (rule 8)', () => {
       writer.context = story.written(
         story.put('p', `${n}`, { idempotencyKey: `once-${n}`, context: writer.context, w: 3 }),
       );
-    const ids = story.stateAt(story.A)?.closed ?? [];
+    const ids = story.stateAt(story.A)?.supersededIds ?? [];
     expect(ids).toHaveLength(49);
     const remembered = () =>
-      story.owners.map((owner) => story.stateAt(owner)?.closed.filter((id) => ids.includes(id)).length);
+      story.owners.map(
+        (owner) => story.stateAt(owner)?.supersededIds.filter((id) => ids.includes(id)).length,
+      );
     write();
     const late = story.world.tap({ from: 'p', kind: 'merge' }, { delayMs: 350 });
     rounds(1);

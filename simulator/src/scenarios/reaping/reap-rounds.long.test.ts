@@ -366,7 +366,7 @@ describe('reap rounds (rule 8)', () => {
     const put = () => story.put('p', 'two', { context: first, idempotencyKey: 'k' });
     const second = story.written(put());
     world.run(ROUND_MS / 2);
-    expect(story.stateAt(A)?.folded).toBeDefined();
+    expect(story.stateAt(A)?.pruned).toBeDefined();
     expect(story.found(story.get('p', { context: story.written(put()) })).values).toEqual(['two']);
     story.written(story.put('p', 'three', { context: second }));
     expect(story.found(story.get('p', { context: story.written(put()) })).values).toEqual(['three']);
@@ -383,7 +383,7 @@ describe('reap rounds (rule 8)', () => {
     const put = () => story.put('p', 'two', { context: gone, condition, idempotencyKey: 'k', w: 3 });
     story.written(put());
     world.run(ROUND_MS / 2);
-    expect(story.stateAt(A)?.folded).toBeDefined();
+    expect(story.stateAt(A)?.pruned).toBeDefined();
     expect(story.found(story.get('p', { context: story.written(put()) })).values).toEqual(['two']);
   });
 

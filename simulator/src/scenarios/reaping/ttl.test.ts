@@ -75,7 +75,7 @@ describe('a value with a TTL (rule 21)', () => {
     const { world, A } = story;
     const context = story.written(story.put('p', 'old', { w: 3 }));
     story.written(story.remove('p', { w: 3, context }));
-    const isFolded = () => story.stateAt(A)?.folded !== undefined;
+    const isFolded = () => story.stateAt(A)?.pruned !== undefined;
     expect(world.until(isFolded, 2 * ROUND_MS)).toBeDefined();
     world.run(50_000);
     story.written(story.put('p', 'brief', { w: 3, ttlSeconds: 5, idempotencyKey: 'once' }));

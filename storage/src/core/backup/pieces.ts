@@ -7,7 +7,7 @@ import { decodeTopology } from '@circlet/shared/ring/topology.ts';
 import { lastRound } from '../reaping/round-record.ts';
 import { OWES_NOTHING } from '../replica/replica.ts';
 import { decodeRow, encodeRow, type Row, seal, stateOf } from '../store/row.ts';
-import { soleOf } from '@circlet/shared/causality/single-attempt-mask.ts';
+import { idsInMask } from '@circlet/shared/causality/single-attempt-mask.ts';
 import type { Locator, Store, Table } from '../store/store.ts';
 
 /**
@@ -118,8 +118,8 @@ function merged(before: Row | undefined, row: Row, digestKey: SipKey): Row {
   const state = { ...stateOf(row), folded: undefined };
   const other = before === undefined ? emptyState : stateOf(before);
   const singleAttempt = idsOf([
-    ...soleOf(state, row.singleAttempt),
-    ...soleOf(other, before?.singleAttempt ?? ''),
+    ...idsInMask(state, row.singleAttempt),
+    ...idsInMask(other, before?.singleAttempt ?? ''),
   ]);
   return { ...row, ...seal(digestKey, merge(other, state, singleAttempt).state, singleAttempt) };
 }

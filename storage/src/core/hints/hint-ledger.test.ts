@@ -1,7 +1,7 @@
 import { must } from '@circlet/shared/assert.ts';
 import { emptyContext } from '@circlet/shared/causality/context.ts';
 import { emptyState } from '@circlet/shared/causality/key-state.ts';
-import { completed } from '@circlet/shared/causality/parts.ts';
+import { completePart } from '@circlet/shared/causality/parts.ts';
 import { decodeState, encodeState } from '@circlet/shared/causality/state-codec.ts';
 import type { HintPage } from '@circlet/shared/protocol/hint.ts';
 import { STATE_PART_BYTES_MAX } from '@circlet/shared/protocol/limits.ts';
@@ -249,7 +249,10 @@ describe('pages', () => {
     }
     let received = emptyState;
     for (const { state, requires } of parts) {
-      const part = must(completed(received, { state: decodeState(state), requires }), 'parts come in order');
+      const part = must(
+        completePart(received, { state: decodeState(state), requires }),
+        'parts come in order',
+      );
       received = joined(received, part);
     }
     expect(Buffer.compare(encodeState(received), whole.state)).toBe(0);

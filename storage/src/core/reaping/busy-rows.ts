@@ -1,4 +1,4 @@
-import type { ClosedAtCut } from '@circlet/shared/causality/prune.ts';
+import type { IdsAtReapEpoch } from '@circlet/shared/causality/prune.ts';
 import { fromLatin1, latin1 } from '@circlet/shared/codec/bytes.ts';
 import { type SipKey, siphash } from '@circlet/shared/hash/siphash.ts';
 import { NOTHING_WHOLE, rowHash, wholeHash } from '@circlet/shared/merkle/hash.ts';
@@ -11,7 +11,7 @@ import type { Locator } from '../store/store.ts';
 interface AtCut {
   readonly vnode: number;
   readonly hash: string;
-  readonly closed: ClosedAtCut;
+  readonly closed: IdsAtReapEpoch;
 }
 
 /**
@@ -39,14 +39,14 @@ export class BusyRows {
       return;
     if (before !== undefined && (before.changedIn >= epoch || before.suspectSince !== undefined)) return;
     const state = before && stateOf(before);
-    const closed = { all: state?.closed ?? [], old: state?.folded?.closed ?? [] };
+    const closed = { all: state?.supersededIds ?? [], old: state?.pruned?.agedIds ?? [] };
     if (closed.all.length === 0 && this.rows.size >= BUSY_ROWS_MAX) return;
     const hash = before === undefined ? NOTHING_WHOLE : wholeHash(rowHash(prefix, before.digest));
     this.rows.set(latin1(key), { vnode: rangeOf(prefix, 0, this.vnodes).vnode, hash, closed });
     this.ids += closed.all.length;
   }
 
-  closedAtCut({ key }: Locator): ClosedAtCut | undefined {
+  closedAtCut({ key }: Locator): IdsAtReapEpoch | undefined {
     const closed = this.rows.get(latin1(key))?.closed;
     return closed?.all.length === 0 ? undefined : closed;
   }

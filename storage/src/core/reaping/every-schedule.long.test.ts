@@ -1,6 +1,6 @@
 import { must } from '@circlet/shared/assert.ts';
 import { contextOf, delta, emptyContext } from '@circlet/shared/causality/context.ts';
-import { fold } from '@circlet/shared/causality/prune.ts';
+import { prune } from '@circlet/shared/causality/prune.ts';
 import { emptyState, type KeyState, merge, type Sibling } from '@circlet/shared/causality/key-state.ts';
 import { encodeState } from '@circlet/shared/causality/state-codec.ts';
 import { latin1 } from '@circlet/shared/codec/bytes.ts';
@@ -54,7 +54,7 @@ class States {
   }
 
   folded(a: number, at: number): number {
-    return this.once(`${a}@${at}`, () => fold(this.of(a), at, 0) ?? emptyState);
+    return this.once(`${a}@${at}`, () => prune(this.of(a), at, 0) ?? emptyState);
   }
 
   private once(what: string, make: () => KeyState): number {

@@ -1,4 +1,4 @@
-import { fold, foldBusy } from '@circlet/shared/causality/prune.ts';
+import { prune, pruneBusy } from '@circlet/shared/causality/prune.ts';
 import type { KeyState } from '@circlet/shared/causality/key-state.ts';
 import { Reader, Writer } from '@circlet/shared/codec/bytes.ts';
 import { rangeOf } from '@circlet/shared/merkle/range.ts';
@@ -46,10 +46,10 @@ export class Pruner {
     // What an earlier one has cut is folded, but for rows that have come from a backup since.
     if (cut !== this.ring.lastReapEpoch) return undefined;
     const expiredMs = this.ring.topology.reaped?.expiredMs ?? 0;
-    if (changedIn < cut) return this.isDone ? undefined : (state) => fold(state, cut, expiredMs);
+    if (changedIn < cut) return this.isDone ? undefined : (state) => prune(state, cut, expiredMs);
     // Each time that it is met: a write that was in flight when the round ended brings the old ids back.
     const closed = this.busy?.epoch === cut ? this.busy.closedAtCut(at) : undefined;
-    return closed && ((state) => foldBusy(state, closed));
+    return closed && ((state) => pruneBusy(state, closed));
   }
 
   /** Some of what is here others have forgotten already: told to anybody, it would come back. On a full disk it stays. */

@@ -1,4 +1,4 @@
-import { isCut } from '@circlet/shared/causality/context.ts';
+import { isTruncated } from '@circlet/shared/causality/context.ts';
 import { covers } from '@circlet/shared/causality/history.ts';
 import { emptyState, isAmong } from '@circlet/shared/causality/key-state.ts';
 import { partsOf } from '@circlet/shared/causality/parts.ts';
@@ -19,7 +19,7 @@ import type { Readiness } from '../cluster/readiness.ts';
 import { type Before, lead, mergeInto } from './replica.ts';
 import { alarmOnDoubleDots, isRow, type Place, type Replicas, type ReplicasOptions } from './replicas.ts';
 import { type Row, stateOf } from '../store/row.ts';
-import { soleOf } from '@circlet/shared/causality/single-attempt-mask.ts';
+import { idsInMask } from '@circlet/shared/causality/single-attempt-mask.ts';
 import type { Locator, Table } from '../store/store.ts';
 import type { TopologyExchange } from '../cluster/topology-exchange.ts';
 
@@ -171,7 +171,7 @@ export class ReplicaRequests {
     const [hint, own] = [this.replicas.find('hints', at), this.replicas.find('rows', at)];
     if (!isRow(hint) || !isRow(own) || (hint.suspectSince ?? own.suspectSince) !== undefined) return hint;
     const state = decodeState(hint.state);
-    const [singleAttempt, minter] = [soleOf(state, hint.singleAttempt), this.replicas.minter(step)];
+    const [singleAttempt, minter] = [idsInMask(state, hint.singleAttempt), this.replicas.minter(step)];
     const both = mergeInto(own, { state, requires: [] }, singleAttempt, undefined, minter, {
       owed: 0,
       wallMs: 0,
@@ -230,7 +230,7 @@ export class ReplicaRequests {
       ttlSeconds: result.ttlSeconds,
       shownIn: this.replicas.shownIn(after),
     };
-    const isTold = result.outcome === 'closed' || isCut(message.context);
+    const isTold = result.outcome === 'closed' || isTruncated(message.context);
     const states = isTold && isRow(after) ? inParts(after.state) : [NO_STATE];
     states.forEach((state, part) => {
       step.effects.push(send(addressOf(from), { ...led, part, parts: states.length, state }));
@@ -284,11 +284,11 @@ export class ReplicaRequests {
    */
   private isBehind({ key, context, writeId, reconfirms }: MessageOf<'lead'>, before: Before): boolean {
     const { ring } = this.replicas;
-    if (!isCut(context) || reconfirms.length > 0 || ring === undefined) return false;
+    if (!isTruncated(context) || reconfirms.length > 0 || ring === undefined) return false;
     const cut = ring.reapEpochOf(vnodeOf(positionOf(key), ring.vnodes));
     if (context.epoch === undefined || context.epoch < cut) return false;
-    const { history, closed } = isRow(before) ? stateOf(before) : emptyState;
-    return !covers(history, context.history) && !isAmong(closed, writeId);
+    const { history, supersededIds } = isRow(before) ? stateOf(before) : emptyState;
+    return !covers(history, context.history) && !isAmong(supersededIds, writeId);
   }
 
   /** Why a write may not be taken here, whatever it says. */

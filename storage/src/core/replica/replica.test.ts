@@ -58,7 +58,7 @@ describe('a lead', () => {
     const z = put(b, Z, x.returned);
     b.merge(a.state);
     expect(writes(b.state)).toEqual([2, 3]);
-    expect(z.delta.closed).toEqual([X.writeId]);
+    expect(z.delta.supersededIds).toEqual([X.writeId]);
   });
 });
 
@@ -251,7 +251,7 @@ describe('law 5: a sibling is a write, not a dot', () => {
     put(b, tombstone(2), seen(b));
     exchange(a, b);
     expect(writes(a.state)).toEqual([2]);
-    expect(a.state.closed).toEqual([X.writeId]);
+    expect(a.state.supersededIds).toEqual([X.writeId]);
   });
 
   // @rule 1
@@ -285,9 +285,9 @@ describe('rule 8: a write that was under way when a reap round began', () => {
     const a = new Replica('a');
     const dots = led(a);
     put(a, Y, { ...seen(a), writes: [{ writeId: X.writeId, singleAttempt: true }] });
-    expect(a.state.closed).toEqual([]);
+    expect(a.state.supersededIds).toEqual([]);
     expect(again(a, dots)).toMatchObject({ kind: 'led', outcome: 'closed', dots: [] });
-    expect(a.state.closed).toEqual([X.writeId]);
+    expect(a.state.supersededIds).toEqual([X.writeId]);
   });
 
   it('is not taken for superseded by a row that stands for a damaged one', () => {
@@ -395,8 +395,8 @@ describe('rule 19: the cap on siblings', () => {
 
 /** A replica that knows this many closed writes. */
 function closing(count: number, first = 0): KeyState {
-  const closed = Array.from({ length: count }, (_, i) => String(first + i).padStart(16, '#'));
-  return { ...emptyState, closed };
+  const supersededIds = Array.from({ length: count }, (_, i) => String(first + i).padStart(16, '#'));
+  return { ...emptyState, supersededIds };
 }
 
 it('a lead stores a write that was delayed past its own TTL, and the next write removes it', () => {
@@ -443,7 +443,7 @@ describe('the cap on closed writes', () => {
     const a = full();
     put(a, X);
     expect(a.lead(leadOf(tombstone(2), seen(a)))).toMatchObject({ outcome: 'minted' });
-    expect([writes(a.state), a.state.closed.length]).toEqual([[2], CLOSED_MAX + 1]);
+    expect([writes(a.state), a.state.supersededIds.length]).toEqual([[2], CLOSED_MAX + 1]);
     // A tombstone that is known to have no twin closes nothing when the next put replaces it.
     const { history } = seen(a);
     const singleAttempt = { history, writes: [{ writeId: tombstone(2).writeId, singleAttempt: true }] };
@@ -461,7 +461,7 @@ describe('the cap on closed writes', () => {
     const both = seen(a);
     expect(a.lead(leadOf(Z, both, plainKey))).toEqual({ kind: 'refused', reason: 'history_full' });
     expect(a.lead(leadOf(Z, one, plainKey))).toMatchObject({ outcome: 'minted' });
-    expect([writes(a.state), a.state.closed.length]).toEqual([[2, 3], CLOSED_MAX]);
+    expect([writes(a.state), a.state.supersededIds.length]).toEqual([[2, 3], CLOSED_MAX]);
   });
 
   it('lets a put pass that closes no more: a blind one, one over sole writes, one over what is closed already', () => {
@@ -470,11 +470,11 @@ describe('the cap on closed writes', () => {
     expect(a.lead(leadOf(Y))).toMatchObject({ outcome: 'minted' });
     const singleAttempt = { ...x.returned, writes: [{ writeId: X.writeId, singleAttempt: true }] };
     expect(a.lead(leadOf(Z, singleAttempt))).toMatchObject({ outcome: 'minted' });
-    const known = a.state.closed.slice(0, 50).map((writeId) => ({ writeId, singleAttempt: false }));
+    const known = a.state.supersededIds.slice(0, 50).map((writeId) => ({ writeId, singleAttempt: false }));
     expect(a.lead(leadOf(copyOf(4), { ...emptyContext, writes: known }))).toMatchObject({
       outcome: 'minted',
     });
-    expect([writes(a.state), a.state.closed.length]).toEqual([[2, 3, 4], CLOSED_MAX]);
+    expect([writes(a.state), a.state.supersededIds.length]).toEqual([[2, 3, 4], CLOSED_MAX]);
   });
 
   it('is not used up by writes that have no twin, however many siblings were replaced at once', () => {
@@ -485,14 +485,14 @@ describe('the cap on closed writes', () => {
       a.merge(delta, [copy.writeId]);
     }
     expect(a.lead(leadOf(copyOf(200), seen(a)))).toMatchObject({ outcome: 'minted' });
-    expect([writes(a.state), a.state.closed]).toEqual([[200], []]);
+    expect([writes(a.state), a.state.supersededIds]).toEqual([[200], []]);
   });
 
   it('says what it knows of a write that it has met, however full it is', () => {
     const a = full();
     const x = put(a, X);
     expect(a.lead(leadOf(X, seen(a)))).toMatchObject({ outcome: 'held', dots: x.dots });
-    expect(a.lead(leadOf(copyOf(0, { writeId: a.state.closed[7] ?? '' })))).toMatchObject({
+    expect(a.lead(leadOf(copyOf(0, { writeId: a.state.supersededIds[7] ?? '' })))).toMatchObject({
       outcome: 'closed',
     });
   });
@@ -504,7 +504,7 @@ describe('the cap on closed writes', () => {
     put(b, X);
     put(b, Y, seen(b));
     expect(a.merge(joined(closing(CLOSED_MAX, CLOSED_MAX), b.state))).toMatchObject({ kind: 'merged' });
-    expect(a.state.closed).toHaveLength(2 * CLOSED_MAX + 1);
+    expect(a.state.supersededIds).toHaveLength(2 * CLOSED_MAX + 1);
     expect(a.lead(leadOf(Z))).toMatchObject({ outcome: 'minted' });
     expect(a.lead(leadOf(copyOf(4), seen(a)))).toEqual({ kind: 'refused', reason: 'history_full' });
     expect(writes(a.state)).toEqual([2, 3]);
@@ -685,8 +685,8 @@ describe('a row', () => {
     expect([...a.singleAttempt]).toEqual([X.writeId]);
     // Sole, so it has no twin that could turn up: its id is not remembered when it dies.
     put(a, copyOf(4), seen(a));
-    expect(a.state.closed).not.toContain(X.writeId);
-    expect(a.state.closed).toContain(Y.writeId);
+    expect(a.state.supersededIds).not.toContain(X.writeId);
+    expect(a.state.supersededIds).toContain(Y.writeId);
   });
 
   it('learns that a write is sole although the merge brings nothing else', () => {

@@ -1,5 +1,10 @@
 import { idsOfSource, idsStartingWith } from '@circlet/shared/causality/superseded-ids.ts';
-import { type Context, delta, remembered, soleWrites } from '@circlet/shared/causality/context.ts';
+import {
+  type Context,
+  delta,
+  withoutPruned,
+  singleAttemptWrites,
+} from '@circlet/shared/causality/context.ts';
 import { type Dot, isActorOf, makeActor } from '@circlet/shared/causality/dot.ts';
 import { isExpired } from '@circlet/shared/causality/expiry.ts';
 import { hasDot, type History, lastCounter } from '@circlet/shared/causality/history.ts';
@@ -11,12 +16,12 @@ import {
   isEmptyState,
   type KeyState,
   merge,
-  only,
+  stateOfOnly,
   type Sibling,
   type WriteId,
   type WriteIds,
 } from '@circlet/shared/causality/key-state.ts';
-import { completed, type StatePart } from '@circlet/shared/causality/parts.ts';
+import { completePart, type StatePart } from '@circlet/shared/causality/parts.ts';
 import { SEQUENCED, sequenceOf, sourceOf } from '@circlet/shared/causality/write-id.ts';
 import { type SipKey, siphash } from '@circlet/shared/hash/siphash.ts';
 import {
@@ -29,7 +34,7 @@ import {
 } from '@circlet/shared/protocol/limits.ts';
 import type { Lead, Led, RefusalReason } from '@circlet/shared/protocol/replica.ts';
 import { type Row, seal, stateOf } from '../store/row.ts';
-import { soleOf } from '@circlet/shared/causality/single-attempt-mask.ts';
+import { idsInMask } from '@circlet/shared/causality/single-attempt-mask.ts';
 
 /**
  * The rules of one replica for one key, as functions from the row before to the row after. What `before` is:
@@ -80,7 +85,7 @@ export type LeadResult =
 export function lead(before: Before, request: Lead, minter: Minter, hinting: Hinting): LeadResult {
   const row = before === 'corrupt' ? undefined : before;
   const state = row === undefined ? emptyState : stateOf(row);
-  const context = remembered(request.context, state);
+  const context = withoutPruned(request.context, state);
   const left = context === request.context ? undefined : context;
   const known = knownWrite(state, request, minter.serial);
   if (known !== undefined) return known.kind === 'led' ? { ...known, context: left } : known;
@@ -92,7 +97,10 @@ export function lead(before: Before, request: Lead, minter: Minter, hinting: Hin
       : mint(row, state, request.context.history, minter);
   const { writeId, deleted, writtenAtMs, ttlSeconds, check, body } = request;
   const sibling: Sibling = { writeId, dots: [dot], deleted, writtenAtMs, ttlSeconds, check, body };
-  const singleAttempt = idsOf([...soleWrites(context), ...soleOf(state, row?.singleAttempt ?? '')]);
+  const singleAttempt = idsOf([
+    ...singleAttemptWrites(context),
+    ...idsInMask(state, row?.singleAttempt ?? ''),
+  ]);
   const { state: written, doubleDots } = merge(state, delta(context, sibling), singleAttempt);
   const reason = exceededLimit(state, written, request, expiryTime(written, hinting));
   if (reason !== undefined) return { kind: 'refused', reason };
@@ -134,7 +142,7 @@ function exceededLimit(
   if (is.length > was.length && (is.length > request.siblingsMax || isTooLarge())) return 'too_many_siblings';
   // The ways out of a full history close one more id themselves: a write that is not under a plain key, and a delete.
   const reserve = request.deleted ? CLOSED_RESERVE : request.keyed ? 0 : CLOSED_RESERVE / 2;
-  return after.closed.length > Math.max(before.closed.length, CLOSED_MAX + reserve)
+  return after.supersededIds.length > Math.max(before.supersededIds.length, CLOSED_MAX + reserve)
     ? 'history_full'
     : undefined;
 }
@@ -162,7 +170,7 @@ function withoutExpired(state: KeyState, hinting: Hinting, singleAttempt: WriteI
   const hides = oldest.writtenAtMs <= (expired.at(-1)?.writtenAtMs ?? 0);
   return merge(
     state,
-    { ...emptyState, history: only(hides ? expired.slice(0, -1) : expired).history },
+    { ...emptyState, history: stateOfOnly(hides ? expired.slice(0, -1) : expired).history },
     singleAttempt,
   ).state;
 }
@@ -192,8 +200,8 @@ function restate(
   const hasSeen = reconfirms.some((dot) => hasDot(state.history, dot));
   if (row === undefined || row.suspectSince !== undefined || owed !== 0 || !hasSeen)
     return { kind: 'refused', reason: 'not_owner' };
-  const singleAttempt = idsOf(soleOf(state, row.singleAttempt));
-  const { state: next } = merge(state, { ...emptyState, closed: [writeId] }, singleAttempt);
+  const singleAttempt = idsOf(idsInMask(state, row.singleAttempt));
+  const { state: next } = merge(state, { ...emptyState, supersededIds: [writeId] }, singleAttempt);
   return {
     kind: 'led',
     outcome: 'closed',
@@ -217,7 +225,7 @@ function knownWrite(state: KeyState, request: Lead, serial: number): LeadResult 
     const { dots, writtenAtMs, ttlSeconds } = held;
     return { kind: 'led', outcome: 'held', dots, writtenAtMs, ttlSeconds, serial, doubleDots: 0 };
   }
-  if (isAmong(state.closed, writeId)) {
+  if (isAmong(state.supersededIds, writeId)) {
     const { writtenAtMs } = request;
     return { kind: 'led', outcome: 'closed', dots: [], writtenAtMs, serial, doubleDots: 0 };
   }
@@ -226,23 +234,26 @@ function knownWrite(state: KeyState, request: Lead, serial: number): LeadResult 
 }
 
 /** The first half of the id names the Idempotency-Key, and the second the content. */
-function reusedKey({ siblings, closed }: KeyState, writeId: WriteId): 'idempotency_mismatch' | undefined {
+function reusedKey(
+  { siblings, supersededIds }: KeyState,
+  writeId: WriteId,
+): 'idempotency_mismatch' | undefined {
   const clientKey = writeId.slice(0, 8);
   const isReused =
-    idsStartingWith(closed, clientKey).length > 0 ||
+    idsStartingWith(supersededIds, clientKey).length > 0 ||
     siblings.some((each) => each.writeId.startsWith(clientKey));
   return isReused ? 'idempotency_mismatch' : undefined;
 }
 
 /** The context counts too: its holder may have seen writes of this writer that this replica has missed. */
 function usedSequence(
-  { siblings, closed }: KeyState,
+  { siblings, supersededIds }: KeyState,
   { writeId, context }: Lead,
 ): 'sequence_passed' | 'idempotency_mismatch' | undefined {
   const writer = sourceOf(writeId);
   const named = [...siblings, ...context.writes].map((each) => each.writeId);
   const others = [
-    ...idsOfSource(closed, writeId),
+    ...idsOfSource(supersededIds, writeId),
     ...named.filter((id) => id !== writeId && id.startsWith(writer)),
   ];
   const highest = others.reduce((most, id) => Math.max(most, sequenceOf(id)), -1);
@@ -323,9 +334,9 @@ export function mergeInto(
   const row = before === 'corrupt' ? undefined : before;
   if (isClone(row, part.state, minter)) return { kind: 'clone' };
   const state = row === undefined ? emptyState : stateOf(row);
-  const incoming = completed(state, part);
+  const incoming = completePart(state, part);
   if (incoming === undefined) return { kind: 'incomplete' };
-  const allSole = idsOf([...singleAttempt, ...soleOf(state, row?.singleAttempt ?? '')]);
+  const allSole = idsOf([...singleAttempt, ...idsInMask(state, row?.singleAttempt ?? '')]);
   const merged = merge(state, incoming, allSole);
   if (merged.state.siblings.some(({ dots }) => dots.length > DOTS_PER_WRITE_MAX)) {
     return { kind: 'overfull' };

@@ -21,7 +21,7 @@ import {
 } from './replica.ts';
 import type { Fold, Pruner } from '../reaping/pruner.ts';
 import { decodeRow, encodeRow, type Row, seal, stateOf } from '../store/row.ts';
-import { soleOf } from '@circlet/shared/causality/single-attempt-mask.ts';
+import { idsInMask } from '@circlet/shared/causality/single-attempt-mask.ts';
 import type { Entry, Locator, Lookup, Store, Table } from '../store/store.ts';
 
 /**
@@ -165,7 +165,7 @@ export class Replicas {
         const before = this.before(this.store.get('hints', entry.at));
         const part = { state: stateOf(row), requires: [] };
         const hinting = { owed: this.allSlots, wallMs: step.now.wallMs };
-        const singleAttempt = soleOf(part.state, row.singleAttempt);
+        const singleAttempt = idsInMask(part.state, row.singleAttempt);
         const result = mergeInto(before, part, singleAttempt, undefined, this.minter(step), hinting);
         assert(result.kind === 'merged', 'a row is a whole state of another life');
         this.keep(step, false, entry.at, before, result);
@@ -252,7 +252,7 @@ export class Replicas {
     const state = stateOf(row);
     const rest = fold(state);
     if (rest === state) return row;
-    const singleAttempt = idsOf(soleOf(state, row.singleAttempt));
+    const singleAttempt = idsOf(idsInMask(state, row.singleAttempt));
     const folded = rest && {
       ...row,
       ...seal(this.options.clusterKey, rest, singleAttempt),

@@ -3,7 +3,7 @@ import { isNothing, NOTHING, xor } from '@circlet/shared/merkle/hash.ts';
 import { type Range, rangeOf, wholeVnode } from '@circlet/shared/merkle/range.ts';
 import { LEAVES, TREE_DEPTH } from '@circlet/shared/merkle/tree.ts';
 import type { Now } from '@circlet/shared/host/machine.ts';
-import { isFoldable } from '@circlet/shared/causality/prune.ts';
+import { isPrunable } from '@circlet/shared/causality/prune.ts';
 import { decodeRow, stateOf } from '../store/row.ts';
 import type { Entry, Locator, Store } from '../store/store.ts';
 import { hashOf, type Trees } from '../anti-entropy/trees.ts';
@@ -148,7 +148,7 @@ export function isSuspect(entry: Entry): boolean {
 }
 
 function hasDead(entry: Entry, wallMs: number): boolean {
-  return entry.kind === 'found' && isFoldable(stateOf(decodeRow(entry.value)), wallMs);
+  return entry.kind === 'found' && isPrunable(stateOf(decodeRow(entry.value)), wallMs);
 }
 
 /** A small store is not read all day long. */

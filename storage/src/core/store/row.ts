@@ -1,9 +1,9 @@
 import { actorId, type Actor, bootId } from '@circlet/shared/causality/dot.ts';
 import type { KeyState, WriteIds } from '@circlet/shared/causality/key-state.ts';
 import {
-  SOLE_MASK_BYTES_MAX,
-  type SoleMask,
-  soleMask,
+  SINGLE_ATTEMPT_MASK_BYTES_MAX,
+  type SingleAttemptMask,
+  singleAttemptMask,
 } from '@circlet/shared/causality/single-attempt-mask.ts';
 import { decodeState, encodeWithDigest } from '@circlet/shared/causality/state-codec.ts';
 import { DecodeError, latin1, Reader, Writer } from '@circlet/shared/codec/bytes.ts';
@@ -24,7 +24,7 @@ export interface Row {
   readonly digest: string;
   /** The actor that this replica last minted with, and the last counter it issued (law 3). */
   readonly own: { readonly actor: Actor; readonly last: number } | undefined;
-  readonly singleAttempt: SoleMask;
+  readonly singleAttempt: SingleAttemptMask;
   /**
    * Set when the row failed its checksum and has not been made whole from all other owners since: the first write after
    * that, on the monotonic clock of one life of the process.
@@ -48,7 +48,7 @@ export interface Row {
 
 /** Stores that have another are refused by their format. */
 const VERSION = 4;
-const singleAttempt = binary(SOLE_MASK_BYTES_MAX);
+const singleAttempt = binary(SINGLE_ATTEMPT_MASK_BYTES_MAX);
 const disks = list(diskId, REPLICAS_MAX);
 
 const writer = new Writer(4096);
@@ -103,5 +103,5 @@ export function seal(
   known: WriteIds,
 ): Pick<Row, 'state' | 'digest' | 'singleAttempt'> {
   const { bytes, digest } = encodeWithDigest(key, state);
-  return { state: bytes, digest: latin1(digest), singleAttempt: soleMask(state, known) };
+  return { state: bytes, digest: latin1(digest), singleAttempt: singleAttemptMask(state, known) };
 }

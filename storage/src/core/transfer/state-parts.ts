@@ -1,6 +1,6 @@
 import { WRITE_ID_BYTES } from '@circlet/shared/causality/key-state.ts';
 import { dotsBytes, partsOf } from '@circlet/shared/causality/parts.ts';
-import { soleIn, soleOf } from '@circlet/shared/causality/single-attempt-mask.ts';
+import { singleAttemptIn, idsInMask } from '@circlet/shared/causality/single-attempt-mask.ts';
 import { encodeState } from '@circlet/shared/causality/state-codec.ts';
 import { STATE_PART_BYTES_MAX } from '@circlet/shared/protocol/limits.ts';
 import type { StatePartSent } from '@circlet/shared/protocol/state-part.ts';
@@ -10,13 +10,13 @@ import { type Row, stateOf } from '../store/row.ts';
 /** A row as it goes to another storage pod: whole, or in parts that are valid states themselves (rule 3). */
 export function partsOfRow(key: FullKey, row: Row): readonly StatePartSent[] {
   const state = stateOf(row);
-  const singleAttempt = new Set(soleOf(state, row.singleAttempt));
+  const singleAttempt = new Set(idsInMask(state, row.singleAttempt));
   return partsOf(state, STATE_PART_BYTES_MAX).map((each, part, { length: parts }) => ({
     key,
     digest: row.digest,
     part,
     parts,
-    singleAttempt: soleIn(each.state, singleAttempt),
+    singleAttempt: singleAttemptIn(each.state, singleAttempt),
     requires: each.requires,
     state: parts === 1 ? row.state : encodeState(each.state),
   }));
