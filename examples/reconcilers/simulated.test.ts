@@ -11,7 +11,7 @@ const VALUE_BYTES_MAX = 100_000;
 
 /** What a bucket with this module answers: one value of all siblings, and the context of all of them. */
 function read(story: Story, via: string) {
-  const answer = story.answer(story.get(via, { timeoutMs: 500 }));
+  const answer = story.response(story.get(via, { timeoutMs: 500 }));
   if (answer.kind !== 'read') return undefined;
   const { state, context } = answer.reading;
   const values = state.siblings.map((sibling) => storedSample(valueOf(sibling, VALUE_BYTES_MAX)));
@@ -30,7 +30,7 @@ it.each([1, 2, 3, 4, 5, 6])('a merged bucket loses no acknowledged element under
   for (let round = 0; round < ROUNDS; round++) {
     if (round % 10 === 3) world.isolate(oneOf(world.storage));
     if (round % 10 === 5)
-      world.cut([oneOf(world.coordinators)], [oneOf(world.storage), oneOf(world.storage)]);
+      world.partition([oneOf(world.coordinators)], [oneOf(world.storage), oneOf(world.storage)]);
     if (round % 10 === 7) world.restart(oneOf(world.storage));
     if (round % 10 === 9) world.heal();
     // All of them have read before any of them writes.
@@ -44,7 +44,8 @@ it.each([1, 2, 3, 4, 5, 6])('a merged bucket loses no acknowledged element under
       const put = story.put(via, JSON.stringify([...elements, element]), { context, timeoutMs: 500 });
       return [{ element, put }];
     });
-    for (const { element, put } of puts) if (story.answer(put).kind === 'written') acknowledged.push(element);
+    for (const { element, put } of puts)
+      if (story.response(put).kind === 'written') acknowledged.push(element);
   }
   world.heal();
   story.settle(5_000);

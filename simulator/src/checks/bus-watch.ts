@@ -1,6 +1,6 @@
 import type { Message } from '@circlet/shared/protocol/message.ts';
 import { isReplicaRequest } from '@circlet/shared/protocol/message.ts';
-import { Pairs } from '../world/pairs.ts';
+import { PairMap } from '../world/pair-map.ts';
 import type { Frame } from '../world/tap.ts';
 import type { Invariant } from './violation.ts';
 
@@ -8,13 +8,13 @@ import type { Invariant } from './violation.ts';
 export class BusWatch {
   private readonly blame: (invariant: Invariant, what: string) => void;
   /** By life of the coordinator and request id: of whom something was asked and under which topology, until it is answered. */
-  private readonly asked = new Pairs<
+  private readonly asked = new PairMap<
     string | undefined,
     number,
     { readonly boot: string | undefined; readonly topology: string }
   >();
   /** By pod and write. */
-  private readonly deadlines = new Pairs<string, string, number>();
+  private readonly deadlines = new PairMap<string, string, number>();
 
   constructor(blame: (invariant: Invariant, what: string) => void) {
     this.blame = blame;

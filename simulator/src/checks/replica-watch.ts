@@ -224,7 +224,7 @@ export class ReplicaWatch implements WorldWatch {
 
   // ---- topologies ----
 
-  noticed(pod: string, { event, fields }: LogEvent): void {
+  logged(pod: string, { event, fields }: LogEvent): void {
     if (event === 'topology_adopted') this.epochs.adopted(pod, Number(fields?.['epoch']));
     if (event === 'refilled') this.refills.refilled(pod);
   }

@@ -1,7 +1,7 @@
 import { latin1 } from '@circlet/shared/codec/bytes.ts';
 import type { Message, MessageKind } from '@circlet/shared/protocol/message.ts';
 import type { FullKey } from '@circlet/shared/ring/key.ts';
-import { Pairs } from '../world/pairs.ts';
+import { PairMap } from '../world/pair-map.ts';
 import type { Frame } from '../world/tap.ts';
 
 /** What tells something, and the questions to it. Most frames have none of these, and need not be decoded. */
@@ -34,7 +34,7 @@ export class Tellings {
    * What was asked about, by who asked and the number of the question: keys as they are named, or a stretch. Who reads is one life of a
    * coordinator: the next has the same numbers.
    */
-  private readonly reads = new Pairs<string, number, string>();
+  private readonly reads = new PairMap<string, number, string>();
   private readonly asked = new Map<string, Stretch>();
   /** When one last told another of a key, and when it vouched for what it told, as an owner. */
   private readonly toldMs = new Map<string, number>();

@@ -11,7 +11,7 @@ import type { World } from '../world/world.ts';
 
 const CONTEXT_KEYS = new Map([['k1', sipKey(new Uint8Array(16).fill(1))]]);
 
-/** The HTTP surface that ships, of a simulated coordinator. */
+/** The production HTTP API in front of a simulated coordinator. */
 export class SimulatedHttp {
   private readonly world: World;
   private readonly app: App;
@@ -32,11 +32,11 @@ export class SimulatedHttp {
     });
   }
 
-  /** Time goes on until there is an answer. */
+  /** Sends a request and advances virtual time until there is a response. */
   async request(path: string, init?: RequestInit): Promise<Response> {
-    const answer = Promise.resolve(this.app.request(path, init));
+    const response = Promise.resolve(this.app.request(path, init));
     for (;;) {
-      const first = await Promise.race([answer, setImmediate(undefined)]);
+      const first = await Promise.race([response, setImmediate(undefined)]);
       if (first !== undefined) return first;
       this.world.run(1);
     }
@@ -48,8 +48,8 @@ function portOf(world: World, coordinator: string): CoordinatorPort {
     cluster: clusterView('simulated', '0', () => world.coordinator(coordinator)),
     submit: async (request) =>
       await new Promise((resolve) => {
-        world.ask(coordinator, request, ({ answer }) =>
-          resolve(must(answer, 'a call that is over was answered') as ClientAnswer),
+        world.submit(coordinator, request, ({ response }) =>
+          resolve(must(response, 'a finished call has a response') as ClientAnswer),
         );
       }),
     list: async (request) => await new Promise((resolve) => world.list(coordinator, request, resolve)),

@@ -29,12 +29,12 @@ import type { Ring } from '@circlet/shared/ring/topology.ts';
 import { decodeRow, type Row, stateOf } from '@circlet/storage/core/store/row.ts';
 import { locate } from '@circlet/storage/core/hints/hint-ledger.ts';
 import type { Table } from '@circlet/storage/core/store/store.ts';
-import type { Call } from '../world/call.ts';
+import type { ClientCall } from '../world/call.ts';
 import { World } from '../world/world.ts';
 import type { WorldOptions } from '../world/world-options.ts';
 
-/** What a client may say with a request; the quorum's defaults are the HTTP layer's. */
-export interface Asking extends Partial<Omit<Quorum, 'rIsExplicit'>> {
+/** The options of a client request. The quorum defaults are those of the HTTP layer. */
+export interface RequestOptions extends Partial<Omit<Quorum, 'rIsExplicit'>> {
   readonly key?: FullKey;
   readonly context?: Context;
   readonly condition?: Condition;
@@ -42,11 +42,14 @@ export interface Asking extends Partial<Omit<Quorum, 'rIsExplicit'>> {
   readonly idempotencyKey?: string;
   readonly sequence?: number;
   readonly ttlSeconds?: number;
-  /** Called when there is an answer. */
-  readonly answered?: (call: Call) => void;
+  /** Called when the response arrives. */
+  readonly onResponse?: (call: ClientCall) => void;
 }
 
-/** What a read found, in words: live values in alphabetical order, and what the next write is to name. */
+/**
+ * The result of a read: the live values in alphabetical order, the number of tombstones, and the context for
+ * the next write.
+ */
 export interface Found {
   readonly values: readonly string[];
   readonly tombstones: number;
@@ -54,25 +57,27 @@ export interface Found {
 }
 
 /**
- * One key of a small cluster, and those who have to do with it by their part: owners A, B, C in slot order, then the
- * fallbacks D, E, ... in the order in which they stand in. The letters are those of protocol.md.
+ * The fixture of the scenario tests: a small simulated cluster and one key.
+ *
+ * Nodes are named by their role for that key, as in docs/internals/protocol.md: owners A, B, C in slot order,
+ * then fallbacks D, E in the order in which they are used.
  */
 export class Story {
   readonly world: World;
   readonly key: FullKey;
   readonly owners: readonly string[];
   readonly fallbacks: readonly string[];
-  /** N, also when there are fewer members. */
+  /** The replication factor N, even if there are fewer members. */
   private readonly replicas: number;
   private readonly ring: Ring;
   private readonly lists: PreferenceLists;
-  /** By coordinator and life. */
+  /** The write id issuers, by coordinator and boot. */
   private readonly numbers = new Map<string, WriteNumbers>();
 
   constructor(options: WorldOptions, name = 'key') {
     this.world = new World(options);
     this.replicas = options.replicas ?? 3;
-    this.ring = must(this.world.coordinator('p').ring, 'p knows the cluster');
+    this.ring = must(this.world.coordinator('p').ring, 'coordinator p has a topology');
     this.lists = new PreferenceLists(this.ring);
     this.key = keyNamed(name);
     const { owners, fallbacks } = this.preferences(this.key);
@@ -96,7 +101,7 @@ export class Story {
     return must(this.fallbacks[1], 'a second fallback');
   }
 
-  /** Another key of the same vnode, with the same owners and fallbacks. */
+  /** Returns another key of the same vnode, which has the same owners and fallbacks. */
   anotherKey(): FullKey {
     const { vnodes } = this.ring;
     const vnode = vnodeOf(positionOf(this.key), vnodes);
@@ -110,26 +115,30 @@ export class Story {
     return this.lists.of(vnodeOf(positionOf(key), this.ring.vnodes));
   }
 
-  // ---- what clients do ----
+  // ---- client requests ----
 
-  put(via: string, value: string | Uint8Array, asking: Asking = {}): Call {
+  put(via: string, value: string | Uint8Array, options: RequestOptions = {}): ClientCall {
     const bytes = typeof value === 'string' ? new TextEncoder().encode(value) : value;
     const body = encodeBody({ contentType: 'text/plain', meta: [], value: bytes });
-    return this.write(via, false, body, asking);
+    return this.write(via, false, body, options);
   }
 
-  remove(via: string, asking: Asking = {}): Call {
-    return this.write(via, true, new Uint8Array(0), asking);
+  remove(via: string, options: RequestOptions = {}): ClientCall {
+    return this.write(via, true, new Uint8Array(0), options);
   }
 
-  get(via: string, asking: Asking = {}): Call {
-    const { key = this.key, context, answered } = asking;
-    const quorum = this.quorum(asking);
-    return this.world.ask(via, { kind: 'get', key, quorum, atMs: this.wallMs, atLeast: context }, answered);
+  get(via: string, options: RequestOptions = {}): ClientCall {
+    const { key = this.key, context, onResponse } = options;
+    const quorum = this.quorum(options);
+    return this.world.submit(
+      via,
+      { kind: 'get', key, quorum, atMs: this.wallMs, atLeast: context },
+      onResponse,
+    );
   }
 
-  /** The next page of all keys of the bucket, or of those behind a place. */
-  list(via: string, asking: Partial<Omit<ListRequest, 'id'>> = {}): ListAnswer {
+  /** Lists one page of the bucket's keys, from the start or from `options.from`. */
+  list(via: string, options: Partial<Omit<ListRequest, 'id'>> = {}): ListAnswer {
     const from = fullKey(Buffer.from('bucket'), new Uint8Array(0));
     const request = {
       from,
@@ -137,55 +146,57 @@ export class Story {
       limit: 1_000,
       r: 1,
       timeoutMs: TIMEOUT_MS_DEFAULT,
-      ...asking,
+      ...options,
     };
-    let told: ListAnswer | Untold | undefined;
-    this.world.list(via, { atMs: this.wallMs, ...request }, (answer) => (told = answer));
-    this.world.until(() => told !== undefined, request.timeoutMs + 1_000);
-    if (told?.kind !== 'listed') throw new Error(`not listed: ${told?.why ?? 'no answer'}`);
-    return told;
+    let response: ListAnswer | Untold | undefined;
+    this.world.list(via, { atMs: this.wallMs, ...request }, (answer) => (response = answer));
+    this.world.until(() => response !== undefined, request.timeoutMs + 1_000);
+    if (response?.kind !== 'listed') throw new Error(`the listing failed: ${response?.why ?? 'no response'}`);
+    return response;
   }
 
-  /** Runs until the call is answered. */
-  answer(call: Call): Answer {
-    const patience = call.request.quorum.timeoutMs + 1_000;
-    if (this.world.until(() => call.isOver, patience) === undefined) throw new Error('no answer');
-    return must(call.answer, 'the call is over');
+  /** Runs until the call has a response, and returns it. */
+  response(call: ClientCall): Answer {
+    const waitMs = call.request.quorum.timeoutMs + 1_000;
+    if (this.world.until(() => call.isDone, waitMs) === undefined) throw new Error('no response');
+    return must(call.response, 'the call is done');
   }
 
-  /** The context of a write that must have succeeded. */
-  written(call: Call): Context {
-    const answer = this.answer(call);
-    if (answer.kind !== 'written') throw new Error(`not written: ${describe(answer)}`);
-    return answer.context;
+  /** Runs until the write completes and returns its context. Throws if the write failed. */
+  written(call: ClientCall): Context {
+    const response = this.response(call);
+    if (response.kind !== 'written')
+      throw new Error(`expected a successful write, got ${describe(response)}`);
+    return response.context;
   }
 
-  /** What a read that must have succeeded found. */
-  found(call: Call): Found {
-    const answer = this.answer(call);
-    if (answer.kind !== 'read') throw new Error(`not read: ${describe(answer)}`);
-    return foundIn(answer.reading);
+  /** Runs until the read completes and returns its result. Throws if the read failed. */
+  found(call: ClientCall): Found {
+    const response = this.response(call);
+    if (response.kind !== 'read') throw new Error(`expected a successful read, got ${describe(response)}`);
+    return foundIn(response.reading);
   }
 
-  failed(call: Call): Failure {
-    const answer = this.answer(call);
-    if (answer.kind !== 'failed') throw new Error(`not failed: ${describe(answer)}`);
-    return answer.failure;
+  /** Runs until the request completes and returns its failure. Throws if the request succeeded. */
+  failed(call: ClientCall): Failure {
+    const response = this.response(call);
+    if (response.kind !== 'failed') throw new Error(`expected a failure, got ${describe(response)}`);
+    return response.failure;
   }
 
-  /** Everything that is still to happen for this write has happened: copies, hints, read repair. */
+  /** Runs long enough for the background work of a request to finish: replication, hints and read repair. */
   settle(ms = 2_000): void {
     this.world.run(ms);
   }
 
-  /** Runs until no hint is owed to anybody, or fails. */
+  /** Runs until all hints are delivered and returns how long that took. Throws after `maxMs`. */
   untilDrained(maxMs = 60_000): number {
     const took = this.world.until(() => this.hints() === 0, maxMs);
     if (took === undefined) throw new Error(`${this.hints()} hints were never delivered`);
     return took;
   }
 
-  // ---- what lies on the disks ----
+  // ---- disk contents ----
 
   row(node: string, table: Table = 'rows', key = this.key): Row | undefined {
     const found = this.world.store(node).get(table, locate(key));
@@ -197,30 +208,32 @@ export class Story {
     return row === undefined ? undefined : stateOf(row);
   }
 
-  /** Live values in a node's store, as owner or as fallback. */
+  /** Returns the live values that a node stores, as an owner or in a hint. */
   holds(node: string, key = this.key): readonly string[] {
     const states = [this.stateAt(node, 'rows', key), this.stateAt(node, 'hints', key)];
     return states.flatMap((state) => (state === undefined ? [] : valuesOf(state)));
   }
 
-  /** The row fails its checksum from now on. */
-  damage(node: string, table: Table = 'rows', key = this.key): void {
-    this.world.rot(node, table, locate(key));
+  /** Makes the entry fail its checksum from now on. */
+  corrupt(node: string, table: Table = 'rows', key = this.key): void {
+    this.world.corrupt(node, table, locate(key));
   }
 
-  /** The row was damaged and does not vouch yet. */
+  /** Returns whether the row is corrupt, or repaired but not authoritative yet. */
   isSuspect(node: string, key = this.key): boolean {
     const found = this.world.store(node).get('rows', locate(key));
     if (found.kind === 'corrupt') return true;
     return found.kind === 'found' && decodeRow(found.value).suspectSince !== undefined;
   }
 
-  /** Runs until a read may heal a row that was found damaged: two of the longest deadlines and what clocks may err. */
-  untilHealable(): void {
+  /**
+   * Runs until a read may make a corrupt row authoritative again: twice the maximum timeout plus clock error.
+   */
+  untilRepairable(): void {
     this.world.run(2 * (TIMEOUT_MS_MAX + CLOCK_ERROR_MS));
   }
 
-  /** Hint rows on all disks. */
+  /** Counts the hint rows on all disks. */
   hints(): number {
     return this.world.storage.reduce((sum, node) => sum + this.world.store(node).count('hints'), 0);
   }
@@ -229,75 +242,75 @@ export class Story {
     return this.preferences(key).owners;
   }
 
-  /** Dots that stand for two different writes, wherever these are (I9). */
-  doubleDots(keys: readonly FullKey[]): readonly string[] {
-    const doubles: string[] = [];
+  /** Describes every dot that identifies two different writes on any nodes (invariant 9). */
+  duplicateDots(keys: readonly FullKey[]): readonly string[] {
+    const duplicates: string[] = [];
     for (const key of keys) {
       const writes = new Map<string, string>();
       for (const node of this.world.storage) {
         for (const { dots, writeId } of this.stateAt(node, 'rows', key)?.siblings ?? []) {
           for (const { actor, counter } of dots) {
             const dot = `${actor}:${counter}`;
-            if ((writes.get(dot) ?? writeId) !== writeId) doubles.push(`${dot} stands for two writes`);
+            if ((writes.get(dot) ?? writeId) !== writeId) duplicates.push(`${dot} identifies two writes`);
             writes.set(dot, writeId);
           }
         }
       }
     }
-    return doubles;
+    return duplicates;
   }
 
-  /** Whether all owners have a row and all rows are the same bytes. */
+  /** Returns whether every owner has a row, and all of them have the same state bytes. */
   ownersAgree(key = this.key): boolean {
     const [first, ...others] = this.ownersOf(key).map((node) => this.row(node, 'rows', key)?.state);
     return first !== undefined && others.every((state) => state !== undefined && equalBytes(state, first));
   }
 
-  /** The true time, milliseconds since 1970. */
+  /** The true time in milliseconds since 1970. */
   get wallMs(): number {
     return Math.floor(1.8e12 + this.world.nowMs);
   }
 
-  // ---- requests as the HTTP layer makes them ----
+  // ---- requests as the HTTP layer builds them ----
 
-  private write(via: string, deleted: boolean, body: Uint8Array, asking: Asking): Call {
-    const { key = this.key, context, condition, returnValue = false, idempotencyKey, ttlSeconds } = asking;
+  private write(via: string, deleted: boolean, body: Uint8Array, options: RequestOptions): ClientCall {
+    const { key = this.key, context, condition, returnValue = false, idempotencyKey, ttlSeconds } = options;
     const ticket = idempotencyKey === undefined ? this.numbersOf(via).issue(key) : undefined;
     const write: NewWrite = {
-      writeId: ticket?.writeId ?? this.keyedWriteId(key, asking, deleted, body),
+      writeId: ticket?.writeId ?? this.keyedWriteId(key, options, deleted, body),
       keyed: idempotencyKey !== undefined,
-      isSequenced: asking.sequence !== undefined,
+      isSequenced: options.sequence !== undefined,
       deleted,
       writtenAtMs: this.wallMs,
       ttlSeconds,
       check: crc32(body),
       body,
     };
-    const quorum = this.quorum(asking);
-    return this.world.ask(
+    const quorum = this.quorum(options);
+    return this.world.submit(
       via,
       { kind: 'write', key, quorum, write, context, condition, returnValue },
       (call) => {
-        ticket?.complete(call.answer as ClientAnswer);
-        asking.answered?.(call);
+        ticket?.complete(call.response as ClientAnswer);
+        options.onResponse?.(call);
       },
     );
   }
 
   private numbersOf(via: string): WriteNumbers {
     const { world } = this;
-    // Drawn for every write, so that a seed's other draws do not depend on when issuers change.
+    // Drawn for every write, so that the seed's other draws do not depend on when an issuer is replaced.
     const random = new Prng(world.random.id(16).charCodeAt(0) + 256 * this.numbers.size);
-    const life = `${via}/${world.deathsOf(via)}`;
-    const numbers = this.numbers.get(life) ?? new WriteNumbers((bytes) => random.id(bytes));
-    this.numbers.set(life, numbers);
+    const boot = `${via}/${world.deathsOf(via)}`;
+    const numbers = this.numbers.get(boot) ?? new WriteNumbers((bytes) => random.id(bytes));
+    this.numbers.set(boot, numbers);
     return numbers;
   }
 
-  /** One hash names the client's key, another the content (docs/rules.md, rule 2). */
+  /** Derives a write id from two hashes: one of the idempotency key and one of the content (rule 2). */
   private keyedWriteId(
     key: FullKey,
-    { idempotencyKey = '', sequence, context }: Asking,
+    { idempotencyKey = '', sequence, context }: RequestOptions,
     deleted: boolean,
     body: Uint8Array,
   ): string {
@@ -309,16 +322,16 @@ export class Story {
     return hash('key', latin1(key), idempotencyKey, String(deleted)) + content;
   }
 
-  private quorum(asking: Asking): Quorum {
+  private quorum(options: RequestOptions): Quorum {
     const majority = Math.floor(this.replicas / 2) + 1;
     return {
-      r: asking.r ?? majority,
-      rIsExplicit: asking.r !== undefined,
-      w: asking.w ?? majority,
-      pr: asking.pr ?? 0,
-      pw: asking.pw ?? 0,
-      sloppy: asking.sloppy ?? true,
-      timeoutMs: asking.timeoutMs ?? TIMEOUT_MS_DEFAULT,
+      r: options.r ?? majority,
+      rIsExplicit: options.r !== undefined,
+      w: options.w ?? majority,
+      pr: options.pr ?? 0,
+      pw: options.pw ?? 0,
+      sloppy: options.sloppy ?? true,
+      timeoutMs: options.timeoutMs ?? TIMEOUT_MS_DEFAULT,
     };
   }
 }
@@ -328,8 +341,8 @@ export function keyNamed(name: string): FullKey {
   return fullKey(text.encode('bucket'), text.encode(name));
 }
 
-export function foundIn({ state: whole, context, atMs }: Reading): Found {
-  const state = asOf(whole, atMs);
+export function foundIn({ state: stored, context, atMs }: Reading): Found {
+  const state = asOf(stored, atMs);
   const tombstones = state.siblings.filter((sibling) => sibling.deleted).length;
   return { values: valuesOf(state), tombstones, context };
 }
@@ -341,13 +354,13 @@ function valuesOf(state: KeyState): readonly string[] {
     .toSorted();
 }
 
-/** Short values whole, large ones by their first characters. */
+/** Returns a sibling's value as text, truncated to `bytesMax` bytes. */
 export function valueOf({ body, check }: Sibling, bytesMax = 40): string {
-  if (crc32(body) !== check) throw new Error('a body that does not match its check');
+  if (crc32(body) !== check) throw new Error('a body does not match its checksum');
   const { value } = decodeBody(body);
   return new TextDecoder().decode(value.subarray(0, bytesMax));
 }
 
-function describe(answer: Answer): string {
-  return answer.kind === 'failed' ? JSON.stringify(answer.failure) : answer.kind;
+function describe(response: Answer): string {
+  return response.kind === 'failed' ? JSON.stringify(response.failure) : response.kind;
 }

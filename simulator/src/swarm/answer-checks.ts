@@ -3,7 +3,7 @@ import { must } from '@circlet/shared/assert.ts';
 import { asOf } from '@circlet/shared/causality/expiry.ts';
 import { liveSiblings, type Sibling } from '@circlet/shared/causality/key-state.ts';
 import { CLOCK_ERROR_MS } from '@circlet/shared/protocol/limits.ts';
-import type { Call } from '../world/call.ts';
+import type { ClientCall } from '../world/call.ts';
 import type { HeldContext, ReadClaim, WriteRecord } from '../checks/key-ledger.ts';
 import { ownersIn } from '../checks/topologies.ts';
 import { valueOf } from '../scenarios/story.ts';
@@ -81,17 +81,20 @@ export class AnswerChecks {
    * An `r` that the client named is that many who can vouch: owners, and fallbacks that hold the key. "Not found" is as many
    * owners whatever was named (rule 7).
    */
-  vouchers({ key, step, client }: Operation, { askedMs, coordinator, request, answer, ring }: Call): void {
+  vouchers(
+    { key, step, client }: Operation,
+    { sentMs, coordinator, request, response, ring }: ClientCall,
+  ): void {
     const { sloppy } = step.quorum;
     const { watch, tellings } = this.options;
-    const reading = answer?.kind === 'read' ? answer.reading : undefined;
+    const reading = response?.kind === 'read' ? response.reading : undefined;
     const isThere = reading !== undefined && liveSiblings(asOf(reading.state, reading.atMs)).length > 0;
     const { r, pr } = request.quorum;
     const givesWay = isThere && sloppy && step.quorum.r === undefined;
     if (givesWay && pr === 0) return;
     const hasVouched = (owner: string) =>
-      tellings.hasVouched(owner, coordinator, key.key, askedMs) &&
-      !watch.damagedRows.isDoubtfulSince(owner, key.key, askedMs);
+      tellings.hasVouched(owner, coordinator, key.key, sentMs) &&
+      !watch.damagedRows.isDoubtfulSince(owner, key.key, sentMs);
     // Those of the coordinator's topology: it may not have heard of the newest.
     const vouching = ownersIn(must(ring, 'it knows the cluster'), key.key).filter(hasVouched).length;
     if (vouching < pr)
@@ -100,7 +103,7 @@ export class AnswerChecks {
         `${key.name}: ${step.verb} ${step.id} with pr=${pr} was answered by ${vouching}`,
       );
     if (givesWay) return;
-    const holders = isThere && sloppy ? tellings.holdersFor(coordinator, key.key, askedMs) : 0;
+    const holders = isThere && sloppy ? tellings.holdersFor(coordinator, key.key, sentMs) : 0;
     if (vouching + holders < r)
       this.options.blame(
         'I6',

@@ -1,7 +1,7 @@
 import { WINDOW_BYTES } from '@circlet/coordinator/core/rpc/admission.ts';
 import { must } from '@circlet/shared/assert.ts';
-import type { Call } from '../world/call.ts';
-import type { Asking } from '../scenarios/story.ts';
+import type { ClientCall } from '../world/call.ts';
+import type { RequestOptions } from '../scenarios/story.ts';
 import { nameOf } from './in-words.ts';
 import { mustSucceed } from './must-succeed.ts';
 import type { ClientsOptions, Operation } from './operation.ts';
@@ -46,7 +46,7 @@ export class Calls {
     return must(coordinators[(via + attempt) % coordinators.length], 'there is a coordinator');
   }
 
-  asking({ key, step }: Operation): Asking {
+  asking({ key, step }: Operation): RequestOptions {
     return { key: key.key, ...step.quorum };
   }
 
@@ -58,13 +58,13 @@ export class Calls {
   patiently(
     operation: Operation,
     via: string,
-    ask: (answered: (call: Call) => void) => Call,
-    done: (call: Call) => void,
+    ask: (answered: (call: ClientCall) => void) => ClientCall,
+    done: (call: ClientCall) => void,
   ): void {
     const { world } = this.options.story;
     const { step } = operation;
     let isOver = false;
-    const over = (call: Call) => {
+    const over = (call: ClientCall) => {
       if (isOver) return;
       isOver = true;
       this.underWay--;
@@ -72,13 +72,13 @@ export class Calls {
       done(call);
     };
     // An answer that comes before `ask` has returned would find no call to speak of.
-    const answered = (call: Call) => world.time.after(0, () => over(call));
+    const answered = (call: ClientCall) => world.time.after(0, () => over(call));
     this.underWay++;
     const call = ask(answered);
     world.time.after(step.quorum.timeoutMs + PATIENCE_MS, () => {
       if (isOver) return;
       if (
-        !this.options.faults.isDisturbedSince(via, call.askedMs) &&
+        !this.options.faults.isDisturbedSince(via, call.sentMs) &&
         world.isRunning(via) &&
         !world.isFrozen(via)
       )
@@ -87,10 +87,10 @@ export class Calls {
     });
   }
 
-  private check(operation: Operation, call: Call): void {
+  private check(operation: Operation, call: ClientCall): void {
     const { client, step, key } = operation;
     const { blame, plan } = this.options;
-    const said = nameOf(call.answer);
+    const said = nameOf(call.response);
     this.tally.answer(said);
     const { shape } = plan;
     if (

@@ -1,6 +1,6 @@
 import { must } from '@circlet/shared/assert.ts';
 import { TIMEOUT_MS_MIN } from '@circlet/shared/protocol/limits.ts';
-import type { Call } from '../world/call.ts';
+import type { ClientCall } from '../world/call.ts';
 import type { HeldContext } from '../checks/key-ledger.ts';
 import { valueOf } from '../scenarios/story.ts';
 import { AnswerChecks, type Claims } from './answer-checks.ts';
@@ -124,12 +124,17 @@ export class Clients {
   private get(operation: Operation, atLeast: HeldContext | undefined): void {
     const { key, client, step } = operation;
     this.read(operation, atLeast, 'get', (call, claims) => {
-      if (call.answer?.kind === 'read') {
+      if (call.response?.kind === 'read') {
         this.tally.success(step);
-        const held = this.checks.reading(key, call.answer.reading, claims, `${client.name}'s get ${step.id}`);
+        const held = this.checks.reading(
+          key,
+          call.response.reading,
+          claims,
+          `${client.name}'s get ${step.id}`,
+        );
         this.checks.vouchers(operation, call);
         client.held.set(key, held);
-      } else if (call.answer?.kind === 'failed' && call.answer.failure.code === 'stale_replicas') {
+      } else if (call.response?.kind === 'failed' && call.response.failure.code === 'stale_replicas') {
         // What it has seen is out of reach, for now or for ever: half of the clients begin anew.
         if (step.id % 2 === 0) client.held.delete(key);
       }
@@ -141,11 +146,11 @@ export class Clients {
   private add(operation: Operation): void {
     const { key, client, step } = operation;
     this.read(operation, undefined, 'get before add', (call, claims) => {
-      if (call.answer?.kind !== 'read') {
+      if (call.response?.kind !== 'read') {
         operation.ended();
         return;
       }
-      const { reading } = call.answer;
+      const { reading } = call.response;
       this.checks.vouchers(operation, call);
       const held = this.checks.reading(key, reading, claims, `${client.name}'s get ${step.id}`);
       const sets = reading.state.siblings
@@ -159,7 +164,7 @@ export class Clients {
     operation: Operation,
     atLeast: HeldContext | undefined,
     what: string,
-    done: (call: Call, claims: Claims) => void,
+    done: (call: ClientCall, claims: Claims) => void,
   ): void {
     const { key, step } = operation;
     const via = this.calls.coordinator(step, 0);
@@ -170,7 +175,7 @@ export class Clients {
     this.calls.patiently(
       operation,
       via,
-      (answered) => this.options.story.get(via, { ...asking, answered }),
+      (onResponse) => this.options.story.get(via, { ...asking, onResponse }),
       (call) => done(call, claims),
     );
   }

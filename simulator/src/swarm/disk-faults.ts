@@ -50,7 +50,7 @@ export class DiskFaults {
         before(step.backupAgeMs, () => {
           // No pod makes one of rows that it has not sorted: it would not say how old they are.
           if (!RestoredRows.areIn(world.store(step.pod), true))
-            this.backups.set(step, world.backedUp(step.pod));
+            this.backups.set(step, world.takeBackup(step.pod));
         });
     }
   }
@@ -161,7 +161,7 @@ export class DiskFaults {
     const pod = holders.includes(step.pod)
       ? step.pod
       : holders[Number(step.pod.slice(1)) % Math.max(1, holders.length)];
-    if (pod === undefined || !world.rot(pod, step.of, at)) return false;
+    if (pod === undefined || !world.corrupt(pod, step.of, at)) return false;
     watch.rotted(pod, step.of, at);
     if (step.of === 'rows') this.hasDamage = true;
     else this.hasHintDamage = true;
@@ -173,7 +173,7 @@ export class DiskFaults {
     const at = locate(key);
     const owners = this.watch.copies.ownersOf(key);
     for (const owner of isEverywhere ? owners : owners.slice(0, 1)) {
-      if (!this.world.rot(owner, 'rows', at)) continue;
+      if (!this.world.corrupt(owner, 'rows', at)) continue;
       this.tell(`a row of ${owner} goes bad, and nobody reads it`);
       this.watch.rotted(owner, 'rows', at);
       this.hasDamage = true;

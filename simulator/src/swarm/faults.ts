@@ -105,7 +105,7 @@ export class Faults {
         return this.down(step, step.pod, () => world.stop(step.pod));
       case 'crashInTurn':
         world.crashOn(step.pod, { kind: step.on }, step.point);
-        return this.mayDie(step, step.pod, () => !world.forgetCrash(step.pod));
+        return this.mayDie(step, step.pod, () => !world.disarmCrash(step.pod));
       case 'writeError':
         return this.mayDie(step, step.pod, world.failCommit(step.pod, step.kept ? 'kept' : 'lost'));
       case 'freeze':
@@ -223,8 +223,8 @@ export class Faults {
     );
     if (links.some(([from, to]) => this.isMissed(from, to))) this.count(step);
     const ends = links.map(([from, to]) => {
-      this.world.cutOneWay(from, to);
-      return this.once(`cut ${from}>${to}`, () => this.world.bus.mend(from, to));
+      this.world.partitionOneWay(from, to);
+      return this.once(`cut ${from}>${to}`, () => this.world.bus.healOneWay(from, to));
     });
     return () => {
       for (const end of ends) end();
@@ -253,9 +253,9 @@ export class Faults {
   }
 
   private busDeath(step: FaultStep): () => void {
-    this.world.bus.die();
+    this.world.bus.killServer();
     this.count(step);
-    return this.once('busDeath', () => this.world.bus.revive((pod) => !this.isHeld(`plug ${pod}`)));
+    return this.once('busDeath', () => this.world.bus.restartServer((pod) => !this.isHeld(`plug ${pod}`)));
   }
 
   private storm(step: FaultStep & { readonly fault: 'storm' }): () => void {

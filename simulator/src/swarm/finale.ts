@@ -264,7 +264,7 @@ export class Finale {
     const { story } = this.options;
     for (let tries = 0; tries < 3; tries++) {
       const r = Math.max(1, this.readable(key).length);
-      const { kind } = story.answer(story.get('p', { key, r, sloppy: false }));
+      const { kind } = story.response(story.get('p', { key, r, sloppy: false }));
       if (kind === 'read') return;
       story.world.run(2_000);
     }
@@ -289,7 +289,7 @@ export class Finale {
     const { story, keys } = this.options;
     story.world.run(FULL_MS);
     for (const key of keys) this.readAll(key);
-    story.untilHealable();
+    story.untilRepairable();
     // One read heals a damaged row, and the next one brings what only that row had to the others.
     for (const key of [...keys, ...keys]) this.readAll(key);
     story.world.run(REPAIR_MS);
@@ -340,7 +340,7 @@ export class Finale {
   }): void {
     const { story, blame, watch } = this.options;
     const via = story.world.coordinators.at(-1) ?? 'p';
-    const answer = story.answer(story.get(via, { key: of.key, r: of.readable, sloppy: false }));
+    const answer = story.response(story.get(via, { key: of.key, r: of.readable, sloppy: false }));
     // By now: what the last reap round has to take away goes when it is met.
     const there = () => idsOf(watch.copies.merged(of.key)?.siblings ?? []);
     if (answer.kind !== 'read')

@@ -1,8 +1,8 @@
 import type { Answer } from '@circlet/coordinator/core/client.ts';
-import type { Asking } from '../scenarios/story.ts';
+import type { RequestOptions } from '../scenarios/story.ts';
 
 /** What a story says of how something is asked: all but its key, its context, its value and how long its client waits. */
-export function howAsked(asking: Asking): string {
+export function howAsked(asking: RequestOptions): string {
   const { r, w, pr, pw, sloppy, condition, idempotencyKey, returnValue } = asking;
   return [
     size('r', r) + size('w', w) + size('pr', pr) + size('pw', pw),
@@ -13,7 +13,7 @@ export function howAsked(asking: Asking): string {
   ].join('');
 }
 
-const size = (name: string, n: Asking['r']) => (n === undefined ? '' : ` ${name}=${n}`);
+const size = (name: string, n: RequestOptions['r']) => (n === undefined ? '' : ` ${name}=${n}`);
 
 /** What it says of an answer, and under which name it is counted. */
 export function nameOf(answer: Answer | undefined): string {

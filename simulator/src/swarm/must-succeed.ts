@@ -1,5 +1,5 @@
 import { isTruncated } from '@circlet/shared/causality/context.ts';
-import type { Call } from '../world/call.ts';
+import type { ClientCall } from '../world/call.ts';
 import type { ReplicaWatch } from '../checks/replica-watch.ts';
 import type { Story } from '../scenarios/story.ts';
 import type { PlanKey } from './operation.ts';
@@ -22,19 +22,19 @@ export function mustSucceed(of: {
   readonly watch: ReplicaWatch;
   readonly key: PlanKey;
   readonly step: ClientStep;
-  readonly call: Call;
+  readonly call: ClientCall;
 }): boolean {
   const { plan, story, faults, watch, key, step, call } = of;
   const enoughMs = plan.network.hopMs <= 1 ? 200 : 1_000;
   if (!isShortOfReplicas(call) || step.quorum.timeoutMs < enoughMs || !hasRoomForHints(plan.shape))
     return false;
-  if (!faults.disks.areWhole || watch.refills.lastMs >= call.askedMs - SETTLED_MS) return false;
+  if (!faults.disks.areWhole || watch.refills.lastMs >= call.sentMs - SETTLED_MS) return false;
   // While vnodes move, two nodes of a slot have to be there.
-  if (watch.topologies.isMoving || watch.lastMovedMs >= call.askedMs - SETTLED_MS) return false;
-  if (!faults.isCalmSince(call.askedMs)) return false;
-  if (watch.damagedRows.isInDoubtSince(key.key, call.askedMs)) return false;
+  if (watch.topologies.isMoving || watch.lastMovedMs >= call.sentMs - SETTLED_MS) return false;
+  if (!faults.isCalmSince(call.sentMs)) return false;
+  if (watch.damagedRows.isInDoubtSince(key.key, call.sentMs)) return false;
   const isUp = (pod: string) =>
-    story.world.isRunning(pod) && !faults.isDisturbedSince(pod, call.askedMs - SETTLED_MS);
+    story.world.isRunning(pod) && !faults.isDisturbedSince(pod, call.sentMs - SETTLED_MS);
   if (!isUp(call.coordinator)) return false;
   const members = watch.topologies.newest?.topology.members.map(({ name }) => name) ?? [];
   const owners = watch.copies.ownersOf(key.key).filter(isUp).length;
@@ -50,13 +50,13 @@ export function mustSucceed(of: {
   const canWrite = sloppy ? nodes >= w && owners >= pw : owners >= Math.max(w, pw);
   // What it is to replace may be with an owner that is down, or gone with a disk.
   const mayBeCut = readsFirst || (request.context !== undefined && isTruncated(request.context));
-  if (mayBeCut && call.answer?.kind === 'failed' && call.answer.failure.code === 'stale_replicas')
+  if (mayBeCut && call.response?.kind === 'failed' && call.response.failure.code === 'stale_replicas')
     return canWrite && owners === key.owners && isQuiet(of);
   return canWrite && (!readsFirst || canRead);
 }
 
 function isQuiet({ story, faults, watch, call }: Parameters<typeof mustSucceed>[0]): boolean {
-  const sinceMs = call.askedMs - DRAINED_MS;
+  const sinceMs = call.sentMs - DRAINED_MS;
   return (
     !watch.losses.haveBeen &&
     faults.isCalmSince(sinceMs) &&
@@ -64,9 +64,9 @@ function isQuiet({ story, faults, watch, call }: Parameters<typeof mustSucceed>[
   );
 }
 
-function isShortOfReplicas({ answer }: Call): boolean {
-  if (answer === undefined) return true;
-  if (answer.kind !== 'failed') return false;
-  const { code } = answer.failure;
+function isShortOfReplicas({ response }: ClientCall): boolean {
+  if (response === undefined) return true;
+  if (response.kind !== 'failed') return false;
+  const { code } = response.failure;
   return code === 'quorum_unavailable' || code === 'timeout' || code === 'stale_replicas';
 }

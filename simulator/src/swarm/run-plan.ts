@@ -132,7 +132,7 @@ class Run {
     this.story = story;
     const { world } = story;
     world.bus.hopMs = () => hopIn(plan, world.random.next);
-    world.bus.keepsFrames = true;
+    world.bus.archivesFrames = true;
     const told = (of: Match, tell: (message: Message, frame: Frame) => void) =>
       world.tap({ ...of, where: (message, frame) => (tell(message, frame), false) }, 'watch');
     told({ from: world.coordinators, kind: ['lead', 'merge', 'read'] }, (message, frame) =>

@@ -2,9 +2,9 @@ import type { Answer, Failure, Reading } from '@circlet/coordinator/core/client.
 import { must } from '@circlet/shared/assert.ts';
 import type { Message } from '@circlet/shared/protocol/message.ts';
 import type { Ring } from '@circlet/shared/ring/topology.ts';
-import type { Call } from '../world/call.ts';
+import type { ClientCall } from '../world/call.ts';
 import type { HeldContext, KeyLedger, WriteRecord } from '../checks/key-ledger.ts';
-import type { Asking } from '../scenarios/story.ts';
+import type { RequestOptions } from '../scenarios/story.ts';
 import type { AnswerChecks, ClaimingWrite } from './answer-checks.ts';
 import type { Calls } from './calls.ts';
 import { howAsked } from './in-words.ts';
@@ -12,10 +12,10 @@ import type { ClientsOptions, Operation } from './operation.ts';
 import type { ClientStep } from './plan.ts';
 import type { Tally } from './tally.ts';
 
-type Writer = Required<Pick<Asking, 'idempotencyKey' | 'sequence'>>;
+type Writer = Required<Pick<RequestOptions, 'idempotencyKey' | 'sequence'>>;
 
 interface WriteUnderWay extends ClaimingWrite {
-  readonly asking: Asking;
+  readonly asking: RequestOptions;
   /** The first is 0: its condition is checked, and it is the client's own. */
   readonly attempt: number;
   /** Of its coordinator, when it was asked. */
@@ -64,7 +64,7 @@ export class Writes {
     const operation = { ...planned, step: repeatable(planned.step, sent) };
     const { step, key } = operation;
     const isDelete = step.verb === 'delete' || step.verb === 'blindDelete';
-    const asking: Asking = {
+    const asking: RequestOptions = {
       ...this.calls.asking(operation),
       ...(sent && { context: sent.context }),
       ...((step.retries > 0 || step.batch?.isKeyed === true) && { idempotencyKey: `i${step.id}` }),
@@ -88,17 +88,17 @@ export class Writes {
       let record: WriteRecord | undefined;
       const { world } = this.options.story;
       const ring = world.isRunning(via) ? world.coordinator(via).ring : undefined;
-      const ask = (answered: (call: Call) => void) => {
+      const ask = (onResponse: (call: ClientCall) => void) => {
         const { story } = this.options;
         const call = isDelete
-          ? story.remove(via, { ...asking, answered })
-          : story.put(via, value, { ...asking, answered });
+          ? story.remove(via, { ...asking, onResponse })
+          : story.put(via, value, { ...asking, onResponse });
         if (call.request.kind !== 'write') throw new Error('a write is asked as a write');
         const { writeId, check, writtenAtMs, ttlSeconds } = call.request.write;
         const hangs = story.world.isFrozen(via);
         const deadlineMs = hangs
           ? Number.POSITIVE_INFINITY
-          : call.askedMs + step.quorum.timeoutMs + DEADLINE_SLACK_MS;
+          : call.sentMs + step.quorum.timeoutMs + DEADLINE_SLACK_MS;
         const { ledger } = key;
         record = ledger.attempt({
           writeId,
@@ -135,49 +135,53 @@ export class Writes {
     return { idempotencyKey: last?.idempotencyKey ?? `i${step.id}`, sequence: (last?.sequence ?? 0) + 1 };
   }
 
-  private took(write: WriteUnderWay, call: Call): void {
+  private took(write: WriteUnderWay, call: ClientCall): void {
     const { key, record, step, attempt } = write;
     const { ledger } = key;
-    const { answer } = call;
+    const { response } = call;
     const isRepeat = attempt >= REPEAT;
-    const atMs = call.answeredMs ?? this.options.story.world.nowMs;
-    if (answer?.kind === 'written' || answer?.kind === 'read') {
-      this.succeeded(write, call, answer, atMs);
+    const atMs = call.respondedMs ?? this.options.story.world.nowMs;
+    if (response?.kind === 'written' || response?.kind === 'read') {
+      this.succeeded(write, call, response, atMs);
       return;
     }
-    if (answer?.kind === 'nothing') {
+    if (response?.kind === 'nothing') {
       this.checks.vouchers(write, call);
       if (!isRepeat) this.tally.success(step);
       this.checks.nothing(write);
     }
-    if (answer?.kind === 'failed' && answer.failure.code === 'timeout' && answer.failure.outcome === 'none')
+    if (
+      response?.kind === 'failed' &&
+      response.failure.code === 'timeout' &&
+      response.failure.outcome === 'none'
+    )
       this.options.blame('I12', `${record.name} timed out, and nothing is said to have happened`);
-    if (answer?.kind === 'failed') this.checks.refusal(write, answer.failure.code);
-    ledger.conclude(record, answer === undefined ? 'unknown' : outcomeOf(answer), atMs);
-    if (answer?.kind === 'failed' && answer.failure.code === 'idempotency_mismatch')
+    if (response?.kind === 'failed') this.checks.refusal(write, response.failure.code);
+    ledger.conclude(record, response === undefined ? 'unknown' : outcomeOf(response), atMs);
+    if (response?.kind === 'failed' && response.failure.code === 'idempotency_mismatch')
       this.options.blame(
         'I12',
         `${record.name} is asked for again as it was, and is said to be another write`,
       );
-    if (answer?.kind === 'failed' && answer.failure.code === 'sequence_passed' && !isRepeat)
+    if (response?.kind === 'failed' && response.failure.code === 'sequence_passed' && !isRepeat)
       this.options.blame(
         'I12',
         `${record.name} has the highest number of its writer, and is said to be passed`,
       );
     // What it has seen is out of reach, for now or for ever: half of the clients begin anew.
-    if (answer?.kind === 'failed' && answer.failure.code === 'stale_replicas' && step.id % 2 === 0)
+    if (response?.kind === 'failed' && response.failure.code === 'stale_replicas' && step.id % 2 === 0)
       write.client.held.delete(key);
     if (isRepeat) return;
-    const isRefused = answer !== undefined && isFinal(answer);
+    const isRefused = response !== undefined && isFinal(response);
     if (isRefused) this.tally.refused(step);
-    const isOver = answer?.kind === 'nothing' || isRefused;
+    const isOver = response?.kind === 'nothing' || isRefused;
     if (isOver || attempt >= step.retries) write.ended();
     else this.calls.later(RETRY_MS[step.id % 4] ?? 0, () => write.again(attempt + 1));
   }
 
   private succeeded(
     write: WriteUnderWay,
-    call: Call,
+    call: ClientCall,
     answer: Extract<Answer, { readonly kind: 'written' | 'read' }>,
     atMs: number,
   ): void {
@@ -204,7 +208,7 @@ export class Writes {
     return held;
   }
 
-  private acknowledged(write: WriteUnderWay, call: Call, atMs: number): void {
+  private acknowledged(write: WriteUnderWay, call: ClientCall, atMs: number): void {
     const { key, record } = write;
     if (write.attempt === 0) this.checks.condition(write);
     const { watch } = this.options;
@@ -214,7 +218,7 @@ export class Writes {
     key.ledger.conclude(record, 'ok', atMs, owners, any);
     const now = must(call.ring, 'it knows the cluster');
     const rings = write.ring === undefined || write.ring === now ? [now] : [write.ring, now];
-    watch.placement.acknowledged(key.key, record, { any, owners }, call.askedMs, rings);
+    watch.placement.acknowledged(key.key, record, { any, owners }, call.sentMs, rings);
   }
 }
 

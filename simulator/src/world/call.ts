@@ -1,42 +1,45 @@
 import type { Answer, ClientRequest } from '@circlet/coordinator/core/client.ts';
 import type { Ring } from '@circlet/shared/ring/topology.ts';
 
-/** A client's request under way, or answered. */
-export class Call {
+/** A client request to a simulated coordinator, and its response once there is one. */
+export class ClientCall {
   readonly coordinator: string;
   readonly request: ClientRequest;
-  readonly askedMs: number;
-  answer: Answer | undefined;
-  answeredMs: number | undefined;
-  /** The coordinator's when it answered, which may be the last thing it did. */
+  readonly sentMs: number;
+  response: Answer | undefined;
+  respondedMs: number | undefined;
+  /**
+   * The coordinator's ring at the time of the response. Saved because the coordinator may crash right
+   * afterwards.
+   */
   ring: Ring | undefined;
-  private readonly answered: (call: Call) => void;
+  private readonly onResponse: (call: ClientCall) => void;
 
   constructor(
     coordinator: string,
     request: ClientRequest,
-    askedMs: number,
-    answered: (call: Call) => void = () => undefined,
+    sentMs: number,
+    onResponse: (call: ClientCall) => void = () => undefined,
   ) {
-    this.answered = answered;
+    this.onResponse = onResponse;
     this.coordinator = coordinator;
     this.request = request;
-    this.askedMs = askedMs;
+    this.sentMs = sentMs;
   }
 
-  end(answer: Answer, atMs: number, ring: Ring | undefined): void {
+  end(response: Answer, atMs: number, ring: Ring | undefined): void {
     this.ring = ring;
-    this.answer = answer;
-    this.answeredMs = atMs;
-    this.answered(this);
+    this.response = response;
+    this.respondedMs = atMs;
+    this.onResponse(this);
   }
 
-  get isOver(): boolean {
-    return this.answer !== undefined;
+  get isDone(): boolean {
+    return this.response !== undefined;
   }
 
-  /** How long the client waited. */
+  /** The latency that the client saw; infinite until there is a response. */
   get tookMs(): number {
-    return (this.answeredMs ?? Number.POSITIVE_INFINITY) - this.askedMs;
+    return (this.respondedMs ?? Number.POSITIVE_INFINITY) - this.sentMs;
   }
 }

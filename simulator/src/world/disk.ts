@@ -5,21 +5,21 @@ import { MemoryStore } from '@circlet/storage/core/store/memory-store.ts';
 import type { Store } from '@circlet/storage/core/store/store.ts';
 import { isDamage } from '@circlet/storage/sqlite/errors.ts';
 
-/** What survives a pod's process. Opened anew after each crash; only committed turns are in it. */
+/** A pod's persistent storage. It is reopened after each crash and holds only what was committed. */
 export interface Disk {
   open(): Store;
-  /** A copy of what is committed now, under the same disk id. */
+  /** Returns a copy of the committed data, with the same disk id. */
   snapshot?(): Disk;
-  /** Remembers where the log ends, for a commit that is to be torn. */
-  markLog?(): void;
-  /** The power failed while the last commit was synced. */
+  /** Records the current end of the WAL, so that the next commit can be torn. */
+  markWal?(): void;
+  /** Simulates a power failure while the last commit was being synced. */
   tearLastCommit?(random: () => number): boolean;
-  /** One bit near the end of the log is flipped: for the engine it ends there. */
-  flipLog?(random: () => number): boolean;
-  /** One bit of one row is flipped in the closed file. */
-  flipRow?(random: () => number): boolean;
-  /** The process ended for this reason: an engine may have to remember it. */
-  failed?(error: unknown): void;
+  /** Flips one bit near the end of the WAL, which makes the engine truncate the WAL there. */
+  flipWalBit?(random: () => number): boolean;
+  /** Flips one bit of one row in the closed database file. */
+  flipRowBit?(random: () => number): boolean;
+  /** Reports the error that ended the process, which the engine may have to record for the next boot. */
+  recordFailure?(error: unknown): void;
   remove?(): void;
 }
 
@@ -32,8 +32,8 @@ export const memoryDisk: NewDisk = (diskId) => {
       store.rollback();
       return store;
     },
-    // As an empty file takes the place of one that is set aside.
-    failed: (error) => {
+    // As with SQLite, a corrupt store is quarantined and replaced by an empty one.
+    recordFailure: (error) => {
       if (isDamage(error)) store = new MemoryStore(store.disk.slice(1) + store.disk.slice(0, 1));
     },
   };
@@ -41,7 +41,7 @@ export const memoryDisk: NewDisk = (diskId) => {
 
 const META = ['topology', 'signature', 'sorted', 'last-reap', 'folded'];
 
-/** A copy of what a store holds now, under the same disk id: a backup, or a volume that was cloned. */
+/** Copies a store's current contents to a disk with the same id, like a cloned volume. */
 export function copyOf(store: Store, onto: NewDisk): Disk {
   const disk = onto(store.disk);
   const copy = disk.open();
@@ -59,13 +59,13 @@ export function copyOf(store: Store, onto: NewDisk): Disk {
   return disk;
 }
 
-/** What a store would put into a backup now. */
+/** Returns the encoded pieces of a backup of the store. */
 export function backupOf(store: Store): readonly Uint8Array[] {
   return [...piecesOf(store)].map(({ encoded }) => encoded);
 }
 
-/** The disk that a backup is restored to: another one than any before. */
-export function restoredTo(disk: Disk, backup: readonly Uint8Array[], key: SipKey): Disk {
+/** Restores a backup onto `disk`, which must have an id that was never used before. */
+export function restoreOnto(disk: Disk, backup: readonly Uint8Array[], key: SipKey): Disk {
   const store = disk.open();
   store.begin();
   for (const piece of backup) putPiece(store, key, piece);

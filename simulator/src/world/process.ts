@@ -1,28 +1,33 @@
 import type { Clock, Scheduler } from '@circlet/shared/host/ports.ts';
 import type { VirtualTime } from './virtual-time.ts';
 
-/** What this life's clocks show beyond the world's: monotonic clocks of two pods have nothing in common (rule 15). */
+/**
+ * The offsets of one boot's clocks from virtual time. The monotonic clocks of two pods are unrelated (rule
+ * 15).
+ */
 export interface ClockSkew {
   readonly monoMs: number;
   readonly wallMs: number;
-  /** How much faster the clocks run than the world's: 0.0002 is 200 ppm. Default 0. */
+  /** How much faster the clocks run than virtual time: 0.0002 is 200 ppm. Default 0. */
   readonly drift?: number;
 }
 
-/** From "something has arrived" to the turn that handles it. */
-const TURN_DELAY_MS = 0.02;
+/** The delay between the arrival of an event and the commit group that handles it. */
+const DEFER_MS = 0.02;
 
-/** An alarm is never so early, by a rounding error, that the time it was set for has not come and never will. */
+/**
+ * The shortest alarm delay. Without it, rounding could fire an alarm just before its due time, over and over.
+ */
 const TIMER_STEP_MS = 0.001;
 
 /**
- * One life of a pod. Whatever happens to it goes through `run`, so that a frozen process does nothing until it thaws,
- * and then everything at once, late; and a dead one does nothing any more.
+ * One boot of a pod. All of its work goes through `run`: a frozen process queues the work and does it when it
+ * thaws, and a dead process drops it.
  */
 export class Process {
   readonly clock: Clock;
   readonly scheduler: Scheduler;
-  /** A process that gets no CPU: every turn comes so much later. */
+  /** Extra delay for every commit group and alarm, to simulate CPU starvation. */
   slowMs = 0;
   private readonly time: VirtualTime;
   private readonly rate: number;
@@ -35,22 +40,22 @@ export class Process {
   constructor(time: VirtualTime, { monoMs, wallMs, drift = 0 }: ClockSkew) {
     this.time = time;
     this.rate = 1 + drift;
-    const bornMs = time.nowMs;
+    const startMs = time.nowMs;
     this.clock = {
       now: () => {
-        const livedMs = (time.nowMs - bornMs) * this.rate;
+        const uptimeMs = (time.nowMs - startMs) * this.rate;
         return {
-          monoMs: monoMs + bornMs + livedMs + this.jumpedMs,
-          wallMs: wallMs + bornMs + livedMs + this.steppedMs,
+          monoMs: monoMs + startMs + uptimeMs + this.jumpedMs,
+          wallMs: wallMs + startMs + uptimeMs + this.steppedMs,
         };
       },
     };
     this.scheduler = {
-      defer: (run) => this.after(TURN_DELAY_MS + this.slowMs, run),
+      defer: (run) => this.after(DEFER_MS + this.slowMs, run),
       alarm: (ms, run) => {
-        const mine = ++this.alarm;
+        const alarmId = ++this.alarm;
         this.after(Math.max(TIMER_STEP_MS, ms / this.rate) + this.slowMs, () => {
-          if (mine === this.alarm) run();
+          if (alarmId === this.alarm) run();
         });
       },
     };
@@ -74,12 +79,12 @@ export class Process {
     this.backlog = [];
   }
 
-  /** The monotonic clock leaps, as after a suspended machine went on. */
+  /** Moves the monotonic clock forward, as when a suspended machine resumes. */
   jump(ms: number): void {
     this.jumpedMs += ms;
   }
 
-  /** The wall clock is set, forwards or backwards. */
+  /** Steps the wall clock forwards or backwards. */
   step(ms: number): void {
     this.steppedMs += ms;
   }

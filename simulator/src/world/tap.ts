@@ -2,7 +2,7 @@ import { Reader } from '@circlet/shared/codec/bytes.ts';
 import { type FrameHeader, readHeader, readMessages } from '@circlet/shared/protocol/frame.ts';
 import { type Message, type MessageKind, schemaByTag } from '@circlet/shared/protocol/message.ts';
 
-/** Bytes on their way from one pod to another. */
+/** A frame in flight from one pod to another, decoded on demand. */
 export class Frame {
   readonly from: string;
   readonly to: string;
@@ -25,7 +25,10 @@ export class Frame {
     return (this.decoded ??= readMessages(new Reader(this.bytes, this.open().bodyAt)));
   }
 
-  /** Whether a message of these kinds is in it. Most frames are echoes, and are not decoded to learn that. */
+  /**
+   * Returns whether the frame has a message of one of these kinds. Reads only the tags, because most frames
+   * are heartbeats.
+   */
   carries(kinds: readonly MessageKind[]): boolean {
     this.kinds ??= this.readKinds();
     return this.kinds.some((kind) => kinds.includes(kind));
@@ -51,26 +54,26 @@ export class Frame {
   }
 }
 
-/** Which frames a tap is about: all of these that are given, and the last two of one and the same message. */
+/** Selects frames. Every given field must match, and `kind` and `where` must match the same message. */
 export interface Match {
   readonly from?: string | readonly string[];
   readonly to?: string | readonly string[];
   readonly kind?: MessageKind | readonly MessageKind[];
   readonly where?: (message: Message, frame: Frame) => boolean;
-  /** Only the first so many. */
+  /** Matches only the first `times` frames. */
   readonly times?: number;
-  /** Nothing can match now, so no frame need be decoded. */
+  /** Returns true while nothing can match, which saves decoding frames. */
   readonly isIdle?: () => boolean;
 }
 
 export type TapAction =
   | 'watch'
   | 'drop'
-  /** Kept until `release`. */
+  /** Holds the frames until `release`. */
   | 'hold'
-  /** One more copy, after so long. */
+  /** Delivers each frame, and a duplicate after this delay. */
   | { readonly copyAfterMs: number }
-  /** Late, and so out of order. */
+  /** Delays each frame, so that later frames overtake it. */
   | { readonly delayMs: number };
 
 interface TapBus {
@@ -78,7 +81,7 @@ interface TapBus {
   stop(): void;
 }
 
-/** What a story does to chosen frames between chosen pods. */
+/** Intercepts matching frames on the bus, to watch, drop, hold, duplicate, delay or replay them. */
 export class Tap {
   /** Every frame that matched, in order. */
   readonly frames: Frame[] = [];
@@ -97,8 +100,8 @@ export class Tap {
     return this.frames.length;
   }
 
-  /** False when the tap takes care of the frame itself. */
-  lets(frame: Frame): boolean {
+  /** Applies the tap's action to a frame. Returns false if the bus must not deliver the frame itself. */
+  letsPass(frame: Frame): boolean {
     if (this.seen === (this.match.times ?? Number.POSITIVE_INFINITY) || !matches(this.match, frame))
       return true;
     this.frames.push(frame);
@@ -117,12 +120,12 @@ export class Tap {
     return false;
   }
 
-  /** Later frames pass. What is held stays held. */
+  /** Lets later frames pass. Held frames stay held. */
   stop(): void {
     this.bus.stop();
   }
 
-  /** What was held goes on its way, and later frames pass. */
+  /** Delivers the held frames and lets later frames pass. */
   release(): void {
     this.stop();
     const { held } = this;
@@ -130,7 +133,7 @@ export class Tap {
     for (const frame of held) this.bus.forward(frame, 0);
   }
 
-  /** Everything seen is delivered once more, to whoever now has the receiver's place. */
+  /** Delivers every matched frame again, to the process that now runs in the receiving pod. */
   replay(): void {
     for (const frame of this.frames) this.bus.forward(frame, 0);
   }

@@ -1,16 +1,19 @@
 import { crc32 } from 'node:zlib';
 
-/** A running hash of everything that happened: two runs of one seed must end with the same one (FNV-1a, twice). */
+/**
+ * A running hash of every event (two FNV-1a-style words). Two runs of the same seed must end with the same
+ * digest.
+ */
 export class Trace {
   events = 0;
   private a = 0x811c9dc5;
   private b = 0x01000193;
 
-  add(atMs: number, what: string, bytes?: Uint8Array): void {
+  add(atMs: number, label: string, bytes?: Uint8Array): void {
     this.events++;
     this.mix(Math.floor(atMs * 1e6) >>> 0);
-    for (let i = 0; i < what.length; i++) this.mix(what.charCodeAt(i));
-    // Every byte counts, hashed natively: frames are most of what happens.
+    for (let i = 0; i < label.length; i++) this.mix(label.charCodeAt(i));
+    // Frames are most of the input, so their bytes are hashed with the native CRC-32.
     if (bytes !== undefined) this.mix(crc32(bytes));
   }
 

@@ -4,64 +4,67 @@ import type { Role } from '@circlet/shared/host/machine.ts';
 import type { Prng } from '@circlet/shared/prng.ts';
 import { PAYLOAD_BYTES_MAX } from '@circlet/shared/protocol/limits.ts';
 import { listenSubjects } from '@circlet/shared/protocol/subjects.ts';
-import { Pairs } from './pairs.ts';
+import { PairMap } from './pair-map.ts';
 import type { Process } from './process.ts';
 import { Frame, type Match, Tap, type TapAction } from './tap.ts';
 import type { VirtualTime } from './virtual-time.ts';
 
-/** A pod's connection to the bus, for one life of it. */
+/** A pod's connection to the bus, for one boot. */
 interface Endpoint {
   readonly id: string;
   readonly process: Process;
   readonly subjects: readonly string[];
   listener: TransportListener | undefined;
-  /** Whether the server has its subscriptions. */
+  /** Whether the server has this connection's subscriptions. */
   subscribed: boolean;
 }
 
-/** What may happen to any frame on its second hop. Shares are in [0, 1]. */
+/** Random network faults, applied to each frame on its second hop. Probabilities are in [0, 1]. */
 export interface Weather {
   readonly loss: number;
   readonly duplicate: number;
-  /** Of frames that come up to `delayMs` late, and so out of order. */
+  /** The probability that a frame is delayed by up to `delayMs`, and so reordered. */
   readonly delay: number;
   readonly delayMs: number;
 }
 
 const SERVER = '';
-const FAIR: Weather = { loss: 0, duplicate: 0, delay: 0, delayMs: 0 };
-/** Of every so many frames one is kept for a replay, and so many of them at the most. */
+const NO_FAULTS: Weather = { loss: 0, duplicate: 0, delay: 0, delayMs: 0 };
+/** One frame in ARCHIVE_EVERY is a candidate for the replay archive, which holds at most ARCHIVE_FRAMES. */
 const ARCHIVE_EVERY = 16;
 const ARCHIVE_FRAMES = 256;
 
 /**
- * A bus with a server in the middle, as NATS has: a frame takes one hop to the server, which looks who listens at that
- * moment, and one hop on. Frames of one sender to one receiver stay in order unless a tap or the weather says otherwise;
- * what is under way to a pod that dies is lost without a word; what finds nobody comes back as `undelivered`.
+ * Simulates NATS. A frame takes one hop to the server, which looks up the subscribers at that moment, and a
+ * second hop to each of them.
+ *
+ * Frames from one sender to one receiver stay in order unless a tap or the weather reorders them. Frames in
+ * flight to a pod that dies are lost silently. A frame with no subscriber is reported to its sender as
+ * `undelivered`.
  */
 export class VirtualBus {
-  /** Milliseconds of one hop. */
+  /** Returns the latency of one hop. */
   hopMs: () => number;
-  weather: Weather = FAIR;
-  /** Told of everything that reaches a pod, before the pod. */
+  weather: Weather = NO_FAULTS;
+  /** Called for every frame that reaches a pod, before the pod sees it. */
   onDelivery: (frame: Frame) => void = () => undefined;
-  /** Old frames are remembered, for `replay`. */
-  keepsFrames = false;
+  /** Whether to archive a sample of the frames for `replay`. */
+  archivesFrames = false;
   private readonly time: VirtualTime;
   private readonly prng: Prng;
   private readonly cluster: string;
   private readonly endpoints = new Map<string, Endpoint>();
-  /** Who listens to what, as the server knows it: most frames go to one subject of one pod. */
+  /** The subscribers of each subject. Most subjects belong to a single pod. */
   private readonly listeners = new Map<string, Endpoint[]>();
-  private readonly cuts = new Set<string>();
-  /** Frames kept on links that are clogged. */
+  private readonly partitions = new Set<string>();
+  /** The frames queued on each clogged link. */
   private readonly clogs = new Map<string, Frame[]>();
   private taps: Tap[] = [];
-  /** When the last frame on each hop arrives: the next one cannot overtake it. */
-  private readonly lastArrival = new Pairs<string, string, number>();
+  /** The arrival time of the last frame on each hop, which the next frame must not overtake. */
+  private readonly lastArrival = new PairMap<string, string, number>();
   private frozen: (() => void)[] | undefined;
-  /** Grows when the server dies: what was under way in it is gone. */
-  private life = 0;
+  /** Incremented when the server dies, to drop the frames that were in flight to it. */
+  private serverBoot = 0;
   private isServerDead = false;
   private archive: Frame[] = [];
   private framesSeen = 0;
@@ -75,11 +78,11 @@ export class VirtualBus {
 
   connect(id: string, role: Role, name: string, process: Process): Transport {
     const subjects = listenSubjects(this.cluster, role, name);
-    const before = this.endpoints.get(id);
+    const previous = this.endpoints.get(id);
     const endpoint: Endpoint = { id, process, subjects, listener: undefined, subscribed: false };
     this.endpoints.set(id, endpoint);
     for (const subject of subjects) {
-      const others = (this.listeners.get(subject) ?? []).filter((other) => other !== before);
+      const others = (this.listeners.get(subject) ?? []).filter((other) => other !== previous);
       this.listeners.set(subject, [...others, endpoint]);
     }
     return {
@@ -90,13 +93,15 @@ export class VirtualBus {
       },
       send: (subject, bytes, token) => {
         if (!endpoint.subscribed || process.isDead) return;
-        const { life } = this;
-        this.hop(id, SERVER, () => this.atServer(life, () => this.route(endpoint, subject, bytes, token)));
+        const { serverBoot } = this;
+        this.hop(id, SERVER, () =>
+          this.atServer(serverBoot, () => this.route(endpoint, subject, bytes, token)),
+        );
       },
     };
   }
 
-  /** The connection is gone: the server drops the subscriptions, and what the pod sends is lost. */
+  /** Breaks a pod's connection: the server drops its subscriptions, and whatever the pod sends is lost. */
   unplug(id: string): void {
     const endpoint = this.endpoints.get(id);
     if (endpoint === undefined) return;
@@ -120,20 +125,20 @@ export class VirtualBus {
     return this.endpoints.get(id)?.subscribed === true;
   }
 
-  /** Frames from one to the other vanish; the sender learns nothing. */
-  cutOneWay(from: string, to: string): void {
-    this.cuts.add(`${from}>${to}`);
+  /** Drops all frames in this direction, without an error for the sender. */
+  partitionOneWay(from: string, to: string): void {
+    this.partitions.add(`${from}>${to}`);
   }
 
   heal(): void {
-    this.cuts.clear();
+    this.partitions.clear();
   }
 
-  mend(from: string, to: string): void {
-    this.cuts.delete(`${from}>${to}`);
+  healOneWay(from: string, to: string): void {
+    this.partitions.delete(`${from}>${to}`);
   }
 
-  /** Frames on the link are kept until `unclog`. */
+  /** Queues the frames on this link until `unclog`. */
   clog(from: string, to: string): void {
     const link = `${from}>${to}`;
     if (!this.clogs.has(link)) this.clogs.set(link, []);
@@ -141,12 +146,12 @@ export class VirtualBus {
 
   unclog(from: string, to: string): void {
     const link = `${from}>${to}`;
-    const kept = this.clogs.get(link) ?? [];
+    const queued = this.clogs.get(link) ?? [];
     this.clogs.delete(link);
-    for (const frame of kept) this.forward(frame, 0);
+    for (const frame of queued) this.forward(frame, 0);
   }
 
-  /** The server stops, with all that is under way in it. */
+  /** Freezes the server. Frames that reach it wait until `thaw`. */
   freeze(): void {
     this.frozen ??= [];
   }
@@ -157,16 +162,16 @@ export class VirtualBus {
     for (const work of held) work();
   }
 
-  /** The server is gone: every connection breaks, and what it held is lost. */
-  die(): void {
-    this.life++;
+  /** Kills the server: every connection breaks, and the frames in it are lost. */
+  killServer(): void {
+    this.serverBoot++;
     this.isServerDead = true;
     if (this.frozen !== undefined) this.frozen = [];
     for (const id of this.endpoints.keys()) this.unplug(id);
   }
 
-  /** It is back; pods reconnect one by one, within a few tenths of a second. */
-  revive(reconnects: (id: string) => boolean): void {
+  /** Restarts the server. Pods reconnect one by one, within a few tenths of a second. */
+  restartServer(reconnects: (id: string) => boolean): void {
     this.isServerDead = false;
     for (const [id, { process }] of this.endpoints) {
       this.time.after(100 + this.prng.next() * 300, () => {
@@ -175,11 +180,14 @@ export class VirtualBus {
     }
   }
 
-  /** So many frames of the past, whatever their age, to whoever has the receiver's place now. */
+  /**
+   * Delivers random archived frames again, however old, to the process that now runs in the receiving pod.
+   * Returns how many.
+   */
   replay(frames: number): number {
     const { archive } = this;
     for (let i = 0; i < frames && archive.length > 0; i++) {
-      this.forward(must(archive[this.prng.u32() % archive.length], 'a frame of the archive'), 0);
+      this.forward(must(archive[this.prng.u32() % archive.length], 'an archived frame'), 0);
     }
     return Math.min(frames, archive.length);
   }
@@ -195,32 +203,32 @@ export class VirtualBus {
     return tap;
   }
 
-  private atServer(life: number, work: () => void): void {
-    if (life !== this.life) return;
+  private atServer(serverBoot: number, work: () => void): void {
+    if (serverBoot !== this.serverBoot) return;
     if (this.frozen === undefined) work();
     else this.frozen.push(work);
   }
 
   private route(from: Endpoint, subject: string, bytes: Uint8Array, token: number): void {
-    let heard = false;
+    let hasSubscriber = false;
     for (const to of this.listeners.get(subject) ?? []) {
       if (!to.subscribed) continue;
-      heard = true;
-      if (this.cuts.size > 0 && this.cuts.has(`${from.id}>${to.id}`)) continue;
+      hasSubscriber = true;
+      if (this.partitions.size > 0 && this.partitions.has(`${from.id}>${to.id}`)) continue;
       const frame = new Frame(from.id, to.id, bytes);
-      if (this.taps.length === 0 || this.taps.every((tap) => tap.lets(frame))) this.carry(frame);
+      if (this.taps.length === 0 || this.taps.every((tap) => tap.letsPass(frame))) this.carry(frame);
     }
-    if (heard) return;
+    if (hasSubscriber) return;
     this.hop(SERVER, from.id, () => from.process.run(() => from.listener?.undelivered(token)));
   }
 
-  /** A frame meets the weather. */
+  /** Applies clogs and the weather to a frame, and forwards it. */
   private carry(frame: Frame): void {
-    if (this.keepsFrames) this.keep(frame);
+    if (this.archivesFrames) this.addToArchive(frame);
     if (this.clogs.size > 0) {
-      const kept = this.clogs.get(`${frame.from}>${frame.to}`);
-      if (kept !== undefined) {
-        kept.push(frame);
+      const queued = this.clogs.get(`${frame.from}>${frame.to}`);
+      if (queued !== undefined) {
+        queued.push(frame);
         return;
       }
     }
@@ -231,8 +239,11 @@ export class VirtualBus {
     this.forward(frame, delay > 0 && prng.next() < delay ? prng.next() * delayMs : 0);
   }
 
-  /** A sample of all frames so far, each as likely as any other (Vitter's algorithm R): half of them are from the first half of the run. */
-  private keep(frame: Frame): void {
+  /**
+   * Keeps a uniform sample of all frames so far (Vitter's algorithm R), so that old frames are replayed as
+   * often as recent ones.
+   */
+  private addToArchive(frame: Frame): void {
     if (this.framesSeen++ % ARCHIVE_EVERY !== 0) return;
     if (this.archive.length < ARCHIVE_FRAMES) {
       this.archive.push(frame);
@@ -242,7 +253,10 @@ export class VirtualBus {
     if (at < ARCHIVE_FRAMES) this.archive[at] = frame;
   }
 
-  /** The second hop, to whoever has the receiver's place when it begins. A frame that is delayed is overtaken. */
+  /**
+   * Starts the second hop, to the process that runs in the receiving pod at that time. Later frames overtake
+   * a delayed one.
+   */
   forward(frame: Frame, delayMs: number): void {
     if (delayMs > 0) {
       this.time.after(delayMs, () => this.deliver(frame, `late ${frame.from}`));

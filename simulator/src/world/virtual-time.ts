@@ -1,8 +1,8 @@
 import { TimerQueue } from '@circlet/shared/host/timer-queue.ts';
 
-/** The one clock of a world: time passes only from one scheduled thing to the next. */
+/** A world's clock and event queue. Time jumps from one scheduled event to the next. */
 export class VirtualTime {
-  /** Milliseconds since the world began, with fractions. */
+  /** Fractional milliseconds since the world was created. */
   nowMs = 0;
   private readonly queue = new TimerQueue<() => void>();
 
@@ -14,7 +14,10 @@ export class VirtualTime {
     this.queue.push(Math.max(ms, this.nowMs), run);
   }
 
-  /** Does the next thing that is due by `untilMs`; false when there is none, and then it is `untilMs`. */
+  /**
+   * Runs the next event that is due by `untilMs`. If there is none, advances the clock to `untilMs` and
+   * returns false.
+   */
   step(untilMs: number): boolean {
     const dueMs = this.queue.nextMs;
     if (dueMs === undefined || dueMs > untilMs) {

@@ -6,48 +6,54 @@ import type { ClockSkew } from './process.ts';
 
 export interface WorldOptions {
   readonly seed: number;
-  /** Storage pods: n1, n2, ... Default 5. */
+  /** The number of storage pods, named n1, n2, ... Default 5. */
   readonly storage?: number;
-  /** The last so many of them are not among the founders. Default 0. */
+  /** How many of the last storage pods are not founding members. Default 0. */
   readonly spares?: number;
-  /** Coordinators: p, q, ... Default 2. */
+  /** The number of coordinators, named p, q, ... Default 2. */
   readonly coordinators?: number;
   readonly vnodes?: number;
   readonly replicas?: number;
   readonly hintKeysMax?: number;
   readonly hintBytesMax?: number;
-  /** Background repair; without it a replica that is behind stays so until something else repairs it. */
+  /** Anti-entropy settings. Without them, a stale replica stays stale until something else repairs it. */
   readonly repair?: RepairOptions | undefined;
   readonly siblingsMax?: number;
   readonly disks?: NewDisk;
-  /** Members are dealt out to so many zones. Default 1. */
+  /** The number of zones, to which members are assigned round-robin. Default 1. */
   readonly zones?: number;
-  /** What a storage pod is told of itself, when the members are not. */
+  /** The settings with which a storage pod joins when it is not a founding member. */
   readonly joins?: (name: string) => {
     readonly zone: string;
     readonly weight: number;
     readonly isEager?: boolean;
   };
-  /** Requests that a coordinator has under way at the most. */
+  /** The most requests in flight in one coordinator. */
   readonly requestsMax?: number;
-  /** Bytes of values that a coordinator holds for reads and writes under way. */
+  /** The most value bytes that one coordinator holds for reads and writes in flight. */
   readonly bytesMax?: number;
-  /** Rows above this size are read in two steps, and admitted by their bytes. */
+  /** Rows above this size are read in two round trips, and admitted by their size. */
   readonly smallBytesMax?: number;
-  /** Told of all that becomes durable, and of each store that is opened anew. */
+  /** An observer of every durable change, log event and reopened store. */
   readonly watch?: WorldWatch;
-  /** The clocks of each life of a pod; by default a day apart at most, and different after each start. */
+  /**
+   * Returns the clock skew for each boot of a pod. By default, monotonic clocks differ by up to a day and
+   * wall clocks by up to a second.
+   */
   readonly skew?: (pod: string, random: () => number) => ClockSkew;
-  /** Starts every pod at once, and runs until the coordinators can use all of them. Default true. */
+  /** Whether to start every pod and run until the coordinators can use all members. Default true. */
   readonly start?: boolean;
 }
 
 export interface WorldWatch {
-  /** Something became durable; `value` is undefined when it was deleted. */
+  /** Reports a durable change to an entry; `value` is undefined for a deletion. */
   changed(pod: string, table: Table, at: Locator, value: Uint8Array | undefined): void;
-  /** A record beside the rows became durable. */
+  /** Reports a durable write of a meta record. */
   recorded(pod: string, name: string, value: Uint8Array): void;
-  noticed(pod: string, notice: LogEvent): void;
-  /** The pod's disk as its next process will find it; after a torn commit, with what that left or without it. */
+  logged(pod: string, event: LogEvent): void;
+  /**
+   * Reports the store as the pod's next boot will find it. If `isTorn`, the last commit may or may not have
+   * survived.
+   */
   opened(pod: string, store: Store, isTorn: boolean): void;
 }

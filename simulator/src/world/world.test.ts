@@ -1,7 +1,7 @@
 import { describe, expect, it } from 'vitest';
 import { Story } from '../scenarios/story.ts';
 
-/** The hash of all that happened in a short life with a crash in it. */
+/** Returns the trace digest of a short run with one crash. */
 function traceOf(seed: number): string {
   const story = new Story({ seed });
   story.written(story.put('p', 'X'));
@@ -13,20 +13,20 @@ function traceOf(seed: number): string {
   return story.world.trace.digest;
 }
 
-describe('a world', () => {
-  it('starts, and a put is read back through the other coordinator', () => {
+describe('the simulated world', () => {
+  it('a put through one simulated coordinator is read back through the other', () => {
     const story = new Story({ seed: 1 });
     const context = story.written(story.put('p', 'X'));
     expect(context.writes).toHaveLength(1);
     expect(story.found(story.get('q')).values).toEqual(['X']);
   });
 
-  it('does the same things again with the same seed, and others with another', () => {
+  it('the same seed gives the same trace, and another seed gives a different one', () => {
     expect(traceOf(7)).toBe(traceOf(7));
     expect(traceOf(7)).not.toBe(traceOf(8));
   });
 
-  it('lets no time pass but in its own clock', () => {
+  it('a world advances virtual time by exactly the requested amount', () => {
     const story = new Story({ seed: 2 });
     const { nowMs } = story.world;
     story.world.run(3_600_000);
@@ -34,41 +34,41 @@ describe('a world', () => {
   });
 });
 
-describe('a process', () => {
-  it('that dies before its commit has done nothing, and one that dies behind it has said nothing', () => {
+describe('simulated processes', () => {
+  it('a crash before the commit stores nothing, a crash after it stores the write, and neither sends a reply', () => {
     for (const point of ['beforeCommit', 'afterCommit'] as const) {
       const story = new Story({ seed: 3 });
       const { world, A } = story;
-      const answers = world.tap({ from: A, kind: 'leadReply' }, 'watch');
+      const replies = world.tap({ from: A, kind: 'leadReply' }, 'watch');
       world.crashOn(A, { kind: 'lead' }, point);
       story.put('p', 'X');
       world.run(10);
       expect(world.isRunning(A)).toBe(false);
-      expect(answers.seen).toBe(0);
+      expect(replies.seen).toBe(0);
       expect(story.holds(A)).toEqual(point === 'beforeCommit' ? [] : ['X']);
     }
   });
 
-  it('that is frozen does nothing, and everything late when it thaws', () => {
+  it('a frozen process sends nothing, and works off its backlog when it thaws', () => {
     const story = new Story({ seed: 4 });
     const { world, A } = story;
-    const echoes = world.tap({ from: A, kind: 'heartbeatAck' }, 'watch');
+    const acks = world.tap({ from: A, kind: 'heartbeatAck' }, 'watch');
     world.freeze(A);
-    const before = echoes.seen;
+    const before = acks.seen;
     world.run(5_000);
-    expect(echoes.seen).toBe(before);
+    expect(acks.seen).toBe(before);
     world.thaw(A);
     world.run(1);
-    expect(echoes.seen).toBeGreaterThan(before + 1);
+    expect(acks.seen).toBeGreaterThan(before + 1);
   });
 });
 
-describe('the bus', () => {
-  it('says at once that nobody listens, and nothing of what a partition swallows', () => {
+describe('the virtual bus', () => {
+  it('the bus reports a missing subscriber at once, but drops partitioned frames silently', () => {
     const story = new Story({ seed: 5 });
     const { world, A, B } = story;
     world.crash(A);
-    world.cut('p', B);
+    world.partition('p', B);
     const put = story.put('p', 'X', { w: 1 });
     story.written(put);
     expect(put.tookMs).toBeGreaterThan(1_000);
@@ -77,16 +77,16 @@ describe('the bus', () => {
     expect(next.tookMs).toBeLessThan(20);
   });
 
-  it('cuts one way only when told so', () => {
+  it('a one-way partition drops frames in only one direction', () => {
     const story = new Story({ seed: 6 });
     const { world, A } = story;
-    world.cutOneWay(A, 'p');
+    world.partitionOneWay(A, 'p');
     const put = story.put('p', 'X', { w: 3, sloppy: false, timeoutMs: 500 });
     expect(story.failed(put)).toMatchObject({ need: 3, got: 2 });
     expect(story.holds(A)).toEqual(['X']);
   });
 
-  it('keeps the frames of each pair in order, except those that a tap delays', () => {
+  it('the bus keeps the frames between two pods in order, except those that a tap delays', () => {
     const story = new Story({ seed: 7 });
     const { world } = story;
     const delivered: number[] = [];
@@ -107,7 +107,7 @@ describe('the bus', () => {
     expect(delivered.slice(0, -1)).toEqual(delivered.slice(0, -1).toSorted((a, b) => a - b));
   });
 
-  it('delivers again what it is told to replay, to whoever has the receiver’s name by then', () => {
+  it('a tap replays its frames to the receiving pod', () => {
     const story = new Story({ seed: 8 });
     const { world, A } = story;
     const leads = world.tap({ kind: 'lead', to: A }, 'watch');

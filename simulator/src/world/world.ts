@@ -10,13 +10,13 @@ import type { Message } from '@circlet/shared/protocol/message.ts';
 import { decodeTopology, type Member, Ring, type Topology } from '@circlet/shared/ring/topology.ts';
 import type { StorageNode } from '@circlet/storage/core/node.ts';
 import type { Locator, Store, Table } from '@circlet/storage/core/store/store.ts';
-import { Call } from './call.ts';
-import { backupOf, copyOf, type Disk, memoryDisk, type NewDisk, restoredId, restoredTo } from './disk.ts';
+import { ClientCall } from './call.ts';
+import { backupOf, copyOf, type Disk, memoryDisk, type NewDisk, restoredId, restoreOnto } from './disk.ts';
 import { Operator } from './operator.ts';
 import { CoordinatorPod } from './pods/coordinator-pod.ts';
 import { type CrashPoint, identityOf } from './pods/pod.ts';
 import { StoragePod } from './pods/storage-pod.ts';
-import { CLUSTER, CLUSTER_MARK, type Surroundings } from './pods/surroundings.ts';
+import { CLUSTER, CLUSTER_MARK, type PodEnv } from './pods/pod-env.ts';
 import type { ClockSkew } from './process.ts';
 import type { Frame, Match, Tap, TapAction } from './tap.ts';
 import { Trace } from './trace.ts';
@@ -26,14 +26,15 @@ import type { WorldOptions } from './world-options.ts';
 
 const COORDINATOR_NAMES = ['p', 'q', 'r', 's', 't', 'u'];
 const START_MS_MAX = 20_000;
-/** What was done to a pod on purpose, and what SQLite says of a damaged file. */
-const EXPECTED =
+/** Errors that are not bugs: injected faults, and SQLite's messages for a corrupt file. */
+const EXPECTED_ERRORS =
   /^(Crash|InjectedError|StoreDamaged|StoreOutdated): |disk image is malformed|file is not a database|disk I\/O error/;
 
 /**
- * A whole cluster in one thread and one seed: the machines that ship, in the host that ships, on a clock, a scheduler,
- * a bus and disks that obey the test. Nothing happens but inside `run` and `until`, and the same seed makes the same
- * world do the same things.
+ * A whole cluster in one thread. It runs the production state machines in the production host, on a simulated
+ * clock, scheduler, bus and disks.
+ *
+ * Time advances only inside `run` and `until`, and the same seed always produces the same execution.
  */
 export class World {
   readonly time = new VirtualTime();
@@ -42,17 +43,17 @@ export class World {
   readonly storage: readonly string[];
   readonly coordinators: readonly string[];
   readonly clusterKey = sipKey(new Uint8Array(16).fill(7));
-  /** How often each notice was raised. */
-  readonly noticed = new Map<string, number>();
+  /** How often each event was logged. */
+  readonly logCounts = new Map<string, number>();
   readonly alarms: { readonly atMs: number; readonly pod: string; readonly notice: LogEvent }[] = [];
   readonly random: Prng;
   readonly operator = new Operator(this);
   private readonly options: WorldOptions;
-  private readonly around: Surroundings;
+  private readonly env: PodEnv;
   private readonly newDisk: NewDisk;
   private readonly pods = new Map<string, StoragePod | CoordinatorPod>();
-  private readonly calls = new Map<number, Call>();
-  private readonly listings = new Map<number, (answer: ListAnswer | Untold) => void>();
+  private readonly calls = new Map<number, ClientCall>();
+  private readonly listings = new Map<number, (response: ListAnswer | Untold) => void>();
   private lastCall = 0;
 
   constructor(options: WorldOptions) {
@@ -60,11 +61,11 @@ export class World {
     this.random = new Prng(options.seed);
     this.newDisk = options.disks ?? memoryDisk;
     this.bus = new VirtualBus(this.time, this.random, CLUSTER);
-    this.bus.onDelivery = (frame) => this.delivered(frame);
+    this.bus.onDelivery = (frame) => this.onDelivery(frame);
     this.storage = Array.from({ length: options.storage ?? 5 }, (_, i) => `n${i + 1}`);
     this.coordinators = COORDINATOR_NAMES.slice(0, options.coordinators ?? 2);
     const founders = this.storage.slice(0, this.storage.length - (options.spares ?? 0));
-    this.around = {
+    this.env = {
       time: this.time,
       bus: this.bus,
       trace: this.trace,
@@ -77,8 +78,8 @@ export class World {
         members: founders.map((name, i) => ({ name, zone: zoneOf(i, options.zones ?? 1), weight: 1 })),
       },
       options,
-      noticed: (pod, notice) => this.notice(pod, notice),
-      answered: (call, answer) => this.answered(call, answer),
+      onLog: (pod, notice) => this.notice(pod, notice),
+      onResponse: (call, response) => this.onResponse(call, response),
     };
     for (const name of this.storage) this.addStorage(name, name);
     for (const name of this.coordinators) this.addCoordinator(name);
@@ -89,13 +90,16 @@ export class World {
     return this.time.nowMs;
   }
 
-  /** Lets `ms` pass. */
+  /** Advances virtual time by `ms`. */
   run(ms: number): void {
     const untilMs = this.nowMs + ms;
     while (this.time.step(untilMs));
   }
 
-  /** Runs until it holds; the milliseconds that took, or undefined if `maxMs` were not enough. */
+  /**
+   * Runs until the condition holds. Returns the elapsed milliseconds, or undefined if it still does not hold
+   * after `maxMs`.
+   */
   until(holds: () => boolean, maxMs: number): number | undefined {
     const startMs = this.nowMs;
     while (!holds()) if (!this.time.step(startMs + maxMs)) return holds() ? maxMs : undefined;
@@ -104,47 +108,47 @@ export class World {
 
   // ---- clients ----
 
-  /** Hands a request to a coordinator; the answer appears in the call when virtual time makes it. */
-  ask(
+  /** Submits a request to a coordinator. The response appears in the returned call as the world runs. */
+  submit(
     coordinator: string,
     request: Omit<GetRequest, 'id'> | Omit<WriteRequest, 'id'>,
-    answered: (call: Call) => void = () => undefined,
-  ): Call {
+    onResponse: (call: ClientCall) => void = () => undefined,
+  ): ClientCall {
     const id = ++this.lastCall;
-    const whole = request.kind === 'get' ? { ...request, id } : { ...request, id };
-    const call = new Call(coordinator, whole, this.nowMs, answered);
+    const numbered = request.kind === 'get' ? { ...request, id } : { ...request, id };
+    const call = new ClientCall(coordinator, numbered, this.nowMs, onResponse);
     this.calls.set(id, call);
     this.trace.add(this.nowMs, `${coordinator} ${request.kind}`, request.key);
     const pod = this.coordinatorPod(coordinator);
-    pod.process?.run(() => pod.host?.deliver({ kind: 'request', request: whole }));
+    pod.process?.run(() => pod.host?.deliver({ kind: 'request', request: numbered }));
     return call;
   }
 
-  /** Asks a coordinator which keys there are. */
+  /** Submits a key listing request to a coordinator. */
   list(
     coordinator: string,
     request: Omit<ListRequest, 'id'>,
-    answered: (answer: ListAnswer | Untold) => void,
+    onResponse: (response: ListAnswer | Untold) => void,
   ): void {
     const id = ++this.lastCall;
-    this.listings.set(id, answered);
+    this.listings.set(id, onResponse);
     this.trace.add(this.nowMs, `${coordinator} list`, request.from);
     const pod = this.coordinatorPod(coordinator);
     pod.process?.run(() => pod.host?.deliver({ kind: 'list', request: { ...request, id } }));
   }
 
-  private answered(id: number, answer: Answer): void {
-    if (answer.kind === 'listed' || answer.kind === 'untold') {
-      this.trace.add(this.nowMs, `answer ${id} ${answer.kind}`);
-      this.listings.get(id)?.(answer);
+  private onResponse(id: number, response: Answer): void {
+    if (response.kind === 'listed' || response.kind === 'untold') {
+      this.trace.add(this.nowMs, `answer ${id} ${response.kind}`);
+      this.listings.get(id)?.(response);
       this.listings.delete(id);
       return;
     }
-    const call = must(this.calls.get(id), 'only calls are answered');
-    if (call.isOver) throw new Error(`call ${id} was answered twice`);
+    const call = must(this.calls.get(id), 'every response belongs to a call');
+    if (call.isDone) throw new Error(`call ${id} got two responses`);
     this.calls.delete(id);
-    this.trace.add(this.nowMs, `answer ${id} ${answer.kind}`);
-    call.end(answer, this.nowMs, this.coordinator(call.coordinator).ring);
+    this.trace.add(this.nowMs, `answer ${id} ${response.kind}`);
+    call.end(response, this.nowMs, this.coordinator(call.coordinator).ring);
   }
 
   // ---- pods ----
@@ -152,58 +156,64 @@ export class World {
   startAll(): void {
     for (const id of this.pods.keys()) if (!this.isRunning(id)) this.start(id);
     const isUp = () =>
-      this.coordinators.every((name) => this.usable(name).length === this.around.founding.members.length);
+      this.coordinators.every((name) => this.usable(name).length === this.env.founding.members.length);
     if (this.until(isUp, START_MS_MAX) === undefined) throw new Error('the cluster did not come up');
   }
 
-  /** A pod more, not started: by default one with an empty disk. */
+  /** Adds a storage pod without starting it. By default its disk is empty. */
   addStorage(id: string, name: string, disk = this.newDisk(this.newDiskId())): void {
-    this.pods.set(id, new StoragePod(this.around, id, name, disk));
+    this.pods.set(id, new StoragePod(this.env, id, name, disk));
   }
 
   addCoordinator(id: string): void {
-    this.pods.set(id, new CoordinatorPod(this.around, id, id));
+    this.pods.set(id, new CoordinatorPod(this.env, id, id));
   }
 
   start(id: string, skew = this.skewOf(id)): void {
     this.pod(id).start(skew);
   }
 
-  /** The process is gone, with all that was not committed; the bus knows at once that nobody listens. */
+  /** Kills the process, losing uncommitted changes. The bus drops its subscriptions at once. */
   crash(id: string): void {
     this.pod(id).crash();
   }
 
-  /** SIGTERM: what has arrived is handled and answered, then the store is closed. It is open again for whoever looks. */
+  /**
+   * Sends SIGTERM: the pod handles the events that have arrived and closes its store. The store is then
+   * reopened for inspection.
+   */
   stop(id: string): void {
     this.pod(id).stop();
   }
 
-  /** SIGUSR2: the pod leaves, and ends by itself when it has. */
+  /** Sends SIGUSR2: the pod leaves the cluster and then exits. */
   drain(id: string): void {
     const pod = this.storagePod(id);
-    pod.note('drain');
+    pod.addToTrace('drain');
     pod.process?.run(() => pod.host?.deliver({ kind: 'drain' }));
   }
 
-  /** What the newest topology that any pod has says of this one's disk. */
+  /**
+   * Returns the pod's state in the newest topology, or 'stranger' if that topology does not name its current
+   * disk.
+   */
   memberState(id: string): Member['state'] | 'stranger' {
     const { newest } = this;
     const member = newest?.members.find(({ name }) => name === id);
     return member?.disk === this.store(id).disk ? member.state : 'stranger';
   }
 
-  /** Dies in the turn that handles the next frame of this kind. */
+  /** Arms a crash in the commit group that handles the next matching frame. */
   crashOn(id: string, match: Match, point: CrashPoint): void {
     this.pod(id).crashOn(match, point);
   }
 
-  /** The crash that was planned for this pod will not come about; whether it has not until now. */
-  forgetCrash(id: string): boolean {
-    return this.pod(id).forgetCrash();
+  /** Disarms a crash that `crashOn` armed. Returns whether it was still pending. */
+  disarmCrash(id: string): boolean {
+    return this.pod(id).disarmCrash();
   }
 
-  /** Whether the pod runs, or did at some time since. */
+  /** Returns whether the pod has been running at any time since `sinceMs`. */
   ranSince(id: string, sinceMs: number): boolean {
     return this.isRunning(id) || this.pod(id).diedMs >= sinceMs;
   }
@@ -220,28 +230,28 @@ export class World {
 
   // ---- disks ----
 
-  /** Dead pods change disks: whatever `change` does to the closed files is what the next process finds. */
+  /** Lets `change` modify the files of a stopped pod. The next boot sees the result. */
   changeDisk(id: string, change: (disk: Disk) => void): void {
     this.storagePod(id).changeDisk(change);
   }
 
-  /** The disk is lost: the pod will start with an empty one under a new disk id. */
+  /** Replaces the pod's disk with an empty one that has a new disk id. */
   wipe(id: string): void {
     this.replaceDisk(id, this.newDisk(this.newDiskId()));
   }
 
-  /** What a backup of the pod has that is made now, as `storage/src/backup` makes it. */
-  backedUp(id: string): readonly Uint8Array[] {
+  /** Returns a backup of the pod's store, made by the production backup code. */
+  takeBackup(id: string): readonly Uint8Array[] {
     return backupOf(this.storagePod(id).store);
   }
 
-  /** The disk is lost, and a backup restored to a new one before the pod starts again. */
+  /** Replaces the pod's disk with a new one, restored from a backup. */
   restore(id: string, backup: readonly Uint8Array[]): void {
     const disk = this.newDisk(restoredId(this.newDiskId()));
-    this.replaceDisk(id, restoredTo(disk, backup, this.clusterKey));
+    this.replaceDisk(id, restoreOnto(disk, backup, this.clusterKey));
   }
 
-  /** The very disk, copied as it is now. */
+  /** Returns a copy of the pod's disk with the same disk id. */
   backup(id: string): Disk {
     const { disk, store } = this.storagePod(id);
     return disk.snapshot?.() ?? copyOf(store, this.newDisk);
@@ -251,12 +261,15 @@ export class World {
     this.storagePod(id).replaceDisk(disk);
   }
 
-  /** The disk has no room, or has it again. */
+  /** Makes the disk full, or frees it again. */
   fill(id: string, isFull: boolean): void {
     this.storagePod(id).store.isFull = isFull;
   }
 
-  /** The next commit that writes fails; the process has to end. What is returned takes it back, and says whether one failed. */
+  /**
+   * Makes the next writing commit fail fatally, with its data kept or lost. Returns a function that disarms
+   * the fault and reports whether a commit failed.
+   */
   failCommit(id: string, how: 'kept' | 'lost' | undefined): () => boolean {
     const { store } = this.storagePod(id);
     store.commitFails = how;
@@ -267,45 +280,48 @@ export class World {
     };
   }
 
-  /** A row fails its checksum from now on. */
-  rot(id: string, table: Table, at: Locator): boolean {
-    return this.storagePod(id).store.rot(table, at);
+  /** Makes an entry fail its checksum from now on. */
+  corrupt(id: string, table: Table, at: Locator): boolean {
+    return this.storagePod(id).store.corrupt(table, at);
   }
 
   // ---- processes ----
 
   freeze(id: string): void {
     const pod = this.pod(id);
-    pod.note('freeze');
+    pod.addToTrace('freeze');
     pod.process?.freeze();
   }
 
   thaw(id: string): void {
     const pod = this.pod(id);
-    pod.note('thaw');
+    pod.addToTrace('thaw');
     pod.process?.thaw();
   }
 
-  /** Every turn of this life takes so much longer. */
-  slow(id: string, turnMs: number): void {
+  /** Delays every commit group of the current boot by `delayMs`. */
+  slow(id: string, delayMs: number): void {
     const { process } = this.pod(id);
-    if (process !== undefined) process.slowMs = turnMs;
+    if (process !== undefined) process.slowMs = delayMs;
   }
 
-  /** The pod's wall clock is set. */
+  /** Steps the pod's wall clock. */
   stepClock(id: string, ms: number): void {
     this.pod(id).process?.step(ms);
   }
 
-  /** The pod's monotonic clock leaps. */
+  /** Moves the pod's monotonic clock forward. */
   jump(id: string, ms: number): void {
     this.pod(id).process?.jump(ms);
   }
 
   // ---- topology ----
 
-  /** Hands a running pod a message as from a coordinator that has the pod's own topology; false when there is no such pod. */
-  tellAsCoordinator(node: string, message: Message): boolean {
+  /**
+   * Delivers a message as if from a coordinator with the node's own topology. Returns false if the node is
+   * down or has no topology.
+   */
+  sendAsCoordinator(node: string, message: Message): boolean {
     const { process, host, store } = this.storagePod(node);
     const document = store.readMeta('topology');
     if (process === undefined || host === undefined || document === undefined) return false;
@@ -331,22 +347,22 @@ export class World {
     return this.bus.tap(match, action);
   }
 
-  /** No frame gets from one side to the other, and no sender learns it. */
-  cut(left: string | readonly string[], right: string | readonly string[]): void {
+  /** Partitions the two sides: frames between them are dropped silently in both directions. */
+  partition(left: string | readonly string[], right: string | readonly string[]): void {
     for (const [a, b] of pairs([left].flat(), [right].flat())) {
-      this.cutOneWay(a, b);
-      this.cutOneWay(b, a);
+      this.partitionOneWay(a, b);
+      this.partitionOneWay(b, a);
     }
   }
 
-  cutOneWay(from: string, to: string): void {
+  partitionOneWay(from: string, to: string): void {
     this.trace.add(this.nowMs, `cut ${from}>${to}`);
-    this.bus.cutOneWay(from, to);
+    this.bus.partitionOneWay(from, to);
   }
 
-  /** Cut off from everybody but itself. */
+  /** Partitions the pod from all other pods. */
   isolate(id: string): void {
-    this.cut(
+    this.partition(
       id,
       [...this.pods.keys()].filter((other) => other !== id),
     );
@@ -357,13 +373,13 @@ export class World {
     this.bus.heal();
   }
 
-  // ---- what a test may look at ----
+  // ---- inspection ----
 
   node(id: string): StorageNode {
     return must(this.storagePod(id).node, `${id} is not running`);
   }
 
-  /** Of the process that runs now, if any. */
+  /** Returns the boot id of the running process, if there is one. */
   bootOf(id: string): string | undefined {
     return this.storagePod(id).host?.boot;
   }
@@ -372,12 +388,12 @@ export class World {
     return this.storagePod(id).store;
   }
 
-  /** Of the pod's Merkle tree of a vnode; undefined while it is not complete. */
+  /** Returns the root hash of the pod's Merkle tree for a vnode, or undefined until the tree is built. */
   rootOf(id: string, vnode: number): string | undefined {
     return this.storagePod(id).rootOf(vnode);
   }
 
-  /** What a coordinator knows of the cluster. */
+  /** Returns a coordinator's view of the cluster. */
   coordinator(id: string): Membership {
     return must(this.coordinatorPod(id).machine, `${id} is not running`).membership;
   }
@@ -390,12 +406,12 @@ export class World {
     return this.pod(id).process?.isFrozen === true;
   }
 
-  /** Storage pods to which this coordinator would send work now. */
+  /** Returns the storage nodes to which this coordinator would send requests now. */
   usable(coordinator: string): readonly string[] {
     return this.coordinatorPod(coordinator).usable;
   }
 
-  /** What the clock of the pod's last life shows. */
+  /** Reads the monotonic clock of the pod's latest boot. */
   monoMs(id: string): number {
     return must(this.pod(id).process, `${id} never ran`).clock.now().monoMs;
   }
@@ -404,24 +420,24 @@ export class World {
     return must(this.pod(id).process, `${id} never ran`).clock.now().wallMs;
   }
 
-  noticesOf(event: string): number {
-    return this.noticed.get(event) ?? 0;
+  logCount(event: string): number {
+    return this.logCounts.get(event) ?? 0;
   }
 
-  // ---- what pods do ----
+  // ---- callbacks from pods ----
 
-  private delivered(frame: Frame): void {
+  private onDelivery(frame: Frame): void {
     this.trace.add(this.nowMs, `${frame.from}>${frame.to}`, frame.bytes);
-    this.pods.get(frame.to)?.delivered(frame);
+    this.pods.get(frame.to)?.onDelivery(frame);
   }
 
-  /** A pod that meets its own bug fails the test that made it happen. */
+  /** Counts a log event. Throws if the event reports a bug in the pod, which fails the test. */
   private notice(pod: string, notice: LogEvent): void {
-    this.noticed.set(notice.event, this.noticesOf(notice.event) + 1);
-    this.options.watch?.noticed(pod, notice);
+    this.logCounts.set(notice.event, this.logCount(notice.event) + 1);
+    this.options.watch?.logged(pod, notice);
     if (notice.event === 'drained') this.time.after(0, () => this.stop(pod));
     if (notice.level !== 'alarm') return;
-    if (EXPECTED.test(String(notice.fields?.['error']))) return;
+    if (EXPECTED_ERRORS.test(String(notice.fields?.['error']))) return;
     this.alarms.push({ atMs: this.nowMs, pod, notice });
     if (notice.event === 'event_dropped' || notice.event === 'machine_discarded') {
       throw new Error(`${pod}: ${notice.event}: ${String(notice.fields?.['error'])}`);
@@ -444,13 +460,13 @@ export class World {
 
   private storagePod(id: string): StoragePod {
     const pod = this.pod(id);
-    if (pod.role !== 'storage') throw new Error(`${id} is no storage pod`);
+    if (pod.role !== 'storage') throw new Error(`${id} is not a storage pod`);
     return pod;
   }
 
   private coordinatorPod(id: string): CoordinatorPod {
     const pod = this.pod(id);
-    if (pod.role !== 'coordinator') throw new Error(`${id} is no coordinator`);
+    if (pod.role !== 'coordinator') throw new Error(`${id} is not a coordinator`);
     return pod;
   }
 }

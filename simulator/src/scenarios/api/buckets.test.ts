@@ -53,7 +53,7 @@ describe('what a bucket says (rule 23)', () => {
     world.run(3_000);
     expect(await set(p, { reconcile: 'lww' })).toBe(200);
     world.run(1_000);
-    world.cut(['q', A, ...fallbacks], ['p', B, C]);
+    world.partition(['q', A, ...fallbacks], ['p', B, C]);
     world.restart(B);
     world.run(5_000);
     expect(await set(p, { reconcile: 'siblings' })).toBe(200);
@@ -71,7 +71,7 @@ describe('what a bucket says (rule 23)', () => {
     const { world, p, q, A, B, C, fallbacks, set } = cluster(2, BUCKETS);
     expect(await set(p, { ttlSeconds: 1 })).toBe(200);
     world.run(2_000);
-    world.cut(['q', A, ...fallbacks], ['p', B, C]);
+    world.partition(['q', A, ...fallbacks], ['p', B, C]);
     world.run(5_000);
     for (const ttlSeconds of [2, 3]) expect(await set(p, { ttlSeconds })).toBe(200);
     world.run(60_000);
@@ -91,7 +91,7 @@ describe('where the last write wins, and it was a delete', () => {
     await say({ reconcile: 'lww' });
     await deletedBesides();
     expect((await q.request(PATH)).status).toBe(404);
-    world.cut(['p', A, ...fallbacks], ['q', B, C]);
+    world.partition(['p', A, ...fallbacks], ['q', B, C]);
     world.run(4_000);
     expect((await put(q, 'new', {}, '?sloppy=false')).status).toBe(204);
     expect((await p.request(PATH)).status).toBeGreaterThanOrEqual(503);
@@ -108,7 +108,7 @@ describe('where the last write wins, and it was a delete', () => {
     world.crash(B);
     world.run(3_000);
     await deletedBesides();
-    world.cut(['p', A, ...fallbacks], ['q', B, C]);
+    world.partition(['p', A, ...fallbacks], ['q', B, C]);
     world.restart(B);
     world.run(5_000);
     expect((await put(q, 'new', {}, '?sloppy=false')).status).toBe(204);

@@ -30,7 +30,7 @@ describe('a context covers exactly what its holder saw (law 4)', () => {
     story.written(story.put('q', 'beside'));
     const context = story.written(story.put('q', 'X', { idempotencyKey: 'k' }));
     story.written(story.put('q', 'Y', { context }));
-    expect(first.isOver).toBe(false);
+    expect(first.isDone).toBe(false);
     expect(story.found(story.get('q', { r: 3 })).values).toEqual(['Y', 'beside']);
   });
 
@@ -90,7 +90,7 @@ describe('the context of a write that was superseded before its retry (law 4)', 
     lost.stop();
     expect([story.holds(A), story.holds(B), story.holds(C)]).toEqual([['W'], ['X', 'Z'], ['X', 'Z']]);
     // X's client repeats it, while B and C cannot be reached from its coordinator: A and fallbacks have the copies.
-    world.cut('p', [B, C]);
+    world.partition('p', [B, C]);
     world.run(3_000);
     const context = story.written(story.put('p', 'X', x));
     world.heal();

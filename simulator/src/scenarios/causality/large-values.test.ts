@@ -4,9 +4,9 @@ import { keyNamed, Story } from '../story.ts';
 const KIB = 1024;
 const value = (letter: string, kib: number) => new Uint8Array(kib * KIB).fill(letter.charCodeAt(0));
 
-function outcomes(story: Story, calls: readonly Parameters<Story['answer']>[0][]): Record<string, number> {
+function outcomes(story: Story, calls: readonly Parameters<Story['response']>[0][]): Record<string, number> {
   const counts: Record<string, number> = {};
-  for (const answer of calls.map((call) => story.answer(call))) {
+  for (const answer of calls.map((call) => story.response(call))) {
     const name = answer.kind === 'failed' ? answer.failure.code : answer.kind;
     counts[name] = (counts[name] ?? 0) + 1;
   }
@@ -39,7 +39,7 @@ describe('large values', () => {
     expect(outcomes(story, puts)).toEqual({ written: 20, overloaded: 10 });
     story.settle();
     const isStored = keys.map((key) => story.row(story.A, 'rows', key) !== undefined);
-    expect(isStored).toEqual(puts.map((put) => story.answer(put).kind === 'written'));
+    expect(isStored).toEqual(puts.map((put) => story.response(put).kind === 'written'));
   });
 
   it('make small writes of their key count as large, until the row is found small again', () => {
@@ -92,7 +92,7 @@ describe('large values', () => {
     const story = new Story({ seed: 1, storage: 3 });
     const { world, C } = story;
     const context = story.written(story.put('q', value('a', 500), { w: 3 }));
-    world.cut([C], [...story.owners.filter((name) => name !== C), 'q']);
+    world.partition([C], [...story.owners.filter((name) => name !== C), 'q']);
     story.written(story.put('q', 'small', { context }));
     world.tap({ from: C, to: 'p', kind: 'oversize' }, { delayMs: 100 });
     expect(story.found(story.get('p')).values).toEqual(['small']);

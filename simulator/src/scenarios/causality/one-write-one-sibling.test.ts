@@ -19,13 +19,13 @@ describe('a write is one sibling, however often it was tried (rules 2 and 14)', 
   it('when the retry is led by a replica that has not seen the first attempt', () => {
     const story = new Story({ seed: 2 });
     const { world, A } = story;
-    world.cut(
+    world.partition(
       'p',
       world.storage.filter((node) => node !== A),
     );
     const first = story.put('p', 'X', { idempotencyKey: 'order-7', timeoutMs: 500 });
     expect(story.failed(first)).toMatchObject({ outcome: 'unknown' });
-    world.cut('q', A);
+    world.partition('q', A);
     world.run(3_000);
     story.written(story.put('q', 'X', { idempotencyKey: 'order-7' }));
     world.heal();
@@ -60,7 +60,7 @@ describe('a write is one sibling, however often it was tried (rules 2 and 14)', 
   it('and a mismatch that nobody noticed is two siblings, never a lost write', () => {
     const story = new Story({ seed: 4 });
     const { world, A, B, C, D, E } = story;
-    world.cut([A, 'p', D], [B, C, E, 'q']);
+    world.partition([A, 'p', D], [B, C, E, 'q']);
     world.run(3_000);
     story.written(story.put('p', 'X', { idempotencyKey: 'order-7' }));
     story.written(story.put('q', 'Y', { idempotencyKey: 'order-7' }));
@@ -78,7 +78,7 @@ describe('a write is one sibling, however often it was tried (rules 2 and 14)', 
     const late = world.tap({ from: A, to: 'p', kind: 'leadReply' }, 'hold');
     const put = story.put('p', 'X', { w: 3, sloppy: false, timeoutMs: 2_000 });
     world.until(() => story.holds(C).length > 0, 2_000);
-    expect(put.isOver).toBe(false);
+    expect(put.isDone).toBe(false);
     late.release();
     const context = story.written(put);
     // Every dot that arrived before the answer is in the context (rule 14).

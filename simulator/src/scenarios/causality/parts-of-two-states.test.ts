@@ -60,9 +60,9 @@ function closedInParts(seed: number): string {
   a1.release();
   world.run(500);
   b1.release();
-  const answer = story.answer(again);
+  const answer = story.response(again);
   story.settle(3_000);
-  const all = story.answer(story.get('q', { r: 3, sloppy: false }));
+  const all = story.response(story.get('q', { r: 3, sloppy: false }));
   if (all.kind !== 'read') return `${answer.kind}, then ${JSON.stringify(all)}`;
   story.settle();
   const left = trimmed(story.found(story.get('q', { r: 3 })).values);
@@ -107,10 +107,10 @@ function readOverTwoLives(seed: number): string | undefined {
   // A third value, acknowledged by all.
   story.written(story.put('q', value('b', 300), { w: 3 }));
   if (copy.seen !== 1) throw new Error('one read of A');
-  world.until(() => call.isOver, 20_000);
+  world.until(() => call.isDone, 20_000);
   firstLost.stop();
-  const { answer } = call;
-  if (answer?.kind !== 'read') return 'failed';
+  const { response } = call;
+  if (response?.kind !== 'read') return 'failed';
   const { context, values } = story.found(call);
   const shown = trimmed(values).join();
   if (shown === 'a,b,c') return shown;

@@ -47,7 +47,7 @@ describe('a write that reads first, is repeated, and reads its own first attempt
     lost.stop();
     ledToo.stop();
     story.settle();
-    expect(story.answer(story.put('q', 'X', asking))).toMatchObject({ kind: 'written' });
+    expect(story.response(story.put('q', 'X', asking))).toMatchObject({ kind: 'written' });
   });
 });
 
@@ -61,7 +61,7 @@ describe('two puts that replace whatever is there, and are repeated under their 
       'a sixth pod',
     );
     const context = story.written(story.put('p', 'V', { w: 3 }));
-    world.cut(['p', A, D, other], ['q', B, C, E]);
+    world.partition(['p', A, D, other], ['q', B, C, E]);
     world.run(3_000);
     const condition = { kind: 'matches' as const, etags: ['*'] };
     const attempts = [
@@ -111,7 +111,7 @@ describe('an answer that omits siblings', () => {
       new TextEncoder().encodeInto(name, value);
       story.written(story.put('p', value, { w: 3 }));
     }
-    const answer = story.answer(story.get('p'));
+    const answer = story.response(story.get('p'));
     if (answer.kind !== 'read') throw new Error('not read');
     const key = sipKey(new Uint8Array(16).fill(9));
     const tokens = new ContextTokens({ clusterId: 'sim', contextKeys: new Map([['k', key]]), signWith: 'k' });

@@ -1,17 +1,17 @@
 import { describe, expect, it } from 'vitest';
-import type { Call } from '../../world/call.ts';
+import type { ClientCall } from '../../world/call.ts';
 import { Story } from '../story.ts';
 
 describe('siblings are exact (I4)', () => {
   it('two clients that read, modify and write one key 1,000 times never see more than two', () => {
     const story = new Story({ seed: 1 });
     const { world } = story;
-    const clients = ['p', 'q'].map((via) => ({ via, call: undefined as Call | undefined, written: 0 }));
+    const clients = ['p', 'q'].map((via) => ({ via, call: undefined as ClientCall | undefined, written: 0 }));
     let most = 0;
     while (clients.some((client) => client.written < 500)) {
       for (const client of clients) {
         const { call, via } = client;
-        if (call !== undefined && !call.isOver) continue;
+        if (call !== undefined && !call.isDone) continue;
         if (call?.request.kind === 'get') {
           const { values, context } = story.found(call);
           most = Math.max(most, values.length);

@@ -57,7 +57,7 @@ describe('a write that was superseded stays dead when another attempt at it turn
     const lost = world.tap({ from: A, to: 'p', kind: 'leadReply' }, 'drop');
     const put = story.put('p', 'X', { timeoutMs: 1_000 });
     world.until(() => lost.seen > 0, 1_000);
-    world.cut([A, 'q'], [B, C, D, E, 'p']);
+    world.partition([A, 'q'], [B, C, D, E, 'p']);
     story.written(put);
     world.until(() => world.usable('q').length === 1, 5_000);
     const read = story.found(story.get('q'));
@@ -104,7 +104,7 @@ describe('a write that was superseded stays dead when another attempt at it turn
     world.run(3_000);
     story.written(story.put('p', 'Z', { context: read.context, w: 3, sloppy: false }));
     // A alone is asked.
-    world.cut('q', [B, C, ...story.fallbacks]);
+    world.partition('q', [B, C, ...story.fallbacks]);
     world.run(4_000);
     expect(story.found(story.get('q', { r: 1 })).values).toEqual(['Z']);
   });
@@ -223,7 +223,7 @@ describe('a put with the context of more closed writes than it can name', () => 
     const story = new Story({ seed: 1, storage: 3 });
     const { world } = story;
     const context = overwritten(story);
-    const backups = world.storage.map((id) => [id, world.backedUp(id)] as const);
+    const backups = world.storage.map((id) => [id, world.takeBackup(id)] as const);
     const last = story.written(story.put('p', 'last', { w: 3, ...(context && { context }) }));
     for (const id of [...world.coordinators, ...world.storage]) world.crash(id);
     for (const [id, backup] of backups) world.restore(id, backup);
@@ -261,13 +261,13 @@ describe('a put with the context of more closed writes than it can name', () => 
       const context = story.written(story.put('q', 'W', { context: read.context, w: 3 }));
       const apart = () => {
         world.heal();
-        world.cut('q', [A, B, C]);
+        world.partition('q', [A, B, C]);
       };
       apart();
       world.run(6_000);
       const { Z, asked } = ledBefore(story, context, apart);
       asked.replay();
-      expect(story.answer(Z)).not.toMatchObject({ failure: { outcome: 'none' } });
+      expect(story.response(Z)).not.toMatchObject({ failure: { outcome: 'none' } });
     });
 
     it('may have a twin, and what replaces it closes it', () => {
@@ -283,14 +283,14 @@ describe('a put with the context of more closed writes than it can name', () => 
       noLead.stop();
       const apart = () => {
         world.heal();
-        world.cut('q', [A, C]);
-        world.cut(B, [A, C, D, 'p']);
+        world.partition('q', [A, C]);
+        world.partition(B, [A, C, D, 'p']);
       };
       apart();
-      world.cut(C, [A, D]);
+      world.partition(C, [A, D]);
       world.run(6_000);
       const { Z, asked } = ledBefore(story, context, apart);
-      world.cut(D, [A, C]);
+      world.partition(D, [A, C]);
       asked.replay();
       world.run(200);
       late.release();
@@ -399,7 +399,7 @@ function afterOverwrites(seed: number): readonly string[] {
   story.written(story.remove('q', { context: later.context, sloppy: false, w: 3 }));
   story.settle(1_000);
   const late = world.tap({ from: [B, C], kind: 'readReply' }, { delayMs: 300 });
-  const answer = story.answer(story.get('q', { r: 1, sloppy: false }));
+  const answer = story.response(story.get('q', { r: 1, sloppy: false }));
   late.stop();
   if (answer.kind !== 'read') throw new Error(JSON.stringify(answer));
   return foundIn(answer.reading).values;

@@ -7,7 +7,7 @@ describe('no dot is ever issued twice (law 3, rule 4)', () => {
     const story = new Story({ seed: 1 });
     const { world, owners, D } = story;
     const away = () => {
-      world.cut('p', owners);
+      world.partition('p', owners);
       world.run(3_000);
     };
     away();
@@ -54,11 +54,11 @@ describe('no dot is ever issued twice (law 3, rule 4)', () => {
     const { world, A } = story;
     story.written(story.put('p', 'X'));
     story.settle();
-    story.damage(A);
+    story.corrupt(A);
     story.written(story.put('p', 'Y'));
     expect(story.stateAt(A)?.siblings).toHaveLength(1);
     expect(story.found(story.get('q')).values).toEqual(['X', 'Y']);
-    story.untilHealable();
+    story.untilRepairable();
     story.found(story.get('q'));
     story.settle();
     expect(story.found(story.get('p', { r: 3 })).values).toEqual(['X', 'Y']);

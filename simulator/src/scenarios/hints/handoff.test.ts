@@ -207,10 +207,10 @@ describe('a fallback that is full', () => {
     world.run(10_000);
     story.written(story.put('p', 'V', { w: 3 }));
     const holder = world.storage.find((node) => world.store(node).count('hints') > 0) ?? '';
-    story.damage(holder, 'hints');
+    story.corrupt(holder, 'hints');
     world.heal();
     world.run(10_000);
-    expect(world.noticesOf('hint_lost')).toBe(1);
+    expect(world.logCount('hint_lost')).toBe(1);
     const offers = world.tap({ from: holder, to: A, kind: 'hintOffer' }, 'watch');
     world.run(60_000);
     expect(offers.seen).toBe(0);

@@ -70,26 +70,26 @@ describe('hints that an operator gives up', () => {
     world.crash(A);
     world.run(3_000);
     for (const put of keys.map((key) => story.put('p', 'old', { key, w: 3 }))) story.written(put);
-    const shown = operator.loss(D, A);
+    const shown = operator.discardHints(D, A);
     expect(shown).toMatchObject({ status: 'shown', keys: 1_500 });
 
     // The first half is lost; then the holder dies with the answer.
-    expect(operator.loss(D, A, shown.look)).toMatchObject({ status: 'losing', keys: 500 });
+    expect(operator.discardHints(D, A, shown.look)).toMatchObject({ status: 'losing', keys: 500 });
     world.restart(D);
     world.run(3_000);
-    expect(operator.loss(D, A, shown.look)).toMatchObject({ status: 'outdated' });
-    const again = operator.loss(D, A);
+    expect(operator.discardHints(D, A, shown.look)).toMatchObject({ status: 'outdated' });
+    const again = operator.discardHints(D, A);
     expect(again).toMatchObject({ status: 'shown', keys: 1_000 });
 
     // Some are written to since, and some are new.
     const newer = keys.slice(0, 200);
     for (const put of newer.map((key) => story.put('q', 'new', { key, w: 3 }))) story.written(put);
     const left = newer.length;
-    let told = operator.loss(D, A, again.look);
-    while (told.status === 'losing') told = operator.loss(D, A, again.look);
+    let told = operator.discardHints(D, A, again.look);
+    while (told.status === 'losing') told = operator.discardHints(D, A, again.look);
     expect(told.status).toBe('lost');
     expect(world.store(D).count('hints')).toBe(left);
-    expect(world.noticesOf('hints_discarded')).toBeGreaterThan(2);
+    expect(world.logCount('hints_discarded')).toBeGreaterThan(2);
     world.restart(A);
     world.run(3_000);
     story.untilDrained();
@@ -113,7 +113,7 @@ describe('an acknowledgement of a hint that comes once more', () => {
     expect(world.until(() => acks.seen > 0, 20_000)).toBeDefined();
     acks.stop();
     story.untilDrained();
-    story.damage(A);
+    story.corrupt(A);
     world.crash(A);
     world.run(5_000);
     put();

@@ -23,7 +23,7 @@ describe('W copies are on W different replicas', () => {
     const put = story.put('p', 'X', { w: 3, timeoutMs: 2_000 });
     world.until(() => story.holds(D).length > 0, 2_000);
     late.release();
-    const isAcknowledged = story.answer(put).kind === 'written';
+    const isAcknowledged = story.response(put).kind === 'written';
     world.run(3_000);
     story.untilDrained();
     const copies = [A, B, C, D].filter((node) => story.holds(node).length > 0);
@@ -59,7 +59,7 @@ describe('W copies are on W different replicas', () => {
     const acked = ['before'];
     for (let i = 0; i < 30; i++) {
       const put = story.put('p', `X${i}`, { w: 2, timeoutMs: 1_000 });
-      if (story.answer(put).kind === 'written') acked.push(`X${i}`);
+      if (story.response(put).kind === 'written') acked.push(`X${i}`);
       world.run(50);
     }
     expect(acked.length).toBeGreaterThan(10);

@@ -30,7 +30,7 @@ describe('deadlines are in the clock of whoever must keep them (rule 15)', () =>
       world.run(3_000);
       story.untilDrained();
       expect(story.found(story.get('p', { r: 3 })).values).toEqual(['Y']);
-      expect(world.noticesOf('request_refused')).toBe(0);
+      expect(world.logCount('request_refused')).toBe(0);
       expect(world.alarms).toEqual([]);
     });
 

@@ -37,7 +37,7 @@ describe('a second copy of a lead request does nothing (rule 14)', () => {
     leads.replay();
     story.settle();
     expect(story.holds(A)).toEqual([]);
-    expect(world.noticesOf('request_refused')).toBeGreaterThan(0);
+    expect(world.logCount('request_refused')).toBeGreaterThan(0);
   });
 
   it('an hour later, when nobody remembers it', () => {
@@ -135,7 +135,7 @@ const secondLeadAfterMs = (seed: number, timeoutMs: number) => {
   world.tap({ from: A, to: 'p', kind: 'leadReply' }, 'drop');
   const put = story.put('p', 'X', { timeoutMs });
   world.until(() => leads.seen === 2, timeoutMs);
-  const afterMs = world.nowMs - put.askedMs;
+  const afterMs = world.nowMs - put.sentMs;
   story.written(put);
   return afterMs;
 };
@@ -209,7 +209,7 @@ describe('an attempt that a dead life may have done', () => {
     world.until(() => !world.isRunning(A), 1_000);
     expect(story.holds(A)).toEqual(['X']);
     world.start(A);
-    const answer = story.answer(call);
+    const answer = story.response(call);
     story.settle(3_000);
     const { values } = story.found(story.get('q', { r: 1 }));
     expect({ answer, values }).not.toMatchObject({ answer: { failure: { outcome: 'none' } }, values: ['X'] });

@@ -7,7 +7,7 @@ describe('a write that is repeated again and again under its Idempotency-Key', (
   it('keeps no other from its owners, and nobody from leaving who held it', () => {
     const story = new Story({ seed: 1, storage: 5 });
     const { world, A, B, C, D } = story;
-    world.cut(['p'], [A, B, C]);
+    world.partition(['p'], [A, B, C]);
     world.run(4_000);
     for (let i = 0; i < 70; i++) {
       story.written(story.put('p', 'W', { idempotencyKey: 'k' }));

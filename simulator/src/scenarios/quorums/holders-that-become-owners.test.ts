@@ -11,7 +11,7 @@ it('a write that only a holder of hints has is found also when the holder has co
   const keys = Array.from({ length: 60 }, (_, i) => keyNamed(`k${i}`)).filter(
     (key) => !story.ownersOf(key).includes(D),
   );
-  world.cut(['p', D], others);
+  world.partition(['p', D], others);
   world.run(4_000);
   const contexts = new Map(keys.map((key) => [key, story.written(story.put('p', 'X', { key, w: 1 }))]));
   // Nobody gets the hints while D takes over a part of the vnodes.

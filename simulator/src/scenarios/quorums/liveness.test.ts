@@ -1,11 +1,11 @@
 import { describe, expect, it } from 'vitest';
-import type { Call } from '../../world/call.ts';
+import type { ClientCall } from '../../world/call.ts';
 import { keyNamed, Story } from '../story.ts';
 
 const keyNumber = (i: number) => keyNamed(`key ${i % 40}`);
 
 /** Requests of both kinds to all keys through both coordinators, one every `everyMs`. */
-function load(story: Story, n: number, everyMs: number): readonly Call[] {
+function load(story: Story, n: number, everyMs: number): readonly ClientCall[] {
   return Array.from({ length: n }, (_, i) => {
     const key = keyNumber(i);
     const via = i % 2 === 0 ? 'p' : 'q';
@@ -15,7 +15,7 @@ function load(story: Story, n: number, everyMs: number): readonly Call[] {
   });
 }
 
-const isGood = (call: Call) => call.answer?.kind === 'written' || call.answer?.kind === 'read';
+const isGood = (call: ClientCall) => call.response?.kind === 'written' || call.response?.kind === 'read';
 
 describe('under load', () => {
   it('a pod that crashes costs nobody more than a retry', () => {
@@ -40,7 +40,7 @@ describe('under load', () => {
     expect(calls.filter((call) => !isGood(call))).toEqual([]);
     const slow = calls.filter((call) => call.tookMs > 100);
     for (const call of slow) expect(call.tookMs).toBeLessThan(2_600);
-    const late = calls.filter((call) => call.askedMs > (calls[0]?.askedMs ?? 0) + 1_400 && call.tookMs > 20);
+    const late = calls.filter((call) => call.sentMs > (calls[0]?.sentMs ?? 0) + 1_400 && call.tookMs > 20);
     expect(late.length).toBe(0);
     story.world.thaw('n2');
     story.world.run(5_000);
@@ -77,7 +77,7 @@ describe('under load', () => {
   it('all pods restarted one after the other, no request fails', () => {
     const story = new Story({ seed: 5 });
     const { world } = story;
-    const calls: Call[] = [];
+    const calls: ClientCall[] = [];
     for (const node of world.storage) {
       world.crash(node);
       calls.push(...load(story, 300, 2));
@@ -96,11 +96,11 @@ describe('under load', () => {
     for (const pod of [...world.storage, ...world.coordinators]) world.crash(pod);
     world.run(60_000);
     world.startAll();
-    const written = calls.filter((call) => call.answer?.kind === 'written');
+    const written = calls.filter((call) => call.response?.kind === 'written');
     expect(written.length).toBeGreaterThan(150);
     for (const { request } of written) {
       const value = request.kind === 'write' ? request.write.writeId : '';
-      const answer = story.answer(story.get('q', { key: request.key }));
+      const answer = story.response(story.get('q', { key: request.key }));
       const ids = answer.kind === 'read' ? answer.reading.state.siblings.map(({ writeId }) => writeId) : [];
       expect(ids).toContain(value);
     }

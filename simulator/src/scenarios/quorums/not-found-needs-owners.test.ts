@@ -7,7 +7,7 @@ function onlyC(seed: number): Story {
   const story = new Story({ seed });
   story.written(story.put('p', 'X', { w: 3 }));
   story.settle();
-  story.world.cut('p', [story.A, story.B]);
+  story.world.partition('p', [story.A, story.B]);
   return story;
 }
 
@@ -39,12 +39,12 @@ describe('an existing key is never "not found" because those who answered hold n
       world.isolate(C);
       story.written(story.put('p', 'X', { w: 2, sloppy: false }));
       world.heal();
-      world.cut('p', [A, B]);
+      world.partition('p', [A, B]);
       // The hints for C are delivered by now, or C would have X: take it away again.
       world.isolate(C);
       world.run(3_000);
       world.heal();
-      world.cut('p', [A, B]);
+      world.partition('p', [A, B]);
       world.run(waitMs);
       const empty = story.anotherKey();
       expect(story.failed(story.get('p', { key: empty }))).toMatchObject(unavailable);
@@ -83,8 +83,8 @@ describe('an existing key is never "not found" because those who answered hold n
   it('also when fallbacks hold a tombstone of it: they are no owners', () => {
     const story = onlyC(7);
     const { world, A, B, C } = story;
-    world.cut([C, ...story.fallbacks], [A, B]);
-    world.cut('q', [C, ...story.fallbacks]);
+    world.partition([C, ...story.fallbacks], [A, B]);
+    world.partition('q', [C, ...story.fallbacks]);
     world.run(4_000);
     // Deleted on this side, and written anew on the other.
     const { context } = story.found(story.get('p'));
@@ -98,7 +98,7 @@ describe('an existing key is never "not found" because those who answered hold n
   it('while R owners that have nothing may say so', () => {
     const story = new Story({ seed: 6 });
     expect(story.found(story.get('p')).values).toEqual([]);
-    expect(story.answer(story.remove('p')).kind).toBe('nothing');
+    expect(story.response(story.remove('p')).kind).toBe('nothing');
     story.world.isolate(story.A);
     expect(story.found(story.get('p')).values).toEqual([]);
   });
@@ -111,8 +111,8 @@ describe('an existing key is never "not found" because those who answered hold n
 function hintOwed(seed: number) {
   const story = new Story({ seed, storage: 6 });
   const { world, A, B, C, D } = story;
-  world.cut('p', [A, B]);
-  world.cut([A, B], [C, ...story.fallbacks]);
+  world.partition('p', [A, B]);
+  world.partition([A, B], [C, ...story.fallbacks]);
   world.crash(D);
   world.run(4_000);
   const context = story.written(story.put('p', 'X', { w: 2 }));

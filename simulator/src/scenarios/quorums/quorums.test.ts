@@ -46,7 +46,7 @@ describe('W and PW', () => {
     const put = story.put('p', 'X', { w: 2, pw: 2 });
     world.until(() => story.holds(D).length > 0, 1_000);
     world.run(20);
-    expect(put.isOver).toBe(false);
+    expect(put.isDone).toBe(false);
     late.release();
     story.written(put);
   });

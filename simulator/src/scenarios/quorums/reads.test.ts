@@ -47,11 +47,11 @@ describe('read repair', () => {
       ['2', B],
       ['3', C],
     ] as const) {
-      world.cut(
+      world.partition(
         alone,
         [A, B, C].filter((other) => other !== alone),
       );
-      world.cut(
+      world.partition(
         'p',
         [A, B, C].filter((other) => other !== alone),
       );
@@ -113,7 +113,7 @@ describe('a read of replicas that differ', () => {
     const read = story.get('q');
     expect(story.found(read).values).toEqual(['X']);
     expect(read.tookMs).toBeLessThan(50);
-    expect(world.noticesOf('read_hedged')).toBe(1);
+    expect(world.logCount('read_hedged')).toBe(1);
   });
 
   it('still answers when there is no budget left for hedges', () => {
@@ -127,7 +127,7 @@ describe('a read of replicas that differ', () => {
       expect(story.found(read).values).toEqual(['X']);
       expect(read.tookMs).toBeLessThan(2_000);
     }
-    expect(world.noticesOf('read_hedged')).toBeLessThan(30);
+    expect(world.logCount('read_hedged')).toBeLessThan(30);
   });
 });
 
@@ -138,13 +138,13 @@ describe('a row that fails its checksum (I14)', () => {
     const { world, A } = story;
     story.written(story.put('p', 'X', { w: 3 }));
     story.settle();
-    story.damage(A);
+    story.corrupt(A);
     expect(story.failed(story.get('p', { r: 3, sloppy: false }))).toMatchObject({
       need: 3,
       got: 2,
       from: 'owners',
     });
-    story.untilHealable();
+    story.untilRepairable();
     story.found(story.get('p'));
     story.settle();
     expect(story.isSuspect(A)).toBe(false);
@@ -158,7 +158,7 @@ describe('a row that fails its checksum (I14)', () => {
     const { world, A, B } = story;
     story.written(story.put('p', 'X', { w: 3 }));
     story.settle();
-    story.damage(A);
+    story.corrupt(A);
     world.crash(B);
     world.run(3_000);
     expect(story.found(story.get('p')).values).toEqual(['X']);
@@ -170,13 +170,13 @@ describe('a row that fails its checksum (I14)', () => {
     const { world, A, C } = story;
     story.written(story.put('p', 'X', { w: 3 }));
     story.settle();
-    story.damage(A);
+    story.corrupt(A);
     world.crash(C);
     world.run(3_000);
     story.written(story.put('p', 'Y'));
     story.found(story.get('p'));
     story.settle();
-    story.untilHealable();
+    story.untilRepairable();
     story.found(story.get('p'));
     story.settle();
     expect(story.isSuspect(A)).toBe(true);
@@ -194,12 +194,12 @@ describe('a row that fails its checksum (I14)', () => {
     story.written(story.put('p', 'X', { w: 3 }));
     story.settle();
     for (const via of ['p', 'q', 'p']) {
-      story.damage(A);
+      story.corrupt(A);
       expect(story.found(story.get(via)).values).toEqual(['X']);
       story.settle();
     }
     for (const owner of story.owners) expect(story.holds(owner)).toEqual(['X']);
-    expect(world.noticesOf('event_dropped')).toBe(0);
+    expect(world.logCount('event_dropped')).toBe(0);
   });
 });
 
@@ -256,7 +256,7 @@ describe('returnvalue=1', () => {
   it('answers a put like a read that is at least as new', () => {
     const story = new Story({ seed: 40 });
     story.written(story.put('p', 'X'));
-    const answer = story.answer(story.put('q', 'Y', { returnValue: true }));
+    const answer = story.response(story.put('q', 'Y', { returnValue: true }));
     expect(answer.kind === 'read' && answer.reading.state.siblings).toHaveLength(2);
   });
 });

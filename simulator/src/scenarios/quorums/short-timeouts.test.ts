@@ -13,7 +13,7 @@ it('a client whose timeout is shorter than a round trip does not make pods look 
   world.run(15);
   expect(world.usable('p')).toEqual(expect.arrayContaining([...owners]));
   expect(story.found(story.get('p', { sloppy: false, r: 3 })).values).toEqual(['X']);
-  expect(hasty.isOver).toBe(true);
+  expect(hasty.isDone).toBe(true);
 });
 
 it('and a pod that was silent is asked again as soon as it is heard', () => {
@@ -38,7 +38,7 @@ it('but pods that leave one short request after the other unanswered are gone ro
   world.isolate(B);
   const kinds = Array.from(
     { length: 6 },
-    (_, i) => story.answer(story.put('p', `x${i}`, { timeoutMs: 300 })).kind,
+    (_, i) => story.response(story.put('p', `x${i}`, { timeoutMs: 300 })).kind,
   );
   expect(kinds.slice(2)).toEqual(['written', 'written', 'written', 'written']);
 });

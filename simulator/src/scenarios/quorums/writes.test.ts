@@ -4,7 +4,7 @@ import { describe, expect, it } from 'vitest';
 import { Story, valueOf } from '../story.ts';
 
 const etag = (story: Story) => {
-  const answer = story.answer(story.get('p'));
+  const answer = story.response(story.get('p'));
   if (answer.kind !== 'read') throw new Error('not read');
   return etagOf(
     story.world.clusterKey,
@@ -114,7 +114,7 @@ describe('the sibling cap (rule 19)', () => {
   it('never stands in the way of a merge', () => {
     const story = new Story({ seed: 21, siblingsMax: 3 });
     const { world, A, B, C, D, E } = story;
-    world.cut([A, 'p', D], [B, C, E, 'q']);
+    world.partition([A, 'p', D], [B, C, E, 'q']);
     world.run(3_000);
     for (const value of ['1', '2', '3']) story.written(story.put('p', value));
     for (const value of ['4', '5', '6']) story.written(story.put('q', value));
@@ -137,7 +137,7 @@ describe('a write that is superseded before its retry (rule 22)', () => {
   it('is answered only when W replicas have what superseded it', () => {
     const story = new Story({ seed: 30 });
     const { world, A, B, C, D, E } = story;
-    world.cut([A, 'q'], [B, C, D, E]);
+    world.partition([A, 'q'], [B, C, D, E]);
     world.run(4_000);
     story.written(story.put('q', 'X', { idempotencyKey: 'k', w: 1 }));
     const { context } = story.found(story.get('q'));
@@ -187,7 +187,7 @@ describe('the context of a write that was superseded before its retry', () => {
     const { story, again } = retried(50);
     const { world, A, B, C } = story;
     expect(story.stateAt(C)).toBeUndefined();
-    world.cut('q', [A, B]);
+    world.partition('q', [A, B]);
     world.run(4_000);
     expect(story.failed(story.get('q', { context: again, r: 1 }))).toMatchObject({ code: 'stale_replicas' });
     world.heal();

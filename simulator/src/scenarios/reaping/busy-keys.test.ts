@@ -1,12 +1,12 @@
 import type { Context } from '@circlet/shared/causality/context.ts';
 import { describe, expect, it } from 'vitest';
-import { type Asking, Story } from '../story.ts';
+import { type RequestOptions, Story } from '../story.ts';
 
 /** One round, with all that it waits for. */
 const ROUND_MS = 200_000;
 
 /** One client rewrites the story's key all the time, and one owner is always two writes behind. */
-function busyCluster(named: (n: number) => Asking, pauseMs = 400) {
+function busyCluster(named: (n: number) => RequestOptions, pauseMs = 400) {
   const repair = { everyMs: 3_000, bytesPerSecond: 8_000_000, scrubRowsPerSecond: 100, reapEveryMs: 100_000 };
   const story = new Story({ seed: 1, storage: 4, repair, skew: () => ({ monoMs: 0, wallMs: 1.8e12 }) });
   const { world } = story;
@@ -17,8 +17,8 @@ function busyCluster(named: (n: number) => Asking, pauseMs = 400) {
     story.put('p', `${++writer.writes}`, {
       ...named(writer.writes),
       ...(writer.context && { context: writer.context }),
-      answered: ({ answer }) => {
-        if (answer?.kind === 'written') writer.context = answer.context;
+      onResponse: ({ response }) => {
+        if (response?.kind === 'written') writer.context = response.context;
         else writer.failed++;
         world.time.after(pauseMs, write);
       },

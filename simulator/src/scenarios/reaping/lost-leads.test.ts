@@ -44,7 +44,7 @@ describe('a write that only its lead has when a reap round begins', () => {
       expect(world.storage.map((node) => story.holds(node))).toEqual([['V'], ['V'], ['V']]);
       for (const tap of copies) tap.stop();
       if (how === 'lost') world.thaw('p');
-      const answer = story.answer(put);
+      const answer = story.response(put);
       world.run(5_000);
       // Acknowledged or not, but never the one without the other.
       const { values } = story.found(story.get('q', { r: 3 }));

@@ -60,14 +60,14 @@ describe('reap rounds (rule 8)', () => {
     world.run(60_000);
     expect(story.found(story.get('p', { r: 3 })).values).toEqual(['Y']);
     expect(story.ownersAgree()).toBe(true);
-    expect(world.noticesOf('machine_discarded')).toBe(1);
+    expect(world.logCount('machine_discarded')).toBe(1);
   });
 
   it('and leave nothing to a backup that is older than they are', () => {
     const story = reaping(7);
     const { world, A } = story;
     const context = story.written(story.put('p', 'X', { w: 3 }));
-    const backup = world.backedUp(A);
+    const backup = world.takeBackup(A);
     story.written(story.remove('q', { context, w: 3 }));
     world.run(2 * ROUND_MS);
     world.crash(A);
@@ -106,7 +106,7 @@ describe('reap rounds (rule 8)', () => {
     const { world, A, B } = story;
     const keys = Array.from({ length: 40 }, (_, i) => keyNamed(`k${i}`));
     const written = keys.map((key) => ({ key, context: story.written(story.put('p', 'X', { key, w: 3 })) }));
-    const backup = world.backedUp(A);
+    const backup = world.takeBackup(A);
     world.addStorage('n4', 'n4');
     world.start('n4');
     world.run(3_000);
@@ -135,10 +135,10 @@ describe('reap rounds (rule 8)', () => {
     const [dead, other] = [story.anotherKey(), keyNamed('other')];
     const old = story.written(story.put('p', 'old', { w: 3 }));
     const gone = story.written(story.put('p', 'gone', { key: dead, w: 3 }));
-    const early = world.backedUp(A);
+    const early = world.takeBackup(A);
     story.written(story.put('p', 'new', { context: old, w: 3 }));
     story.written(story.remove('p', { key: dead, context: gone, w: 3 }));
-    const late = world.backedUp(B);
+    const late = world.takeBackup(B);
     for (const id of [...world.coordinators, ...world.storage]) world.crash(id);
     for (const id of [A, B, C]) world.restore(id, early);
     for (const id of [...world.storage, ...world.coordinators]) world.start(id);
@@ -170,7 +170,7 @@ describe('reap rounds (rule 8)', () => {
       last = story.written(story.put('q', `round ${round}`, { context: last, w: 3 }));
       world.run(ROUND_MS);
     }
-    const backups = world.storage.map((id) => [id, world.backedUp(id)] as const);
+    const backups = world.storage.map((id) => [id, world.takeBackup(id)] as const);
     for (const id of [...world.coordinators, ...world.storage]) world.crash(id);
     for (const [id, backup] of backups) world.restore(id, backup);
     for (const id of [...world.storage, ...world.coordinators]) world.start(id);
@@ -178,11 +178,11 @@ describe('reap rounds (rule 8)', () => {
     expect(world.until(areWhole, 60_000)).toBeDefined();
     world.run(5_000);
     const { context: seen } = story.found(story.get('p', { r: 3 }));
-    world.cut([C], ['p', 'q', A, B]);
+    world.partition([C], ['p', 'q', A, B]);
     const context = story.written(story.put('p', 'three', { context: seen, w: 2, sloppy: false }));
     world.heal();
-    world.cut(['q', C], ['p', A, B]);
-    const answer = story.answer(story.get('q', { context, r: 1, sloppy: false }));
+    world.partition(['q', C], ['p', A, B]);
+    const answer = story.response(story.get('q', { context, r: 1, sloppy: false }));
     expect(answer).toMatchObject({ kind: 'failed' });
   });
 
@@ -206,7 +206,7 @@ describe('reap rounds (rule 8)', () => {
     const context = story.written(story.put('p', 'X', { w: 3 }));
     world.crash(A);
     story.written(story.remove('p', { context }));
-    story.damage(D, 'hints');
+    story.corrupt(D, 'hints');
     world.start(A);
     world.run(4 * ROUND_MS);
     expect(rows(story)).toEqual([0, 0, 0, 0]);
@@ -295,7 +295,7 @@ describe('reap rounds (rule 8)', () => {
     world.run(1_000);
     for (const owner of [A, B, C]) expect(story.stateAt(owner)?.history.actors).toHaveLength(1);
     world.thaw('p');
-    story.answer(put);
+    story.response(put);
     world.run(5_000);
     expect(story.found(story.get('q', { r: 3 })).values).toEqual([]);
   });

@@ -55,7 +55,7 @@ it('one that dies after it was told to go, and has forgotten it, goes all the sa
   world.crash('n4');
   world.start('n4');
   expect(world.until(() => !world.isRunning('n4'), 120_000)).toBeDefined();
-  expect([world.noticesOf('drained'), world.newest?.members.length]).toEqual([1, 3]);
+  expect([world.logCount('drained'), world.newest?.members.length]).toEqual([1, 3]);
   world.wipe('n4');
   world.start('n4');
   expect(

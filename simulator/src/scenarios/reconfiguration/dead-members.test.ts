@@ -59,7 +59,7 @@ function refused(story: Story, sloppy: boolean, w = 2): number {
   const calls = Array.from({ length: 60 }, (_, i) =>
     story.put('p', 'v', { key: keyNamed(`k${i}`), sloppy, w }),
   );
-  return calls.filter((call) => story.answer(call).kind !== 'written').length;
+  return calls.filter((call) => story.response(call).kind !== 'written').length;
 }
 
 // @rule 10

@@ -20,7 +20,7 @@ describe('an epoch never goes back (rule 11)', () => {
     expect(epoch).toBeGreaterThan(1);
     world.heal();
     const others = world.storage.filter((name) => name !== E);
-    world.cut(['p', E], [...others, 'q']);
+    world.partition(['p', E], [...others, 'q']);
     const told = world.tap({ from: E, to: 'p', kind: 'topologyResponse' }, 'watch');
     // What p says of the epoch is lost, or E would have gone on itself.
     const silent = world.tap({ from: 'p', to: E, kind: 'topologyResponse' }, 'drop');

@@ -71,7 +71,7 @@ describe('a cluster that is founded where one of the same name had come to epoch
     const { world, A, B, C } = story;
     foundedAnew(story);
     story.written(story.put('p', 'new', { w: 3, sloppy: false }));
-    const replaced = world.noticesOf('topology_replaced');
+    const replaced = world.logCount('topology_replaced');
     comesBack(story, old);
     for (let i = 0; i < 200; i++) {
       for (const via of world.coordinators)
@@ -79,7 +79,7 @@ describe('a cluster that is founded where one of the same name had come to epoch
       world.run(100);
     }
     expect(epochsOf(story)).toEqual({ n1: 1, n2: 1, n3: 1, p: 1, q: 1, [A]: epoch });
-    expect(world.noticesOf('topology_replaced')).toBe(replaced);
+    expect(world.logCount('topology_replaced')).toBe(replaced);
     expect(world.node(A).readiness).toMatchObject({ ready: false, checks: { current: false } });
     expect(world.alarms.filter(({ notice }) => notice.event === 'disk_of_former_cluster')).toMatchObject([
       {
@@ -105,16 +105,16 @@ describe('a cluster that is founded where one of the same name had come to epoch
     story.written(story.put('p', 'new', { w: 3, sloppy: false }));
     comesBack(story, old);
     world.crash('q');
-    world.cut('q', [B, C]);
+    world.partition('q', [B, C]);
     world.start('q');
     world.run(5_000);
     expect(epochsOf(story)['q']).toBe(epoch);
-    expect(story.answer(story.get('q', { r: 1, timeoutMs: 500 })).kind).toBe('failed');
+    expect(story.response(story.get('q', { r: 1, timeoutMs: 500 })).kind).toBe('failed');
     world.heal();
     world.run(5_000);
     expect(epochsOf(story)['q']).toBe(1);
     // Cut off from the living for longer than it takes to doubt them, it hears nothing but the old disk.
-    world.cut('q', [B, C]);
+    world.partition('q', [B, C]);
     world.run(20_000);
     expect(epochsOf(story)['q']).toBe(1);
     world.heal();
@@ -130,7 +130,7 @@ describe('a cluster that is founded where one of the same name had come to epoch
     comesBack(story, old);
     world.crash(B);
     world.wipe(B);
-    world.cut(
+    world.partition(
       B,
       world.storage.filter((id) => id !== A && id !== B),
     );

@@ -58,6 +58,6 @@ describe('a fallback that becomes an owner of what it holds for others (rule 10)
     world.run(5_000);
     for (const node of ['n2', 'n3']) world.crash(node);
     world.run(5_000);
-    for (const key of keys) expect(story.answer(story.get('q', { key })).kind).toBe('failed');
+    for (const key of keys) expect(story.response(story.get('q', { key })).kind).toBe('failed');
   });
 });

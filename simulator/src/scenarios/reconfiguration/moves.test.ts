@@ -107,7 +107,7 @@ describe('members that come and go (rule 10)', () => {
     expect(world.operator.change('n2', { verb: 'leave', names: ['n1', 'n5'] })).toBeUndefined();
     untilMoved(story, () => load.step());
     expect(names(story)).toEqual(['n2', 'n3', 'n4'].map((name) => `${name} active`));
-    expect(world.until(() => world.noticesOf('drained') === 2, 10_000)).toBeDefined();
+    expect(world.until(() => world.logCount('drained') === 2, 10_000)).toBeDefined();
     load.check();
   });
 
@@ -149,7 +149,7 @@ describe('members that come and go (rule 10)', () => {
     }
     world.run(5_000);
     expect(names(story)).toEqual(['n2', 'n3', 'n4'].map((name) => `${name} active`));
-    expect(world.noticesOf('drained')).toBe(2);
+    expect(world.logCount('drained')).toBe(2);
     load.check();
   });
 
@@ -396,12 +396,12 @@ describe('members that come and go (rule 10)', () => {
     world.crash(A);
     world.run(20_000);
     story.written(story.put('p', 'V', { w: 3 }));
-    story.damage(D, 'hints');
+    story.corrupt(D, 'hints');
     world.start(A);
     world.run(5_000);
     expect(world.operator.change(A, { verb: 'leave', names: [D] })).toBeUndefined();
     untilMoved(story);
-    expect([world.newest?.members.length, world.noticesOf('hint_lost')]).toEqual([4, 1]);
+    expect([world.newest?.members.length, world.logCount('hint_lost')]).toEqual([4, 1]);
   });
 
   // Seed 1344 of the first campaign with moves: it had said that it holds none, and took one before it was gone.
@@ -438,7 +438,7 @@ describe('members that come and go (rule 10)', () => {
     world.isolate(C);
     world.run(3_000);
     story.written(story.put('p', 'V', quorum));
-    story.damage(D, 'hints');
+    story.corrupt(D, 'hints');
     world.heal();
     world.run(5_000);
     expect(world.operator.change(A, { verb: 'leave', names: [D] })).toBeUndefined();
@@ -459,7 +459,7 @@ describe('members that come and go (rule 10)', () => {
     expect(world.operator.change(B, { verb: 'join', names: ['n4'] })).toBeUndefined();
     world.run(3_000);
     world.crash(A);
-    for (const key of keys) story.answer(story.put('p', 'V', { key, w: 1, timeoutMs: 1_000 }));
+    for (const key of keys) story.response(story.put('p', 'V', { key, w: 1, timeoutMs: 1_000 }));
     expect(world.store('n4').count('hints')).toBe(0);
     expect(world.operator.change(B, { verb: 'cancel', names: [] })).toBeUndefined();
     slow.stop();
@@ -516,8 +516,8 @@ describe('members that come and go (rule 10)', () => {
     story.written(story.put('p', 'V', { w: 3 }));
     story.settle();
     const unheard = world.tap({ from: B, to: A, kind: 'rowsResponse' }, 'drop');
-    story.damage(A);
-    story.answer(story.get('p', { r: 3, timeoutMs: 1_000 }));
+    story.corrupt(A);
+    story.response(story.get('p', { r: 3, timeoutMs: 1_000 }));
     world.until(() => unheard.seen > 0, 10_000);
     expect(unheard.seen).toBeGreaterThan(0);
     expect(world.operator.change(A, { verb: 'leave', names: [B] })).toBeUndefined();
@@ -535,7 +535,7 @@ describe('members that come and go (rule 10)', () => {
     const { world, A } = story;
     for (const key of keys) story.written(story.put('p', 'V', { key, w: 3 }));
     story.settle();
-    for (const key of keys) story.damage(A, 'rows', key);
+    for (const key of keys) story.corrupt(A, 'rows', key);
     const asked = world.tap({ from: A, kind: 'rowsRequest' }, 'watch');
     world.until(() => asked.seen >= keys.length, 60_000);
     newPods(story, 'n4', 'n5');

@@ -65,7 +65,7 @@ describe('members that come and go while there is one copy of each key (rule 10)
     world.until(() => world.newest?.move?.phase === 'switching', MOVE_MS_MAX);
     const still = world.tap({ kind: 'moved' }, 'drop');
     world.run(3_000);
-    world.cut(['p', 'q'], 'n1');
+    world.partition(['p', 'q'], 'n1');
     world.run(3_000);
     story.written(story.put('p', 'V', { key }));
     const D = must(
@@ -145,14 +145,14 @@ describe('members that come and go while there is one copy of each key (rule 10)
     const rest = world.tap({ to: 'n4', kind: 'refillResponse' }, 'drop');
     const key = must(given(), 'a key that n4 has');
     const A = ownerIn(newest(story), key);
-    story.damage(A, 'rows', key);
-    if (isCut) world.cut([A], ['n4']);
+    story.corrupt(A, 'rows', key);
+    if (isCut) world.partition([A], ['n4']);
     for (let i = 0; i < 60; i++) {
-      if (isRead) story.answer(story.get('q', { key, ...strict }));
+      if (isRead) story.response(story.get('q', { key, ...strict }));
       world.run(5_000);
     }
     expect(newest(story).move?.phase).toBe('filling');
-    const deleted = story.answer(story.remove('p', { key, sloppy: false }));
+    const deleted = story.response(story.remove('p', { key, sloppy: false }));
     rest.stop();
     world.heal();
     untilMoved(story);
@@ -177,7 +177,7 @@ describe('members that come and go while there is one copy of each key (rule 10)
     expect(world.until(() => !world.isRunning('twin'), 60_000)).toBeDefined();
     world.run(30_000);
     expect(world.node('n3').topology?.members).toHaveLength(2);
-    expect(world.noticesOf('drained')).toBe(1);
+    expect(world.logCount('drained')).toBe(1);
   });
 
   // A bad stretch of the new disk, found by reads, when the old one is about to go.
@@ -190,7 +190,7 @@ describe('members that come and go while there is one copy of each key (rule 10)
     const still = world.tap({ kind: 'moved' }, 'drop');
     world.run(10_000);
     const mine = many.filter((key) => ownerIn(newest(story), key) === 'n4');
-    for (const key of mine) story.damage('n4', 'rows', key);
+    for (const key of mine) story.corrupt('n4', 'rows', key);
     for (const key of mine) story.get('q', { key, ...strict });
     world.run(1_000);
     still.stop();

@@ -22,7 +22,7 @@ describe('a cluster that is founded anew (rule 11)', () => {
     foundedAnew(story, ['p']);
     expect(world.usable('q')).toHaveLength(3);
     story.written(story.put('q', 'X'));
-    story.answer(story.get('p', { timeoutMs: 500 }));
+    story.response(story.get('p', { timeoutMs: 500 }));
     expect(told.seen).toBeGreaterThan(0);
     told.stop();
     world.run(5_000);
@@ -30,7 +30,7 @@ describe('a cluster that is founded anew (rule 11)', () => {
     story.written(story.put('q', 'Y'));
     expect(world.coordinator('p').ring?.digest).toBe(world.coordinator('q').ring?.digest);
     expect(story.found(story.get('p')).values).toEqual(['X', 'Y']);
-    expect(world.noticesOf('topology_conflict')).toBe(0);
+    expect(world.logCount('topology_conflict')).toBe(0);
   });
 
   it('is found by a coordinator that knows the old one, though nobody asks it for anything', () => {
@@ -54,7 +54,7 @@ describe('a cluster that is founded anew (rule 11)', () => {
       world.run(500);
     }
     expect(world.usable('p')).toHaveLength(3);
-    expect(world.noticesOf('topology_conflict')).toBe(0);
+    expect(world.logCount('topology_conflict')).toBe(0);
     story.written(story.put('p', 'new'));
     expect(story.found(story.get('q')).values).toEqual(['new']);
   });
@@ -75,9 +75,9 @@ describe('what clients were told before a cluster was founded anew on backups', 
     world.restart(A);
     world.run(3_000);
     const two = story.written(story.put('q', 'two', { context: one, w: 3 }));
-    const backups = world.storage.map((id) => [id, world.backedUp(id)] as const);
+    const backups = world.storage.map((id) => [id, world.takeBackup(id)] as const);
     const context = story.written(story.put('q', 'three', { context: two, w: 3 }));
-    const later = world.backedUp(B);
+    const later = world.takeBackup(B);
     for (const id of [...world.coordinators, ...world.storage]) world.crash(id);
     for (const [id, backup] of backups) world.restore(id, backup);
     for (const id of [...world.storage, ...world.coordinators]) world.start(id);

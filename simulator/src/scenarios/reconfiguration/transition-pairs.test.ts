@@ -49,7 +49,7 @@ describe('a write that the new owner of a slot misses after it was filled (rule 
     world.start('n3');
     expect(world.until(() => world.memberState('n3') === 'refilling', 60_000)).toBeDefined();
     world.run(2_000);
-    expect(story.answer(story.get('q', { key, ...strict })).kind).toBe('failed');
+    expect(story.response(story.get('q', { key, ...strict })).kind).toBe('failed');
 
     for (const tap of [unfed, unasked, unfilled]) tap.stop();
     expect(world.until(() => world.newest?.move === undefined, 120_000)).toBeDefined();

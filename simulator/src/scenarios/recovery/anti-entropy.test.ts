@@ -35,7 +35,7 @@ describe('owners become equal without a read (I3)', () => {
     world.run(5_000);
     story.written(story.put('p', 'V', { w: 2 }));
     world.crash('p');
-    story.damage(B);
+    story.corrupt(B);
     expect(story.holds(C)).toEqual([]);
     world.run(ROUNDS_MS);
     expect(story.holds(C)).toEqual(['V']);
@@ -49,13 +49,13 @@ describe('owners become equal without a read (I3)', () => {
     });
     const { world } = story;
     world.tap({ to: 'n2', where: (of) => of.kind === 'rowsResponse' || of.kind === 'merge' }, 'drop');
-    world.cut('p', 'n2');
+    world.partition('p', 'n2');
     world.run(10_000);
     for (const key of keys(30, 'large')) story.written(story.put('p', 'a'.repeat(100_000), { key, w: 2 }));
     world.run(100_000);
 
     const lost = world.tap({ to: 'n3', kind: 'merge' }, 'drop');
-    world.cut('p', 'n3');
+    world.partition('p', 'n3');
     world.run(5_000);
     const only = keys(20, 'only');
     for (const key of only) story.written(story.put('p', 'V', { key, w: 1 }));
@@ -109,7 +109,7 @@ describe('owners become equal without a read (I3)', () => {
   it('when both sides of a partition were written: both have both', () => {
     const story = new Story({ seed: 3, storage: 3, repair });
     const { world, A, B, C } = story;
-    world.cut(['p', A], ['q', B, C]);
+    world.partition(['p', A], ['q', B, C]);
     story.written(story.put('p', 'left', { w: 1 }));
     story.written(story.put('q', 'right', { w: 2 }));
     world.heal();
@@ -143,7 +143,7 @@ describe('a damaged row (I14)', () => {
     const { world, A, B } = story;
     story.written(story.put('p', 'V', { w: 3 }));
     story.settle();
-    story.damage(A);
+    story.corrupt(A);
     world.run(70_000);
     expect([story.holds(A), story.isSuspect(A)]).toEqual([['V'], true]);
     world.run(90_000);
@@ -155,14 +155,14 @@ describe('a damaged row (I14)', () => {
     const story = new Story({ seed: 7, storage: 4, replicas: 2, repair: { ...repair, everyMs: 1_000 } });
     const { world, A, B } = story;
     story.written(story.put('p', 'V', { w: 2 }));
-    story.damage(A);
+    story.corrupt(A);
     // Found, and replaced by what the other owner has.
     world.until(() => story.row(A) !== undefined, 120_000);
     world.run(1_000);
     // Of these two nobody knows yet.
-    story.damage(B);
+    story.corrupt(B);
     world.run(16_000);
-    story.damage(A);
+    story.corrupt(A);
     const damagedMs = world.nowMs;
     world.until(() => !story.isSuspect(A), 300_000);
     expect(story.isSuspect(A)).toBe(false);
@@ -176,7 +176,7 @@ describe('the trees', () => {
     const { world, A } = story;
     story.written(story.put('p', 'V', { w: 3 }));
     story.settle();
-    const built = () => world.noticed.get('trees_built') ?? 0;
+    const built = () => world.logCounts.get('trees_built') ?? 0;
     const before = built();
     world.stop(A);
     world.start(A);

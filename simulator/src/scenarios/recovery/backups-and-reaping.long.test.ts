@@ -38,7 +38,7 @@ function reaped(seed: number) {
   const { world } = story;
   story.written(story.put('p', 'V', { w: 3 }));
   const context = story.written(story.put('p', 'gone', { key: deleted, w: 3 }));
-  const backups = new Map(world.storage.map((id) => [id, world.backedUp(id)]));
+  const backups = new Map(world.storage.map((id) => [id, world.takeBackup(id)]));
   story.written(story.remove('p', { key: deleted, context, w: 3 }));
   untilReaped(story);
   const restore = (id: string) => {
@@ -66,7 +66,7 @@ describe('backups from before a reap round', () => {
     for (const id of owners) world.wipe(id);
     for (const id of owners) world.start(id);
     untilTakenBack(story, must(owners.at(-1), 'an owner'));
-    expect(world.noticesOf('all_copies_lost')).toBeGreaterThan(0);
+    expect(world.logCount('all_copies_lost')).toBeGreaterThan(0);
     untilWhole(story);
     for (const id of owners) {
       world.crash(id);
@@ -80,10 +80,10 @@ describe('backups from before a reap round', () => {
   it('and when the first that is restored did not have it yet', () => {
     const story = new Story({ seed: 9, ...options });
     const { world, A, B, C } = story;
-    const early = world.backedUp(A);
+    const early = world.takeBackup(A);
     story.written(story.put('p', 'V', { w: 3 }));
     const context = story.written(story.put('p', 'gone', { key: deleted, w: 3 }));
-    const late = world.backedUp(B);
+    const late = world.takeBackup(B);
     story.written(story.remove('p', { key: deleted, context, w: 3 }));
     untilReaped(story);
     for (const id of [A, B, C]) world.crash(id);
@@ -128,7 +128,7 @@ describe('backups from before a reap round', () => {
       .slice(0, 60);
     for (const key of keys) story.written(story.put('p', 'V', { key, w: 3 }));
     const context = story.written(story.put('p', 'gone', { key: deleted, w: 3 }));
-    const backup = world.backedUp(A);
+    const backup = world.takeBackup(A);
     story.written(story.remove('p', { key: deleted, context, w: 3 }));
     untilReaped(story);
     // As if there were a thousand times as many.
@@ -153,7 +153,7 @@ describe('backups from before a reap round', () => {
     const { world } = story;
     const [A = ''] = story.preferences(deleted).owners;
     const context = story.written(story.put('p', 'gone', { key: deleted, w: 3 }));
-    const backup = world.backedUp(A);
+    const backup = world.takeBackup(A);
     world.crash(A);
     world.restore(A, backup);
     world.start(A);
@@ -179,7 +179,7 @@ describe('backups from before a reap round', () => {
     const { world, A } = story;
     story.written(story.put('p', 'V', { w: 1 }));
     const context = story.written(story.put('p', 'gone', { key: deleted, w: 1 }));
-    const backup = world.backedUp(A);
+    const backup = world.takeBackup(A);
     story.written(story.remove('p', { key: deleted, context, w: 1 }));
     untilReaped(story);
     world.crash(
@@ -201,7 +201,7 @@ describe('backups from before a reap round', () => {
     const { world } = story;
     const keys = Array.from({ length: 60 }, (_, i) => keyNamed(`k${i}`));
     const contexts = keys.map((key) => story.written(story.put('p', 'gone', { key, w: 2 })));
-    const backups = new Map(world.storage.map((id) => [id, world.backedUp(id)]));
+    const backups = new Map(world.storage.map((id) => [id, world.takeBackup(id)]));
     for (const [i, key] of keys.entries())
       story.written(story.remove('p', { key, context: must(contexts[i], 'it was written'), w: 2 }));
     untilReaped(story);
@@ -245,9 +245,9 @@ it('a backup from after the last reap round brings back a write that only it has
   const context = story.written(story.put('p', 'gone', { w: 3 }));
   story.written(story.remove('p', { context, w: 3 }));
   untilReaped(story);
-  world.cut(['p', A], [B, C]);
+  world.partition(['p', A], [B, C]);
   story.written(story.put('p', 'V', { w: 1 }));
-  const backup = world.backedUp(A);
+  const backup = world.takeBackup(A);
   world.crash(A);
   world.crash('p');
   world.run(1_000);
@@ -286,12 +286,12 @@ it.each(['was put back', 'had its log cut'])(
     world.run(1);
     world.crash('n2');
     // Five frames from the end: the delete goes, and the put stays.
-    if (older === undefined) world.changeDisk('n2', (disk) => void disk.flipLog?.(() => 0.6));
+    if (older === undefined) world.changeDisk('n2', (disk) => void disk.flipWalBit?.(() => 0.6));
     else world.replaceDisk('n2', older);
     world.start('n2');
     world.run(500);
     expect([story.holds('n2'), world.newest?.reaped]).toEqual([['gone'], undefined]);
-    const backup = world.backedUp('n2');
+    const backup = world.takeBackup('n2');
     world.crash('n2');
     slow.stop();
     untilReaped(story);
@@ -312,12 +312,12 @@ it('a backup made during a round by a disk that had its part in it brings back a
   const slow = world.tap({ from: 'n3', kind: 'reapReport' }, 'drop');
   expect(world.until(() => told.seen > 0, 400_000)).toBeDefined();
   world.run(100);
-  world.cut(['p', 'n2'], ['n1', 'n3']);
+  world.partition(['p', 'n2'], ['n1', 'n3']);
   // Until the coordinator leads nothing through those whom it cannot reach.
   world.run(5_000);
   story.written(story.put('p', 'V', { w: 1 }));
   expect(world.newest?.reaping).toBeDefined();
-  const backup = world.backedUp('n2');
+  const backup = world.takeBackup('n2');
   world.crash('n2');
   world.crash('p');
   world.run(1_000);

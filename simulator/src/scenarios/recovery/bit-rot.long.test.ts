@@ -68,7 +68,7 @@ it('thousands of bits that turn in the files of one replica of three change no a
     for (let i = 0; i < 12; i++) {
       const { key, value } = pick(Math.floor(random() * KEYS.length));
       const call = story.get(i % 2 === 0 ? 'p' : 'q', { key, sloppy: i % 3 === 0 });
-      if (story.answer(call).kind === 'read') {
+      if (story.response(call).kind === 'read') {
         answered++;
         expect(story.found(call).values).toEqual([shown(value)]);
       } else {
@@ -87,7 +87,8 @@ it('thousands of bits that turn in the files of one replica of three change no a
   }
   expect(damaged).toBeGreaterThan(10_000);
   // Both ways of repair: of rows, and of a file that was set aside.
-  for (const event of ['row_suspect', 'refilled']) expect(world.noticed.get(event) ?? 0).toBeGreaterThan(15);
+  for (const event of ['row_suspect', 'refilled'])
+    expect(world.logCounts.get(event) ?? 0).toBeGreaterThan(15);
   expect(answered).toBeGreaterThan(0.95 * (answered + refused));
 
   // Whoever runs pods starts one that ends by itself.

@@ -17,7 +17,7 @@ describe('a damaged row that was repaired', () => {
     const call = story.put('p', 'U', slow);
     world.until(() => toC.seen > 0, 1_000);
     expect(story.holds(A)).toEqual(['U', 'V']);
-    story.damage(A);
+    story.corrupt(A);
     for (let i = 0; i < 28; i++) {
       expect(story.found(story.get('q', { ...slow, r: 2 })).values).toEqual(['V']);
       world.run(2_000);
@@ -43,7 +43,7 @@ describe('a damaged row that was repaired', () => {
     const { world, A, C } = story;
     story.written(story.put('p', 'V', { w: 3 }));
     story.settle();
-    story.damage(A);
+    story.corrupt(A);
     story.found(story.get('q'));
     story.settle();
     const late = world.tap({ from: C, to: 'q', kind: 'readReply' }, 'hold');
@@ -52,10 +52,10 @@ describe('a damaged row that was repaired', () => {
     world.run(50);
     world.freeze('q');
     late.release();
-    story.untilHealable();
+    story.untilRepairable();
     world.thaw('q');
     world.run(100);
-    expect(call.isOver).toBe(true);
+    expect(call.isDone).toBe(true);
     expect(story.isSuspect(A)).toBe(true);
   });
 
@@ -68,14 +68,14 @@ describe('a damaged row that was repaired', () => {
     };
     story.written(story.put('p', 'V', { w: 3 }));
     story.settle();
-    story.damage(A);
+    story.corrupt(A);
     read();
-    story.untilHealable();
+    story.untilRepairable();
     world.restart(A);
     world.run(3_000);
     read();
     expect(story.isSuspect(A)).toBe(true);
-    story.untilHealable();
+    story.untilRepairable();
     read();
     expect(story.isSuspect(A)).toBe(false);
   });
@@ -84,7 +84,7 @@ describe('a damaged row that was repaired', () => {
     const story = new Story({ seed: 4, storage: 3 });
     const { A } = story;
     let context = story.written(story.put('p', 'first'));
-    story.damage(A);
+    story.corrupt(A);
     for (let i = 0; i < 50; i++) context = story.written(story.put('p', `v${i}`, { context }));
     expect(story.isSuspect(A)).toBe(true);
     expect(story.stateAt(A)?.history.actors.length).toBeLessThan(5);
@@ -96,17 +96,17 @@ describe('a damaged row that was repaired', () => {
     const story = new Story({ seed: 6, storage: 3 });
     const { A, B } = story;
     const read = () => {
-      story.answer(story.get('q', { r: 3 }));
+      story.response(story.get('q', { r: 3 }));
       story.settle();
     };
     story.written(story.put('p', 'V', { w: 3 }));
     story.settle();
-    story.damage(A);
-    story.damage(B);
+    story.corrupt(A);
+    story.corrupt(B);
     story.written(story.put('p', 'W', { w: 3 }));
     read();
     expect([story.isSuspect(A), story.isSuspect(B)]).toEqual([true, true]);
-    story.untilHealable();
+    story.untilRepairable();
     read();
     expect([story.isSuspect(A), story.isSuspect(B)]).toEqual([false, false]);
     expect(story.found(story.get('p', { r: 3, sloppy: false })).values).toEqual(['V', 'W']);
@@ -118,7 +118,7 @@ describe('a damaged row that was repaired', () => {
     const { world, A, B, C } = story;
     story.written(story.put('p', 'V', { w: 3 }));
     story.settle();
-    story.damage(A);
+    story.corrupt(A);
     const lost = world.tap({ to: [B, C], kind: 'merge', times: 2 }, 'drop');
     story.written(story.put('p', 'W', { w: 1 }));
     world.until(() => lost.seen === 2, 1_000);
@@ -140,7 +140,7 @@ describe('a damaged row that was repaired', () => {
     const context = story.written(story.put('p', 'V', { w: 3 }));
     story.settle();
     for (let i = 0; i < 30; i++) story.found(story.get('q'));
-    story.damage(C);
+    story.corrupt(C);
     story.written(story.put('p', new Uint8Array(300_000), { context, w: 3 }));
     story.settle();
     story.found(story.get('q'));
@@ -165,17 +165,17 @@ describe('a damaged row that was repaired', () => {
     world.until(() => lost.seen === 2, 1_000);
     lost.stop();
     world.run(6_000);
-    story.damage(A);
+    story.corrupt(A);
     for (let i = 0; i < 2; i++) {
-      story.answer(story.get('q', { r: 3 }));
+      story.response(story.get('q', { r: 3 }));
       story.settle();
       expect([story.isSuspect(A), story.holds(A)]).toEqual([true, []]);
     }
-    story.untilHealable();
-    story.answer(story.get('q', { r: 3 }));
+    story.untilRepairable();
+    story.response(story.get('q', { r: 3 }));
     story.settle();
     expect([story.row(A), story.row(B), story.row(C)]).toEqual([undefined, undefined, undefined]);
-    expect(world.noticesOf('row_lost')).toBe(1);
+    expect(world.logCount('row_lost')).toBe(1);
     expect(story.found(story.get('q', { r: 3, sloppy: false }))).toMatchObject({ values: [], tombstones: 0 });
   });
 
@@ -187,7 +187,7 @@ describe('a damaged row that was repaired', () => {
     const context = story.written(story.put('p', 'V', { w: 3 }));
     story.settle();
     world.crash(C);
-    story.damage(A);
+    story.corrupt(A);
     world.run(3_000);
     const written = story.written(story.put('p', 'W', { context, ...strict }));
     for (let i = 0; i < 3; i++) {
@@ -198,7 +198,7 @@ describe('a damaged row that was repaired', () => {
         need: 2,
         got: 1,
       });
-      story.untilHealable();
+      story.untilRepairable();
     }
     const deleted = story.written(story.remove('p', { context: written, ...strict }));
     expect(story.row(A)?.digest).toBe(story.row(B)?.digest);

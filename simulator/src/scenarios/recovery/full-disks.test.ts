@@ -13,13 +13,13 @@ describe('a pod with a full disk (rule 20)', () => {
     world.fill(A, true);
     story.written(story.put('p', 'Y'));
     world.run(10_000);
-    const before = world.noticesOf('machine_discarded');
+    const before = world.logCount('machine_discarded');
     world.addStorage('n6', 'n6');
     world.start('n6');
     world.run(3_000);
     expect(world.operator.change(B, { verb: 'join', names: ['n6'] })).toBeUndefined();
     world.run(60_000);
-    expect(world.noticesOf('machine_discarded')).toBe(before);
+    expect(world.logCount('machine_discarded')).toBe(before);
     world.fill(A, false);
     expect(world.until(() => world.newest?.move === undefined, 120_000)).toBeDefined();
     expect(world.newest?.members).toHaveLength(6);
@@ -66,7 +66,7 @@ describe('a pod with a full disk (rule 20)', () => {
       for (const key of old)
         for (const letter of 'ab')
           story.written(story.put('p', letter.repeat(500_000), { key, w: replicas }));
-      world.cut(['n2', 'p'], ['n1', 'n3']);
+      world.partition(['n2', 'p'], ['n1', 'n3']);
       world.run(10_000);
       for (const key of only) story.written(story.put('p', 'V', { key, w: 1 }));
       world.crash('p');
@@ -92,8 +92,8 @@ describe('a pod with a full disk (rule 20)', () => {
     world.fill(A, true);
     world.run(300_000);
     expect(world.newest?.epoch).toBe(epoch);
-    expect(world.noticesOf('machine_discarded')).toBe(1);
-    expect(story.answer(story.get('p', { r: 3, pr: 3 })).kind).toBe('read');
+    expect(world.logCount('machine_discarded')).toBe(1);
+    expect(story.response(story.get('p', { r: 3, pr: 3 })).kind).toBe('read');
     world.fill(A, false);
     world.run(300_000);
     expect(world.store(A).count('rows')).toBe(0);

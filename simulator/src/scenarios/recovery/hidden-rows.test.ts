@@ -34,6 +34,6 @@ it('a flipped bit that hides rows from searches, and not from scans, is found th
     if (!world.isRunning('n1')) world.start('n1');
     world.run(10_000);
   }
-  expect(world.noticesOf('refilled')).toBeGreaterThan(0);
+  expect(world.logCount('refilled')).toBeGreaterThan(0);
   expect(KEYS.filter((key) => !story.ownersAgree(key))).toEqual([]);
 });

@@ -45,13 +45,13 @@ describe('a pod that comes back with an empty disk (rule 13)', () => {
     world.until(() => world.memberState(A) === 'refilling' && silent.seen > 0, 60_000);
     world.run(30_000);
     expect(world.memberState(A)).toBe('refilling');
-    world.cut(['p', 'q', A, C], [B]);
+    world.partition(['p', 'q', A, C], [B]);
     expect(story.failed(story.get('q', strict))).toMatchObject({ got: 1, need: 2 });
     world.heal();
     silent.stop();
     world.until(() => world.memberState(A) === 'active', 60_000);
     world.run(3_000);
-    world.cut(['p', 'q', A, C], [B]);
+    world.partition(['p', 'q', A, C], [B]);
     expect(story.found(story.get('q', strict)).values).toEqual(['W']);
   });
 

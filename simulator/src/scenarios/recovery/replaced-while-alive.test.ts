@@ -9,7 +9,7 @@ function cutOff(story: Story, ...alsoHere: readonly string[]) {
   const { world, A, B, C, D, E } = story;
   const context = story.written(story.put('p', 'V', { w: 3, sloppy: false }));
   story.settle();
-  world.cut([A, C, 'q'], [B, D, E, 'p', ...alsoHere]);
+  world.partition([A, C, 'q'], [B, D, E, 'p', ...alsoHere]);
   world.run(60_000);
   return context;
 }
@@ -38,7 +38,7 @@ describe('a strict write while a member is replaced that others only take for de
     const { world, A, C } = story;
     const context = cutOff(story);
     world.addStorage('twin', A);
-    world.cut('twin', [A, C, 'q']);
+    world.partition('twin', [A, C, 'q']);
     world.start('twin');
     world.run(20_000);
     expect(story.failed(story.put('p', 'W', { ...strict, context }))).toMatchObject({ need: 2, got: 1 });
@@ -89,7 +89,7 @@ describe('one that leaves and is taken for dead when its heir is read already', 
       const apart = [A, C, 'q'];
       const isTwin = how.startsWith('another pod');
       if (isTwin) world.addStorage('twin', A);
-      world.cut(
+      world.partition(
         apart,
         [...world.storage, 'n6', 'n9', 'twin', 'p'].filter((name) => !apart.includes(name)),
       );

@@ -19,7 +19,7 @@ describe('a backup that is restored to a new disk', () => {
     const old = story.written(story.put('p', 'old', { w: 3 }));
     const gone = story.written(story.put('p', 'gone', { key: deleted, w: 3 }));
     story.written(story.put('p', 'kept', { key: kept, w: 3 }));
-    const backup = world.backedUp(A);
+    const backup = world.takeBackup(A);
     world.run(120_000);
     story.written(story.put('p', 'new', { context: old, w: 3 }));
     story.written(story.remove('p', { key: deleted, context: gone, w: 3 }));
@@ -30,7 +30,7 @@ describe('a backup that is restored to a new disk', () => {
     world.start(A);
     world.until(() => refill.seen > 0, 60_000);
     expect(world.memberState(A)).toBe('refilling');
-    world.cut(['p', 'q', A, B], [C]);
+    world.partition(['p', 'q', A, B], [C]);
     // A has something for both keys, and may not be asked.
     expect(story.failed(story.get('p', strict))).toMatchObject({ got: 1, need: 2 });
     expect(story.failed(story.get('p', { ...strict, key: deleted }))).toMatchObject({ got: 1, need: 2 });
@@ -46,7 +46,7 @@ describe('a backup that is restored to a new disk', () => {
     const story = new Story({ seed: 3, storage: 3 });
     const { world, A } = story;
     story.written(story.put('p', 'V', { w: 3 }));
-    const backup = world.backedUp(A);
+    const backup = world.takeBackup(A);
     world.crash(A);
     world.restore(A, backup);
     world.start(A);
@@ -69,10 +69,10 @@ describe('a cluster that lost all its disks', () => {
     const story = new Story({ seed: 2, storage: 3 });
     const { world, A, B, C } = story;
     const second = story.anotherKey();
-    const early = world.backedUp(B);
-    world.cut([C], ['p', A, B]);
+    const early = world.takeBackup(B);
+    world.partition([C], ['p', A, B]);
     story.written(story.put('p', 'on A and B', { w: 2, ...strict }));
-    const [ofA, ofC] = [world.backedUp(A), world.backedUp(C)];
+    const [ofA, ofC] = [world.takeBackup(A), world.takeBackup(C)];
     endAll(story);
     world.heal();
     world.restore(A, ofA);
@@ -93,7 +93,7 @@ describe('a cluster that lost all its disks', () => {
     const { world } = story;
     const keys = Array.from({ length: 40 }, (_, i) => keyNamed(`key ${i}`));
     for (const [i, key] of keys.entries()) story.written(story.put('p', `v${i}`, { key, w: 3 }));
-    const backups = world.storage.map((id) => world.backedUp(id));
+    const backups = world.storage.map((id) => world.takeBackup(id));
     endAll(story);
     // Three of five are left, which have a copy of everything between them, and each goes to the next pod.
     for (const [i, id] of world.storage.entries()) {

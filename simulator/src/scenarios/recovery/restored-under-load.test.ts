@@ -1,6 +1,6 @@
 import type { Context } from '@circlet/shared/causality/context.ts';
 import { expect, it } from 'vitest';
-import type { Call } from '../../world/call.ts';
+import type { ClientCall } from '../../world/call.ts';
 import { keyNamed, Story } from '../story.ts';
 
 const DAY_MS = 86_400_000;
@@ -15,7 +15,7 @@ it('a copy of yesterday, restored under load, takes no newer write away and brin
   });
   const { world, A } = story;
   const contexts = KEYS.map((key) => story.written(story.put('p', 'yesterday', { key, w: 3 })));
-  const backup = world.backedUp(A);
+  const backup = world.takeBackup(A);
   KEYS.forEach((key, i) => {
     const asking = { key, w: 3, context: contexts[i] as Context };
     contexts[i] = story.written(isDeleted(i) ? story.remove('p', asking) : story.put('p', 'today', asking));
@@ -24,12 +24,12 @@ it('a copy of yesterday, restored under load, takes no newer write away and brin
   // What was deleted is forgotten: nothing but the restored pod remembers that there was something.
   expect(world.until(() => world.newest?.reaped !== undefined, 400_000)).toBeDefined();
 
-  const last = new Map<number, Call>();
+  const last = new Map<number, ClientCall>();
   const values = new Map<number, string>();
   const write = (n: number) => {
     const i = n % KEYS.length;
     const before = last.get(i);
-    if (isDeleted(i) || before?.isOver === false) return;
+    if (isDeleted(i) || before?.isDone === false) return;
     const context = before === undefined ? contexts[i] : story.written(before);
     values.set(i, `load ${n}`);
     last.set(i, story.put('p', `load ${n}`, { key: KEYS[i] ?? story.key, ...(context && { context }) }));

@@ -37,7 +37,7 @@ function flipped(seed: number): Story {
   world.run(3_000);
   story.written(story.put('p', 'new', { w: 2, sloppy: false, context }));
   world.crash(A);
-  world.changeDisk(A, (disk) => expect(disk.flipLog?.(world.random.next)).toBe(true));
+  world.changeDisk(A, (disk) => expect(disk.flipWalBit?.(world.random.next)).toBe(true));
   return story;
 }
 
@@ -52,7 +52,7 @@ describe('an owner whose log a flipped bit has cut short', () => {
       world.start(A);
       world.start(C);
       world.run(5_000);
-      expect(world.noticesOf('log_cut_short')).toBe(1);
+      expect(world.logCount('log_cut_short')).toBe(1);
       expect(story.failed(story.get('p', { r: 2, sloppy: false })).code).toBe('quorum_unavailable');
       world.start(B);
       expect(world.until(() => !world.store(A).mayHaveLostCommits, RECALLED_MS)).toBeDefined();
@@ -79,7 +79,7 @@ describe('an owner whose log a flipped bit has cut short', () => {
     story.written(story.put('p', 'new', { w: 2, sloppy: false, context }));
     world.crash(A);
     full.mockRestore();
-    world.changeDisk(A, (disk) => expect(disk.flipLog?.(world.random.next)).toBe(true));
+    world.changeDisk(A, (disk) => expect(disk.flipWalBit?.(world.random.next)).toBe(true));
     world.crash(B);
     world.start(A);
     world.start(C);
@@ -97,14 +97,14 @@ describe('an owner whose log a flipped bit has cut short', () => {
     const call = story.put('p', 'new', { w: 2, sloppy: false, timeoutMs: 60_000 });
     world.until(() => toB.seen > 0, 1_000);
     world.crash(A);
-    world.changeDisk(A, (disk) => expect(disk.flipLog?.(world.random.next)).toBe(true));
+    world.changeDisk(A, (disk) => expect(disk.flipWalBit?.(world.random.next)).toBe(true));
     world.start(A);
     world.run(30_000);
     toB.release();
-    const isWritten = story.answer(call).kind === 'written';
+    const isWritten = story.response(call).kind === 'written';
     world.crash(B);
     world.run(3_000);
-    const read = story.answer(story.get('q', { r: 2, sloppy: false }));
+    const read = story.response(story.get('q', { r: 2, sloppy: false }));
     expect([isWritten, read.kind]).toEqual([true, 'failed']);
   });
 
@@ -117,7 +117,7 @@ describe('an owner whose log a flipped bit has cut short', () => {
     expect(before).toBeDefined();
     world.crash(A);
     // The log has little else yet, and a flip anywhere in its last frames takes the vote along.
-    world.changeDisk(A, (disk) => expect(disk.flipLog?.(() => 0.99)).toBe(true));
+    world.changeDisk(A, (disk) => expect(disk.flipWalBit?.(() => 0.99)).toBe(true));
     expect([world.store(A).mayHaveLostCommits, vote()]).toEqual([true, before]);
   });
 
@@ -127,7 +127,7 @@ describe('an owner whose log a flipped bit has cut short', () => {
     const others = world.storage.filter((name) => name !== D);
     const keys = Array.from({ length: 60 }, (_, i) => keyNamed(`k${i}`));
     const hinted = keys.filter((key) => !story.ownersOf(key).includes(D));
-    world.cut(['p', D], others);
+    world.partition(['p', D], others);
     world.run(4_000);
     const contexts = hinted.map((key) => story.written(story.put('p', 'old', { key, w: 1 })));
     world.tap({ from: D, kind: 'hintPage' }, 'drop');
@@ -145,7 +145,7 @@ describe('an owner whose log a flipped bit has cut short', () => {
     const context = must(contexts[i], 'each was written');
     story.written(story.put('p', 'new', { key, w: 2, sloppy: false, context }));
     world.crash(D);
-    world.changeDisk(D, (disk) => expect(disk.flipLog?.(() => 0)).toBe(true));
+    world.changeDisk(D, (disk) => expect(disk.flipWalBit?.(() => 0)).toBe(true));
     world.crash(P);
     world.start(D);
     world.run(5_000);
@@ -171,7 +171,7 @@ describe('an owner whose log a flipped bit has cut short', () => {
     expect(world.node(C).topology?.epoch).toBe(epoch);
     world.start(B);
     world.run(10_000);
-    expect(world.noticesOf('topology_conflict')).toBe(0);
+    expect(world.logCount('topology_conflict')).toBe(0);
   });
 
   it('still knows it after another restart', () => {
@@ -192,12 +192,12 @@ describe('an owner whose log a flipped bit has cut short', () => {
     story.written(story.put('p', 'X', { w: 3 }));
     for (const owner of owners) world.crash(owner);
     for (const owner of owners)
-      world.changeDisk(owner, (disk) => expect(disk.flipLog?.(world.random.next)).toBe(true));
+      world.changeDisk(owner, (disk) => expect(disk.flipWalBit?.(world.random.next)).toBe(true));
     for (const owner of owners) world.start(owner);
     expect(
       world.until(() => owners.every((owner) => !world.store(owner).mayHaveLostCommits), RECALLED_MS),
     ).toBeDefined();
-    expect(world.noticesOf('log_cut_short')).toBe(3);
+    expect(world.logCount('log_cut_short')).toBe(3);
   });
 
   it('is none that was killed, or whose power failed', () => {
@@ -211,6 +211,6 @@ describe('an owner whose log a flipped bit has cut short', () => {
       world.run(3_000);
     }
     expect(world.deathsOf(A)).toBeGreaterThan(10);
-    expect(world.noticesOf('log_cut_short')).toBe(0);
+    expect(world.logCount('log_cut_short')).toBe(0);
   });
 });

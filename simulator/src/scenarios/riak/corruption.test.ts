@@ -15,13 +15,13 @@ describe('a handoff out of a store with damaged rows', () => {
     const holder = (key: (typeof keys)[0]) => story.preferences(key).fallbacks[0] ?? '';
     const bad = owed.filter((_, i) => i % 7 === 0);
     const good = owed.filter((_, i) => i % 7 !== 0);
-    for (const key of bad) story.damage(holder(key), 'hints', key);
+    for (const key of bad) story.corrupt(holder(key), 'hints', key);
     world.restart(A);
     world.run(5_000);
     for (const key of good) expect(story.holds(A, key)).toEqual(['X']);
     for (const key of bad) expect(story.row(A, 'rows', key)).toBeUndefined();
     // They go with an alarm: nobody can say any more whom they were owed to.
-    expect([story.hints(), world.noticesOf('hint_lost') > 0]).toEqual([0, true]);
+    expect([story.hints(), world.logCount('hint_lost') > 0]).toEqual([0, true]);
     // The other owners have what was lost there, and a read brings it.
     for (const key of bad) expect(story.found(story.get('q', { key, r: 2 })).values).toEqual(['X']);
     story.settle();
@@ -34,26 +34,26 @@ describe('a handoff out of a store with damaged rows', () => {
     const { world, A, B, C } = story;
     story.written(story.put('p', 'X', { w: 3 }));
     story.settle();
-    world.cut('p', A);
+    world.partition('p', A);
     world.run(3_000);
     story.written(story.put('p', 'Y', { w: 3 }));
     const pages = world.tap({ kind: 'hintPage' }, 'hold');
     world.run(2_000);
-    story.damage(A);
+    story.corrupt(A);
     pages.release();
     story.untilDrained();
     expect([story.isSuspect(A), story.holds(A)]).toEqual([true, ['Y']]);
     world.heal();
     world.run(3_000);
     for (const other of [B, C]) {
-      world.cut('q', other);
+      world.partition('q', other);
       world.run(4_000);
       expect(story.failed(story.get('q', { sloppy: false }))).toMatchObject({ need: 2, got: 1 });
       expect(story.found(story.get('q')).values).toEqual(['X', 'Y']);
       world.heal();
       world.run(4_000);
     }
-    story.untilHealable();
+    story.untilRepairable();
     story.found(story.get('q'));
     story.settle();
     expect([story.isSuspect(A), story.holds(A)]).toEqual([false, ['X', 'Y']]);

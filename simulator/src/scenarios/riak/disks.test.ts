@@ -62,7 +62,7 @@ describe('a pod whose disk is full', () => {
     fill(story, A, false);
     story.untilDrained();
     for (const key of owned) expect(story.holds(A, key)).toEqual(['new']);
-    expect(world.noticesOf('event_dropped')).toBe(0);
+    expect(world.logCount('event_dropped')).toBe(0);
   });
 
   // verify_readonly, of everybody: what cannot be kept is refused as such, and reads do not go away with the writes.

@@ -11,7 +11,7 @@ import { decodeState } from '@circlet/shared/causality/state-codec.ts';
 import { latin1 } from '@circlet/shared/codec/bytes.ts';
 import type { Message } from '@circlet/shared/protocol/message.ts';
 import { describe, expect, it } from 'vitest';
-import type { Call } from '../../world/call.ts';
+import type { ClientCall } from '../../world/call.ts';
 import type { Disk } from '../../world/disk.ts';
 import { Story } from '../story.ts';
 
@@ -23,7 +23,7 @@ interface Held {
 
 /** One attempt at a write, by one client's request; a repeat under an Idempotency-Key has the same id. */
 interface Put {
-  readonly call: Call;
+  readonly call: ClientCall;
   readonly id: WriteId;
   readonly supersedes: ReadonlySet<WriteId>;
 }
@@ -42,7 +42,7 @@ class Forgetful {
   private readonly shown = new Set<WriteId>();
   private readonly held: Held[] = [];
   private readonly repeats: (() => void)[] = [];
-  private reads: Call[] = [];
+  private reads: ClientCall[] = [];
   private taken = 0;
   private readonly backups: { readonly node: string; readonly disk: Disk }[] = [];
 
@@ -60,7 +60,7 @@ class Forgetful {
     if (dice < 32) this.put();
     else if (dice < 40) this.repeats.at(-1 - this.below(4))?.();
     else if (dice < 58) this.reads.push(this.story.get(this.pick(world.coordinators), { timeoutMs: 300 }));
-    else if (dice < 66) world.cut(this.pick(world.coordinators), [node, this.pick([A, node])]);
+    else if (dice < 66) world.partition(this.pick(world.coordinators), [node, this.pick([A, node])]);
     else if (dice < 74) world.heal();
     else if (dice < 80) this.backups.push({ node, disk: world.backup(node) });
     else if (dice < 86) this.restore(this.pick(this.backups));
@@ -86,7 +86,7 @@ class Forgetful {
   /** Acknowledged, and to be seen nowhere. */
   get vanished(): readonly WriteId[] {
     return this.puts.flatMap(({ id, call }) =>
-      call.answer?.kind === 'written' && !this.shown.has(id) ? [id] : [],
+      call.response?.kind === 'written' && !this.shown.has(id) ? [id] : [],
     );
   }
 
@@ -128,23 +128,23 @@ class Forgetful {
   private damage(node: string): void {
     if (this.story.row(node) === undefined) return;
     this.forgot++;
-    this.story.damage(node);
+    this.story.corrupt(node);
   }
 
   private finish(): void {
     for (const { call, id, supersedes } of this.puts.slice(this.taken)) {
-      if (!call.isOver) break;
+      if (!call.isDone) break;
       this.taken++;
-      if (call.answer?.kind !== 'written') continue;
-      this.held.push({ context: call.answer.context, seen: new Set([...supersedes, id]) });
+      if (call.response?.kind !== 'written') continue;
+      this.held.push({ context: call.response.context, seen: new Set([...supersedes, id]) });
     }
-    for (const { answer } of this.reads.filter((call) => call.isOver)) {
-      if (answer?.kind !== 'read') continue;
-      const ids = answer.reading.state.siblings.map(({ writeId }) => writeId);
+    for (const { response } of this.reads.filter((call) => call.isDone)) {
+      if (response?.kind !== 'read') continue;
+      const ids = response.reading.state.siblings.map(({ writeId }) => writeId);
       const older = ids.flatMap((id) => [...(this.puts.find((put) => put.id === id)?.supersedes ?? [])]);
-      this.held.push({ context: answer.reading.context, seen: new Set([...ids, ...older]) });
+      this.held.push({ context: response.reading.context, seen: new Set([...ids, ...older]) });
     }
-    this.reads = this.reads.filter((call) => !call.isOver);
+    this.reads = this.reads.filter((call) => !call.isDone);
   }
 
   private lookAtDisks(): void {
@@ -217,7 +217,7 @@ describe('a cluster whose pods forget', () => {
           alarms: [],
         });
         forgot += cluster.forgot;
-        written += cluster.puts.filter(({ call }) => call.answer?.kind === 'written').length;
+        written += cluster.puts.filter(({ call }) => call.response?.kind === 'written').length;
       }
       expect(forgot).toBeGreaterThan(200);
       expect(written).toBeGreaterThan(700);

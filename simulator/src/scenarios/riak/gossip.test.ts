@@ -36,7 +36,7 @@ describe('news of a pod', () => {
     const world = new World({ seed: 2, storage: 5 });
     world.run(3_000);
     // Nobody hears n3, and it hears everybody.
-    for (const id of world.storage) if (id !== 'n3') world.cutOneWay('n3', id);
+    for (const id of world.storage) if (id !== 'n3') world.partitionOneWay('n3', id);
     expect(world.until(() => says(world, 'n1', 'n3') === 'down', 60_000)).toBeDefined();
     world.heal();
     expect(world.until(() => allSay(world, 'n3', 'alive'), 10_000)).toBeDefined();

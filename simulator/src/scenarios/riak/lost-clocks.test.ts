@@ -12,7 +12,7 @@ const FORGETTING = {
       story.world.run(3_000);
     };
   },
-  'finds its row damaged': (story: Story, node: string) => () => story.damage(node),
+  'finds its row damaged': (story: Story, node: string) => () => story.corrupt(node),
 } as const;
 
 for (const [how, forgetting] of Object.entries(FORGETTING)) {
@@ -28,7 +28,7 @@ for (const [how, forgetting] of Object.entries(FORGETTING)) {
       expect(story.holds(story.A)).toEqual(['jon']);
       story.settle();
       expect(story.found(story.get('q', { r: 2 })).values).toEqual(['bob', 'jon', 'phil']);
-      expect(story.doubleDots([story.key])).toEqual([]);
+      expect(story.duplicateDots([story.key])).toEqual([]);
     });
 
     // kv679_dataloss_fb: as above, and then repaired from fallbacks that know only its first writes: its clock is in the past.
@@ -72,7 +72,7 @@ for (const [how, forgetting] of Object.entries(FORGETTING)) {
       const { world, A, B, D, E } = story;
       const last = story.fallbacks[2] ?? '';
       const forget = forgetting(story, A);
-      world.cut(['p', A, D, E], ['q', B, last]);
+      world.partition(['p', A, D, E], ['q', B, last]);
       world.run(4_000);
       const alice = story.written(story.put('p', 'alice'));
       world.crash(D);
@@ -94,7 +94,7 @@ for (const [how, forgetting] of Object.entries(FORGETTING)) {
       world.run(4_000);
       story.untilDrained();
       expect(story.found(story.get('q')).values).toEqual(['charlie', 'emma']);
-      expect(story.doubleDots([story.key])).toEqual([]);
+      expect(story.duplicateDots([story.key])).toEqual([]);
     });
   });
 }

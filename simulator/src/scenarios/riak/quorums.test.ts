@@ -81,8 +81,8 @@ describe('a read of R owners after a write to W, of N, with R+W > N', () => {
         const turned = owners.map((_, i) => owners[(i + first) % 3] ?? '');
         const context = story.written(story.put('p', 'old', { w: 3 }));
         // Those that miss the write are asked, and as many of the others as it takes, as soon as it is acknowledged.
-        world.cut('p', turned.slice(w));
-        world.cut('q', turned.slice(0, 3 - r));
+        world.partition('p', turned.slice(w));
+        world.partition('q', turned.slice(0, 3 - r));
         world.run(4_000);
         world.tap({ from: 'p', kind: 'merge' }, { delayMs: 50 });
         story.written(story.put('p', 'new', { context, w, ...strict }));
@@ -187,9 +187,9 @@ describe('a timeout', () => {
     for (const node of [A, B, C]) world.freeze(node);
     const read = story.get('p', { timeoutMs: 20_000 });
     world.run(6_000);
-    expect(read.isOver).toBe(false);
+    expect(read.isDone).toBe(false);
     for (const node of [A, B, C]) world.crash(node);
     world.run(1_500);
-    expect(read.answer).toMatchObject({ failure: { code: 'quorum_unavailable', need: 2, got: 0 } });
+    expect(read.response).toMatchObject({ failure: { code: 'quorum_unavailable', need: 2, got: 0 } });
   });
 });

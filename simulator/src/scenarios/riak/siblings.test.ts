@@ -24,7 +24,7 @@ describe('two clients that write one key in turn', () => {
     const { world, A, B, C, D, E } = story;
     let most = 0;
     for (let i = 0; i < 100; i++) {
-      if (i % 20 === 5) world.cut([A, D, 'p'], [B, C, E, 'q']);
+      if (i % 20 === 5) world.partition([A, D, 'p'], [B, C, E, 'q']);
       if (i % 20 === 15) world.heal();
       if (i % 10 === 5) world.run(3_000);
       for (const via of ['p', 'q']) {

@@ -1,11 +1,11 @@
 import { describe, expect, it } from 'vitest';
-import type { Call } from '../../world/call.ts';
+import type { ClientCall } from '../../world/call.ts';
 import { keyNamed, Story } from '../story.ts';
 
 const keys = Array.from({ length: 30 }, (_, i) => keyNamed(`key ${i}`));
 
 /** Blind puts to all keys in turn through both coordinators, one every `everyMs`. */
-function load(story: Story, n: number, everyMs: number, from = 0): readonly Call[] {
+function load(story: Story, n: number, everyMs: number, from = 0): readonly ClientCall[] {
   return Array.from({ length: n }, (_, i) => {
     const number = from + i;
     const key = keys[number % keys.length] ?? story.key;
@@ -15,12 +15,12 @@ function load(story: Story, n: number, everyMs: number, from = 0): readonly Call
   });
 }
 
-const isWritten = (call: Call) => call.answer?.kind === 'written';
+const isWritten = (call: ClientCall) => call.response?.kind === 'written';
 
 /** Every write that was acknowledged is read back, through whoever is asked. */
-function expectReadable(story: Story, calls: readonly Call[]): void {
+function expectReadable(story: Story, calls: readonly ClientCall[]): void {
   for (const key of keys) {
-    const answer = story.answer(story.get(story.world.random.next() < 0.5 ? 'p' : 'q', { key }));
+    const answer = story.response(story.get(story.world.random.next() < 0.5 ? 'p' : 'q', { key }));
     const ids = new Set(
       answer.kind === 'read' ? answer.reading.state.siblings.map(({ writeId }) => writeId) : [],
     );
@@ -36,7 +36,7 @@ describe('pods that come and go', () => {
   it('one that flaps, three times a second, costs nobody a request, and is used again as soon as it is steady', () => {
     const story = new Story({ seed: 1 });
     const { world } = story;
-    const calls: Call[] = [...load(story, 100, 2)];
+    const calls: ClientCall[] = [...load(story, 100, 2)];
     for (let i = 0; i < 60; i++) {
       world.bus.unplug('n2');
       calls.push(...load(story, 15, 10, calls.length));
@@ -59,7 +59,7 @@ describe('pods that come and go', () => {
     const story = new Story({ seed: 2 });
     const { world } = story;
     const { random } = world;
-    const calls: Call[] = [];
+    const calls: ClientCall[] = [];
     for (let round = 0; round < 25; round++) {
       const pods = random.next() < 0.8 ? world.storage : world.coordinators;
       const victim = pods[Math.floor(random.next() * pods.length)] ?? '';
@@ -86,7 +86,7 @@ describe('pods that come and go', () => {
     for (let i = 1; i <= 10; i++) {
       story.written(story.put('p', `value ${i}`));
       if (i % 3 === 0) world.crashOn(A, { kind: 'read' }, 'afterCommit');
-      if (i % 3 === 0) story.answer(story.get('q', { timeoutMs: 100 }));
+      if (i % 3 === 0) story.response(story.get('q', { timeoutMs: 100 }));
       isThereAfter(story, () => isThere(i));
     }
   });
@@ -142,16 +142,16 @@ describe('a pod that gets far more than it can take', () => {
     world.run(1_000);
     world.thaw(A);
     world.run(8_000);
-    expect(world.noticesOf('request_shed')).toBeGreaterThan(100);
+    expect(world.logCount('request_shed')).toBeGreaterThan(100);
     expect(calls.filter((call) => !isWritten(call))).toEqual([]);
     story.untilDrained();
     const owned = calls.filter(({ request }) => story.ownersOf(request.key).includes(A));
     expect(owned.every(({ request }) => story.holds(A, request.key).length === 1)).toBe(true);
-    const shed = world.noticesOf('request_shed');
+    const shed = world.logCount('request_shed');
     const next = story.put('p', 'X', { w: 3, sloppy: false });
     story.written(next);
     expect(next.tookMs).toBeLessThan(10);
     expect([story.holds(A), story.holds(D)]).toEqual([['X'], []]);
-    expect(world.noticesOf('request_shed')).toBe(shed);
+    expect(world.logCount('request_shed')).toBe(shed);
   });
 });

@@ -119,14 +119,14 @@ export class Gateways {
 
   private submit(via: string, gateway: Gateway, request: Submission): Promise<ClientAnswer> {
     const { world } = this;
-    const hinted = world.noticesOf('write_hinted');
+    const hinted = world.logCount('write_hinted');
     const hadHints = this.story.hints() > 0;
     return new Promise((resolve) => {
       // What a dead process was about to do never happens.
       if (world.deathsOf(via) !== gateway.deaths) return;
-      world.ask(via, request, (call) => {
-        const answer = call.answer as ClientAnswer;
-        const isClear = !hadHints && this.story.hints() === 0 && world.noticesOf('write_hinted') === hinted;
+      world.submit(via, request, (call) => {
+        const answer = call.response as ClientAnswer;
+        const isClear = !hadHints && this.story.hints() === 0 && world.logCount('write_hinted') === hinted;
         const key = latin1(splitKey(request.key).key);
         const hasRead = request.kind === 'write' || (answer.kind === 'read' && answer.gaveWay !== true);
         if (request.isOwn === true)

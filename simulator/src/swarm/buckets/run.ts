@@ -93,7 +93,7 @@ async function play({
     if (underWay > 0) blame('liveness', 'HTTP clients are still waiting, long after all faults');
   };
   world.bus.hopMs = () => hopIn(plan, world.random.next);
-  world.bus.keepsFrames = true;
+  world.bus.archivesFrames = true;
   begin(clients.createBuckets());
   await settle();
   await gateways.run(CALM_MS);

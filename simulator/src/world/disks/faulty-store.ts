@@ -10,14 +10,17 @@ import {
 } from '@circlet/storage/core/store/store.ts';
 import { equalBytes, latin1 } from '@circlet/shared/codec/bytes.ts';
 
-/** Told what a turn did to the store, when it is durable. */
+/** An observer of the changes in each commit, called once they are durable. */
 export interface StoreWatch {
   /** `value` is undefined when the entry was deleted. */
   changed(table: Table, at: Locator, value: Uint8Array | undefined): void;
   recorded(name: string, value: Uint8Array): void;
 }
 
-/** An error as SQLite's binding throws it; what made it is in its name, so that nobody takes it for a bug. */
+/**
+ * An error shaped like those of the SQLite binding. Its name marks it as injected, so that it is not mistaken
+ * for a bug.
+ */
 export class InjectedError extends Error {
   override name = 'InjectedError';
   readonly errcode: number;
@@ -31,35 +34,41 @@ export class InjectedError extends Error {
 const IOERR = 10;
 const FULL = 13;
 
-/** Between the machine and its engine: fails when it is told to, and tells what was committed. */
+/**
+ * Wraps a storage engine to inject full disks, failed commits and corrupt entries, and to report what was
+ * committed.
+ */
 export class FaultyStore implements Store {
-  /** No room: reads go on, a turn that writes cannot be committed. */
+  /** Simulates a full disk: reads work, but a transaction that writes cannot commit. */
   isFull = false;
-  /** What the next commit of a turn that wrote comes to, and nothing after it. */
+  /** Makes the next writing commit throw, after keeping or losing its data. Applies once. */
   commitFails: 'kept' | 'lost' | undefined;
-  /** Nobody was told of the last commit: the power failed meanwhile, and what is left of it remains to be seen. */
+  /**
+   * Whether the power failed during the last commit. The observer has not seen that commit, and it may or may
+   * not have survived.
+   */
   isTorn = false;
   private readonly engine: Store;
   private readonly watch: StoreWatch | undefined;
-  /** Entries that fail their checksum; they still do when the store is opened again. */
-  readonly rotten: Set<string>;
-  private turn: { readonly table: Table; readonly at: Locator; readonly value: Uint8Array | undefined }[] =
+  /** Entries that fail their checksum, even after the store is reopened. */
+  readonly corrupted: Set<string>;
+  private writes: { readonly table: Table; readonly at: Locator; readonly value: Uint8Array | undefined }[] =
     [];
-  /** With how many entries of the tables were written before it. */
+  /** The transaction's meta writes. `after` is the number of table writes that preceded each. */
   private meta: { readonly name: string; readonly value: Uint8Array; readonly after: number }[] = [];
-  /** What was written by a commit that may not have come about. */
-  private torn: typeof this.turn = [];
+  /** The writes of a torn commit. */
+  private torn: typeof this.writes = [];
 
-  constructor(engine: Store, watch?: StoreWatch, before?: FaultyStore) {
+  constructor(engine: Store, watch?: StoreWatch, previous?: FaultyStore) {
     this.engine = engine;
-    // A file that was set aside has taken them along.
-    this.rotten = before?.disk === engine.disk ? before.rotten : new Set();
+    // Corrupt entries are quarantined together with their file.
+    this.corrupted = previous?.disk === engine.disk ? previous.corrupted : new Set();
     this.watch = watch;
-    for (const { table, at, value } of before?.torn ?? []) {
+    for (const { table, at, value } of previous?.torn ?? []) {
       const found = engine.get(table, at);
       const isWritten =
         found.kind === 'found' ? value !== undefined && equalBytes(found.value, value) : value === undefined;
-      if (isWritten) this.rotten.delete(placeOf(table, at));
+      if (isWritten) this.corrupted.delete(entryId(table, at));
     }
   }
 
@@ -71,14 +80,14 @@ export class FaultyStore implements Store {
     return this.engine.readOnly;
   }
 
-  set readOnly(is: boolean) {
-    (this.engine as { readOnly: boolean }).readOnly = is;
+  set readOnly(isReadOnly: boolean) {
+    (this.engine as { readOnly: boolean }).readOnly = isReadOnly;
   }
 
   get(table: Table, at: Locator): Lookup {
     const lookup = this.engine.get(table, at);
-    // A log that was cut short may have taken the entry along, and its damage with it.
-    return lookup.kind === 'found' && this.isRotten(table, at) ? CORRUPT : lookup;
+    // WAL truncation may have removed the entry, and then there is nothing left to be corrupt.
+    return lookup.kind === 'found' && this.isCorrupt(table, at) ? CORRUPT : lookup;
   }
 
   sizeAbove(table: Table, at: Locator, bytesMax: number): number | undefined {
@@ -86,22 +95,22 @@ export class FaultyStore implements Store {
   }
 
   put(table: Table, at: Locator, value: Uint8Array): void {
-    this.turn.push({ table, at, value });
+    this.writes.push({ table, at, value });
     this.engine.put(table, at, value);
   }
 
   delete(table: Table, at: Locator): void {
-    this.turn.push({ table, at, value: undefined });
+    this.writes.push({ table, at, value: undefined });
     this.engine.delete(table, at);
   }
 
   scan(table: Table, after: Locator | undefined, limit: number, end?: number): readonly Entry[] {
-    return this.rottenAmong(table, this.engine.scan(table, after, limit, end));
+    return this.markCorrupt(table, this.engine.scan(table, after, limit, end));
   }
 
   scanWithin(table: Table, after: Locator | undefined, limits: Limits): Part {
     const { entries, isAll } = this.engine.scanWithin(table, after, limits);
-    return { entries: this.rottenAmong(table, entries), isAll };
+    return { entries: this.markCorrupt(table, entries), isAll };
   }
 
   names(from: Uint8Array, end: Uint8Array, limit: number): readonly Locator[] {
@@ -133,7 +142,7 @@ export class FaultyStore implements Store {
   }
 
   writeMeta(name: string, value: Uint8Array): void {
-    this.meta.push({ name, value: value.slice(), after: this.turn.length });
+    this.meta.push({ name, value: value.slice(), after: this.writes.length });
     this.engine.writeMeta(name, value);
   }
 
@@ -146,12 +155,12 @@ export class FaultyStore implements Store {
   }
 
   begin(): void {
-    this.forget();
+    this.resetTransaction();
     this.engine.begin();
   }
 
   commit(): void {
-    const wrote = this.turn.length > 0 || this.meta.length > 0;
+    const wrote = this.writes.length > 0 || this.meta.length > 0;
     if (wrote && this.isFull) throw new InjectedError('injected: database or disk is full', FULL);
     if (wrote && this.commitFails !== undefined) {
       const how = this.commitFails;
@@ -162,16 +171,19 @@ export class FaultyStore implements Store {
     this.commitNow();
   }
 
-  /** For a commit that the power failure which follows may tear: whether it mended anything shows when it is opened again. */
-  commitUnseen(): void {
+  /**
+   * Commits just before a simulated power failure. Whether the commit overwrote a corrupt entry is decided
+   * when the store is reopened.
+   */
+  commitUnobserved(): void {
     this.engine.commit();
     this.isTorn = true;
-    this.torn = this.turn;
-    this.forget();
+    this.torn = this.writes;
+    this.resetTransaction();
   }
 
   rollback(): void {
-    this.forget();
+    this.resetTransaction();
     this.engine.rollback();
   }
 
@@ -179,58 +191,59 @@ export class FaultyStore implements Store {
     this.engine.close();
   }
 
-  /** The entry fails its checksum from now on, until it is written again. False when there is none. */
-  rot(table: Table, at: Locator): boolean {
+  /** Makes the entry fail its checksum until it is overwritten. Returns false if there is no such entry. */
+  corrupt(table: Table, at: Locator): boolean {
     if (this.engine.get(table, at).kind !== 'found') return false;
-    this.rotten.add(placeOf(table, at));
+    this.corrupted.add(entryId(table, at));
     return true;
   }
 
   private commitNow(): void {
     this.engine.commit();
-    this.mend();
+    this.clearOverwritten();
     if (this.watch !== undefined) {
-      // A topology decides what is to be in the tables, from where it was written in the turn.
-      let told = 0;
+      // Report in write order: a topology determines what the tables may hold from the point where it was
+      // written.
+      let reported = 0;
       for (const { name, value, after } of this.meta) {
-        while (told < after) this.tell(this.watch, told++);
+        while (reported < after) this.reportWrite(this.watch, reported++);
         this.watch.recorded(name, value);
       }
-      while (told < this.turn.length) this.tell(this.watch, told++);
+      while (reported < this.writes.length) this.reportWrite(this.watch, reported++);
     }
-    this.forget();
+    this.resetTransaction();
   }
 
-  private tell(watch: StoreWatch, index: number): void {
-    const entry = this.turn[index];
+  private reportWrite(watch: StoreWatch, index: number): void {
+    const entry = this.writes[index];
     if (entry !== undefined) watch.changed(entry.table, entry.at, entry.value);
   }
 
-  /** What was written anew can be read again. */
-  private mend(): void {
-    if (this.rotten.size === 0) return;
-    for (const { table, at } of this.turn) this.rotten.delete(placeOf(table, at));
+  /** Marks the entries that this transaction overwrote as intact again. */
+  private clearOverwritten(): void {
+    if (this.corrupted.size === 0) return;
+    for (const { table, at } of this.writes) this.corrupted.delete(entryId(table, at));
   }
 
-  private forget(): void {
-    if (this.turn.length > 0) this.turn = [];
+  private resetTransaction(): void {
+    if (this.writes.length > 0) this.writes = [];
     if (this.meta.length > 0) this.meta = [];
   }
 
-  private rottenAmong(table: Table, entries: readonly Entry[]): readonly Entry[] {
-    if (this.rotten.size === 0) return entries;
+  private markCorrupt(table: Table, entries: readonly Entry[]): readonly Entry[] {
+    if (this.corrupted.size === 0) return entries;
     return entries.map((entry) =>
-      this.isRotten(table, entry.at) ? { kind: 'corrupt', at: entry.at } : entry,
+      this.isCorrupt(table, entry.at) ? { kind: 'corrupt', at: entry.at } : entry,
     );
   }
 
-  private isRotten(table: Table, at: Locator): boolean {
-    if (this.rotten.size === 0) return false;
-    const place = placeOf(table, at);
-    return this.rotten.has(place) && !this.turn.some((entry) => placeOf(entry.table, entry.at) === place);
+  private isCorrupt(table: Table, at: Locator): boolean {
+    if (this.corrupted.size === 0) return false;
+    const id = entryId(table, at);
+    return this.corrupted.has(id) && !this.writes.some((entry) => entryId(entry.table, entry.at) === id);
   }
 }
 
-function placeOf(table: Table, { prefix, key }: Locator): string {
+function entryId(table: Table, { prefix, key }: Locator): string {
   return `${table}/${prefix}/${latin1(key)}`;
 }

@@ -3,9 +3,9 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 
 /**
- * Where the files of this process's disks lie: one directory, made when it is first asked for and gone when the process
- * ends by itself. What one leaves that was killed is swept by the next: a handler of signals would make a loop that never
- * yields deaf to them.
+ * The directory for this process's simulated disks, created on first use and removed on exit. If the process
+ * is killed, the next one removes the directory. A signal handler is not an option: it would make a loop that
+ * never yields ignore signals.
  */
 let directory: string | undefined;
 
@@ -17,17 +17,17 @@ export function scratch(): string {
 const PREFIX = 'circlet-sim-';
 const SHARED_MEMORY = '/dev/shm';
 const TMPFS = 0x01021994;
-/** A world of five disks with full logs (16 MB), each copied once, needs 200 MB; containers often have 64 MB. */
+/** Five disks with full WALs (16 MB), each copied once, need 200 MB. Containers often have only 64 MB. */
 const ROOM_BYTES_MIN = 512 * 1024 * 1024;
 
 function newScratch(root: string): string {
   sweep(root);
-  const made = mkdtempSync(join(root, `${PREFIX}${process.pid}-`));
-  process.once('exit', () => rmSync(made, { recursive: true, force: true }));
-  return made;
+  const path = mkdtempSync(join(root, `${PREFIX}${process.pid}-`));
+  process.once('exit', () => rmSync(path, { recursive: true, force: true }));
+  return path;
 }
 
-/** A commit syncs: 5 us in memory, and 100 us to 10 ms on a disk. */
+/** Prefers tmpfs, because every commit syncs: 5 us in memory against 100 us to 10 ms on a disk. */
 function memoryOr(otherwise: string): string {
   try {
     const { type, bavail, bsize } = statfsSync(SHARED_MEMORY);
@@ -45,7 +45,7 @@ function sweep(root: string): void {
     try {
       rmSync(join(root, name), { recursive: true, force: true });
     } catch {
-      // Another user's, or another process sweeps it at the same time.
+      // The directory belongs to another user, or another process is removing it too.
     }
   }
 }
@@ -55,7 +55,7 @@ function isRunning(pid: number): boolean {
     process.kill(pid, 0);
     return true;
   } catch (error) {
-    // EPERM: it runs, for somebody else.
+    // EPERM means that the process is running under another user.
     return !(error instanceof Error && 'code' in error && error.code === 'ESRCH');
   }
 }

@@ -33,7 +33,7 @@ function newDisk(): SqliteDisk {
   return disk;
 }
 
-/** Opens the disk, and remembers whose store it is. */
+/** Opens the disk and records which disk the store belongs to. */
 function opened(disk: SqliteDisk): Store {
   const store = disk.open();
   diskOf.set(store, disk);
@@ -47,15 +47,15 @@ afterEach(() => {
   made = [];
 });
 
-/** Where the disk has its files now. */
+/** Returns the directory that holds the disk's files now. */
 const filesOf = (disk: SqliteDisk): string => {
   const root = String(Reflect.get(disk, 'directory'));
   return join(root, must(readdirSync(root)[0], 'a generation'));
 };
 
-const logSize = (disk: SqliteDisk): number => readFileSync(join(filesOf(disk), 'store.sqlite-wal')).length;
+const walSize = (disk: SqliteDisk): number => readFileSync(join(filesOf(disk), 'store.sqlite-wal')).length;
 
-/** Flips the last bit of the row's blob, behind the store's back. */
+/** Flips the last bit of the row's blob, bypassing the store. */
 function damage(store: Store, table: Table, { prefix }: Locator): void {
   assert(store instanceof SqliteStore, 'a SQLite store');
   const d = inside(store).prepare(`SELECT d FROM ${table} WHERE h = ?`).get(prefix)?.['d'];
@@ -64,16 +64,16 @@ function damage(store: Store, table: Table, { prefix }: Locator): void {
   inside(store).prepare(`UPDATE ${table} SET d = ? WHERE h = ?`).run(flipped, prefix);
 }
 
-/** Commits one turn after another; turn i writes two rows far apart, so that half of it can be seen. */
-function commitTurn(store: Store, i: number): void {
+/** Commits transaction `i`. It writes two distant rows, so that a partial commit would be visible. */
+function commitNumbered(store: Store, i: number): void {
   turn(store, () => {
     store.put('rows', at(i), bytes(`value ${i}`.repeat(30)));
     store.put('rows', at(1_000_000 + i), bytes(`value ${i}`.repeat(30)));
   });
 }
 
-/** What is there of the first `count` turns: `w`hole, `-` nothing, `!` anything else. */
-function turnsIn(store: Store, count: number): string {
+/** Describes the first `count` transactions: `w` is fully written, `-` is absent, `!` is anything else. */
+function commitsIn(store: Store, count: number): string {
   const value = (i: number) => `value ${i}`.repeat(30);
   return Array.from({ length: count }, (_, i) => {
     const both = [at(i), at(1_000_000 + i)].map((where) => got(store, 'rows', where));
@@ -102,8 +102,8 @@ describe('the store of a simulated disk, reopened after its process was killed',
   conforms({ create: () => opened(newDisk()), damage, reopen: (store) => opened(diskUnder(store)) });
 });
 
-describe('a process that is killed', () => {
-  it('leaves what it committed, and nothing of the turn it was in', () => {
+describe('killed processes', () => {
+  it('a killed process leaves its committed data and nothing of its open transaction', () => {
     const disk = newDisk();
     const store = disk.open();
     put(store, 'rows', at(1), 'committed');
@@ -118,18 +118,18 @@ describe('a process that is killed', () => {
     expect(next.disk).toBe(DISK);
   });
 
-  it('leaves nothing of a turn so large that it was logged before it was over', () => {
+  it('a killed process leaves nothing of an open transaction that had spilled into the WAL', () => {
     const disk = newDisk();
     const store = disk.open();
     put(store, 'rows', at(0), 'committed');
-    const before = logSize(disk);
+    const before = walSize(disk);
     store.begin();
     for (let i = 1; i < 60; i++) store.put('rows', at(i), new Uint8Array(100_000));
-    expect(logSize(disk)).toBeGreaterThan(before + 1_000_000);
+    expect(walSize(disk)).toBeGreaterThan(before + 1_000_000);
     expect(everything(disk.open(), 'rows', 100)).toEqual(['0 key 0=committed']);
   });
 
-  it('leaves the log as it was: nothing is checked in on its behalf', () => {
+  it('killing a process leaves the WAL as it is, without a checkpoint', () => {
     const disk = newDisk();
     put(disk.open(), 'rows', at(1), 'in the log');
     const before = readFileSync(join(filesOf(disk), 'store.sqlite-wal'));
@@ -138,7 +138,7 @@ describe('a process that is killed', () => {
     expect(readFileSync(join(filesOf(disk), 'store.sqlite-wal')).equals(before)).toBe(true);
   });
 
-  it('can write no more, and be closed', () => {
+  it('the store of a killed process rejects writes but can be closed', () => {
     const disk = newDisk();
     const killed = disk.open();
     const next = disk.open();
@@ -148,20 +148,20 @@ describe('a process that is killed', () => {
     expect(everything(next, 'rows', 10)).toEqual(['2 key 2=alive']);
   });
 
-  it('is survived by its disk any number of times, in one generation of files', () => {
+  it('a disk survives any number of kills and keeps only one generation of files', () => {
     const disk = newDisk();
     for (let i = 0; i < 50; i++) {
       const store = disk.open();
-      commitTurn(store, i);
+      commitNumbered(store, i);
       if (i % 7 === 0) store.close();
     }
-    expect(turnsIn(disk.open(), 50)).toBe('w'.repeat(50));
+    expect(commitsIn(disk.open(), 50)).toBe('w'.repeat(50));
     expect(readdirSync(join(filesOf(disk), '..'))).toHaveLength(1);
   });
 });
 
-describe('a store that was closed', () => {
-  it('is opened again where it lies', () => {
+describe('closed stores', () => {
+  it('a closed store is reopened in the same directory', () => {
     const disk = newDisk();
     const store = disk.open();
     put(store, 'rows', at(1), 'value');
@@ -173,8 +173,8 @@ describe('a store that was closed', () => {
   });
 });
 
-describe('a disk whose file is no store any more', () => {
-  it('is opened as an empty one of another name: the file is set aside, as a pod does', () => {
+describe('unusable database files', () => {
+  it('a corrupt file is quarantined, and the disk opens empty with a new id', () => {
     const disk = newDisk();
     const store = disk.open();
     put(store, 'rows', at(1), 'value');
@@ -187,7 +187,7 @@ describe('a disk whose file is no store any more', () => {
     expect([disk.open().disk, got(disk.open(), 'rows', at(2))]).toEqual([next.disk, 'value']);
   });
 
-  it('says so each time it is opened when the file is somebody else’s, and opens when its own is back', () => {
+  it('a foreign database fails every open, and the disk opens once its own file is back', () => {
     const disk = newDisk();
     const store = disk.open();
     put(store, 'rows', at(1), 'value');
@@ -195,17 +195,17 @@ describe('a disk whose file is no store any more', () => {
     const file = join(filesOf(disk), 'store.sqlite');
     const good = readFileSync(file);
     rmSync(file);
-    const theirs = new DatabaseSync(file);
-    theirs.exec('CREATE TABLE theirs (x)');
-    theirs.close();
+    const foreign = new DatabaseSync(file);
+    foreign.exec('CREATE TABLE theirs (x)');
+    foreign.close();
     for (let i = 0; i < 3; i++) expect(() => disk.open()).toThrow(StoreUnusable);
     writeFileSync(file, good);
     expect(got(disk.open(), 'rows', at(1))).toBe('value');
   });
 });
 
-describe('a snapshot', () => {
-  it('has what is committed, under the same name, while the store is open and in a turn', () => {
+describe('snapshots', () => {
+  it('a snapshot taken during a transaction has the committed data and the same disk id', () => {
     const disk = newDisk();
     const store = disk.open();
     put(store, 'rows', at(1), 'committed');
@@ -220,7 +220,7 @@ describe('a snapshot', () => {
     expect(store.count('rows')).toBe(2);
   });
 
-  it('and its original know nothing of each other from then on', () => {
+  it('a snapshot and its original are independent', () => {
     const disk = newDisk();
     const store = disk.open();
     put(store, 'rows', at(1), 'both');
@@ -229,21 +229,21 @@ describe('a snapshot', () => {
     const copied = copy.open();
     put(store, 'rows', at(2), 'original');
     put(copied, 'rows', at(3), 'copy');
-    disk.flipLog(() => 0);
+    disk.flipWalBit(() => 0);
     expect(everything(copied, 'rows', 10)).toEqual(['1 key 1=both', '3 key 3=copy']);
     disk.remove();
     expect(everything(copy.open(), 'rows', 10)).toEqual(['1 key 1=both', '3 key 3=copy']);
   });
 
-  it('of a disk that was never opened is an empty disk', () => {
+  it('a snapshot of a disk that was never opened is empty', () => {
     const copy = newDisk().snapshot();
     made.push(copy);
     expect(copy.open().count('rows')).toBe(0);
   });
 });
 
-/** Brings the log into the main file: the next commit begins it anew, over the old one. */
-function checkIn(store: Store): void {
+/** Checkpoints the WAL. The next commit restarts the WAL and overwrites the old frames. */
+function checkpoint(store: Store): void {
   assert(store instanceof SqliteStore, 'a SQLite store');
   inside(store).exec('PRAGMA wal_checkpoint');
 }
@@ -252,27 +252,27 @@ function logHints(store: Store): void {
   for (let i = 0; i < 8; i++) put(store, 'hints', at(i), 'x'.repeat(1000 * i));
 }
 
-describe('a commit that was torn', () => {
+describe('torn commits', () => {
   it.each<[string, (store: Store, earlier: () => void) => void]>([
     ['grows', (_, earlier) => earlier()],
     [
-      'begins anew with it',
+      'restarts with that commit',
       (store, earlier) => {
         logHints(store);
         earlier();
-        checkIn(store);
+        checkpoint(store);
       },
     ],
     [
-      'began anew, over the old one',
+      'has restarted over old frames',
       (store, earlier) => {
         logHints(store);
-        checkIn(store);
+        checkpoint(store);
         put(store, 'hints', at(9), 'in the new log');
         earlier();
       },
     ],
-  ])('is there as a whole or not at all, and all before it is: in a log that %s', (_, prepare) => {
+  ])('a torn commit is all or nothing, and earlier commits survive, in a WAL that %s', (_, prepare) => {
     const outcomes = new Map<string, number>();
     for (let seed = 0; seed < 200; seed++) {
       const { next } = new Prng(seed);
@@ -280,42 +280,47 @@ describe('a commit that was torn', () => {
       const earlier = seed % 5;
       const store = disk.open();
       prepare(store, () => {
-        for (let i = 0; i < earlier; i++) commitTurn(store, i);
+        for (let i = 0; i < earlier; i++) commitNumbered(store, i);
       });
       const hints = everything(store, 'hints', 10);
-      disk.markLog();
-      commitTurn(store, earlier);
+      disk.markWal();
+      commitNumbered(store, earlier);
       expect(disk.tearLastCommit(next)).toBe(true);
       const after = disk.open();
       expectSound(after);
-      const found = turnsIn(after, earlier + 1);
+      const found = commitsIn(after, earlier + 1);
       expect(found.slice(0, earlier)).toBe('w'.repeat(earlier));
       expect(everything(after, 'hints', 10)).toEqual(hints);
       const outcome = found.slice(earlier);
       outcomes.set(outcome, (outcomes.get(outcome) ?? 0) + 1);
-      // And the pod goes on.
-      commitTurn(after, 9);
-      expect(turnsIn(disk.open(), 10).at(9)).toBe('w');
+      // The store still accepts writes.
+      commitNumbered(after, 9);
+      expect(commitsIn(disk.open(), 10).at(9)).toBe('w');
       disk.remove();
     }
     expect([...outcomes.keys()].toSorted()).toEqual(['-', 'w']);
     expect(Math.min(...outcomes.values())).toBeGreaterThan(20);
   });
 
-  it('takes a tear for it to be lost: each way of tearing loses it, and a sync that was over does not', () => {
-    const luck = { spared: [0.1], cut: [0.3, 0.5], lost: [0.6, 0, 0.9, 0.1], garbled: [0.6, 0, 0.9, 0.9] };
-    const found = Object.entries(luck).map(([way, draws]) => {
+  it('every way of tearing loses the commit, and a completed sync keeps it', () => {
+    const drawsByWay = {
+      spared: [0.1],
+      cut: [0.3, 0.5],
+      lost: [0.6, 0, 0.9, 0.1],
+      garbled: [0.6, 0, 0.9, 0.9],
+    };
+    const found = Object.entries(drawsByWay).map(([way, draws]) => {
       const disk = newDisk();
       const store = disk.open();
-      commitTurn(store, 0);
-      disk.markLog();
-      commitTurn(store, 1);
-      const whole = logSize(disk);
+      commitNumbered(store, 0);
+      disk.markWal();
+      commitNumbered(store, 1);
+      const whole = walSize(disk);
       let draw = 0;
       const last = draws.at(-1) as number;
       expect(disk.tearLastCommit(() => draws[draw++] ?? last)).toBe(true);
-      const size = logSize(disk) < whole ? 'shorter' : 'as long';
-      return `${way}: ${size} ${turnsIn(disk.open(), 2)}`;
+      const size = walSize(disk) < whole ? 'shorter' : 'as long';
+      return `${way}: ${size} ${commitsIn(disk.open(), 2)}`;
     });
     expect(found).toEqual([
       'spared: as long ww',
@@ -325,12 +330,12 @@ describe('a commit that was torn', () => {
     ]);
   });
 
-  it('is not torn when there was none since the log was marked, or it was checked in at once', () => {
+  it('nothing is torn if there was no commit since the mark, or if the commit was checkpointed', () => {
     const disk = newDisk();
     const torn = (work: (store: Store) => void): boolean => {
       const store = disk.open();
-      commitTurn(store, 0);
-      disk.markLog();
+      commitNumbered(store, 0);
+      disk.markWal();
       work(store);
       return disk.tearLastCommit(() => 0.6);
     };
@@ -343,41 +348,41 @@ describe('a commit that was torn', () => {
       });
     expect(torn(all)).toBe(false);
     expect(disk.open().count('hints')).toBe(20);
-    expect(turnsIn(disk.open(), 1)).toBe('w');
+    expect(commitsIn(disk.open(), 1)).toBe('w');
   });
 
-  it('is not torn when the log was marked for an earlier process', () => {
+  it('nothing is torn if the WAL was marked in an earlier boot', () => {
     const disk = newDisk();
     disk.open();
-    disk.markLog();
-    commitTurn(disk.open(), 0);
+    disk.markWal();
+    commitNumbered(disk.open(), 0);
     expect(disk.tearLastCommit(() => 0.6)).toBe(false);
-    expect(turnsIn(disk.open(), 1)).toBe('w');
+    expect(commitsIn(disk.open(), 1)).toBe('w');
   });
 
-  it('cannot be written to by the process that made it', () => {
+  it('the process whose commit was torn cannot write again', () => {
     const disk = newDisk();
     const store = disk.open();
-    disk.markLog();
-    commitTurn(store, 0);
+    disk.markWal();
+    commitNumbered(store, 0);
     disk.tearLastCommit(() => 0.6);
-    expect(() => commitTurn(store, 1)).toThrow('statement has been finalized');
+    expect(() => commitNumbered(store, 1)).toThrow('statement has been finalized');
   });
 });
 
-describe('a flipped bit of the log', () => {
-  it('loses the last commits and never anything else', () => {
+describe('bit flips in the WAL', () => {
+  it('a bit flip in the WAL loses the last commits and nothing else', () => {
     const lost = new Map<number, number>();
     for (let seed = 0; seed < 200; seed++) {
       const { next } = new Prng(seed);
       const disk = newDisk();
       const store = disk.open();
-      for (let i = 0; i < 12; i++) commitTurn(store, i);
-      expect(disk.flipLog(next)).toBe(true);
+      for (let i = 0; i < 12; i++) commitNumbered(store, i);
+      expect(disk.flipWalBit(next)).toBe(true);
       const after = disk.open();
       expectSound(after);
       expect(after.disk).toBe(DISK);
-      const found = turnsIn(after, 12);
+      const found = commitsIn(after, 12);
       expect(found).toMatch(/^w*-+$/);
       const count = found.length - found.indexOf('-');
       lost.set(count, (lost.get(count) ?? 0) + 1);
@@ -387,22 +392,22 @@ describe('a flipped bit of the log', () => {
     expect(lost.size).toBeGreaterThan(1);
   });
 
-  it('loses nothing that was checked in: a log all of which is in the file is left alone', () => {
+  it('a bit flip in the WAL loses nothing that was checkpointed', () => {
     for (let seed = 0; seed < 50; seed++) {
       const { next } = new Prng(seed);
       const disk = newDisk();
       const store = disk.open();
       for (let age = 0; age < 3; age++) for (let i = 0; i < 9; i++) put(store, 'rows', at(i), `age ${age}`);
-      checkIn(store);
+      checkpoint(store);
       const rows = everything(store, 'rows', 100);
-      expect(disk.flipLog(next)).toBe(false);
+      expect(disk.flipWalBit(next)).toBe(false);
       const second = disk.open();
       expect(everything(second, 'rows', 100)).toEqual(rows);
-      checkIn(second);
-      // The first commit of a life brings in what it found.
+      checkpoint(second);
+      // The first commit after a boot checkpoints the WAL that it found.
       put(second, 'rows', at(8), 'age 2');
       put(second, 'rows', at(9), 'in a new log');
-      expect(disk.flipLog(next)).toBe(true);
+      expect(disk.flipWalBit(next)).toBe(true);
       const third = disk.open();
       expectSound(third);
       expect(everything(third, 'rows', 100)).toEqual(rows);
@@ -410,21 +415,21 @@ describe('a flipped bit of the log', () => {
     }
   });
 
-  it('needs a log', () => {
+  it('no WAL bit is flipped when there is no WAL', () => {
     const disk = newDisk();
-    expect(disk.flipLog(() => 0)).toBe(false);
+    expect(disk.flipWalBit(() => 0)).toBe(false);
     const store = disk.open();
-    expect(disk.flipLog(() => 0)).toBe(false);
+    expect(disk.flipWalBit(() => 0)).toBe(false);
     expect(disk.open().disk).toBe(store.disk);
     put(disk.open(), 'rows', at(1), 'value');
     disk.open().close();
-    expect(disk.flipLog(() => 0)).toBe(false);
+    expect(disk.flipWalBit(() => 0)).toBe(false);
     expect(got(disk.open(), 'rows', at(1))).toBe('value');
   });
 });
 
-describe('a flipped bit of a row', () => {
-  /** Rows that were moved, replaced and deleted: the file is full of what they were. */
+describe('bit flips in rows', () => {
+  /** Returns a disk whose file is full of stale copies of moved, replaced and deleted rows. */
   function worn(): SqliteDisk {
     const disk = newDisk();
     const store = disk.open();
@@ -450,7 +455,7 @@ describe('a flipped bit of a row', () => {
       .scan('rows', undefined, 1000)
       .map((entry) => (entry.kind === 'found' ? Buffer.from(entry.value).toString('latin1') : entry.kind));
 
-  it('makes that row corrupt and leaves every other as it was', () => {
+  it('a bit flip in a row corrupts that row and no other', () => {
     const disk = worn();
     const store = disk.open();
     const before = kinds(store);
@@ -460,7 +465,7 @@ describe('a flipped bit of a row', () => {
     for (let seed = 0; seed < 200; seed++) {
       const copy = disk.snapshot();
       made.push(copy);
-      expect(copy.flipRow(new Prng(seed).next)).toBe(true);
+      expect(copy.flipRowBit(new Prng(seed).next)).toBe(true);
       const after = copy.open();
       expectSound(after);
       const changed = kinds(after).flatMap((kind, i) => (kind === before[i] ? [] : [{ kind, i }]));
@@ -474,8 +479,8 @@ describe('a flipped bit of a row', () => {
     expect(hit.size).toBeGreaterThan(80);
   });
 
-  it('is never flipped back: each flip damages another row, until none is whole', () => {
-    // Some pages full of them.
+  it('each bit flip corrupts another row, until no intact row is left', () => {
+    // Enough rows to fill several pages.
     const ROWS = 200;
     const disk = newDisk();
     const store = disk.open();
@@ -483,58 +488,58 @@ describe('a flipped bit of a row', () => {
     store.close();
     const { next } = new Prng(1);
     for (let i = 1; i <= ROWS; i++) {
-      expect(disk.flipRow(next)).toBe(true);
+      expect(disk.flipRowBit(next)).toBe(true);
       const after = disk.open();
       expect(after.scan('rows', undefined, ROWS).filter(({ kind }) => kind === 'corrupt')).toHaveLength(i);
       after.close();
     }
-    expect(disk.flipRow(next)).toBe(false);
+    expect(disk.flipRowBit(next)).toBe(false);
   });
 
-  it('hits rows that a killed process left in the log, and needs a row', () => {
+  it('a row bit flip needs a row, and can hit one that a killed process left in the WAL', () => {
     const disk = newDisk();
-    expect(disk.flipRow(() => 0)).toBe(false);
+    expect(disk.flipRowBit(() => 0)).toBe(false);
     const store = disk.open();
-    expect(disk.flipRow(() => 0)).toBe(false);
+    expect(disk.flipRowBit(() => 0)).toBe(false);
     expect(store.disk).toBe(DISK);
     put(disk.open(), 'rows', at(1), 'value');
-    expect(disk.flipRow(() => 0.5)).toBe(true);
+    expect(disk.flipRowBit(() => 0.5)).toBe(true);
     expect(got(disk.open(), 'rows', at(1))).toBe('corrupt');
   });
 });
 
-describe('the committed log', () => {
-  const logOf = (disk: SqliteDisk) => readFileSync(join(filesOf(disk), 'store.sqlite-wal'));
+describe('the committed part of the WAL', () => {
+  const walOf = (disk: SqliteDisk) => readFileSync(join(filesOf(disk), 'store.sqlite-wal'));
 
-  it('ends with the last commit, whatever lies behind it', () => {
+  it('the committed WAL ends with the last commit, whatever follows it', () => {
     const disk = newDisk();
     const store = disk.open();
-    expect(committedLog(logOf(disk)).end).toBe(0);
-    commitTurn(store, 0);
-    const whole = logOf(disk);
+    expect(committedLog(walOf(disk)).end).toBe(0);
+    commitNumbered(store, 0);
+    const whole = walOf(disk);
     const { end, frame } = committedLog(whole);
     expect([end, frame]).toEqual([whole.length, 4096 + 24]);
     expect(committedLog(Buffer.concat([whole, Buffer.alloc(3 * frame, 1)])).end).toBe(end);
     expect(committedLog(whole.subarray(0, -1)).end).toBe(32);
-    // A turn that outgrows the cache is logged before it is over.
+    // A transaction that outgrows the cache spills into the WAL before it commits.
     store.begin();
     for (let i = 1; i < 60; i++) store.put('rows', at(i), new Uint8Array(100_000));
-    expect(logOf(disk).length).toBeGreaterThan(whole.length + 1_000_000);
-    expect(committedLog(logOf(disk)).end).toBe(end);
+    expect(walOf(disk).length).toBeGreaterThan(whole.length + 1_000_000);
+    expect(committedLog(walOf(disk)).end).toBe(end);
   });
 
-  it('ends before a frame of which any bit was flipped', () => {
+  it('the committed WAL ends before a frame with any flipped bit', () => {
     const disk = newDisk();
     const store = disk.open();
     const ends = [0, 1, 2].map((i) => {
       put(store, 'rows', at(i), 'value');
-      return logSize(disk);
+      return walSize(disk);
     });
     const [first = 0, second = 0] = ends;
     // Every bit of the frame's header, and some of its page.
     const bits = Array.from({ length: 24 * 8 + 100 }, (_, i) => (i < 24 * 8 ? i : i * 97));
     for (const bit of bits) {
-      const log = logOf(disk);
+      const log = walOf(disk);
       const byte = first + (bit >> 3);
       log[byte] = must(log[byte], 'a byte of the log') ^ (1 << (bit & 7));
       expect(byte).toBeLessThan(second);
@@ -543,31 +548,31 @@ describe('the committed log', () => {
   });
 });
 
-describe('the same seed', () => {
-  it('makes the same of the same disk', () => {
-    const lives = (seed: number): readonly string[] => {
+describe('determinism', () => {
+  it('the same seed applies the same faults to the same disk', () => {
+    const boots = (seed: number): readonly string[] => {
       const { next } = new Prng(seed);
       const disk = newDisk();
       return Array.from({ length: 12 }, (_, i) => {
         const store = disk.open();
-        for (let j = 0; j < 3; j++) commitTurn(store, 4 * i + j);
-        disk.markLog();
-        commitTurn(store, 4 * i + 3);
-        const did = [
+        for (let j = 0; j < 3; j++) commitNumbered(store, 4 * i + j);
+        disk.markWal();
+        commitNumbered(store, 4 * i + 3);
+        const applied = [
           disk.tearLastCommit(next),
-          i % 3 === 0 && disk.flipLog(next),
-          i % 4 === 0 && disk.flipRow(next),
+          i % 3 === 0 && disk.flipWalBit(next),
+          i % 4 === 0 && disk.flipRowBit(next),
         ];
         const after = disk.open();
-        return `${did.join()} ${after.bytes()} ${everything(after, 'rows', 100).join('|')}`;
+        return `${applied.join()} ${after.bytes()} ${everything(after, 'rows', 100).join('|')}`;
       });
     };
-    for (let seed = 0; seed < 10; seed++) expect(lives(seed)).toEqual(lives(seed));
+    for (let seed = 0; seed < 10; seed++) expect(boots(seed)).toEqual(boots(seed));
   });
 });
 
-describe('the files', () => {
-  it('are gone when the disk is removed: open, killed, closed, or never opened', () => {
+describe('scratch files', () => {
+  it('removing a disk deletes its files, whether it is open, killed, closed or never opened', () => {
     const before = readdirSync(scratch());
     const open = newDisk();
     put(open.open(), 'rows', at(1), 'value');
@@ -583,12 +588,12 @@ describe('the files', () => {
     expect(() => open.open()).toThrow('removed');
   });
 
-  it('hold no connection open behind a removed disk', () => {
+  it('a removed disk leaks no file descriptors', () => {
     const descriptors = () => readdirSync('/proc/self/fd').length;
     const before = descriptors();
     for (let i = 0; i < 20; i++) {
       const disk = newDisk();
-      for (let life = 0; life < 3; life++) put(disk.open(), 'rows', at(life), 'value');
+      for (let boot = 0; boot < 3; boot++) put(disk.open(), 'rows', at(boot), 'value');
       disk.remove();
     }
     expect(descriptors()).toBe(before);
@@ -602,7 +607,7 @@ describe('the files', () => {
   `;
   const program = (then: string) => ['--input-type=module', '-e', PROCESS + then];
 
-  it('are gone when their process ends by itself, or by an error', () => {
+  it('the scratch directory is deleted when its process exits normally or with an error', () => {
     for (const then of ['', 'throw new Error("bug")', 'process.exit(3)']) {
       const { stdout } = spawnSync(process.execPath, program(then), { encoding: 'utf8' });
       expect(stdout).toContain('circlet-sim-');
@@ -610,7 +615,7 @@ describe('the files', () => {
     }
   });
 
-  it('of a process that is gone are swept by the next, and those of a running one are not', () => {
+  it('a new process deletes the scratch directories of dead processes, but not of running ones', () => {
     const root = join(scratch(), '..');
     const { stdout } = spawnSync(process.execPath, program('process.kill(process.pid, "SIGKILL")'), {
       encoding: 'utf8',

@@ -5,14 +5,15 @@ import { Host } from '@circlet/shared/host/host.ts';
 import { SIBLINGS_DEFAULT_MAX } from '@circlet/shared/protocol/limits.ts';
 import type { Process } from '../process.ts';
 import { Crash, identityOf, Pod } from './pod.ts';
-import { CLUSTER } from './surroundings.ts';
+import { CLUSTER } from './pod-env.ts';
 
+/** A simulated coordinator. */
 export class CoordinatorPod extends Pod {
   readonly role = 'coordinator';
   host: Host<CoordinatorEvent, CoordinatorTimer, Answer> | undefined;
   machine: Coordinator | undefined;
 
-  /** Storage pods to which it would send work now. */
+  /** The storage nodes to which this coordinator would send requests now. */
   get usable(): readonly string[] {
     const { process, machine } = this;
     const monoMs = process?.clock.now().monoMs ?? 0;
@@ -20,8 +21,8 @@ export class CoordinatorPod extends Pod {
     return members.map(({ name }) => name).filter((name) => machine?.membership.node(name).isUsable(monoMs));
   }
 
-  protected override begin(process: Process): void {
-    const { options, clusterKey, random, answered } = this.around;
+  protected override boot(process: Process): void {
+    const { options, clusterKey, random, onResponse } = this.env;
     const identity = identityOf('coordinator', this.name, random);
     this.host = new Host<CoordinatorEvent, CoordinatorTimer, Answer>({
       ...this.hostOptions(process, identity),
@@ -36,8 +37,8 @@ export class CoordinatorPod extends Pod {
         });
         return this.machine;
       },
-      respond: answered,
-      // It has nothing to commit, and can still die with all that its turn was about to send.
+      respond: onResponse,
+      // A coordinator commits nothing, but can still crash before sending the output of a commit group.
       transaction: {
         begin: () => undefined,
         commit: () => {
@@ -50,11 +51,11 @@ export class CoordinatorPod extends Pod {
     });
   }
 
-  protected override finish(): void {
+  protected override shutDown(): void {
     this.host?.stop();
   }
 
-  protected override ended(): void {
+  protected override onExit(): void {
     this.host = this.machine = undefined;
   }
 }

@@ -3,35 +3,37 @@ import type { LogEvent, Role } from '@circlet/shared/host/machine.ts';
 import type { Prng } from '@circlet/shared/prng.ts';
 import { type ClockSkew, Process } from '../process.ts';
 import { type Frame, type Match, matches } from '../tap.ts';
-import { CLUSTER, CLUSTER_MARK, type Surroundings } from './surroundings.ts';
+import { CLUSTER, CLUSTER_MARK, type PodEnv } from './pod-env.ts';
 
 /**
- * Where in its next turn a process dies: nothing of the turn survives, or all of it does and nothing is sent; or the power
- * fails while the commit is being synced, and what of it is on the disk is a matter of sectors.
+ * Where a process dies in its next commit group:
+ * - `beforeCommit`: nothing is stored.
+ * - `afterCommit`: everything is stored, but nothing is sent.
+ * - `inCommit`: the power fails during the sync, and any subset of the sectors is written.
  */
 export type CrashPoint = 'beforeCommit' | 'afterCommit' | 'inCommit';
 
-/** Thrown out of a turn that never ends because its process does. */
+/** Thrown to abort a commit group when its process crashes. */
 export class Crash extends Error {
   override name = 'Crash';
 }
 
-/** One life after another of what ships, in the host that ships. */
+/** A simulated pod: a sequence of boots of a production state machine in the production host. */
 export abstract class Pod {
   abstract readonly role: Role;
   readonly id: string;
-  /** Its identity; two pods with one name are a mistake that has to do no harm. */
+  /** The name in the cluster. Two pods with the same name are a misconfiguration that must do no harm. */
   readonly name: string;
   process: Process | undefined;
   deaths = 0;
   diedMs = Number.NEGATIVE_INFINITY;
-  protected readonly around: Surroundings;
-  /** Where the turn under way ends it. */
+  protected readonly env: PodEnv;
+  /** Where the current commit group will crash. */
   protected crashPoint: CrashPoint | undefined;
   private crashPlan: { readonly match: Match; readonly point: CrashPoint } | undefined;
 
-  constructor(around: Surroundings, id: string, name: string) {
-    this.around = around;
+  constructor(env: PodEnv, id: string, name: string) {
+    this.env = env;
     this.id = id;
     this.name = name;
   }
@@ -42,56 +44,56 @@ export abstract class Pod {
 
   start(skew: ClockSkew): void {
     if (this.isRunning) throw new Error(`${this.id} is running`);
-    this.note('start');
-    this.process = new Process(this.around.time, skew);
+    this.addToTrace('start');
+    this.process = new Process(this.env.time, skew);
     this.crashPoint = undefined;
-    this.begin(this.process);
+    this.boot(this.process);
   }
 
-  /** The process is gone, with all that was not committed; the bus knows at once that nobody listens. */
+  /** Kills the process, losing uncommitted changes. The bus drops its subscriptions at once. */
   crash(): void {
-    this.note('crash');
+    this.addToTrace('crash');
     this.process?.end();
     this.deaths++;
-    this.diedMs = this.around.time.nowMs;
-    this.around.bus.unplug(this.id);
-    this.ended();
+    this.diedMs = this.env.time.nowMs;
+    this.env.bus.unplug(this.id);
+    this.onExit();
   }
 
-  /** SIGTERM: what has arrived is handled and answered. */
+  /** Sends SIGTERM: the pod handles the events that have arrived and exits. */
   stop(): void {
-    this.note('stop');
+    this.addToTrace('stop');
     if (!this.isRunning) return;
-    // One that hangs does not hear the signal, and is killed.
-    if (this.process?.isFrozen === false) this.finish();
+    // A frozen process cannot handle the signal and is killed.
+    if (this.process?.isFrozen === false) this.shutDown();
     this.crash();
   }
 
-  /** Dies in the turn that handles the next frame of this kind. */
+  /** Arms a crash in the commit group that handles the next matching frame. */
   crashOn(match: Match, point: CrashPoint): void {
     this.crashPlan = { match, point };
   }
 
-  /** The crash that was planned will not come about; whether it has not until now. */
-  forgetCrash(): boolean {
+  /** Disarms a crash that `crashOn` armed. Returns whether it was still pending. */
+  disarmCrash(): boolean {
     const wasPlanned = this.crashPlan !== undefined || this.crashPoint !== undefined;
     this.crashPlan = this.crashPoint = undefined;
     return wasPlanned;
   }
 
-  delivered(frame: Frame): void {
+  onDelivery(frame: Frame): void {
     if (this.crashPlan === undefined || !matches(this.crashPlan.match, frame)) return;
     this.crashPoint = this.crashPlan.point;
     this.crashPlan = undefined;
   }
 
-  note(what: string): void {
-    this.around.trace.add(this.around.time.nowMs, `${what} ${this.id}`);
+  addToTrace(label: string): void {
+    this.env.trace.add(this.env.time.nowMs, `${label} ${this.id}`);
   }
 
-  protected abstract begin(process: Process): void;
-  protected abstract finish(): void;
-  protected abstract ended(): void;
+  protected abstract boot(process: Process): void;
+  protected abstract shutDown(): void;
+  protected abstract onExit(): void;
 
   protected die(): never {
     const point = this.crashPoint;
@@ -100,13 +102,13 @@ export abstract class Pod {
   }
 
   protected hostOptions(process: Process, identity: Identity) {
-    const { bus, random, noticed } = this.around;
+    const { bus, random, onLog } = this.env;
     return {
       identity,
       transport: bus.connect(this.id, this.role, this.name, process),
       clock: process.clock,
       scheduler: process.scheduler,
-      notice: (notice: LogEvent) => noticed(this.id, notice),
+      notice: (notice: LogEvent) => onLog(this.id, notice),
       newBoot: () => newBoot(random),
     };
   }

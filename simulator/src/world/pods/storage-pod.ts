@@ -9,12 +9,12 @@ import type { Disk } from '../disk.ts';
 import { FaultyStore } from '../disks/faulty-store.ts';
 import type { Process } from '../process.ts';
 import { Crash, identityOf, Pod } from './pod.ts';
-import { CLUSTER, type Surroundings } from './surroundings.ts';
+import { CLUSTER, type PodEnv } from './pod-env.ts';
 
-/** How often a pod whose disk was full looks whether there is room again, as `storage/pod.ts` does. */
+/** How often a pod with a full disk checks for free space, as the production pod does. */
 const FULL_RETRY_MS = 5_000;
 
-/** Its disk outlives its processes, and can be another one for the next. */
+/** A simulated storage pod. Its disk outlives its processes and can be replaced between boots. */
 export class StoragePod extends Pod {
   readonly role = 'storage';
   disk: Disk;
@@ -22,7 +22,7 @@ export class StoragePod extends Pod {
   host: Host<StorageEvent, StorageTimer, never> | undefined;
   node: StorageNode | undefined;
 
-  constructor(around: Surroundings, id: string, name: string, disk: Disk) {
+  constructor(around: PodEnv, id: string, name: string, disk: Disk) {
     super(around, id, name);
     this.disk = disk;
     this.store = this.open();
@@ -34,52 +34,52 @@ export class StoragePod extends Pod {
     this.store = this.open();
   }
 
-  /** Whatever `change` does to the closed files is what the next process finds. */
+  /** Lets `change` modify the closed files. The next boot sees the result. */
   changeDisk(change: (disk: Disk) => void): void {
     if (this.isRunning) throw new Error(`${this.id} is running`);
     change(this.disk);
     this.store = this.open(this.store);
   }
 
-  private open(before?: FaultyStore): FaultyStore {
+  private open(previous?: FaultyStore): FaultyStore {
     const { id } = this;
-    const { watch } = this.around.options;
+    const { watch } = this.env.options;
     const store = new FaultyStore(
       this.disk.open(),
       watch && {
         changed: (table, at, value) => watch.changed(id, table, at, value),
         recorded: (name, value) => watch.recorded(id, name, value),
       },
-      before,
+      previous,
     );
-    watch?.opened(id, store, before?.isTorn ?? false);
+    watch?.opened(id, store, previous?.isTorn ?? false);
     return store;
   }
 
   /**
-   * The root of a vnode's Merkle tree, as other owners are told it; undefined while its rows are still being summed. Nobody but a
-   * check wants to see it, so the node has no port for it: brackets get past `private`, and the compiler knows the types all the same.
+   * Returns the root hash of a vnode's Merkle tree, or undefined until the tree is built. Only the checks
+   * need it, so the node has no accessor: bracket access bypasses `private` and is still type-checked.
    */
   rootOf(vnode: number): string | undefined {
     const trees = this.node?.['antiEntropy']['parts']?.trees;
     return trees?.isBuilt(vnode) === true ? wholeHash(trees.hash(wholeVnode(vnode))) : undefined;
   }
 
-  protected override begin(process: Process): void {
+  protected override boot(process: Process): void {
     try {
       this.host = this.newHost(process);
     } catch (error) {
       if (!isDamage(error)) throw error;
-      // The process ends, remembers why, and is started again.
-      this.disk.failed?.(error);
+      // The process exits, records the corruption and is restarted.
+      this.disk.recordFailure?.(error);
       this.store = this.open(this.store);
       this.host = this.newHost(process);
     }
   }
 
   private newHost(process: Process): Host<StorageEvent, StorageTimer, never> {
-    const { name, store, around } = this;
-    const { options, founding, clusterKey, random } = around;
+    const { name, store, env } = this;
+    const { options, founding, clusterKey, random } = env;
     const identity = identityOf('storage', name, random);
     const build = (boot: string) => {
       this.node = new StorageNode({
@@ -89,7 +89,7 @@ export class StoragePod extends Pod {
         clusterKey,
         store,
         seed: random.u32(),
-        founding: founding.members.some((of) => of.name === name) ? founding : undefined,
+        founding: founding.members.some((member) => member.name === name) ? founding : undefined,
         hintKeysMax: options.hintKeysMax ?? 1_000_000,
         hintBytesMax: options.hintBytesMax ?? 2 ** 40,
         joins: options.joins?.(name) ?? { zone: 'default', weight: 1 },
@@ -104,23 +104,23 @@ export class StoragePod extends Pod {
       transaction: this.transaction(),
       respond: () => undefined,
       isFatal: (error) => {
-        if (isDiskFull(error)) this.full(process);
+        if (isDiskFull(error)) this.onDiskFull(process);
         return error instanceof Crash || isFatalStoreError(error);
       },
       fatal: (error) => {
-        this.disk.failed?.(error);
+        this.disk.recordFailure?.(error);
         this.crash();
       },
     });
   }
 
-  /** The store is open again for whoever looks. */
-  protected override finish(): void {
+  /** Closes the store. The exit that follows reopens it for inspection. */
+  protected override shutDown(): void {
     this.host?.stop();
     this.store.close();
   }
 
-  protected override ended(): void {
+  protected override onExit(): void {
     this.host = this.node = undefined;
     this.store = this.open(this.store);
   }
@@ -132,9 +132,9 @@ export class StoragePod extends Pod {
         const { crashPoint } = this;
         if (crashPoint === 'beforeCommit') this.die();
         if (crashPoint === 'inCommit') {
-          this.disk.markLog?.();
-          this.store.commitUnseen();
-          this.disk.tearLastCommit?.(this.around.random.next);
+          this.disk.markWal?.();
+          this.store.commitUnobserved();
+          this.disk.tearLastCommit?.(this.env.random.next);
         } else {
           this.store.commit();
         }
@@ -144,10 +144,10 @@ export class StoragePod extends Pod {
     };
   }
 
-  /** Writes are refused until there is room; the pod looks for it as `storage/pod.ts` does. */
-  private full(process: Process): void {
+  /** Refuses writes until a periodic probe finds free space, as the production pod does. */
+  private onDiskFull(process: Process): void {
     const { store } = this;
-    const { time } = this.around;
+    const { time } = this.env;
     if (store.readOnly) return;
     store.readOnly = true;
     const probe = () =>

@@ -8,8 +8,8 @@ import type { VirtualBus } from '../virtual-bus.ts';
 import type { VirtualTime } from '../virtual-time.ts';
 import type { WorldOptions } from '../world-options.ts';
 
-/** What a pod has around it, and whom it tells what it does. */
-export interface Surroundings {
+/** What the world provides to its pods, and the callbacks through which they report. */
+export interface PodEnv {
   readonly time: VirtualTime;
   readonly bus: VirtualBus;
   readonly trace: Trace;
@@ -17,8 +17,8 @@ export interface Surroundings {
   readonly clusterKey: SipKey;
   readonly founding: FoundingConfig;
   readonly options: WorldOptions;
-  readonly noticed: (pod: string, notice: LogEvent) => void;
-  readonly answered: (call: number, answer: Answer) => void;
+  readonly onLog: (pod: string, event: LogEvent) => void;
+  readonly onResponse: (call: number, response: Answer) => void;
 }
 
 export const CLUSTER = 'sim';

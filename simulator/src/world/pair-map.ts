@@ -1,5 +1,5 @@
-/** A map by two keys. One by a string made of both would copy and hash that for each frame. */
-export class Pairs<A, B, V> {
+/** A map with two keys. A concatenated string key would have to be built and hashed for every frame. */
+export class PairMap<A, B, V> {
   private readonly rows = new Map<A, Map<B, V>>();
 
   get(a: A, b: B): V | undefined {
