@@ -61,8 +61,8 @@ it('carries what operators ask to a member and its answer back, over the bus', a
   expect(await pod.change(change, undefined)).toEqual({ kind: 'untold', why: 'not_ready' });
   await vi.waitFor(() => expect(pod.cluster.node('b').pulse).toBeDefined(), 5_000);
   const loss = { holder: 'b', target: 'a', look: undefined };
-  expect(await pod.lose(loss)).toMatchObject({ kind: 'loss', status: 'shown', keys: 1 });
-  expect(await pod.lose({ ...loss, holder: 'c' })).toEqual({ kind: 'untold', why: 'unreachable' });
+  expect(await pod.discardHints(loss)).toMatchObject({ kind: 'loss', status: 'shown', keys: 1 });
+  expect(await pod.discardHints({ ...loss, holder: 'c' })).toEqual({ kind: 'untold', why: 'unreachable' });
   const [first, second] = await Promise.all([pod.change(change, undefined), pod.change(change, undefined)]);
   expect(first).toMatchObject({ kind: 'told', status: 'planned', document: TOPOLOGY });
   expect(second).toEqual({ kind: 'untold', why: 'overloaded' });

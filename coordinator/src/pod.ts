@@ -177,7 +177,7 @@ export class CoordinatorPod implements CoordinatorPort, AdminPort {
     return this.operate<ChangeAnswer>({ kind: 'change', request: { id, change, commits } });
   }
 
-  lose(request: Omit<LossRequest, 'id'>): Promise<LossAnswer> {
+  discardHints(request: Omit<LossRequest, 'id'>): Promise<LossAnswer> {
     const id = ++this.lastId;
     return this.operate<LossAnswer>({ kind: 'loss', request: { ...request, id } });
   }

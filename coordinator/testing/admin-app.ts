@@ -37,7 +37,7 @@ export class AdminTest implements AdminPort {
     return await Promise.resolve(answer);
   }
 
-  async lose(request: Omit<LossRequest, 'id'>): Promise<LossAnswer> {
+  async discardHints(request: Omit<LossRequest, 'id'>): Promise<LossAnswer> {
     this.lost.push(request);
     const answer = this.losses.shift();
     if (answer === undefined) throw new Error('asked more than the test expects');

@@ -69,7 +69,7 @@ export function createApp(options: AppOptions): App {
     routes: ROUTES,
     handlers: handlersOf({ ...options, responses }, limits, reporter),
     unsent: new UnsentResponses(responses),
-    intake: new BodyReader(limits.bodyBytesUnderWay),
+    intake: new BodyReader(limits.bodyBytesInFlight),
     reporter,
     draining: options.draining,
     tracer: options.tracer,

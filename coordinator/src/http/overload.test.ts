@@ -9,9 +9,9 @@ import { serveHttp } from '../node/server.ts';
 const MIB = 1024 * 1024;
 const LARGE = 'x'.repeat(500_000);
 
-function rig(bytesMax = 64 * MIB, bodyBytesUnderWay = 64 * MIB) {
+function rig(bytesMax = 64 * MIB, bodyBytesInFlight = 64 * MIB) {
   const responses = new ByteBudget(bytesMax);
-  const test = testApp({ responses, limits: { bodyBytesUnderWay } });
+  const test = testApp({ responses, limits: { bodyBytesInFlight } });
   const put = async (keys: Iterable<string>, body = 'v') => {
     for (const key of keys) await test.app.request(`/v1/kv/b/${key}`, { method: 'PUT', body });
   };

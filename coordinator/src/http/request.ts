@@ -2,7 +2,7 @@ import type { HttpBindings } from '@hono/node-server';
 import type { Context } from 'hono';
 import { ANYBODY, type Principal } from '../auth/principal.ts';
 import type { IncomingMessage } from '../node/builtins.ts';
-import type { Share } from '../service/byte-budget.ts';
+import type { BudgetShare } from '../service/byte-budget.ts';
 import type { BodyReader } from './parse/request-body.ts';
 
 /** What Hono is handed by the server; a request made by `app.request()` comes without. */
@@ -50,7 +50,7 @@ class SocketCall implements Call {
   readonly path: string;
   private readonly incoming: IncomingMessage;
   private readonly intake: BodyReader;
-  private share: Share | undefined;
+  private share: BudgetShare | undefined;
 
   constructor(incoming: IncomingMessage, intake: BodyReader) {
     this.incoming = incoming;

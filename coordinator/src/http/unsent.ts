@@ -1,12 +1,12 @@
 import { SMALL_BYTES_MAX } from '@circlet/shared/protocol/limits.ts';
 import type { ServerResponse, Socket } from '../node/builtins.ts';
-import { type ByteBudget, Share } from '../service/byte-budget.ts';
+import { type ByteBudget, BudgetShare } from '../service/byte-budget.ts';
 import type { Reply } from './reply.ts';
 
 /** Counts response bodies against a budget until the kernel has taken them, which a client that reads slowly can put off. */
 export class UnsentResponses {
   private readonly budget: ByteBudget;
-  private readonly bySocket = new WeakMap<Socket, Set<Share>>();
+  private readonly bySocket = new WeakMap<Socket, Set<BudgetShare>>();
 
   constructor(budget: ByteBudget) {
     this.budget = budget;
@@ -26,7 +26,7 @@ export class UnsentResponses {
     if (!isCounted(reply.body, outgoing) || socket.destroyed) return reply;
     // A socket keeps both a string and its encoding until it is written.
     const body = typeof reply.body === 'string' ? Buffer.from(reply.body) : reply.body;
-    const share = new Share(this.budget);
+    const share = new BudgetShare(this.budget);
     share.add(body.length);
     const shares = this.sharesOf(socket).add(share);
     outgoing.once('close', () => {
@@ -37,10 +37,10 @@ export class UnsentResponses {
   }
 
   /** A pipelined response that still waits for its turn has no event of its own when the connection is closed. */
-  private sharesOf(socket: Socket): Set<Share> {
+  private sharesOf(socket: Socket): Set<BudgetShare> {
     const known = this.bySocket.get(socket);
     if (known !== undefined) return known;
-    const shares = new Set<Share>();
+    const shares = new Set<BudgetShare>();
     this.bySocket.set(socket, shares);
     socket.once('close', () => {
       for (const share of shares) share.release();

@@ -246,7 +246,7 @@ describe('a body that is too large', () => {
   });
 
   it('together with many others is refused while they are under way, and taken when they are done', async () => {
-    const running = await start({}, { limits: { ...limits, bodyBytesUnderWay: 150_000 } });
+    const running = await start({}, { limits: { ...limits, bodyBytesInFlight: 150_000 } });
     const first = await client(running.server);
     first.send(`PUT /v1/kv/b/a HTTP/1.1\r\n${HOST}Content-Length: 100000\r\n\r\n`);
     first.send(new Uint8Array(90_000));
@@ -486,7 +486,7 @@ describe('a client that takes its time', () => {
   });
 
   it('and goes away in the middle of its body costs nothing: no write, and the memory is free again', async () => {
-    const running = await start({}, { limits: { bodyBytesUnderWay: 100_000 } });
+    const running = await start({}, { limits: { bodyBytesInFlight: 100_000 } });
     for (let i = 0; i < 5; i++) {
       const raw = await client(running.server);
       raw.send(`PUT /v1/kv/b/k HTTP/1.1\r\n${HOST}Content-Length: 90000\r\n\r\n${'x'.repeat(80_000)}`);

@@ -1,6 +1,6 @@
 import type { Problem } from './problems.ts';
 
-/** Bytes that many requests hold at once, and the most that they should. */
+/** Counts the bytes that concurrent requests hold, against a soft limit. */
 export class ByteBudget {
   bytes = 0;
   readonly bytesMax: number;
@@ -9,14 +9,16 @@ export class ByteBudget {
     this.bytesMax = bytesMax;
   }
 
-  /** An empty budget has room for anything, or a request that is larger than it could never be served. */
+  /**
+   * An empty budget has room for any size. Otherwise a request larger than the budget could never be served.
+   */
   hasRoom(bytes: number): boolean {
     return this.bytes === 0 || this.bytes + bytes <= this.bytesMax;
   }
 }
 
-/** What one request holds of a budget. */
-export class Share {
+/** The part of a budget that one request holds. */
+export class BudgetShare {
   bytes = 0;
   private readonly budget: ByteBudget;
 
@@ -24,7 +26,7 @@ export class Share {
     this.budget = budget;
   }
 
-  /** Whether the budget has room for more. What this request holds alone is never too much. */
+  /** Returns whether the budget has room for more. It always has if no other request holds any of it. */
   hasRoom(bytes: number): boolean {
     return this.budget.bytes === this.bytes || this.budget.hasRoom(bytes);
   }
@@ -41,7 +43,6 @@ export class Share {
 
 export const NO_ROOM_FOR_RESPONSE: Problem = {
   code: 'overloaded',
-  detail:
-    'This coordinator holds too many bytes of responses that are being built or sent. Ask again after the time in Retry-After.',
+  detail: 'This coordinator has too many response bytes in flight. Retry after the time in Retry-After.',
   retryAfterMs: 1_000,
 };

@@ -2,35 +2,38 @@ import type { Transport } from '@circlet/shared/host/ports.ts';
 import type { Membership } from '../core/cluster/cluster-state.ts';
 import type { ClusterView } from './port.ts';
 
-/** Shown until a topology is known. */
+/** The N that is reported until a topology is known. */
 const REPLICAS_UNKNOWN = 3;
 
-/** The cluster as a coordinator's machine sees it at each moment; the machine may be another one by then. */
+/**
+ * Returns a live view of the cluster. The state is looked up on each access, because the machine may have
+ * been replaced.
+ */
 export function clusterView(
   clusterId: string,
   version: string,
-  membership: () => Membership,
+  clusterState: () => Membership,
   bus: Pick<Transport, 'fault'> = {},
 ): ClusterView {
   return {
     clusterId,
     version,
     get replicas() {
-      return membership().ring?.topology.replicas ?? REPLICAS_UNKNOWN;
+      return clusterState().ring?.topology.replicas ?? REPLICAS_UNKNOWN;
     },
     get ring() {
-      return membership().ring;
+      return clusterState().ring;
     },
     get connected() {
-      return membership().isConnected;
+      return clusterState().isConnected;
     },
     get busFault() {
       return bus.fault;
     },
     get isSettled() {
-      return membership().isSettled;
+      return clusterState().isSettled;
     },
-    node: (name) => membership().seen(name),
-    preferences: (vnode) => membership().preferences(vnode),
+    node: (name) => clusterState().seen(name),
+    preferences: (vnode) => clusterState().preferences(vnode),
   };
 }

@@ -6,31 +6,33 @@ import { timingSafeEqual } from '../node/builtins.ts';
 import { Refused } from './problems.ts';
 
 /**
- * A causal context in the hands of a client: opaque, and good for one key of one cluster.
+ * A context token is the opaque form of a causal context that clients hold. It is valid for one key of one
+ * cluster.
  *
- *     version  key id  context  MAC          as base64url
+ *    version  key id  context  MAC          as base64url
  *
- * The MAC is SipHash-2-4-128 under the named context key over (cluster, full key, version, key id, context), and it is
- * checked before a byte of the context is decoded: a context that nobody was given could order replicas to drop values
- * that nobody has seen. An unknown key id is an error too, never an empty context (protocol.md, rule 18).
+ * The MAC is SipHash-2-4-128 under the named context key over (cluster, full key, version, key id, context).
+ * It is verified before the context is decoded, because a forged context could make replicas drop values that
+ * no client has read. An unknown key id is an error too, never an empty context (rule 18).
  */
 export interface ContextTokenOptions {
   readonly clusterId: string;
   readonly contextKeys: ReadonlyMap<string, SipKey>;
-  /** The id of the key that signs; the others still verify. */
+  /** The id of the key that signs new tokens. The other keys still verify. */
   readonly signWith: string;
 }
 
-export type ContextFlaw = 'malformed' | 'unknown_key' | 'forged';
+export type InvalidContextReason = 'malformed' | 'unknown_key' | 'forged';
 
 const VERSION = 2;
 const MAC_BYTES = 16;
-/** As base64url 12 KiB: with a request's other headers it stays below the 16 KiB that servers take. */
+/** 12 KiB as base64url, which keeps a request's headers below the 16 KiB that servers accept. */
 export const TOKEN_BYTES_MAX = 9 * 1024;
 const TOKEN_CHARS_MAX = Math.ceil((TOKEN_BYTES_MAX * 4) / 3);
-/** A write-id and a flag: what one sibling adds to a context at least. */
+/** The least that one sibling adds to a context: a write id and a flag. */
 const SEEN_WRITE_BYTES = 17;
 
+/** Issues and verifies context tokens. */
 export class ContextTokens {
   private readonly options: ContextTokenOptions;
   private readonly signKey: SipKey;
@@ -43,11 +45,14 @@ export class ContextTokens {
     this.signKey = signKey;
   }
 
-  /** Undefined when the context is too large to travel in a header: no context is better than one that says less. */
+  /**
+   * Returns undefined if the token is too large for a header. No context is safer than a silently shortened
+   * one.
+   */
   issue(key: FullKey, context: Context): string | undefined {
     if (context.writes.length * SEEN_WRITE_BYTES > TOKEN_BYTES_MAX) return undefined;
     const { writer } = this;
-    const start = this.bind(key);
+    const start = this.startMacInput(key);
     writer.u8(VERSION);
     writer.u8(this.options.signWith.length);
     writer.latin1(this.options.signWith);
@@ -58,11 +63,12 @@ export class ContextTokens {
     return Buffer.from(token.buffer, token.byteOffset, token.length).toString('base64url');
   }
 
-  /** Throws {@link Refused} unless this cluster issued the token for this key. */
+  /** Verifies and decodes a token. Throws {@link Refused} unless this cluster issued it for this key. */
   accept(key: FullKey, text: string): Context {
     if (text.length > TOKEN_CHARS_MAX) throw invalidContext('malformed');
     const token = Buffer.from(text, 'base64url');
-    // The decoder skips what it does not know and ignores spare bits: only the one canonical spelling is a token.
+    // Buffer's decoder skips invalid characters and ignores spare bits, so accept only the canonical
+    // encoding.
     if (token.toString('base64url') !== text) throw invalidContext('malformed');
     const signedBytes = token.length - MAC_BYTES;
     if (signedBytes < 2 || token[0] !== VERSION) throw invalidContext('malformed');
@@ -70,15 +76,18 @@ export class ContextTokens {
     if (contextAt > signedBytes) throw invalidContext('malformed');
     const macKey = this.options.contextKeys.get(token.toString('latin1', 2, contextAt));
     if (macKey === undefined) throw invalidContext('unknown_key');
-    this.bind(key);
+    this.startMacInput(key);
     this.writer.bytes(token.subarray(0, signedBytes));
     const mac = siphash(macKey, this.writer.view());
     if (!timingSafeEqual(mac, token.subarray(signedBytes))) throw invalidContext('forged');
     return decodeContext(token, contextAt, signedBytes);
   }
 
-  /** Begins the signed bytes with what the token is good for, and returns where the token itself starts. */
-  private bind(key: FullKey): number {
+  /**
+   * Starts the MAC input with the cluster id and the key, and returns the offset at which the token itself
+   * begins.
+   */
+  private startMacInput(key: FullKey): number {
     const { writer } = this;
     writer.reset();
     writer.u8(this.options.clusterId.length);
@@ -96,21 +105,21 @@ function decodeContext(token: Uint8Array, start: number, end: number): Context {
     reader.finish();
     return context;
   } catch (error) {
-    // Signed by us, so by a version with another layout: nothing that the client can be blamed for.
+    // The MAC is valid, so a Circlet version with another layout issued this token.
     if (error instanceof DecodeError) throw invalidContext('malformed');
     throw error;
   }
 }
 
-const DETAILS: Record<ContextFlaw, string> = {
+const DETAILS: Record<InvalidContextReason, string> = {
   malformed:
-    'Circlet-Context is not a context that Circlet issued, or it was cut. Send exactly what a get or put of this key returned.',
+    'Circlet-Context is malformed or truncated. Send exactly the value that a GET or PUT of this key returned.',
   unknown_key:
-    'Circlet-Context was signed with a key that this cluster does not have any more. Get the key again.',
+    'Circlet-Context was signed with a key that this cluster no longer has. Read the key again to get a new context.',
   forged:
-    'Circlet-Context was changed, or was issued for another key or by another cluster. Send exactly what a get or put of this key returned.',
+    'Circlet-Context was modified, or was issued for another key or by another cluster. Send exactly the value that a GET or PUT of this key returned.',
 };
 
-function invalidContext(reason: ContextFlaw): Refused {
+function invalidContext(reason: InvalidContextReason): Refused {
   return new Refused({ code: 'invalid_context', reason, detail: DETAILS[reason] });
 }

@@ -1,29 +1,36 @@
 import { BATCH_BYTES_MAX, BATCH_OPERATIONS_MAX, VALUE_BYTES_MAX } from '@circlet/shared/protocol/limits.ts';
 
-/** What a pod may configure of the HTTP surface; the wire's own bounds are in `shared/protocol/limits.ts`. */
+/** Configurable limits of the HTTP API. The wire protocol's own limits are in `shared/protocol/limits.ts`. */
 export interface HttpLimits {
   readonly valueBytes: number;
   readonly batchBytes: number;
   readonly batchOperations: number;
-  /** Large request bodies of all connections together, from their head until they are answered. */
-  readonly bodyBytesUnderWay: number;
+  /** Total bytes of large request bodies on all connections, counted from the headers until the response. */
+  readonly bodyBytesInFlight: number;
 }
 
 export const DEFAULT_HTTP_LIMITS: HttpLimits = {
   valueBytes: VALUE_BYTES_MAX,
   batchBytes: BATCH_BYTES_MAX,
   batchOperations: BATCH_OPERATIONS_MAX,
-  // 128 values of the largest size; at the default request timeout a starved upload can hold its share for 15 s.
-  bodyBytesUnderWay: 64 * 1024 * 1024,
+  // Room for 128 maximum-size values. At the default request timeout, a stalled upload holds its share for 15
+  // s.
+  bodyBytesInFlight: 64 * 1024 * 1024,
 };
 
-/** Bytes of values in one answer with several siblings: as many are shown as fit, but always one. */
-export const SIBLINGS_ANSWER_BYTES_MAX = 8 * 1024 * 1024;
-/** The same within a batch, where many such answers are held at once. */
+/** Bytes of sibling values in one response. At least one sibling is always returned. */
+export const SIBLINGS_RESPONSE_BYTES_MAX = 8 * 1024 * 1024;
+/** The same limit for one get in a batch, which holds many results at once. */
 export const BATCH_SIBLINGS_BYTES_MAX = 1024 * 1024;
-/** Bytes of values in all answers of a batch: 256 of 64 KiB. A get past it is refused with its own problem. */
-export const BATCH_ANSWER_BYTES_MAX = 16 * 1024 * 1024;
-/** About what an operation of a batch takes in memory beside its value: its task, its read or write, its result and its JSON. */
+/** Bytes of values in a whole batch response: 256 × 64 KiB. Each get beyond it fails with its own problem. */
+export const BATCH_RESPONSE_BYTES_MAX = 16 * 1024 * 1024;
+/**
+ * Estimated memory per batch operation, excluding its value: the task, the read or write, the result and its
+ * JSON.
+ */
 export const BATCH_OPERATION_BYTES = 4 * 1024;
-/** Keys of one batch asked about at once: enough to fill frames, and what bounds the overshoot of the line above. */
+/**
+ * Keys of one batch in flight at once: enough to fill frames. It also bounds how far a batch overshoots its
+ * byte limit.
+ */
 export const BATCH_LANES = 64;

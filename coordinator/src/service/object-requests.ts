@@ -17,7 +17,7 @@ import { crc32 } from '../node/builtins.ts';
 import type { CoordinatorPort, Submission, WriteSubmission } from './port.ts';
 import { type Problem, problemOf, invalidParameter } from './problems.ts';
 import {
-  DamagedValue,
+  CorruptValueError,
   type Presenter,
   type Representation,
   represent,
@@ -25,78 +25,85 @@ import {
 } from './representation.ts';
 import { type Idempotency, keyedWriteId } from './write-id.ts';
 
-interface Explained {
-  /** Takes how the answer came about, if anybody is to know. */
+interface Explainable {
+  /** If set, receives a report of each read and write that the request needed (`explain=1`). */
   readonly accounts?: OperationReport[] | undefined;
 }
 
-/** Gets and writes of one key, as both surfaces make them: a call of its own, or one operation of a batch. */
-export interface Get extends Explained {
+/** A read of one key, from an HTTP request of its own, a batch or a listing. */
+export interface ObjectGet extends Explainable {
   readonly key: FullKey;
   readonly quorum: Quorum;
-  readonly sent: SentContext | undefined;
-  /** Values shown when there are several. */
+  readonly clientContext: ClientContext | undefined;
+  /** The most bytes of sibling values to return. */
   readonly bytesMax: number;
-  /** What makes one value of several; undefined leaves that to the client. */
+  /** How the bucket resolves siblings. Undefined returns them to the client. */
   readonly reconcile: Resolution | undefined;
 }
 
-export interface Write extends Explained {
-  /** Who writes, by name. */
+export interface ObjectWrite extends Explainable {
+  /** The name of the authenticated client. */
   readonly principal: string;
   readonly key: FullKey;
   readonly quorum: Quorum;
   readonly method: 'PUT' | 'DELETE';
-  /** Of a put. */
+  /** Undefined for a delete. */
   readonly body: Body | undefined;
-  /** After which it reads like a deletion, as the client says it: 0 for a value that stays, undefined when that is for the bucket to say. */
+  /** The TTL that the client sent: 0 means no expiry, undefined means the bucket's default. */
   readonly ttlSeconds: number | undefined;
-  /** Of the bucket. Not part of what the client asks for: a repeat is one, whatever the bucket says by then. */
-  readonly presetTtlSeconds?: number | undefined;
-  readonly sent: SentContext | undefined;
+  /**
+   * The bucket's default TTL. It is not hashed into the write id, so a retry still matches after the default
+   * has changed.
+   */
+  readonly defaultTtlSeconds?: number | undefined;
+  readonly clientContext: ClientContext | undefined;
   readonly idempotency: Idempotency | undefined;
   readonly condition: Condition | undefined;
   readonly returnValue: boolean;
   readonly bytesMax: number;
   readonly reconcile: Resolution | undefined;
-  /** The last write is known to win in the bucket, now: a put without context and condition may replace values unseen. */
-  readonly isOverwritten?: boolean;
+  /**
+   * The bucket is currently known to be `lww`, so a put without a context or condition may replace unread
+   * values.
+   */
+  readonly mayOverwrite?: boolean;
 }
 
-/** A context as it was sent, and what it says. */
-export interface SentContext {
+/** The context token that the client sent, and its decoded form. */
+export interface ClientContext {
   readonly token: string;
   readonly context: Context;
 }
 
-export type Result =
-  | { readonly kind: 'shown'; readonly representation: Representation }
+export type ObjectResult =
+  | { readonly kind: 'representation'; readonly representation: Representation }
   | {
       readonly kind: 'done';
       readonly token: string | undefined;
       readonly etag: string | undefined;
-      /** It repeated a write that a later one has replaced, so it changed nothing. */
+      /** The request retried a write that a later write has replaced, so it changed nothing. */
       readonly isSuperseded?: boolean;
     }
   | { readonly kind: 'failed'; readonly problem: Problem };
 
-type WriteAnswer = ClientAnswer & {
-  /** In an `lww` bucket: the write was stored before, and readers get a later one. */
+type WriteOutcome = ClientAnswer & {
+  /** In an `lww` bucket: this is a retry of a stored write, and a later write wins over it. */
   readonly hasLost?: boolean;
 };
 
 export interface ObjectRequestsOptions extends Presenter {
   readonly port: CoordinatorPort;
   readonly writeNumbers: WriteNumbers;
-  /** Milliseconds since 1970. */
+  /** Milliseconds since the Unix epoch. */
   readonly nowMs: () => number;
   readonly monotonicMs: () => number;
-  /** Something that must not happen did. */
+  /** Logs an error that indicates a bug or corrupt data. */
   readonly alarm: (event: string, error: unknown) => void;
-  /** Of the coordinator itself. */
+  /** Marks the requests as the coordinator's own (for the bucket registry) rather than a client's. */
   readonly isOwn?: true;
 }
 
+/** Runs gets, puts and deletes of single keys, independently of HTTP. */
 export class ObjectRequests {
   private readonly options: ObjectRequestsOptions;
 
@@ -104,127 +111,175 @@ export class ObjectRequests {
     this.options = options;
   }
 
-  /** Throws Refused unless the token was issued for this key. */
-  accept(key: FullKey, token: string | undefined): SentContext | undefined {
+  /** Decodes a client's context token. Throws Refused unless the token was issued for this key. */
+  verifyContext(key: FullKey, token: string | undefined): ClientContext | undefined {
     return token === undefined ? undefined : { token, context: this.options.tokens.accept(key, token) };
   }
 
-  async get(get: Get): Promise<Result> {
-    const { key, quorum, sent } = get;
+  /** Reads a key and returns what the client should see of it. */
+  async get(get: ObjectGet): Promise<ObjectResult> {
+    const { key, quorum, clientContext } = get;
     const beganMs = this.options.monotonicMs();
-    const request = { kind: 'get' as const, key, quorum, atMs: this.nowMs, atLeast: sent?.context };
+    const request = { kind: 'get' as const, key, quorum, atMs: this.nowMs, atLeast: clientContext?.context };
     const answer = await this.submit(request, get);
-    if (answer.kind !== 'read') return this.settled(key, answer, 'get');
+    if (answer.kind !== 'read') return this.resultOfOutcome(key, answer, 'get');
     const { reading } = answer;
-    const result = await this.shown(get, reading, 'get');
-    const isSure = quorum.rIsExplicit && quorum.pr >= quorum.r;
-    const isGone = result.kind === 'shown' && result.representation.status === 404;
-    if (!isGone || isSure || liveSiblings(asOf(reading.state, reading.atMs)).length === 0) return result;
-    // Something lives there, and a deletion has won over it in this bucket: R owners have to say so, as always (rule 7).
-    const firm = { ...quorum, rIsExplicit: true, pr: Math.max(quorum.pr, quorum.r) };
-    return await this.get({ ...get, quorum: this.left(firm, beganMs) });
+    const result = await this.resultOfRead(get, reading, 'get');
+    const isConfirmedByOwners = quorum.rIsExplicit && quorum.pr >= quorum.r;
+    const isNotFound = result.kind === 'representation' && result.representation.status === 404;
+    if (!isNotFound || isConfirmedByOwners || liveSiblings(asOf(reading.state, reading.atMs)).length === 0)
+      return result;
+    // The bucket's resolution let a delete win over a live sibling. Like any 404, that needs R owners to
+    // confirm it (rule 7).
+    const ownersOnly = { ...quorum, rIsExplicit: true, pr: Math.max(quorum.pr, quorum.r) };
+    return await this.get({ ...get, quorum: this.withTimeLeft(ownersOnly, beganMs) });
   }
 
-  /** Throws Refused when it could not be repeated safely, and says that it will be. */
-  async write(write: Write): Promise<Result> {
+  /**
+   * Writes or deletes a key. Throws Refused if the write has an Idempotency-Key but could not be retried
+   * safely.
+   */
+  async write(write: ObjectWrite): Promise<ObjectResult> {
     const beganMs = this.options.monotonicMs();
-    if (await this.isGoneForReaders(write))
+    if (await this.ifMatchTargetIsDeleted(write))
       return { kind: 'failed', problem: problemOf(NOTHING_TO_MATCH, 'write') };
-    const result = await this.tryWrite({ ...write, quorum: this.left(write.quorum, beganMs) });
-    const isTaken = result.kind === 'failed' && result.problem.code === 'precondition_failed';
-    return isTaken && write.condition?.kind === 'absent' && write.reconcile !== undefined
-      ? await this.writeWhereGone(write, result, beganMs)
+    const result = await this.submitWrite({ ...write, quorum: this.withTimeLeft(write.quorum, beganMs) });
+    const isConditionFailed = result.kind === 'failed' && result.problem.code === 'precondition_failed';
+    return isConditionFailed && write.condition?.kind === 'absent' && write.reconcile !== undefined
+      ? await this.retryIfDeleted(write, result, beganMs)
       : result;
   }
 
-  /** Something lives there, and yet a get may say 404: where the last write wins, and that was a delete. Then it is what is replaced. */
-  private async writeWhereGone(write: Write, taken: Result, beganMs: number): Promise<Result> {
-    const seen = await this.get({ ...write, quorum: this.left(write.quorum, beganMs), sent: undefined });
-    if (seen.kind === 'failed') return { kind: 'failed', problem: { ...seen.problem, outcome: 'none' } };
-    if (seen.kind !== 'shown' || seen.representation.status !== 404) return taken;
-    const anew = { ...write, condition: undefined, quorum: this.left(write.quorum, beganMs) };
+  /**
+   * Handles an `If-None-Match: *` that failed because a live sibling exists. If a delete wins over that
+   * sibling, readers get 404, so the condition holds for the client and the write is sent again without it.
+   */
+  private async retryIfDeleted(
+    write: ObjectWrite,
+    conditionFailure: ObjectResult,
+    beganMs: number,
+  ): Promise<ObjectResult> {
+    const current = await this.get({
+      ...write,
+      quorum: this.withTimeLeft(write.quorum, beganMs),
+      clientContext: undefined,
+    });
+    if (current.kind === 'failed')
+      return { kind: 'failed', problem: { ...current.problem, outcome: 'none' } };
+    if (current.kind !== 'representation' || current.representation.status !== 404) return conditionFailure;
+    const unconditional = {
+      ...write,
+      condition: undefined,
+      quorum: this.withTimeLeft(write.quorum, beganMs),
+    };
     if (write.idempotency === undefined) {
-      const sent = this.accept(write.key, seen.representation.token);
-      return sent === undefined ? taken : await this.tryWrite({ ...anew, sent });
+      const clientContext = this.verifyContext(write.key, current.representation.token);
+      return clientContext === undefined
+        ? conditionFailure
+        : await this.submitWrite({ ...unconditional, clientContext });
     }
-    // The context of this read would be another one at each attempt, and what the client sent is the same.
-    if (write.method === 'DELETE') return taken;
-    return await this.tryWrite({ ...anew, isOverwritten: true });
+    // A retryable write needs the same context on every attempt, so it cannot use the context of this read.
+    if (write.method === 'DELETE') return conditionFailure;
+    return await this.submitWrite({ ...unconditional, mayOverwrite: true });
   }
 
-  /** One timeout is for all that a request takes. */
-  private left(quorum: Quorum, beganMs: number): Quorum {
+  /** Returns the quorum with the time that is left: one timeout covers all reads and writes of a request. */
+  private withTimeLeft(quorum: Quorum, beganMs: number): Quorum {
     const leftMs = Math.floor(quorum.timeoutMs - (this.options.monotonicMs() - beganMs));
     return { ...quorum, timeoutMs: Math.max(TIMEOUT_MS_MIN, leftMs) };
   }
 
-  /** If-Match, where a delete has won for whoever reads, and a value that lost to it is still there. */
-  private async isGoneForReaders(write: Write): Promise<boolean> {
+  /**
+   * Returns whether `If-Match` must fail because readers get 404, though a value that lost to a delete may
+   * still be stored.
+   */
+  private async ifMatchTargetIsDeleted(write: ObjectWrite): Promise<boolean> {
     const { condition, reconcile, idempotency } = write;
     if (condition?.kind !== 'matches' || reconcile === undefined || idempotency !== undefined) return false;
-    const seen = await this.get({ ...write, sent: undefined });
-    return seen.kind === 'shown' && seen.representation.status === 404;
+    const current = await this.get({ ...write, clientContext: undefined });
+    return current.kind === 'representation' && current.representation.status === 404;
   }
 
-  private async tryWrite(write: Write): Promise<Result> {
-    checkRepeatable(write);
+  /** Encodes the body, assigns the write id, submits the write and converts the outcome. */
+  private async submitWrite(write: ObjectWrite): Promise<ObjectResult> {
+    checkRetryable(write);
     const { key } = write;
     const body = write.body === undefined ? NO_BODY : encodeBody(write.body);
     const { writeId, complete } = this.ticketFor(write, body);
     const request = this.writeRequest(write, body, writeId);
-    const answer = hasToWin(write) ? await this.win(write, request) : await this.submit(request, write);
+    const answer = needsLastWriteRead(write)
+      ? await this.submitLastWriteWins(write, request)
+      : await this.submit(request, write);
     complete(answer);
-    // Beside what has won so far, the tag of this write alone is that of nothing.
-    const isAlone = write.method === 'PUT' && !(replacesUnseen(write) && request.write.keyed);
-    if (answer.kind !== 'read') return this.settled(key, answer, 'write', isAlone);
-    const result = await this.shown(write, answer.reading, 'write');
-    if (result.kind !== 'shown' || result.representation.status !== 404) return result;
-    // Deleted again before it was read back. A 404 would say that the write did not happen.
+    // A retryable `lww` put leaves the previous winner beside it, so the ETag of this write alone would match
+    // nothing.
+    const hasOwnEtag = write.method === 'PUT' && !(replacesUnread(write) && request.write.keyed);
+    if (answer.kind !== 'read') return this.resultOfOutcome(key, answer, 'write', hasOwnEtag);
+    const result = await this.resultOfRead(write, answer.reading, 'write');
+    if (result.kind !== 'representation' || result.representation.status !== 404) return result;
+    // The value was deleted before it was read back. A 404 would wrongly suggest that the write did not
+    // happen.
     return { kind: 'done', token: result.representation.token, etag: result.representation.etag };
   }
 
   /**
-   * A write of an `lww` bucket. Concurrent puts are siblings until a later one replaces them, so a crowd can fill the key.
-   * That refusal wrote nothing, and the next attempt reads the crowd and replaces it.
+   * Submits a write to an `lww` bucket. Concurrent puts stay siblings until a later put replaces them, so
+   * they can reach the sibling limit. That failure writes nothing, and the next attempt reads those siblings
+   * and replaces them.
    */
-  private async win(of: Write, request: WriteSubmission): Promise<WriteAnswer> {
+  private async submitLastWriteWins(
+    objectWrite: ObjectWrite,
+    request: WriteSubmission,
+  ): Promise<WriteOutcome> {
     const beganMs = this.options.monotonicMs();
     for (let attempt = 1; ; attempt++) {
-      const answer = await this.readThenWin(
-        of,
-        { ...request, quorum: this.left(request.quorum, beganMs) },
+      const answer = await this.readThenWrite(
+        objectWrite,
+        { ...request, quorum: this.withTimeLeft(request.quorum, beganMs) },
         beganMs,
       );
-      const isCrowded = answer.kind === 'failed' && answer.failure.code === 'too_many_siblings';
-      if (!isCrowded || !this.mayReplace(of, beganMs) || attempt === CROWDED_ATTEMPTS_MAX) return answer;
+      const isAtSiblingLimit = answer.kind === 'failed' && answer.failure.code === 'too_many_siblings';
+      if (
+        !isAtSiblingLimit ||
+        !this.mayReplace(objectWrite, beganMs) ||
+        attempt === SIBLING_LIMIT_ATTEMPTS_MAX
+      )
+        return answer;
     }
   }
 
   /**
-   * Reads the key first, so that the write wins over all that can be read. When replicas fail that read, the write is taken
-   * all the same and its time decides. When this coordinator is too busy for it, the write is refused.
+   * Reads the key first, so that the write wins over every readable sibling. If replicas fail the read, the
+   * write proceeds and its timestamp decides. If this coordinator is too busy for the read, the write is
+   * rejected.
    */
-  private async readThenWin(of: Write, request: WriteSubmission, beganMs: number): Promise<WriteAnswer> {
+  private async readThenWrite(
+    objectWrite: ObjectWrite,
+    request: WriteSubmission,
+    beganMs: number,
+  ): Promise<WriteOutcome> {
     const { key, quorum, write } = request;
     const readMs = this.options.monotonicMs();
     const timeoutMs = Math.max(TIMEOUT_MS_MIN, Math.floor(quorum.timeoutMs / 2));
-    // A majority, also where readers ask for less; it gives way to the replicas that can be reached.
+    // Read a majority even if the bucket's R is lower, but degrade to the reachable replicas.
     const r = Math.max(quorum.r, Math.floor(this.options.port.cluster.replicas / 2) + 1);
     const reading = { ...quorum, timeoutMs, r, rIsExplicit: false, pr: 0, sloppy: true };
     const read = await this.submit(
       { kind: 'get', key, quorum: reading, atMs: write.writtenAtMs, atLeast: undefined },
-      of,
+      objectWrite,
     );
     if (read.kind === 'failed' && read.failure.code === 'overloaded')
       return { kind: 'failed', failure: overloaded('none') };
-    const inTime = { ...request, quorum: this.left(quorum, readMs) };
-    if (read.kind !== 'read') return await this.submit(inTime, of);
-    const context = this.mayReplace(of, beganMs) ? contextOfLosers(read.reading, write) : request.context;
+    const remaining = { ...request, quorum: this.withTimeLeft(quorum, readMs) };
+    if (read.kind !== 'read') return await this.submit(remaining, objectWrite);
+    const context = this.mayReplace(objectWrite, beganMs)
+      ? contextOfLosers(read.reading, write)
+      : request.context;
     const answer = await this.submit(
-      { ...inTime, context, write: laterThan(read.reading, write, context) },
-      of,
+      { ...remaining, context, write: laterThan(read.reading, write, context) },
+      objectWrite,
     );
-    // A repeat keeps the time of its first attempt, so it does not win over what was written since.
+    // A retry keeps the timestamp of its first attempt, so it loses to anything written since.
     const { state } = read.reading;
     const hasLost =
       findWrite(state, write.writeId) !== undefined &&
@@ -232,12 +287,13 @@ export class ObjectRequests {
     return hasLost ? { ...answer, hasLost } : answer;
   }
 
-  private mayReplace(write: Write, beganMs: number): boolean {
-    return replacesUnseen(write) && this.options.monotonicMs() - beganMs <= REPLACE_WITHIN_MS;
+  private mayReplace(write: ObjectWrite, beganMs: number): boolean {
+    return replacesUnread(write) && this.options.monotonicMs() - beganMs <= REPLACE_WITHIN_MS;
   }
 
+  /** Derives the write id from the Idempotency-Key, or issues a fresh id if there is none. */
   private ticketFor(
-    { principal, key, method, ttlSeconds, sent, condition, idempotency }: Write,
+    { principal, key, method, ttlSeconds, clientContext, condition, idempotency }: ObjectWrite,
     body: Uint8Array,
   ): WriteTicket {
     if (idempotency === undefined) return this.options.writeNumbers.issue(key);
@@ -249,15 +305,15 @@ export class ObjectRequests {
       idempotency,
       body,
       ttlSeconds,
-      context: sent?.token,
+      context: clientContext?.token,
       etags,
     });
     return { writeId, complete: () => undefined };
   }
 
-  private writeRequest(write: Write, body: Uint8Array, writeId: WriteId): WriteSubmission {
-    const { key, quorum, method, ttlSeconds, sent, condition, returnValue, idempotency } = write;
-    const livesSeconds = ttlSeconds ?? write.presetTtlSeconds ?? 0;
+  private writeRequest(write: ObjectWrite, body: Uint8Array, writeId: WriteId): WriteSubmission {
+    const { key, quorum, method, ttlSeconds, clientContext, condition, returnValue, idempotency } = write;
+    const effectiveTtlSeconds = ttlSeconds ?? write.defaultTtlSeconds ?? 0;
     return {
       kind: 'write',
       key,
@@ -268,11 +324,11 @@ export class ObjectRequests {
         isSequenced: idempotency?.sequence !== undefined,
         deleted: method === 'DELETE',
         writtenAtMs: this.nowMs,
-        ttlSeconds: livesSeconds > 0 ? livesSeconds : undefined,
+        ttlSeconds: effectiveTtlSeconds > 0 ? effectiveTtlSeconds : undefined,
         check: crc32(body),
         body,
       },
-      context: sent?.context,
+      context: clientContext?.context,
       condition,
       returnValue,
     };
@@ -282,8 +338,11 @@ export class ObjectRequests {
     return Math.max(0, Math.floor(this.options.nowMs()));
   }
 
-  /** A rejection is a bug in the pod, and by then the request may have been sent. */
-  private async submit(request: Submission, { accounts }: Explained): Promise<ClientAnswer> {
+  /**
+   * Passes a request to the state machine. A rejection is a bug in the pod, and a write may already have been
+   * sent by then.
+   */
+  private async submit(request: Submission, { accounts }: Explainable): Promise<ClientAnswer> {
     try {
       const { port, isOwn } = this.options;
       const isExplained = accounts !== undefined;
@@ -301,35 +360,45 @@ export class ObjectRequests {
     }
   }
 
-  private async shown(asked: Get | Write, reading: Reading, request: 'get' | 'write'): Promise<Result> {
-    const { key, bytesMax, reconcile } = asked;
+  /** Converts a read into its representation, resolving siblings as the bucket specifies. */
+  private async resultOfRead(
+    objectRequest: ObjectGet | ObjectWrite,
+    reading: Reading,
+    request: 'get' | 'write',
+  ): Promise<ObjectResult> {
+    const { key, bytesMax, reconcile } = objectRequest;
     try {
       if (reconcile === LAST_WRITE_WINS)
-        return { kind: 'shown', representation: representLast(this.options, key, reading) };
+        return { kind: 'representation', representation: representLast(this.options, key, reading) };
       const all = represent(this.options, key, reading, bytesMax);
-      return { kind: 'shown', representation: reconcile ? await reconciled(key, all, reconcile) : all };
+      return {
+        kind: 'representation',
+        representation: reconcile ? await applyReconciler(key, all, reconcile) : all,
+      };
     } catch (error) {
-      this.options.alarm(error instanceof DamagedValue ? 'value_damaged' : 'value_unreadable', error);
+      this.options.alarm(error instanceof CorruptValueError ? 'value_damaged' : 'value_unreadable', error);
       return { kind: 'failed', problem: problemOf({ code: 'internal', outcome: undefined }, request) };
     }
   }
 
-  private settled(
+  /** Converts an outcome that carries no value. */
+  private resultOfOutcome(
     key: FullKey,
-    answer: Exclude<WriteAnswer, { readonly kind: 'read' }>,
+    answer: Exclude<WriteOutcome, { readonly kind: 'read' }>,
     request: 'get' | 'write',
-    isTagged = false,
-  ): Result {
+    hasOwnEtag = false,
+  ): ObjectResult {
     const { tokens, etagKey } = this.options;
     switch (answer.kind) {
       case 'written': {
-        const etag = isTagged ? etagOf(etagKey, [answer.writeId]) : undefined;
+        const etag = hasOwnEtag ? etagOf(etagKey, [answer.writeId]) : undefined;
         const token = tokens.issue(key, answer.context);
         const isSuperseded = answer.context.superseded === answer.writeId || answer.hasLost === true;
         return { kind: 'done', token, etag, ...(isSuperseded && { isSuperseded }) };
       }
       case 'nothing': {
-        // Nothing was ever there, or tombstones, which the client may name when it creates the key again.
+        // The key was never written, or holds only tombstones, whose context the client can send when it
+        // recreates the key.
         const isEmpty = answer.context.history.actors.length === 0;
         return {
           kind: 'done',
@@ -340,7 +409,7 @@ export class ObjectRequests {
       case 'failed':
         return {
           kind: 'failed',
-          problem: { ...problemOf(answer.failure, request), ...whyOf(answer) },
+          problem: { ...problemOf(answer.failure, request), ...reportsOfFailure(answer) },
         };
       default:
         return unreachable(answer);
@@ -348,68 +417,85 @@ export class ObjectRequests {
   }
 }
 
-/** For want of replicas alone: nothing else is about them. */
-function whyOf({ failure, accounts }: Extract<ClientAnswer, { kind: 'failed' }>): Pick<Problem, 'accounts'> {
-  const isForReplicas = ['quorum_unavailable', 'timeout', 'stale_replicas'].includes(failure.code);
-  return isForReplicas && accounts !== undefined ? { accounts } : {};
+/**
+ * Returns the operation reports of a failure that missing or stale replicas caused. They explain no other
+ * failure.
+ */
+function reportsOfFailure({
+  failure,
+  accounts,
+}: Extract<ClientAnswer, { kind: 'failed' }>): Pick<Problem, 'accounts'> {
+  const isReplicaFailure = ['quorum_unavailable', 'timeout', 'stale_replicas'].includes(failure.code);
+  return isReplicaFailure && accounts !== undefined ? { accounts } : {};
 }
 
-/** A slower read replaces nothing: the bucket may keep siblings by now, and such a change is in force within five seconds. */
+/**
+ * After a slower read, a put replaces no unread value: the bucket may have left `lww`, which must apply
+ * within five seconds.
+ */
 const REPLACE_WITHIN_MS = 1_000;
-const CROWDED_ATTEMPTS_MAX = 8;
+const SIBLING_LIMIT_ATTEMPTS_MAX = 8;
 
 const NOTHING_TO_MATCH = { code: 'precondition_failed', etag: undefined } as const;
 
 /**
- * One value under the tag and the context of all that it was made of, so whoever writes next with that context resolves them;
- * or the siblings, with the reason why they were not merged.
- * The value is not written back: that could undo a removal that a client made of these very siblings (protocol.md, rule 16).
+ * Merges siblings with the bucket's reconciler, or returns them with the reason why they were not merged. The
+ * merged value keeps the ETag and context of all its siblings, so the next write with that context resolves
+ * them.
+ *
+ * The value is not written back: that could undo a removal that a client made from the same siblings (rule
+ * 16).
  */
-async function reconciled(
+async function applyReconciler(
   key: FullKey,
   representation: Representation,
   reconcile: Reconcile,
 ): Promise<Representation> {
   const { status, parts, etag, token } = representation;
   if (status !== 300) return representation;
-  // Without tag or token not all siblings are here, or nobody could name them in the next write.
+  // Without an ETag, some siblings were omitted. Without a token, the next write could not replace them.
   if (etag === undefined || token === undefined) return { ...representation, unmerged: 'too_large' };
-  const one = (await reconcile(key, parts)) ?? 'threw';
-  if (typeof one === 'string') return { ...representation, unmerged: one };
+  const merged = (await reconcile(key, parts)) ?? 'threw';
+  if (typeof merged === 'string') return { ...representation, unmerged: merged };
   return {
     ...representation,
-    status: one.deleted ? 404 : 200,
-    parts: [{ ...one, etag }],
-    isOfNow: true,
+    status: merged.deleted ? 404 : 200,
+    parts: [{ ...merged, etag }],
+    mayDifferUnderEtag: true,
   };
 }
 
 /**
- * A write has one context, however often it is tried (protocol.md, rule 1). One that replaces whatever is there takes another one
- * at each attempt: repeated where another write had been acknowledged since, it would replace that too; and two of them, each
- * repeated on the other's side of a partition, would replace each other.
+ * Rejects a retryable write that would replace whatever is stored. All attempts of a write must have the same
+ * context (rule 1), but this one would read a new context each time. A retry would then replace writes
+ * acknowledged since the first attempt, and two such writes, each retried on the other's side of a partition,
+ * would replace each other.
  */
-function checkRepeatable({ method, condition, idempotency, sent }: Write): void {
-  const isOverAnything = condition === undefined ? method === 'DELETE' : isAnything(condition);
-  if (!isOverAnything || idempotency === undefined || sent !== undefined) return;
+function checkRetryable({ method, condition, idempotency, clientContext }: ObjectWrite): void {
+  const replacesAnything = condition === undefined ? method === 'DELETE' : matchesAnything(condition);
+  if (!replacesAnything || idempotency === undefined || clientContext !== undefined) return;
   throw invalidParameter(
     'circlet_context',
-    'A delete, or a put with "If-Match: *", under an Idempotency-Key has to name what it replaces: get the key, and send its Circlet-Context. If it has none, nothing is there to be replaced.',
+    'With an Idempotency-Key, a DELETE or a PUT with "If-Match: *" also needs a Circlet-Context. Read the key and send its context. If the read returns no context, there is nothing to replace.',
   );
 }
 
-/** A delete or a conditional write without a context needs no more: it replaces all that its own read finds. */
-function hasToWin({ reconcile, method, sent, condition }: Write): boolean {
+/**
+ * Returns whether the write needs the `lww` read. A delete or conditional put without a context already
+ * replaces all that it reads.
+ */
+function needsLastWriteRead({ reconcile, method, clientContext, condition }: ObjectWrite): boolean {
   return (
-    reconcile === LAST_WRITE_WINS && (sent !== undefined || (method === 'PUT' && condition === undefined))
+    reconcile === LAST_WRITE_WINS &&
+    (clientContext !== undefined || (method === 'PUT' && condition === undefined))
   );
 }
 
-function replacesUnseen({ isOverwritten, method, sent, condition }: Write): boolean {
-  return isOverwritten === true && method === 'PUT' && sent === undefined && condition === undefined;
+function replacesUnread({ mayOverwrite, method, clientContext, condition }: ObjectWrite): boolean {
+  return mayOverwrite === true && method === 'PUT' && clientContext === undefined && condition === undefined;
 }
 
-function isAnything(condition: Condition): boolean {
+function matchesAnything(condition: Condition): boolean {
   return condition.kind === 'matches' && condition.etags.includes('*');
 }
 

@@ -3,13 +3,19 @@ import { majorityOf, tooFewMembers } from '@circlet/shared/ring/too-few-members.
 import type { ClusterView } from './port.ts';
 import type { Problem } from './problems.ts';
 
-/** Why a coordinator lacks replicas. Every client may be told, so it counts pods and names none. */
+/**
+ * Why a coordinator cannot reach enough replicas. Any client may see it, so it counts pods and does not name
+ * them.
+ */
 export interface Outage {
   readonly reason: (typeof OUTAGE_REASONS)[number];
   readonly detail: string;
 }
 
-/** What fails every write with the default quorum, whatever its key; undefined when such writes can succeed. */
+/**
+ * Returns the outage that fails every write with the default quorum, on any key, or undefined if there is
+ * none.
+ */
 export function writeOutage(view: ClusterView): Outage | undefined {
   const need = majorityOf(view.replicas);
   const members = view.ring?.topology.members ?? [];
@@ -17,7 +23,7 @@ export function writeOutage(view: ClusterView): Outage | undefined {
   return writable >= need ? busOutage(view) : outageOf(view, need, true);
 }
 
-/** A problem that is for want of replicas, with its cause where the coordinator knows one. */
+/** Adds the cause to a problem about missing replicas, if the coordinator knows the cause. */
 export function withCause(problem: Problem, view: ClusterView): Problem {
   const { code, reason, need = 0, outcome } = problem;
   if (reason !== undefined || (code !== 'quorum_unavailable' && code !== 'timeout' && code !== 'not_ready'))
@@ -25,14 +31,14 @@ export function withCause(problem: Problem, view: ClusterView): Problem {
   // Only a write has an outcome.
   const outage = outageOf(view, need, outcome !== undefined);
   if (outage === undefined) return problem;
-  const rest = code === 'not_ready' ? 'Ask again shortly, or ask another coordinator.' : problem.detail;
-  return { ...problem, reason: outage.reason, detail: `${outage.detail} ${rest}` };
+  const advice = code === 'not_ready' ? 'Retry shortly, or use another coordinator.' : problem.detail;
+  return { ...problem, reason: outage.reason, detail: `${outage.detail} ${advice}` };
 }
 
 function outageOf(view: ClusterView, need: number, isWrite: boolean): Outage | undefined {
   const bus = busOutage(view);
   if (bus !== undefined) return bus;
-  // A coordinator that may subscribe and not publish is connected, and hears nothing.
+  // A coordinator that may subscribe but not publish stays connected and receives nothing.
   const members = view.ring?.topology.members ?? [];
   if (view.busFault === 'refused' && !members.some(({ name }) => view.node(name).reachable))
     return BUS_REFUSED;
@@ -42,7 +48,7 @@ function outageOf(view: ClusterView, need: number, isWrite: boolean): Outage | u
   const obstacles = members.map(({ name }) => obstacleOf(view, name, isWrite));
   const counted = OBSTACLES.map((each) => ({
     ...each,
-    count: obstacles.filter((of) => of === each.reason).length,
+    count: obstacles.filter((obstacle) => obstacle === each.reason).length,
   }))
     .filter(({ count }) => count > 0)
     .toSorted((a, b) => b.count - a.count);
@@ -53,7 +59,7 @@ function outageOf(view: ClusterView, need: number, isWrite: boolean): Outage | u
   return { reason: commonest.reason, detail: `Of ${members.length} storage pods, ${parts.join(' and ')}.` };
 }
 
-/** Defined while the coordinator can hear no storage pod because of NATS. */
+/** Returns the outage, if NATS keeps the coordinator from reaching any storage pod. */
 export function busOutage({ connected, busFault }: ClusterView): Outage | undefined {
   if (!connected) return busFault === 'refused' ? BUS_REFUSED : BUS_DOWN;
   return busFault === 'stalled' ? BUS_DOWN : undefined;
@@ -74,7 +80,7 @@ function obstacleOf(view: ClusterView, name: string, isWrite: boolean): Outage['
 
 const BUS_DOWN: Outage = {
   reason: 'bus_down',
-  detail: 'The coordinator reaches no NATS server, so the state of the storage pods is unknown.',
+  detail: 'The coordinator cannot reach a NATS server, so the state of the storage pods is unknown.',
 };
 
 const BUS_RECOVERING: Outage = {
@@ -85,11 +91,11 @@ const BUS_RECOVERING: Outage = {
 const BUS_REFUSED: Outage = {
   reason: 'bus_refused',
   detail:
-    'NATS refuses the coordinator: its --cluster or --nats-nkey-file does not fit the configuration of the servers. Its log has the details.',
+    'NATS refuses the coordinator: its --cluster or --nats-nkey-file does not match the NATS configuration. See the coordinator log for details.',
 };
 
 const NO_TOPOLOGY: Outage = {
   reason: 'no_topology',
   detail:
-    'No storage pod has told the coordinator of a cluster: they are not running, wait for one of --initial-members, or have another --cluster or --secrets-file.',
+    'No storage pod has sent the coordinator a topology. The pods are not running, are waiting for one of --initial-members, or use another --cluster or --secrets-file.',
 };

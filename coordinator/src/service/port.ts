@@ -9,59 +9,62 @@ import type { ListAnswer, ListRequest } from '../core/list/listing.ts';
 import type { LossAnswer, LossRequest } from '../core/admin/hint-discards.ts';
 
 /**
- * What the HTTP layer needs of a coordinator. The pod implements it over the machine; tests implement it in memory.
- * Nothing here knows HTTP, so what a request means is decided in one place only.
+ * The interface between the API and the coordinator's state machine. The pod implements it over the machine,
+ * and tests implement it in memory. It has no HTTP types, so the meaning of a request is decided in one
+ * place.
  */
 export interface CoordinatorPort {
-  /** Always settles, at the latest with the request's own timeout; a rejection is a bug. */
+  /** Runs a read or write. Resolves within the request's timeout; a rejection is a bug. */
   submit(request: Submission): Promise<ClientAnswer>;
-  /** Keys in the order of their bytes. Always settles. */
+  /** Lists keys in byte order. Always resolves. */
   list(request: Omit<ListRequest, 'id'>): Promise<ListAnswer | Untold>;
   readonly cluster: ClusterView;
 }
 
-/** What the admin listener needs of it. */
+/** The operations that the admin listener needs. */
 export interface AdminPort {
-  /** Without a digest, what would come of the change; with the one that was told, the change itself. Always settles. */
-  change(change: Change, commits: TopologyDigest | undefined): Promise<ChangeAnswer>;
-  /** Shows hints that could be given up, or discards some of those that were shown. Always settles. */
-  lose(request: Omit<LossRequest, 'id'>): Promise<LossAnswer>;
-  /** Asks a storage pod to begin a backup. What comes of it is in its pulse. */
+  /** Plans a membership change or, given the digest of its plan, commits it. Always resolves. */
+  change(change: Change, planDigest: TopologyDigest | undefined): Promise<ChangeAnswer>;
+  /** Previews a hint discard, or discards some of the previewed hints. Always resolves. */
+  discardHints(request: Omit<LossRequest, 'id'>): Promise<LossAnswer>;
+  /** Asks a storage pod to start a backup. The pod reports its progress in heartbeat acks. */
   backUp(node: string): void;
   readonly cluster: ClusterView;
 }
 
 type WithoutId<R> = R extends ClientRequest ? Omit<R, 'id'> : never;
-/** A request whose number among those of the process is the pod's business. */
+/** A client request without its id, which the pod assigns. */
 export type Submission = WithoutId<ClientRequest> & {
-  /** No client asked for it: it is in nobody's trace and in no figure. */
+  /** The coordinator's own request, which is left out of traces and request metrics. */
   readonly isOwn?: true;
 };
 export type WriteSubmission = Extract<Submission, { readonly kind: 'write' }>;
 
-/** The cluster as this coordinator sees it at this moment. */
+/** This coordinator's current view of the cluster. */
 export interface ClusterView {
   readonly clusterId: string;
-  /** Of this process. */
+  /** The Circlet version of this process. */
   readonly version: string;
-  /** Copies of every key, N: from the topology, and from the configuration until one is known. */
+  /** N, the number of replicas of each key. A default stands in until a topology is known. */
   readonly replicas: number;
-  /** Undefined until a topology was learnt. */
+  /** Undefined until a topology is known. */
   readonly ring: Ring | undefined;
-  /** Whether the bus is there. */
+  /** Whether the bus is connected. */
   readonly connected: boolean;
   readonly busFault: BusFault | undefined;
-  /** Since it connected, it has met all storage pods or waited long enough for the rest. */
+  /**
+   * Since it connected, the coordinator has heard from all storage pods or has stopped waiting for the rest.
+   */
   readonly isSettled: boolean;
   node(name: string): NodeStatus;
   preferences(vnode: number): PreferenceList;
 }
 
 export interface NodeStatus {
-  /** Judged by this coordinator's own exchanges with it. */
+  /** Judged by this coordinator's own exchanges with the node. */
   readonly reachable: boolean;
-  /** What it last said of itself; undefined until it was heard. */
+  /** The node's latest heartbeat ack. Undefined until one arrives. */
   readonly pulse: HeartbeatAck | undefined;
-  /** Its wall clock minus the monotonic clock of this process; undefined until it was measured. */
+  /** The node's wall clock minus this process's monotonic clock. Undefined until it is measured. */
   readonly wallClock?: Offset | undefined;
 }

@@ -8,7 +8,7 @@ import type { Reading } from '../core/client.ts';
 import { CONTEXT_KEYS } from '../../testing/app.ts';
 import { ContextTokens } from './context-token.ts';
 import { CLUSTER_KEY } from '../../testing/memory-port.ts';
-import { DamagedValue, represent } from './representation.ts';
+import { CorruptValueError, represent } from './representation.ts';
 
 const KEY = fullKey(Buffer.from('b'), Buffer.from('k'));
 const tokens = new ContextTokens({ clusterId: 'test', contextKeys: CONTEXT_KEYS, signWith: 'k1' });
@@ -140,13 +140,13 @@ describe('a body that is not what was written', () => {
     const body = good.body.slice();
     const index = at < 0 ? body.length + at : at;
     body[index] = (body[index] ?? 0) ^ 1;
-    expect(() => show(readingOf([{ ...good, body }]))).toThrow(DamagedValue);
-    expect(() => show(readingOf([sibling(2), { ...good, body }]))).toThrow(DamagedValue);
+    expect(() => show(readingOf([{ ...good, body }]))).toThrow(CorruptValueError);
+    expect(() => show(readingOf([sibling(2), { ...good, body }]))).toThrow(CorruptValueError);
   });
 
   it('is not shown when a deletion has grown one', () => {
     expect(() => show(readingOf([{ ...sibling(1, { deleted: true }), body: Buffer.from('x') }]))).toThrow(
-      DamagedValue,
+      CorruptValueError,
     );
   });
 });

@@ -5,46 +5,48 @@ import type { SipKey } from '@circlet/shared/hash/siphash.ts';
 import type { FullKey } from '@circlet/shared/ring/key.ts';
 import { lastWritten } from './buckets/last-write.ts';
 import type { Unmerged } from './buckets/reconcile.ts';
-import { type Body, decodeBody, NO_META } from '../core/request/body.ts';
+import { decodeBody, NO_META } from '../core/request/body.ts';
 import type { Reading } from '../core/client.ts';
 import { etagOf } from '../core/request/etag.ts';
 import { crc32 } from '../node/builtins.ts';
 import type { ContextTokens } from './context-token.ts';
+import type { Part } from './part.ts';
 
 /**
- * What an answer shows of a key at a moment, before it is HTTP or JSON:
+ * What a response shows of a key at one moment, before it is rendered as HTTP or JSON:
  *
- *     no live sibling                   404, with the context of the tombstones
- *     one sibling, live                 200
- *     more, of which at least one live  300, one part a sibling
+ *    no live sibling                      404, with the context of the tombstones
+ *    one sibling, which is live           200
+ *    several siblings, at least one live  300, one part per sibling
  */
 export interface Representation {
   readonly status: 200 | 300 | 404;
-  /** Undefined unless all siblings are shown: If-Match would replace those that nobody has seen. */
+  /**
+   * Undefined unless all siblings are returned. Otherwise `If-Match` would replace siblings that the client
+   * has not seen.
+   */
   readonly etag: string | undefined;
-  /** Covers exactly the parts. Undefined when there is nothing to name, or when it is too large for a header. */
+  /**
+   * The context token, covering exactly the parts. Undefined if the key has no siblings or the token is too
+   * large for a header.
+   */
   readonly token: string | undefined;
   /** At least one when the status is 200 or 300. */
   readonly parts: readonly Part[];
-  /** Siblings that did not fit. */
+  /** The number of siblings that did not fit. */
   readonly omitted: number;
-  /** A client may have got something else under this tag: a value that has expired since, or one that was made of several by what the bucket said then. */
-  readonly isOfNow?: boolean;
-  /** Of a 300 in a bucket that has a reconciler. */
+  /**
+   * The same ETag may have stood for other content (a value that has since expired, or another resolution of
+   * the siblings), so 304 is unsafe.
+   */
+  readonly mayDifferUnderEtag?: boolean;
+  /** For a 300 in a bucket with a reconciler: why the siblings were not merged. */
   readonly unmerged?: Unmerged;
 }
 
-export interface Part extends Body {
-  readonly etag: string;
-  readonly deleted: boolean;
-  readonly writtenAtMs: number;
-  /** For how much longer it lives; undefined for a value that stays. */
-  readonly ttlSeconds?: number | undefined;
-}
-
-/** A stored body is not what was written: it must not be shown, and somebody must look at the disk. */
-export class DamagedValue extends Error {
-  override name = 'DamagedValue';
+/** A stored body fails its checksum. It must not be returned, and an operator should check the disks. */
+export class CorruptValueError extends Error {
+  override name = 'CorruptValueError';
 }
 
 export interface Presenter {
@@ -52,6 +54,7 @@ export interface Presenter {
   readonly etagKey: SipKey;
 }
 
+/** Builds the representation of a key with as many siblings as fit into `bytesMax`. */
 export function represent(
   presenter: Presenter,
   key: FullKey,
@@ -59,19 +62,19 @@ export function represent(
   bytesMax: number,
 ): Representation {
   const all = asOf(reading.state, reading.atMs).siblings;
-  const siblings = visible(all, reading.atMs);
-  const isOfNow = siblings.length < all.length;
+  const siblings = visibleSiblings(all, reading.atMs);
+  const mayDifferUnderEtag = siblings.length < all.length;
   const { tokens, etagKey } = presenter;
   const [first] = siblings;
   if (first === undefined) return NOTHING;
-  const { shown, token } = choose(tokens, key, reading, siblings, bytesMax);
+  const { shown, token } = selectSiblings(tokens, key, reading, siblings, bytesMax);
   const etag = etagOf(
     etagKey,
     reading.state.siblings.map(({ writeId }) => writeId),
   );
   if (siblings.length === 1) {
     const part = { ...partOf(etagKey, first, reading.atMs), etag };
-    return { status: first.deleted ? 404 : 200, etag, token, parts: [part], omitted: 0, isOfNow };
+    return { status: first.deleted ? 404 : 200, etag, token, parts: [part], omitted: 0, mayDifferUnderEtag };
   }
   const omitted = siblings.length - shown.length;
   return {
@@ -80,11 +83,14 @@ export function represent(
     token,
     parts: shown.map((sibling) => partOf(etagKey, sibling, reading.atMs)),
     omitted,
-    isOfNow,
+    mayDifferUnderEtag,
   };
 }
 
-/** The same where the last write wins: one value or none, however many siblings there are. One that has expired counts as a deletion. */
+/**
+ * Builds the representation for an `lww` bucket: the winning value or none. An expired winner counts as a
+ * delete.
+ */
 export function representLast(
   { tokens, etagKey }: Presenter,
   key: FullKey,
@@ -93,7 +99,7 @@ export function representLast(
   const { siblings } = asOf(reading.state, reading.atMs);
   const last = lastWritten(etagKey, siblings);
   if (last === undefined) return NOTHING;
-  // A write with this context wins over the siblings that it does not name, too.
+  // The context may omit some losers: a write that carries it wins over them anyway.
   const named = [last, ...siblings.filter((each) => each !== last).slice(0, NAMED_LOSERS_MAX)];
   const context = named.length === siblings.length ? reading.context : contextOfSome(named, reading.context);
   const etag = etagOf(
@@ -106,7 +112,7 @@ export function representLast(
     token: tokens.issue(key, context),
     parts: [{ ...partOf(etagKey, last, reading.atMs), etag }],
     omitted: 0,
-    isOfNow: siblings.length > 1,
+    mayDifferUnderEtag: siblings.length > 1,
   };
 }
 
@@ -114,8 +120,8 @@ const NAMED_LOSERS_MAX = 63;
 /** A context need not name expired values, because the next write removes them anyway. */
 const NAMED_EXPIRED_MAX = 4;
 
-/** Expired values are left out beside others. */
-function visible(siblings: readonly Sibling[], atMs: number): readonly Sibling[] {
+/** Hides expired values unless the key has no other siblings. */
+function visibleSiblings(siblings: readonly Sibling[], atMs: number): readonly Sibling[] {
   const others = siblings.filter((sibling) => !isExpired(sibling, atMs));
   return others.length > 0 ? others : siblings.slice(0, NAMED_EXPIRED_MAX);
 }
@@ -123,23 +129,24 @@ function visible(siblings: readonly Sibling[], atMs: number): readonly Sibling[]
 const NOTHING: Representation = { status: 404, etag: undefined, token: undefined, parts: [], omitted: 0 };
 
 /**
- * As many siblings as fit the answer, live ones first, and the context of just these: a context that also covered the
- * others would destroy them with the next put (protocol.md, rule 3). Whoever resolves what was shown sees the rest next.
+ * Selects as many siblings as fit the response, live ones first, with a context that covers only these. A
+ * context that also covered the omitted siblings would let the next put destroy them (rule 3). The client
+ * sees them on its next read.
  */
-function choose(
+function selectSiblings(
   tokens: ContextTokens,
   key: FullKey,
   { state, context }: Reading,
   siblings: readonly Sibling[],
   bytesMax: number,
-): Choice {
+): SiblingSelection {
   const expired = state.siblings.length - siblings.length;
   if (expired <= NAMED_EXPIRED_MAX && howManyFit(siblings, bytesMax) === siblings.length) {
     const token = tokens.issue(key, context);
     if (token !== undefined) return { shown: siblings, token };
   }
   const inOrder = [...siblings.filter((each) => !each.deleted), ...siblings.filter((each) => each.deleted)];
-  // A quarter fewer at each step: a context that is too large is rare, and each try costs its encoding.
+  // Drop a quarter per attempt: oversized contexts are rare, and each attempt encodes a context.
   for (let n = howManyFit(inOrder, bytesMax); n >= 1; n = Math.floor(n * 0.75)) {
     const shown = inOrder.slice(0, n).toSorted((a, b) => (a.writeId < b.writeId ? -1 : 1));
     const token = tokens.issue(key, contextOfSome(shown, context));
@@ -148,7 +155,7 @@ function choose(
   return { shown: inOrder.slice(0, 1), token: undefined };
 }
 
-interface Choice {
+interface SiblingSelection {
   readonly shown: readonly Sibling[];
   readonly token: string | undefined;
 }
@@ -161,13 +168,14 @@ function howManyFit(siblings: readonly Sibling[], bytesMax: number): number {
   return overflow < 0 ? siblings.length : Math.max(1, overflow);
 }
 
-/** About what the headers of a part take beside its metadata. */
+/** Estimated size of a part's headers, excluding metadata. */
 const PART_HEAD_BYTES = 200;
 
 function partOf(etagKey: SipKey, sibling: Sibling, atMs: number): Part {
   const { writeId, deleted, writtenAtMs, check, body } = sibling;
-  // Computed where the body entered the cluster: what happened to it since, on any disk or wire, shows here.
-  if (crc32(body) !== check) throw new DamagedValue('a body does not match its checksum');
+  // The checksum dates from when the body entered the cluster, so it detects corruption on any disk or link
+  // since then.
+  if (crc32(body) !== check) throw new CorruptValueError('a body does not match its checksum');
   const etag = etagOf(etagKey, [writeId]);
   if (deleted) return { etag, deleted, writtenAtMs, contentType: '', meta: NO_META, value: body };
   const { contentType, meta, value } = decodeBody(body);

@@ -2,7 +2,7 @@
 export class RequestCount {
   /** Reads and writes that wait for replicas. */
   active = 0;
-  /** Requests that the server has received and not begun (`node/request-pacer.ts`). */
+  /** Requests that the server has received but not started (`node/request-pacer.ts`). */
   queued = 0;
   private readonly max: number;
 

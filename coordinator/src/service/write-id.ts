@@ -9,24 +9,28 @@ import type { FullKey } from '@circlet/shared/ring/key.ts';
 import { hash } from '../node/builtins.ts';
 import { invalidParameter } from './problems.ts';
 
-/** What makes all attempts at a write one write. */
+/**
+ * The client's `Idempotency-Key` and `Circlet-Sequence`, which make all attempts at a write count as one
+ * write.
+ */
 export interface Idempotency {
   readonly key: string;
-  /** With it, `key` names a writer and not one write. */
+  /** If set, `key` identifies a writer rather than a single write. */
   readonly sequence: number | undefined;
 }
 
 /**
- * The id of a write under an Idempotency-Key (docs/rules.md, rule 2):
+ * Derives the id of a write that has an Idempotency-Key (rule 2):
  *
- *     hash(principal, key, method, Idempotency-Key)              8 bytes: which write this is
- *     hash(body with type and metadata, context, If-Match, TTL)  8 bytes: what it asks for
+ *    hash(principal, key, method, Idempotency-Key)              8 bytes: identifies the write
+ *    hash(body with type and metadata, context, If-Match, TTL)  8 bytes: identifies its content
  *
- * If the client's key alone were the id, two different bodies under one key would collapse into one write, and an
- * acknowledged one would be lost. So a lead that finds the first half with another second half refuses with 422.
+ * If the Idempotency-Key alone were the id, two different bodies under it would collapse into one write, and
+ * an acknowledged write would be lost. So a lead that finds the same first part with a different second part
+ * rejects the write with 422.
  *
- * A sequenced write has the same two parts around its number. Its method belongs to the second, because a writer numbers
- * its puts and deletes together.
+ * A sequenced write has its number between the two parts. Its method goes into the second part, because a
+ * writer's puts and deletes share one sequence.
  */
 export function keyedWriteId(write: KeyedWrite): WriteId {
   const { principal, key, method, idempotency, body, ttlSeconds, context, etags } = write;
@@ -41,7 +45,7 @@ export function keyedWriteId(write: KeyedWrite): WriteId {
 }
 
 export interface KeyedWrite {
-  /** By name: two principals may use the same Idempotency-Key. */
+  /** Included because two principals may use the same Idempotency-Key. */
   readonly principal: string;
   readonly key: FullKey;
   readonly method: 'PUT' | 'DELETE';
@@ -49,15 +53,18 @@ export interface KeyedWrite {
   /** Content type, metadata and value in their stored form. */
   readonly body: Uint8Array;
   readonly ttlSeconds: number | undefined;
-  /** As the client sent it. */
+  /** The context token as the client sent it. */
   readonly context: string | undefined;
-  /** Of its If-Match. */
+  /** The tags in `If-Match`. */
   readonly etags: readonly string[] | undefined;
 }
 
 const VISIBLE_ASCII = /^[\x21-\x7e]{1,128}$/;
 
-/** `sequence` is the text of the header, or the number of a batch operation. Throws Refused. */
+/**
+ * Validates the idempotency fields, or throws Refused. `sequence` is header text, or a number from a batch
+ * operation.
+ */
 export function checkedIdempotency(
   key: string | undefined,
   sequence: string | number | undefined,
@@ -65,22 +72,25 @@ export function checkedIdempotency(
   if (key !== undefined && !VISIBLE_ASCII.test(key))
     throw invalidParameter(
       'idempotency_key',
-      'An Idempotency-Key is 1 to 128 visible ASCII characters, without spaces.',
+      'Idempotency-Key must be 1 to 128 visible ASCII characters, without spaces.',
     );
   if (sequence === undefined) return key === undefined ? undefined : { key, sequence };
   if (!/^\d{1,15}$/.test(`${sequence}`) || Number(sequence) > SEQUENCE_MAX)
-    throw invalidParameter('sequence', `Circlet-Sequence is a whole number from 0 to ${SEQUENCE_MAX}.`);
+    throw invalidParameter('sequence', `Circlet-Sequence must be a whole number from 0 to ${SEQUENCE_MAX}.`);
   if (key === undefined)
     throw invalidParameter(
       'sequence',
-      'Circlet-Sequence numbers the writes of one writer: name that writer in Idempotency-Key.',
+      'Circlet-Sequence requires an Idempotency-Key that identifies the writer.',
     );
   return { key, sequence: Number(sequence) };
 }
 
-/** Each part behind its length, so that no two lists of parts are one string of bytes. */
-function digest8(...given: readonly (Uint8Array | string)[]): string {
-  const parts = given.map((part) => (typeof part === 'string' ? Buffer.from(part) : part));
+/**
+ * Hashes the inputs to 8 bytes. Each is length-prefixed, so that different lists never encode to the same
+ * bytes.
+ */
+function digest8(...inputs: readonly (Uint8Array | string)[]): string {
+  const parts = inputs.map((part) => (typeof part === 'string' ? Buffer.from(part) : part));
   const writer = new Writer(parts.reduce((sum, part) => sum + part.length + 8, 0));
   for (const part of parts) {
     writer.varint(part.length);

@@ -54,12 +54,12 @@ export class HintRequests {
   }
 
   async show(call: Call): Promise<Handled> {
-    return answerOf(await this.port.lose({ ...(await this.pairIn(call)), look: undefined }));
+    return answerOf(await this.port.discardHints({ ...(await this.pairIn(call)), look: undefined }));
   }
 
   async lose(call: Call): Promise<Handled> {
     const look = lookIn(call.path);
-    return answerOf(await this.port.lose({ ...(await this.pairIn(call)), look }));
+    return answerOf(await this.port.discardHints({ ...(await this.pairIn(call)), look }));
   }
 
   private async pairIn(call: Call): Promise<Pick<LossRequest, 'holder' | 'target'>> {

@@ -12,7 +12,7 @@ import type { Principal } from '../../auth/principal.ts';
 import type { BucketRules, Buckets } from '../../service/buckets/buckets.ts';
 import type { WallClock } from '../../service/buckets/wall-clock.ts';
 import type { Quorum } from '../../core/client.ts';
-import { type ByteBudget, NO_ROOM_FOR_RESPONSE, Share } from '../../service/byte-budget.ts';
+import { type ByteBudget, NO_ROOM_FOR_RESPONSE, BudgetShare } from '../../service/byte-budget.ts';
 import type { Call } from '../request.ts';
 import { conflictOf } from './conflict.ts';
 import { dateOf } from '../parse/http-date.ts';
@@ -20,19 +20,19 @@ import { jsonBody } from '../parse/json-body.ts';
 import { Encoded, listReply } from './json-list.ts';
 import { bucketOf, keyOfText } from '../parse/key-path.ts';
 import {
-  BATCH_ANSWER_BYTES_MAX,
+  BATCH_RESPONSE_BYTES_MAX,
   BATCH_LANES,
   BATCH_OPERATION_BYTES,
   BATCH_SIBLINGS_BYTES_MAX,
   type HttpLimits,
-  SIBLINGS_ANSWER_BYTES_MAX,
+  SIBLINGS_RESPONSE_BYTES_MAX,
 } from '../../service/limits.ts';
 import { checkedContentType, metaOfFields } from '../parse/object-headers.ts';
-import type { ObjectRequests, Result } from '../../service/object-requests.ts';
+import type { ObjectRequests, ObjectResult } from '../../service/object-requests.ts';
 import { checkCoding } from '../parse/preconditions.ts';
 import { NOTHING_STORED, type Problem, Refused, invalidParameter } from '../../service/problems.ts';
 import { batchQuorum } from '../parse/quorum-params.ts';
-import { NO_PRESET, type Preset } from '../../service/buckets/quorum-preset.ts';
+import { NO_QUORUM_DEFAULTS, type QuorumDefaults } from '../../service/buckets/quorum-defaults.ts';
 import type { Reply } from '../reply.ts';
 import type { Representation } from '../../service/representation.ts';
 import { base64, siblingJson } from './sibling-json.ts';
@@ -88,14 +88,14 @@ export class Batch {
       throw invalidParameter('operations', `A batch may have ${limits.batchOperations} operations.`);
     }
     this.admit(operations.length);
-    const share = new Share(this.options.responses);
+    const share = new BudgetShare(this.options.responses);
     share.add(operations.length * BATCH_OPERATION_BYTES);
     const run = new BatchRun(
       this.options,
       share,
       call.principal,
       quorumIn,
-      monotonicMs() + quorumIn(NO_PRESET).timeoutMs,
+      monotonicMs() + quorumIn(NO_QUORUM_DEFAULTS).timeoutMs,
     );
     const results = await run.all(operations).finally(() => share.release());
     const problems = results.flatMap(({ problem }) => problem ?? []);
@@ -131,9 +131,9 @@ interface Task {
 
 class BatchRun {
   private readonly options: BatchOptions;
-  private readonly share: Share;
+  private readonly share: BudgetShare;
   private readonly principal: Principal;
-  private readonly quorumIn: (preset: Preset) => Quorum;
+  private readonly quorumIn: (preset: QuorumDefaults) => Quorum;
   private readonly deadlineMs: number;
   private answerBytes = 0;
   private isExplained = false;
@@ -142,9 +142,9 @@ class BatchRun {
 
   constructor(
     options: BatchOptions,
-    share: Share,
+    share: BudgetShare,
     principal: Principal,
-    quorumIn: (preset: Preset) => Quorum,
+    quorumIn: (preset: QuorumDefaults) => Quorum,
     deadlineMs: number,
   ) {
     this.options = options;
@@ -193,11 +193,11 @@ class BatchRun {
   }
 
   private async one(task: Task): Promise<OperationResult> {
-    const rules = await this.options.buckets.of(task.key);
+    const rules = await this.options.buckets.rulesFor(task.key);
     const leftMs = Math.floor(this.deadlineMs - this.options.monotonicMs());
     if (leftMs < TIMEOUT_MS_MIN) return { problem: OUT_OF_TIME[task.operation.op] };
     try {
-      const quorum = this.quorumIn(rules.preset);
+      const quorum = this.quorumIn(rules.quorumDefaults);
       const inTime = { ...quorum, timeoutMs: Math.min(leftMs, quorum.timeoutMs) };
       const result = await this.run(task, inTime, rules);
       return result.kind === 'failed' ? { problem: this.shown(task, result.problem) } : this.resultOf(result);
@@ -206,15 +206,15 @@ class BatchRun {
     }
   }
 
-  private async run({ key, operation }: Task, quorum: Quorum, rules: BucketRules): Promise<Result> {
+  private async run({ key, operation }: Task, quorum: Quorum, rules: BucketRules): Promise<ObjectResult> {
     const { requests, limits, clock } = this.options;
-    const sent = requests.accept(key, operation.context);
-    const { reconcile, isTimed, valueBytesMax } = rules;
+    const sent = requests.verifyContext(key, operation.context);
+    const { reconcile, isLastWriteWins, valueBytesMax } = rules;
     // Of values of which one is shown, all have to be there to choose from.
-    const bytesMax = reconcile === undefined ? BATCH_SIBLINGS_BYTES_MAX : SIBLINGS_ANSWER_BYTES_MAX;
+    const bytesMax = reconcile === undefined ? BATCH_SIBLINGS_BYTES_MAX : SIBLINGS_RESPONSE_BYTES_MAX;
     const head = { key, quorum, sent, bytesMax, reconcile };
     if (operation.op === 'get') {
-      if (this.answerBytes > BATCH_ANSWER_BYTES_MAX) return { kind: 'failed', problem: ANSWER_TOO_LARGE };
+      if (this.answerBytes > BATCH_RESPONSE_BYTES_MAX) return { kind: 'failed', problem: ANSWER_TOO_LARGE };
       if (this.refusal !== undefined) return { kind: 'failed', problem: this.refusal };
       if (this.answerBytes > SMALL_BYTES_MAX && !this.share.hasRoom(0))
         return { kind: 'failed', problem: NO_ROOM_FOR_RESPONSE };
@@ -228,7 +228,7 @@ class BatchRun {
       condition: undefined,
       returnValue: false,
     };
-    if (isTimed) clock.check();
+    if (isLastWriteWins) clock.check();
     if (operation.op === 'delete') {
       return await requests.write({ ...write, method: 'DELETE', body: undefined });
     }
@@ -240,8 +240,8 @@ class BatchRun {
       method: 'PUT',
       body,
       ttlSeconds: operation.ttlSeconds,
-      presetTtlSeconds: rules.ttlSeconds,
-      isOverwritten: rules.isOverwritten,
+      defaultTtlSeconds: rules.ttlSeconds,
+      mayOverwrite: rules.mayOverwrite,
     });
   }
 
@@ -254,7 +254,7 @@ class BatchRun {
     return problem;
   }
 
-  private resultOf(result: Exclude<Result, { kind: 'failed' }>): OperationResult {
+  private resultOf(result: Exclude<ObjectResult, { kind: 'failed' }>): OperationResult {
     if (result.kind === 'done')
       return {
         status: 204,
@@ -352,7 +352,7 @@ function problemIn(error: unknown): Problem {
 const ANSWER_TOO_LARGE: Problem = {
   code: 'value_too_large',
   reason: 'answer',
-  detail: `The values of one batch may have ${BATCH_ANSWER_BYTES_MAX} bytes in all, and those before this get had more. Get this key in another batch.`,
+  detail: `The values of one batch may have ${BATCH_RESPONSE_BYTES_MAX} bytes in all, and those before this get had more. Get this key in another batch.`,
 };
 
 const NOT_ASKED = 'The timeout of the batch had passed before this operation was begun, so nothing was sent.';

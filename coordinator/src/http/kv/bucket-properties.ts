@@ -9,7 +9,7 @@ import type * as z from 'zod';
 import { RIGHTS } from '../../auth/principal.ts';
 import type { Buckets } from '../../service/buckets/buckets.ts';
 import type { Reconcilers } from '../../service/buckets/reconcile.ts';
-import { type Entry, propertiesOf } from '../../service/buckets/registry.ts';
+import { type BucketEntry, propertiesOf } from '../../service/buckets/registry.ts';
 import type { Call } from '../request.ts';
 import { timeOf } from '../parse/http-date.ts';
 import { jsonBody } from '../parse/json-body.ts';
@@ -39,15 +39,15 @@ export class BucketProperties {
   }
 
   async all({ principal }: Call): Promise<Reply> {
-    const isSeen = ({ bucket }: Entry) => RIGHTS.some((right) => principal.may(right, bucket));
-    const entries = (await this.options.buckets.all()).filter(isSeen);
+    const isSeen = ({ bucket }: BucketEntry) => RIGHTS.some((right) => principal.may(right, bucket));
+    const entries = (await this.options.buckets.readAll()).filter(isSeen);
     return freshReply(200, { buckets: entries.map(documentOf) } satisfies BucketList);
   }
 
   async get(call: Call): Promise<Reply> {
     const bucket = bucketInPath(call.path, BUCKETS_PREFIX);
     if (!RIGHTS.some((right) => call.principal.may(right, bucket))) call.principal.demand('read', bucket);
-    const entry = await this.options.buckets.one(bucket);
+    const entry = await this.options.buckets.readOne(bucket);
     return freshReply(200, documentOf(entry ?? { bucket, version: 0, changedAtMs: 0, properties: {} }));
   }
 
@@ -84,7 +84,7 @@ export class BucketProperties {
   }
 }
 
-function documentOf(entry: Entry): BucketDocument {
+function documentOf(entry: BucketEntry): BucketDocument {
   const { bucket, version, changedAtMs } = entry;
   return { bucket, version, changedAt: timeOf(changedAtMs), properties: propertiesOf(entry) };
 }

@@ -469,7 +469,7 @@ describe('where the last write wins', () => {
 describe('where a module merges values', () => {
   const longest: Reconcilers = {
     names: ['longest', 'broken'],
-    by: (name) => (_, parts) =>
+    get: (name) => (_, parts) =>
       name === 'broken' ? undefined : parts.toSorted((a, b) => b.value.length - a.value.length)[0],
   };
 

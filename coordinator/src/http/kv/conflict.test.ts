@@ -14,7 +14,7 @@ const json = (method: string, body: unknown) => ({
 
 /** A key with two values, in a bucket with this `reconcile` property. */
 async function twoValues(reconcile: string, module?: Reconcile) {
-  const { app } = testApp({ corsOrigins: [ORIGIN], reconcilers: { names: ['cart'], by: () => module } });
+  const { app } = testApp({ corsOrigins: [ORIGIN], reconcilers: { names: ['cart'], get: () => module } });
   await app.request('/v1/buckets/b', json('PUT', { reconcile }));
   for (const body of ['red', 'blue']) await app.request(KEY, { method: 'PUT', body });
   return app;

@@ -13,11 +13,11 @@ import type { Quorum } from '../../core/client.ts';
 import type { Name } from '../../core/list/listing.ts';
 import { isUtf8 } from '../../node/builtins.ts';
 import { valueJson } from './batch.ts';
-import { type ByteBudget, Share } from '../../service/byte-budget.ts';
+import { type ByteBudget, BudgetShare } from '../../service/byte-budget.ts';
 import type { Call } from '../request.ts';
 import { Encoded, listReply } from './json-list.ts';
 import { bucketInPath } from '../parse/key-path.ts';
-import { BATCH_LANES, BATCH_SIBLINGS_BYTES_MAX, SIBLINGS_ANSWER_BYTES_MAX } from '../../service/limits.ts';
+import { BATCH_LANES, BATCH_SIBLINGS_BYTES_MAX, SIBLINGS_RESPONSE_BYTES_MAX } from '../../service/limits.ts';
 import type { ObjectRequests } from '../../service/object-requests.ts';
 import type { CoordinatorPort } from '../../service/port.ts';
 import { NOT_READY, type Problem, Refused, invalidParameter } from '../../service/problems.ts';
@@ -75,7 +75,7 @@ export class Keys {
     const bucket = Buffer.from(name);
     const params = listParams(call.query, this.options.replicas());
     if (params.values) call.principal.demand('read', name);
-    const share = new Share(this.options.responses);
+    const share = new BudgetShare(this.options.responses);
     const page = new Page(this.options, share, bucket, params);
     const count = params.values ? 1 : 0;
     // Storage pods load rows to name them: a page that is refused only when it reads its values has cost them megabytes.
@@ -96,7 +96,7 @@ export class Keys {
 
 class Page {
   private readonly options: KeysOptions;
-  private readonly share: Share;
+  private readonly share: BudgetShare;
   private readonly bucket: Uint8Array;
   private readonly params: ListParams;
   private readonly end: Uint8Array;
@@ -109,7 +109,7 @@ class Page {
   /** Where the next page begins; undefined behind the last one. */
   private next: Uint8Array | undefined;
 
-  constructor(options: KeysOptions, share: Share, bucket: Uint8Array, params: ListParams) {
+  constructor(options: KeysOptions, share: BudgetShare, bucket: Uint8Array, params: ListParams) {
     this.options = options;
     this.share = share;
     this.bucket = bucket;
@@ -162,14 +162,14 @@ class Page {
   }
 
   private get isFull(): boolean {
-    return this.isCutShort || this.bytes >= SIBLINGS_ANSWER_BYTES_MAX;
+    return this.isCutShort || this.bytes >= SIBLINGS_RESPONSE_BYTES_MAX;
   }
 
   /** How many keys to read at once: no more than would fill the page, if they are as large as those before. */
   private get lanes(): number {
     if (!this.params.values) return BATCH_LANES;
     const each = this.items.length === 0 ? VALUE_BYTES_MAX : this.bytes / this.items.length;
-    return Math.min(BATCH_LANES, Math.ceil((SIBLINGS_ANSWER_BYTES_MAX - this.bytes) / each));
+    return Math.min(BATCH_LANES, Math.ceil((SIBLINGS_RESPONSE_BYTES_MAX - this.bytes) / each));
   }
 
   private get leftMs(): number {
@@ -220,10 +220,10 @@ class Page {
     if (this.params.values && this.share.bytes > SMALL_BYTES_MAX && !this.share.hasRoom(0))
       return 'overloaded';
     const { requests, buckets, port } = this.options;
-    const { reconcile } = await buckets.of(key);
+    const { reconcile } = await buckets.rulesFor(key);
     const quorum: Quorum = { ...this.params.ofReads, timeoutMs: this.leftMs };
-    const bytesMax = reconcile === undefined ? BATCH_SIBLINGS_BYTES_MAX : SIBLINGS_ANSWER_BYTES_MAX;
-    const result = await requests.get({ key, quorum, sent: undefined, bytesMax, reconcile });
+    const bytesMax = reconcile === undefined ? BATCH_SIBLINGS_BYTES_MAX : SIBLINGS_RESPONSE_BYTES_MAX;
+    const result = await requests.get({ key, quorum, clientContext: undefined, bytesMax, reconcile });
     if (result.kind === 'shown') {
       const { representation } = result;
       if (representation.status === 404) return undefined;

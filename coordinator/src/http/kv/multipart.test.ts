@@ -2,7 +2,7 @@ import * as fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { readMultipart } from '../../../testing/multipart.ts';
 import { multipart } from './multipart.ts';
-import type { Part } from '../../service/representation.ts';
+import type { Part } from '../../service/part.ts';
 
 const random = (byte: number) => (n: number) => new Uint8Array(n).fill(byte);
 

@@ -1,6 +1,6 @@
 import { httpDate } from '../parse/http-date.ts';
 import { META_HEADER, TTL_HEADER } from '../parse/object-headers.ts';
-import type { Part } from '../../service/representation.ts';
+import type { Part } from '../../service/part.ts';
 
 /**
  * Several siblings as `multipart/mixed` (RFC 2046, section 5.1), each part with the headers that a get of it alone would

@@ -10,10 +10,10 @@ import { CONFLICT_HEADER, conflictOf } from './conflict.ts';
 import { EXPLAIN_HEADER, explanationOf } from './explanation.ts';
 import { httpDate } from '../parse/http-date.ts';
 import { bucketOf, keyInPath } from '../parse/key-path.ts';
-import { type HttpLimits, SIBLINGS_ANSWER_BYTES_MAX } from '../../service/limits.ts';
+import { type HttpLimits, SIBLINGS_RESPONSE_BYTES_MAX } from '../../service/limits.ts';
 import { multipart } from './multipart.ts';
 import { checkedContentType, META_HEADER, metaOf, TTL_HEADER, ttlOf } from '../parse/object-headers.ts';
-import type { ObjectRequests, Result, Write } from '../../service/object-requests.ts';
+import type { ObjectRequests, ObjectResult, ObjectWrite } from '../../service/object-requests.ts';
 import {
   checkCoding,
   isMatch,
@@ -25,9 +25,10 @@ import {
 import { NOTHING_STORED, type Problem } from '../../service/problems.ts';
 import type { Handled } from '../problem-response.ts';
 import { type ObjectParams, objectParams } from '../parse/quorum-params.ts';
-import type { Preset } from '../../service/buckets/quorum-preset.ts';
+import type { QuorumDefaults } from '../../service/buckets/quorum-defaults.ts';
 import type { HeaderFields, Reply } from '../reply.ts';
-import type { Part, Representation } from '../../service/representation.ts';
+import type { Representation } from '../../service/representation.ts';
+import type { Part } from '../../service/part.ts';
 import { siblingJson } from './sibling-json.ts';
 import { metaWarning, WARNING_HEADER } from './warnings.ts';
 import { checkedIdempotency } from '../../service/write-id.ts';
@@ -45,7 +46,7 @@ export interface ObjectsOptions {
 
 const OBJECTS_PREFIX = '/v1/kv/';
 
-type WriteHead = Omit<Write, 'method' | 'body' | 'ttlSeconds'>;
+type WriteHead = Omit<ObjectWrite, 'method' | 'body' | 'ttlSeconds'>;
 
 export class Objects {
   private readonly options: ObjectsOptions;
@@ -57,21 +58,28 @@ export class Objects {
   async get(call: Call): Promise<Handled> {
     const key = keyInPath(call.path, OBJECTS_PREFIX);
     demand(call, 'read', key);
-    const { preset, reconcile } = await this.options.buckets.of(key);
-    const { quorum, isExplained } = this.params(call, preset);
+    const { quorumDefaults, reconcile } = await this.options.buckets.rulesFor(key);
+    const { quorum, isExplained } = this.params(call, quorumDefaults);
     if (isExplained) demand(call, 'admin', key);
     const accounts = isExplained ? [] : undefined;
     const conditions = readConditions(call);
-    const sent = this.options.requests.accept(key, call.header('circlet-context'));
-    const bytesMax = SIBLINGS_ANSWER_BYTES_MAX;
-    const result = await this.options.requests.get({ key, quorum, sent, bytesMax, reconcile, accounts });
+    const clientContext = this.options.requests.verifyContext(key, call.header('circlet-context'));
+    const bytesMax = SIBLINGS_RESPONSE_BYTES_MAX;
+    const result = await this.options.requests.get({
+      key,
+      quorum,
+      clientContext,
+      bytesMax,
+      reconcile,
+      accounts,
+    });
     return explained(call, accounts, this.shortcut(conditions, result) ?? this.answer(call, result));
   }
 
   async put(call: Call): Promise<Handled> {
     const key = keyInPath(call.path, OBJECTS_PREFIX);
     demand(call, 'write', key);
-    const rules = await this.options.buckets.of(key);
+    const rules = await this.options.buckets.rulesFor(key);
     const head = this.writeHead(call, key, rules);
     checkCoding(call);
     const contentType = checkedContentType(call.header('content-type'));
@@ -80,15 +88,15 @@ export class Objects {
     const value = await call.body(Math.min(this.options.limits.valueBytes, rules.valueBytesMax));
     const body = { contentType, meta, value };
     // A slow body takes longer than it takes a bucket to change.
-    const { isOverwritten, isTimed, reconcile } = await this.options.buckets.of(key);
-    if (isTimed) this.options.clock.check();
+    const { mayOverwrite, isLastWriteWins, reconcile } = await this.options.buckets.rulesFor(key);
+    if (isLastWriteWins) this.options.clock.check();
     const result = await this.options.requests.write({
       ...head,
       method: 'PUT',
       body,
       ...lives,
       reconcile,
-      isOverwritten,
+      mayOverwrite,
     });
     return warned(metaWarning(meta), explained(call, head.accounts, this.answer(call, result)));
   }
@@ -97,7 +105,10 @@ export class Objects {
     // A value that was deleted is not there to be returned, and a 404 would say that nothing was done.
     const key = keyInPath(call.path, OBJECTS_PREFIX);
     demand(call, 'write', key);
-    const head = { ...this.writeHead(call, key, await this.options.buckets.of(key)), returnValue: false };
+    const head = {
+      ...this.writeHead(call, key, await this.options.buckets.rulesFor(key)),
+      returnValue: false,
+    };
     const result = await this.options.requests.write({
       ...head,
       method: 'DELETE',
@@ -108,22 +119,26 @@ export class Objects {
   }
 
   /** What the head of a write says, checked before a byte of its body is taken. */
-  private writeHead(call: Call, key: FullKey, { preset, reconcile, isTimed }: BucketRules): WriteHead {
-    const { quorum, returnValue, isExplained } = this.params(call, preset);
+  private writeHead(
+    call: Call,
+    key: FullKey,
+    { quorumDefaults, reconcile, isLastWriteWins }: BucketRules,
+  ): WriteHead {
+    const { quorum, returnValue, isExplained } = this.params(call, quorumDefaults);
     const condition = writeCondition(call);
     // Whether a condition holds says what is there.
     if (returnValue || condition !== undefined) demand(call, 'read', key);
     if (isExplained) demand(call, 'admin', key);
     const accounts = isExplained ? [] : undefined;
-    const sent = this.options.requests.accept(key, call.header('circlet-context'));
+    const clientContext = this.options.requests.verifyContext(key, call.header('circlet-context'));
     const idempotency = checkedIdempotency(call.header('idempotency-key'), call.header('circlet-sequence'));
-    if (isTimed) this.options.clock.check();
-    const bytesMax = SIBLINGS_ANSWER_BYTES_MAX;
+    if (isLastWriteWins) this.options.clock.check();
+    const bytesMax = SIBLINGS_RESPONSE_BYTES_MAX;
     const principal = call.principal.name;
     return {
       key,
       quorum,
-      sent,
+      clientContext,
       condition,
       idempotency,
       returnValue,
@@ -134,12 +149,12 @@ export class Objects {
     };
   }
 
-  private params(call: Call, preset: Preset): ObjectParams {
+  private params(call: Call, preset: QuorumDefaults): ObjectParams {
     return objectParams(call.query, this.options.replicas(), preset);
   }
 
   /** What a get is answered instead of what was found, if anything. */
-  private shortcut(conditions: ReadConditions | undefined, result: Result): Handled | undefined {
+  private shortcut(conditions: ReadConditions | undefined, result: ObjectResult): Handled | undefined {
     if (conditions === undefined || result.kind !== 'shown') return undefined;
     const { status, etag, token, isOfNow = false } = result.representation;
     if (status === 404) return undefined;
@@ -148,7 +163,7 @@ export class Objects {
     return isUnmodified(conditions, etag) && !isOfNow ? { status: 304, headers, body: null } : undefined;
   }
 
-  private answer(call: Call, result: Result): Handled {
+  private answer(call: Call, result: ObjectResult): Handled {
     if (result.kind === 'failed') return { problem: seenBy(call, result.problem), headers: {} };
     if (result.kind === 'shown') return this.show(call, result.representation);
     const headers = withToken(tagged(result.etag), result.token);

@@ -1,6 +1,6 @@
 import type { Sibling } from '@circlet/api/objects.ts';
 import { dateOf } from '../parse/http-date.ts';
-import type { Part } from '../../service/representation.ts';
+import type { Part } from '../../service/part.ts';
 
 /** One of several values as JSON, in a 300 and in the result of a batch. */
 export function siblingJson(part: Part): Sibling {

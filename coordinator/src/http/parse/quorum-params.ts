@@ -9,7 +9,7 @@ import type * as z from 'zod';
 import type { Quorum } from '../../core/client.ts';
 import { parseQuery } from './query.ts';
 import { invalidParameter } from '../../service/problems.ts';
-import { type Preset, NO_PRESET } from '../../service/buckets/quorum-preset.ts';
+import { type QuorumDefaults, NO_QUORUM_DEFAULTS } from '../../service/buckets/quorum-defaults.ts';
 
 /**
  * `r w pr pw timeout sloppy explain returnvalue` of an object call. The schema of a cluster with N replicas is the one
@@ -23,9 +23,9 @@ export interface ObjectParams {
   readonly isExplained: boolean;
 }
 
-export function objectParams(query: string, replicas: number, preset = NO_PRESET): ObjectParams {
+export function objectParams(query: string, replicas: number, preset = NO_QUORUM_DEFAULTS): ObjectParams {
   const rules = rulesOf(replicas);
-  if (query === '' && preset === NO_PRESET) return rules.defaults;
+  if (query === '' && preset === NO_QUORUM_DEFAULTS) return rules.defaults;
   const parsed = rules.object.safeParse(parseQuery(query));
   if (!parsed.success) throw refusalOf(parsed.error.issues[0], rules.object);
   const quorum = quorumOf({ ...preset, ...parsed.data }, replicas);
@@ -34,12 +34,13 @@ export function objectParams(query: string, replicas: number, preset = NO_PRESET
 }
 
 /** Of a batch: what holds for each operation in it, beside what its bucket says. */
-export function batchQuorum(query: string, replicas: number): (preset: Preset) => Quorum {
+export function batchQuorum(query: string, replicas: number): (preset: QuorumDefaults) => Quorum {
   const rules = rulesOf(replicas);
   const parsed = rules.batch.safeParse(parseQuery(query));
   if (!parsed.success) throw refusalOf(parsed.error.issues[0], rules.batch);
   const quorum = quorumOf(parsed.data, replicas);
-  return (preset) => (preset === NO_PRESET ? quorum : quorumOf({ ...preset, ...parsed.data }, replicas));
+  return (preset) =>
+    preset === NO_QUORUM_DEFAULTS ? quorum : quorumOf({ ...preset, ...parsed.data }, replicas);
 }
 
 export interface ListParams {
@@ -65,7 +66,7 @@ export function listParams(query: string, replicas: number): ListParams {
   return { quorum, ofReads, prefix, cursor, limit: limit ?? KEYS_DEFAULT, values: values === '1' };
 }
 
-type Parsed = Preset & { readonly timeout?: number | undefined };
+type Parsed = QuorumDefaults & { readonly timeout?: number | undefined };
 
 function quorumOf({ r, w, pr, pw, timeout, sloppy }: Parsed, replicas: number): Quorum {
   return {

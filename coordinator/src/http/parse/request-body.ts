@@ -1,6 +1,6 @@
 import { SMALL_BYTES_MAX } from '@circlet/shared/protocol/limits.ts';
 import type { IncomingMessage } from '../../node/builtins.ts';
-import { ByteBudget, Share } from '../../service/byte-budget.ts';
+import { ByteBudget, BudgetShare } from '../../service/byte-budget.ts';
 import { ByteAccumulator } from './byte-accumulator.ts';
 import { Refused } from '../../service/problems.ts';
 
@@ -24,12 +24,17 @@ export class BodyReader {
   }
 
   /** For one request, which releases it when it is answered: it holds its body until then. */
-  share(): Share {
-    return new Share(this.budget);
+  share(): BudgetShare {
+    return new BudgetShare(this.budget);
   }
 
   /** A body of known length is admitted whole or refused unread: many that arrive side by side would else all stop halfway. */
-  fromSocket(incoming: IncomingMessage, bytesMax: number, share: Share, copies: number): Promise<Uint8Array> {
+  fromSocket(
+    incoming: IncomingMessage,
+    bytesMax: number,
+    share: BudgetShare,
+    copies: number,
+  ): Promise<Uint8Array> {
     const announced = Number(incoming.headers['content-length'] ?? 0);
     if (announced > bytesMax) return Promise.reject(tooLarge(bytesMax));
     // It was closed while the request waited, and would never say so again.

@@ -5,46 +5,54 @@ import type { LogEvent } from '@circlet/shared/host/machine.ts';
 import { TIMEOUT_MS_DEFAULT, VALUE_BYTES_MAX } from '@circlet/shared/protocol/limits.ts';
 import { type FullKey, splitKey } from '@circlet/shared/ring/key.ts';
 import { Refused } from '../problems.ts';
-import { NO_PRESET, type Preset } from './quorum-preset.ts';
-import { KeptRegistry, type KeptRegistryOptions } from './registry-cache.ts';
+import { NO_QUORUM_DEFAULTS, type QuorumDefaults } from './quorum-defaults.ts';
+import { StoredRegistry, type StoredRegistryOptions } from './stored-registry.ts';
 import { MISSING_RECONCILER, type Reconcilers, type Resolution } from './reconcile.ts';
-import { EMPTY, type Entry, propertiesOf, type Registry } from './registry.ts';
+import { EMPTY_REGISTRY, type BucketEntry, propertiesOf, type Registry } from './registry.ts';
 
-/** What a bucket asks of the requests about its keys. */
+/** A bucket's properties in the form that request handlers use. */
 export interface BucketRules {
-  readonly preset: Preset;
+  readonly quorumDefaults: QuorumDefaults;
   readonly valueBytesMax: number;
-  /** Of a put that names none; undefined: its value stays. */
+  /** The TTL of a put that sends none. Undefined means no expiry. */
   readonly ttlSeconds: number | undefined;
   /** Undefined: clients get all concurrent values. */
   readonly reconcile: Resolution | undefined;
   /** The last write wins, so the coordinator's wall clock decides between concurrent writes. */
-  readonly isTimed: boolean;
-  /** A put may replace what nobody has seen: that is so only where it is known for sure, and now. */
-  readonly isOverwritten: boolean;
+  readonly isLastWriteWins: boolean;
+  /**
+   * A put may replace unread values. Set only while a recent majority read confirms that the bucket is `lww`.
+   */
+  readonly mayOverwrite: boolean;
 }
 
 const NO_RULES: BucketRules = {
-  preset: NO_PRESET,
+  quorumDefaults: NO_QUORUM_DEFAULTS,
   valueBytesMax: VALUE_BYTES_MAX,
   ttlSeconds: undefined,
   reconcile: undefined,
-  isTimed: false,
-  isOverwritten: false,
+  isLastWriteWins: false,
+  mayOverwrite: false,
 };
 
-/** What is older than this is read again by the next request, which does not wait for it, */
+/** After this age, the next request refreshes the cache in the background. */
 const REFRESH_MS = 2_000;
-/** unless it is as old as this: a change is in force everywhere within five seconds, one of which is for what a put does by it. */
+/**
+ * After this age, requests wait for the refresh. A change must apply within five seconds, and a put may use
+ * one of them.
+ */
 const STALE_MS = 4_000;
-/** After a failed read, the next one comes this soon. */
+/** The delay before a failed refresh is retried. */
 const RETRY_MS = 250;
-/** A request waits no longer for it. */
+/** The timeout of a refresh, which requests may be waiting for. */
 const READ_TIMEOUT_MS = 250;
-/** An entry without properties goes when no coordinator can still have what was before it. */
-const FORGOTTEN_MS = 30 * 86_400_000;
+/**
+ * An entry without properties is dropped after this long, when no coordinator can still hold an older
+ * version.
+ */
+const EMPTY_ENTRY_RETENTION_MS = 30 * 86_400_000;
 
-export interface BucketsOptions extends KeptRegistryOptions {
+export interface BucketsOptions extends StoredRegistryOptions {
   readonly reconcilers: Reconcilers;
   readonly monotonicMs: () => number;
   readonly wallClockMs: () => number;
@@ -52,75 +60,81 @@ export interface BucketsOptions extends KeptRegistryOptions {
 }
 
 /**
- * Bucket properties, kept in the cluster itself (protocol.md, rule 23) and cached by each coordinator. A cluster that cannot be read
- * keeps serving by what was known last, but for one thing: no put replaces what it has not seen on the strength of that.
+ * Caches the bucket properties, which are stored in the cluster itself (rule 23). While they cannot be read,
+ * the cached properties stay in force, with one exception: a put no longer replaces unread values.
  */
 export class Buckets {
   private readonly options: BucketsOptions;
-  private readonly kept: KeptRegistry;
-  private registry = EMPTY;
-  /** By the bytes of their names, as keys have them. */
+  private readonly stored: StoredRegistry;
+  private registry = EMPTY_REGISTRY;
+  /** Keyed by the bucket name's bytes, as they appear in full keys. */
   private rules: ReadonlyMap<string, BucketRules> = new Map();
-  /** When the newest read began that has succeeded, */
-  private knownMs = Number.NEGATIVE_INFINITY;
-  /** and the newest of those that a majority of the owners answered. */
-  private sureMs = Number.NEGATIVE_INFINITY;
-  /** When the last one began that has ended, well or not. */
-  private askedMs = Number.NEGATIVE_INFINITY;
+  /** Start time of the newest successful read. */
+  private lastReadMs = Number.NEGATIVE_INFINITY;
+  /** Start time of the newest read that a majority of the owners answered. */
+  private lastMajorityReadMs = Number.NEGATIVE_INFINITY;
+  /** Start time of the last refresh that has ended, successfully or not. */
+  private lastRefreshMs = Number.NEGATIVE_INFINITY;
   private hasFailed = false;
   private refreshing: Promise<void> | undefined;
 
   constructor(options: BucketsOptions) {
     this.options = options;
-    this.kept = new KeptRegistry(options);
+    this.stored = new StoredRegistry(options);
   }
 
-  async of(key: FullKey): Promise<BucketRules> {
+  /** Returns the rules of the key's bucket, refreshing the cache when it is due. */
+  async rulesFor(key: FullKey): Promise<BucketRules> {
     const { monotonicMs } = this.options;
-    const ageMs = monotonicMs() - this.askedMs;
-    // Where nothing is known yet, each request asks; only the first one waits.
-    if (ageMs > (this.hasFailed ? RETRY_MS : REFRESH_MS) || !this.isKnown) {
+    const ageMs = monotonicMs() - this.lastRefreshMs;
+    // Until a read has succeeded, every request starts a refresh, but only the first waits for it.
+    if (ageMs > (this.hasFailed ? RETRY_MS : REFRESH_MS) || !this.hasRead) {
       this.refreshing ??= this.refresh();
       if (ageMs > STALE_MS) await this.refreshing;
     }
     if (this.rules.size === 0) return NO_RULES;
     const rules = this.rules.get(latin1(splitKey(key).bucket)) ?? NO_RULES;
-    const isOutdated = rules.isOverwritten && monotonicMs() - this.sureMs > STALE_MS;
-    return isOutdated ? { ...rules, isOverwritten: false } : rules;
+    const isOutdated = rules.mayOverwrite && monotonicMs() - this.lastMajorityReadMs > STALE_MS;
+    return isOutdated ? { ...rules, mayOverwrite: false } : rules;
   }
 
-  /** Those of which something was said, in the order of their names. Throws Refused when the cluster cannot be read. */
-  async all(): Promise<readonly Entry[]> {
+  /**
+   * Reads all buckets that have properties, ordered by name. Throws Refused if the cluster cannot be read.
+   */
+  async readAll(): Promise<readonly BucketEntry[]> {
     const { registry } = await this.read(TIMEOUT_MS_DEFAULT, true);
     return [...registry.values()].filter((entry) => !isEmpty(entry));
   }
 
-  /** Undefined when nothing was ever said of it. Throws Refused when the cluster cannot be read. */
-  async one(bucket: string): Promise<Entry | undefined> {
+  /** Reads one bucket's entry, or undefined if it has none. Throws Refused if the cluster cannot be read. */
+  async readOne(bucket: string): Promise<BucketEntry | undefined> {
     return (await this.read(TIMEOUT_MS_DEFAULT, true)).registry.get(bucket);
   }
 
-  /** Replaces what was said of the bucket. Throws Refused, which tells whether it may be in force all the same. */
-  async set(bucket: string, properties: BucketProperties): Promise<Entry> {
-    const { registry, sent } = await this.read(TIMEOUT_MS_DEFAULT, true);
+  /**
+   * Replaces a bucket's properties. Throws Refused, whose `outcome` says whether the change may still take
+   * effect.
+   */
+  async set(bucket: string, properties: BucketProperties): Promise<BucketEntry> {
+    const { registry, clientContext } = await this.read(TIMEOUT_MS_DEFAULT, true);
     const nowMs = Math.max(0, Math.floor(this.options.wallClockMs()));
     const before = registry.get(bucket);
     const entry = { bucket, version: (before?.version ?? 0) + 1, changedAtMs: nowMs, properties };
     if (before === undefined && isEmpty(entry)) return { ...entry, version: 0, changedAtMs: 0 };
     const others = [...registry.values()].filter(
-      (other) => !isEmpty(other) || other.changedAtMs > nowMs - FORGOTTEN_MS,
+      (other) => !isEmpty(other) || other.changedAtMs > nowMs - EMPTY_ENTRY_RETENTION_MS,
     );
     const changed = new Map(others.map((other) => [other.bucket, other])).set(bucket, entry);
-    await this.kept.write(changed, sent, TIMEOUT_MS_DEFAULT);
+    await this.stored.write(changed, clientContext, TIMEOUT_MS_DEFAULT);
     this.adopt(changed, this.options.monotonicMs(), true);
     return entry;
   }
 
-  private get isKnown(): boolean {
-    return this.knownMs !== Number.NEGATIVE_INFINITY;
+  private get hasRead(): boolean {
+    return this.lastReadMs !== Number.NEGATIVE_INFINITY;
   }
 
-  /** Never rejects: what was known goes on being in force. */
+  /** Never rejects: after a failure, the cached properties stay in force. */
   private async refresh(): Promise<void> {
     const beganMs = this.options.monotonicMs();
     try {
@@ -131,25 +145,28 @@ export class Buckets {
       if (!this.hasFailed)
         this.options.log({ level: 'warn', event: 'bucket_properties_unread', fields: { code } });
       this.hasFailed = true;
-      // What fewer know may be older than what is known here; where that is nothing, it is better.
-      if (!this.isKnown) await this.read(READ_TIMEOUT_MS, false).catch(() => undefined);
+      // A read from fewer replicas may be older than the cache, so use one only while the cache is empty.
+      if (!this.hasRead) await this.read(READ_TIMEOUT_MS, false).catch(() => undefined);
     }
-    this.askedMs = beganMs;
+    this.lastRefreshMs = beganMs;
     this.refreshing = undefined;
   }
 
-  private async read(timeoutMs: number, isFirm: boolean) {
+  private async read(timeoutMs: number, needsMajority: boolean) {
     const beganMs = this.options.monotonicMs();
-    const reading = await this.kept.read(timeoutMs, isFirm);
-    this.adopt(reading.registry, beganMs, isFirm);
-    return reading;
+    const result = await this.stored.read(timeoutMs, needsMajority);
+    this.adopt(result.registry, beganMs, needsMajority);
+    return result;
   }
 
-  /** Of two reads the one that began later knows more, whichever ends first. */
-  private adopt(registry: Registry, beganMs: number, isFirm: boolean): void {
-    if (beganMs < this.knownMs) return;
-    this.knownMs = beganMs;
-    if (isFirm) this.sureMs = beganMs;
+  /**
+   * Updates the cache, unless it holds the result of a read that started later and is therefore at least as
+   * new.
+   */
+  private adopt(registry: Registry, beganMs: number, needsMajority: boolean): void {
+    if (beganMs < this.lastReadMs) return;
+    this.lastReadMs = beganMs;
+    if (needsMajority) this.lastMajorityReadMs = beganMs;
     if (registry === this.registry) return;
     this.registry = registry;
     const rules = [...registry.values()].map(
@@ -164,26 +181,30 @@ export class Buckets {
     reconcile = SIBLINGS,
     ...quorum
   }: BucketProperties): BucketRules {
-    const isTimed = reconcile === LAST_WRITE_WINS;
+    const isLastWriteWins = reconcile === LAST_WRITE_WINS;
     const { reconcilers } = this.options;
-    const module = reconcile === SIBLINGS ? undefined : (reconcilers.by(reconcile) ?? MISSING_RECONCILER);
+    const module = reconcile === SIBLINGS ? undefined : (reconcilers.get(reconcile) ?? MISSING_RECONCILER);
     return {
-      preset: presetOf(quorum),
+      quorumDefaults: quorumDefaultsOf(quorum),
       valueBytesMax: valueBytes,
       ttlSeconds,
-      reconcile: isTimed ? LAST_WRITE_WINS : module,
-      isTimed,
-      isOverwritten: isTimed,
+      reconcile: isLastWriteWins ? LAST_WRITE_WINS : module,
+      isLastWriteWins,
+      mayOverwrite: isLastWriteWins,
     };
   }
 }
 
-/** As a request would name them. */
-function presetOf(quorum: Pick<BucketProperties, 'r' | 'w' | 'pr' | 'pw' | 'sloppy'>): Preset {
-  const said = Object.entries(quorum).filter(([, value]) => value !== undefined);
-  return said.length === 0 ? NO_PRESET : Object.fromEntries(said.map(([name, value]) => [name, `${value}`]));
+/** Converts quorum properties to the form of query parameters. */
+function quorumDefaultsOf(
+  quorum: Pick<BucketProperties, 'r' | 'w' | 'pr' | 'pw' | 'sloppy'>,
+): QuorumDefaults {
+  const defined = Object.entries(quorum).filter(([, value]) => value !== undefined);
+  return defined.length === 0
+    ? NO_QUORUM_DEFAULTS
+    : Object.fromEntries(defined.map(([name, value]) => [name, `${value}`]));
 }
 
-function isEmpty({ properties }: Pick<Entry, 'properties'>): boolean {
+function isEmpty({ properties }: Pick<BucketEntry, 'properties'>): boolean {
   return Object.keys(properties).length === 0;
 }

@@ -6,8 +6,8 @@ import type { NewWrite, Reading } from '../../core/client.ts';
 import { etagOf } from '../../core/request/etag.ts';
 
 /**
- * The sibling that readers of an `lww` bucket get: the one with the latest time, a deletion too. Of two with the same time
- * it is the one with the greater tag, which all coordinators compute alike.
+ * Returns the sibling that wins in an `lww` bucket: the one with the latest timestamp, even if it is a
+ * delete. Ties go to the greater ETag, which every coordinator computes alike.
  */
 export function lastWritten(etagKey: SipKey, siblings: readonly Sibling[]): Sibling | undefined {
   const latestMs = latestOf(siblings);
@@ -17,34 +17,37 @@ export function lastWritten(etagKey: SipKey, siblings: readonly Sibling[]): Sibl
 }
 
 /**
- * The write with a time later than that of every sibling that was read and that its context does not replace. It wins
- * over them whatever the clocks say. Its TTL shrinks by as much as its time moves, to a second at least.
+ * Returns the write with a timestamp later than every sibling that was read and that its context does not
+ * replace, so that it wins whatever the clocks say. The TTL shrinks by as much as the timestamp moves, to no
+ * less than one second.
  */
 export function laterThan({ state }: Reading, write: NewWrite, context: Context | undefined): NewWrite {
-  const stays = ({ writeId, dots }: Sibling): boolean =>
+  const survives = ({ writeId, dots }: Sibling): boolean =>
     writeId !== write.writeId && (context === undefined || !dots.some((dot) => hasDot(context.history, dot)));
-  const aheadMs = latestOf(state.siblings.filter(stays)) + 1 - write.writtenAtMs;
+  const aheadMs = latestOf(state.siblings.filter(survives)) + 1 - write.writtenAtMs;
   if (aheadMs <= 0) return write;
   const ttlSeconds = write.ttlSeconds && Math.max(1, write.ttlSeconds - Math.floor(aheadMs / 1000));
   return { ...write, writtenAtMs: write.writtenAtMs + aheadMs, ttlSeconds };
 }
 
 /**
- * What a put without a context replaces, so that values which readers will never get do not pile up.
+ * Returns the context for an `lww` put that has none, so that losing values do not accumulate.
  *
- * A write that cannot be retried replaces all that was read. One that can be leaves the latest siblings: otherwise two such
- * writes, each retried after the other was done, would replace each other, and nothing would be left.
+ * A write without an Idempotency-Key replaces everything that was read. A retryable write spares the latest
+ * siblings: otherwise two such writes, each retried after the other completed, would replace each other and
+ * leave nothing.
  */
 export function contextOfLosers(
   { state, context }: Reading,
   { keyed, writeId }: NewWrite,
 ): Context | undefined {
   if (!keyed) return context;
-  // Its first attempt has replaced what there was to replace.
+  // This is a retry, and the first attempt already replaced the losers.
   if (knowsWrite(state, writeId)) return undefined;
   const latestMs = latestOf(state.siblings);
   const losers = state.siblings.filter(({ writtenAtMs }) => writtenAtMs < latestMs);
-  // Not cut, so that any replica can lead it: what the losers superseded has lost too, wherever it lingers.
+  // Not marked as truncated, so that any replica can lead the write: anything that the losers superseded has
+  // lost too.
   return losers.length === 0 ? undefined : { ...contextOfSome(losers, context), truncated: undefined };
 }
 

@@ -1,28 +1,28 @@
 import type { LAST_WRITE_WINS } from '@circlet/api/codes.ts';
 import type { Failure } from '@circlet/reconcile/reconcilers.ts';
 import type { FullKey } from '@circlet/shared/ring/key.ts';
-import type { Part } from '../representation.ts';
+import type { Part } from '../part.ts';
 
-/** Why a reconciler left concurrent values as they are. */
+/** Why a reconciler did not merge the siblings. */
 export type Unmerged = Failure;
 
-/** Makes one value of several concurrent ones, or says why it cannot. */
+/** Merges siblings into one value, or returns the reason why it cannot. */
 export type Reconcile = (
   key: FullKey,
   parts: readonly Part[],
 ) => Part | Unmerged | undefined | Promise<Part | Unmerged | undefined>;
 
-/** Stands for a reconciler that a bucket names and this coordinator does not have. */
+/** Used when a bucket names a reconciler that this coordinator has not loaded. */
 export const MISSING_RECONCILER: Reconcile = () => 'unknown';
 
-/** What a bucket does with concurrent values: a module merges them, or the last write wins. */
+/** How a bucket resolves siblings: a reconciler merges them, or the last write wins. */
 export type Resolution = Reconcile | typeof LAST_WRITE_WINS;
 
-/** The modules that this coordinator has. */
+/** The reconcilers that this coordinator has loaded. */
 export interface Reconcilers {
   readonly names: readonly string[];
-  /** Undefined when there is none of this name: clients get the siblings. */
-  by(name: string): Reconcile | undefined;
+  /** Returns undefined if there is no reconciler of this name. Clients then get the siblings. */
+  get(name: string): Reconcile | undefined;
 }
 
-export const NO_RECONCILERS: Reconcilers = { names: [], by: () => undefined };
+export const NO_RECONCILERS: Reconcilers = { names: [], get: () => undefined };

@@ -2,19 +2,20 @@ import { describe, expect, it } from 'vitest';
 import {
   decodeRegistry,
   encodeRegistry,
-  type Entry,
+  type BucketEntry,
   propertiesOf,
   type Registry,
-  unite,
+  mergeRegistries,
 } from './registry.ts';
 
-const entry = (version: number, properties: Entry['properties'], changedAtMs = 1): Entry => ({
+const entry = (version: number, properties: BucketEntry['properties'], changedAtMs = 1): BucketEntry => ({
   bucket: 'b',
   version,
   changedAtMs,
   properties,
 });
-const of = (...entries: readonly Entry[]): Registry => new Map(entries.map((each) => [each.bucket, each]));
+const of = (...entries: readonly BucketEntry[]): Registry =>
+  new Map(entries.map((each) => [each.bucket, each]));
 
 describe('the properties of all buckets', () => {
   it('are the same bytes whatever order they were said in, and come back', () => {
@@ -31,8 +32,8 @@ describe('the properties of all buckets', () => {
     ['of one moment the same one on every coordinator', entry(2, { r: 2 }), entry(2, { r: 1 })],
   ])('that were said at once are united to %s', (_, winner, loser) => {
     const other = { ...entry(1, { w: 1 }), bucket: 'other' };
-    expect(unite(of(winner), of(loser, other))).toEqual(of(winner, other));
-    expect(unite(of(loser, other), of(winner))).toEqual(of(other, winner));
+    expect(mergeRegistries(of(winner), of(loser, other))).toEqual(of(winner, other));
+    expect(mergeRegistries(of(loser, other), of(winner))).toEqual(of(other, winner));
   });
 
   it('keep what only a newer version knows, which is not in force here', () => {

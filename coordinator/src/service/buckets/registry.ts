@@ -2,17 +2,20 @@ import { type BucketProperties, propertiesSchema } from '@circlet/api/buckets.ts
 import * as z from 'zod';
 
 /**
- * The properties of all buckets as one value of the store. Two that were changed at once through two coordinators are
- * siblings of it, and are united bucket by bucket.
+ * The properties of all buckets, stored as one value. Concurrent changes through two coordinators create
+ * siblings of that value, which are merged bucket by bucket.
  */
-export type Registry = ReadonlyMap<string, Entry>;
+export type Registry = ReadonlyMap<string, BucketEntry>;
 
-export interface Entry {
+export interface BucketEntry {
   readonly bucket: string;
-  /** From 1. One whose properties were taken back stays, with none: an older sibling would bring them back otherwise. */
+  /**
+   * Starts at 1. An entry whose properties were reset stays, empty, or an older sibling would bring them
+   * back.
+   */
   readonly version: number;
   readonly changedAtMs: number;
-  /** As they were written, maybe by a newer version of Circlet that knows more of them. */
+  /** As stored. A newer Circlet version may have written properties that this one does not know. */
   readonly properties: Readonly<Record<string, unknown>>;
 }
 
@@ -30,9 +33,9 @@ const registrySchema = z.object({
   ),
 });
 
-export const EMPTY: Registry = new Map();
+export const EMPTY_REGISTRY: Registry = new Map();
 
-/** Throws when it is not one, or of a format that is not known here. */
+/** Throws if the bytes are not a registry in a known format. */
 export function decodeRegistry(bytes: Uint8Array): Registry {
   const { buckets } = registrySchema.parse(JSON.parse(utf8.decode(bytes)));
   return new Map(buckets.map((entry) => [entry.bucket, entry]));
@@ -45,24 +48,27 @@ export function encodeRegistry(registry: Registry): Uint8Array {
   return Buffer.from(JSON.stringify({ format: FORMAT, buckets }));
 }
 
-/** Of each bucket what was said last; of two that were said at once the same one, wherever they meet. */
-export function unite(a: Registry, b: Registry): Registry {
-  const united = new Map(a);
+/**
+ * Merges two registries, keeping the later entry of each bucket. Ties are broken the same way on every
+ * coordinator.
+ */
+export function mergeRegistries(a: Registry, b: Registry): Registry {
+  const merged = new Map(a);
   for (const [bucket, entry] of b) {
-    const other = united.get(bucket);
-    if (other === undefined || isLater(entry, other)) united.set(bucket, entry);
+    const other = merged.get(bucket);
+    if (other === undefined || isLater(entry, other)) merged.set(bucket, entry);
   }
-  return united;
+  return merged;
 }
 
-function isLater(a: Entry, b: Entry): boolean {
+function isLater(a: BucketEntry, b: BucketEntry): boolean {
   if (a.version !== b.version) return a.version > b.version;
   if (a.changedAtMs !== b.changedAtMs) return a.changedAtMs > b.changedAtMs;
   return JSON.stringify(a.properties) > JSON.stringify(b.properties);
 }
 
-/** Those that this version knows and takes. */
-export function propertiesOf({ properties }: Entry): BucketProperties {
+/** Returns the properties that this version knows and that are valid. */
+export function propertiesOf({ properties }: BucketEntry): BucketProperties {
   const known = Object.entries(propertiesSchema.shape).flatMap(([name, schema]) => {
     const parsed = schema.safeParse(properties[name]);
     return parsed.success && parsed.data !== undefined ? [[name, parsed.data]] : [];

@@ -1,0 +1,118 @@
+import { VALUE_BYTES_MAX } from '@circlet/shared/protocol/limits.ts';
+import { fullKey } from '@circlet/shared/ring/key.ts';
+import type { Quorum } from '../../core/client.ts';
+import { SIBLINGS_RESPONSE_BYTES_MAX } from '../limits.ts';
+import { NO_META } from '../../core/request/body.ts';
+import type { ObjectRequests, ClientContext } from '../object-requests.ts';
+import { type Problem, Refused } from '../problems.ts';
+import {
+  decodeRegistry,
+  EMPTY_REGISTRY,
+  encodeRegistry,
+  type Registry,
+  mergeRegistries,
+} from './registry.ts';
+
+/** The registry's key. Clients cannot address it, because their bucket names may not contain NUL. */
+const KEY = fullKey(Buffer.from('\0circlet'), Buffer.from('buckets'));
+
+/** The registry that was read, and the context for the next write. */
+export interface RegistryRead {
+  readonly registry: Registry;
+  readonly clientContext: ClientContext | undefined;
+}
+
+export interface StoredRegistryOptions {
+  readonly requests: ObjectRequests;
+  /** Returns the current N. */
+  readonly replicas: () => number;
+}
+
+/** Reads and writes the bucket registry, which is stored in the cluster like any client's value. */
+export class StoredRegistry {
+  private readonly options: StoredRegistryOptions;
+  /** The last decoded registry, by ETag: it is read every few seconds and rarely changes. */
+  private last: { readonly etag: string; readonly registry: Registry } | undefined;
+
+  constructor(options: StoredRegistryOptions) {
+    this.options = options;
+  }
+
+  /**
+   * Throws Refused if the read fails. With `needsMajority`, a majority of the owners must respond; otherwise any
+   * reachable replicas do.
+   */
+  async read(timeoutMs: number, needsMajority: boolean): Promise<RegistryRead> {
+    const { requests } = this.options;
+    const result = await requests.get({
+      key: KEY,
+      quorum: this.quorum(timeoutMs, needsMajority),
+      clientContext: undefined,
+      bytesMax: SIBLINGS_RESPONSE_BYTES_MAX,
+      reconcile: undefined,
+    });
+    if (result.kind === 'failed') throw refusalWithoutReports(result.problem);
+    if (result.kind !== 'representation') return { registry: EMPTY_REGISTRY, clientContext: undefined };
+    const { parts, token, etag } = result.representation;
+    const clientContext = requests.verifyContext(KEY, token);
+    if (etag !== undefined && etag === this.last?.etag)
+      return { registry: this.last.registry, clientContext };
+    const found = parts.filter(({ deleted }) => !deleted).map(({ value }) => decodeRegistry(value));
+    const registry = found.reduce(mergeRegistries, EMPTY_REGISTRY);
+    if (etag !== undefined) this.last = { etag, registry };
+    return { registry, clientContext };
+  }
+
+  /** Throws Refused, whose `outcome` says whether the write may still take effect. */
+  async write(
+    registry: Registry,
+    clientContext: ClientContext | undefined,
+    timeoutMs: number,
+  ): Promise<void> {
+    const value = encodeRegistry(registry);
+    if (value.length > VALUE_BYTES_MAX) throw new Refused(TOO_MANY);
+    const result = await this.options.requests.write({
+      principal: 'circlet',
+      key: KEY,
+      quorum: this.quorum(timeoutMs, true),
+      method: 'PUT',
+      ttlSeconds: undefined,
+      body: { contentType: 'application/json', meta: NO_META, value },
+      clientContext,
+      idempotency: undefined,
+      condition: undefined,
+      returnValue: false,
+      bytesMax: SIBLINGS_RESPONSE_BYTES_MAX,
+      reconcile: undefined,
+    });
+    if (result.kind === 'failed') throw refusalWithoutReports(result.problem);
+  }
+
+  /** A majority read counts only owners, because a fallback's hint can be older than what every owner has. */
+  private quorum(timeoutMs: number, needsMajority: boolean): Quorum {
+    const majority = Math.floor(this.options.replicas() / 2) + 1;
+    const owners = needsMajority ? majority : 0;
+    return {
+      r: majority,
+      rIsExplicit: needsMajority,
+      w: majority,
+      pr: owners,
+      pw: owners,
+      sloppy: true,
+      timeoutMs,
+    };
+  }
+}
+
+/**
+ * Strips the operation reports: a client that may read bucket properties need not have the right to see them.
+ */
+function refusalWithoutReports(problem: Problem): Refused {
+  return new Refused({ ...problem, accounts: undefined });
+}
+
+const TOO_MANY: Problem = {
+  code: 'value_too_large',
+  reason: 'buckets',
+  detail: `The properties of all buckets together are limited to ${VALUE_BYTES_MAX} bytes. Reset the properties of unused buckets with {}.`,
+};
