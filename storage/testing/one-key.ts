@@ -17,7 +17,7 @@ import {
 import { sipKey } from '@circlet/shared/hash/siphash.ts';
 import type { Lead } from '@circlet/shared/protocol/replica.ts';
 import {
-  type Before,
+  type StoredRow,
   lead,
   type LeadResult,
   mergeInto,
@@ -76,7 +76,7 @@ export class Replica {
     this.restart();
   }
 
-  get before(): Before {
+  get before(): StoredRow {
     return this.bytes instanceof Uint8Array ? decodeRow(this.bytes) : this.bytes;
   }
 
@@ -105,8 +105,8 @@ export class Replica {
     this.serial = 0;
   }
 
-  lead(request: Lead, owed = 0): LeadResult {
-    const result = lead(this.before, request, this.minter, { owed, wallMs: 50 });
+  lead(request: Lead, hintSlots = 0): LeadResult {
+    const result = lead(this.before, request, this.minter, { hintSlots, wallMs: 50 });
     if (result.kind === 'led') {
       this.serial = result.serial;
       if (result.row !== undefined) this.bytes = encodeRow(result.row);

@@ -9,7 +9,7 @@ import { locate } from '../src/core/hints/hint-ledger.ts';
 import { copyOf, DIGEST_KEY, put, Replica } from './one-key.ts';
 import type { Net, Pod } from './pods.ts';
 import { keyOf } from './ring.ts';
-import { encodeRow, seal } from '../src/core/store/row.ts';
+import { encodeRow, stateFields } from '../src/core/store/row.ts';
 import { justBefore, type Store, valueBytes } from '../src/core/store/store.ts';
 import type { RepairOptions } from '../src/core/anti-entropy/anti-entropy.ts';
 import { hashOf, type Trees } from '../src/core/anti-entropy/trees.ts';
@@ -58,7 +58,7 @@ export const LOCAL = {
 
 /** Where the key belongs, or elsewhere. */
 export function putRow(store: Store, key: FullKey, state: KeyState, at = locate(key)): void {
-  store.put('rows', at, encodeRow({ ...seal(DIGEST_KEY, state, new Set()), ...LOCAL }));
+  store.put('rows', at, encodeRow({ ...stateFields(DIGEST_KEY, state, new Set()), ...LOCAL }));
 }
 
 /** How many bytes of values a memory store has read at most: in one go, its scans of any kind being one, and in one turn. */

@@ -4,7 +4,7 @@ import { afterEach, describe, expect, it } from 'vitest';
 import {
   type Entry,
   justBefore,
-  type Limits,
+  type ScanLimits,
   type Locator,
   type Store,
   type Table,
@@ -453,7 +453,7 @@ type Step =
   | { readonly kind: 'delete'; readonly place: number; readonly name: string }
   | { readonly kind: 'get'; readonly place: number; readonly name: string }
   | { readonly kind: 'scan'; readonly place: number; readonly name: string; readonly limit: number }
-  | { readonly kind: 'within'; readonly place: number; readonly name: string; readonly limits: Limits };
+  | { readonly kind: 'within'; readonly place: number; readonly name: string; readonly limits: ScanLimits };
 
 const place = fc.constantFrom(0, 1, 2, 3, LAST);
 const name = fc.constantFrom('a', 'b', 'c', 'd');
@@ -510,7 +510,7 @@ function foretold(model: ReadonlyMap<string, string>, asked: Step): unknown {
   return asked.kind === 'scan' ? behind.slice(0, asked.limit) : cut(behind, asked.limits);
 }
 
-function cut(lines: readonly string[], { entries: limit, bytes: most, end = LAST }: Limits): unknown {
+function cut(lines: readonly string[], { entries: limit, bytes: most, end = LAST }: ScanLimits): unknown {
   const before = lines.filter((line) => Number.parseInt(line, 10) < end);
   const sizes = before.map((line) => line.length - line.indexOf('=') - 1);
   const isReached = (count: number) =>

@@ -126,7 +126,7 @@ export function heldIn(value: Uint8Array): Held {
     state: stateOf(row),
     changedIn: row.changedIn,
     digest: row.digest,
-    owed: row.owed,
+    owed: row.hintSlots,
     covered: row.covered,
     isSuspect: row.suspectSince !== undefined,
     bytes: row.state,

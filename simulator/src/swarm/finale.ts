@@ -5,7 +5,7 @@ import type { Sibling } from '@circlet/shared/causality/key-state.ts';
 import { CLOCK_ERROR_MS } from '@circlet/shared/protocol/limits.ts';
 import type { Message } from '@circlet/shared/protocol/message.ts';
 import { locate } from '@circlet/storage/core/hints/hint-ledger.ts';
-import { HEALABLE_MS } from '@circlet/storage/core/replica/replica.ts';
+import { IN_FLIGHT_MS_MAX } from '@circlet/storage/core/replica/replica.ts';
 import type { KeyLedger } from '../checks/key-ledger.ts';
 import type { ReplicaWatch } from '../checks/replica-watch.ts';
 import type { Invariant } from '../checks/violation.ts';
@@ -131,7 +131,8 @@ export class Finale {
     // The only copy has nobody to be repaired from.
     if (keys.some(({ owners }) => owners === 1)) return equalMs;
     const isWhole = () => keys.every(({ key }) => this.readable(key).length === this.healthy(key).length);
-    const healMs = bytesMs + SCRUB_MS + (keys.length / scrubRowsPerSecond) * 1000 + 3 * HEALABLE_MS + FULL_MS;
+    const healMs =
+      bytesMs + SCRUB_MS + (keys.length / scrubRowsPerSecond) * 1000 + 3 * IN_FLIGHT_MS_MAX + FULL_MS;
     if (!this.poll(isWhole, healMs)) blame('I14', 'a damaged row was not repaired, and nobody read it');
     if (!this.poll(areEqual, roundsMs)) blame('I3', 'what healed made owners differ, and repair is on');
     if (reapEveryMs !== undefined) this.forgets(reapEveryMs);
@@ -215,7 +216,7 @@ export class Finale {
     if (!this.poll(() => waiting() === undefined, REFILL_MS_MAX))
       blame('liveness', `${waiting()} is not refilled, long after all faults`);
     const lacking = () => this.members.find((pod) => story.world.store(pod).mayHaveLostCommits);
-    if (!this.poll(() => lacking() === undefined, HEALABLE_MS + REFILL_MS_MAX))
+    if (!this.poll(() => lacking() === undefined, IN_FLIGHT_MS_MAX + REFILL_MS_MAX))
       blame('liveness', `${lacking()} does not count again, long after its log was cut short`);
   }
 

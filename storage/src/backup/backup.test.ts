@@ -8,7 +8,7 @@ import { fill, keysOf, putRow, rowsOf, stateWith } from '../../testing/rows.ts';
 import { locate } from '../core/hints/hint-ledger.ts';
 import { DIGEST_KEY } from '../../testing/one-key.ts';
 import { topologyOf } from '../../testing/ring.ts';
-import { decodeRow, encodeRow, seal } from '../core/store/row.ts';
+import { decodeRow, encodeRow, stateFields } from '../core/store/row.ts';
 import { scratch, works } from '../../testing/sqlite/scratch.ts';
 import { markOf } from '../sqlite/integrity/quarantine.ts';
 import { SqliteStore } from '../sqlite/sqlite-store.ts';
@@ -138,7 +138,11 @@ describe('a backup', () => {
         covered: [],
         hintedAtMs: 5,
       };
-      store.put('hints', locate(of), encodeRow({ ...seal(DIGEST_KEY, stateWith(3), new Set()), ...hint }));
+      store.put(
+        'hints',
+        locate(of),
+        encodeRow({ ...stateFields(DIGEST_KEY, stateWith(3), new Set()), ...hint }),
+      );
     }
     store.commit();
     const { path } = await made();
@@ -150,7 +154,7 @@ describe('a backup', () => {
     const before = store.get('rows', locate(key));
     if (found.kind !== 'found' || before.kind !== 'found') throw new Error('the row is gone');
     expect(decodeRow(found.value).digest).not.toBe(decodeRow(before.value).digest);
-    expect(decodeRow(found.value).owed).toBe(0);
+    expect(decodeRow(found.value).hintSlots).toBe(0);
     copy.close();
   });
 

@@ -13,7 +13,7 @@ import { type Pod, readyNet, ring, wired } from '../../testing/pods.ts';
 import { FIVE, five, isUntouched, lead, read } from '../../testing/requests.ts';
 import { keyOf, ownersOf } from '../../testing/ring.ts';
 import { decodeRow } from './store/row.ts';
-import type { Limits, Locator, Lookup, Part, Table } from './store/store.ts';
+import type { ScanLimits, Locator, Lookup, ScanResult, Table } from './store/store.ts';
 
 const MEMBERS = FIVE.members.map(({ name }) => name);
 
@@ -158,7 +158,7 @@ class FailingStore extends MemoryStore {
     super.delete(table, at);
   }
 
-  override scanWithin(table: Table, after: Locator | undefined, limits: Limits): Part {
+  override scanWithin(table: Table, after: Locator | undefined, limits: ScanLimits): ScanResult {
     this.fail();
     return super.scanWithin(table, after, limits);
   }
@@ -277,9 +277,9 @@ class Twins {
   owedTo(name: string): readonly { readonly key: Uint8Array; readonly digest: string }[] {
     return this.victimStore.scan('hints', undefined, 1000).flatMap((entry) => {
       if (entry.kind === 'corrupt') return [];
-      const { owed, digest } = decodeRow(entry.value);
+      const { hintSlots, digest } = decodeRow(entry.value);
       const slot = ownersOf(ring(FIVE), entry.at.key).indexOf(name);
-      return slot >= 0 && (owed & (1 << slot)) !== 0 ? [{ key: entry.at.key, digest }] : [];
+      return slot >= 0 && (hintSlots & (1 << slot)) !== 0 ? [{ key: entry.at.key, digest }] : [];
     });
   }
 

@@ -18,7 +18,7 @@ it('a name that a disk has changed is found by the scrub, and given back', () =>
   const open = () => new SqliteStore({ path, cacheKiB: 1024 });
   const before = open();
   fill(before, KEYS);
-  const names = before.names(FIRST, LAST, 1_000);
+  const names = before.scanKeys(FIRST, LAST, 1_000);
   expect(names).toHaveLength(KEYS.length);
   before.close();
 
@@ -35,10 +35,10 @@ it('a name that a disk has changed is found by the scrub, and given back', () =>
   const { unnamed, suspects } = scrubbed(0);
   expect([unnamed.length, suspects]).toEqual([2, []]);
   store.begin();
-  for (const at of unnamed) store.name(at);
+  for (const at of unnamed) store.reindex(at);
   store.commit();
   expect(scrubbed(0).unnamed).toEqual([]);
   // The one that the disk has made up leads nowhere.
-  expect(store.names(FIRST, LAST, 1_000)).toEqual(expect.arrayContaining([...names]));
+  expect(store.scanKeys(FIRST, LAST, 1_000)).toEqual(expect.arrayContaining([...names]));
   store.close();
 });

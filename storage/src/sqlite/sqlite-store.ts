@@ -7,11 +7,11 @@ import {
   ABSENT,
   CORRUPT,
   type Entry,
-  KEPT_RECORDS,
-  type Limits,
+  MIRRORED_RECORDS,
+  type ScanLimits,
   type Locator,
   type Lookup,
-  type Part,
+  type ScanResult,
   RING_END,
   type Store,
   type Table,
@@ -205,8 +205,8 @@ export class SqliteStore implements Store {
   scanWithin(
     table: Table,
     after: Locator | undefined,
-    { entries: limit, bytes, end = RING_END }: Limits,
-  ): Part {
+    { entries: limit, bytes, end = RING_END }: ScanLimits,
+  ): ScanResult {
     const entries: Entry[] = [];
     let size = 0;
     const isFull = () => entries.length >= limit || size >= bytes;
@@ -241,16 +241,16 @@ export class SqliteStore implements Store {
     return this.statements[table].scan.iterate(first, end) as unknown as Iterable<Scanned>;
   }
 
-  names(from: Uint8Array, end: Uint8Array, limit: number): readonly Locator[] {
+  scanKeys(from: Uint8Array, end: Uint8Array, limit: number): readonly Locator[] {
     const found = this.statementNames.all(from, end, limit) as unknown as [Uint8Array, number][];
     return found.map(([key, prefix]) => ({ prefix, key }));
   }
 
-  isNamed({ key, prefix }: Locator): boolean {
+  isIndexed({ key, prefix }: Locator): boolean {
     return this.statementNamed.get(key, prefix) !== undefined;
   }
 
-  name({ key, prefix }: Locator): void {
+  reindex({ key, prefix }: Locator): void {
     this.ensureTransaction();
     this.statementName.run(key, prefix);
   }
@@ -278,7 +278,7 @@ export class SqliteStore implements Store {
   writeMeta(name: string, value: Uint8Array): void {
     this.ensureTransaction();
     this.statementWriteMeta.run(name, sealed(value));
-    if (KEPT_RECORDS.includes(name)) this.kept?.put(name, value);
+    if (MIRRORED_RECORDS.includes(name)) this.kept?.put(name, value);
   }
 
   /** Whether this turn has written anything. */
@@ -360,7 +360,7 @@ export class SqliteStore implements Store {
     return this.isCutUntold || (record !== undefined && record.length > 0);
   }
 
-  recalled(): void {
+  markRecovered(): void {
     this.writeMeta(CUT, NO_KEY);
   }
 
@@ -399,7 +399,7 @@ export class SqliteStore implements Store {
    * two. On a full disk that comes with the first commit that there is room for.
    */
   private recallRecords(): void {
-    for (const name of KEPT_RECORDS) {
+    for (const name of MIRRORED_RECORDS) {
       const value = this.isCutUntold ? undefined : this.readMeta(name);
       if (value !== undefined) this.kept?.put(name, value);
     }

@@ -7,7 +7,7 @@ import { sipKey } from '@circlet/shared/hash/siphash.ts';
 import { wholeHash } from '@circlet/shared/merkle/hash.ts';
 import { type FullKey, fullKey } from '@circlet/shared/ring/key.ts';
 import { positionOf, prefixOf } from '@circlet/shared/ring/position.ts';
-import { encodeRow, seal } from '@circlet/storage/core/store/row.ts';
+import { encodeRow, stateFields } from '@circlet/storage/core/store/row.ts';
 import type { Locator } from '@circlet/storage/core/store/store.ts';
 
 /**
@@ -61,7 +61,7 @@ export function rowOf(n: number, version: number): Uint8Array {
     covered: [],
     hintedAtMs: 0,
   };
-  const sealed = seal(CLUSTER_KEY, stateOf(n, version), new Set([writeIdOf(n, version)]));
+  const sealed = stateFields(CLUSTER_KEY, stateOf(n, version), new Set([writeIdOf(n, version)]));
   return encodeRow({ ...sealed, ...local });
 }
 

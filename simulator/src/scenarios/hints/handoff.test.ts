@@ -11,7 +11,7 @@ describe('a fallback keeps one state for each key, and owes it (rules 5 and 6)',
     world.run(3_000);
     story.written(story.put('p', 'for A'));
     story.settle(100);
-    expect(story.row(D, 'hints')?.owed).toBe(0b001);
+    expect(story.row(D, 'hints')?.hintSlots).toBe(0b001);
     world.crash(B);
     world.crash(C);
     world.run(3_000);
@@ -23,13 +23,13 @@ describe('a fallback keeps one state for each key, and owes it (rules 5 and 6)',
     world.until(() => world.usable('p').length === 3, 5_000);
     story.written(story.put('p', 'for B'));
     story.settle(100);
-    expect(story.row(D, 'hints')?.owed).toBe(0b011);
+    expect(story.row(D, 'hints')?.hintSlots).toBe(0b011);
     expect(world.store(D).count('hints')).toBe(1);
 
     // A takes what it is owed; B is owed the same state still.
     offers.stop();
     world.run(3_000);
-    expect(story.row(D, 'hints')?.owed).toBe(0b010);
+    expect(story.row(D, 'hints')?.hintSlots).toBe(0b010);
     world.restart(B);
     world.run(3_000);
     story.untilDrained();
@@ -161,7 +161,7 @@ describe('a fallback that is full', () => {
     world.crash(A);
     world.run(3_000);
     story.written(story.put('p', 'first', { w: 3 }));
-    expect(story.row(D, 'hints')?.owed).toBe(1);
+    expect(story.row(D, 'hints')?.hintSlots).toBe(1);
 
     const second = story.anotherKey();
     const failure = story.failed(story.put('p', 'second', { key: second, w: 3, timeoutMs: 1_000 }));

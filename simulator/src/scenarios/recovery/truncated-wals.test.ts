@@ -2,12 +2,12 @@ import { WalWatermark } from '@circlet/storage/sqlite/integrity/wal-watermark.ts
 import { afterEach, describe, expect, it, vi } from 'vitest';
 import { must } from '@circlet/shared/assert.ts';
 import { positionOf, vnodeOf } from '@circlet/shared/ring/position.ts';
-import { HEALABLE_MS } from '@circlet/storage/core/replica/replica.ts';
+import { IN_FLIGHT_MS_MAX } from '@circlet/storage/core/replica/replica.ts';
 import { SqliteDisk } from '../../world/disks/sqlite-disk.ts';
 import { keyNamed, Story } from '../story.ts';
 
 /** Until nothing from before can be under way, and a little for asking. */
-const RECALLED_MS = HEALABLE_MS + 10_000;
+const RECALLED_MS = IN_FLIGHT_MS_MAX + 10_000;
 
 let disks: SqliteDisk[] = [];
 afterEach(() => {

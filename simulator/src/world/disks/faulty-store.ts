@@ -1,10 +1,10 @@
 import {
   CORRUPT,
   type Entry,
-  type Limits,
+  type ScanLimits,
   type Locator,
   type Lookup,
-  type Part,
+  type ScanResult,
   type Store,
   type Table,
 } from '@circlet/storage/core/store/store.ts';
@@ -108,21 +108,21 @@ export class FaultyStore implements Store {
     return this.markCorrupt(table, this.engine.scan(table, after, limit, end));
   }
 
-  scanWithin(table: Table, after: Locator | undefined, limits: Limits): Part {
+  scanWithin(table: Table, after: Locator | undefined, limits: ScanLimits): ScanResult {
     const { entries, isAll } = this.engine.scanWithin(table, after, limits);
     return { entries: this.markCorrupt(table, entries), isAll };
   }
 
-  names(from: Uint8Array, end: Uint8Array, limit: number): readonly Locator[] {
-    return this.engine.names(from, end, limit);
+  scanKeys(from: Uint8Array, end: Uint8Array, limit: number): readonly Locator[] {
+    return this.engine.scanKeys(from, end, limit);
   }
 
-  isNamed(at: Locator): boolean {
-    return this.engine.isNamed(at);
+  isIndexed(at: Locator): boolean {
+    return this.engine.isIndexed(at);
   }
 
-  name(at: Locator): void {
-    this.engine.name(at);
+  reindex(at: Locator): void {
+    this.engine.reindex(at);
   }
 
   count(table: Table): number {
@@ -150,8 +150,8 @@ export class FaultyStore implements Store {
     return this.engine.mayHaveLostCommits;
   }
 
-  recalled(): void {
-    this.engine.recalled();
+  markRecovered(): void {
+    this.engine.markRecovered();
   }
 
   begin(): void {

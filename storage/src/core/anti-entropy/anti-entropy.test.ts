@@ -10,7 +10,7 @@ import { copyOf, put, Replica, seen } from '../../../testing/one-key.ts';
 import { damage, type Net, type Pod, readyNet, ring, storeWith } from '../../../testing/pods.ts';
 import { lead, read } from '../../../testing/requests.ts';
 import { topologyOf } from '../../../testing/ring.ts';
-import { HEALABLE_MS } from '../replica/replica.ts';
+import { IN_FLIGHT_MS_MAX } from '../replica/replica.ts';
 import {
   entriesTold,
   fill,
@@ -366,7 +366,7 @@ describe('a row that went bad', () => {
     const what = () => net.ask(net.pod('b'), read(net, { key, want: 'digest' }))[0];
     while (isCorrupt(net.pod('b'))) net.run(1_000);
     expect(what()).toMatchObject({ kind: 'readReply', content: 'suspect' });
-    net.run(HEALABLE_MS - 5_000);
+    net.run(IN_FLIGHT_MS_MAX - 5_000);
     expect(what()).toMatchObject({ kind: 'readReply', content: 'suspect' });
     net.run(10_000);
     expect(what()).toMatchObject({ kind: 'readReply', content: 'digest' });
@@ -377,11 +377,11 @@ describe('a row that went bad', () => {
     const net = pods({ a: all(), b: all(), c: all() });
     net.stop('c');
     damage(net.pod('b'), 'rows', at);
-    net.run(3 * HEALABLE_MS);
+    net.run(3 * IN_FLIGHT_MS_MAX);
     const what = () => net.ask(net.pod('b'), read(net, { key, want: 'digest' }))[0];
     expect(what()).toMatchObject({ content: 'suspect' });
     net.start('c', { store: storeWith('c', ABC), repair: REPAIR });
-    net.run(HEALABLE_MS);
+    net.run(IN_FLIGHT_MS_MAX);
     expect(what()).toMatchObject({ content: 'digest' });
   });
 
@@ -390,9 +390,9 @@ describe('a row that went bad', () => {
     // Before the others hear of it.
     damage(net.pod('b'), 'rows', at);
     const what = () => net.ask(net.pod('b'), read(net, { key, want: 'digest' }))[0];
-    net.run(HEALABLE_MS - 1_000);
+    net.run(IN_FLIGHT_MS_MAX - 1_000);
     expect(what()).toMatchObject({ content: 'suspect' });
-    net.run(2 * HEALABLE_MS);
+    net.run(2 * IN_FLIGHT_MS_MAX);
     expect(what()).toMatchObject({ content: 'absent' });
     expect(net.events('b')).toContain('row_lost');
     expect(areEqual(net)).toBe(true);
@@ -402,7 +402,7 @@ describe('a row that went bad', () => {
     const ALONE = topologyOf(['a']);
     const net = pods({ a: [[9, 1]] }, ALONE);
     damage(net.pod('a'), 'rows', at);
-    net.run(4 * HEALABLE_MS);
+    net.run(4 * IN_FLIGHT_MS_MAX);
     expect(net.events('a')).toContain('row_lost');
     expect(net.ask(net.pod('a'), read(net, { key, want: 'digest' }))[0]).toMatchObject({ content: 'absent' });
   });
@@ -423,8 +423,8 @@ it('a row that listings would leave out is given back its name', () => {
   const net = readyNet(ABC, { repair: REPAIR }, []);
   const store = storeWith('a', ABC);
   let isWhole = false;
-  store.isNamed = () => isWhole;
-  store.name = () => void (isWhole = true);
+  store.isIndexed = () => isWhole;
+  store.reindex = () => void (isWhole = true);
   store.begin();
   putRow(store, KEYS[0] as Uint8Array, stateWith(1));
   store.commit();

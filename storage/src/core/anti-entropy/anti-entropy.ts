@@ -177,7 +177,7 @@ export class AntiEntropy {
       const builds = !parts.trees.isComplete && (this.hasWorked || !parts.walk.isBusy);
       if (builds) this.build(step, parts);
       else if (this.folds.isRunning)
-        budget.read(this.folds.step(BUILD_ROWS, (at) => this.replicas.settle(at)));
+        budget.read(this.folds.step(BUILD_ROWS, (at) => this.replicas.pruneIfDue(at)));
       else parts.walk.work(step);
       this.hasWorked = !builds;
     }
@@ -244,7 +244,7 @@ export class AntiEntropy {
   /** Merges what another owner has. */
   private take(step: Step, from: string, { walk }: Parts, message: MessageOf<'rowsResponse'>): void {
     if (this.options.store.readOnly) return;
-    const taken = this.replicas.takeStates(step, from, message.entries);
+    const taken = this.replicas.mergeFromPeer(step, from, message.entries);
     if (taken === undefined) return;
     for (const { prefix, isNew } of taken) walk.heard(prefix, step.now.monoMs, isNew);
     for (const { entry, prefix, isNew } of taken)
@@ -268,7 +268,7 @@ export class AntiEntropy {
     if (vanished > 0) step.effects.push(log('alarm', 'rows_vanished', { leaves: vanished }));
     if (unnamed.length === 0 || this.options.store.readOnly) return;
     step.effects.push(log('alarm', 'names_damaged', { names: unnamed.length }));
-    for (const at of unnamed) this.options.store.name(at);
+    for (const at of unnamed) this.options.store.reindex(at);
   }
 
   private askForRepairs(step: Step, { ring }: Parts): void {
@@ -298,7 +298,7 @@ export class AntiEntropy {
     const rows = rowsAt(this.options.store, prefix);
     const isLost = rows.some(({ kind }) => kind === 'corrupt');
     const lostMs = isLost ? this.repairs.lostSince(prefix, step.now.monoMs) : step.now.monoMs;
-    const waitsFrom = this.replicas.heal(step, rows, askedMs, lostMs);
+    const waitsFrom = this.replicas.completeRepair(step, rows, askedMs, lostMs);
     if (waitsFrom !== undefined) this.repairs.waits(prefix, waitsFrom);
     else this.repairs.done(prefix);
   }

@@ -5,8 +5,8 @@ import type { SipKey } from '@circlet/shared/hash/siphash.ts';
 import { FULL_KEY_BYTES_MAX } from '@circlet/shared/protocol/limits.ts';
 import { decodeTopology } from '@circlet/shared/ring/topology.ts';
 import { lastRound } from '../reaping/round-record.ts';
-import { OWES_NOTHING } from '../replica/replica.ts';
-import { decodeRow, encodeRow, type Row, seal, stateOf } from '../store/row.ts';
+import { NO_HINT_FIELDS } from '../replica/replica.ts';
+import { decodeRow, encodeRow, type Row, stateFields, stateOf } from '../store/row.ts';
 import { idsInMask } from '@circlet/shared/causality/single-attempt-mask.ts';
 import type { Locator, Store, Table } from '../store/store.ts';
 
@@ -121,7 +121,7 @@ function merged(before: Row | undefined, row: Row, digestKey: SipKey): Row {
     ...idsInMask(state, row.singleAttempt),
     ...idsInMask(other, before?.singleAttempt ?? ''),
   ]);
-  return { ...row, ...seal(digestKey, merge(other, state, singleAttempt).state, singleAttempt) };
+  return { ...row, ...stateFields(digestKey, merge(other, state, singleAttempt).state, singleAttempt) };
 }
 
-const OF_NO_LIFE = { own: undefined, suspectSince: undefined, changedIn: 0, ...OWES_NOTHING };
+const OF_NO_LIFE = { own: undefined, suspectSince: undefined, changedIn: 0, ...NO_HINT_FIELDS };

@@ -127,7 +127,7 @@ export class HintExchange {
 
   private take(step: Step, from: string, page: MessageOf<'hintPage'>): void {
     if (!this.pulls.expects(from, page) || this.store.readOnly) return;
-    const taken = this.replicas.takeStates(step, from, page.entries);
+    const taken = this.replicas.mergeFromPeer(step, from, page.entries);
     if (taken === undefined || taken.length < page.entries.length)
       step.effects.push(toPeer(from, { kind: 'hintRefused', why: 'unmerged' }));
     if (taken === undefined) return;

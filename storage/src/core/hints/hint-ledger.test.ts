@@ -116,7 +116,7 @@ describe('a hint', () => {
     ]);
     holder.discharge('b', KEY, digest);
     expect(holder.owed).toEqual([{ target: 'a', keys: 1 }]);
-    expect(holder.row(KEY)?.owed).toBe(0b001);
+    expect(holder.row(KEY)?.hintSlots).toBe(0b001);
     holder.discharge('a', KEY, digest);
     expect(holder.owed).toEqual([]);
     expect([holder.ledger.held, holder.row(KEY)]).toEqual([0, undefined]);
@@ -132,7 +132,7 @@ describe('a hint', () => {
     const third = holder.take(KEY, 0b010);
     const dots = stateOf(third).siblings.flatMap((sibling) => sibling.dots.map(({ counter }) => counter));
     expect(dots.toSorted((a, b) => a - b)).toEqual([1, 2, 3]);
-    expect([holder.ledger.held, third.owed]).toEqual([1, 0b010]);
+    expect([holder.ledger.held, third.hintSlots]).toEqual([1, 0b010]);
   });
 
   // Rule 5b: A pulls s1; before its ack is here, F merges w2 into the hint. The ack names s1.

@@ -6,10 +6,10 @@ import type { HintPage } from '@circlet/shared/protocol/hint.ts';
 import { REPLICAS_MAX } from '@circlet/shared/protocol/limits.ts';
 import type { StatePartSent } from '@circlet/shared/protocol/state-part.ts';
 import { type Counted, HintTally, type Owed, type Place } from './hint-tally.ts';
-import type { Before } from '../replica/replica.ts';
+import type { StoredRow } from '../replica/replica.ts';
 import { decodeRow, encodeRow, type Row } from '../store/row.ts';
 import { inFrames, partsOfRow } from '../transfer/state-parts.ts';
-import type { Locator, Part, Store } from '../store/store.ts';
+import type { Locator, ScanResult, Store } from '../store/store.ts';
 
 /** Of what a node holds for others. They work at admission only: what was acknowledged stays (protocol.md, rule 6). */
 export interface HintLimits {
@@ -97,14 +97,14 @@ export class HintLedger {
   }
 
   /** Whether there is room for what a hint is to become, which counts by what it adds. */
-  hasRoomFor(key: FullKey, before: Before, row: Row, { hintKeysMax, hintBytesMax }: HintLimits): boolean {
+  hasRoomFor(key: FullKey, before: StoredRow, row: Row, { hintKeysMax, hintBytesMax }: HintLimits): boolean {
     if (before === undefined && this.held >= hintKeysMax) return false;
     const had = before === undefined || before === 'corrupt' ? 0 : bytesOf(key, before);
     const added = bytesOf(key, row) - had;
     return added <= 0 || this.bytes + added <= hintBytesMax;
   }
 
-  put(at: Locator, before: Before, row: Row): void {
+  put(at: Locator, before: StoredRow, row: Row): void {
     this.store.put('hints', at, encodeRow(row));
     this.observer?.wrote(at);
     if (before === 'corrupt') this.foundLost();
@@ -186,7 +186,7 @@ export class HintLedger {
       changedIn: this.ring.topology.epoch,
     });
     this.tally.remove(this.counted(key, row));
-    if (next.owed === 0) {
+    if (next.hintSlots === 0) {
       this.store.delete('hints', at);
     } else {
       this.store.put('hints', at, encodeRow(next));
@@ -263,10 +263,11 @@ export class HintLedger {
   }
 
   /** The slots that are owed it. */
-  private placesOf(key: FullKey, { owed }: Row): readonly Place[] {
+  private placesOf(key: FullKey, { hintSlots }: Row): readonly Place[] {
     const first = this.vnode(key) * REPLICAS_MAX;
     const places: Place[] = [];
-    for (let slot = 0; slot < REPLICAS_MAX; slot++) if ((owed & (1 << slot)) !== 0) places.push(first + slot);
+    for (let slot = 0; slot < REPLICAS_MAX; slot++)
+      if ((hintSlots & (1 << slot)) !== 0) places.push(first + slot);
     return places;
   }
 
@@ -280,7 +281,7 @@ export class HintLedger {
       .writeReplicas(vnode)
       .filter(isOfLeft)
       .map((name) => ring.member(name)?.disk);
-    return { ...row, owed: left, covered: row.covered.filter((disk) => disks.includes(disk)) };
+    return { ...row, hintSlots: left, covered: row.covered.filter((disk) => disks.includes(disk)) };
   }
 
   private counted(key: FullKey, row: Row): Counted {
@@ -333,7 +334,7 @@ export const NO_KEY = new Uint8Array(0);
 const PAGE_BYTES = 256 * 1024;
 const PAGE_SCAN_STEP = 200;
 const PAGE_SCAN_MAX = 2000;
-const NOTHING: Part = { entries: [], isAll: true };
+const NOTHING: ScanResult = { entries: [], isAll: true };
 const STEP_ROWS = 500;
 const STEP_BYTES = 1024 * 1024;
 /** Rows read at once at start: states can be large. */

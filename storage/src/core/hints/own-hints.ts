@@ -44,7 +44,7 @@ export class OwnHints {
     const { key } = entry.at;
     const row = decodeRow(entry.value);
     const parts = partsOfRow(key, row);
-    const taken = this.replicas.takeStates(step, this.name, parts);
+    const taken = this.replicas.mergeFromPeer(step, this.name, parts);
     if (taken?.length === parts.length) this.hints.discharge(this.name, key, row.digest);
   }
 }

@@ -4,7 +4,7 @@ import { type SipKey, siphash } from '@circlet/shared/hash/siphash.ts';
 import { NOTHING_WHOLE, rowHash, wholeHash } from '@circlet/shared/merkle/hash.ts';
 import { rangeOf } from '@circlet/shared/merkle/range.ts';
 import { BUSY_ROWS_MAX, type BusyRow } from '@circlet/shared/protocol/reaping.ts';
-import type { Before } from '../replica/replica.ts';
+import type { StoredRow } from '../replica/replica.ts';
 import { stateOf } from '../store/row.ts';
 import type { Locator } from '../store/store.ts';
 
@@ -34,7 +34,7 @@ export class BusyRows {
   }
 
   /** The row is written in `epoch`, over `before`. */
-  written({ prefix, key }: Locator, before: Before, epoch: number): void {
+  written({ prefix, key }: Locator, before: StoredRow, epoch: number): void {
     if (epoch !== this.epoch || this.rows.size >= ROWS_MAX || this.ids >= IDS_MAX || before === 'corrupt')
       return;
     if (before !== undefined && (before.changedIn >= epoch || before.suspectSince !== undefined)) return;

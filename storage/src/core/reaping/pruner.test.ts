@@ -6,15 +6,15 @@ import { locate } from '../hints/hint-ledger.ts';
 import { MemoryStore } from '../store/memory-store.ts';
 import { DIGEST_KEY } from '../../../testing/one-key.ts';
 import { keysOwnedBy, ringOf, topologyOf } from '../../../testing/ring.ts';
-import { OWES_NOTHING } from '../replica/replica.ts';
-import { seal } from '../store/row.ts';
+import { NO_HINT_FIELDS } from '../replica/replica.ts';
+import { stateFields } from '../store/row.ts';
 import { Pruner } from './pruner.ts';
 
 it('only what the last round has cut is folded: who joined since the one before may have older rows from a backup', () => {
   const [key] = keysOwnedBy(ringOf(['a', 'b', 'c']), ['a'], 1);
   const at = locate(must(key, 'a key'));
-  const state = seal(DIGEST_KEY, emptyState, new Set());
-  const row = { ...state, own: undefined, suspectSince: undefined, changedIn: 2, ...OWES_NOTHING };
+  const state = stateFields(DIGEST_KEY, emptyState, new Set());
+  const row = { ...state, own: undefined, suspectSince: undefined, changedIn: 2, ...NO_HINT_FIELDS };
   const isFolded = (cut: number) => {
     const topology = topologyOf(['a', 'b', 'c'], 10);
     const epochs = [9, ...topology.owners.slice(1).map(() => cut)];

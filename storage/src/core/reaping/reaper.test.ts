@@ -1,7 +1,7 @@
 import { CLOCK_ERROR_MS } from '@circlet/shared/protocol/limits.ts';
 import type { ReapReady } from '@circlet/shared/protocol/reaping.ts';
 import { describe, expect, it } from 'vitest';
-import { HEALABLE_MS } from '../replica/replica.ts';
+import { IN_FLIGHT_MS_MAX } from '../replica/replica.ts';
 import { copyOf } from '../../../testing/one-key.ts';
 import { type Net, readyNet, storeWith } from '../../../testing/pods.ts';
 import { FIVE, lead } from '../../../testing/requests.ts';
@@ -47,7 +47,7 @@ describe('a pod says in its pulse what it waits for before a reap round', () => 
     call(net, 'c', -CLOCK_ERROR_MS);
     expect(told(net, 'c')).toEqual(READY);
     // A calls itself, and has nobody's clock to go by but its own.
-    net.run(HEALABLE_MS + 1_000);
+    net.run(IN_FLIGHT_MS_MAX + 1_000);
     expect(net.messages('reapRequest', 'a').length).toBeGreaterThan(0);
     expect(told(net, 'a')).toEqual(READY);
   });

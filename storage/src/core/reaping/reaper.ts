@@ -10,7 +10,7 @@ import type { BusyRow, Obstacle, ReapReady, ReapTold } from '@circlet/shared/pro
 import { type Ring, successorOf, type Topology } from '@circlet/shared/ring/topology.ts';
 import type { Trees } from '../anti-entropy/trees.ts';
 import { toPeer, type Step } from '../effects.ts';
-import { HEALABLE_MS } from '../replica/replica.ts';
+import { IN_FLIGHT_MS_MAX } from '../replica/replica.ts';
 import type { Store } from '../store/store.ts';
 import { compareOwners } from './comparison.ts';
 import type { Pruner } from './pruner.ts';
@@ -125,7 +125,7 @@ export class Reaper {
     if (ring === undefined) return undefined;
     this.startedMs ??= step.now.monoMs;
     // So long after it the next one can be called for.
-    if (step.now.monoMs - this.lastCutMs > HEALABLE_MS) this.had = this.options.folds.busy = undefined;
+    if (step.now.monoMs - this.lastCutMs > IN_FLIGHT_MS_MAX) this.had = this.options.folds.busy = undefined;
     const { had } = this;
     const { reaping } = ring.topology;
     const atMs = Math.max(0, Math.floor(step.now.wallMs));
@@ -231,7 +231,7 @@ export class Reaper {
     // A wall clock that was far ahead then would not say so for years.
     const isTime = quietMs >= everyMs || wallMs >= lastMs + everyMs || wallMs < lastMs;
     // Every epoch has what is under way begin again: one that came to nothing is followed by the next an hour later, not a minute.
-    const leastMs = Math.max(HEALABLE_MS, everyMs / 24);
+    const leastMs = Math.max(IN_FLIGHT_MS_MAX, everyMs / 24);
     if (!isTime || quietMs < leastMs || monoMs < this.nextCallMs) return undefined;
     this.nextCallMs = monoMs + RETRY_MS;
     const atMs = Math.max(0, Math.floor(wallMs));

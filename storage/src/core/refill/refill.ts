@@ -120,7 +120,7 @@ export class Refill {
     if (!isFurther || reached < open.first || reached > source.end)
       throw new DecodeError('an answer about another stretch');
     if (!isPage({ page, pages })) throw new DecodeError('not a page of an answer');
-    const taken = this.replicas.takeStates(step, from, entries);
+    const taken = this.replicas.mergeFromPeer(step, from, entries);
     // Something did not fit: the stretch is asked about again, by the tick.
     if (taken === undefined || taken.length !== entries.length) return;
     // Each life of an owner answers a copy of the question, and their pages do not make one answer.

@@ -78,7 +78,7 @@ export class RestoredRows {
       this.ring,
       (vnode) => this.ring.slotOf(vnode, this.name) < 0,
     );
-    this.owing.step((entries) => this.replicas.owe(step, entries));
+    this.owing.step((entries) => this.replicas.convertToHints(step, entries));
     if (this.owing.isDone) this.store.writeMeta(SORTED, Uint8Array.of(ALL));
   }
 

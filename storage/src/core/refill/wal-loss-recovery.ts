@@ -1,7 +1,7 @@
 import type { Liveness } from '@circlet/shared/swim/member.ts';
 import type { MessageOf } from '@circlet/shared/protocol/message.ts';
 import { log, type Step } from '../effects.ts';
-import { HEALABLE_MS } from '../replica/replica.ts';
+import { IN_FLIGHT_MS_MAX } from '../replica/replica.ts';
 import type { Replicas } from '../replica/replicas.ts';
 import type { Store } from '../store/store.ts';
 import type { Refill } from './refill.ts';
@@ -34,12 +34,12 @@ export class Recall {
     if (!this.replicas.mayHaveLostCommits) return;
     const { monoMs } = step.now;
     this.bornMs ??= monoMs;
-    if (monoMs <= this.bornMs + HEALABLE_MS || this.store.readOnly) return;
+    if (monoMs <= this.bornMs + IN_FLIGHT_MS_MAX || this.store.readOnly) return;
     this.refill ??= begin();
     this.refill.tick(step, (name) => status(name) === 'alive');
     if (!this.refill.isDone) return;
     this.refill = undefined;
-    this.replicas.recalled();
+    this.replicas.markRecovered();
     step.effects.push(log('info', 'recalled'));
   }
 

@@ -5,7 +5,11 @@ it('an allowance for one read holds for that read of that coordinator alone', ()
   const allowances = new Allowances();
   allowances.add('p', { readId: undefined, bytes: 10 });
   allowances.add('p', { readId: 7, bytes: 500 });
-  expect([allowances.of('p', 7), allowances.of('p', 8), allowances.of('q', 7)]).toEqual([500, 10, undefined]);
+  expect([allowances.bytesFor('p', 7), allowances.bytesFor('p', 8), allowances.bytesFor('q', 7)]).toEqual([
+    500,
+    10,
+    undefined,
+  ]);
 });
 
 it('allowances of coordinators that have ended are dropped, and that of one which renews it is kept', () => {
@@ -14,5 +18,5 @@ it('allowances of coordinators that have ended are dropped, and that of one whic
     allowances.add(`ended ${n}`, { readId: undefined, bytes: 10 });
     if (n % 500 === 0) allowances.add('running', { readId: undefined, bytes: 20 });
   }
-  expect([allowances.of('ended 0', 1), allowances.of('running', 1)]).toEqual([undefined, 20]);
+  expect([allowances.bytesFor('ended 0', 1), allowances.bytesFor('running', 1)]).toEqual([undefined, 20]);
 });

@@ -2,9 +2,9 @@ import type { Allowance } from '@circlet/shared/protocol/allowance.ts';
 
 /** How many bytes each coordinator process has room for in the reply to a read (`protocol/allowance.ts`). */
 export class Allowances {
-  /** By the boot id of the coordinator; the one that was renewed longest ago is first. */
-  private readonly standing = new Map<string, number>();
-  /** An allowance for one read comes right before that read, so only the last is kept. */
+  /** The default allowance of each coordinator, by boot id, least recently renewed first. */
+  private readonly defaults = new Map<string, number>();
+  /** An allowance for a single read arrives right before that read, so only the last one is kept. */
   private last: (Allowance & { readonly boot: string }) | undefined;
 
   add(boot: string, { readId, bytes }: Allowance): void {
@@ -12,18 +12,18 @@ export class Allowances {
       this.last = { boot, readId, bytes };
       return;
     }
-    this.standing.delete(boot);
-    this.standing.set(boot, bytes);
-    for (const oldest of this.standing.keys()) {
-      if (this.standing.size <= COORDINATORS_MAX) break;
-      this.standing.delete(oldest);
+    this.defaults.delete(boot);
+    this.defaults.set(boot, bytes);
+    for (const oldest of this.defaults.keys()) {
+      if (this.defaults.size <= COORDINATORS_MAX) break;
+      this.defaults.delete(oldest);
     }
   }
 
-  /** Undefined for a coordinator that has set no limit. */
-  of(boot: string, readId: number): number | undefined {
+  /** Returns the allowance for a read; undefined if the coordinator has set no limit. */
+  bytesFor(boot: string, readId: number): number | undefined {
     const { last } = this;
-    return last?.readId === readId && last.boot === boot ? last.bytes : this.standing.get(boot);
+    return last?.readId === readId && last.boot === boot ? last.bytes : this.defaults.get(boot);
   }
 }
 

@@ -8,16 +8,16 @@ import { stateOf } from '../store/row.ts';
 import type { Store } from '../store/store.ts';
 
 /**
- * What this owner has of a stretch of keys in the order of their bytes. Rows lie in ring order, so the store keeps their names a
- * second time; a name whose row is gone says nothing.
+ * Builds the reply to a `list` request: this owner's keys in a range, in byte order. Rows are stored in ring
+ * order, so the keys come from the store's key index. An index entry whose row is gone is skipped.
  */
-export function tellNames(
+export function listKeys(
   store: Store,
   replicas: Replicas,
   vnodes: number,
   { id, from, end, vnodes: wanted, withDead }: List,
 ): MessageOf<'listReply'> {
-  const found = store.names(from, end, NAMES_MAX);
+  const found = store.scanKeys(from, end, NAMES_MAX);
   const names: ListedName[] = [];
   let bytes = 0;
   for (const { key, prefix } of found) {
@@ -25,7 +25,7 @@ export function tellNames(
     if (((wanted[vnode >> 3] ?? 0) & (1 << (vnode & 7))) === 0) continue;
     const row = replicas.find('rows', { prefix, key });
     if (row === undefined) continue;
-    const name = isRow(row) && row.suspectSince === undefined ? nameOf(key, row) : unsure(key);
+    const name = isRow(row) && row.suspectSince === undefined ? toListEntry(key, row) : unsure(key);
     if (withDead || name.lives !== 'no') names.push(name);
     if (isRow(row)) bytes += row.state.length;
     if (bytes >= BYTES_MAX) return { kind: 'listReply', id, names, reached: behind(key) };
@@ -35,7 +35,7 @@ export function tellNames(
   return { kind: 'listReply', id, names, reached };
 }
 
-function nameOf(key: Uint8Array, row: Parameters<typeof stateOf>[0]): ListedName {
+function toListEntry(key: Uint8Array, row: Parameters<typeof stateOf>[0]): ListedName {
   const state = stateOf(row);
   const [first, ...others] = state.siblings;
   const { digest } = row;
@@ -48,7 +48,7 @@ function nameOf(key: Uint8Array, row: Parameters<typeof stateOf>[0]): ListedName
 
 const unsure = (key: Uint8Array): ListedName => ({ key, digest: NO_DIGEST, lives: 'unsure', untilMs: 0 });
 
-/** Half a millisecond to one of the thread that answers requests. */
+/** Bounds the time on the thread that serves requests to between 0.5 and 1 ms. */
 const NAMES_MAX = 100;
-/** Each row is loaded whole, and a hundred can have 800 MiB. */
+/** Each row is loaded in full, and a hundred rows can take 800 MiB. */
 const BYTES_MAX = 4 * 1024 * 1024;

@@ -12,38 +12,47 @@ import { NO_DIGEST, NO_STATE, type RefusalReason } from '@circlet/shared/protoco
 import { checkFullKey, type FullKey } from '@circlet/shared/ring/key.ts';
 import { positionOf, vnodeOf } from '@circlet/shared/ring/position.ts';
 import { log, send, type Step } from '../effects.ts';
-import { tellNames } from './listing.ts';
+import { listKeys } from './listing.ts';
 import { Allowances } from './allowances.ts';
 import type { HintExchange } from '../hints/hint-exchange.ts';
 import type { Readiness } from '../cluster/readiness.ts';
-import { type Before, lead, mergeInto } from './replica.ts';
-import { alarmOnDoubleDots, isRow, type Place, type Replicas, type ReplicasOptions } from './replicas.ts';
+import { type StoredRow, lead, mergeInto } from './replica.ts';
+import {
+  alarmOnDoubleDots,
+  isRow,
+  type KeyPlacement,
+  type Replicas,
+  type ReplicasOptions,
+} from './replicas.ts';
 import { type Row, stateOf } from '../store/row.ts';
 import { idsInMask } from '@circlet/shared/causality/single-attempt-mask.ts';
 import type { Locator, Table } from '../store/store.ts';
 import type { TopologyExchange } from '../cluster/topology-exchange.ts';
 
-type Change = MessageOf<'lead'> | MessageOf<'merge'>;
+type WriteRequest = MessageOf<'lead'> | MessageOf<'merge'>;
 
-/** What coordinators ask of replicas: to read, to lead a write, and to merge one. Only a ready node does it. */
+/**
+ * Serves the requests of coordinators: `read`, `list`, and the two phases of a write, `lead` and `merge`.
+ * Only a ready node serves them. The host sends each reply after the step's writes are committed.
+ */
 export class ReplicaRequests {
   readonly allowances = new Allowances();
   private readonly options: ReplicasOptions;
   private readonly replicas: Replicas;
-  private readonly exchange: HintExchange;
+  private readonly hintExchange: HintExchange;
   private readonly topologies: TopologyExchange;
   private readonly readiness: Readiness;
 
   constructor(
     options: ReplicasOptions,
     replicas: Replicas,
-    exchange: HintExchange,
+    hintExchange: HintExchange,
     topologies: TopologyExchange,
     readiness: Readiness,
   ) {
     this.options = options;
     this.replicas = replicas;
-    this.exchange = exchange;
+    this.hintExchange = hintExchange;
     this.topologies = topologies;
     this.readiness = readiness;
   }
@@ -56,7 +65,7 @@ export class ReplicaRequests {
 
   private reasonToRefuse(step: Step, from: FrameHeader, message: ReplicaRequest): RefusalReason | undefined {
     if (from.toBoot !== this.options.boot) return 'wrong_boot';
-    // A deadline further away than any that is given comes from a sender that has our clock wrong.
+    // A deadline beyond the longest timeout means that the sender's estimate of our clock is wrong.
     const leftMs = message.deadlineMs - step.now.monoMs;
     if (leftMs < 0 || leftMs > TIMEOUT_MS_MAX + CLOCK_ERROR_MS) return 'expired';
     if (!this.topologies.isShared(step, from)) return 'wrong_epoch';
@@ -73,7 +82,7 @@ export class ReplicaRequests {
       }
       checkFullKey(message.key);
       if (message.kind === 'read') this.read(step, from, message);
-      else this.change(step, from, message);
+      else this.write(step, from, message);
     } catch (error) {
       if (!(error instanceof DecodeError)) throw error;
       step.effects.push(log('warn', 'bad_state', { from: from.name, reason: error.message }));
@@ -84,13 +93,14 @@ export class ReplicaRequests {
     const { replicas, options } = this;
     const { ring } = replicas;
     if (ring === undefined || replicas.isRefilling) refuse(step, from, message, 'not_ready');
-    else step.effects.push(send(addressOf(from), tellNames(options.store, replicas, ring.vnodes, message)));
+    else step.effects.push(send(addressOf(from), listKeys(options.store, replicas, ring.vnodes, message)));
   }
 
   private read(step: Step, from: FrameHeader, message: MessageOf<'read'>): void {
-    const { at, isOwner: isKeeper, isRead } = this.replicas.place(message.key);
-    // What it took as a fallback, before it came to keep the key, it holds until the owners have it.
-    const mayHold = isKeeper && !isRead && !this.replicas.mayHaveLostCommits;
+    const { at, isWriteReplica: isKeeper, isAuthoritative } = this.replicas.place(message.key);
+    // Hints taken as a fallback, before this node became a write replica of the key, stay until the owners
+    // have them.
+    const mayHold = isKeeper && !isAuthoritative && !this.replicas.mayHaveLostCommits;
     const bytes =
       (mayHold || !isKeeper ? this.oversize(from, message, 'hints', at) : undefined) ??
       (isKeeper ? this.oversize(from, message, 'rows', at) : undefined);
@@ -111,14 +121,16 @@ export class ReplicaRequests {
       parts: 1,
       state: NO_STATE,
       shownIn: this.replicas.epoch,
-      hintHolders: isOwner ? this.exchange.owedBy(step) : [],
+      hintHolders: isOwner ? this.hintExchange.owedBy(step) : [],
     };
     const reply = (fields: Partial<MessageOf<'readReply'>>) =>
       step.effects.push(send(addressOf(from), { ...answer, ...fields }));
-    const row = isHolder ? this.heldAndKept(step, at) : this.replicas.find(isOwner ? 'rows' : 'hints', at);
-    // What was lost with the disk, or an owner-to-be has not got yet, may be on its way here still: nothing that is here, or
-    // is not, can be vouched for.
-    const isUnsure = isOwner && !isRead;
+    const row = isHolder
+      ? this.hintMergedWithRow(step, at)
+      : this.replicas.find(isOwner ? 'rows' : 'hints', at);
+    // A refilling owner or a transition replica may still be missing writes, so neither a row nor its absence
+    // is authoritative.
+    const isUnsure = isOwner && !isAuthoritative;
     if (row === undefined) {
       reply(isOwner ? { content: isUnsure ? 'suspect' : 'absent' } : { role: 'stranger' });
       return;
@@ -138,7 +150,8 @@ export class ReplicaRequests {
         shownIn,
       });
     } else {
-      // What a suspect row has counts for nothing, and can still be what another damaged row has lost.
+      // A suspect row's state does not count towards the quorum, but may hold what another corrupt row has
+      // lost.
       const content = isSuspect ? 'suspect' : 'state';
       const states = inParts(row.state);
       states.forEach((state, part) => {
@@ -155,72 +168,79 @@ export class ReplicaRequests {
     }
   }
 
-  /** The size of a row that the coordinator has no room for. Reads of the digest are held to it too: they load the whole row. */
+  /**
+   * Returns the row's size if it exceeds the coordinator's allowance. This applies to digest reads too: they
+   * load the whole row.
+   */
   private oversize(
     from: FrameHeader,
     { id }: MessageOf<'read'>,
     table: Table,
     at: Locator,
   ): number | undefined {
-    const bytesMax = this.allowances.of(from.boot, id);
+    const bytesMax = this.allowances.bytesFor(from.boot, id);
     return bytesMax === undefined ? undefined : this.options.store.sizeAbove(table, at, bytesMax);
   }
 
-  /** A hint, with what has come since of a key that this node has come to keep: a delete of it may be among that. */
-  private heldAndKept(step: Step, at: Locator): Before {
+  /**
+   * Returns the hint merged with this node's own row of the key, which may hold later writes, including a
+   * delete.
+   */
+  private hintMergedWithRow(step: Step, at: Locator): StoredRow {
     const [hint, own] = [this.replicas.find('hints', at), this.replicas.find('rows', at)];
     if (!isRow(hint) || !isRow(own) || (hint.suspectSince ?? own.suspectSince) !== undefined) return hint;
     const state = decodeState(hint.state);
     const [singleAttempt, minter] = [idsInMask(state, hint.singleAttempt), this.replicas.minter(step)];
-    const both = mergeInto(own, { state, requires: [] }, singleAttempt, undefined, minter, {
-      owed: 0,
+    const merged = mergeInto(own, { state, requires: [] }, singleAttempt, undefined, minter, {
+      hintSlots: 0,
       wallMs: 0,
     });
-    return both.kind === 'merged' ? (both.row ?? own) : hint;
+    return merged.kind === 'merged' ? (merged.row ?? own) : hint;
   }
 
-  private change(step: Step, from: FrameHeader, message: Change): void {
+  private write(step: Step, from: FrameHeader, message: WriteRequest): void {
     const place = this.replicas.place(message.key);
-    const before = this.replicas.find(place.isOwner ? 'rows' : 'hints', place.at);
-    const barred = this.barred(place.isOwner, message, before);
-    if (barred !== undefined) refuse(step, from, message, barred);
+    const before = this.replicas.find(place.isWriteReplica ? 'rows' : 'hints', place.at);
+    const fallbackRefusal = this.fallbackRefusal(place.isWriteReplica, message, before);
+    if (fallbackRefusal !== undefined) refuse(step, from, message, fallbackRefusal);
     else if (message.kind === 'merge') this.merge(step, from, message, place, before);
     else this.lead(step, from, message, place, before);
   }
 
+  /** Handles the first phase of a write: mints its dot, stores it, and replies with the dot. */
   private lead(
     step: Step,
     from: FrameHeader,
     message: MessageOf<'lead'>,
-    { at, isOwner }: Place,
-    before: Before,
+    { at, isWriteReplica }: KeyPlacement,
+    before: StoredRow,
   ): void {
     const bytes = isRow(before) ? before.state.length : 0;
-    if (bytes > HEAVY_ROW_BYTES && this.allowances.of(from.boot, message.id) !== undefined)
+    if (bytes > HEAVY_ROW_BYTES && this.allowances.bytesFor(from.boot, message.id) !== undefined)
       step.effects.push(send(addressOf(from), { kind: 'oversize', id: message.id, bytes }));
     if (this.isBehind(message, before)) {
       refuse(step, from, message, 'incomplete');
       return;
     }
-    const owed = isOwner ? 0 : this.slotsOwed(message, before);
-    const result = lead(before, message, this.replicas.minter(step), { owed, wallMs: step.now.wallMs });
+    const hintSlots = isWriteReplica ? 0 : this.targetSlots(message, before);
+    const result = lead(before, message, this.replicas.minter(step), { hintSlots, wallMs: step.now.wallMs });
     if (result.kind === 'refused') {
       if (result.reason === 'sequence_passed')
         step.effects.push(send(addressOf(from), { kind: 'sequencePassed', id: message.id }));
       else refuse(step, from, message, result.reason);
       return;
     }
-    if (this.isTooMuch(isOwner, message.key, before, result.row)) {
+    if (this.exceedsHintLimits(isWriteReplica, message.key, before, result.row)) {
       refuse(step, from, message, 'busy');
       return;
     }
     this.replicas.mutations++;
     this.replicas.serial = result.serial;
-    if (result.row !== undefined) this.replicas.write(step, isOwner, at, before, result.row);
-    else if (!isOwner) this.oweMore(step, at, before, owed);
+    if (result.row !== undefined) this.replicas.write(step, isWriteReplica, at, before, result.row);
+    else if (!isWriteReplica) this.addTargetSlots(step, at, before, hintSlots);
     alarmOnDoubleDots(step, result.doubleDots);
     const after = result.row ?? before;
-    const led = {
+    const reply = {
       kind: 'leadReply' as const,
       id: message.id,
       outcome: result.outcome,
@@ -230,25 +250,27 @@ export class ReplicaRequests {
       ttlSeconds: result.ttlSeconds,
       shownIn: this.replicas.shownIn(after),
     };
-    const isTold = result.outcome === 'closed' || isTruncated(message.context);
-    const states = isTold && isRow(after) ? inParts(after.state) : [NO_STATE];
+    const includesState = result.outcome === 'closed' || isTruncated(message.context);
+    const states = includesState && isRow(after) ? inParts(after.state) : [NO_STATE];
     states.forEach((state, part) => {
-      step.effects.push(send(addressOf(from), { ...led, part, parts: states.length, state }));
+      step.effects.push(send(addressOf(from), { ...reply, part, parts: states.length, state }));
     });
   }
 
+  /** Handles the second phase of a write, or a read repair: merges the state that the coordinator sent. */
   private merge(
     step: Step,
     from: FrameHeader,
     message: MessageOf<'merge'>,
-    { at, isOwner }: Place,
-    before: Before,
+    { at, isWriteReplica }: KeyPlacement,
+    before: StoredRow,
   ): void {
-    const owed = isOwner ? 0 : this.slotsOwed(message, before);
+    const hintSlots = isWriteReplica ? 0 : this.targetSlots(message, before);
     const incoming = decodeState(message.state);
-    const hinting = { owed, wallMs: step.now.wallMs };
+    const hinting = { owed: hintSlots, wallMs: step.now.wallMs };
     const part = { state: incoming, requires: message.requires };
-    // The deadline is that of the read which asked the others: so long before it at most was it begun.
+    // The deadline is that of the read that collected the other owners' states, so that read began no earlier
+    // than this.
     const readMs = message.deadlineMs - TIMEOUT_MS_MAX - CLOCK_ERROR_MS;
     const othersReadMs = message.clearsSuspect ? readMs : undefined;
     const result = mergeInto(
@@ -269,72 +291,95 @@ export class ReplicaRequests {
       return;
     }
     if (result.kind === 'overfull') throw new DecodeError('too many dots of one write');
-    if (result.kind === 'merged' && this.isTooMuch(isOwner, message.key, before, result.row)) {
+    if (result.kind === 'merged' && this.exceedsHintLimits(isWriteReplica, message.key, before, result.row)) {
       refuse(step, from, message, 'busy');
       return;
     }
     this.replicas.mutations++;
-    this.replicas.keep(step, isOwner, at, before, result);
+    this.replicas.storeMerged(step, isWriteReplica, at, before, result);
     step.effects.push(send(addressOf(from), { kind: 'mergeReply', id: message.id }));
   }
 
   /**
-   * The context of the write is cut, and this replica has not seen all its dots, so it may not know what the context leaves out.
-   * A context from an earlier cluster, or from before the last reap round, may name dots that no replica has any more.
+   * Returns whether the write's context is truncated and names dots that this replica has not seen, in which
+   * case the replica may not know what the context omits. Contexts from an earlier cluster, or from before
+   * the last reap round, are exempt: they may name dots that no replica has any more.
    */
-  private isBehind({ key, context, writeId, reconfirms }: MessageOf<'lead'>, before: Before): boolean {
+  private isBehind({ key, context, writeId, reconfirms }: MessageOf<'lead'>, before: StoredRow): boolean {
     const { ring } = this.replicas;
     if (!isTruncated(context) || reconfirms.length > 0 || ring === undefined) return false;
-    const cut = ring.reapEpochOf(vnodeOf(positionOf(key), ring.vnodes));
-    if (context.epoch === undefined || context.epoch < cut) return false;
+    const reapEpoch = ring.reapEpochOf(vnodeOf(positionOf(key), ring.vnodes));
+    if (context.epoch === undefined || context.epoch < reapEpoch) return false;
     const { history, supersededIds } = isRow(before) ? stateOf(before) : emptyState;
     return !covers(history, context.history) && !isAmong(supersededIds, writeId);
   }
 
-  /** Why a write may not be taken here, whatever it says. */
-  private barred(isOwner: boolean, { hintSlots }: Change, before: Before): RefusalReason | undefined {
+  /**
+   * Returns why this node cannot act as a fallback for the write, whatever its content; undefined if it can,
+   * or need not.
+   */
+  private fallbackRefusal(
+    isOwner: boolean,
+    { hintSlots }: WriteRequest,
+    before: StoredRow,
+  ): RefusalReason | undefined {
     if (isOwner) return undefined;
     if (hintSlots === 0 || (hintSlots & ~this.replicas.allSlots) !== 0) return 'not_owner';
-    // What has gone bad is no hint that it was free of when it said so.
-    return this.mayBeGoneSoon && !isRow(before) ? 'not_owner' : undefined;
+    // Only an intact hint shows that this node has not yet reported having none; a corrupt entry does not.
+    return this.mayLeaveSoon && !isRow(before) ? 'not_owner' : undefined;
   }
 
-  /** A hint that there is no room for. One that is held and becomes no larger always has some (rule 6). */
-  private isTooMuch(isOwner: boolean, key: FullKey, before: Before, row: Row | undefined): boolean {
+  /**
+   * Returns whether storing the row as a hint would exceed the hint limits. A held hint that does not grow
+   * always fits (rule 6).
+   */
+  private exceedsHintLimits(
+    isOwner: boolean,
+    key: FullKey,
+    before: StoredRow,
+    row: Row | undefined,
+  ): boolean {
     if (isOwner || row === undefined) return false;
     return this.replicas.hints?.hasRoomFor(key, before, row, this.options) === false;
   }
 
-  /** A hint whose row is damaged no longer says whom it was owed to: what replaces it is owed to everybody. */
-  private slotsOwed({ hintSlots }: Change, before: Before): number {
+  /**
+   * Returns the slots to add to the hint. A corrupt hint's targets are unknown, so its replacement is for all
+   * slots.
+   */
+  private targetSlots({ hintSlots }: WriteRequest, before: StoredRow): number {
     return before === 'corrupt' ? this.replicas.allSlots : hintSlots;
   }
 
   /**
-   * It has said, or is about to, that it holds no hints, and goes with the next topology; or it is on its way in, and goes when
-   * that is cancelled. Hints would go along (rule 6).
+   * Whether this node could leave the topology with a new hint undelivered (rule 6). A leaving node in the
+   * switching phase has reported, or is about to report, that it holds no hints. A joining node is removed if
+   * the join is cancelled.
    */
-  private get mayBeGoneSoon(): boolean {
+  private get mayLeaveSoon(): boolean {
     const { ring } = this.replicas;
     const state = ring?.member(this.options.name)?.state;
     return state === 'joining' || (state === 'leaving' && ring?.topology.move?.phase === 'switching');
   }
 
-  /** A twin attempt that found its write held here still stands in for its slots. */
-  private oweMore(step: Step, at: Locator, before: Before, owed: number): void {
-    if (!isRow(before) || (before.owed | owed) === before.owed) return;
-    this.replicas.write(step, false, at, before, { ...before, owed: before.owed | owed });
+  /**
+   * Adds target slots to a hint that already holds the write: a duplicate attempt may be a fallback for other
+   * slots.
+   */
+  private addTargetSlots(step: Step, at: Locator, before: StoredRow, hintSlots: number): void {
+    if (!isRow(before) || (before.hintSlots | hintSlots) === before.hintSlots) return;
+    this.replicas.write(step, false, at, before, { ...before, hintSlots: before.hintSlots | hintSlots });
   }
 }
 
-/** Says no, with our clock: the sender may have it wrong (protocol.md, rule 15). */
+/** Sends a refusal. It carries our clock, so that the sender can correct its estimate (rule 15). */
 function refuse(step: Step, to: FrameHeader, { id }: ReplicaRequest, reason: RefusalReason): void {
   const monoMs = Math.floor(step.now.monoMs);
   step.effects.push(send(addressOf(to), { kind: 'refused', id, reason, monoMs }));
   step.effects.push(log('debug', 'request_refused', { reason }));
 }
 
-/** The state as it is when it fits a frame, else in parts for a coordinator that assembles them (rule 3). */
+/** Splits a state that does not fit a frame into parts, which the coordinator reassembles (rule 3). */
 function inParts(state: Uint8Array): readonly Uint8Array[] {
   if (state.length <= STATE_PART_BYTES_MAX) return [state];
   return partsOf(decodeState(state), STATE_PART_BYTES_MAX).map((part) => encodeState(part.state));

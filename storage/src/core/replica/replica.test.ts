@@ -26,7 +26,7 @@ import {
   writes,
 } from '../../../testing/one-key.ts';
 import { lead, mergeInto } from './replica.ts';
-import { decodeRow, encodeRow, seal, stateOf } from '../store/row.ts';
+import { decodeRow, encodeRow, stateFields, stateOf } from '../store/row.ts';
 
 const [X, Y, Z] = [copyOf(1), copyOf(2), copyOf(3)];
 const tombstone = (n: number) => copyOf(n, { deleted: true, body: new Uint8Array(0) });
@@ -157,7 +157,7 @@ describe('law 3: no dot is issued twice', () => {
     put(a, X);
     const { actor } = a.row.own ?? { actor: '' };
     const ahead = { ...a.state, history: historyOf([1, 2, 3].map((counter) => ({ actor, counter }))) };
-    a.bytes = encodeRow({ ...a.row, ...seal(DIGEST_KEY, ahead, new Set()) });
+    a.bytes = encodeRow({ ...a.row, ...stateFields(DIGEST_KEY, ahead, new Set()) });
     expect(put(a, Y).dots).toEqual([{ actor: makeActor('a', a.boot, 2), counter: 1 }]);
   });
 
@@ -177,7 +177,7 @@ describe('law 3: no dot is issued twice', () => {
   it('an actor that has left the history is never extended', () => {
     const a = new Replica('a');
     put(a, X);
-    a.bytes = encodeRow({ ...a.row, ...seal(DIGEST_KEY, emptyState, new Set()) });
+    a.bytes = encodeRow({ ...a.row, ...stateFields(DIGEST_KEY, emptyState, new Set()) });
     expect(put(a, Y).dots).toEqual([{ actor: makeActor('a', a.boot, 2), counter: 1 }]);
   });
 
@@ -402,7 +402,10 @@ function closing(count: number, first = 0): KeyState {
 it('a lead stores a write that was delayed past its own TTL, and the next write removes it', () => {
   const a = new Replica('a');
   const leads = (copy: Copy, more: object) => {
-    const result = lead(a.before, leadOf(copy, emptyContext, more), a.minter, { owed: 0, wallMs: 60_000 });
+    const result = lead(a.before, leadOf(copy, emptyContext, more), a.minter, {
+      hintSlots: 0,
+      wallMs: 60_000,
+    });
     assert(result.kind === 'led' && result.row !== undefined, 'it is led');
     [a.bytes, a.serial] = [encodeRow(result.row), result.serial];
     return writes(a.state);
@@ -639,7 +642,7 @@ describe('parts of a state', () => {
     const parts = partsOf(a.state, 1500);
     const deliver = (i: number) => {
       const part = parts[i] ?? { state: emptyState, requires: [] };
-      const result = mergeInto(b.before, part, [], undefined, b.minter, { owed: 0, wallMs: 0 });
+      const result = mergeInto(b.before, part, [], undefined, b.minter, { hintSlots: 0, wallMs: 0 });
       if (result.kind === 'merged' && result.row !== undefined) b.bytes = encodeRow(result.row);
       return result.kind;
     };
@@ -700,7 +703,7 @@ describe('a row', () => {
     const [a, b] = [new Replica('a'), new Replica('b')];
     b.merge(put(a, X).delta);
     expect(b.row.digest).toBe(a.row.digest);
-    expect(seal(sipKey(new Uint8Array(16).fill(8)), a.state, new Set()).digest).not.toBe(a.row.digest);
+    expect(stateFields(sipKey(new Uint8Array(16).fill(8)), a.state, new Set()).digest).not.toBe(a.row.digest);
     put(b, Y);
     expect(b.row.digest).not.toBe(a.row.digest);
   });
@@ -725,11 +728,11 @@ describe('a row', () => {
   it('is young again only when nothing was owed: a hint has the age of its oldest write', () => {
     const f = new Replica('f');
     f.lead(leadOf(X), 0b001);
-    expect([f.row.owed, f.row.hintedAtMs]).toEqual([0b001, 50]);
+    expect([f.row.hintSlots, f.row.hintedAtMs]).toEqual([0b001, 50]);
     const later = mergeInto(f.before, { state: joined(), requires: [] }, [], undefined, f.minter, {
-      owed: 0b100,
+      hintSlots: 0b100,
       wallMs: 99,
     });
-    expect(later).toMatchObject({ row: { owed: 0b101, hintedAtMs: 50 } });
+    expect(later).toMatchObject({ row: { hintSlots: 0b101, hintedAtMs: 50 } });
   });
 });

@@ -33,31 +33,36 @@ import {
   TIMEOUT_MS_MAX,
 } from '@circlet/shared/protocol/limits.ts';
 import type { Lead, Led, RefusalReason } from '@circlet/shared/protocol/replica.ts';
-import { type Row, seal, stateOf } from '../store/row.ts';
+import { type Row, stateFields, stateOf } from '../store/row.ts';
 import { idsInMask } from '@circlet/shared/causality/single-attempt-mask.ts';
 
 /**
- * The rules of one replica for one key, as functions from the row before to the row after. What `before` is:
- * `undefined` when nothing is held, `'corrupt'` when something was and cannot be read.
+ * What a replica has stored for a key: a row, `undefined` if nothing, or `'corrupt'` if the entry fails its
+ * checksum.
+ *
+ * This file holds the rules of one replica for one key, as pure functions from the stored row to the next
+ * row. A PUT or DELETE calls {@link lead} on one replica, which mints the write's dot, and then
+ * {@link mergeInto} on the others.
  */
-export type Before = Row | 'corrupt' | undefined;
+export type StoredRow = Row | 'corrupt' | undefined;
 
-/** Who the replica is in this life, what it has issued in it, and what its clock says. */
+/** The identity, actor counter and clock of this replica in the current boot. */
 export interface Minter {
   readonly node: string;
   readonly boot: string;
-  /** Keys all digests (protocol.md, rule 25). */
+  /** The secret key of all digests (rule 25). */
   readonly digestKey: SipKey;
-  /** The last serial that was given to an actor in this life. */
+  /** The last actor serial issued in this boot. */
   readonly serial: number;
   readonly monoMs: number;
   readonly epoch: number;
 }
 
+/** Says whether a write is stored as a hint, and when it arrived. */
 export interface Hinting {
-  /** Slots this replica stands in for, 0 as an owner. */
-  readonly owed: number;
-  /** This pod's wall clock; 0 in background repair, which removes no expired values. */
+  /** The slots for which this replica acts as a fallback, one bit each; 0 on an owner. */
+  readonly hintSlots: number;
+  /** This node's wall clock; 0 in background repair, which removes no expired values. */
   readonly wallMs: number;
 }
 
@@ -68,32 +73,33 @@ export type LeadResult =
       readonly dots: readonly Dot[];
       readonly writtenAtMs: number;
       readonly ttlSeconds?: number | undefined;
-      /** What is left of the one that was sent, if that is less. */
+      /** The request's context without what reap rounds have pruned; undefined if unchanged. */
       readonly context?: Context | undefined;
       /** The row to store; undefined when nothing changed. */
       readonly row?: Row;
-      /** The serial to remember as issued. */
+      /** The last actor serial issued, which the caller must remember. */
       readonly serial: number;
       readonly doubleDots: number;
     }
   | { readonly kind: 'refused'; readonly reason: RefusalReason | 'sequence_passed' };
 
 /**
- * Step 1 of a write: give it a dot and merge it (law 3; protocol.md, rules 1, 2, 4, 19, 22). A lead that already holds
- * or has closed the write mints nothing: the coordinator learns what is there and must still reach W with it.
+ * Performs the first phase of a write: mints a dot for it and merges it into the row (design principle 3;
+ * rules 1, 2, 4, 19, 22). If the row already holds the write, or lists it as superseded, nothing is minted.
+ * The result then describes what is stored, and the coordinator must still replicate that to W replicas.
  */
-export function lead(before: Before, request: Lead, minter: Minter, hinting: Hinting): LeadResult {
+export function lead(before: StoredRow, request: Lead, minter: Minter, hinting: Hinting): LeadResult {
   const row = before === 'corrupt' ? undefined : before;
   const state = row === undefined ? emptyState : stateOf(row);
   const context = withoutPruned(request.context, state);
-  const left = context === request.context ? undefined : context;
+  const prunedContext = context === request.context ? undefined : context;
   const known = knownWrite(state, request, minter.serial);
-  if (known !== undefined) return known.kind === 'led' ? { ...known, context: left } : known;
-  if (request.reconfirms.length > 0) return restate(row, state, request, minter, hinting, left);
+  if (known !== undefined) return known.kind === 'led' ? { ...known, context: prunedContext } : known;
+  if (request.reconfirms.length > 0) return reconfirm(row, state, request, minter, hinting, prunedContext);
 
   const { dot, serial } =
-    isRetriable(request) && hinting.owed !== 0 && repeatsIn(state.history) < REPEATS_MAX
-      ? { dot: dotOfRepeat(request.writeId, minter), serial: minter.serial }
+    isRetriable(request) && hinting.hintSlots !== 0 && countDerivedDots(state.history) < DERIVED_DOTS_MAX
+      ? { dot: derivedDot(request.writeId, minter), serial: minter.serial }
       : mint(row, state, request.context.history, minter);
   const { writeId, deleted, writtenAtMs, ttlSeconds, check, body } = request;
   const sibling: Sibling = { writeId, dots: [dot], deleted, writtenAtMs, ttlSeconds, check, body };
@@ -104,7 +110,7 @@ export function lead(before: Before, request: Lead, minter: Minter, hinting: Hin
   const { state: written, doubleDots } = merge(state, delta(context, sibling), singleAttempt);
   const reason = exceededLimit(state, written, request, expiryTime(written, hinting));
   if (reason !== undefined) return { kind: 'refused', reason };
-  // A write that was delayed past its own TTL is stored all the same: a lead holds what it mints.
+  // Store even a write that was delayed past its own TTL: a lead must hold what it mints.
   const next = isExpired(sibling, expiryTime(written, hinting))
     ? written
     : withoutExpired(written, hinting, singleAttempt);
@@ -114,20 +120,23 @@ export function lead(before: Before, request: Lead, minter: Minter, hinting: Hin
     dots: [dot],
     writtenAtMs,
     ttlSeconds,
-    context: left,
+    context: prunedContext,
     row: {
-      ...seal(minter.digestKey, next, singleAttempt),
+      ...stateFields(minter.digestKey, next, singleAttempt),
       own: { actor: dot.actor, last: dot.counter },
-      suspectSince: suspicion(before, undefined, minter),
+      suspectSince: nextSuspectSince(before, undefined, minter),
       changedIn: minter.epoch,
-      ...owing(row, hinting),
+      ...hintFields(row, hinting),
     },
     serial,
     doubleDots,
   };
 }
 
-/** A write may not take a key further past a limit. Expired values count against none. */
+/**
+ * Returns the refusal for a write that exceeds a limit of the key, or exceeds it further. Expired values do
+ * not count.
+ */
 function exceededLimit(
   before: KeyState,
   after: KeyState,
@@ -136,18 +145,23 @@ function exceededLimit(
 ): RefusalReason | undefined {
   const live = ({ siblings }: KeyState): readonly Sibling[] =>
     siblings.filter((sibling) => !isExpired(sibling, nowMs));
-  const [was, is] = [live(before), live(after)];
-  // Each copy, repair and hint of the key carries all of them, and each part of that writes the row anew.
-  const isTooLarge = (): boolean => bytesOf(is) > Math.max(bytesOf(was), SIBLINGS_BYTES_MAX);
-  if (is.length > was.length && (is.length > request.siblingsMax || isTooLarge())) return 'too_many_siblings';
-  // The ways out of a full history close one more id themselves: a write that is not under a plain key, and a delete.
+  const [liveBefore, liveAfter] = [live(before), live(after)];
+  // Every copy, repair and hint of the key carries all siblings, and each part of it rewrites the row.
+  const isTooLarge = (): boolean => bytesOf(liveAfter) > Math.max(bytesOf(liveBefore), SIBLINGS_BYTES_MAX);
+  if (liveAfter.length > liveBefore.length && (liveAfter.length > request.siblingsMax || isTooLarge()))
+    return 'too_many_siblings';
+  // Recovering from a full history supersedes one more id, so deletes and writes without a plain
+  // Idempotency-Key get a reserve.
   const reserve = request.deleted ? CLOSED_RESERVE : request.keyed ? 0 : CLOSED_RESERVE / 2;
   return after.supersededIds.length > Math.max(before.supersededIds.length, CLOSED_MAX + reserve)
     ? 'history_full'
     : undefined;
 }
 
-/** Both this pod's clock and the time of a later write must say that a value has expired: one wrong clock removes nothing. */
+/**
+ * Returns the time at which expiry is judged: the earlier of this node's clock and the latest write's
+ * timestamp. Both must agree that a value has expired, so a single wrong clock removes nothing.
+ */
 function expiryTime({ siblings }: KeyState, { wallMs }: Hinting): number {
   return Math.min(
     wallMs,
@@ -156,8 +170,9 @@ function expiryTime({ siblings }: KeyState, { wallMs }: Hinting): number {
 }
 
 /**
- * Every replica that takes a write removes the expired values beside it, so a key that is put with a TTL again and again
- * does not grow. The latest of them stays while an older value does: where the last write wins, it hides that value.
+ * Removes expired siblings. Every replica does this when it takes a write, so a key that is repeatedly put
+ * with a TTL does not grow. The newest expired value stays while an older live value exists, because under
+ * last-write-wins it hides that value.
  */
 function withoutExpired(state: KeyState, hinting: Hinting, singleAttempt: WriteIds): KeyState {
   if (hinting.wallMs === 0 || state.siblings.every(({ ttlSeconds }) => ttlSeconds === undefined))
@@ -175,7 +190,7 @@ function withoutExpired(state: KeyState, hinting: Hinting, singleAttempt: WriteI
   ).state;
 }
 
-/** Whether a client may send the write again. */
+/** Returns whether the client may retry the write under the same write id. */
 function isRetriable({ keyed, writeId }: Lead): boolean {
   return keyed || writeId.startsWith(SEQUENCED);
 }
@@ -184,21 +199,24 @@ const bytesOf = (siblings: readonly Sibling[]): number =>
   siblings.reduce((sum, { body }) => sum + body.length, 0);
 
 /**
- * An owner that held the write once and does not any more has seen it superseded, though nothing may be left of its name: that is
- * closed now, as its client will be told that it was written, and will ask for it. Of a row that is gone, or in the place of one
- * that was damaged, or a hint, which goes when it is delivered, nobody knows what has become of the write.
+ * Reconfirms a write that this replica led before a reap round and no longer holds (rule 8). An owner that
+ * held the write must have seen it superseded, even if the id has since been pruned. The id is recorded as
+ * superseded again, because the client will get an acknowledgement and may then read with a context that
+ * names it. The request is refused if the write's fate is unknown: the row is gone, replaces a corrupt row,
+ * or is a hint (which is deleted on delivery).
  */
-function restate(
+function reconfirm(
   row: Row | undefined,
   state: KeyState,
   { writeId, writtenAtMs, reconfirms }: Lead,
   minter: Minter,
-  { owed }: Hinting,
+  { hintSlots }: Hinting,
   context: Context | undefined,
 ): LeadResult {
-  // Nor of one that has never seen the write: its disk is another, or an older copy. (Once the round has ended, nobody can tell.)
+  // A row that never saw the write is on another disk, or on an older copy. (After the round has ended, a
+  // pruned row looks the same.)
   const hasSeen = reconfirms.some((dot) => hasDot(state.history, dot));
-  if (row === undefined || row.suspectSince !== undefined || owed !== 0 || !hasSeen)
+  if (row === undefined || row.suspectSince !== undefined || hintSlots !== 0 || !hasSeen)
     return { kind: 'refused', reason: 'not_owner' };
   const singleAttempt = idsOf(idsInMask(state, row.singleAttempt));
   const { state: next } = merge(state, { ...emptyState, supersededIds: [writeId] }, singleAttempt);
@@ -208,13 +226,16 @@ function restate(
     dots: [],
     writtenAtMs,
     context,
-    row: { ...row, ...seal(minter.digestKey, next, singleAttempt), changedIn: minter.epoch },
+    row: { ...row, ...stateFields(minter.digestKey, next, singleAttempt), changedIn: minter.epoch },
     serial: minter.serial,
     doubleDots: 0,
   };
 }
 
-/** The reply to a write that this replica has met before, or whose Idempotency-Key or sequence number is used up. */
+/**
+ * Returns the result for a write that this replica already knows, or whose Idempotency-Key or sequence number
+ * is used up.
+ */
 function knownWrite(state: KeyState, request: Lead, serial: number): LeadResult | undefined {
   const { writeId, keyed, reconfirms } = request;
   const used =
@@ -233,7 +254,10 @@ function knownWrite(state: KeyState, request: Lead, serial: number): LeadResult 
   return reason && { kind: 'refused', reason };
 }
 
-/** The first half of the id names the Idempotency-Key, and the second the content. */
+/**
+ * Detects an Idempotency-Key reused with other content. The first half of a write id hashes the key, the
+ * second the content.
+ */
 function reusedKey(
   { siblings, supersededIds }: KeyState,
   writeId: WriteId,
@@ -245,16 +269,19 @@ function reusedKey(
   return isReused ? 'idempotency_mismatch' : undefined;
 }
 
-/** The context counts too: its holder may have seen writes of this writer that this replica has missed. */
+/**
+ * Detects a sequence number that is used up. The context counts too: the client may have seen writes that
+ * this replica missed.
+ */
 function usedSequence(
   { siblings, supersededIds }: KeyState,
   { writeId, context }: Lead,
 ): 'sequence_passed' | 'idempotency_mismatch' | undefined {
   const writer = sourceOf(writeId);
-  const named = [...siblings, ...context.writes].map((each) => each.writeId);
+  const knownIds = [...siblings, ...context.writes].map((each) => each.writeId);
   const others = [
     ...idsOfSource(supersededIds, writeId),
-    ...named.filter((id) => id !== writeId && id.startsWith(writer)),
+    ...knownIds.filter((id) => id !== writeId && id.startsWith(writer)),
   ];
   const highest = others.reduce((most, id) => Math.max(most, sequenceOf(id)), -1);
   if (highest < sequenceOf(writeId)) return undefined;
@@ -262,34 +289,36 @@ function usedSequence(
 }
 
 /**
- * The next dot. An actor is extended only in the life that began it, on an intact row, and while nothing newer of it is
- * known, here or to the client, than the row itself issued; in every other case a new serial starts at 1, so that a row
- * lost, restored, handed off or copied can never make a dot repeat (rule 4). A suspect row is intact: it forgot the actor of
- * the damaged one with everything else, and began its own, of which it has issued every dot.
+ * Returns the next dot. The row's own actor is continued only if this boot created it and neither the row's
+ * history nor the client's context has a higher counter than the row last issued. Otherwise a new actor
+ * starts at counter 1, so a row that was lost, restored, handed off or copied can never repeat a dot (rule
+ * 4). A suspect row needs no special case: it lost the corrupt row's actor along with everything else, and
+ * has issued every dot of its own actor.
  */
 function mint(
   row: Row | undefined,
   state: KeyState,
-  shown: History,
+  contextHistory: History,
   minter: Minter,
 ): { dot: Dot; serial: number } {
   const own = row?.own;
-  const extends_ =
+  const canContinue =
     row !== undefined &&
     own !== undefined &&
     isActorOf(own.actor, minter.node, minter.boot) &&
     lastCounter(state.history, own.actor) === own.last &&
-    lastCounter(shown, own.actor) <= own.last;
-  if (extends_) return { dot: { actor: own.actor, counter: own.last + 1 }, serial: minter.serial };
+    lastCounter(contextHistory, own.actor) <= own.last;
+  if (canContinue) return { dot: { actor: own.actor, counter: own.last + 1 }, serial: minter.serial };
   const serial = minter.serial + 1;
   return { dot: { actor: makeActor(minter.node, minter.boot, serial), counter: 1 }, serial };
 }
 
 /**
- * A fallback forgets a write when its hint is delivered, and may be asked to lead it again any number of times: each time it
- * gives it the same dot, which no other write of the key can have. It is never extended: it is of no life.
+ * Derives a dot from the write id. A fallback forgets a write once its hint is delivered, and a retrying
+ * client may have it lead that write any number of times. Each time the write gets the same dot, which no
+ * other write of the key can have. The actor belongs to no boot, so it is never continued.
  */
-function dotOfRepeat(writeId: WriteId, { node, digestKey }: Minter): Dot {
+function derivedDot(writeId: WriteId, { node, digestKey }: Minter): Dot {
   const hash = siphash(
     digestKey,
     Uint8Array.from(writeId, (c) => c.charCodeAt(0)),
@@ -299,32 +328,39 @@ function dotOfRepeat(writeId: WriteId, { node, digestKey }: Minter): Dot {
 }
 
 /**
- * Each is an actor that the history of the key has until a reap round, and contexts name them all. So of one hint that is held for
- * long only the first few writes have such dots; the others share an actor.
+ * The most derived dots in one hint. Each adds an actor to the key's history, and so to its contexts, until
+ * the next reap round. Further writes to a long-held hint share an ordinary actor.
  */
-const REPEATS_MAX = 4;
-const repeatsIn = ({ actors }: History) => actors.filter((actor) => actor.endsWith('.0')).length;
+const DERIVED_DOTS_MAX = 4;
+const countDerivedDots = ({ actors }: History) => actors.filter((actor) => actor.endsWith('.0')).length;
 
 const BASE64URL = 'ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789-_';
 
 export type MergeResult =
   /** The row to store; undefined when nothing changed. */
   | { readonly kind: 'merged'; readonly row?: Row; readonly doubleDots: number }
-  /** What stood for a damaged row was healed, and nobody has anything: there is no row. */
+  /**
+   * The merged state is empty and not suspect, so no row remains: for example, no owner had the key of a
+   * corrupt row.
+   */
   | { readonly kind: 'vacant' }
-  /** The part needs others that have not arrived. */
+  /** The part depends on earlier parts that have not arrived. */
   | { readonly kind: 'incomplete' }
-  /** More attempts at one write than there can be: a row with them could be written, and never read again. */
+  /** A write has more dots than attempts can produce. Such a row could be encoded, but never decoded. */
   | { readonly kind: 'overfull' }
-  /** The state holds a dot of this very life that was never issued: somebody else runs under our identity. */
+  /**
+   * The state holds a dot of this boot that this process never issued: another process runs under our
+   * identity.
+   */
   | { readonly kind: 'clone' };
 
 /**
- * Everything that moves data ends here. `othersReadMs` says that the incoming state has all that every other owner had at
- * this moment or later; see {@link suspicion}.
+ * Merges a state, or one part of it, into a row. Replication, hinted handoff, repair and refill all end here.
+ * If `othersReadMs` is given, the incoming state includes everything that every other owner had at that time
+ * or later; see {@link nextSuspectSince}.
  */
 export function mergeInto(
-  before: Before,
+  before: StoredRow,
   part: StatePart,
   singleAttempt: readonly WriteId[],
   othersReadMs: number | undefined,
@@ -336,19 +372,23 @@ export function mergeInto(
   const state = row === undefined ? emptyState : stateOf(row);
   const incoming = completePart(state, part);
   if (incoming === undefined) return { kind: 'incomplete' };
-  const allSole = idsOf([...singleAttempt, ...idsInMask(state, row?.singleAttempt ?? '')]);
-  const merged = merge(state, incoming, allSole);
+  const singleAttemptIds = idsOf([...singleAttempt, ...idsInMask(state, row?.singleAttempt ?? '')]);
+  const merged = merge(state, incoming, singleAttemptIds);
   if (merged.state.siblings.some(({ dots }) => dots.length > DOTS_PER_WRITE_MAX)) {
     return { kind: 'overfull' };
   }
-  const suspectSince = suspicion(before, othersReadMs, minter);
+  const suspectSince = nextSuspectSince(before, othersReadMs, minter);
   if (isEmptyState(merged.state) && suspectSince === undefined) return { kind: 'vacant' };
   const next: Row = {
-    ...seal(minter.digestKey, withoutExpired(merged.state, hinting, allSole), allSole),
+    ...stateFields(
+      minter.digestKey,
+      withoutExpired(merged.state, hinting, singleAttemptIds),
+      singleAttemptIds,
+    ),
     own: row?.own,
     suspectSince,
     changedIn: minter.epoch,
-    ...owing(row, hinting),
+    ...hintFields(row, hinting),
   };
   if (row !== undefined && sameRow(row, next)) return { kind: 'merged', doubleDots: merged.doubleDots };
   return { kind: 'merged', row: next, doubleDots: merged.doubleDots };
@@ -363,32 +403,36 @@ function isClone(row: Row | undefined, incoming: KeyState, minter: Minter): bool
 }
 
 /**
- * A row that replaces a damaged one may lack writes which the damaged one had acknowledged, so it must not vouch. What all
- * other owners have makes it whole, but not at once: a write that this replica and one other are to acknowledge may be on
- * its way to that other still, and be counted with the acknowledgement from before the damage. So they must be read when
- * nothing can be counted any more that was acknowledged here before. A write that was had been begun by then, and its
- * coordinator counts nothing past the deadline, TIMEOUT_MS_MAX after it was begun at most: from then on, whatever owner's
- * acknowledgement of it was counted has the write, and shows it to whoever reads it. (What is allowed for the error of
- * clocks covers how far two of them drift apart in that time. Owners refuse late work too, but nothing rests on theirs.)
+ * Returns the row's next `suspectSince`; undefined if the row is authoritative.
  *
- * A write that was counted by a fallback instead, and is still held there as a hint, may be missing: strict quorums count
- * owners only, and the others promise no more before hints are delivered. The damage happened before it was found, and a
- * new life begins the wait anew, for it cannot compare the clocks.
+ * A row that replaces a corrupt one may lack writes that this replica had acknowledged, so it is suspect.
+ * Merging the states of all other owners repairs it, but not at once: a write that was acknowledged here
+ * before the corruption may still be in flight to the owner that completes its quorum. The other owners must
+ * therefore be read after any such write has ended. The write began before the corruption, and its
+ * coordinator counts no acknowledgement after the deadline, at most TIMEOUT_MS_MAX later. From then on, every
+ * owner whose acknowledgement counted has the write and returns it to a read. (CLOCK_ERROR_MS covers the
+ * drift between two clocks in that time. Owners also refuse late requests, but the argument does not rely on
+ * that.)
+ *
+ * The repaired row may still lack a write whose other copy is an undelivered hint. That is allowed: strict
+ * quorums count only owners, and sloppy quorums promise no more until hints are delivered. The wait starts at
+ * the first write after the corruption, and starts again after a restart, because monotonic clocks of
+ * different boots cannot be compared.
  */
-function suspicion(
-  before: Before,
+function nextSuspectSince(
+  before: StoredRow,
   othersReadMs: number | undefined,
   { boot, monoMs }: Minter,
 ): Row['suspectSince'] {
   const since = before === 'corrupt' ? undefined : before?.suspectSince;
   if (before !== 'corrupt' && since === undefined) return undefined;
   if (since?.boot !== boot) return { boot, monoMs: Math.floor(monoMs) };
-  const isWhole = othersReadMs !== undefined && othersReadMs > since.monoMs + HEALABLE_MS;
-  return isWhole ? undefined : since;
+  const isRepaired = othersReadMs !== undefined && othersReadMs > since.monoMs + IN_FLIGHT_MS_MAX;
+  return isRepaired ? undefined : since;
 }
 
-/** After so long, nothing is on its way any more that was begun before. */
-export const HEALABLE_MS = TIMEOUT_MS_MAX + CLOCK_ERROR_MS;
+/** The time after which no request that began earlier can still be in flight. */
+export const IN_FLIGHT_MS_MAX = TIMEOUT_MS_MAX + CLOCK_ERROR_MS;
 
 function sameRow(a: Row, b: Row): boolean {
   return (
@@ -396,22 +440,25 @@ function sameRow(a: Row, b: Row): boolean {
     a.singleAttempt === b.singleAttempt &&
     a.suspectSince?.boot === b.suspectSince?.boot &&
     a.suspectSince?.monoMs === b.suspectSince?.monoMs &&
-    a.owed === b.owed
+    a.hintSlots === b.hintSlots
   );
 }
 
-/** A hint owes its state to every slot it was taken for; its age is that of the oldest write in it. */
-function owing(
+/**
+ * Returns a row's hint fields. A hint accumulates the target slots of all its writes, and keeps the age of
+ * the oldest.
+ */
+function hintFields(
   row: Row | undefined,
-  { owed, wallMs }: Hinting,
-): Pick<Row, 'owed' | 'covered' | 'hintedAtMs'> {
-  if (owed === 0) return OWES_NOTHING;
+  { hintSlots, wallMs }: Hinting,
+): Pick<Row, 'hintSlots' | 'covered' | 'hintedAtMs'> {
+  if (hintSlots === 0) return NO_HINT_FIELDS;
   return {
-    owed: (row?.owed ?? 0) | owed,
-    // Nobody is known to cover what it has become.
+    owed: (row?.hintSlots ?? 0) | hintSlots,
+    // No target has acknowledged the new state yet.
     covered: [],
     hintedAtMs: row?.hintedAtMs || Math.max(0, Math.floor(wallMs)),
   };
 }
 
-export const OWES_NOTHING = { owed: 0, covered: [], hintedAtMs: 0 };
+export const NO_HINT_FIELDS = { owed: 0, covered: [], hintedAtMs: 0 };

@@ -12,22 +12,18 @@ import type { Ring } from '@circlet/shared/ring/topology.ts';
 import { log, type Step } from '../effects.ts';
 import type { HintLedger, HintLimits } from '../hints/hint-ledger.ts';
 import {
-  type Before,
-  HEALABLE_MS,
+  type StoredRow,
+  IN_FLIGHT_MS_MAX,
   type Hinting,
   mergeInto,
   type MergeResult,
   type Minter,
 } from './replica.ts';
 import type { Fold, Pruner } from '../reaping/pruner.ts';
-import { decodeRow, encodeRow, type Row, seal, stateOf } from '../store/row.ts';
+import { decodeRow, encodeRow, type Row, stateFields, stateOf } from '../store/row.ts';
 import { idsInMask } from '@circlet/shared/causality/single-attempt-mask.ts';
 import type { Entry, Locator, Lookup, Store, Table } from '../store/store.ts';
 
-/**
- * The replicas of one node in one topology after the other: places a key, and applies the rules of `replica.ts` to its row. A
- * key that this node owns is in `rows`; of any other it can hold a hint.
- */
 export interface ReplicasOptions extends HintLimits {
   readonly name: string;
   readonly boot: string;
@@ -35,41 +31,50 @@ export interface ReplicasOptions extends HintLimits {
   readonly store: Store;
 }
 
-/** Who has to know of every change to a row, in the turn that makes it. */
+/** Is notified of every change to the `rows` table, in the step that makes it. */
 export interface RowObserver {
   changed(at: Locator, before: Row | undefined, after: Row | undefined): void;
-  /** Something was written where something could not be read. */
+  /** A corrupt entry was overwritten or deleted, so its previous content is unknown. */
   replaced(at: Locator): void;
-  /** The row is damaged, or in the place of one that was. */
+  /** The row is corrupt, or replaces a corrupt row and is not repaired yet. */
   suspect(at: Locator, now: Now): void;
 }
 
-export interface Place {
+/** Where a key is stored, and this node's role for it. */
+export interface KeyPlacement {
   readonly at: Locator;
-  /** This node keeps a row of the key, be it read or not. */
-  readonly isOwner: boolean;
-  /** Others may go by what it has. */
-  readonly isRead: boolean;
+  /** This node is an owner or a transition replica of the key, so it stores a row rather than a hint. */
+  readonly isWriteReplica: boolean;
+  /** This node is an owner and is not refilling, so its replies count towards the read quorum. */
+  readonly isAuthoritative: boolean;
 }
 
+/**
+ * This node's copies of keys. It places a key on the ring, loads and stores its row, and applies the rules of
+ * `replica.ts`. A key for which this node is a write replica is in the `rows` table; any other key can only
+ * be in `hints`.
+ */
 export class Replicas {
-  /** Writes so far; see `Machine`. */
+  /** The number of changes so far; see `Machine`. */
   mutations = 0;
   private readonly options: ReplicasOptions;
   private readonly store: Store;
-  private readonly folds: Pruner;
+  private readonly pruner: Pruner;
   ring: Ring | undefined;
   hints: HintLedger | undefined;
   rows: RowObserver | undefined;
-  /** Its last commits may be gone: until what others have of them is here, nothing counts that it has, or has not. */
+  /**
+   * The store may have lost its last commits. Until they are recovered from peers, this node is authoritative
+   * for no key.
+   */
   mayHaveLostCommits: boolean;
-  /** The last serial given to an actor in this life (law 3). */
+  /** The last actor serial issued in this boot (design principle 3). */
   serial = 0;
 
-  constructor(options: ReplicasOptions, folds: Pruner) {
+  constructor(options: ReplicasOptions, pruner: Pruner) {
     this.options = options;
     this.store = options.store;
-    this.folds = folds;
+    this.pruner = pruner;
     this.mayHaveLostCommits = this.store.mayHaveLostCommits;
   }
 
@@ -79,10 +84,17 @@ export class Replicas {
     this.rows = rows;
   }
 
-  /** Merges what another node holds or has: those parts that are here now; undefined when nothing counts. */
-  takeStates(step: Step, from: string, entries: readonly StatePartSent[]): readonly Taken[] | undefined {
-    const decoded = entries.flatMap((entry) => this.readEntry(step, from, entry) ?? []);
-    const taken: Taken[] = [];
+  /**
+   * Merges states from a peer into `rows`. Returns the entries that were merged, or undefined if an identity
+   * clone was detected.
+   */
+  mergeFromPeer(
+    step: Step,
+    from: string,
+    entries: readonly StatePartSent[],
+  ): readonly MergedEntry[] | undefined {
+    const decoded = entries.flatMap((entry) => this.decodeEntry(step, from, entry) ?? []);
+    const merged: MergedEntry[] = [];
     for (const { entry, at, part } of decoded) {
       const before = this.find('rows', at);
       const result = mergeInto(before, part, entry.singleAttempt, undefined, this.minter(step), NOT_A_HINT);
@@ -92,33 +104,40 @@ export class Replicas {
       }
       if (result.kind !== 'merged' && result.kind !== 'vacant') continue;
       this.mutations++;
-      this.keep(step, true, at, before, result);
+      this.storeMerged(step, true, at, before, result);
       const isNew = result.kind === 'merged' && result.row !== undefined;
       const row = isNew ? result.row : before;
-      taken.push({ entry, prefix: at.prefix, digest: isRow(row) ? row.digest : NO_DIGEST, isNew });
+      merged.push({ entry, prefix: at.prefix, digest: isRow(row) ? row.digest : NO_DIGEST, isNew });
     }
-    return taken;
+    return merged;
   }
 
   /**
-   * All other owners have told what they have in one place of the ring, asked at `askedMs`, and it is merged: the rows there
-   * may vouch again, if that was long enough after the damage (`suspicion`). When the wait begins that is not over yet.
+   * Completes the repair of the entries at one ring position. The caller has merged the states of all other
+   * owners, requested at `requestedMs`. A row becomes authoritative again if that was long enough after the
+   * corruption (see `replica.ts`). Returns the start of the latest wait that is not over yet, or undefined if
+   * the repair is complete.
    */
-  heal(step: Step, entries: readonly Entry[], askedMs: number, lostMs: number): number | undefined {
-    let waitsFrom: number | undefined;
+  completeRepair(
+    step: Step,
+    entries: readonly Entry[],
+    requestedMs: number,
+    lostMs: number,
+  ): number | undefined {
+    let waitStartMs: number | undefined;
     for (const entry of entries) {
       const sinceMs =
         entry.kind === 'corrupt'
-          ? this.giveUp(step, entry.at, askedMs, lostMs)
-          : this.vouch(step, entry.at, askedMs);
-      if (sinceMs !== undefined) waitsFrom = Math.max(waitsFrom ?? sinceMs, sinceMs);
+          ? this.dropCorrupt(step, entry.at, requestedMs, lostMs)
+          : this.clearSuspect(step, entry.at, requestedMs);
+      if (sinceMs !== undefined) waitStartMs = Math.max(waitStartMs ?? sinceMs, sinceMs);
     }
-    return waitsFrom;
+    return waitStartMs;
   }
 
-  /** Nobody has anything for what cannot be read here: in the end it is as if it had not been. */
-  private giveUp(step: Step, at: Locator, askedMs: number, lostMs: number): number | undefined {
-    if (askedMs <= lostMs + HEALABLE_MS) return lostMs;
+  /** Deletes a corrupt entry for which no other owner has a state, once no write to it can be in flight. */
+  private dropCorrupt(step: Step, at: Locator, requestedMs: number, lostMs: number): number | undefined {
+    if (requestedMs <= lostMs + IN_FLIGHT_MS_MAX) return lostMs;
     this.mutations++;
     this.store.delete('rows', at);
     this.rows?.replaced(at);
@@ -126,28 +145,28 @@ export class Replicas {
     return undefined;
   }
 
-  private vouch(step: Step, at: Locator, askedMs: number): number | undefined {
+  private clearSuspect(step: Step, at: Locator, requestedMs: number): number | undefined {
     const before = this.find('rows', at);
     if (!isRow(before) || before.suspectSince === undefined) return undefined;
     const nothing = { state: emptyState, requires: [] };
-    const result = mergeInto(before, nothing, [], askedMs, this.minter(step), NOT_A_HINT);
+    const result = mergeInto(before, nothing, [], requestedMs, this.minter(step), NOT_A_HINT);
     if (result.kind !== 'merged' && result.kind !== 'vacant') return undefined;
     this.mutations++;
-    this.keep(step, true, at, before, result);
+    this.storeMerged(step, true, at, before, result);
     if (result.kind === 'vacant') return undefined;
     const since = (result.row ?? before).suspectSince;
     if (since === undefined) step.effects.push(log('info', 'row_healed'));
     return since?.monoMs;
   }
 
-  /** All that others have is here. */
-  recalled(): void {
+  /** Records that the commits lost with the WAL have been recovered from peers. */
+  markRecovered(): void {
     this.mutations++;
-    this.store.recalled();
+    this.store.markRecovered();
     this.mayHaveLostCommits = false;
   }
 
-  /** Rows that this node keeps no more. */
+  /** Deletes rows that this node no longer needs. */
   drop(entries: readonly Entry[]): void {
     for (const entry of entries) {
       this.mutations++;
@@ -157,31 +176,34 @@ export class Replicas {
     }
   }
 
-  /** Rows that others keep, and may not have: from now on they are owed to them. */
-  owe(step: Step, entries: readonly Entry[]): void {
+  /** Turns rows of keys that this node does not replicate into hints for all owners, which may lack them. */
+  convertToHints(step: Step, entries: readonly Entry[]): void {
     for (const entry of entries) {
       if (entry.kind === 'found') {
         const row = decodeRow(entry.value);
-        const before = this.before(this.store.get('hints', entry.at));
+        const before = this.toStoredRow(this.store.get('hints', entry.at));
         const part = { state: stateOf(row), requires: [] };
         const hinting = { owed: this.allSlots, wallMs: step.now.wallMs };
         const singleAttempt = idsInMask(part.state, row.singleAttempt);
         const result = mergeInto(before, part, singleAttempt, undefined, this.minter(step), hinting);
-        assert(result.kind === 'merged', 'a row is a whole state of another life');
-        this.keep(step, false, entry.at, before, result);
+        assert(result.kind === 'merged', 'a row from an earlier boot always merges');
+        this.storeMerged(step, false, entry.at, before, result);
       }
       this.drop([entry]);
     }
   }
 
-  /** Undefined for an entry that is not what it should be: it stays where it is, and the others are taken. */
-  private readEntry(step: Step, from: string, entry: StatePartSent) {
+  /**
+   * Decodes and validates an entry. Returns undefined for an invalid one, which is skipped and stays with its
+   * sender.
+   */
+  private decodeEntry(step: Step, from: string, entry: StatePartSent) {
     try {
       checkFullKey(entry.key);
-      const { at, isOwner } = this.place(entry.key);
-      if (!isOwner) throw new DecodeError('a state of a key that is not ours');
+      const { at, isWriteReplica } = this.place(entry.key);
+      if (!isWriteReplica) throw new DecodeError('a state of a key that is not ours');
       const state = decodeState(entry.state);
-      // Whoever sent it goes by the digest: it must be this state's.
+      // The sender treats an acknowledged digest as proof of delivery, so the digest must match the state.
       if (entry.parts === 1 && latin1(digestOf(this.options.clusterKey, state)) !== entry.digest) {
         throw new DecodeError('a state that is not what its digest says');
       }
@@ -193,40 +215,41 @@ export class Replicas {
     }
   }
 
-  /** One bit for each owner that every vnode has. */
+  /** The bit mask of all slots of a vnode. */
   get allSlots(): number {
     return 2 ** (this.ring?.slots ?? 0) - 1;
   }
 
-  /** What came of a merge is stored. */
-  keep(
+  /** Stores the result of a merge. */
+  storeMerged(
     step: Step,
-    isOwner: boolean,
+    isWriteReplica: boolean,
     at: Locator,
-    before: Before,
+    before: StoredRow,
     result: Extract<MergeResult, { readonly kind: 'merged' | 'vacant' }>,
   ): void {
     if (result.kind === 'vacant') {
-      // A row that says nothing would be a difference to the other owners, who have none.
+      // An empty row would differ from the other owners, which have no row at all.
       if (!isRow(before)) return;
-      if (isOwner) {
+      if (isWriteReplica) {
         this.store.delete('rows', at);
         this.rows?.changed(at, before, undefined);
-        // It stood for one that was damaged, and of which nobody had anything.
+        // The row replaced a corrupt one, and no other owner had the key.
         step.effects.push(log('alarm', 'row_lost'));
       } else {
         this.hints?.drop(at, before);
       }
       return;
     }
-    if (result.row !== undefined) this.write(step, isOwner, at, before, result.row);
+    if (result.row !== undefined) this.write(step, isWriteReplica, at, before, result.row);
     alarmOnDoubleDots(step, result.doubleDots);
   }
 
-  write({ now }: Step, isOwner: boolean, at: Locator, before: Before, row: Row): void {
-    if (isOwner) {
+  /** Stores a row in `rows` or `hints`, and notifies the observers. */
+  write({ now }: Step, isWriteReplica: boolean, at: Locator, before: StoredRow, row: Row): void {
+    if (isWriteReplica) {
       this.store.put('rows', at, encodeRow(row));
-      this.folds.busy?.written(at, before, this.epoch);
+      this.pruner.busy?.written(at, before, this.epoch);
       if (before === 'corrupt') this.rows?.replaced(at);
       else this.rows?.changed(at, before, row);
       if (row.suspectSince !== undefined) this.rows?.suspect(at, now);
@@ -236,44 +259,47 @@ export class Replicas {
     }
   }
 
-  /** What is here of a key. A row that the last reap round has to fold is met as it leaves it. */
-  find(table: Table, at: Locator): Before {
-    const row = this.before(this.store.get(table, at));
-    const fold = table === 'hints' || !isRow(row) ? undefined : this.folds.foldOf(at, row);
-    return fold === undefined || !isRow(row) ? row : this.fold(at, row, fold);
+  /** Loads what is stored for a key, first pruning the row if the last reap round requires it. */
+  find(table: Table, at: Locator): StoredRow {
+    const row = this.toStoredRow(this.store.get(table, at));
+    const fold = table === 'hints' || !isRow(row) ? undefined : this.pruner.foldOf(at, row);
+    return fold === undefined || !isRow(row) ? row : this.pruneRow(at, row, fold);
   }
 
-  private before(lookup: Lookup): Before {
+  private toStoredRow(lookup: Lookup): StoredRow {
     if (lookup.kind === 'absent') return undefined;
     return lookup.kind === 'corrupt' ? 'corrupt' : decodeRow(lookup.value);
   }
 
-  private fold(at: Locator, row: Row, fold: Fold): Row | undefined {
+  private pruneRow(at: Locator, row: Row, fold: Fold): Row | undefined {
     const state = stateOf(row);
-    const rest = fold(state);
-    if (rest === state) return row;
+    const prunedState = fold(state);
+    if (prunedState === state) return row;
     const singleAttempt = idsOf(idsInMask(state, row.singleAttempt));
-    const folded = rest && {
+    const prunedRow = prunedState && {
       ...row,
-      ...seal(this.options.clusterKey, rest, singleAttempt),
+      ...stateFields(this.options.clusterKey, prunedState, singleAttempt),
       changedIn: this.epoch,
     };
-    // On a full disk it is folded each time that it is met.
-    if (this.store.readOnly) return folded;
+    // On a full disk the result cannot be stored, so the row is pruned again on each access.
+    if (this.store.readOnly) return prunedRow;
     this.mutations++;
-    if (folded === undefined) this.store.delete('rows', at);
-    else this.store.put('rows', at, encodeRow(folded));
-    this.rows?.changed(at, row, folded);
-    return folded;
+    if (prunedRow === undefined) this.store.delete('rows', at);
+    else this.store.put('rows', at, encodeRow(prunedRow));
+    this.rows?.changed(at, row, prunedRow);
+    return prunedRow;
   }
 
-  /** Folds what lies there, if the last reap round has to. */
-  settle(at: Locator): void {
+  /** Prunes the row at `at` if the last reap round requires it. */
+  pruneIfDue(at: Locator): void {
     this.find('rows', at);
   }
 
-  /** See `led` and `found`. */
-  shownIn(row: Before): number {
+  /**
+   * Returns the epoch for a context made from this row (rule 9). A row not written in this epoch counts as of
+   * the previous one.
+   */
+  shownIn(row: StoredRow): number {
     return isRow(row) && row.changedIn !== this.epoch ? this.epoch - 1 : this.epoch;
   }
 
@@ -281,19 +307,23 @@ export class Replicas {
     return this.ring?.topology.epoch ?? 0;
   }
 
-  /** What it has may be less than others have. */
+  /** Whether this node may lack writes because it is refilling or recovering lost commits. */
   get isRefilling(): boolean {
     return this.mayHaveLostCommits || this.ring?.member(this.options.name)?.state === 'refilling';
   }
 
-  place(key: FullKey): Place {
+  place(key: FullKey): KeyPlacement {
     const { ring } = this;
     const { name } = this.options;
     assert(ring !== undefined, 'a ready node has a ring');
     const position = positionOf(key);
     const vnode = vnodeOf(position, ring.vnodes);
-    const isRead = ring.isOwner(vnode, name) && !this.isRefilling;
-    return { at: { prefix: prefixOf(position), key }, isOwner: ring.slotOf(vnode, name) >= 0, isRead };
+    const isAuthoritative = ring.isOwner(vnode, name) && !this.isRefilling;
+    return {
+      at: { prefix: prefixOf(position), key },
+      isWriteReplica: ring.slotOf(vnode, name) >= 0,
+      isAuthoritative,
+    };
   }
 
   minter({ now }: Step): Minter {
@@ -303,21 +333,22 @@ export class Replicas {
   }
 }
 
-export interface Taken {
+/** An entry from a peer that was merged. */
+export interface MergedEntry {
   readonly entry: StatePartSent;
   readonly prefix: number;
-  /** Of the row now. */
+  /** The row's digest after the merge. */
   readonly digest: string;
-  /** It changed something. */
+  /** Whether the merge changed the row. */
   readonly isNew: boolean;
 }
 
-const NOT_A_HINT: Hinting = { owed: 0, wallMs: 0 };
+const NOT_A_HINT: Hinting = { hintSlots: 0, wallMs: 0 };
 
 export function alarmOnDoubleDots(step: Step, doubleDots: number): void {
   if (doubleDots > 0) step.effects.push(log('alarm', 'dot_issued_twice', { dots: doubleDots }));
 }
 
-export function isRow(before: Before): before is Row {
+export function isRow(before: StoredRow): before is Row {
   return before !== undefined && before !== 'corrupt';
 }

@@ -1,5 +1,5 @@
 import type { RowsTold } from '@circlet/shared/protocol/anti-entropy.ts';
-import { HEALABLE_MS } from '../replica/replica.ts';
+import { IN_FLIGHT_MS_MAX } from '../replica/replica.ts';
 
 /**
  * Rows of this node that failed their checksum, or replaced such a row and do not vouch yet, by their place in the ring: of
@@ -138,7 +138,7 @@ export class Repairs {
   /** The row is there and says when its wait began; the others are asked again when it is over. */
   waits(prefix: number, sinceMs: number): void {
     const repair = this.repairs.get(prefix);
-    if (repair !== undefined) repair.nextMs = sinceMs + HEALABLE_MS + 1;
+    if (repair !== undefined) repair.nextMs = sinceMs + IN_FLIGHT_MS_MAX + 1;
   }
 
   done(prefix: number): void {

@@ -5,7 +5,7 @@ import { beforeEach, describe, expect, it, vi } from 'vitest';
 import { locate } from '../hints/hint-ledger.ts';
 import { MemoryStore } from '../store/memory-store.ts';
 import { decodeRow } from '../store/row.ts';
-import type { Locator, Part } from '../store/store.ts';
+import type { Locator, ScanResult } from '../store/store.ts';
 import {
   fill,
   firstWrongLeaf,
@@ -78,7 +78,7 @@ describe('a leaf with more rows than a step reads', () => {
   it('is read once in a pass', () => {
     const scan = vi.spyOn(store, 'scanWithin');
     pass();
-    const read = scan.mock.results.flatMap(({ value }) => (value as Part).entries);
+    const read = scan.mock.results.flatMap(({ value }) => (value as ScanResult).entries);
     expect(read).toHaveLength(KEYS.length);
   });
 

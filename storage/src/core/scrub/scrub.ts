@@ -77,7 +77,7 @@ export class Scrub {
     this.begun = (last && sums.get(end)) ?? NO_ROWS;
     // A scan goes from row to row. That the way to each from the top is sound too, a store finds out when it is asked for it.
     for (const { at } of entries) this.store.get('rows', at);
-    const unnamed = entries.filter((entry) => entry.kind === 'found' && !this.store.isNamed(entry.at));
+    const unnamed = entries.filter((entry) => entry.kind === 'found' && !this.store.isIndexed(entry.at));
     return {
       suspects: entries.filter(isSuspect).map(({ at }) => at.prefix),
       vanished,

@@ -29,7 +29,7 @@ it('the memory store copies a Buffer, so that it does not share memory with a re
 it('the memory store keeps its size and its listing right through a rollback', () => {
   const store = new MemoryStore();
   const at = (byte: number) => ({ prefix: 9 - byte, key: Uint8Array.of(byte) });
-  const state = () => [store.bytes(), store.names(Uint8Array.of(0), Uint8Array.of(9), 9), store.isWriting];
+  const state = () => [store.bytes(), store.scanKeys(Uint8Array.of(0), Uint8Array.of(9), 9), store.isWriting];
   store.put('rows', at(1), new Uint8Array(10));
   store.put('rows', at(2), new Uint8Array(20));
   store.commit();

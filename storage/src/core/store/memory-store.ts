@@ -4,26 +4,29 @@ import {
   ABSENT,
   CORRUPT,
   type Entry,
-  type Limits,
+  type ScanLimits,
   type Locator,
   type Lookup,
-  type Part,
+  type ScanResult,
   RING_END,
   type Store,
   type Table,
 } from './store.ts';
 
-/** The store of the memory engine, and of most tests and simulations. A transaction is undone from a log of its changes. */
+/**
+ * The store of the memory engine, and of most tests and simulations. A transaction is rolled back from an
+ * undo log.
+ */
 export class MemoryStore implements Store {
   readonly disk: string;
   readOnly = false;
   mayHaveLostCommits = false;
-  private readonly tables: Record<Table, SortedList<Locator, Slot>> = {
+  private readonly tables: Record<Table, SortedList<Locator, StoredEntry>> = {
     rows: new SortedList(inRingOrder),
     hints: new SortedList(inRingOrder),
   };
-  /** The rows again, for listings. */
-  private readonly byKey = new SortedList<Locator, Slot>(inKeyOrder);
+  /** The key index: the same rows in key order, for listings. */
+  private readonly byKey = new SortedList<Locator, StoredEntry>(inKeyOrder);
   private readonly meta = new Map<string, Uint8Array>();
   private valueBytes = 0;
   private undo: (() => void)[] = [];
@@ -38,9 +41,9 @@ export class MemoryStore implements Store {
   }
 
   get(table: Table, at: Locator): Lookup {
-    const slot = this.tables[table].get(at);
-    if (slot === undefined) return ABSENT;
-    return slot.corrupt ? CORRUPT : { kind: 'found', value: slot.value };
+    const entry = this.tables[table].get(at);
+    if (entry === undefined) return ABSENT;
+    return entry.corrupt ? CORRUPT : { kind: 'found', value: entry.value };
   }
 
   sizeAbove(table: Table, at: Locator, bytesMax: number): number | undefined {
@@ -49,23 +52,23 @@ export class MemoryStore implements Store {
   }
 
   put(table: Table, at: Locator, value: Uint8Array): void {
-    const slot = this.tables[table].get(at);
-    if (slot === undefined) {
+    const entry = this.tables[table].get(at);
+    if (entry === undefined) {
       const added = { prefix: at.prefix, key: copyOf(at.key), value: copyOf(value), corrupt: false };
       this.add(table, added);
       this.undo.push(() => this.remove(table, added));
     } else {
-      const before = { ...slot };
-      this.fill(slot, copyOf(value), false);
-      this.undo.push(() => this.fill(slot, before.value, before.corrupt));
+      const before = { ...entry };
+      this.fill(entry, copyOf(value), false);
+      this.undo.push(() => this.fill(entry, before.value, before.corrupt));
     }
   }
 
   delete(table: Table, at: Locator): void {
-    const slot = this.tables[table].get(at);
-    if (slot === undefined) return;
-    this.remove(table, slot);
-    this.undo.push(() => this.add(table, slot));
+    const entry = this.tables[table].get(at);
+    if (entry === undefined) return;
+    this.remove(table, entry);
+    this.undo.push(() => this.add(table, entry));
   }
 
   scan(table: Table, after: Locator | undefined, limit: number, end = RING_END): readonly Entry[] {
@@ -75,8 +78,8 @@ export class MemoryStore implements Store {
   scanWithin(
     table: Table,
     after: Locator | undefined,
-    { entries: limit, bytes, end = RING_END }: Limits,
-  ): Part {
+    { entries: limit, bytes, end = RING_END }: ScanLimits,
+  ): ScanResult {
     const entries: Entry[] = [];
     let size = 0;
     for (const { prefix, key, value, corrupt } of this.tables[table].from(after)) {
@@ -90,7 +93,7 @@ export class MemoryStore implements Store {
     return { entries, isAll: entries.length < limit };
   }
 
-  names(from: Uint8Array, end: Uint8Array, limit: number): readonly Locator[] {
+  scanKeys(from: Uint8Array, end: Uint8Array, limit: number): readonly Locator[] {
     const found: Locator[] = [];
     for (const { prefix, key } of this.byKey.from({ prefix: 0, key: from })) {
       if (found.length >= limit || compareBytes(key, end) >= 0) break;
@@ -99,12 +102,12 @@ export class MemoryStore implements Store {
     return found;
   }
 
-  isNamed(at: Locator): boolean {
+  isIndexed(at: Locator): boolean {
     return this.tables.rows.get(at) !== undefined;
   }
 
-  /** Every row is always listed, so there is nothing to restore. */
-  name(): void {}
+  /** Does nothing: an in-memory index cannot lose a key. */
+  reindex(): void {}
 
   count(table: Table): number {
     return this.tables[table].size;
@@ -128,7 +131,7 @@ export class MemoryStore implements Store {
     this.undo.push(() => (before === undefined ? this.meta.delete(name) : this.meta.set(name, before)));
   }
 
-  recalled(): void {
+  markRecovered(): void {
     this.mayHaveLostCommits = false;
     this.undo.push(() => (this.mayHaveLostCommits = true));
   }
@@ -142,7 +145,7 @@ export class MemoryStore implements Store {
   }
 
   rollback(): void {
-    for (const step of this.undo.toReversed()) step();
+    for (const undo of this.undo.toReversed()) undo();
     this.undo = [];
   }
 
@@ -152,35 +155,35 @@ export class MemoryStore implements Store {
 
   /** For tests and simulations: makes an entry fail its checksum. */
   damage(table: Table, at: Locator): void {
-    const slot = this.tables[table].get(at);
-    if (slot !== undefined) slot.corrupt = true;
+    const entry = this.tables[table].get(at);
+    if (entry !== undefined) entry.corrupt = true;
   }
 
-  private add(table: Table, slot: Slot): void {
-    this.tables[table].add(slot);
-    if (table === 'rows') this.byKey.add(slot);
-    this.valueBytes += slot.value.length;
+  private add(table: Table, entry: StoredEntry): void {
+    this.tables[table].add(entry);
+    if (table === 'rows') this.byKey.add(entry);
+    this.valueBytes += entry.value.length;
   }
 
-  private remove(table: Table, slot: Slot): void {
-    this.tables[table].remove(slot);
-    if (table === 'rows') this.byKey.remove(slot);
-    this.valueBytes -= slot.value.length;
+  private remove(table: Table, entry: StoredEntry): void {
+    this.tables[table].remove(entry);
+    if (table === 'rows') this.byKey.remove(entry);
+    this.valueBytes -= entry.value.length;
   }
 
-  private fill(slot: Slot, value: Uint8Array, corrupt: boolean): void {
-    this.valueBytes += value.length - slot.value.length;
-    slot.value = value;
-    slot.corrupt = corrupt;
+  private fill(entry: StoredEntry, value: Uint8Array, corrupt: boolean): void {
+    this.valueBytes += value.length - entry.value.length;
+    entry.value = value;
+    entry.corrupt = corrupt;
   }
 }
 
-interface Slot extends Locator {
+interface StoredEntry extends Locator {
   value: Uint8Array;
   corrupt: boolean;
 }
 
-/** Not `slice`: that of a Buffer is a view, which would keep the whole received frame in memory. */
+/** Copies bytes. `Buffer.slice` returns a view, which would keep the whole received frame in memory. */
 function copyOf(bytes: Uint8Array): Uint8Array {
   return new Uint8Array(bytes);
 }

@@ -13,40 +13,41 @@ import { REPLICAS_MAX } from '@circlet/shared/protocol/limits.ts';
 import { diskId } from '@circlet/shared/ring/topology.ts';
 
 /**
- * A replica's row: the key state, which converges and is hashed, behind what is this replica's own business and is
- * neither. The digest is kept beside the state so that a read needs to decode nothing.
+ * A replica's stored record of one key: local metadata followed by the key state. Only the state is hashed
+ * and converges between replicas. The digest is stored too, so that a read need not decode the state.
  *
- *     version  suspect since?  changed in  owed slots  covered by  hinted at  own actor, last counter  sole mask  digest  |  state
+ *    version  suspect since?  changed in  hint slots  covered by  hinted at  own actor, last counter  single-attempt mask  digest  |  state
  */
 export interface Row {
   readonly state: Uint8Array;
   /** 16 bytes as a binary string. */
   readonly digest: string;
-  /** The actor that this replica last minted with, and the last counter it issued (law 3). */
+  /** The actor that this replica last minted with, and the last counter it issued (design principle 3). */
   readonly own: { readonly actor: Actor; readonly last: number } | undefined;
   readonly singleAttempt: SingleAttemptMask;
   /**
-   * Set when the row failed its checksum and has not been made whole from all other owners since: the first write after
-   * that, on the monotonic clock of one life of the process.
+   * Set while the row replaces a corrupt one and has not been repaired from all other owners. It holds the
+   * time of the first write after the corruption, on the monotonic clock of one boot.
    */
   readonly suspectSince: { readonly boot: string; readonly monoMs: number } | undefined;
   /**
-   * The epoch in which it was last written: by it a row is known to be as it was when a reap round began, and whoever covers a
-   * hint has said so in that epoch. In another one he may have dropped what he kept, and be given it again.
+   * The epoch in which the row was last written. It shows whether the row has changed since a reap round
+   * began. It also limits `covered` to that epoch: in a later one, a target may have dropped the key and been
+   * assigned it again.
    */
   readonly changedIn: number;
-  /** For a hint: the slots of the vnode that are still owed this state, one bit each. 0 for an owner's row. */
-  readonly owed: number;
+  /** For a hint: the slots of the vnode that still need this state, one bit each. 0 in an owner's row. */
+  readonly hintSlots: number;
   /**
-   * For a hint: disks that cover this very state already. A slot that moves has two nodes, and is owed until both do
-   * (protocol.md, rule 10).
+   * For a hint: the disks that have acknowledged exactly this state. A moving slot has two nodes, and remains
+   * a target until both have acknowledged (rule 10).
    */
   readonly covered: readonly string[];
-  /** For a hint: wall clock when the first write in it was taken, milliseconds since 1970. */
+  /** For a hint: the wall clock when its first write was taken, in milliseconds since 1970. */
   readonly hintedAtMs: number;
 }
 
-/** Stores that have another are refused by their format. */
+/** The row format. A store with rows of another version is refused by the store's own format check. */
 const VERSION = 4;
 const singleAttempt = binary(SINGLE_ATTEMPT_MASK_BYTES_MAX);
 const disks = list(diskId, REPLICAS_MAX);
@@ -62,7 +63,7 @@ export function encodeRow(row: Row): Uint8Array {
     writer.varint(row.suspectSince.monoMs);
   }
   writer.varint(row.changedIn);
-  writer.u8(row.owed);
+  writer.u8(row.hintSlots);
   disks.write(writer, row.covered);
   writer.varint(row.hintedAtMs);
   writer.u8(row.own === undefined ? 0 : 1);
@@ -76,32 +77,35 @@ export function encodeRow(row: Row): Uint8Array {
   return writer.finish();
 }
 
-/** Throws {@link DecodeError}: the store's checksum held, so a bad row is a bug or a newer version's. */
+/**
+ * Throws {@link DecodeError}. The store has verified the checksum, so an undecodable row comes from a bug or
+ * a newer version.
+ */
 export function decodeRow(bytes: Uint8Array): Row {
   const reader = new Reader(bytes);
   if (reader.u8() !== VERSION) throw new DecodeError('unknown row version');
   const suspectSince = reader.u8() === 0 ? undefined : { boot: bootId.read(reader), monoMs: reader.varint() };
   const changedIn = reader.varint();
-  const owed = reader.u8();
+  const hintSlots = reader.u8();
   const covered = disks.read(reader);
   const hintedAtMs = reader.varint();
   const own = reader.u8() === 0 ? undefined : { actor: actorId.read(reader), last: reader.varint() };
   const mask = singleAttempt.read(reader);
   const digest = reader.latin1(16);
   const state = reader.bytes(reader.left);
-  return { state, digest, own, singleAttempt: mask, suspectSince, changedIn, owed, covered, hintedAtMs };
+  return { state, digest, own, singleAttempt: mask, suspectSince, changedIn, hintSlots, covered, hintedAtMs };
 }
 
 export function stateOf(row: Row): KeyState {
   return decodeState(row.state);
 }
 
-/** The encoded form of a state with everything that is derived from it. */
-export function seal(
+/** Encodes a state and returns it with the row fields derived from it. */
+export function stateFields(
   key: SipKey,
   state: KeyState,
-  known: WriteIds,
+  singleAttemptIds: WriteIds,
 ): Pick<Row, 'state' | 'digest' | 'singleAttempt'> {
   const { bytes, digest } = encodeWithDigest(key, state);
-  return { state: bytes, digest: latin1(digest), singleAttempt: singleAttemptMask(state, known) };
+  return { state: bytes, digest: latin1(digest), singleAttempt: singleAttemptMask(state, singleAttemptIds) };
 }

@@ -7,7 +7,7 @@ const CHUNK_MAX = 512;
  */
 export class SortedList<Key, Item extends Key> {
   size = 0;
-  /** None is empty. */
+  /** No chunk is empty. */
   private readonly chunks: Item[][] = [];
   private readonly compare: (a: Key, b: Key) => number;
 

@@ -1,76 +1,88 @@
 import type { FullKey } from '@circlet/shared/ring/key.ts';
 
 /**
- * The synchronous store of one storage pod. Every engine passes `store.case.ts`. One owner, one thread; the host
- * wraps each turn in a transaction, so what `get` returns includes what the turn has put.
+ * The synchronous store of one storage node. Every engine passes `testing/store-conformance.ts`. A store has
+ * one user and one thread. The host wraps each commit group in a transaction, so `get` sees the group's
+ * uncommitted writes.
  */
 export interface Store {
-  /** 128 random bits drawn when the store was created, lower-case hex. */
+  /** The disk id: 128 random bits drawn when the store was created, in lower-case hex. */
   readonly disk: string;
-  /** The disk is full: reads work, writes would not. */
+  /** True while the disk is full: reads work, and writes would fail. */
   readonly readOnly: boolean;
 
   get(table: Table, at: Locator): Lookup;
-  /** About how many bytes `get` would load, if that is more than `bytesMax`. It does not load them. */
+  /** Returns about how many bytes `get` would load, if that exceeds `bytesMax`, without loading them. */
   sizeAbove(table: Table, at: Locator, bytesMax: number): number | undefined;
   put(table: Table, at: Locator, value: Uint8Array): void;
   delete(table: Table, at: Locator): void;
-  /** At most `limit` entries in (prefix, key) order, starting behind `after`, of prefixes below `end`. */
-  scan(table: Table, after: Locator | undefined, limit: number, end?: number): readonly Entry[];
-  /** The same, and no more than so many bytes: a few hundred rows can be a few hundred megabytes. */
-  scanWithin(table: Table, after: Locator | undefined, limits: Limits): Part;
   /**
-   * The keys that have rows, in the order of their bytes: from one byte string on and below another, at most `limit`. The row of one
-   * that was damaged may be gone.
+   * Returns at most `limit` entries in (prefix, key) order, starting after `after`, with prefixes below
+   * `end`.
    */
-  names(from: Uint8Array, end: Uint8Array, limit: number): readonly Locator[];
-  /** Whether `names` has this key. No checksum covers them, so this is how it shows that a disk has lost one. */
-  isNamed(at: Locator): boolean;
-  /** Gives it back, where a disk has gone wrong. */
-  name(at: Locator): void;
-  /** Rows in the table, without reading them. */
+  scan(table: Table, after: Locator | undefined, limit: number, end?: number): readonly Entry[];
+  /** Scans like `scan`, with a byte limit as well: a few hundred rows can take hundreds of megabytes. */
+  scanWithin(table: Table, after: Locator | undefined, limits: ScanLimits): ScanResult;
+  /**
+   * Returns at most `limit` keys of the key index in byte order, from `from` up to but excluding `end`. The
+   * index covers the `rows` table, and may still list a key whose row was lost to corruption.
+   */
+  scanKeys(from: Uint8Array, end: Uint8Array, limit: number): readonly Locator[];
+  /**
+   * Returns whether the key index has this key. The index has no checksums, so this is how a lost entry is
+   * detected.
+   */
+  isIndexed(at: Locator): boolean;
+  /** Restores a key that is missing from the key index. */
+  reindex(at: Locator): void;
+  /** Returns the number of entries in the table, without reading them. */
   count(table: Table): number;
-  /** What everything in it takes on disk, bytes: the file may be larger. */
+  /** Returns the bytes that the contents take on disk. The file may be larger. */
   bytes(): number;
 
-  /** Throws when the record is damaged: nothing else in the store says what it said. */
-  readMeta(name: string): Uint8Array | undefined;
-  /** Of a record that can be made again from the tables: a damaged one is none. */
-  readDerived(name: string): Uint8Array | undefined;
-  writeMeta(name: string, value: Uint8Array): void;
+  /** Reads a metadata record. Throws if it is corrupt, because nothing else in the store can replace it. */
+  readMeta(reindex: string): Uint8Array | undefined;
+  /** Reads a metadata record that can be rebuilt from the tables. A corrupt one reads as absent. */
+  readDerived(reindex: string): Uint8Array | undefined;
+  writeMeta(reindex: string, value: Uint8Array): void;
 
   /**
-   * What was acknowledged last may be missing, and cannot be told from what never was. So until `recalled`, which belongs to the
-   * turn that has found all of it with others.
+   * True if the last acknowledged commits may be missing, with no trace of what they held. It stays true
+   * until `markRecovered`, which is called in the step that completes their recovery from peers.
    */
   readonly mayHaveLostCommits: boolean;
-  recalled(): void;
+  markRecovered(): void;
 
   begin(): void;
-  /** Durable when it returns; throws if it is not. */
+  /** Makes the transaction durable, or throws. */
   commit(): void;
   rollback(): void;
   close(): void;
 }
 
-/** Engines keep these records safe from whatever a damaged log takes along: what this node has agreed to. */
-export const KEPT_RECORDS: readonly string[] = ['topology', 'epoch_vote'];
+/**
+ * The metadata records that hold what this node has agreed to. Engines must preserve them even if a corrupt
+ * WAL loses commits.
+ */
+export const MIRRORED_RECORDS: readonly string[] = ['topology', 'epoch_vote'];
 
-/** What is in the store is sound, and of a time that the cluster has left behind: its pod is better off with an empty one. */
+/**
+ * The store is intact but too old to rejoin the cluster. The node should start with an empty store instead.
+ */
 export class StoreOutdated extends Error {
   override name = 'StoreOutdated';
 }
 
-/** `rows` are replicas this node owns, `hints` are writes it holds for other owners. */
+/** `rows` holds this node's replicas; `hints` holds writes that it keeps for other owners. */
 export type Table = 'rows' | 'hints';
 
 export interface Locator {
-  /** Top 52 bits of the key's position: rows lie in ring order. */
+  /** The top 52 bits of the key's ring position. Entries are stored in ring order. */
   readonly prefix: number;
   readonly key: FullKey;
 }
 
-/** `corrupt`: something was here and its checksum does not match. Never to be taken for "absent". */
+/** `corrupt` means that an entry exists but fails its checksum. It must never be treated as absent. */
 export type Lookup =
   | { readonly kind: 'absent' }
   | { readonly kind: 'corrupt' }
@@ -80,27 +92,30 @@ export type Entry =
   | { readonly kind: 'found'; readonly at: Locator; readonly value: Uint8Array }
   | { readonly kind: 'corrupt'; readonly at: Locator };
 
-/** Of what is read at once: it ends with the entry that reaches one of them, and has one at least if there is one. */
-export interface Limits {
+/**
+ * The limits of one scan. It ends with the entry that reaches a limit, so it returns at least one entry if
+ * any exists.
+ */
+export interface ScanLimits {
   readonly entries: number;
-  /** Of all values together; one that is damaged counts as nothing. */
+  /** The total size of the values. A corrupt entry counts as 0. */
   readonly bytes: number;
-  /** Prefixes are below it. */
+  /** The exclusive upper bound of the prefixes. */
   readonly end?: number;
 }
 
-export interface Part {
+export interface ScanResult {
   readonly entries: readonly Entry[];
-  /** It has reached no limit, so nothing lies behind it. Nothing else says so: not that there are few. */
+  /** True if no limit was reached, so no entries follow. A short result alone does not imply that. */
   readonly isAll: boolean;
 }
 
-/** No prefix is as large: the end of the ring. */
+/** The end of the ring: greater than every prefix. */
 export const RING_END = 2 ** 52;
 /** Greater than any full key, whose first byte is a length. */
 const AFTER_ALL = Uint8Array.of(0xff);
 
-/** Where to begin a scan that is to find the prefix and what follows it. */
+/** Returns the `after` argument for a scan that starts at this prefix. */
 export function justBefore(prefix: number): Locator | undefined {
   return prefix === 0 ? undefined : { prefix: prefix - 1, key: AFTER_ALL };
 }

@@ -5,7 +5,7 @@ import { prefixesOf, type Range } from '@circlet/shared/merkle/range.ts';
 import type { StatePartSent } from '@circlet/shared/protocol/state-part.ts';
 import { decodeRow, stateOf } from '../store/row.ts';
 import { partsOfRow } from './state-parts.ts';
-import { type Entry, justBefore, type Limits, type Part, type Store } from '../store/store.ts';
+import { type Entry, justBefore, type ScanLimits, type ScanResult, type Store } from '../store/store.ts';
 import { hashOf } from '../anti-entropy/trees.ts';
 
 /** A place in the ring with the rows that lie there: nearly always one. */
@@ -22,7 +22,12 @@ export interface Stretch {
 }
 
 /** The first rows of a range. */
-export function rowsIn(store: Store, range: Range, vnodes: number, limits: Omit<Limits, 'end'>): Part {
+export function rowsIn(
+  store: Store,
+  range: Range,
+  vnodes: number,
+  limits: Omit<ScanLimits, 'end'>,
+): ScanResult {
   const [first, end] = prefixesOf(range, vnodes);
   return store.scanWithin('rows', justBefore(first), { ...limits, end });
 }

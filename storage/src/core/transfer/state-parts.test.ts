@@ -2,7 +2,7 @@ import { expect, it } from 'vitest';
 import { LOCAL } from '../../../testing/rows.ts';
 import { copyOf, DIGEST_KEY, put, Replica } from '../../../testing/one-key.ts';
 import { keyOf } from '../../../testing/ring.ts';
-import { seal } from '../store/row.ts';
+import { stateFields } from '../store/row.ts';
 import { partsOfRow } from './state-parts.ts';
 
 it('a row goes to others in parts that say of their own siblings whether they are sole, and of no others', () => {
@@ -10,7 +10,7 @@ it('a row goes to others in parts that say of their own siblings whether they ar
   const body = new Uint8Array(100_000).fill(1);
   for (let n = 1; n <= 12; n++) put(replica, copyOf(n, { body }));
   const ids = replica.state.siblings.map(({ writeId }) => writeId);
-  const row = seal(DIGEST_KEY, replica.state, new Set(ids));
+  const row = stateFields(DIGEST_KEY, replica.state, new Set(ids));
   const parts = partsOfRow(keyOf('k'), { ...row, ...LOCAL });
   expect(parts.length).toBeGreaterThan(1);
   expect(parts.flatMap(({ singleAttempt }) => singleAttempt)).toEqual(ids);
