@@ -38,7 +38,7 @@ export interface Attempt {
 }
 
 export function newAttempt(node: string, requestId: number, sentMs: number): Attempt {
-  const initial = { wasSilent: false, mayBeDone: false, why: undefined, dots: [] };
+  const initial = { wasSilent: false, possiblyDone: false, failure: undefined, dots: [] };
   return { node, requestId, sentMs, status: 'open', ...initial, parts: [] };
 }
 

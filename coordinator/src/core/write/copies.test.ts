@@ -13,11 +13,11 @@ function copies(...texts: readonly string[]): readonly Copy[] {
     const words = text.split(' ');
     const named = words.at(-2) ?? '';
     const of = named.replace('*', '');
-    const half = OWNERS.includes(of) ? 'owner' : 'second';
-    const slot = half === 'owner' ? OWNERS.indexOf(of) : MOVING.transitionReplicas.indexOf(of);
+    const role = OWNERS.includes(of) ? 'owner' : 'transition';
+    const slot = role === 'owner' ? OWNERS.indexOf(of) : MOVING.transitionReplicas.indexOf(of);
     return {
       slot,
-      half,
+      role,
       isHint: words.length > 2,
       isRefilling: named !== of,
       status: words.at(-1) as Copy['status'],
@@ -102,19 +102,19 @@ describe('whatever has become of the copies', () => {
 
   function copiesOf(of: Slots): readonly Copy[] {
     return of.flatMap(({ owner, second }, slot) =>
-      (['owner', 'second'] as const).flatMap((half) => {
-        const node = half === 'owner' ? owner : second;
+      (['owner', 'transition'] as const).flatMap((role) => {
+        const node = role === 'owner' ? owner : second;
         if (node === null) return [];
         const hints = node.hints.map((each) => ({
           slot,
-          half,
+          role,
           isHint: true,
           isRefilling: false,
           status: each,
         }));
         return node.own === null
           ? hints
-          : [{ slot, half, isHint: false, isRefilling: false, status: node.own }, ...hints];
+          : [{ slot, role, isHint: false, isRefilling: false, status: node.own }, ...hints];
       }),
     );
   }
