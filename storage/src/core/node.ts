@@ -35,7 +35,7 @@ import { HintLoss } from './hints/hint-discard.ts';
 import { isEpochMessage, isSuccessionMessage, Reconfiguration } from './reconfiguration/reconfiguration.ts';
 import { Readiness } from './cluster/readiness.ts';
 import { Pruner } from './reaping/pruner.ts';
-import { type Condition, isReapMessage, Reaper } from './reaping/reaper.ts';
+import { type ReapCondition, isReapMessage, Reaper } from './reaping/reaper.ts';
 import { ReplicaRequests } from './replica/replica-requests.ts';
 import { Replicas, type ReplicasOptions } from './replica/replicas.ts';
 import { SplitBrainGuard } from './cluster/split-brain-guard.ts';
@@ -126,7 +126,7 @@ export class StorageNode implements Machine<StorageEvent, StorageEffect>, Step {
     this.topologies = new TopologyExchange(options, standing, reconfiguration, readiness, adopt);
     this.requests = new ReplicaRequests(options, this.replicas, this.exchange, this.topologies, readiness);
     this.drain = new Drain(options.name);
-    this.reaper = new Reaper({ ...options, folds: this.folds, everyMs: options.repair?.reapEveryMs });
+    this.reaper = new Reaper({ ...options, pruner: this.folds, everyMs: options.repair?.reapEveryMs });
   }
 
   handle(event: StorageEvent, now: Now): readonly StorageEffect[] {
@@ -192,7 +192,7 @@ export class StorageNode implements Machine<StorageEvent, StorageEffect>, Step {
       this.effects.push(after(FOUNDING_RETRY_MS, { kind: 'founding' }));
     } else {
       const ring = new Ring(decodeTopology(stored), this.options.clusterKey);
-      if (this.replicas.mayHaveLostCommits) this.reaper.checkCut(ring);
+      if (this.replicas.mayHaveLostCommits) this.reaper.checkAfterWalLoss(ring);
       this.actOn(ring, 'known');
     }
     this.effects.push(after(HINT_OFFER_MS, { kind: 'hints' }));
@@ -319,10 +319,10 @@ export class StorageNode implements Machine<StorageEvent, StorageEffect>, Step {
     if (round !== undefined) this.follow(this.reconfiguration.propose(this, round));
   }
 
-  private get condition(): Condition {
+  private get condition(): ReapCondition {
     const { hintsHeld, antiEntropy, folds, readiness } = this;
-    const isWhole = readiness.ready && antiEntropy.isWhole && folds.isDone;
-    return { isWhole, hints: hintsHeld, dead: antiEntropy.dead };
+    const isSettled = readiness.ready && antiEntropy.isWhole && folds.isDone;
+    return { isSettled, hints: hintsHeld, dead: antiEntropy.dead };
   }
 
   private get hintsHeld(): number {

@@ -177,7 +177,7 @@ export class AntiEntropy {
       const builds = !parts.trees.isComplete && (this.hasWorked || !parts.walk.isBusy);
       if (builds) this.build(step, parts);
       else if (this.folds.isRunning)
-        budget.read(this.folds.step(BUILD_ROWS, (at) => this.replicas.pruneIfDue(at)));
+        budget.read(this.folds.runSlice(BUILD_ROWS, (at) => this.replicas.pruneIfDue(at)));
       else parts.walk.work(step);
       this.hasWorked = !builds;
     }

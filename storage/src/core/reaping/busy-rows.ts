@@ -8,24 +8,26 @@ import type { StoredRow } from '../replica/replica.ts';
 import { stateOf } from '../store/row.ts';
 import type { Locator } from '../store/store.ts';
 
-interface AtCut {
+interface RowAtRoundStart {
   readonly vnode: number;
   readonly hash: string;
   readonly closed: IdsAtReapEpoch;
 }
 
 /**
- * The rows that this pod writes during a reap round, as they were when the round began. The caller of the round leaves
- * them out when it compares owners (`comparison.ts`), and the pod ages their closed ids afterwards (`foldBusy`).
+ * The rows that this node writes during a reap round, as they were when the round began. The initiator leaves
+ * them out when it compares owners (`comparison.ts`). After the round, the node ages their superseded ids
+ * instead of pruning them in full.
  *
- * The record is in memory and bounded. Omitting a row is safe: it only keeps what it has until the next round.
+ * The record is in memory and bounded. Omitting a row is safe: the row is only left unpruned until the next
+ * round.
  */
 export class BusyRows {
-  /** The epoch with which the round began. */
+  /** The reap epoch of the round. */
   readonly epoch: number;
   private readonly vnodes: number;
   /** By key, in the order of their first write. */
-  private readonly rows = new Map<string, AtCut>();
+  private readonly rows = new Map<string, RowAtRoundStart>();
   private ids = 0;
 
   constructor(epoch: number, vnodes: number) {
@@ -33,8 +35,11 @@ export class BusyRows {
     this.vnodes = vnodes;
   }
 
-  /** The row is written in `epoch`, over `before`. */
-  written({ prefix, key }: Locator, before: StoredRow, epoch: number): void {
+  /**
+   * Records that the row `before` is overwritten in `epoch`. Only the first write of a row in the reap epoch
+   * counts.
+   */
+  recordWrite({ prefix, key }: Locator, before: StoredRow, epoch: number): void {
     if (epoch !== this.epoch || this.rows.size >= ROWS_MAX || this.ids >= IDS_MAX || before === 'corrupt')
       return;
     if (before !== undefined && (before.changedIn >= epoch || before.suspectSince !== undefined)) return;
@@ -46,7 +51,7 @@ export class BusyRows {
     this.ids += closed.all.length;
   }
 
-  closedAtCut({ key }: Locator): IdsAtReapEpoch | undefined {
+  supersededAtStart({ key }: Locator): IdsAtReapEpoch | undefined {
     const closed = this.rows.get(latin1(key))?.closed;
     return closed?.all.length === 0 ? undefined : closed;
   }
@@ -62,6 +67,6 @@ export class BusyRows {
   }
 }
 
-/** Together at most some 20 MB, for a minute after a round began. */
+/** Together these limit the record to about 20 MB. It is held for about a minute after the round began. */
 const ROWS_MAX = 8_192;
 const IDS_MAX = 200_000;

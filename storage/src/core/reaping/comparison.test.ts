@@ -9,7 +9,7 @@ const BUSY = { a: 2, b: 4, c: 4 };
 
 function verdict(busyAt: Readonly<Record<string, string>>, other: Readonly<Record<string, number>> = {}) {
   const owners = Object.entries(BUSY);
-  const told = new Map(
+  const reports = new Map(
     owners.map(([name, bits]) => [
       name,
       { atMs: 0, hinted: [], roots: [{ vnode: 0, hash: hash(1 + bits + (other[name] ?? 0)) }] },
@@ -21,24 +21,24 @@ function verdict(busyAt: Readonly<Record<string, string>>, other: Readonly<Recor
       return old === undefined ? [] : [[name, [{ vnode: 0, key: 'busy', hash: hash(bits), old }]] as const];
     }),
   );
-  return compareOwners(ring, told, busy)[0];
+  return compareOwners(ring, reports, busy)[0];
 }
 
 // @rule 8
-describe('owners that differed in a row when a reap round began', () => {
-  it('count as equal when all of them have written that row since', () => {
+describe('comparing owners that differed in one row when a reap round began', () => {
+  it('owners count as equal if all of them have since written the row in which they differed', () => {
     expect(verdict({ a: 'old', b: 'old', c: 'old' })).toBe('equal');
   });
 
-  it('differ when one of them has not, because that one would fold it', () => {
+  it('owners differ if one of them has not written the differing row, because that owner would prune it', () => {
     expect(verdict({ a: 'old', b: 'old' })).toBe('differ');
   });
 
-  it('differ when they disagree on the closed ids that the round would remove', () => {
+  it('owners differ if they disagree on the superseded ids that the round would remove from a busy row', () => {
     expect(verdict({ a: 'old', b: 'old', c: 'other' })).toBe('differ');
   });
 
-  it('differ when they differed in another row too', () => {
+  it('owners differ if they also differed in a row that is not busy', () => {
     expect(verdict({ a: 'old', b: 'old', c: 'old' }, { c: 8 })).toBe('differ');
   });
 });

@@ -2,23 +2,27 @@ import { NOTHING_WHOLE, rowHash, wholeHash, xor } from '@circlet/shared/merkle/h
 import type { BusyRow, ReapTold } from '@circlet/shared/protocol/reaping.ts';
 import type { Ring } from '@circlet/shared/ring/topology.ts';
 
-/** `passed`: the vnode is empty, or a pod that does not own it holds hints or rows of it. */
-export type Verdict = 'equal' | 'differ' | 'passed';
+/**
+ * `skipped`: the vnode is empty, a member holds a hint for it, or a member that does not own it holds rows of
+ * it.
+ */
+export type VnodeVerdict = 'equal' | 'differ' | 'skipped';
 
 /**
- * For each vnode, whether its owners had the same rows when the round began. `told` and `busy` are by member.
+ * Decides for each vnode whether its owners had the same rows when the round began. Both maps are keyed by
+ * member name.
  *
- * A key that never rests always has a write in flight, so its owners never agree. The comparison therefore leaves out a
- * row that every owner has written since the round began. That is safe because no owner folds such a row. The round only
- * removes its oldest closed ids, and the owners must have agreed on these.
+ * A hot key always has a write in flight, so its owners never agree. The comparison therefore leaves out a
+ * row that every owner has written since the round began. That is safe because no owner prunes such a row in
+ * full: the round only removes its oldest superseded ids, and the owners must have agreed on those.
  */
 export function compareOwners(
   ring: Ring,
-  told: ReadonlyMap<string, ReapTold>,
+  reports: ReadonlyMap<string, ReapTold>,
   busy: ReadonlyMap<string, readonly BusyRow[]>,
-): readonly Verdict[] {
-  const hinted = new Set([...told.values()].flatMap((had) => had.hinted));
-  const members = Array.from(told, ([name, { roots }]) => ({
+): readonly VnodeVerdict[] {
+  const hinted = new Set([...reports.values()].flatMap((report) => report.hinted));
+  const members = Array.from(reports, ([name, { roots }]) => ({
     name,
     roots: new Map(roots.map(({ vnode, hash }) => [vnode, hash])),
     busy: Map.groupBy(busy.get(name) ?? [], ({ vnode }) => vnode),
@@ -26,7 +30,7 @@ export function compareOwners(
   return ring.topology.owners.map((_, vnode) => {
     const holders = members.filter(({ roots }) => roots.has(vnode));
     if (hinted.has(vnode) || holders.length === 0 || holders.some(({ name }) => !ring.isOwner(vnode, name)))
-      return 'passed';
+      return 'skipped';
     const owners = members
       .filter(({ name }) => ring.isOwner(vnode, name))
       .map((owner) => ({
@@ -35,11 +39,13 @@ export function compareOwners(
       }));
     const isLeftOut = ({ key, old }: BusyRow): boolean =>
       owners.every(({ rows }) => rows.get(key)?.old === old);
-    const roots = owners.map(({ root, rows }) => [...rows.values()].filter(isLeftOut).reduce(without, root));
+    const roots = owners.map(({ root, rows }) =>
+      [...rows.values()].filter(isLeftOut).reduce(rootWithout, root),
+    );
     return new Set(roots).size === 1 ? 'equal' : 'differ';
   });
 }
 
-function without(root: string, { hash }: BusyRow): string {
+function rootWithout(root: string, { hash }: BusyRow): string {
   return wholeHash(xor(rowHash(0, root), rowHash(0, hash)));
 }

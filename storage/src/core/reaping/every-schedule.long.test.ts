@@ -7,25 +7,28 @@ import { latin1 } from '@circlet/shared/codec/bytes.ts';
 import { describe, expect, it } from 'vitest';
 
 /**
- * Reap rounds as an exhaustive model over the functions that ship (protocol.md, rule 8): one key with owners A and B and a
- * fallback F. X is written, read and deleted (T), and the key is written anew (Z). Every frame may arrive at any time and any
- * number of times, or never; members hear of epochs whenever they do.
+ * An exhaustive model of reap rounds that runs the production merge and prune functions (rule 8). One key has
+ * owners A and B and a fallback F. X is written, read and deleted (T), and then the key is written again (Z).
+ * Every frame may arrive at any time, any number of times, or never. Each member learns of a new epoch at an
+ * arbitrary time.
  *
- *     epoch   1    2 cut      3 decided      4 cut      5 decided
- *                  compare    fold           compare    fold
+ *     epoch   1    2 snapshot   3 prune   4 snapshot   5 prune
  */
 type Write = 'x' | 't' | 'z';
 type Node = 0 | 1 | 2;
 const OWNERS = [0, 1] as const;
 const NODES = [0, 1, 2] as const;
-/** Owners tell each other what they have, and F its owner. */
-const TOLD = [
+/**
+ * The pairs (sender, receiver) that send rows: the owners to each other, and F to the owner that its hint is
+ * for.
+ */
+const SYNC_PAIRS = [
   [0, 1],
   [1, 0],
   [2, 1],
 ] as const;
 
-/** States by number: the model compares and merges the same few all the time. */
+/** Interns key states as numbers, because the model compares and merges the same few states constantly. */
 class States {
   readonly singleAttempt: ReadonlySet<string>;
   private readonly all: KeyState[] = [];
@@ -45,38 +48,38 @@ class States {
     return this.all.push(state) - 1;
   }
 
-  of(number: number): KeyState {
+  member(number: number): KeyState {
     return must(this.all[number], 'a state');
   }
 
   merged(a: number, b: number): number {
-    return this.once(`${a}+${b}`, () => merge(this.of(a), this.of(b), this.singleAttempt).state);
+    return this.memoize(`${a}+${b}`, () => merge(this.member(a), this.member(b), this.singleAttempt).state);
   }
 
-  folded(a: number, at: number): number {
-    return this.once(`${a}@${at}`, () => prune(this.of(a), at, 0) ?? emptyState);
+  prune(a: number, at: number): number {
+    return this.memoize(`${a}@${at}`, () => prune(this.member(a), at, 0) ?? emptyState);
   }
 
-  private once(what: string, make: () => KeyState): number {
-    let number = this.known.get(what);
+  private memoize(cacheKey: string, make: () => KeyState): number {
+    let number = this.known.get(cacheKey);
     if (number === undefined) {
       number = this.numberOf(make());
-      this.known.set(what, number);
+      this.known.set(cacheKey, number);
     }
     return number;
   }
 }
 
 /** No row. */
-const NOTHING = 0;
+const NO_ROW = 0;
 
 interface Member {
   readonly row: number;
   readonly epoch: number;
   /** The epoch in which the row was last written. */
   readonly changedIn: number;
-  /** What it had when the last cut began. */
-  readonly had: number;
+  /** The member's row when the last round began. */
+  readonly snapshot: number;
 }
 
 interface World {
@@ -89,11 +92,14 @@ interface World {
 }
 
 interface Rules {
-  /** X has no twin, so that no closed id is left of it. */
+  /** X was a single-attempt write, so it leaves no superseded id. */
   readonly singleAttempt: boolean;
   readonly lastEpoch: number;
-  /** What is left out, to see that the model would find it. */
-  readonly without?: 'refusal' | 'fallbacks' | 'changes';
+  /**
+   * A safeguard to disable, to show that the model detects its absence: refusing frames of earlier epochs,
+   * checking fallbacks for hints, or sparing rows that changed during the round.
+   */
+  readonly without?: 'epoch check' | 'hint check' | 'change check';
 }
 
 const WRITES: readonly Write[] = ['x', 't', 'z'];
@@ -116,15 +122,15 @@ class Model {
     this.states = new States(new Set(rules.singleAttempt ? ['x'.repeat(16)] : []));
   }
 
-  /** How many places it has been in. */
+  /** Explores every reachable state and returns their number. */
   run(): number {
-    const fresh = { row: NOTHING, epoch: 1, changedIn: 0, had: NOTHING };
+    const fresh = { row: NO_ROW, epoch: 1, changedIn: 0, had: NO_ROW };
     this.add({ members: [fresh, fresh, fresh], frames: [], done: 0, chosen: 1 });
     for (let world = this.open.pop(); world !== undefined; world = this.open.pop()) {
       this.check(world);
       this.write(world);
       this.deliver(world);
-      this.tell(world);
+      this.sync(world);
       this.choose(world);
       this.adopt(world);
     }
@@ -133,7 +139,9 @@ class Model {
 
   private add(world: World): void {
     const { members, frames, done, chosen } = world;
-    const rows = members.map((of) => `${of.row},${of.epoch},${of.changedIn},${of.had}`);
+    const rows = members.map(
+      (member) => `${member.row},${member.epoch},${member.changedIn},${member.snapshot}`,
+    );
     const text = `${rows.join()};${frames
       .map((frame) => frame.join())
       .toSorted()
@@ -144,56 +152,61 @@ class Model {
   }
 
   private check({ members, done }: World): void {
-    const whole = members.reduce((state, { row }) => this.states.merged(state, row), NOTHING);
-    const { siblings } = this.states.of(whole);
+    const union = members.reduce((state, { row }) => this.states.merged(state, row), NO_ROW);
+    const { siblings } = this.states.member(union);
     const has = (write: Write) => siblings.some(({ writeId }) => writeId.startsWith(write));
-    if (done >= 2 && has('x')) this.found.add('what was deleted came back');
-    if (done === 3 && !has('z')) this.found.add('what was written anew is lost');
+    if (done >= 2 && has('x')) this.found.add('a deleted value came back');
+    if (done === 3 && !has('z')) this.found.add('a new write was lost');
   }
 
-  /** X by A, T by whichever owner with what any member shows, Z blind. */
+  /**
+   * Issues the next write. A leads X. Either owner leads T, with a context read from any member, and Z, with
+   * no context.
+   */
   private write(world: World): void {
     const { done, members } = world;
-    if (done === 0) this.lead(world, 0, NOTHING);
+    if (done === 0) this.lead(world, 0, NO_ROW);
     if (done === 1)
       for (const { row } of members)
-        for (const lead of OWNERS) if (row !== NOTHING) this.lead(world, lead, row);
-    if (done === 2) for (const lead of OWNERS) this.lead(world, lead, NOTHING);
+        for (const lead of OWNERS) if (row !== NO_ROW) this.lead(world, lead, row);
+    if (done === 2) for (const lead of OWNERS) this.lead(world, lead, NO_ROW);
   }
 
-  private lead(world: World, lead: Node, shown: number): void {
+  private lead(world: World, lead: Node, readState: number): void {
     const write = must(WRITES[world.done], 'a write');
     const context =
-      shown === NOTHING ? emptyContext : contextOf(this.states.of(shown), this.states.singleAttempt);
+      readState === NO_ROW
+        ? emptyContext
+        : contextOf(this.states.member(readState), this.states.singleAttempt);
     const state = this.states.numberOf(delta(context, siblingOf(write, lead)));
     const { epoch } = memberOf(world, lead);
     const others = NODES.filter((node) => node !== lead && (node !== 2 || write === 'x'));
     const frames = others.reduce((all, to) => withFrame(all, to, epoch, state), world.frames);
-    this.add({ ...this.take(world, lead, state), done: world.done + 1, frames });
+    this.add({ ...this.mergeInto(world, lead, state), done: world.done + 1, frames });
   }
 
   private deliver(world: World): void {
     for (const [to, epoch, state] of world.frames) {
       const own = memberOf(world, to).epoch;
-      if (own === epoch || (this.rules.without === 'refusal' && own > epoch))
-        this.add(this.take(world, to, state));
+      if (own === epoch || (this.rules.without === 'epoch check' && own > epoch))
+        this.add(this.mergeInto(world, to, state));
     }
   }
 
-  /** F forgets its hint when its owner covers it. */
-  private tell(world: World): void {
-    for (const [from, to] of TOLD) {
+  /** Sends rows between members. F drops its hint once the owner covers it. */
+  private sync(world: World): void {
+    for (const [from, to] of SYNC_PAIRS) {
       const { row, epoch } = memberOf(world, from);
-      if (row === NOTHING || world.frames.length >= FRAMES_MAX) continue;
+      if (row === NO_ROW || world.frames.length >= FRAMES_MAX) continue;
       const frames = withFrame(world.frames, to, epoch, row);
       if (frames !== world.frames) this.add({ ...world, frames });
     }
     const [hint, owner] = [memberOf(world, 2).row, memberOf(world, 1).row];
-    if (hint !== NOTHING && this.states.merged(owner, hint) === owner)
-      this.add(withMember(world, 2, { ...memberOf(world, 2), row: NOTHING }));
+    if (hint !== NO_ROW && this.states.merged(owner, hint) === owner)
+      this.add(withMember(world, 2, { ...memberOf(world, 2), row: NO_ROW }));
   }
 
-  /** A cut at any time, and what follows it when all have compared. */
+  /** Chooses the next epoch. A round can begin at any time, and ends only if the comparison succeeds. */
   private choose(world: World): void {
     const { chosen } = world;
     if (chosen === this.rules.lastEpoch) return;
@@ -203,45 +216,47 @@ class Model {
 
   private areEqual({ members, chosen }: World): boolean {
     if (members.some(({ epoch }) => epoch < chosen)) return false;
-    const [a, b, f] = members.map(({ had }) => had);
-    return a !== NOTHING && a === b && (f === NOTHING || this.rules.without === 'fallbacks');
+    const [a, b, f] = members.map(({ snapshot }) => snapshot);
+    return a !== NO_ROW && a === b && (f === NO_ROW || this.rules.without === 'hint check');
   }
 
   private adopt(world: World): void {
     for (const node of NODES) {
-      const of = memberOf(world, node);
-      if (of.epoch === world.chosen) continue;
-      const epoch = of.epoch + 1;
-      const next = { ...of, epoch };
-      this.add(withMember(world, node, epoch % 2 === 0 ? { ...next, had: of.row } : this.folded(next)));
+      const member = memberOf(world, node);
+      if (member.epoch === world.chosen) continue;
+      const epoch = member.epoch + 1;
+      const next = { ...member, epoch };
+      this.add(
+        withMember(world, node, epoch % 2 === 0 ? { ...next, snapshot: member.row } : this.prune(next)),
+      );
     }
   }
 
-  /** An owner folds what has not changed since the cut. */
-  private folded(of: Member): Member {
-    const cut = of.epoch - 1;
-    const isAsItWas = of.changedIn < cut || this.rules.without === 'changes';
-    if (of.row === NOTHING || !isAsItWas) return of;
-    const row = this.states.folded(of.row, cut);
-    return row === of.row ? of : { ...of, row, changedIn: of.epoch };
+  /** Prunes the member's row, unless it has changed since the round began. */
+  private prune(member: Member): Member {
+    const reapEpoch = member.epoch - 1;
+    const isUnchanged = member.changedIn < reapEpoch || this.rules.without === 'change check';
+    if (member.row === NO_ROW || !isUnchanged) return member;
+    const row = this.states.prune(member.row, reapEpoch);
+    return row === member.row ? member : { ...member, row, changedIn: member.epoch };
   }
 
-  private take(world: World, node: Node, state: number): World {
-    const of = memberOf(world, node);
-    const row = this.states.merged(of.row, state);
-    return row === of.row ? world : withMember(world, node, { ...of, row, changedIn: of.epoch });
+  private mergeInto(world: World, node: Node, state: number): World {
+    const member = memberOf(world, node);
+    const row = this.states.merged(member.row, state);
+    return row === member.row ? world : withMember(world, node, { ...member, row, changedIn: member.epoch });
   }
 }
 
-/** Enough for each write to be under way to somebody. */
+/** Enough for every write to be in flight to some member. */
 const FRAMES_MAX = 5;
 
 function memberOf({ members }: World, node: Node): Member {
   return must(members[node], 'a member');
 }
 
-function withMember(world: World, node: Node, of: Member): World {
-  return { ...world, members: world.members.with(node, of) };
+function withMember(world: World, node: Node, member: Member): World {
+  return { ...world, members: world.members.with(node, member) };
 }
 
 function withFrame(frames: World['frames'], to: Node, epoch: number, state: number): World['frames'] {
@@ -249,19 +264,25 @@ function withFrame(frames: World['frames'], to: Node, epoch: number, state: numb
   return isThere ? frames : [...frames, [to, epoch, state]];
 }
 
-describe('reap rounds, in every order of what can happen', () => {
-  // 217,215 places each.
+describe('reap rounds under every schedule', () => {
+  // 217,215 states each.
   // @rule 8
-  it.each([true, false])('bring nothing back and lose nothing (no twin: %s)', (singleAttempt) => {
-    const model = new Model({ singleAttempt, lastEpoch: 5 });
-    expect(model.run()).toBeGreaterThan(20_000);
-    expect([...model.found]).toEqual([]);
-  });
+  it.each([true, false])(
+    'no schedule of reap rounds resurrects or loses a write (single-attempt: %s)',
+    (singleAttempt) => {
+      const model = new Model({ singleAttempt, lastEpoch: 5 });
+      expect(model.run()).toBeGreaterThan(20_000);
+      expect([...model.found]).toEqual([]);
+    },
+  );
 
   // @rule 8
-  it.each(['refusal', 'fallbacks', 'changes'] as const)('would without the %s', (without) => {
-    const model = new Model({ singleAttempt: true, lastEpoch: 3, without });
-    model.run();
-    expect([...model.found]).not.toEqual([]);
-  });
+  it.each(['epoch check', 'hint check', 'change check'] as const)(
+    'the reap model finds a violation when the safeguard "%s" is disabled',
+    (without) => {
+      const model = new Model({ singleAttempt: true, lastEpoch: 3, without });
+      model.run();
+      expect([...model.found]).not.toEqual([]);
+    },
+  );
 });

@@ -10,17 +10,17 @@ import { NO_HINT_FIELDS } from '../replica/replica.ts';
 import { stateFields } from '../store/row.ts';
 import { Pruner } from './pruner.ts';
 
-it('only what the last round has cut is folded: who joined since the one before may have older rows from a backup', () => {
+it('a node prunes only the vnodes of the last round, since it may have restored older rows from a backup after an earlier one', () => {
   const [key] = keysOwnedBy(ringOf(['a', 'b', 'c']), ['a'], 1);
   const at = locate(must(key, 'a key'));
   const state = stateFields(DIGEST_KEY, emptyState, new Set());
   const row = { ...state, own: undefined, suspectSince: undefined, changedIn: 2, ...NO_HINT_FIELDS };
-  const isFolded = (cut: number) => {
+  const isPruned = (reapEpoch: number) => {
     const topology = topologyOf(['a', 'b', 'c'], 10);
-    const epochs = [9, ...topology.owners.slice(1).map(() => cut)];
-    const folds = new Pruner(new MemoryStore());
-    folds.adopt(new Ring({ ...topology, reaped: { atMs: 0, expiredMs: 5, epochs } }, DIGEST_KEY), true);
-    return folds.foldOf(at, row) !== undefined;
+    const epochs = [9, ...topology.owners.slice(1).map(() => reapEpoch)];
+    const pruner = new Pruner(new MemoryStore());
+    pruner.adopt(new Ring({ ...topology, reaped: { atMs: 0, expiredMs: 5, epochs } }, DIGEST_KEY), true);
+    return pruner.pruningFor(at, row) !== undefined;
   };
-  expect([isFolded(9), isFolded(5)]).toEqual([true, false]);
+  expect([isPruned(9), isPruned(5)]).toEqual([true, false]);
 });

@@ -8,24 +8,33 @@ import type { Entry, Locator, Store } from '../store/store.ts';
 import { BusyRows } from './busy-rows.ts';
 
 /**
- * What the last reap rounds have still to take from the rows of this node. A row that was not written since a round began is as
- * it was then, on all owners, and all of them fold it alike: when it is met, or by a pass through the store, whichever comes
- * first. So they are equal from the epoch on that ends the round, though their trees are not before the pass is over.
+ * Applies the result of the last reap round (`reaper.ts`) to this node's rows.
+ *
+ * In a reaped vnode, a row that has not been written since the round began is identical on all owners, so
+ * each owner can prune it on its own and get the same result. A row is pruned when it is next accessed or
+ * when a background pass reaches it, whichever comes first. Owners therefore agree from the epoch that ends
+ * the round, although their Merkle trees differ until the pass is complete.
  */
 export class Pruner {
   private readonly store: Store;
   private ring: Ring | undefined;
-  /** Everything up to here is folded. */
+  /** The last row that the background pass has visited. */
   private cursor: Locator | undefined;
   isDone = true;
-  /** Of the last round, until every write that was in flight during it has ended (`reaper.ts`). */
+  /**
+   * The busy rows of the latest round. The reaper drops them once every write that was in flight during the
+   * round has ended.
+   */
   busy: BusyRows | undefined;
 
   constructor(store: Store) {
     this.store = store;
   }
 
-  /** A disk that is no member's had no part in any round: what a backup has brought to it may be known to nobody else. */
+  /**
+   * Starts a background pass if `ring` records a newly completed round. A disk that is not a member prunes
+   * nothing: it took part in no round, and rows that it restored from a backup may exist nowhere else.
+   */
   adopt(ring: Ring, isMember: boolean): void {
     const isNew = ring.lastReapEpoch !== (this.ring?.lastReapEpoch ?? 0);
     this.ring = ring;
@@ -34,62 +43,79 @@ export class Pruner {
     else if (this.busy?.epoch !== ring.lastReapEpoch) this.busy = undefined;
     if (!isNew) return;
     this.cursor = undefined;
-    this.isDone = !isMember || ring.lastReapEpoch === lastPass(this.store);
+    this.isDone = !isMember || ring.lastReapEpoch === lastCompletePass(this.store);
   }
 
-  /** What the last round does to the row; undefined when it does nothing. */
-  foldOf(at: Locator, { changedIn, suspectSince }: Row): Fold | undefined {
-    // What replaced a damaged row may lack something that all others had then.
+  /**
+   * Returns the function that applies the last round to this row, or undefined if the round does not affect
+   * the row.
+   */
+  pruningFor(at: Locator, { changedIn, suspectSince }: Row): PruneState | undefined {
+    // A row that replaced a corrupt one may lack writes that the other owners had when the round began.
     if ((this.isDone && this.busy === undefined) || this.ring === undefined || suspectSince !== undefined)
       return undefined;
-    const cut = this.ring.reapEpochOf(rangeOf(at.prefix, 0, this.ring.vnodes).vnode);
-    // What an earlier one has cut is folded, but for rows that have come from a backup since.
-    if (cut !== this.ring.lastReapEpoch) return undefined;
+    const reapEpoch = this.ring.reapEpochOf(rangeOf(at.prefix, 0, this.ring.vnodes).vnode);
+    // The last round skipped this vnode. Earlier rounds are applied already, and must not touch rows restored
+    // from a backup since.
+    if (reapEpoch !== this.ring.lastReapEpoch) return undefined;
     const expiredMs = this.ring.topology.reaped?.expiredMs ?? 0;
-    if (changedIn < cut) return this.isDone ? undefined : (state) => prune(state, cut, expiredMs);
-    // Each time that it is met: a write that was in flight when the round ended brings the old ids back.
-    const closed = this.busy?.epoch === cut ? this.busy.closedAtCut(at) : undefined;
+    if (changedIn < reapEpoch) return this.isDone ? undefined : (state) => prune(state, reapEpoch, expiredMs);
+    // Repeated on every access, because a write that was in flight when the round ended can bring the old ids
+    // back.
+    const closed = this.busy?.epoch === reapEpoch ? this.busy.supersededAtStart(at) : undefined;
     return closed && ((state) => pruneBusy(state, closed));
   }
 
-  /** Some of what is here others have forgotten already: told to anybody, it would come back. On a full disk it stays. */
+  /**
+   * Whether the background pass is running. Until it ends, the store holds data that other owners have
+   * already removed, and sending rows to a peer would resurrect that data. A full disk cannot prune, so its
+   * pass does not run.
+   */
   get isRunning(): boolean {
     return !this.isDone && !this.store.readOnly;
   }
 
-  /** Goes on with the pass; what was read. `settle` folds what is there, if it has to be. */
-  step(limit: number, settle: (at: Locator) => void): readonly Entry[] {
+  /**
+   * Runs one slice of the background pass and returns the entries it read. `settle` prunes the row at a
+   * position if necessary.
+   */
+  runSlice(limit: number, settle: (at: Locator) => void): readonly Entry[] {
     const { entries, isAll } = this.store.scanWithin('rows', this.cursor, {
       entries: limit,
-      bytes: STEP_BYTES,
+      bytes: SLICE_BYTES,
     });
     const last = entries.at(-1)?.at;
-    // The key is a view into what was scanned, and outlives it.
+    // Copy the key: it is a view into the scan's buffer, which the cursor outlives.
     if (last !== undefined) this.cursor = { prefix: last.prefix, key: last.key.slice() };
     for (const entry of entries) if (entry.kind === 'found') settle(entry.at);
     if (isAll) {
       this.isDone = true;
-      passed(this.store, this.ring?.lastReapEpoch ?? 0);
+      markPassComplete(this.store, this.ring?.lastReapEpoch ?? 0);
     }
     return entries;
   }
 }
 
-/** Returns the same state when there is nothing to remove, and undefined when nothing is left. */
-export type Fold = (state: KeyState) => KeyState | undefined;
+/**
+ * Prunes one state. Returns the same state if there is nothing to remove, and undefined if nothing is left.
+ */
+export type PruneState = (state: KeyState) => KeyState | undefined;
 
-/** Nothing is left to fold of the round that began with this epoch. */
-export function passed(store: Store, cut: number): void {
+/** Records durably that the round with this reap epoch has been applied to every row. */
+export function markPassComplete(store: Store, reapEpoch: number): void {
   const writer = new Writer();
-  writer.varint(cut);
-  store.writeMeta(RECORD, writer.finish());
+  writer.varint(reapEpoch);
+  store.writeMeta(META_KEY, writer.finish());
 }
 
-/** The round whose pass is over. A record that is damaged costs another pass. */
-function lastPass(store: Store): number {
-  const record = store.readDerived(RECORD);
+/**
+ * Returns the reap epoch of the last completed pass. A corrupt record is harmless: it only causes another
+ * pass.
+ */
+function lastCompletePass(store: Store): number {
+  const record = store.readDerived(META_KEY);
   return record === undefined || record.length === 0 ? 0 : new Reader(record).varint();
 }
 
-const RECORD = 'folded';
-const STEP_BYTES = 512 * 1024;
+const META_KEY = 'folded';
+const SLICE_BYTES = 512 * 1024;

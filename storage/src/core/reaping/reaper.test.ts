@@ -9,59 +9,62 @@ import { FIVE, lead } from '../../../testing/requests.ts';
 const repair = { everyMs: 3_000, bytesPerSecond: 8e6, scrubRowsPerSecond: 100, reapEveryMs: 60_000 };
 const READY: ReapReady = { waitsFor: 'nothing', dead: 0 };
 
-/** What the pulse of a pod says. */
-function told(net: Net, name: string): ReapReady | undefined {
-  const [answer] = net.ask(net.pod(name), { kind: 'heartbeat', id: 1, sentMs: 0 });
-  return answer?.kind === 'heartbeatAck' ? answer.reaping : undefined;
+/** Returns the reap readiness that a node reports in its heartbeat. */
+function readinessOf(net: Net, name: string): ReapReady | undefined {
+  const [response] = net.ask(net.pod(name), { kind: 'heartbeat', id: 1, sentMs: 0 });
+  return response?.kind === 'heartbeatAck' ? response.reaping : undefined;
 }
 
-/** B calls, and its clock is off by so much. */
-function call(net: Net, name: string, offMs: number): void {
+/** Sends a ready check from B, whose clock is off by `offMs`. */
+function sendReadyCheck(net: Net, name: string, offMs: number): void {
   const { epoch, topology } = net.pod(name);
   const atMs = 1_700_000_000_000 + net.nowMs + offMs;
   net.tell(net.pod(name), { name: 'b', epoch, topology }, { kind: 'reapRequest', atMs });
 }
 
-describe('a pod says in its pulse what it waits for before a reap round', () => {
-  it('until it has started', () => {
+describe('reap readiness in the heartbeat', () => {
+  it('a node reports that it blocks reaping until it has started', () => {
     const net = readyNet(FIVE, { repair }, ['a', 'b', 'c', 'd']);
-    expect(told(net, 'a')).toEqual(READY);
+    expect(readinessOf(net, 'a')).toEqual(READY);
     net.start('e', { repair, store: storeWith('e', FIVE) });
-    expect(told(net, 'e')).toEqual({ waitsFor: 'start', dead: 0 });
+    expect(readinessOf(net, 'e')).toEqual({ waitsFor: 'start', dead: 0 });
     net.run(5_000);
-    expect(told(net, 'e')).toEqual(READY);
+    expect(readinessOf(net, 'e')).toEqual(READY);
   });
 
-  it('while it holds hints, and while its disk is full', () => {
+  it('a node reports that it blocks reaping while it holds hints or its disk is full', () => {
     const net = readyNet(FIVE, { repair }, ['b', 'c', 'd', 'e']);
     net.ask(net.pod('e'), lead(net, copyOf(1), { hintSlots: 0b001 }));
-    expect(told(net, 'e')).toEqual({ waitsFor: 'hints', dead: 0 });
+    expect(readinessOf(net, 'e')).toEqual({ waitsFor: 'hints', dead: 0 });
     Object.assign(net.pod('e').store, { readOnly: true });
-    expect(told(net, 'e')).toEqual({ waitsFor: 'space', dead: 0 });
+    expect(readinessOf(net, 'e')).toEqual({ waitsFor: 'space', dead: 0 });
   });
 
-  it('when its clock was too far from the last call’s, and no longer than until the next', () => {
+  it('a node reports clock skew from the last ready check until the next one', () => {
     const net = readyNet(FIVE, { repair });
-    for (const name of ['a', 'c']) call(net, name, CLOCK_ERROR_MS + 1);
-    expect([told(net, 'a'), told(net, 'c')].map((of) => of?.waitsFor)).toEqual(['clock', 'clock']);
-    call(net, 'c', -CLOCK_ERROR_MS);
-    expect(told(net, 'c')).toEqual(READY);
-    // A calls itself, and has nobody's clock to go by but its own.
+    for (const name of ['a', 'c']) sendReadyCheck(net, name, CLOCK_ERROR_MS + 1);
+    expect([readinessOf(net, 'a'), readinessOf(net, 'c')].map((readiness) => readiness?.waitsFor)).toEqual([
+      'clock',
+      'clock',
+    ]);
+    sendReadyCheck(net, 'c', -CLOCK_ERROR_MS);
+    expect(readinessOf(net, 'c')).toEqual(READY);
+    // A is the initiator, so its own clock is the reference.
     net.run(IN_FLIGHT_MS_MAX + 1_000);
     expect(net.messages('reapRequest', 'a').length).toBeGreaterThan(0);
-    expect(told(net, 'a')).toEqual(READY);
+    expect(readinessOf(net, 'a')).toEqual(READY);
   });
 
-  it('and how many rows have something to take away, once it has read them', () => {
+  it('a node reports its number of reapable rows once the scrub has read them', () => {
     const net = readyNet(FIVE, { repair });
     net.ask(net.pod('a'), lead(net, copyOf(1, { deleted: true })));
-    expect(told(net, 'a')?.dead).toBe(0);
+    expect(readinessOf(net, 'a')?.dead).toBe(0);
     net.run(62_000);
-    expect(told(net, 'a')?.dead).toBe(1);
+    expect(readinessOf(net, 'a')?.dead).toBe(1);
   });
 });
 
-it('a pod without background repair forgets with the others, and is ready for the next round', () => {
+it('a node with anti-entropy disabled still prunes after a round, and becomes ready for the next', () => {
   const net = readyNet(FIVE, { repair }, ['a', 'b', 'c', 'd']);
   const e = net.start('e', { store: storeWith('e', FIVE) });
   net.run(5_000);
@@ -70,5 +73,5 @@ it('a pod without background repair forgets with the others, and is ready for th
   for (let i = 0; i < 300 && e.epoch < epoch + 2; i++) net.run(1_000);
   expect(e.epoch).toBeGreaterThanOrEqual(epoch + 2);
   net.run(10_000);
-  expect(told(net, 'e')?.waitsFor).toBe('nothing');
+  expect(readinessOf(net, 'e')?.waitsFor).toBe('nothing');
 });

@@ -14,7 +14,7 @@ import { IN_FLIGHT_MS_MAX } from '../replica/replica.ts';
 import type { Store } from '../store/store.ts';
 import { compareOwners } from './comparison.ts';
 import type { Pruner } from './pruner.ts';
-import { ReapMemory } from './round-record.ts';
+import { RoundRecord } from './round-record.ts';
 
 export type ReapMessage = Extract<Message, { readonly kind: `reap${string}` }>;
 
@@ -28,142 +28,169 @@ export interface ReaperOptions {
   readonly boot: string;
   readonly clusterKey: SipKey;
   readonly store: Store;
-  readonly folds: Pruner;
-  /** How far apart rounds are, milliseconds, and so how long a closed write is remembered at least; undefined: none is called for. */
+  readonly pruner: Pruner;
+  /**
+   * The time between rounds, and therefore the minimum time for which a superseded write id is kept. If
+   * undefined, this node starts no rounds, but still takes part in them.
+   */
   readonly everyMs: number | undefined;
 }
 
-/** What this node is like at the moment. */
-export interface Condition {
-  /** It is ready, its trees are summed, and what the last round has folded is folded. */
-  readonly isWhole: boolean;
+/** The local state that decides whether this node is ready for a round. */
+export interface ReapCondition {
+  /** The node is ready, its Merkle trees are built, and it has finished pruning for the last round. */
+  readonly isSettled: boolean;
   readonly hints: number;
-  /** Rows with something to take away. */
+  /** The number of rows from which a round would remove something. */
   readonly dead: number;
 }
 
-/** What a member had when a round began. */
-type Had = Omit<ReapTold, 'atMs'>;
+/** What a member held when the round began: its Merkle roots, and the vnodes for which it had hints. */
+type Snapshot = Omit<ReapTold, 'atMs'>;
 
-/** The life of a pod. */
-interface Caller {
+/** The node that starts a round, in one particular boot. */
+interface Initiator {
   readonly by: string;
   readonly boot: string;
 }
 
 /**
- * This node's part in reap rounds (protocol.md, rule 8). What is dead can be forgotten once it is dead everywhere: on all owners,
- * in no hint, and in no frame. An epoch is what makes sure of the frames, as nobody takes one of another epoch. So a round
- * is an epoch, and every member notes what it has in the very turn in which it adopts it:
+ * This node's part in reap rounds, which remove tombstones, expired values and obsolete causal metadata (rule
+ * 8).
  *
- *     at rest --all are ready--> epoch n: all note what they have --all have told--> epoch n + 1: what was equal is folded
+ * Removing a tombstone is safe only if no older copy of the key can turn up later: from an owner, from a
+ * hint, or from a frame in flight. A round rules out all three without relying on clocks. It takes two
+ * epochs, and the first member by name (the initiator) drives it while all members are alive and no vnode is
+ * moving:
  *
- * The first living member by name calls for it. When it dies on the way, or another change comes first, nothing comes of the
- * round, and nothing has been taken away.
+ * 1. Ready check. The initiator sends `reapRequest`, and every member must respond with `reapReady`.
+ * 2. Snapshot. The initiator proposes epoch n, the reap epoch. In the same step in which a member adopts it, the member
+ *    records its Merkle roots and the vnodes for which it holds hints. From then on it refuses frames of earlier epochs,
+ *    so older data in flight can no longer arrive.
+ * 3. Comparison. Members send their snapshots (`reapReport`) and the rows written since (`reapBusy`). A vnode qualifies
+ *    if all its owners had the same rows, and there was no hint or other copy of it (`comparison.ts`).
+ * 4. Pruning. The initiator proposes epoch n + 1, which lists the qualifying vnodes. Each owner then prunes the rows
+ *    that it has not written since epoch n began (`pruner.ts`).
+ *
+ * If the initiator dies, or another topology change is chosen first, the round is abandoned and nothing has
+ * been removed. `round-record.ts` detects an old copy of a disk that missed a round.
  */
 export class Reaper {
   private readonly options: ReaperOptions;
-  private readonly memory: ReapMemory;
+  private readonly record: RoundRecord;
   private ring: Ring | undefined;
   private startedMs: number | undefined;
-  /** When the last round began, or this life. */
-  private lastCutMs = Number.NEGATIVE_INFINITY;
-  /** Whose call this node has said to be ready for. */
-  private called: Caller | undefined;
-  /** Whether our clock was too far from the caller's when there was last a call. */
+  /** When this node last adopted a reap epoch, on the monotonic clock. */
+  private roundStartMs = Number.NEGATIVE_INFINITY;
+  /** The initiator whose ready check this node last passed. */
+  private readyFor: Initiator | undefined;
+  /** Whether this node's clock was too far from the initiator's at the last ready check. */
   private isClockOff = false;
-  /** What it had when the round began that this epoch is, until that has ended or come to nothing. */
-  private had: Had | undefined;
-  /** What the others had. */
-  private readonly told = new Map<string, ReapTold>();
-  /** The rows that each member has written since. */
+  /** This node's snapshot for the current reap epoch, until the round ends or is abandoned. */
+  private snapshot: Snapshot | undefined;
+  /** On the initiator: the snapshot that each member has reported. */
+  private readonly reports = new Map<string, ReapTold>();
+  /** On the initiator: the rows that each member has written since its snapshot. */
   private readonly busy = new Map<string, readonly BusyRow[]>();
-  /** Our own call: who is ready, and how many rows there are to fold. */
-  private call: { readonly sinceMs: number; readonly ready: Map<string, number> } | undefined;
-  private nextCallMs = Number.NEGATIVE_INFINITY;
+  /**
+   * On the initiator: the running ready check, with the number of reapable rows of each member that is ready.
+   */
+  private readyCheck: { readonly sinceMs: number; readonly ready: Map<string, number> } | undefined;
+  private nextReadyCheckMs = Number.NEGATIVE_INFINITY;
 
   constructor(options: ReaperOptions) {
     this.options = options;
-    this.memory = new ReapMemory(options.store, options.name);
+    this.record = new RoundRecord(options.store, options.name);
   }
 
-  /** Of a store whose log was cut short, and whose topology was not: it may be from before a round. Throws `StoreOutdated`. */
-  checkCut(ring: Ring): void {
-    this.memory.check(ring, ring);
+  /**
+   * Checks a store whose WAL was truncated: its topology may record a round that its rows predate. Throws
+   * `StoreOutdated`.
+   */
+  checkAfterWalLoss(ring: Ring): void {
+    this.record.check(ring, ring);
   }
 
-  /** Before a topology is adopted. Throws `StoreOutdated`. */
+  /** Checks, before `ring` is adopted, that the store has missed no round. Throws `StoreOutdated`. */
   check(ring: Ring): void {
-    this.memory.check(this.ring, ring);
+    this.record.check(this.ring, ring);
   }
 
-  /** In the turn in which it is written down; `trees` are undefined when it was found in the store. */
+  /**
+   * Takes the snapshot if `ring` begins a round. Must be called in the step that stores the topology. `trees`
+   * is undefined if the topology was loaded from the store at startup, when it is too late for a snapshot.
+   */
   adopt(ring: Ring, trees: Trees | undefined, nowMs: number): void {
     this.ring = ring;
-    this.call = undefined;
-    this.had = undefined;
-    this.told.clear();
+    this.readyCheck = undefined;
+    this.snapshot = undefined;
+    this.reports.clear();
     this.busy.clear();
     const { reaping, epoch } = ring.topology;
     if (reaping === undefined) return;
-    this.lastCutMs = nowMs;
-    // A life that was not asked before the round began may be one on an older copy of the disk.
-    const isCalled = this.called?.by === reaping.by && this.called.boot === reaping.boot;
-    if (!isCalled || trees === undefined) return;
-    this.had = this.look(ring, trees);
-    if (this.had !== undefined) this.memory.remember(epoch);
+    this.roundStartMs = nowMs;
+    // Only a boot that passed the ready check takes part. A later boot may be running on an older copy of the
+    // disk.
+    const passedReadyCheck = this.readyFor?.by === reaping.by && this.readyFor.boot === reaping.boot;
+    if (!passedReadyCheck || trees === undefined) return;
+    this.snapshot = this.takeSnapshot(ring, trees);
+    if (this.snapshot !== undefined) this.record.save(epoch);
   }
 
-  /** Once a second, in a node that is ready. What it returns is to be proposed. */
+  /**
+   * Reports this node's snapshot and, on the initiator, advances the round. Returns a topology to propose, if
+   * any. Called once a second while the node is ready.
+   */
   tick(
     step: Step,
-    condition: Condition,
+    condition: ReapCondition,
     status: (name: string) => Liveness | undefined,
   ): Topology | undefined {
     const { ring } = this;
     const { name, everyMs } = this.options;
     if (ring === undefined) return undefined;
     this.startedMs ??= step.now.monoMs;
-    // So long after it the next one can be called for.
-    if (step.now.monoMs - this.lastCutMs > IN_FLIGHT_MS_MAX) this.had = this.options.folds.busy = undefined;
-    const { had } = this;
+    // By now every write that was in flight has ended, and the next round may start.
+    if (step.now.monoMs - this.roundStartMs > IN_FLIGHT_MS_MAX)
+      this.snapshot = this.options.pruner.busy = undefined;
+    const { snapshot } = this;
     const { reaping } = ring.topology;
     const atMs = Math.max(0, Math.floor(step.now.wallMs));
-    const rows = had && this.options.folds.busy?.report(this.options.clusterKey);
-    if (reaping !== undefined && had !== undefined && reaping.by !== name) {
+    const rows = snapshot && this.options.pruner.busy?.report(this.options.clusterKey);
+    if (reaping !== undefined && snapshot !== undefined && reaping.by !== name) {
       if (rows !== undefined && rows.length > 0)
         step.effects.push(toPeer(reaping.by, { kind: 'reapBusy', rows }));
-      step.effects.push(toPeer(reaping.by, { kind: 'reapReport', atMs, ...had }));
+      step.effects.push(toPeer(reaping.by, { kind: 'reapReport', atMs, ...snapshot }));
     }
     if (everyMs === undefined) return undefined;
     const isOurs = reaping !== undefined && reaping.by === name && reaping.boot === this.options.boot;
-    if (isOurs && had !== undefined) {
-      this.told.set(name, { atMs, ...had });
+    if (isOurs && snapshot !== undefined) {
+      this.reports.set(name, { atMs, ...snapshot });
       this.busy.set(name, rows ?? []);
-      const next = this.ended(ring, atMs, step.now.monoMs - this.lastCutMs);
+      const next = this.tryEndRound(ring, atMs, step.now.monoMs - this.roundStartMs);
       if (next !== undefined) return next;
     }
-    return this.callOthers(step, ring, everyMs, condition, status);
+    return this.tryStartRound(step, ring, everyMs, condition, status);
   }
 
-  /** From a member, in our topology. */
-  receive(step: Step, from: FrameHeader, message: ReapMessage, condition: Condition): void {
+  /** Handles a message from a member that has the same topology as this node. */
+  receive(step: Step, from: FrameHeader, message: ReapMessage, condition: ReapCondition): void {
     switch (message.kind) {
       case 'reapRequest': {
         this.compareClocks(step, message.atMs);
-        const answer = this.readiness(condition);
-        if (answer.waitsFor === 'nothing') {
-          this.proveRoom(step);
-          this.called = { by: from.name, boot: from.boot };
+        const response = this.readiness(condition);
+        if (response.waitsFor === 'nothing') {
+          this.probeDiskSpace(step);
+          this.readyFor = { by: from.name, boot: from.boot };
         }
-        step.effects.push(toPeer(from.name, { kind: 'reapReady', ...answer }));
+        step.effects.push(toPeer(from.name, { kind: 'reapReady', ...response }));
         return;
       }
       case 'reapReady':
-        if (message.waitsFor === 'nothing') this.call?.ready.set(from.name, message.dead);
+        if (message.waitsFor === 'nothing') this.readyCheck?.ready.set(from.name, message.dead);
         return;
       case 'reapReport':
-        this.told.set(from.name, message);
+        this.reports.set(from.name, message);
         return;
       case 'reapBusy':
         this.busy.set(from.name, message.rows);
@@ -171,26 +198,31 @@ export class Reaper {
   }
 
   /**
-   * A disk that filled up while nobody wrote is found full by the next write. That is to be this turn, which comes to nothing then, and
-   * not the one that adopts the epoch of the round: whoever cannot write that down answers nobody who has.
+   * Writes a record as large as the topology, to find out now whether the disk is full. An idle node only
+   * notices a full disk on its next write. If that write fails here, the node merely misses the ready check.
+   * If it failed while adopting the reap epoch, the node would stay in the old epoch and could serve no peer
+   * that has the new one.
    */
-  private proveRoom({ now }: Step): void {
+  private probeDiskSpace({ now }: Step): void {
     if (this.ring === undefined) return;
-    // The same again would take no room.
+    // Include the time, because rewriting identical bytes would need no space.
     const writer = new Writer(this.ring.bytes.length + 8);
     writer.varint(Math.floor(now.monoMs));
     writer.bytes(this.ring.bytes);
     this.options.store.writeMeta('called', writer.finish());
   }
 
-  /** What a call is answered, and what operators are told at any time. */
-  readiness(condition: Condition): ReapReady {
+  /**
+   * Returns the response to a ready check. Heartbeats carry it too, so that operators can see what blocks a
+   * round.
+   */
+  readiness(condition: ReapCondition): ReapReady {
     return { waitsFor: this.obstacle(condition), dead: condition.dead };
   }
 
-  private obstacle({ isWhole, hints }: Condition): Obstacle {
+  private obstacle({ isSettled, hints }: ReapCondition): Obstacle {
     if (this.options.store.readOnly) return 'space';
-    if (!isWhole) return 'start';
+    if (!isSettled) return 'start';
     if (hints > 0) return 'hints';
     return this.isClockOff ? 'clock' : 'nothing';
   }
@@ -199,54 +231,64 @@ export class Reaper {
     this.isClockOff = Math.abs(now.wallMs - atMs) > CLOCK_ERROR_MS;
   }
 
-  private callOthers(
+  /**
+   * Runs the ready check when a round is due. Returns the topology that begins the round once every member is
+   * ready.
+   */
+  private tryStartRound(
     step: Step,
     ring: Ring,
     everyMs: number,
-    condition: Condition,
+    condition: ReapCondition,
     status: (name: string) => Liveness | undefined,
   ): Topology | undefined {
     const { name, boot } = this.options;
     const { topology } = ring;
     const { monoMs, wallMs } = step.now;
     const names = topology.members.map((member) => member.name);
-    const isAtRest = topology.move === undefined && topology.members.every(({ state }) => state === 'active');
-    const areThere = names.every((other) => other === name || status(other) === 'alive');
-    if (!isAtRest || !areThere || names[0] !== name) return undefined;
-    const { call } = this;
-    if (call !== undefined) {
-      if (names.every((other) => call.ready.has(other))) {
-        this.call = undefined;
-        const dead = [...call.ready.values()].reduce((sum, rows) => sum + rows, 0);
+    const isStable = topology.move === undefined && topology.members.every(({ state }) => state === 'active');
+    const areAllAlive = names.every((other) => other === name || status(other) === 'alive');
+    if (!isStable || !areAllAlive || names[0] !== name) return undefined;
+    const { readyCheck } = this;
+    if (readyCheck !== undefined) {
+      if (names.every((other) => readyCheck.ready.has(other))) {
+        this.readyCheck = undefined;
+        const dead = [...readyCheck.ready.values()].reduce((sum, rows) => sum + rows, 0);
         if (dead === 0) return undefined;
-        this.called = { by: name, boot };
+        this.readyFor = { by: name, boot };
         return { ...successorOf(topology), reaping: { by: name, boot } };
       }
-      if (monoMs - call.sinceMs < READY_MS) return undefined;
-      this.call = undefined;
+      if (monoMs - readyCheck.sinceMs < READY_CHECK_TIMEOUT_MS) return undefined;
+      this.readyCheck = undefined;
     }
-    // Whatever was asked before the last round began is over: the repeat of a write that it found closed finds it so still.
-    const quietMs = monoMs - Math.max(this.lastCutMs, this.startedMs ?? monoMs);
+    // Rounds are at least one request lifetime apart. An id that one round finds superseded is only removed
+    // by the next, so a retry that is still in flight is recognised.
+    const quietMs = monoMs - Math.max(this.roundStartMs, this.startedMs ?? monoMs);
     const lastMs = topology.reaped?.atMs ?? Number.NEGATIVE_INFINITY;
-    // A wall clock that was far ahead then would not say so for years.
-    const isTime = quietMs >= everyMs || wallMs >= lastMs + everyMs || wallMs < lastMs;
-    // Every epoch has what is under way begin again: one that came to nothing is followed by the next an hour later, not a minute.
-    const leastMs = Math.max(IN_FLIGHT_MS_MAX, everyMs / 24);
-    if (!isTime || quietMs < leastMs || monoMs < this.nextCallMs) return undefined;
-    this.nextCallMs = monoMs + RETRY_MS;
+    // `wallMs < lastMs`: the last round was stamped by a clock that was far ahead. Do not wait for that time
+    // to come.
+    const isDue = quietMs >= everyMs || wallMs >= lastMs + everyMs || wallMs < lastMs;
+    // Every new epoch restarts the requests in flight, so an abandoned round is retried after 1/24 of the
+    // interval (by default an hour) rather than after a minute.
+    const minGapMs = Math.max(IN_FLIGHT_MS_MAX, everyMs / 24);
+    if (!isDue || quietMs < minGapMs || monoMs < this.nextReadyCheckMs) return undefined;
+    this.nextReadyCheckMs = monoMs + READY_CHECK_RETRY_MS;
     const atMs = Math.max(0, Math.floor(wallMs));
-    // Our own clock is what this call goes by, whatever an earlier one of another member went by.
+    // The initiator's own clock is the reference, so this clears any offset seen against an earlier
+    // initiator.
     this.compareClocks(step, atMs);
     if (this.obstacle(condition) !== 'nothing') return undefined;
-    this.proveRoom(step);
-    this.call = { sinceMs: monoMs, ready: new Map([[name, condition.dead]]) };
+    this.probeDiskSpace(step);
+    this.readyCheck = { sinceMs: monoMs, ready: new Map([[name, condition.dead]]) };
     for (const other of names)
       if (other !== name) step.effects.push(toPeer(other, { kind: 'reapRequest', atMs }));
     return undefined;
   }
 
-  /** Undefined when there is more than can be told. */
-  private look(ring: Ring, trees: Trees): Had | undefined {
+  /**
+   * Returns undefined if a Merkle tree is not built yet, or if there are too many hints to scan in one step.
+   */
+  private takeSnapshot(ring: Ring, trees: Trees): Snapshot | undefined {
     const roots = [];
     for (let vnode = 0; vnode < ring.vnodes; vnode++) {
       if (!trees.isBuilt(vnode)) return undefined;
@@ -259,27 +301,34 @@ export class Reaper {
     return { roots, hinted: [...hinted] };
   }
 
-  /** The topology that ends the round, once all members have reported and the owners of some vnode were equal. */
-  private ended(ring: Ring, atMs: number, sinceCutMs: number): Topology | undefined {
+  /**
+   * Returns the topology that ends the round, once all members have reported and at least one vnode
+   * qualifies.
+   */
+  private tryEndRound(ring: Ring, atMs: number, sinceStartMs: number): Topology | undefined {
     const { topology } = ring;
-    if (topology.members.some(({ name }) => !this.told.has(name))) return undefined;
-    const verdicts = compareOwners(ring, this.told, this.busy);
-    if (!verdicts.includes('equal') || (verdicts.includes('differ') && sinceCutMs < BUSY_WAIT_MS))
+    if (topology.members.some(({ name }) => !this.reports.has(name))) return undefined;
+    const verdicts = compareOwners(ring, this.reports, this.busy);
+    if (!verdicts.includes('equal') || (verdicts.includes('differ') && sinceStartMs < BUSY_WAIT_MS))
       return undefined;
     const epochs = verdicts.map((verdict, vnode) =>
       verdict === 'equal' ? topology.epoch : ring.reapEpochOf(vnode),
     );
-    // No coordinator whose clock may be believed still shows what had expired by then, be all members' clocks ahead of its own.
+    // Use the slowest member's clock minus the allowed error. Every coordinator whose clock is within that
+    // error already hides the values that had expired by then.
     const expiredMs = Math.max(
       0,
-      Math.min(...Array.from(this.told.values(), (had) => had.atMs)) - CLOCK_ERROR_MS,
+      Math.min(...Array.from(this.reports.values(), (report) => report.atMs)) - CLOCK_ERROR_MS,
     );
     return { ...successorOf(topology), reaped: { atMs, expiredMs, epochs } };
   }
 }
 
-/** How long the caller waits for owners that differ to report their busy rows. Members report once a second. */
+/**
+ * How long the initiator waits for owners that differ to report their busy rows. Members report once a
+ * second.
+ */
 const BUSY_WAIT_MS = 3_000;
-const READY_MS = 5_000;
-const RETRY_MS = 10_000;
+const READY_CHECK_TIMEOUT_MS = 5_000;
+const READY_CHECK_RETRY_MS = 10_000;
 const HINTS_MAX = 1_000;

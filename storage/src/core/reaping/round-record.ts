@@ -1,16 +1,21 @@
 import { Reader, Writer } from '@circlet/shared/codec/bytes.ts';
 import type { Ring } from '@circlet/shared/ring/topology.ts';
 import { type Store, StoreOutdated } from '../store/store.ts';
-import { passed } from './pruner.ts';
+import { markPassComplete } from './pruner.ts';
 
 /**
- * The last reap round that this disk had a part in. A round ends only when every member has said what it had, and is down in the
- * topology before anything is taken away. So a disk that meets one which it knows nothing of, and was a member all the time, has
- * been put back as it was before: it still has what all others were free to forget, and would bring it back (rule 8).
+ * The durable record of the last reap round in which this disk took part. It detects a reattached old copy of
+ * the disk.
  *
- * Where each key has one copy, there are no others: an older copy is all that there is, and is gone on with.
+ * A round completes only after every member has reported, and the topology records it before anything is
+ * removed. So if a disk that has been a member throughout learns of a completed round that it has no record
+ * of, the disk must be an older copy of itself. It may hold values whose tombstones the other owners have
+ * removed, and would resurrect them (rule 8).
+ *
+ * With one replica per key there are no other owners. The older copy is all that is left, so the node keeps
+ * using it.
  */
-export class ReapMemory {
+export class RoundRecord {
   private readonly store: Store;
   private readonly name: string;
 
@@ -19,7 +24,10 @@ export class ReapMemory {
     this.name = name;
   }
 
-  /** Before `ring` is adopted. Throws {@link StoreOutdated}. */
+  /**
+   * Throws {@link StoreOutdated} if the disk has missed a round. Call it before adopting `ring`; `before` is
+   * the current ring.
+   */
   check(before: Ring | undefined, ring: Ring): void {
     if (!this.isMemberOf(ring)) return;
     const known = lastRound(this.store);
@@ -29,16 +37,17 @@ export class ReapMemory {
           'the store is an older copy of itself: deletions that the cluster has forgotten since are not in it',
         );
     } else if (ring.lastReapEpoch !== known) {
-      // It had no part in what was before, or nobody else had: nothing is to be remembered of it, and nothing to be folded.
-      this.remember(ring.lastReapEpoch);
-      passed(this.store, ring.lastReapEpoch);
+      // The disk has only just become a member, or there is one replica per key. Record the round as done,
+      // with nothing to prune.
+      this.save(ring.lastReapEpoch);
+      markPassComplete(this.store, ring.lastReapEpoch);
     }
   }
 
-  remember(cut: number): void {
+  save(reapEpoch: number): void {
     const writer = new Writer();
-    writer.varint(cut);
-    this.store.writeMeta(RECORD, writer.finish());
+    writer.varint(reapEpoch);
+    this.store.writeMeta(META_KEY, writer.finish());
   }
 
   private isMemberOf(ring: Ring | undefined): boolean {
@@ -46,10 +55,10 @@ export class ReapMemory {
   }
 }
 
-/** The epoch that began the last round of which the store remembers its part; 0 when there was none. */
+/** Returns the reap epoch of the last round in which the store took part, or 0 if there was none. */
 export function lastRound(store: Store): number {
-  const record = store.readMeta(RECORD);
+  const record = store.readMeta(META_KEY);
   return record === undefined ? 0 : new Reader(record).varint();
 }
 
-const RECORD = 'last-reap';
+const META_KEY = 'last-reap';

@@ -19,7 +19,7 @@ import {
   type MergeResult,
   type Minter,
 } from './replica.ts';
-import type { Fold, Pruner } from '../reaping/pruner.ts';
+import type { PruneState, Pruner } from '../reaping/pruner.ts';
 import { decodeRow, encodeRow, type Row, stateFields, stateOf } from '../store/row.ts';
 import { idsInMask } from '@circlet/shared/causality/single-attempt-mask.ts';
 import type { Entry, Locator, Lookup, Store, Table } from '../store/store.ts';
@@ -249,7 +249,7 @@ export class Replicas {
   write({ now }: Step, isWriteReplica: boolean, at: Locator, before: StoredRow, row: Row): void {
     if (isWriteReplica) {
       this.store.put('rows', at, encodeRow(row));
-      this.pruner.busy?.written(at, before, this.epoch);
+      this.pruner.busy?.recordWrite(at, before, this.epoch);
       if (before === 'corrupt') this.rows?.replaced(at);
       else this.rows?.changed(at, before, row);
       if (row.suspectSince !== undefined) this.rows?.suspect(at, now);
@@ -262,7 +262,7 @@ export class Replicas {
   /** Loads what is stored for a key, first pruning the row if the last reap round requires it. */
   find(table: Table, at: Locator): StoredRow {
     const row = this.toStoredRow(this.store.get(table, at));
-    const fold = table === 'hints' || !isRow(row) ? undefined : this.pruner.foldOf(at, row);
+    const fold = table === 'hints' || !isRow(row) ? undefined : this.pruner.pruningFor(at, row);
     return fold === undefined || !isRow(row) ? row : this.pruneRow(at, row, fold);
   }
 
@@ -271,7 +271,7 @@ export class Replicas {
     return lookup.kind === 'corrupt' ? 'corrupt' : decodeRow(lookup.value);
   }
 
-  private pruneRow(at: Locator, row: Row, fold: Fold): Row | undefined {
+  private pruneRow(at: Locator, row: Row, fold: PruneState): Row | undefined {
     const state = stateOf(row);
     const prunedState = fold(state);
     if (prunedState === state) return row;
