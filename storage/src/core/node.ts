@@ -31,7 +31,7 @@ import { Gossip } from './cluster/gossip.ts';
 import { HintExchange, isHintMessage } from './hints/hint-exchange.ts';
 import { HintLedger } from './hints/hint-ledger.ts';
 import { Drain } from './reconfiguration/drain.ts';
-import { HintLoss } from './hints/hint-discard.ts';
+import { HintDiscard } from './hints/hint-discard.ts';
 import { isEpochMessage, isSuccessionMessage, Reconfiguration } from './reconfiguration/reconfiguration.ts';
 import { Readiness } from './cluster/readiness.ts';
 import { Pruner } from './reaping/pruner.ts';
@@ -91,7 +91,7 @@ export class StorageNode implements Machine<StorageEvent, StorageEffect>, Step {
   private readonly replicas: Replicas;
   private readonly requests: ReplicaRequests;
   private readonly exchange: HintExchange;
-  private readonly loss: HintLoss;
+  private readonly loss: HintDiscard;
   private readonly antiEntropy: AntiEntropy;
   private readonly reconfiguration: Reconfiguration;
   private readonly folds: Pruner;
@@ -112,7 +112,7 @@ export class StorageNode implements Machine<StorageEvent, StorageEffect>, Step {
     this.replicas = new Replicas(options, this.folds);
     this.exchange = new HintExchange(this.store, this.replicas, Math.floor(prng.next() * 2 ** 40));
     // Draws of its own, as every other one of a seed stays what it was.
-    this.loss = new HintLoss(this.store, Math.floor(new Prng(options.seed ^ 0x1055).next() * 2 ** 40));
+    this.loss = new HintDiscard(this.store, Math.floor(new Prng(options.seed ^ 0x1055).next() * 2 ** 40));
     this.antiEntropy = new AntiEntropy(options, this.replicas, this.folds, prng.next);
     this.reconfiguration = new Reconfiguration(options, this.replicas, this.folds);
     this.standing = new SplitBrainGuard(options.name);
@@ -153,7 +153,7 @@ export class StorageNode implements Machine<StorageEvent, StorageEffect>, Step {
         this.bus(event.up);
         break;
       case 'rerouted':
-        this.coordinators.tellRerouted(this);
+        this.coordinators.announceReroute(this);
         break;
       case 'drain':
         this.changes++;
@@ -238,7 +238,7 @@ export class StorageNode implements Machine<StorageEvent, StorageEffect>, Step {
     this.exchange.adopt(this.hints);
     this.loss.adopt(this.hints);
     this.reconfiguration.adopt(ring, trees, this);
-    this.readiness.open(!this.reconfiguration.isClosed);
+    this.readiness.setOpen(!this.reconfiguration.isClosed);
     this.standing.adopt(ring, this.isMember, this);
     this.topologies.adopt(ring, this.isMember);
     this.effects.push({ kind: 'epoch', epoch: topology.epoch, topology: ring.digest });
@@ -264,11 +264,11 @@ export class StorageNode implements Machine<StorageEvent, StorageEffect>, Step {
     this.changes++;
     this.readiness.bus(up);
     this.callForTopology();
-    this.readiness.proveReach();
+    this.readiness.probeSelf();
   }
 
   private callForTopology(): void {
-    if (this.ring === undefined && this.readiness.isConnected) this.follow(this.bootstrap.call(this));
+    if (this.ring === undefined && this.readiness.isConnected) this.follow(this.bootstrap.poll(this));
   }
 
   private timer(timer: StorageTimer): void {
@@ -305,11 +305,11 @@ export class StorageNode implements Machine<StorageEvent, StorageEffect>, Step {
   }
 
   private followSuccession(): void {
-    const holdsUpMove = this.hints?.holdsUpMove(this.options.name) ?? false;
+    const holdsUpMove = this.hints?.blocksMove(this.options.name) ?? false;
     const held = { held: this.hintsHeld, holdsUpMove };
     const { lacksRows } = this.antiEntropy;
     this.follow(this.reconfiguration.tick(this, { ...held, lacksRows }, this.gossip));
-    this.readiness.open(!this.reconfiguration.isClosed);
+    this.readiness.setOpen(!this.reconfiguration.isClosed);
     const { ring } = this;
     const { status } = this.gossip;
     if (ring === undefined) return;
@@ -340,7 +340,7 @@ export class StorageNode implements Machine<StorageEvent, StorageEffect>, Step {
   private receive(from: FrameHeader, message: Message): void {
     if (isReplicaRequest(message)) this.requests.handle(this, from, message);
     else if (message.kind === 'heartbeat') this.heartbeat(from, message);
-    else if (message.kind === 'topologyRequest') this.topologies.tell(this, from);
+    else if (message.kind === 'topologyRequest') this.topologies.sendTopology(this, from);
     else if (from.role === 'storage') this.fromStorage(from, message);
     else this.fromCoordinator(from, message);
   }
@@ -350,18 +350,20 @@ export class StorageNode implements Machine<StorageEvent, StorageEffect>, Step {
     switch (message.kind) {
       case 'topologyResponse':
         this.changes++;
-        this.decoding(from, message.kind, () => this.topologies.told(this, from, message.document));
+        this.decoding(from, message.kind, () =>
+          this.topologies.onTopologyResponse(this, from, message.document),
+        );
         break;
       case 'changeRequest':
         this.changes++;
         if (this.topologies.isShared(this, from) && !this.standing.isConflicted)
-          this.follow(this.reconfiguration.asked(this, from, message, this.gossip.statusKnown));
+          this.follow(this.reconfiguration.asked(this, from, message, this.gossip.confirmedStatus));
         break;
       case 'discardRequest':
         this.changes++;
         if (this.topologies.isShared(this, from) && this.isMember && !this.standing.isConflicted)
           this.effects.push(
-            send(addressOf(from), { kind: 'discardResponse', ...this.loss.asked(this, message) }),
+            send(addressOf(from), { kind: 'discardResponse', ...this.loss.onRequest(this, message) }),
           );
         break;
       case 'allowance':
@@ -404,26 +406,27 @@ export class StorageNode implements Machine<StorageEvent, StorageEffect>, Step {
     switch (message.kind) {
       case 'heartbeatAck':
         this.drain.heard(from.name, from.topology, this.ring);
-        if (from.name === this.options.name && from.boot === this.options.boot) this.readiness.heartbeatAck();
+        if (from.name === this.options.name && from.boot === this.options.boot)
+          this.readiness.onSelfHeartbeatAck();
         return;
       case 'foundingRequest':
       case 'foundingResponse':
-        if (this.ring === undefined) this.follow(this.bootstrap.heard(this, from, message));
-        else if (message.kind === 'foundingRequest') this.topologies.tell(this, from);
+        if (this.ring === undefined) this.follow(this.bootstrap.onFoundingMessage(this, from, message));
+        else if (message.kind === 'foundingRequest') this.topologies.sendTopology(this, from);
         return;
       case 'topologyResponse':
-        this.topologies.told(this, from, message.document);
+        this.topologies.onTopologyResponse(this, from, message.document);
         return;
     }
-    if (this.standing.isStranger(from, this)) return;
+    if (this.standing.isOfOtherGeneration(from, this)) return;
     if (isEpochMessage(message)) {
       this.vote(from, message);
       return;
     }
     if (!this.topologies.isShared(this, from)) return;
-    this.standing.joined(from.name, this);
-    this.readiness.heardPeer();
-    this.gossip.heardOf(from.name);
+    this.standing.onSameTopology(from.name, this);
+    this.readiness.onPeerMessage();
+    this.gossip.markSeen(from.name);
     if (this.reconfiguration.isClosed && isAboutRows(message)) return;
     if (message.kind === 'swim') {
       if (this.isMember) this.gossip.receive(this, from.name, message);
@@ -452,8 +455,8 @@ export class StorageNode implements Machine<StorageEvent, StorageEffect>, Step {
   private vote(from: FrameHeader, message: EpochMessage): void {
     if (this.standing.isConflicted) return;
     const { chosen, isBehind, isAhead } = this.reconfiguration.vote(this, from.name, message);
-    if (isBehind) this.topologies.tell(this, from);
-    else if (isAhead) this.topologies.ask(this, from);
+    if (isBehind) this.topologies.sendTopology(this, from);
+    else if (isAhead) this.topologies.requestTopology(this, from);
     this.follow(chosen);
   }
 
@@ -463,7 +466,7 @@ export class StorageNode implements Machine<StorageEvent, StorageEffect>, Step {
   }
 
   private heartbeat(from: FrameHeader, { id, sentMs }: MessageOf<'heartbeat'>): void {
-    if (from.role === 'coordinator') this.coordinators.heard(from.name, this.now.monoMs);
+    if (from.role === 'coordinator') this.coordinators.onHeartbeat(from.name, this.now.monoMs);
     this.effects.push(send(addressOf(from), { kind: 'heartbeatAck', id, sentMs, ...this.pulse }));
   }
 
@@ -487,7 +490,7 @@ export class StorageNode implements Machine<StorageEvent, StorageEffect>, Step {
 
   /** What only whoever watches this pod wants to know. */
   get figures(): Figures {
-    return { ...this.antiEntropy.figures, hintHolders: this.exchange.owedBy(this).length };
+    return { ...this.antiEntropy.figures, hintHolders: this.exchange.hintHolders(this).length };
   }
 
   get topology(): Topology | undefined {

@@ -12,18 +12,18 @@ export interface BootstrapOptions {
   readonly name: string;
   readonly clusterKey: SipKey;
   readonly store: Store;
-  /** The configured initial members; undefined for a pod that can only join. */
+  /** The configured initial members; undefined for a node that can only join. */
   readonly founding: FoundingConfig | undefined;
 }
 
 /**
- * How a pod without a topology comes to one: it asks for the one there is, and meanwhile founds one with the initial members,
- * which all of them must have signed.
+ * Obtains a topology for a node that has none. The node keeps requesting the topology of an existing cluster,
+ * and meanwhile tries to found a new one, which needs the signatures of all initial members.
  */
 export class Bootstrap {
   private readonly options: BootstrapOptions;
   private founding: Founding | undefined;
-  private calls = 0;
+  private polls = 0;
 
   constructor(options: BootstrapOptions) {
     this.options = options;
@@ -40,38 +40,45 @@ export class Bootstrap {
     }
   }
 
-  /** The topology that was founded, when it was. */
-  call(step: Step): Topology | undefined {
+  /**
+   * Requests a topology from all storage nodes, and signatures from the other founders. Returns epoch 1 once
+   * it is founded.
+   */
+  poll(step: Step): Topology | undefined {
     const { founding } = this;
     step.effects.push(send(EVERY_STORAGE, { kind: 'topologyRequest' }));
-    this.calls++;
+    this.polls++;
     if (founding === undefined) return undefined;
     for (const other of founding.others) {
       step.effects.push(toPeer(other, { kind: 'foundingRequest', presence: founding.presence }));
     }
-    return this.founded(founding);
+    return this.foundedTopology(founding);
   }
 
-  heard(
+  /** Handles another founder's message. Returns epoch 1 once it is founded. */
+  onFoundingMessage(
     step: Step,
     from: FrameHeader,
     { kind, presence }: MessageOf<'foundingRequest'> | MessageOf<'foundingResponse'>,
   ): Topology | undefined {
     const { founding } = this;
     if (founding === undefined) return undefined;
-    const verdict = founding.hear(from.name, presence);
+    const verdict = founding.receive(from.name, presence);
     if (verdict !== 'taken')
       step.effects.push(log('warn', 'founding_mismatch', { from: from.name, reason: verdict }));
     if (verdict !== 'forged' && kind === 'foundingRequest')
       step.effects.push(send(addressOf(from), { kind: 'foundingResponse', presence: founding.presence }));
-    return this.founded(founding);
+    return this.foundedTopology(founding);
   }
 
-  /** A sole founder waits for no signature, and would have founded before the members of its cluster could answer. */
-  private founded(founding: Founding): Topology | undefined {
-    return founding.others.length === 0 && this.calls <= CALLS_UNANSWERED ? undefined : founding.topology();
+  /**
+   * A lone founder needs no other signature, so it waits first: the members of an existing cluster must have
+   * time to respond.
+   */
+  private foundedTopology(founding: Founding): Topology | undefined {
+    return founding.others.length === 0 && this.polls <= LONE_FOUNDER_POLLS ? undefined : founding.topology();
   }
 }
 
-/** About a second. */
-const CALLS_UNANSWERED = 5;
+/** About a second of polling. */
+const LONE_FOUNDER_POLLS = 5;

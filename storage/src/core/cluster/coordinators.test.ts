@@ -4,12 +4,12 @@ import type { Step } from '../effects.ts';
 
 it('a storage pod that was rerouted tells each coordinator that it heard in the last ten seconds, once', () => {
   const coordinators = new Coordinators();
-  coordinators.heard('old', 0);
-  coordinators.heard('gone', 1);
-  coordinators.heard('old', 9_000);
-  coordinators.heard('new', 11_000);
+  coordinators.onHeartbeat('old', 0);
+  coordinators.onHeartbeat('gone', 1);
+  coordinators.onHeartbeat('old', 9_000);
+  coordinators.onHeartbeat('new', 11_000);
   const step: Step = { now: { monoMs: 11_500, wallMs: 0 }, effects: [] };
-  coordinators.tellRerouted(step);
+  coordinators.announceReroute(step);
   expect(step.effects).toEqual(
     ['old', 'new'].map((name) => ({
       kind: 'send',

@@ -1,24 +1,30 @@
 import { send, type Step } from '../effects.ts';
 
-/** Longer than a stall of the bus takes to be noticed, and than the pause between two echoes. */
+/**
+ * How long a coordinator is remembered: longer than it takes to detect a stalled bus, and than the heartbeat
+ * interval.
+ */
 const KNOWN_MS = 10_000;
 
-/** The coordinators that use this pod, known by their echoes. */
+/**
+ * Tracks the coordinators that use this node, by their heartbeats, so that they can be notified when its bus
+ * route changes.
+ */
 export class Coordinators {
-  /** By name; the one that was heard longest ago is first. */
-  private readonly heardMs = new Map<string, number>();
+  /** The time of each coordinator's last heartbeat, by name, oldest first. */
+  private readonly lastHeartbeatMs = new Map<string, number>();
 
-  heard(name: string, nowMs: number): void {
-    this.heardMs.delete(name);
-    this.heardMs.set(name, nowMs);
-    for (const [oldest, ms] of this.heardMs) {
+  onHeartbeat(name: string, nowMs: number): void {
+    this.lastHeartbeatMs.delete(name);
+    this.lastHeartbeatMs.set(name, nowMs);
+    for (const [oldest, ms] of this.lastHeartbeatMs) {
       if (nowMs - ms < KNOWN_MS) break;
-      this.heardMs.delete(oldest);
+      this.lastHeartbeatMs.delete(oldest);
     }
   }
 
-  tellRerouted({ effects }: Step): void {
-    for (const name of this.heardMs.keys())
+  announceReroute({ effects }: Step): void {
+    for (const name of this.lastHeartbeatMs.keys())
       effects.push(send({ role: 'coordinator', name }, { kind: 'rerouted' }));
   }
 }

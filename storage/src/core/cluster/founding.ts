@@ -18,8 +18,9 @@ import type { Topology } from '@circlet/shared/ring/topology.ts';
 import type { Store } from '../store/store.ts';
 
 /**
- * This node's part in founding a cluster (`shared/ring/founding.ts`): it learns everybody's disk, signs that roster once
- * and durably, and waits until all others have signed the same. Only a store that never held a topology gets here.
+ * This node's part in founding a cluster (rule 12). It learns the disk id of every initial member, durably
+ * signs that roster once, and waits until all others have signed the same one. Only a store that never held a
+ * topology takes part.
  */
 export class Founding {
   private readonly store: Store;
@@ -52,31 +53,34 @@ export class Founding {
     return this.config.members.map((member) => member.name).filter((name) => name !== this.self);
   }
 
-  /** What this node says of itself; what it says of its signature is durable with the turn that made it. */
+  /**
+   * This node's announcement to the other founders. A signature in it is committed before the announcement is
+   * sent.
+   */
   get presence(): Presence {
     const { configDigest: config, self: name, signed } = this;
     return sealed(this.key, { config, name, disk: this.store.disk, roster: signed?.digest ?? UNSIGNED });
   }
 
-  /** Takes what another says of itself; anything but `taken` is worth a warning. */
-  hear(
+  /** Handles another founder's announcement. The caller logs any result but `taken` as a warning. */
+  receive(
     from: string,
-    said: Presence,
+    presence: Presence,
   ): 'taken' | 'forged' | 'other configuration' | 'other disk' | 'other roster' {
-    if (said.name !== from || !isGenuine(this.key, said)) return 'forged';
-    if (said.config !== this.configDigest) return 'other configuration';
+    if (presence.name !== from || !isGenuine(this.key, presence)) return 'forged';
+    if (presence.config !== this.configDigest) return 'other configuration';
     if (this.signed === undefined) {
-      this.disks.set(from, said.disk);
+      this.disks.set(from, presence.disk);
       this.signIfAllPresent();
     }
-    if (this.disks.get(from) !== said.disk) return 'other disk';
-    if (said.roster === UNSIGNED) return 'taken';
-    if (this.signed !== undefined && said.roster !== this.signed.digest) return 'other roster';
+    if (this.disks.get(from) !== presence.disk) return 'other disk';
+    if (presence.roster === UNSIGNED) return 'taken';
+    if (this.signed !== undefined && presence.roster !== this.signed.digest) return 'other roster';
     if (this.signed !== undefined) this.signers.add(from);
     return 'taken';
   }
 
-  /** Epoch 1, once everybody has signed what this node has signed. */
+  /** Returns epoch 1 once all initial members have signed the same roster as this node. */
   topology(): Topology | undefined {
     const { signed } = this;
     if (signed === undefined || this.config.members.some(({ name }) => !this.signers.has(name)))
@@ -87,7 +91,9 @@ export class Founding {
   private signIfAllPresent(): void {
     const { members } = this.config;
     if (this.signed !== undefined || members.some(({ name }) => !this.disks.has(name))) return;
-    const roster = members.map(({ name }) => must(this.disks.get(name), 'everybody is present'));
+    const roster = members.map(({ name }) =>
+      must(this.disks.get(name), 'every initial member has announced its disk'),
+    );
     const writer = new Writer();
     signature.write(writer, { config: this.configDigest, roster });
     this.store.writeMeta('signature', writer.finish());
@@ -105,7 +111,7 @@ export class Founding {
       );
     }
     this.config.members.forEach(({ name }, i) =>
-      this.disks.set(name, must(roster[i], 'a whole roster was signed')),
+      this.disks.set(name, must(roster[i], 'a signed roster has a disk for every member')),
     );
     this.accept(roster);
   }

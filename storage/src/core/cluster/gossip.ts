@@ -3,51 +3,60 @@ import type { SwimEffect, SwimMessage, SwimTimer } from '@circlet/shared/swim/co
 import { Swim } from '@circlet/shared/swim/swim.ts';
 import { after, log, toPeer, type Step } from '../effects.ts';
 
-/** Who of the members is alive, as the pods tell each other ({@link Swim}). */
+/** Tracks which members are alive by running the gossip protocol ({@link Swim}) over the bus. */
 export class Gossip {
   private readonly swim: Swim;
-  private readonly isBack: (name: string) => void;
-  /** Who has gossiped since there is this topology: only members do, on the disk that it names. */
-  private readonly heard = new Set<string>();
-  /** Whom this process has ever heard. */
-  private readonly met = new Set<string>();
+  private readonly onAlive: (name: string) => void;
+  /**
+   * The nodes that have gossiped under the current topology. Only members gossip, from the disk that the
+   * topology names.
+   */
+  private readonly gossiped = new Set<string>();
+  /** The peers from which this process has ever received a message. */
+  private readonly seen = new Set<string>();
   private readonly self: string;
 
-  constructor(self: string, random: () => number, isBack: (name: string) => void) {
+  constructor(self: string, random: () => number, onAlive: (name: string) => void) {
     this.swim = new Swim({ self, random });
-    this.isBack = isBack;
+    this.onAlive = onAlive;
     this.self = self;
   }
 
   readonly status = (name: string) => this.swim.status(name);
   readonly isAlive = (name: string) => this.swim.status(name) === 'alive';
-  /** As an operator's change may count on it: this process has met whom it calls alive. */
-  readonly statusKnown = (name: string) => {
+  /**
+   * Returns the status for validating an operator's change: a peer never seen by this process is suspect
+   * rather than alive.
+   */
+  readonly confirmedStatus = (name: string) => {
     const status = this.swim.status(name);
-    return status !== 'alive' || name === this.self || this.met.has(name) ? status : 'suspect';
+    return status !== 'alive' || name === this.self || this.seen.has(name) ? status : 'suspect';
   };
-  /** More than not to be known to be dead, as everybody is at first. */
-  readonly isThere = (name: string) => this.heard.has(name) && this.isAlive(name);
+  /**
+   * Returns whether a member is alive and has gossiped under this topology. `isAlive` alone is true of every
+   * member at first.
+   */
+  readonly isConfirmedAlive = (name: string) => this.gossiped.has(name) && this.isAlive(name);
 
   get members(): ReturnType<Swim['members']> {
     return this.swim.members();
   }
 
   adopt(step: Step, names: readonly string[]): void {
-    this.heard.clear();
+    this.gossiped.clear();
     this.swim.setRoster(names);
     this.perform(step, this.swim.start(step.now.monoMs));
   }
 
   receive(step: Step, from: string, wire: MessageOf<'swim'>): void {
-    this.heard.add(from);
+    this.gossiped.add(from);
     const message = fromWire(wire);
     if (message !== undefined) this.perform(step, this.swim.receive(from, message, step.now.monoMs));
   }
 
-  /** It said something, whatever it was. */
-  heardOf(name: string): void {
-    this.met.add(name);
+  /** Records that a message of any kind arrived from this peer. */
+  markSeen(name: string): void {
+    this.seen.add(name);
   }
 
   timer(step: Step, timer: SwimTimer): void {
@@ -69,7 +78,7 @@ export class Gossip {
           break;
         case 'changed':
           step.effects.push(log('info', 'member_changed', { member: effect.name, status: effect.status }));
-          if (effect.status === 'alive') this.isBack(effect.name);
+          if (effect.status === 'alive') this.onAlive(effect.name);
           break;
         case 'notice':
           step.effects.push(log('warn', 'bad_gossip', { from: effect.from, reason: effect.notice }));
@@ -91,7 +100,7 @@ function toWire(message: SwimMessage): MessageOf<'swim'> {
   };
 }
 
-/** Undefined when the fields do not fit the step. */
+/** Returns undefined if the fields do not fit the kind of message. */
 function fromWire(wire: MessageOf<'swim'>): SwimMessage | undefined {
   const { seq, incarnation, updates } = wire;
   if (wire.step === 'pingReport')

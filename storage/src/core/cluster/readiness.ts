@@ -2,107 +2,120 @@ import type { Ring } from '@circlet/shared/ring/topology.ts';
 import { after, log, send, type Step } from '../effects.ts';
 import type { SplitBrainGuard } from './split-brain-guard.ts';
 
-const ECHO_RETRY_MS = 100;
-/** A survivor of a whole-cluster outage must not wait for peers that are gone. */
-const PEER_ECHO_WAIT_MS = 2_000;
+const PROBE_RETRY_MS = 100;
+/** The longest wait for a peer: the only survivor of a cluster-wide outage must still become ready. */
+const PEER_WAIT_MS = 2_000;
 
 /**
- * Whether this pod is to be sent work: it is a member, may act on its topology ({@link SplitBrainGuard}), and is reached.
+ * Decides whether this node may serve requests: it must be a member, be allowed to act on its topology
+ * ({@link SplitBrainGuard}), and be reachable through the bus.
  *
- *     connected --our own echo came back through the bus--> reached by ourselves --by a peer, or 2 s passed--> reached
+ *    connected --own heartbeat came back through the bus--> self-reachable --message from a peer, or 2 s passed--> reachable
  */
 export class Readiness {
   isConnected = false;
-  /** It is asked at any time: that of the last event. */
+  /** The current or most recent step: readiness is also queried between events. */
   private readonly step: Step;
   private readonly self: string;
-  private readonly standing: SplitBrainGuard;
+  private readonly guard: SplitBrainGuard;
   private readonly peerWaitMs: number;
   private ring: Ring | undefined;
   private isMember = false;
-  /** When our own echo came back. */
-  private echoedAtMs: number | undefined;
-  private peerHeard = false;
+  /** When our heartbeat to ourselves was first acknowledged on this connection. */
+  private selfAckMs: number | undefined;
+  private hasPeerMessage = false;
   private isOpen = true;
   private wasReady = false;
 
-  constructor(step: Step, self: string, standing: SplitBrainGuard, peerWaitMs = PEER_ECHO_WAIT_MS) {
+  constructor(step: Step, self: string, guard: SplitBrainGuard, peerWaitMs = PEER_WAIT_MS) {
     this.peerWaitMs = peerWaitMs;
     this.step = step;
     this.self = self;
-    this.standing = standing;
+    this.guard = guard;
   }
 
   get ready(): boolean {
-    const { isConflicted, isFormer } = this.standing;
-    return this.isMember && this.isOpen && this.isConnected && this.hasEcho && !isConflicted && !isFormer;
+    const { isConflicted, isOfFormerCluster } = this.guard;
+    return (
+      this.isMember &&
+      this.isOpen &&
+      this.isConnected &&
+      this.isReachable &&
+      !isConflicted &&
+      !isOfFormerCluster
+    );
   }
 
-  /** All that it takes, for the health endpoint. */
+  /** The individual conditions of readiness, for the health endpoint. */
   get checks(): Readonly<Record<string, boolean>> {
     return {
       topology: this.ring !== undefined,
       member: this.isMember,
       sorted: this.isOpen,
       bus: this.isConnected,
-      heartbeat: this.hasEcho,
-      consistent: !this.standing.isConflicted,
-      current: !this.standing.isFormer,
+      heartbeat: this.isReachable,
+      consistent: !this.guard.isConflicted,
+      current: !this.guard.isOfFormerCluster,
     };
   }
 
-  private get hasEcho(): boolean {
-    if (this.echoedAtMs === undefined) return false;
+  private get isReachable(): boolean {
+    if (this.selfAckMs === undefined) return false;
     const isAlone = this.ring?.topology.members.length === 1;
-    return isAlone || this.peerHeard || this.step.now.monoMs - this.echoedAtMs >= this.peerWaitMs;
+    return isAlone || this.hasPeerMessage || this.step.now.monoMs - this.selfAckMs >= this.peerWaitMs;
   }
 
   adopt(ring: Ring, isMember: boolean): void {
     this.ring = ring;
     this.isMember = isMember;
-    this.proveReach();
+    this.probeSelf();
   }
 
-  /** False while what a backup has brought is not sorted. */
-  open(isOpen: boolean): void {
+  /**
+   * Pass false while the rows restored from a backup have not been sorted out, which keeps the node unready.
+   */
+  setOpen(isOpen: boolean): void {
     this.isOpen = isOpen;
-    this.observe();
+    this.logIfChanged();
   }
 
   bus(isUp: boolean): void {
     this.isConnected = isUp;
-    this.echoedAtMs = undefined;
-    this.peerHeard = false;
-    this.observe();
+    this.selfAckMs = undefined;
+    this.hasPeerMessage = false;
+    this.logIfChanged();
   }
 
-  /** An echo to ourselves: what we subscribed to is reachable through the bus, not only connected to it. */
-  proveReach(): void {
+  /**
+   * Sends a heartbeat to ourselves, to prove that our subscriptions receive messages. A connection alone does
+   * not prove that.
+   */
+  probeSelf(): void {
     const { effects, now } = this.step;
     if (!this.isConnected || this.ring === undefined) return;
     const self = { role: 'storage' as const, name: this.self };
     effects.push(send(self, { kind: 'heartbeat', id: 0, sentMs: Math.floor(now.monoMs) }));
-    effects.push(after(ECHO_RETRY_MS, { kind: 'readiness' }));
+    effects.push(after(PROBE_RETRY_MS, { kind: 'readiness' }));
   }
 
-  heartbeatAck(): void {
-    this.echoedAtMs ??= this.step.now.monoMs;
-    this.observe();
+  onSelfHeartbeatAck(): void {
+    this.selfAckMs ??= this.step.now.monoMs;
+    this.logIfChanged();
   }
 
-  heardPeer(): void {
-    this.peerHeard = true;
-    this.observe();
+  onPeerMessage(): void {
+    this.hasPeerMessage = true;
+    this.logIfChanged();
   }
 
   check(): void {
-    if (this.echoedAtMs === undefined) this.proveReach();
-    else if (!this.hasEcho) this.step.effects.push(after(ECHO_RETRY_MS, { kind: 'readiness' }));
-    this.observe();
+    if (this.selfAckMs === undefined) this.probeSelf();
+    else if (!this.isReachable) this.step.effects.push(after(PROBE_RETRY_MS, { kind: 'readiness' }));
+    this.logIfChanged();
   }
 
-  /** Says so when it has changed. */
-  observe(): void {
+  /** Logs `ready` or `not_ready` if readiness has changed. */
+  logIfChanged(): void {
     const { ready } = this;
     if (ready === this.wasReady) return;
     this.wasReady = ready;

@@ -6,17 +6,20 @@ import { encodeTopology, type Ring, type Topology } from '@circlet/shared/ring/t
 import { log, type Step } from '../effects.ts';
 
 /**
- * Whether this pod may act on the topology that it has, by what other storage pods tell of theirs (protocol.md, rule 11):
+ * Decides whether this node may act on its topology, given the topologies that other storage nodes report
+ * (rule 11):
  *
- * - One of our incarnation and epoch that differs: two majorities may be at work. We stop for good, whatever the cause.
- * - One of another incarnation: a cluster of our name was wiped, and one was founded since. When more act on the other, ours
- *   is the one that was wiped, and we stop for as long as that is so.
+ * - A different topology of the same generation and epoch means that two majorities may be at work. The node
+ *   stops serving for the rest of this boot, whatever the cause.
+ * - A topology of another generation means that a cluster of this name was wiped and founded again. If more
+ *   nodes use the other generation, ours is the wiped one, and the node stops serving for as long as that is
+ *   so.
  */
 export class SplitBrainGuard {
   private readonly self: string;
-  private readonly census = new TopologySightings();
+  private readonly sightings = new TopologySightings();
   private ring: Ring | undefined;
-  /** On which more pods act than on ours. */
+  /** A topology of another generation that more nodes use than ours. */
   private rival: Topology | undefined;
   private conflicted = false;
 
@@ -28,61 +31,72 @@ export class SplitBrainGuard {
     return this.conflicted;
   }
 
-  get isFormer(): boolean {
+  get isOfFormerCluster(): boolean {
     return this.rival !== undefined;
   }
 
   adopt(ring: Ring, isMember: boolean, step: Step): void {
     this.ring = ring;
     this.rival = undefined;
-    if (isMember) this.joined(this.self, step);
+    if (isMember) this.onSameTopology(this.self, step);
   }
 
-  /** It acts on our topology. */
-  joined(name: string, { now }: Step): void {
+  /** Records that a node uses our topology. */
+  onSameTopology(name: string, { now }: Step): void {
     const { ring, rival } = this;
     if (ring === undefined) return;
-    this.census.heard(name, ring.topology.generation, ring.digest, now.monoMs);
+    this.sightings.heard(name, ring.topology.generation, ring.digest, now.monoMs);
     if (rival !== undefined && !this.isOutnumberedBy(rival)) this.rival = undefined;
   }
 
-  /** Its document is another one of our epoch. */
+  /** Compares a peer's topology of our epoch with ours, and raises a conflict if they differ. */
   compare(step: Step, name: string, topology: Topology): void {
-    const { bytes, topology: ours } = must(this.ring, 'a pod that compares has a topology');
+    const { bytes, topology: ours } = must(this.ring, 'a node that compares topologies has one');
     if (this.conflicted || equalBytes(encodeTopology(topology), bytes)) return;
     this.conflicted = true;
     step.effects.push(log('alarm', 'topology_conflict', { epoch: ours.epoch, with: name }));
   }
 
-  /** Whether it has told lately that its topology is of another incarnation: there is nothing to say to each other. */
-  isStranger({ name, topology }: FrameHeader, { now }: Step): boolean {
-    const incarnation = this.census.incarnationOf(name, topology, now.monoMs - TOLD_AGAIN_MS);
-    return incarnation !== undefined && incarnation !== this.ring?.topology.generation;
+  /**
+   * Returns whether the sender recently reported a topology of another generation. Its messages are then
+   * ignored.
+   */
+  isOfOtherGeneration({ name, topology }: FrameHeader, { now }: Step): boolean {
+    const generation = this.sightings.incarnationOf(name, topology, now.monoMs - RECENT_MS);
+    return generation !== undefined && generation !== this.ring?.topology.generation;
   }
 
-  /** Its topology is of another incarnation; whether ours gives way. */
-  parted(step: Step, { name, topology: digest }: FrameHeader, topology: Topology): boolean {
-    if (this.census.incarnationOf(name, digest, Number.NEGATIVE_INFINITY) === undefined)
+  /**
+   * Records that a peer uses a topology of another generation. Returns whether that generation outnumbers
+   * ours.
+   */
+  onOtherGeneration(step: Step, { name, topology: digest }: FrameHeader, topology: Topology): boolean {
+    if (this.sightings.incarnationOf(name, digest, Number.NEGATIVE_INFINITY) === undefined)
       step.effects.push(log('warn', 'topology_of_another_cluster', { from: name }));
-    this.census.heard(name, topology.generation, digest, step.now.monoMs);
+    this.sightings.heard(name, topology.generation, digest, step.now.monoMs);
     return this.isOutnumberedBy(topology);
   }
 
   stop(step: Step, rival: Topology): void {
     if (this.rival === undefined)
-      step.effects.push(log('alarm', 'disk_of_former_cluster', { reason: WHAT_TO_DO }));
+      step.effects.push(log('alarm', 'disk_of_former_cluster', { reason: FORMER_CLUSTER_ADVICE }));
     this.rival = rival;
   }
 
-  /** In a large cluster minutes pass until a pod has heard all others: what each said last counts, however long ago. */
+  /**
+   * Counts each peer's last report, however old: in a large cluster it takes minutes to hear from every peer.
+   */
   private isOutnumberedBy(rival: Topology): boolean {
-    const { topology } = must(this.ring, 'a pod that compares has a topology');
-    return this.census.isOutnumbered(topology, rival, Number.NEGATIVE_INFINITY);
+    const { topology } = must(this.ring, 'a node that compares topologies has one');
+    return this.sightings.isOutnumbered(topology, rival, Number.NEGATIVE_INFINITY);
   }
 }
 
-/** Who acts on another incarnation goes on sending what it takes for its peers. */
-const TOLD_AGAIN_MS = 2_000;
-const WHAT_TO_DO =
+/**
+ * How long a report of another generation counts as recent. Such a node keeps sending to its supposed peers,
+ * which renews it.
+ */
+const RECENT_MS = 2_000;
+const FORMER_CLUSTER_ADVICE =
   'this disk is of a cluster that was wiped, and another one of its name was founded since: ' +
   'to have this pod join that one, start it with an empty data directory';

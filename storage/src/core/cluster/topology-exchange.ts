@@ -5,16 +5,19 @@ import type { Reconfiguration } from '../reconfiguration/reconfiguration.ts';
 import type { Readiness } from './readiness.ts';
 import type { SplitBrainGuard } from './split-brain-guard.ts';
 
-interface Self {
+interface NodeIdentity {
   readonly name: string;
   readonly boot: string;
   readonly cluster: string;
 }
 
-/** Who is behind gets the document before anything else is said: two pods act together on one topology (rule 11). */
+/**
+ * Brings two processes to the same topology before they exchange anything else: the one that is behind gets
+ * it (rule 11).
+ */
 export class TopologyExchange {
-  private readonly self: Self;
-  private readonly standing: SplitBrainGuard;
+  private readonly self: NodeIdentity;
+  private readonly guard: SplitBrainGuard;
   private readonly reconfiguration: Reconfiguration;
   private readonly readiness: Readiness;
   private readonly learn: (topology: Topology) => void;
@@ -22,14 +25,14 @@ export class TopologyExchange {
   private isMember = false;
 
   constructor(
-    self: Self,
-    standing: SplitBrainGuard,
+    self: NodeIdentity,
+    guard: SplitBrainGuard,
     reconfiguration: Reconfiguration,
     readiness: Readiness,
     learn: (topology: Topology) => void,
   ) {
     this.self = self;
-    this.standing = standing;
+    this.guard = guard;
     this.reconfiguration = reconfiguration;
     this.readiness = readiness;
     this.learn = learn;
@@ -41,55 +44,61 @@ export class TopologyExchange {
   }
 
   /**
-   * Whether the sender acts on our topology; if not, the one who is behind gets the document. With two documents of one
-   * epoch a coordinator is behind, for it can only have learnt one, and a storage pod has to show its own.
+   * Returns whether the sender uses our topology. If not, sends ours when the sender is behind, and otherwise
+   * requests the sender's. With different topologies of one epoch, a coordinator counts as behind, because it
+   * only learns topologies; a storage node must send its own for comparison.
    */
   isShared(step: Step, from: FrameHeader): boolean {
     const epoch = this.ring?.topology.epoch ?? 0;
     if (from.epoch === epoch && from.topology === (this.ring?.digest ?? NO_TOPOLOGY)) return true;
     const isBehind = from.epoch < epoch || (from.epoch === epoch && from.role === 'coordinator');
-    if (isBehind) this.tell(step, from);
-    else this.ask(step, from);
+    if (isBehind) this.sendTopology(step, from);
+    else this.requestTopology(step, from);
     return false;
   }
 
-  ask(step: Step, whom: FrameHeader): void {
-    step.effects.push(send(addressOf(whom), { kind: 'topologyRequest' }));
+  requestTopology(step: Step, to: FrameHeader): void {
+    step.effects.push(send(addressOf(to), { kind: 'topologyRequest' }));
   }
 
-  tell(step: Step, to: FrameHeader): void {
+  sendTopology(step: Step, to: FrameHeader): void {
     const { ring, isMember } = this;
-    // Where our name is another disk's, it is for that one to speak: who is told counts by names.
+    // Stay silent if our name belongs to another disk in this topology: receivers count responses by node
+    // name.
     if (ring === undefined || (ring.member(this.self.name) !== undefined && !isMember)) return;
     step.effects.push(send(addressOf(to), { kind: 'topologyResponse', document: ring.bytes }));
   }
 
-  told(step: Step, from: FrameHeader, document: Uint8Array): void {
+  onTopologyResponse(step: Step, from: FrameHeader, document: Uint8Array): void {
     const topology = decodeTopology(document);
-    // What an earlier life was told may come from a cluster that is gone.
+    // A response addressed to an earlier boot may come from a cluster that no longer exists.
     if (topology.cluster !== this.self.cluster || from.toBoot !== this.self.boot) return;
     const ours = this.ring?.topology;
     if (ours === undefined) {
-      // So may what a coordinator knows, or a pod that never joined. A cluster that lives has a disk that can say so.
+      // Only a member is trusted for a first topology: a coordinator or a non-member may remember a cluster
+      // that no longer exists.
       const isMember = topology.members.some(({ name }) => name === from.name);
       if (from.role === 'storage' && isMember) this.learn(topology);
     } else if (topology.generation !== ours.generation) {
-      this.toldAnother(step, from, topology);
+      this.onOtherGeneration(step, from, topology);
     } else if (topology.epoch > ours.epoch) {
       this.learn(topology);
     } else if (topology.epoch === ours.epoch && from.role === 'storage') {
-      this.standing.compare(step, from.name, topology);
-      this.readiness.observe();
+      this.guard.compare(step, from.name, topology);
+      this.readiness.logIfChanged();
     }
   }
 
-  /** It is told ours: by its epoch it may take itself for ahead, and would never ask. */
-  private toldAnother(step: Step, from: FrameHeader, topology: Topology): void {
-    if (!this.standing.isStranger(from, step)) this.tell(step, from);
-    if (from.role !== 'storage' || !this.standing.parted(step, from, topology)) return;
-    // Who has nothing, and no part in what it follows, goes over.
+  /**
+   * Handles a topology of another generation. Ours is sent back, since a sender with a higher epoch would
+   * never request it.
+   */
+  private onOtherGeneration(step: Step, from: FrameHeader, topology: Topology): void {
+    if (!this.guard.isOfOtherGeneration(from, step)) this.sendTopology(step, from);
+    if (from.role !== 'storage' || !this.guard.onOtherGeneration(step, from, topology)) return;
+    // A non-member with no data of its own simply switches to the other generation.
     if (this.reconfiguration.isFree) this.learn(topology);
-    else this.standing.stop(step, topology);
-    this.readiness.observe();
+    else this.guard.stop(step, topology);
+    this.readiness.logIfChanged();
   }
 }

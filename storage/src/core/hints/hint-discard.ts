@@ -4,59 +4,69 @@ import type { HintLedger, HintObserver } from './hint-ledger.ts';
 import type { Locator, Store } from '../store/store.ts';
 
 /**
- * Hints that an operator gives up: the only ones that go undelivered (protocol.md, rule 6). What goes is what was shown, so a
- * hint that was written to since stays. Each question discards a step's worth and nothing runs in between, so whoever stops
- * asking stops the loss; what was shown is forgotten with the life of the pod, and with the topology that says who is owed what.
+ * Discards hints at an operator's request, the only way in which an intact hint goes undelivered (rule 6).
+ * The operator first gets a preview, and only the hints in that preview are discarded: a hint written to
+ * since then stays. Each request discards one slice and nothing runs in between, so the discard stops when
+ * the requests do. A restart invalidates the preview, and so does a new topology, which may change the hints'
+ * targets.
  */
-export class HintLoss {
+export class HintDiscard {
   private readonly store: Store;
   private hints: HintLedger | undefined;
-  private look: Look | undefined;
-  private lastLook: number;
+  private preview: Preview | undefined;
+  private lastPreviewId: number;
 
-  constructor(store: Store, firstLook: number) {
+  constructor(store: Store, firstPreviewId: number) {
     this.store = store;
-    this.lastLook = firstLook;
+    this.lastPreviewId = firstPreviewId;
   }
 
   adopt(hints: HintLedger): void {
     this.hints = hints;
-    this.look = undefined;
+    this.preview = undefined;
     hints.observer = undefined;
   }
 
-  asked(step: Step, { id, target, look: of }: LossAsk): LossTold {
-    const { hints, look } = this;
-    const told = { id, look: of ?? 0, keys: 0, bytes: 0, oldestAgeMs: 0 };
-    if (hints === undefined) return { ...told, status: 'outdated' };
-    if (of === undefined) return { ...told, ...this.show(step, hints, target) };
-    if (look?.id !== of || look.target !== target || look.isOverfull) return { ...told, status: 'outdated' };
-    if (this.store.readOnly) return { ...told, status: 'read_only' };
-    if (!look.isDone) discard(step, hints, look);
-    const { isDone, keys, bytes } = look;
-    return { ...told, status: isDone ? 'lost' : 'losing', keys, bytes };
+  /**
+   * Returns a new preview if the request names none, and otherwise discards the next slice of the named
+   * preview.
+   */
+  onRequest(step: Step, { id, target, look: previewId }: LossAsk): LossTold {
+    const { hints, preview } = this;
+    const response = { id, look: previewId ?? 0, keys: 0, bytes: 0, oldestAgeMs: 0 };
+    if (hints === undefined) return { ...response, status: 'outdated' };
+    if (previewId === undefined) return { ...response, ...this.startPreview(step, hints, target) };
+    if (preview?.id !== previewId || preview.target !== target || preview.isOverfull)
+      return { ...response, status: 'outdated' };
+    if (this.store.readOnly) return { ...response, status: 'read_only' };
+    if (!preview.isDone) discardSlice(step, hints, preview);
+    const { isDone, keys, bytes } = preview;
+    return { ...response, status: isDone ? 'lost' : 'losing', keys, bytes };
   }
 
-  private show({ now }: Step, hints: HintLedger, target: string): Omit<LossTold, 'id'> {
-    const look = new Look(++this.lastLook, target);
-    this.look = look;
-    hints.observer = look;
-    const owed = hints.owed.find((of) => of.target === target);
+  private startPreview({ now }: Step, hints: HintLedger, target: string): Omit<LossTold, 'id'> {
+    const preview = new Preview(++this.lastPreviewId, target);
+    this.preview = preview;
+    hints.observer = preview;
+    const owed = hints.owed.find((backlog) => backlog.target === target);
     const { keys, bytes, oldestAtMs } = owed ?? { keys: 0, bytes: 0, oldestAtMs: now.wallMs };
     const oldestAgeMs = Math.max(0, Math.floor(now.wallMs - oldestAtMs));
-    return { status: 'shown', look: look.id, keys, bytes, oldestAgeMs };
+    return { status: 'shown', look: preview.id, keys, bytes, oldestAgeMs };
   }
 }
 
-/** What an operator was shown, and how much of it is gone. */
-class Look implements HintObserver {
+/** A preview shown to an operator, and the progress of discarding its hints. */
+class Preview implements HintObserver {
   readonly id: number;
   readonly target: string;
   keys = 0;
   bytes = 0;
   reached: Locator | undefined;
   isDone = false;
-  /** Places of hints that were written to since. Two in one place are as rare as a collision, and both stay. */
+  /**
+   * The ring positions written since the preview. Two hints share one only on a hash collision, and then both
+   * stay.
+   */
   private readonly written = new Set<number>();
 
   constructor(id: number, target: string) {
@@ -64,27 +74,27 @@ class Look implements HintObserver {
     this.target = target;
   }
 
-  /** So much was written that it is not known any more what was shown. */
+  /** True once too many positions were written to track which hints the preview showed. */
   get isOverfull(): boolean {
     return this.written.size >= WRITTEN_MAX;
   }
 
-  wrote({ prefix }: Locator): void {
+  onWrite({ prefix }: Locator): void {
     if (!this.isDone && !this.isOverfull) this.written.add(prefix);
   }
 
   readonly isSpared = ({ prefix }: Locator): boolean => this.written.has(prefix);
 }
 
-function discard(step: Step, hints: HintLedger, look: Look): void {
-  const { target } = look;
-  const { keys, bytes, reached } = hints.discard(target, look.reached, look.isSpared);
-  look.keys += keys;
-  look.bytes += bytes;
-  look.reached = reached;
-  look.isDone = reached === undefined;
+function discardSlice(step: Step, hints: HintLedger, preview: Preview): void {
+  const { target } = preview;
+  const { keys, bytes, reached } = hints.discard(target, preview.reached, preview.isSpared);
+  preview.keys += keys;
+  preview.bytes += bytes;
+  preview.reached = reached;
+  preview.isDone = reached === undefined;
   if (keys > 0) step.effects.push(log('alarm', 'hints_discarded', { target, hints: keys, bytes }));
 }
 
-/** Some megabytes of memory. */
+/** Bounds the set to a few megabytes. */
 const WRITTEN_MAX = 100_000;

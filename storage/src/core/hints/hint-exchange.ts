@@ -28,16 +28,19 @@ export function isHintMessage(message: Message): message is HintMessage {
 }
 
 /**
- * Hinted handoff between this node and each other (protocol.md, rules 5 to 7):
+ * Runs both sides of hinted handoff between this node and its peers (rules 5 to 7):
  *
- *     holder  --offer-->  owner  --pull-->  holder  --page-->  owner (merges)  --ack-->  holder (discharges)
+ *    holder  --offer-->  owner  --pull-->  holder  --page-->  owner (merges)  --ack-->  holder (marks delivered)
  */
 export class HintExchange {
   private readonly store: Store;
   private readonly replicas: Replicas;
   private readonly pulls: HintPulls;
-  private readonly setbacks = new HintDeliveryErrors();
-  /** The life of each target that has pulled from this life of ours: what any other acknowledges comes late, or once more. */
+  private readonly errors = new HintDeliveryErrors();
+  /**
+   * The boot id of each target that has pulled from this process. An ack from any other boot is late or a
+   * duplicate.
+   */
   private readonly pulledBy = new Map<string, string>();
   private hints: HintLedger | undefined;
 
@@ -51,44 +54,44 @@ export class HintExchange {
     this.hints = hints;
   }
 
-  /** Holders of writes that this node owns and may not have. */
-  owedBy({ now }: Step): readonly string[] {
+  /** Returns the peers that hold hints for this node. */
+  hintHolders({ now }: Step): readonly string[] {
     return this.pulls.owedBy(now.monoMs);
   }
 
-  /** Tells whoever can hear it that there is something to pull. */
+  /** Offers hints to every live target, and advances the ledger's background scan. Called once a second. */
   offerAll(step: Step, isAlive: (name: string) => boolean): void {
     if (this.hints === undefined) return;
-    const lost = this.hints.observe();
+    const lost = this.hints.scanSlice();
     if (lost > 0) step.effects.push(log('alarm', 'hint_lost', { hints: lost }));
     const { owed } = this.hints;
-    this.setbacks.keep((target) => owed.some((of) => of.target === target));
+    this.errors.retain((target) => owed.some((backlog) => backlog.target === target));
     for (const { target } of owed) {
-      if (!isAlive(target)) this.setbacks.met(target, 'away', step.now.monoMs);
-      else if (this.store.readOnly) this.setbacks.met(target, 'holder_full', step.now.monoMs);
+      if (!isAlive(target)) this.errors.record(target, 'away', step.now.monoMs);
+      else if (this.store.readOnly) this.errors.record(target, 'holder_full', step.now.monoMs);
       else this.offer(step, target);
     }
   }
 
-  /** What is held for others, for operators. */
+  /** Returns a summary of the hints held for each target, for operators. */
   held({ now }: Step): HeartbeatAck['hintsHeld'] {
     return (this.hints?.owed ?? []).map(({ target, keys, bytes, oldestAtMs }) => ({
       target,
       keys,
       bytes,
       oldestAgeMs: Math.max(0, Math.floor(now.wallMs - oldestAtMs)),
-      setback: this.setbacks.of(target, now.monoMs),
+      setback: this.errors.lastFor(target, now.monoMs),
     }));
   }
 
   offer(step: Step, target: string): void {
-    const keys = this.hints?.owedToNode(target) ?? 0;
+    const keys = this.hints?.countFor(target) ?? 0;
     if (keys === 0 || this.store.readOnly) return;
     step.effects.push(toPeer(target, { kind: 'hintOffer', keys }));
-    this.setbacks.offered(target, step.now.monoMs);
+    this.errors.onOffer(target, step.now.monoMs);
   }
 
-  /** From a member of the topology. */
+  /** Handles a hint message. The caller has checked that the sender uses our topology. */
   receive(step: Step, from: string, boot: string, message: HintMessage): void {
     switch (message.kind) {
       case 'hintOffer': {
@@ -102,7 +105,7 @@ export class HintExchange {
         return;
       }
       case 'hintPull':
-        this.setbacks.heard(from);
+        this.errors.onPull(from);
         this.pulledBy.set(from, boot);
         if (message.after.length > 0) checkFullKey(message.after);
         for (const page of this.hints?.page(from, message.after) ?? []) {
@@ -110,28 +113,28 @@ export class HintExchange {
         }
         return;
       case 'hintPage':
-        this.take(step, from, message);
+        this.onPage(step, from, message);
         return;
       case 'hintAck':
-        // Discharging writes: on a full disk it would discard this machine, and the reads with it. It is offered anew.
+        // Recording a delivery is a write. On a full disk it would fail the commit and interrupt reads, so
+        // the hint is offered again later.
         if (this.store.readOnly) return;
         if (this.pulledBy.get(from) === boot)
-          for (const { key, digest } of message.entries) this.hints?.discharge(from, key, digest);
-        if (this.hints?.owedToNode(from) === 0)
-          step.effects.push(toPeer(from, { kind: 'hintOffer', keys: 0 }));
+          for (const { key, digest } of message.entries) this.hints?.markDelivered(from, key, digest);
+        if (this.hints?.countFor(from) === 0) step.effects.push(toPeer(from, { kind: 'hintOffer', keys: 0 }));
         return;
       case 'hintRefused':
-        if ((this.hints?.owedToNode(from) ?? 0) > 0) this.setbacks.met(from, message.why, step.now.monoMs);
+        if ((this.hints?.countFor(from) ?? 0) > 0) this.errors.record(from, message.why, step.now.monoMs);
     }
   }
 
-  private take(step: Step, from: string, page: MessageOf<'hintPage'>): void {
+  private onPage(step: Step, from: string, page: MessageOf<'hintPage'>): void {
     if (!this.pulls.expects(from, page) || this.store.readOnly) return;
-    const taken = this.replicas.mergeFromPeer(step, from, page.entries);
-    if (taken === undefined || taken.length < page.entries.length)
+    const merged = this.replicas.mergeFromPeer(step, from, page.entries);
+    if (merged === undefined || merged.length < page.entries.length)
       step.effects.push(toPeer(from, { kind: 'hintRefused', why: 'unmerged' }));
-    if (taken === undefined) return;
-    const entries = taken.map(({ entry }) => entry);
+    if (merged === undefined) return;
+    const entries = merged.map(({ entry }) => entry);
     const { ack, pull } = this.pulls.merged(from, page, entries, step.now.monoMs);
     if (ack.entries.length > 0) step.effects.push(toPeer(from, { kind: 'hintAck', ...ack }));
     if (pull !== undefined) step.effects.push(toPeer(from, { kind: 'hintPull', ...pull }));

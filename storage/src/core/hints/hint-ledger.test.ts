@@ -70,7 +70,7 @@ class Holder {
   }
 
   discharge(target: string, key: FullKey, digest: string): void {
-    turn(this.store, () => this.ledger.discharge(target, key, digest));
+    turn(this.store, () => this.ledger.markDelivered(target, key, digest));
   }
 
   /** All pages for a target, with nothing acknowledged in between. */
@@ -143,7 +143,7 @@ describe('a hint', () => {
     const second = holder.take(KEY, 0b001);
     holder.discharge('a', KEY, first.digest);
     expect(holder.row(KEY)?.digest).toBe(second.digest);
-    expect(holder.ledger.owedToNode('a')).toBe(1);
+    expect(holder.ledger.countFor('a')).toBe(1);
     holder.discharge('a', KEY, second.digest);
     expect(holder.ledger.held).toBe(0);
   });
@@ -199,7 +199,7 @@ describe('pages', () => {
     for (const key of keysOwnedBy(RING, ['b'], 20)) holder.take(key, 0b001);
     const ordered = mine.toSorted((a, b) => locate(a).prefix - locate(b).prefix);
     expect(holder.sent('a')).toEqual(ordered);
-    expect(holder.sent('e').length).toBe(holder.ledger.owedToNode('e'));
+    expect(holder.sent('e').length).toBe(holder.ledger.countFor('e'));
   });
 
   it('are empty, and final, for a target that is owed nothing', () => {
@@ -282,7 +282,7 @@ describe('pages', () => {
         for (const target of ['a', 'b', 'c', 'd', 'e']) {
           const keys = holder.sent(target).map((key) => Buffer.from(key).toString());
           expect(new Set(keys).size).toBe(keys.length);
-          expect(keys).toHaveLength(holder.ledger.owedToNode(target));
+          expect(keys).toHaveLength(holder.ledger.countFor(target));
         }
         const total = holder.owed.reduce((sum, { keys }) => sum + keys, 0);
         expect(total).toBe(
@@ -302,7 +302,7 @@ it('a move waits for what its new owner holds for others, and not for what is ow
     const holder = new Holder();
     holder.take(at, owed);
     holder.adopt(new Ring(switched(FILLING), DIGEST_KEY));
-    return holder.ledger.holdsUpMove(self);
+    return holder.ledger.blocksMove(self);
   };
   // The old owner may have no room for it, and gets some by this very move.
   expect(holds(1 << own, 'g')).toBe(false);
@@ -351,10 +351,10 @@ describe('a restart', () => {
         else if (what.does === 'adopt') {
           ring = rings[rings.indexOf(ring) + 1] ?? ring;
           holder.adopt(ring);
-        } else holder.ledger.observe();
+        } else holder.ledger.scanSlice();
       }
       // What went bad is found by a pass.
-      holder.ledger.observe();
+      holder.ledger.scanSlice();
       expect(sums(holder.ledger)).toEqual(sums(new HintLedger(store, ring)));
     });
     fc.assert(check, { numRuns: 200 });
@@ -376,7 +376,7 @@ describe('a hint for a slot that moves (rule 10)', () => {
   const ringIn = (topology: Topology) => new Ring(topology, DIGEST_KEY);
   const [key = NO_KEY] = keysOwnedBy(RING, ['a'], 1);
   const slot = 1 << ownersOf(RING, key).indexOf('a');
-  const owedTo = ({ ledger }: Holder) => ['a', 'g'].map((name) => ledger.owedToNode(name));
+  const owedTo = ({ ledger }: Holder) => ['a', 'g'].map((name) => ledger.countFor(name));
 
   // @rule 6
   it('is owed to both nodes of a slot that moves, and goes when both cover it', () => {
@@ -425,7 +425,7 @@ describe('a hint for a slot that moves (rule 10)', () => {
   it('that was to be added, and never was, keeps none', () => {
     const holder = new Holder();
     holder.take(key, 0b1000);
-    turn(holder.store, () => holder.ledger.observe());
+    turn(holder.store, () => holder.ledger.scanSlice());
     expect(holder.ledger.held).toBe(0);
   });
 
@@ -471,9 +471,9 @@ describe('the age of the oldest hint', () => {
     holder.restart();
     expect(holder.oldestAtMs).toBe(301);
     holder.discharge('a', must(keys.at(-1), 'a key'), must(rows.at(-1), 'a row').digest);
-    holder.ledger.observe();
+    holder.ledger.scanSlice();
     expect(holder.oldestAtMs).toBe(301);
-    holder.ledger.observe();
+    holder.ledger.scanSlice();
     expect(holder.oldestAtMs).toBe(302);
     keys.forEach((key, i) => holder.discharge('a', key, must(rows[i], 'a row').digest));
     expect([holder.ledger.held, holder.oldestAtMs]).toEqual([0, undefined]);
@@ -488,7 +488,7 @@ describe('the age of the oldest hint', () => {
     turn(holder.store, () => holder.ledger.put(at, oldest, { ...oldest, hintedAtMs: 1 }));
     holder.restart();
     const reads = readsOf(holder.store);
-    for (let call = 0; call < 6; call++) holder.ledger.observe();
+    for (let call = 0; call < 6; call++) holder.ledger.scanSlice();
     expect(holder.oldestAtMs).toBe(1);
     holder.ledger.page('a', NO_KEY);
     expect(reads.mostAtOnce).toBeLessThan(1_200_000);
@@ -513,20 +513,20 @@ const damaged = (count: number, which: readonly number[], restarts = true) => {
 describe('a hint row that is corrupt', () => {
   it('goes when it is found, for nobody can say whom it was owed to, and says so once', () => {
     const { holder } = damaged(5, [1, 3]);
-    expect([holder.ledger.held, holder.ledger.owedToNode('a')]).toEqual([5, 3]);
+    expect([holder.ledger.held, holder.ledger.countFor('a')]).toEqual([5, 3]);
     expect(holder.sent('a')).toHaveLength(3);
-    expect(holder.ledger.observe()).toBe(2);
-    expect([holder.ledger.held, holder.ledger.owedToNode('a')]).toEqual([3, 3]);
+    expect(holder.ledger.scanSlice()).toBe(2);
+    expect([holder.ledger.held, holder.ledger.countFor('a')]).toEqual([3, 3]);
     holder.restart();
-    expect([holder.ledger.observe(), holder.ledger.held]).toEqual([0, 3]);
+    expect([holder.ledger.scanSlice(), holder.ledger.held]).toEqual([0, 3]);
   });
 
   it('while its holder runs is found within a pass over all, once, and offered no more', () => {
     const { holder } = damaged(5, [1, 3], false);
-    expect(holder.ledger.owedToNode('a')).toBe(5);
-    expect(holder.ledger.observe()).toBe(2);
-    expect([holder.ledger.held, holder.ledger.owedToNode('a')]).toEqual([3, 3]);
-    expect(holder.ledger.observe()).toBe(0);
+    expect(holder.ledger.countFor('a')).toBe(5);
+    expect(holder.ledger.scanSlice()).toBe(2);
+    expect([holder.ledger.held, holder.ledger.countFor('a')]).toEqual([3, 3]);
+    expect(holder.ledger.scanSlice()).toBe(0);
   });
 
   // Pages of 8 states each: a page that ended on the corrupt row would have no cursor, and say that it is the last.

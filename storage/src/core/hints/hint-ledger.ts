@@ -5,41 +5,45 @@ import type { Ring } from '@circlet/shared/ring/topology.ts';
 import type { HintPage } from '@circlet/shared/protocol/hint.ts';
 import { REPLICAS_MAX } from '@circlet/shared/protocol/limits.ts';
 import type { StatePartSent } from '@circlet/shared/protocol/state-part.ts';
-import { type Counted, HintTally, type Owed, type Place } from './hint-tally.ts';
+import { type TallyEntry, HintTally, type HintBacklog, type SlotId } from './hint-tally.ts';
 import type { StoredRow } from '../replica/replica.ts';
 import { decodeRow, encodeRow, type Row } from '../store/row.ts';
 import { inFrames, partsOfRow } from '../transfer/state-parts.ts';
 import type { Locator, ScanResult, Store } from '../store/store.ts';
 
-/** Of what a node holds for others. They work at admission only: what was acknowledged stays (protocol.md, rule 6). */
+/**
+ * Limits on the hints that a node holds. They apply only at admission: an acknowledged hint is never evicted
+ * (rule 6).
+ */
 export interface HintLimits {
   readonly hintKeysMax: number;
-  /** Keys and states together. */
+  /** The total size of keys and states. */
   readonly hintBytesMax: number;
 }
 
-/** Who has to know of every write to a hint. */
+/** Is notified of every write to a hint. */
 export interface HintObserver {
-  wrote(at: Locator): void;
+  onWrite(at: Locator): void;
 }
 
 /**
- * The hints this node holds: one state per key with the set of slots it is still owed to (protocol.md, rule 5). A hint
- * belongs to a slot of its vnode, not to a node, so it follows the slot when owners change (rule 6). It goes only when
- * every owner proved that it covers exactly the state held; of a slot that moves, both its nodes (rule 10).
+ * The hints that this node holds: one state per key, with the set of slots that still need it (rule 5). A
+ * hint targets slots of its vnode rather than nodes, so it follows a slot when the owner changes (rule 6). It
+ * is deleted once every target has acknowledged exactly the state held. For a moving slot, both nodes must
+ * acknowledge (rule 10).
  */
 export class HintLedger {
   private readonly store: Store;
   private ring: Ring;
-  /** By place. */
+  /** The nodes of each slot, indexed by {@link SlotId}. */
   private nodes: readonly (readonly string[])[];
   private readonly tally = new HintTally();
-  /** Where the pass is that is under way. */
+  /** The position of the background scan. */
   private cursor: Locator | undefined;
-  /** Hints whose checksum failed, found since the last `observe`: acknowledged writes that were lost on this disk. */
+  /** Corrupt hints found since the last `scanSlice`: acknowledged writes that were lost on this disk. */
   private lost = 0;
-  /** One of them is counted still: whom it was owed to, nobody knows any more. */
-  private isOff = false;
+  /** The tally still includes a corrupt hint, which cannot be subtracted because its targets are unknown. */
+  private needsRecount = false;
   observer: HintObserver | undefined;
 
   constructor(store: Store, ring: Ring) {
@@ -49,93 +53,100 @@ export class HintLedger {
     this.recount();
   }
 
-  /** Reads no hint: there may be a million, and everybody gets a new topology at the same moment. */
+  /**
+   * Switches to a new topology without reading any hint: there may be a million, and all nodes switch at the
+   * same moment.
+   */
   adopt(ring: Ring): void {
     const isOfSameCluster = ring.topology.generation === this.ring.topology.generation;
     this.ring = ring;
     this.nodes = nodesOf(ring);
     this.cursor = undefined;
-    // Only within one cluster have vnodes the same numbers, and epochs one order.
-    if (isOfSameCluster) this.tally.moved(this.nodes);
+    // Vnode numbers and epochs are comparable only within one cluster generation.
+    if (isOfSameCluster) this.tally.reassign(this.nodes);
     else this.recount();
   }
 
-  /** What each node is owed, in name order. */
-  get owed(): readonly Owed[] {
-    return this.tally.owed;
+  /** The backlog of each target, in name order. */
+  get owed(): readonly HintBacklog[] {
+    return this.tally.backlogs;
   }
 
-  owedToNode(target: string): number {
-    return this.tally.of(target);
+  countFor(target: string): number {
+    return this.tally.countFor(target);
   }
 
   /**
-   * Whether the next step of a move has to wait for hints that this node holds: for what is owed to owners-to-be; and then for what it has
-   * for others of a vnode of which it has taken a slot. When the old owner drops its row, that would be one disk for two copies.
+   * Returns whether hints held here must delay the next phase of a move. Before reads switch, those are hints
+   * for transition replicas. Afterwards they are hints for other slots of a vnode in which this node has
+   * taken over a slot: once the old owner drops its row, two of the write's copies would be on this one disk.
    */
-  holdsUpMove(self: string): boolean {
+  blocksMove(self: string): boolean {
     const { ring } = this;
     const { members, move } = ring.topology;
     if (move === undefined) return false;
-    const isSecondCopy = (place: Place) => {
-      const [vnode, slot] = [Math.floor(place / REPLICAS_MAX), place % REPLICAS_MAX];
+    const isSecondCopy = (slotId: SlotId) => {
+      const [vnode, slot] = [Math.floor(slotId / REPLICAS_MAX), slotId % REPLICAS_MAX];
       const own = ring.slotOf(vnode, self);
       return slot !== own && ring.isOwner(vnode, self) && ring.transitionReplicas(vnode)[own] !== undefined;
     };
-    if (move.phase === 'switching') return this.tally.places.some(isSecondCopy);
-    const coming = new Set(move.transitionReplicas.flat());
-    return members.some(({ name }, i) => coming.has(i) && this.owedToNode(name) > 0);
+    if (move.phase === 'switching') return this.tally.slotIds.some(isSecondCopy);
+    const transitionMembers = new Set(move.transitionReplicas.flat());
+    return members.some(({ name }, i) => transitionMembers.has(i) && this.countFor(name) > 0);
   }
 
   get held(): number {
     return this.store.count('hints');
   }
 
-  /** Of all that can be read. */
+  /** The total size of the readable hints. */
   get bytes(): number {
     return this.tally.bytes;
   }
 
-  /** Whether there is room for what a hint is to become, which counts by what it adds. */
+  /** Returns whether the limits allow replacing `before` with `row`. Only the growth counts. */
   hasRoomFor(key: FullKey, before: StoredRow, row: Row, { hintKeysMax, hintBytesMax }: HintLimits): boolean {
     if (before === undefined && this.held >= hintKeysMax) return false;
-    const had = before === undefined || before === 'corrupt' ? 0 : bytesOf(key, before);
-    const added = bytesOf(key, row) - had;
+    const bytesBefore = before === undefined || before === 'corrupt' ? 0 : bytesOf(key, before);
+    const added = bytesOf(key, row) - bytesBefore;
     return added <= 0 || this.bytes + added <= hintBytesMax;
   }
 
   put(at: Locator, before: StoredRow, row: Row): void {
     this.store.put('hints', at, encodeRow(row));
-    this.observer?.wrote(at);
-    if (before === 'corrupt') this.foundLost();
-    else if (before !== undefined) this.tally.remove(this.counted(at.key, before));
-    const counted = this.counted(at.key, row);
-    this.tally.add(counted);
-    this.tally.saw(counted);
+    this.observer?.onWrite(at);
+    if (before === 'corrupt') this.countLost();
+    else if (before !== undefined) this.tally.remove(this.tallyEntry(at.key, before));
+    const tallyEntry = this.tallyEntry(at.key, row);
+    this.tally.add(tallyEntry);
+    this.tally.noteAge(tallyEntry);
   }
 
-  /** There is nothing in it: it stood for one that was damaged. */
+  /** Deletes a hint that is empty or has no target left. */
   drop(at: Locator, row: Row): void {
     this.store.delete('hints', at);
-    this.tally.remove(this.counted(at.key, row));
+    this.tally.remove(this.tallyEntry(at.key, row));
   }
 
-  /** The next states owed to `target` behind the key `after`: about `PAGE_BYTES` of them, or one larger state. */
+  /**
+   * Returns the next hints for `target` after the key `after`: about `PAGE_BYTES` of states, or one larger
+   * state.
+   */
   page(target: string, after: FullKey): readonly Omit<HintPage, 'id'>[] {
     const entries: StatePartSent[] = [];
     let bytes = 0;
     let cursor: Locator | undefined = after.length === 0 ? undefined : locate(after);
-    // Where the target goes on. A corrupt entry has no key that could say it.
+    // The key at which the target resumes. A corrupt entry has no usable key.
     let reached: FullKey = NO_KEY;
-    for (let scanned = 0; scanned < PAGE_SCAN_MAX || reached.length === 0; scanned += PAGE_SCAN_STEP) {
-      const limits = { entries: PAGE_SCAN_STEP, bytes: PAGE_BYTES };
+    for (let scanned = 0; scanned < PAGE_SCAN_MAX || reached.length === 0; scanned += PAGE_SCAN_ROWS) {
+      const limits = { entries: PAGE_SCAN_ROWS, bytes: PAGE_BYTES };
       const { entries: found } = this.store.scanWithin('hints', cursor, limits);
       if (found.length === 0) return inPages(entries, NO_KEY);
       for (const entry of found) {
         cursor = entry.at;
         if (entry.kind === 'corrupt') continue;
         const row = decodeRow(entry.value);
-        if (this.isOwedTo(entry.at.key, row, target)) {
+        if (this.isFor(entry.at.key, row, target)) {
           if (entries.length > 0 && bytes + row.state.length > PAGE_BYTES) return inPages(entries, reached);
           entries.push(...partsOfRow(entry.at.key, row));
           bytes += row.state.length + entry.at.key.length;
@@ -146,148 +157,155 @@ export class HintLedger {
     return inPages(entries, reached);
   }
 
-  /** `target` durably covers the state with this digest. Anything merged into the hint since is owed anew. */
-  discharge(target: string, key: FullKey, digest: string): void {
+  /**
+   * Records that `target` has durably merged the state with this digest. Does nothing if the hint has changed
+   * since.
+   */
+  markDelivered(target: string, key: FullKey, digest: string): void {
     const at = locate(key);
     const found = this.store.get('hints', at);
     if (found.kind !== 'found') return;
     const row = decodeRow(found.value);
     if (row.digest !== digest) return;
-    if (this.isOwedTo(key, row, target)) this.settle(target, at, row);
+    if (this.isFor(key, row, target)) this.removeTarget(target, at, row);
   }
 
   /**
-   * Discards what is owed to `target` and is not to be spared, from behind `after` on and some hundreds of rows a call. Nobody
-   * but an operator may want that (rule 6).
+   * Discards the hints for `target` that are not spared, in one slice of a few hundred rows after `after`.
+   * Only an operator may request this (rule 6).
    */
   discard(target: string, after: Locator | undefined, isSpared: (at: Locator) => boolean): Discarded {
-    const limits = { entries: STEP_ROWS, bytes: STEP_BYTES };
+    const limits = { entries: SLICE_ROWS, bytes: SLICE_BYTES };
     const { entries, isAll } = this.store.scanWithin('hints', after, limits);
     let keys = 0;
     let bytes = 0;
     for (const entry of entries) {
       if (entry.kind === 'corrupt' || isSpared(entry.at)) continue;
       const row = decodeRow(entry.value);
-      if (!this.isOwedTo(entry.at.key, row, target)) continue;
-      this.settle(target, entry.at, row);
+      if (!this.isFor(entry.at.key, row, target)) continue;
+      this.removeTarget(target, entry.at, row);
       keys++;
       bytes += bytesOf(entry.at.key, row);
     }
     return { keys, bytes, reached: isAll ? undefined : entries.at(-1)?.at };
   }
 
-  /** It is owed to `target` no more, and goes when it is owed to nobody else. */
-  private settle(target: string, at: Locator, row: Row): void {
+  /** Removes `target` from the hint's targets, and deletes the hint if none is left. */
+  private removeTarget(target: string, at: Locator, row: Row): void {
     const { key } = at;
-    const { disk } = must(this.ring.member(target), 'hints are owed to members');
+    const { disk } = must(this.ring.member(target), 'the target of a hint is a member');
     const next = this.withoutCovered(key, {
       ...row,
       covered: [...this.coveredNow(row), disk],
       changedIn: this.ring.topology.epoch,
     });
-    this.tally.remove(this.counted(key, row));
+    this.tally.remove(this.tallyEntry(key, row));
     if (next.hintSlots === 0) {
       this.store.delete('hints', at);
     } else {
       this.store.put('hints', at, encodeRow(next));
-      this.tally.add(this.counted(key, next));
+      this.tally.add(this.tallyEntry(key, next));
     }
   }
 
   /**
-   * Looks at some hundreds of rows a call; a whole pass over the table renews the age of the oldest. What is owed only to a slot that was
-   * to be added, and never was, goes; and so does what went bad, which nobody can be told any more. How many did so since the last call.
+   * Scans the next few hundred hints. A complete pass refreshes the age of the oldest hint. The scan deletes
+   * corrupt hints, and hints whose only target is a slot that was to be added and never was. Returns the
+   * number of corrupt hints found since the last call.
    */
-  observe(): number {
-    const limits = { entries: STEP_ROWS, bytes: STEP_BYTES };
-    // Every second, and nearly always there are none.
+  scanSlice(): number {
+    const limits = { entries: SLICE_ROWS, bytes: SLICE_BYTES };
+    // This runs every second, and there are usually no hints.
     const { entries, isAll } =
-      this.held === 0 ? NOTHING : this.store.scanWithin('hints', this.cursor, limits);
+      this.held === 0 ? EMPTY_SCAN : this.store.scanWithin('hints', this.cursor, limits);
     for (const entry of entries) {
-      if (entry.kind === 'found') this.look(entry.at, decodeRow(entry.value));
-      else this.giveUp(entry.at);
+      if (entry.kind === 'found') this.visit(entry.at, decodeRow(entry.value));
+      else this.dropCorrupt(entry.at);
     }
     this.cursor = isAll ? undefined : entries.at(-1)?.at;
-    if (isAll) this.tally.passed();
-    if (isAll && this.isOff) this.recount();
+    if (isAll) this.tally.endScan();
+    if (isAll && this.needsRecount) this.recount();
     const { lost } = this;
     this.lost = 0;
     return lost;
   }
 
-  private giveUp(at: Locator): void {
+  private dropCorrupt(at: Locator): void {
     if (this.store.readOnly) return;
     this.store.delete('hints', at);
-    this.foundLost();
+    this.countLost();
   }
 
-  private foundLost(): void {
+  private countLost(): void {
     this.lost++;
-    this.isOff = true;
+    this.needsRecount = true;
   }
 
-  private look(at: Locator, row: Row): void {
-    const counted = this.counted(at.key, row);
-    if (counted.targets.length === 0 && !this.store.readOnly) this.drop(at, row);
-    else this.tally.saw(counted);
+  private visit(at: Locator, row: Row): void {
+    const tallyEntry = this.tallyEntry(at.key, row);
+    if (tallyEntry.targets.length === 0 && !this.store.readOnly) this.drop(at, row);
+    else this.tally.noteAge(tallyEntry);
   }
 
   private recount(): void {
     this.tally.clear();
-    this.isOff = false;
+    this.needsRecount = false;
     for (let after: Locator | undefined; ; ) {
-      const entries = this.store.scan('hints', after, START_STEP);
+      const entries = this.store.scan('hints', after, RECOUNT_ROWS);
       for (const entry of entries)
-        if (entry.kind === 'found') this.tally.add(this.counted(entry.at.key, decodeRow(entry.value)));
+        if (entry.kind === 'found') this.tally.add(this.tallyEntry(entry.at.key, decodeRow(entry.value)));
       const last = entries.at(-1);
       if (last === undefined) break;
       after = last.at;
     }
   }
 
-  private isOwedTo(key: FullKey, row: Row, target: string): boolean {
+  private isFor(key: FullKey, row: Row, target: string): boolean {
     return this.targetsOf(key, row).includes(target);
   }
 
-  /** Disks that cover it, as far as this topology goes. */
+  /** Returns the disks that have acknowledged the hint in the current epoch. */
   private coveredNow({ covered, changedIn }: Row): readonly string[] {
     return changedIn === this.ring.topology.epoch ? covered : NO_NODE;
   }
 
-  /** Nodes of the slots that are owed it which do not cover it. */
-  private targetsOf(key: FullKey, row: Row, places = this.placesOf(key, row)): readonly string[] {
-    const names = places.flatMap((place) => this.nodes[place] ?? NO_NODE);
+  /** Returns the nodes of the hint's target slots that have not acknowledged it. */
+  private targetsOf(key: FullKey, row: Row, slotIds = this.slotIdsOf(key, row)): readonly string[] {
+    const names = slotIds.flatMap((slotId) => this.nodes[slotId] ?? NO_NODE);
     const covered = this.coveredNow(row);
     if (covered.length === 0) return names;
     return names.filter((name) => !covered.includes(this.ring.member(name)?.disk ?? ''));
   }
 
-  /** The slots that are owed it. */
-  private placesOf(key: FullKey, { hintSlots }: Row): readonly Place[] {
+  /** Returns the hint's target slots. */
+  private slotIdsOf(key: FullKey, { hintSlots }: Row): readonly SlotId[] {
     const first = this.vnode(key) * REPLICAS_MAX;
-    const places: Place[] = [];
+    const slotIds: SlotId[] = [];
     for (let slot = 0; slot < REPLICAS_MAX; slot++)
-      if ((hintSlots & (1 << slot)) !== 0) places.push(first + slot);
-    return places;
+      if ((hintSlots & (1 << slot)) !== 0) slotIds.push(first + slot);
+    return slotIds;
   }
 
-  /** Owed to those slots only of which some node does not cover it; the disks of the others say nothing any more. */
+  /** Removes the slots whose nodes have all acknowledged the hint, and those nodes' disks from `covered`. */
   private withoutCovered(key: FullKey, row: Row): Row {
     const { ring } = this;
     const vnode = this.vnode(key);
-    const left = this.targetsOf(key, row).reduce((slots, name) => slots | (1 << ring.slotOf(vnode, name)), 0);
-    const isOfLeft = (name: string) => (left & (1 << ring.slotOf(vnode, name))) !== 0;
+    const remainingSlots = this.targetsOf(key, row).reduce(
+      (slots, name) => slots | (1 << ring.slotOf(vnode, name)),
+      0,
+    );
+    const hasRemainingSlot = (name: string) => (remainingSlots & (1 << ring.slotOf(vnode, name))) !== 0;
     const disks = ring
       .writeReplicas(vnode)
-      .filter(isOfLeft)
+      .filter(hasRemainingSlot)
       .map((name) => ring.member(name)?.disk);
-    return { ...row, hintSlots: left, covered: row.covered.filter((disk) => disks.includes(disk)) };
+    return { ...row, hintSlots: remainingSlots, covered: row.covered.filter((disk) => disks.includes(disk)) };
   }
 
-  private counted(key: FullKey, row: Row): Counted {
-    const places = this.placesOf(key, row);
-    const targets = this.targetsOf(key, row, places);
-    return { places, targets, bytes: bytesOf(key, row), hintedAtMs: row.hintedAtMs };
+  private tallyEntry(key: FullKey, row: Row): TallyEntry {
+    const slotIds = this.slotIdsOf(key, row);
+    const targets = this.targetsOf(key, row, slotIds);
+    return { slotIds, targets, bytes: bytesOf(key, row), hintedAtMs: row.hintedAtMs };
   }
 
   private vnode(key: FullKey): number {
@@ -298,17 +316,17 @@ export class HintLedger {
 export interface Discarded {
   readonly keys: number;
   readonly bytes: number;
-  /** Undefined at the end. */
+  /** Where to continue; undefined at the end of the table. */
   readonly reached: Locator | undefined;
 }
 
-/** Who keeps each slot, by place: of one that moves both its nodes. */
+/** Returns the nodes of each slot, indexed by {@link SlotId}. A moving slot has two. */
 function nodesOf(ring: Ring): readonly (readonly string[])[] {
   return ring.topology.owners.flatMap((_, vnode) => {
     const owners = ring.owners(vnode);
-    const seconds = ring.transitionReplicas(vnode);
+    const transitionReplicas = ring.transitionReplicas(vnode);
     return Array.from({ length: REPLICAS_MAX }, (__, slot) =>
-      [owners[slot], seconds[slot]].filter((name) => name !== undefined),
+      [owners[slot], transitionReplicas[slot]].filter((name) => name !== undefined),
     );
   });
 }
@@ -322,20 +340,20 @@ export function locate(key: FullKey): Locator {
 }
 
 function inPages(entries: readonly StatePartSent[], next: FullKey): readonly Omit<HintPage, 'id'>[] {
-  return inFrames(entries).map((of, i, { length }) => {
+  return inFrames(entries).map((frame, i, { length }) => {
     const more = i < length - 1;
-    return { entries: of, more, next: more ? NO_KEY : next };
+    return { entries: frame, more, next: more ? NO_KEY : next };
   });
 }
 
 const NO_NODE: readonly string[] = [];
 export const NO_KEY = new Uint8Array(0);
-/** Little enough that a target under load is not stalled by merging it in one turn. */
+/** Small enough that merging a page in one step does not stall a loaded target. */
 const PAGE_BYTES = 256 * 1024;
-const PAGE_SCAN_STEP = 200;
+const PAGE_SCAN_ROWS = 200;
 const PAGE_SCAN_MAX = 2000;
-const NOTHING: ScanResult = { entries: [], isAll: true };
-const STEP_ROWS = 500;
-const STEP_BYTES = 1024 * 1024;
-/** Rows read at once at start: states can be large. */
-const START_STEP = 100;
+const EMPTY_SCAN: ScanResult = { entries: [], isAll: true };
+const SLICE_ROWS = 500;
+const SLICE_BYTES = 1024 * 1024;
+/** The rows read at once in a recount; few, because states can be large. */
+const RECOUNT_ROWS = 100;

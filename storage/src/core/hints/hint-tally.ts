@@ -1,97 +1,100 @@
-/** What a node is owed, of the hints that can be read. */
-export interface Owed {
+/** The readable hints held for one target. */
+export interface HintBacklog {
   readonly target: string;
   readonly keys: number;
   readonly bytes: number;
-  /** Wall clock of the oldest of them, as of the last whole pass over all hints. */
+  /** The wall-clock time of the oldest of them, as of the last complete scan. */
   readonly oldestAtMs: number;
 }
 
-/** A slot of a vnode: the number of the vnode times the most slots that there can be, and its own. */
-export type Place = number;
+/** Identifies a slot across the ring: `vnode * REPLICAS_MAX + slot`. */
+export type SlotId = number;
 
-/** A hint as it counts. */
-export interface Counted {
-  /** All that it is owed to. */
-  readonly places: readonly Place[];
-  /** Their nodes, without those that cover it. */
+/** One hint's contribution to the totals. */
+export interface TallyEntry {
+  /** The hint's target slots. */
+  readonly slotIds: readonly SlotId[];
+  /** The nodes of those slots that have not acknowledged the hint. */
   readonly targets: readonly string[];
   readonly bytes: number;
   readonly hintedAtMs: number;
 }
 
 /**
- * What the hints of a ledger come to: counted from the rows, then kept in step with them. Slots stay what they are when their
- * owners change, so what is owed to the new ones is known without reading a hint.
+ * The totals of a ledger's hints, counted from the rows once and then updated with each change. They are kept
+ * per slot as well as per target, so the totals for new owners are known without reading any hint.
  */
 export class HintTally {
-  /** Of all hints, each once, however many nodes are owed it. */
+  /** The size of all hints, each counted once however many targets it has. */
   bytes = 0;
-  private readonly byPlace = new Sums<Place>();
+  private readonly bySlot = new Sums<SlotId>();
   private readonly byTarget = new Sums<string>();
 
-  /** In name order. */
-  get owed(): readonly Owed[] {
+  /** The backlog of each target, in name order. */
+  get backlogs(): readonly HintBacklog[] {
     return [...this.byTarget.all]
       .map(([target, sum]) => ({ target, ...sum }))
       .toSorted((a, b) => (a.target < b.target ? -1 : 1));
   }
 
-  of(target: string): number {
+  countFor(target: string): number {
     return this.byTarget.all.get(target)?.keys ?? 0;
   }
 
-  /** Slots that something is owed to. */
-  get places(): readonly Place[] {
-    return [...this.byPlace.all.keys()];
+  /** The slots that have hints. */
+  get slotIds(): readonly SlotId[] {
+    return [...this.bySlot.all.keys()];
   }
 
-  add({ places, targets, bytes, hintedAtMs }: Counted): void {
+  add({ slotIds, targets, bytes, hintedAtMs }: TallyEntry): void {
     this.bytes += bytes;
     const one = { keys: 1, bytes, oldestAtMs: hintedAtMs };
-    for (const place of places) this.byPlace.add(place, one);
+    for (const slotId of slotIds) this.bySlot.add(slotId, one);
     for (const target of targets) this.byTarget.add(target, one);
   }
 
-  remove({ places, targets, bytes }: Counted): void {
+  remove({ slotIds, targets, bytes }: TallyEntry): void {
     this.bytes -= bytes;
-    for (const place of places) this.byPlace.remove(place, bytes);
+    for (const slotId of slotIds) this.bySlot.remove(slotId, bytes);
     for (const target of targets) this.byTarget.remove(target, bytes);
   }
 
-  /** The slots have other nodes, of which none covers anything yet. A pass that was under way begins anew. */
-  moved(nodes: readonly (readonly string[])[]): void {
+  /**
+   * Recomputes the per-target totals for a new topology, in which no node has acknowledged anything. The scan
+   * starts over.
+   */
+  reassign(nodes: readonly (readonly string[])[]): void {
     this.byTarget.clear();
-    this.byPlace.seen.clear();
-    for (const [place, sum] of this.byPlace.all)
-      for (const target of nodes[place] ?? []) this.byTarget.add(target, sum);
+    this.bySlot.oldestInScan.clear();
+    for (const [slotId, sum] of this.bySlot.all)
+      for (const target of nodes[slotId] ?? []) this.byTarget.add(target, sum);
   }
 
-  /** A pass over all hints came by this one, or it was written while one is under way. */
-  saw({ places, targets, hintedAtMs }: Counted): void {
-    for (const place of places) this.byPlace.saw(place, hintedAtMs);
-    for (const target of targets) this.byTarget.saw(target, hintedAtMs);
+  /** Records the age of a hint that the current scan visited, or that was written during the scan. */
+  noteAge({ slotIds, targets, hintedAtMs }: TallyEntry): void {
+    for (const slotId of slotIds) this.bySlot.noteAge(slotId, hintedAtMs);
+    for (const target of targets) this.byTarget.noteAge(target, hintedAtMs);
   }
 
-  /** The pass is over. */
-  passed(): void {
-    this.byPlace.passed();
-    this.byTarget.passed();
+  /** Ends a complete scan: the oldest times that it saw replace the previous ones. */
+  endScan(): void {
+    this.bySlot.endScan();
+    this.byTarget.endScan();
   }
 
   clear(): void {
     this.bytes = 0;
-    this.byPlace.clear();
+    this.bySlot.clear();
     this.byTarget.clear();
   }
 }
 
-type Sum = { -readonly [Field in Exclude<keyof Owed, 'target'>]: Owed[Field] };
+type Sum = { -readonly [Field in Exclude<keyof HintBacklog, 'target'>]: HintBacklog[Field] };
 
 class Sums<Key> {
   readonly all = new Map<Key, Sum>();
-  /** The oldest in the pass that is under way. */
-  readonly seen = new Map<Key, number>();
+  /** The oldest hint time seen in the current scan. */
+  readonly oldestInScan = new Map<Key, number>();
 
   add(key: Key, more: Readonly<Sum>): void {
     const sum = this.all.get(key);
@@ -104,7 +107,7 @@ class Sums<Key> {
     sum.oldestAtMs = Math.min(sum.oldestAtMs, more.oldestAtMs);
   }
 
-  /** One hint less. */
+  /** Subtracts one hint. */
   remove(key: Key, bytes: number): void {
     const sum = this.all.get(key);
     if (sum === undefined) return;
@@ -113,17 +116,17 @@ class Sums<Key> {
     if (sum.keys === 0) this.all.delete(key);
   }
 
-  saw(key: Key, hintedAtMs: number): void {
-    this.seen.set(key, Math.min(this.seen.get(key) ?? hintedAtMs, hintedAtMs));
+  noteAge(key: Key, hintedAtMs: number): void {
+    this.oldestInScan.set(key, Math.min(this.oldestInScan.get(key) ?? hintedAtMs, hintedAtMs));
   }
 
-  passed(): void {
-    for (const [key, sum] of this.all) sum.oldestAtMs = this.seen.get(key) ?? sum.oldestAtMs;
-    this.seen.clear();
+  endScan(): void {
+    for (const [key, sum] of this.all) sum.oldestAtMs = this.oldestInScan.get(key) ?? sum.oldestAtMs;
+    this.oldestInScan.clear();
   }
 
   clear(): void {
     this.all.clear();
-    this.seen.clear();
+    this.oldestInScan.clear();
   }
 }

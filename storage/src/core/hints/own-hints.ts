@@ -8,46 +8,47 @@ import type { Entry, Store } from '../store/store.ts';
 import { ThrottledScan } from '../refill/throttled-scan.ts';
 
 /**
- * What this node holds for others of vnodes that have come to it goes into its own rows too, before it is read there: an owner is
- * asked for its rows and for nothing else, and it may be the only one that has a write (protocol.md, rule 7).
+ * Merges the hints that this node holds for vnodes it has since been assigned into its own rows, before reads
+ * switch to it. An owner is read only from its rows, and this node may have the only copy of a write (rule
+ * 7).
  */
 export class OwnHints {
   private readonly name: string;
   private readonly store: Store;
   private readonly replicas: Replicas;
   private readonly hints: HintLedger;
-  private readonly clearing: ThrottledScan;
+  private readonly scan: ThrottledScan;
 
   constructor(name: string, store: Store, replicas: Replicas, hints: HintLedger, ring: Ring) {
     this.name = name;
     this.store = store;
     this.replicas = replicas;
     this.hints = hints;
-    this.clearing = new ThrottledScan(store, ring, (vnode) => ring.slotOf(vnode, name) >= 0, 'hints');
+    this.scan = new ThrottledScan(store, ring, (vnode) => ring.slotOf(vnode, name) >= 0, 'hints');
   }
 
-  get areTaken(): boolean {
-    return this.clearing.isDone || this.hints.held === 0;
+  get isDone(): boolean {
+    return this.scan.isDone || this.hints.held === 0;
   }
 
-  /** Once a second. */
+  /** Merges one slice. Called once a second. */
   tick(step: Step): void {
     if (this.store.readOnly) return;
-    this.clearing.step((entries) => {
-      for (const entry of entries) this.take(step, entry);
+    this.scan.step((entries) => {
+      for (const entry of entries) this.mergeHint(step, entry);
     }, MERGING_SHARE);
   }
 
-  /** The hint stays for whoever else is owed it. */
-  private take(step: Step, entry: Entry): void {
+  /** Merges one hint. The hint stays for its other targets. */
+  private mergeHint(step: Step, entry: Entry): void {
     if (entry.kind === 'corrupt') return;
     const { key } = entry.at;
     const row = decodeRow(entry.value);
     const parts = partsOfRow(key, row);
-    const taken = this.replicas.mergeFromPeer(step, this.name, parts);
-    if (taken?.length === parts.length) this.hints.discharge(this.name, key, row.digest);
+    const merged = this.replicas.mergeFromPeer(step, this.name, parts);
+    if (merged?.length === parts.length) this.hints.markDelivered(this.name, key, row.digest);
   }
 }
 
-/** To merge a state takes some four times as long as to drop one: 190 ms for 2,000 of 1 KB. */
+/** Merging a state takes about four times as long as dropping one: 190 ms for 2,000 states of 1 KB. */
 const MERGING_SHARE = 1 / 4;

@@ -151,7 +151,7 @@ export class Reconfiguration {
   tick(
     step: Step,
     hints: HintsHeld,
-    { status, isThere }: Pick<Gossip, 'status' | 'isThere'>,
+    { status, isConfirmedAlive }: Pick<Gossip, 'status' | 'isThere'>,
   ): Topology | undefined {
     const { ring, refill, choice } = this;
     if (ring === undefined) return undefined;
@@ -161,7 +161,7 @@ export class Reconfiguration {
       else if (this.isEmpty) this.call(step, ring);
       return undefined;
     }
-    this.restored?.tick(step, isThere);
+    this.restored?.tick(step, isConfirmedAlive);
     if (this.isClosed) return this.came(step, choice.tick(step.now.monoMs));
     this.leftovers?.tick();
     this.ownHints?.tick(step);
@@ -177,7 +177,7 @@ export class Reconfiguration {
       return this.put(step, refilled(ring.topology, this.options.name));
     }
     const isFreeOfHints =
-      this.ownHints?.areTaken !== false &&
+      this.ownHints?.isDone !== false &&
       !hints.holdsUpMove &&
       (this.self?.state !== 'leaving' || hints.held === 0);
     const next = this.moves?.tick(step, isFilled && isFreeOfHints && !hints.lacksRows, status);

@@ -121,7 +121,7 @@ export class ReplicaRequests {
       parts: 1,
       state: NO_STATE,
       shownIn: this.replicas.epoch,
-      hintHolders: isOwner ? this.hintExchange.owedBy(step) : [],
+      hintHolders: isOwner ? this.hintExchange.hintHolders(step) : [],
     };
     const reply = (fields: Partial<MessageOf<'readReply'>>) =>
       step.effects.push(send(addressOf(from), { ...answer, ...fields }));
