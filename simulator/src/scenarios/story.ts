@@ -149,7 +149,7 @@ export class Story {
       ...options,
     };
     let response: ListAnswer | Untold | undefined;
-    this.world.list(via, { atMs: this.wallMs, ...request }, (answer) => (response = answer));
+    this.world.list(via, { atMs: this.wallMs, ...request }, (received) => (response = received));
     this.world.until(() => response !== undefined, request.timeoutMs + 1_000);
     if (response?.kind !== 'listed') throw new Error(`the listing failed: ${response?.why ?? 'no response'}`);
     return response;

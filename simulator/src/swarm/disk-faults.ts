@@ -111,7 +111,7 @@ export class DiskFaults {
       else if (fault === 'restore' && older !== undefined) world.replaceDisk(pod, older.disk);
       else if (fault === 'flipRow' || fault === 'flipLog')
         world.changeDisk(pod, (disk) => {
-          isDone = disk[fault]?.(random) === true;
+          isDone = (fault === 'flipRow' ? disk.flipRowBit?.(random) : disk.flipWalBit?.(random)) === true;
         });
     };
     watch.lossy(pod, change, fault === 'restore');

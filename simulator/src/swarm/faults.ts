@@ -318,12 +318,12 @@ export class Faults {
     const { pod, verb, names, weight } = step;
     const ask = { verb, names, weight };
     const commit = (digest: string, tries: number) => {
-      world.operator.ask(pod, { ...ask, commits: digest }, ({ status }) => {
+      world.operator.sendChange(pod, { ...ask, commits: digest }, ({ status }) => {
         if (status === 'chosen') this.count(step);
         if (status === 'proposed' && tries > 0) world.time.after(500, () => commit(digest, tries - 1));
       });
     };
-    world.operator.ask(pod, { ...ask, commits: undefined }, ({ status, digest }) => {
+    world.operator.sendChange(pod, { ...ask, commits: undefined }, ({ status, digest }) => {
       if (status === 'planned') world.time.after(50, () => commit(digest, 10));
     });
   }

@@ -8,6 +8,14 @@ type ChangeResponseMessage = MessageOf<'changeResponse'>;
 const RESPONSE_MS_MAX = 5_000;
 const RETRY_MS = 200;
 
+/** The part of the world that the operator uses. */
+interface OperatorWorld {
+  run(ms: number): void;
+  until(holds: () => boolean, maxMs: number): number | undefined;
+  tap(match: Match, action: TapAction): Tap;
+  sendAsCoordinator(node: string, message: Message): boolean;
+}
+
 /**
  * Changes the topology and discards hints by sending storage nodes the requests that a coordinator sends for
  * an operator.
@@ -39,8 +47,12 @@ export class Operator {
   }
 
   /** Sends a change request without waiting. `onResponse` is never called if the node is down. */
-  ask(node: string, ask: Omit<ChangeAsk, 'id'>, onResponse: (answer: ChangeResponseMessage) => void): void {
-    this.send(node, { kind: 'changeRequest', id: ++this.lastId, ...ask }, 'changeResponse', onResponse);
+  sendChange(
+    node: string,
+    request: Omit<ChangeAsk, 'id'>,
+    onResponse: (response: ChangeResponseMessage) => void,
+  ): void {
+    this.send(node, { kind: 'changeRequest', id: ++this.lastId, ...request }, 'changeResponse', onResponse);
   }
 
   /**
@@ -48,30 +60,32 @@ export class Operator {
    */
   discardHints(holder: string, target: string, look?: number): MessageOf<'discardResponse'> {
     const message = { kind: 'discardRequest' as const, id: ++this.lastId, target, look };
-    return this.answer(holder, (onResponse) => this.send(holder, message, 'discardResponse', onResponse));
+    return this.awaitResponse(holder, (onResponse) =>
+      this.send(holder, message, 'discardResponse', onResponse),
+    );
   }
 
-  private awaitChangeResponse(node: string, ask: Omit<ChangeAsk, 'id'>): ChangeResponseMessage {
-    return this.answer(node, (onResponse) => this.ask(node, ask, onResponse));
+  private awaitChangeResponse(node: string, request: Omit<ChangeAsk, 'id'>): ChangeResponseMessage {
+    return this.awaitResponse(node, (onResponse) => this.sendChange(node, request, onResponse));
   }
 
-  private answer<T>(node: string, ask: (onResponse: (answer: T) => void) => void): T {
-    let answer: T | undefined;
-    ask((told) => {
-      answer = told;
+  private awaitResponse<T>(node: string, send: (onResponse: (response: T) => void) => void): T {
+    let response: T | undefined;
+    send((received) => {
+      response = received;
     });
-    if (this.world.until(() => answer !== undefined, RESPONSE_MS_MAX) === undefined)
+    if (this.world.until(() => response !== undefined, RESPONSE_MS_MAX) === undefined)
       throw new Error(`${node} did not respond`);
-    return must(answer, 'a response has arrived');
+    return must(response, 'a response has arrived');
   }
 
   private send<K extends 'changeResponse' | 'discardResponse'>(
     node: string,
     request: MessageOf<'changeRequest'> | MessageOf<'discardRequest'>,
     kind: K,
-    onResponse: (answer: MessageOf<K>) => void,
+    onResponse: (response: MessageOf<K>) => void,
   ): void {
-    if (!this.world.tellAsCoordinator(node, request)) return;
+    if (!this.world.sendAsCoordinator(node, request)) return;
     const isResponse = (message: Message): message is Message & MessageOf<K> =>
       message.kind === kind && 'id' in message && message.id === request.id;
     const tap = this.world.tap(

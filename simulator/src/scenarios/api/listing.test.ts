@@ -60,11 +60,11 @@ describe('the keys of a bucket', () => {
       if (page === 2) world.restart('n2');
       if (page === 3) world.run(5_000);
       if (page === 3)
-        world.operator.ask(
+        world.operator.sendChange(
           'n1',
           { verb: 'join', names: ['n6'], weight: 1, commits: undefined },
           ({ digest }) =>
-            world.operator.ask(
+            world.operator.sendChange(
               'n1',
               { verb: 'join', names: ['n6'], weight: 1, commits: digest },
               () => undefined,
