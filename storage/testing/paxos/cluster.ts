@@ -2,23 +2,23 @@ import { must } from '@circlet/shared/assert.ts';
 import { TimerQueue } from '@circlet/shared/host/timer-queue.ts';
 import { Prng } from '@circlet/shared/prng.ts';
 import type { Topology } from '@circlet/shared/ring/topology.ts';
-import { type Disk, EpochPod, podOf, type PodEvent, type Said, type Turn } from './pod.ts';
+import { type Disk, PaxosPod, podOf, type PodEvent, type PodMessage, type StepResult } from './pod.ts';
 
-interface Post {
-  readonly to: EpochPod;
+interface Delivery {
+  readonly to: PaxosPod;
   readonly event: PodEvent;
 }
 
-/** Pods on a network of 1 to 20 ms, each of which looks at its clock ten times a second. */
-export class EpochCluster {
+/** Simulated Paxos nodes on a network with delays of 1 to 20 ms. Each node ticks ten times a second. */
+export class PaxosCluster {
   static readonly TICK_MS = 100;
   nowMs = 0;
   sent = 0;
-  /** Messages that do not arrive. */
-  loses: (from: string, to: string, message: Said) => boolean = () => false;
-  private readonly pods = new Map<string, EpochPod>();
+  /** Selects the messages to drop. */
+  loses: (from: string, to: string, message: PodMessage) => boolean = () => false;
+  private readonly pods = new Map<string, PaxosPod>();
   private readonly disks = new Map<string, Disk>();
-  private readonly queue = new TimerQueue<Post>();
+  private readonly queue = new TimerQueue<Delivery>();
   private readonly prng: Prng;
 
   constructor(topology: Topology, seed: number) {
@@ -29,19 +29,19 @@ export class EpochCluster {
     }
   }
 
-  get alive(): readonly EpochPod[] {
+  get alive(): readonly PaxosPod[] {
     return [...this.pods.values()];
   }
 
-  pod(name: string): EpochPod {
+  pod(name: string): PaxosPod {
     return must(this.pods.get(name), `${name} runs`);
   }
 
   start(name: string): void {
     const disk = must(this.disks.get(name), `${name} has a disk`);
-    const pod = new EpochPod(name, disk, this.prng.next, this.nowMs);
+    const pod = new PaxosPod(name, disk, this.prng.next, this.nowMs);
     this.pods.set(name, pod);
-    this.queue.push(this.nowMs + this.prng.next() * EpochCluster.TICK_MS, {
+    this.queue.push(this.nowMs + this.prng.next() * PaxosCluster.TICK_MS, {
       to: pod,
       event: { kind: 'tick' },
     });
@@ -51,28 +51,28 @@ export class EpochCluster {
     this.pods.delete(name);
   }
 
-  propose(name: string, document: Topology): Turn {
+  propose(name: string, document: Topology): StepResult {
     return this.handle(this.pod(name), { kind: 'propose', document });
   }
 
-  /** Until it holds, or for so long; when it held. */
+  /** Runs until `holds` is true and returns that time, or returns undefined after `atMostMs`. */
   runUntil(holds: () => boolean, atMostMs: number): number | undefined {
     const endMs = this.nowMs + atMostMs;
     while (!holds()) {
       const dueMs = this.queue.nextMs;
       if (dueMs === undefined || dueMs > endMs) return undefined;
       this.nowMs = dueMs;
-      const { to, event } = must(this.queue.pop(dueMs), 'something is due');
+      const { to, event } = must(this.queue.pop(dueMs), 'an event is due');
       if (this.pods.get(to.name) !== to) continue;
       this.handle(to, event);
-      if (event.kind === 'tick') this.queue.push(this.nowMs + EpochCluster.TICK_MS, { to, event });
+      if (event.kind === 'tick') this.queue.push(this.nowMs + PaxosCluster.TICK_MS, { to, event });
     }
     return this.nowMs;
   }
 
-  private handle(pod: EpochPod, event: PodEvent): Turn {
+  private handle(pod: PaxosPod, event: PodEvent): StepResult {
     const step = pod.handle(event, this.nowMs);
-    for (const { to, message } of step.said) {
+    for (const { to, message } of step.sent) {
       this.sent++;
       const receiver = this.pods.get(to);
       if (receiver === undefined || this.loses(pod.name, to, message)) continue;

@@ -26,14 +26,14 @@ export const SCHEMAS: {
 
 export const KINDS = Object.keys(SCHEMAS) as readonly EpochMessage['kind'][];
 
-export function written(message: EpochMessage): Uint8Array {
+export function encode(message: EpochMessage): Uint8Array {
   const writer = new Writer();
   (SCHEMAS[message.kind] as Schema<unknown>).write(writer, message);
   return writer.finish();
 }
 
-/** As a frame does it: all of the bytes, and nothing behind them. */
-export function read(kind: EpochMessage['kind'], bytes: Uint8Array): EpochMessage {
+/** Decodes a message as a frame does: trailing bytes are an error. */
+export function decode(kind: EpochMessage['kind'], bytes: Uint8Array): EpochMessage {
   const reader = new Reader(bytes);
   const fields: object = SCHEMAS[kind].read(reader);
   reader.finish();
@@ -50,7 +50,7 @@ const ballot = fc.record({
 const accepted = fc.option(fc.record({ ballot, document }), { nil: undefined });
 const kind = <const K extends EpochMessage['kind']>(is: K) => fc.constant(is);
 
-/** All that the schemas admit, in small portions. */
+/** Generators of small messages that cover everything the schemas allow. */
 export const ANY_OF_KIND: { readonly [K in EpochMessage['kind']]: fc.Arbitrary<EpochMessage & { kind: K }> } =
   {
     epochPrepare: fc.record({ kind: kind('epochPrepare'), of, ballot }),
@@ -61,10 +61,10 @@ export const ANY_OF_KIND: { readonly [K in EpochMessage['kind']]: fc.Arbitrary<E
     epochChosen: fc.record({ kind: kind('epochChosen'), of, document }),
   };
 
-/** One of each kind, with nothing left out. */
+/** One message of each kind, with every optional field present. */
 export const SAMPLES: readonly EpochMessage[] = KINDS.map((name) => {
-  const isWhole = (message: EpochMessage) =>
+  const isComplete = (message: EpochMessage) =>
     message.kind !== 'epochPromise' || message.accepted !== undefined;
   const arbitrary: fc.Arbitrary<EpochMessage> = ANY_OF_KIND[name];
-  return must(fc.sample(arbitrary.filter(isWhole), { numRuns: 1, seed: 42 })[0], 'one');
+  return must(fc.sample(arbitrary.filter(isComplete), { numRuns: 1, seed: 42 })[0], 'one');
 });

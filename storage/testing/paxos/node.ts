@@ -6,70 +6,78 @@ import { DIGEST_KEY } from '../one-key.ts';
 import { diskOf, topologyOf } from '../ring.ts';
 import { readVote, type Vote } from '../../src/core/paxos/acceptor.ts';
 import { TopologyPaxos } from '../../src/core/paxos/topology-paxos.ts';
-import type { Outcome } from '../../src/core/paxos/contract.ts';
+import type { PaxosOutcome } from '../../src/core/paxos/contract.ts';
 
 export const NAMES = ['a', 'b', 'c'];
 export const BASE = topologyOf(NAMES);
 export const ringOf = (topology: Topology) => new Ring(topology, DIGEST_KEY);
-export const aboutOf = (topology: Topology): SuccessionOf => ({
+export const instanceOf = (topology: Topology): SuccessionOf => ({
   epoch: topology.epoch,
   topology: ringOf(topology).digest,
 });
-export const OF = aboutOf(BASE);
-/** What may follow the base: one for each name. */
+export const BASE_INSTANCE = instanceOf(BASE);
+/** Returns a successor of `BASE` that is unique to the proposer `by`. */
 export const next = (by: string): Topology => topologyOf([...NAMES, `by-${by}`], 2);
 export const documentOf = (by: string): Uint8Array => encodeTopology(next(by));
 export const ballot = (round: number, node: string): Ballot => ({ round, node });
 
-export const prepare = (of: Ballot): EpochMessage => ({ kind: 'epochPrepare', of: OF, ballot: of });
-export const promise = (of: Ballot, accepted?: Acceptance): EpochMessage => ({
+export const prepare = (inBallot: Ballot): EpochMessage => ({
+  kind: 'epochPrepare',
+  of: BASE_INSTANCE,
+  ballot: inBallot,
+});
+export const promise = (inBallot: Ballot, accepted?: Acceptance): EpochMessage => ({
   kind: 'epochPromise',
-  of: OF,
-  ballot: of,
+  of: BASE_INSTANCE,
+  ballot: inBallot,
   accepted,
 });
-export const accept = (of: Ballot, document: Uint8Array): EpochMessage => ({
+export const accept = (inBallot: Ballot, document: Uint8Array): EpochMessage => ({
   kind: 'epochAccept',
-  of: OF,
-  ballot: of,
+  of: BASE_INSTANCE,
+  ballot: inBallot,
   document,
 });
-export const accepted = (of: Ballot): EpochMessage => ({ kind: 'epochAccepted', of: OF, ballot: of });
-export const refused = (of: Ballot, promised: Ballot): EpochMessage => ({
+export const accepted = (inBallot: Ballot): EpochMessage => ({
+  kind: 'epochAccepted',
+  of: BASE_INSTANCE,
+  ballot: inBallot,
+});
+export const refused = (inBallot: Ballot, promised: Ballot): EpochMessage => ({
   kind: 'epochRefused',
-  of: OF,
-  ballot: of,
+  of: BASE_INSTANCE,
+  ballot: inBallot,
   promised,
 });
 
-/** A machine with its store, of which it is counted how often it is written to. */
+/** One `TopologyPaxos` with a store that counts its writes. */
 export class Node {
   readonly store: CountingStore;
-  choice: TopologyPaxos;
+  paxos: TopologyPaxos;
   readonly name: string;
 
   constructor(name: string, topology: Topology = BASE, disk = diskOf(name)) {
     this.name = name;
     this.store = new CountingStore(disk);
-    this.choice = this.started(topology);
+    this.paxos = this.start(topology);
   }
 
   restart(topology: Topology = BASE): void {
-    this.choice = this.started(topology);
+    this.paxos = this.start(topology);
   }
 
-  hears(from: string, message: EpochMessage, nowMs = 0): ReturnType<TopologyPaxos['receive']> {
-    return this.choice.receive(from, message, nowMs);
+  receive(from: string, message: EpochMessage, nowMs = 0): ReturnType<TopologyPaxos['receive']> {
+    return this.paxos.receive(from, message, nowMs);
   }
 
   vote(topology: Topology = BASE): Vote {
-    return readVote(this.store, aboutOf(topology));
+    return readVote(this.store, instanceOf(topology));
   }
 
-  private started(topology: Topology): TopologyPaxos {
-    const choice = new TopologyPaxos({ store: this.store, self: this.name, random: () => 0 });
-    choice.adopt(ringOf(topology), 0);
-    return choice;
+  private start(topology: Topology): TopologyPaxos {
+    const paxos = new TopologyPaxos({ store: this.store, self: this.name, random: () => 0 });
+    paxos.adopt(ringOf(topology), 0);
+    return paxos;
   }
 }
 
@@ -82,9 +90,11 @@ class CountingStore extends MemoryStore {
   }
 }
 
-export const said = ({ letters }: Outcome) => letters.map(({ to, message }) => ({ to, ...message }));
-export const kinds = ({ letters }: Outcome) => letters.map(({ to, message }) => `${message.kind} to ${to}`);
-export const ballotIn = ({ letters }: Outcome): Ballot => {
-  const message = must(letters[0], 'something was said').message;
-  return must('ballot' in message ? message.ballot : undefined, 'it names a ballot');
+export const sentMessages = ({ outbound }: PaxosOutcome) =>
+  outbound.map(({ to, message }) => ({ to, ...message }));
+export const kinds = ({ outbound }: PaxosOutcome) =>
+  outbound.map(({ to, message }) => `${message.kind} to ${to}`);
+export const ballotIn = ({ outbound }: PaxosOutcome): Ballot => {
+  const message = must(outbound[0], 'a message was sent').message;
+  return must('ballot' in message ? message.ballot : undefined, 'the message has a ballot');
 };

@@ -6,9 +6,12 @@ import { diskOf } from '../ring.ts';
 import { readVote, type Vote, type VoteStore } from '../../src/core/paxos/acceptor.ts';
 import { sameBallot } from '../../src/core/paxos/ballot.ts';
 import { TopologyPaxos } from '../../src/core/paxos/topology-paxos.ts';
-import type { Outcome, Refusal, Verdict } from '../../src/core/paxos/contract.ts';
+import type { PaxosOutcome, ProposalRefusal, PaxosVerdict } from '../../src/core/paxos/contract.ts';
 
-/** What a pod keeps of topologies. It is copied to see what else could have come of the same state. */
+/**
+ * A store that holds only the topology and the vote. It is cheap to copy, so that a search can branch from
+ * any state.
+ */
 export class Disk implements VoteStore {
   readonly disk: string;
   readOnly = false;
@@ -37,7 +40,7 @@ export class Disk implements VoteStore {
     return copy;
   }
 
-  /** What the next process finds. */
+  /** Returns the disk as the next process finds it after a crash. */
   afterCrash(): Disk {
     return this.copy();
   }
@@ -47,27 +50,30 @@ export function diskWith(topology: Topology, disk: string): Disk {
   return new Disk(disk, new Map([['topology', encodeTopology(topology)]]));
 }
 
-/** What pods say to each other: of the choice, and the document to those who are behind. */
-export type Said =
+/** The Paxos messages, plus a minimal topology exchange for nodes that are behind. */
+export type PodMessage =
   | EpochMessage
-  | { readonly kind: 'ask' }
-  | { readonly kind: 'told'; readonly document: Uint8Array };
+  | { readonly kind: 'topologyRequest' }
+  | { readonly kind: 'topologyResponse'; readonly document: Uint8Array };
 
 export type PodEvent =
   | { readonly kind: 'propose'; readonly document: Topology }
   | { readonly kind: 'tick' }
-  | { readonly kind: 'message'; readonly from: string; readonly message: Said };
+  | { readonly kind: 'message'; readonly from: string; readonly message: PodMessage };
 
-export interface Turn {
-  readonly said: readonly { readonly to: string; readonly message: Said }[];
-  /** The vote that was cast, if one was. */
+export interface StepResult {
+  readonly sent: readonly { readonly to: string; readonly message: PodMessage }[];
+  /** The document accepted in this step, if any. */
   readonly voted: Acceptance | undefined;
-  readonly verdict: Verdict | undefined;
-  readonly refused: Refusal | undefined;
+  readonly verdict: PaxosVerdict | undefined;
+  readonly refused: ProposalRefusal | undefined;
 }
 
-/** The choice, with what `node.ts` does around it and nothing else of a pod. */
-export class EpochPod {
+/**
+ * A `TopologyPaxos` with only the surrounding logic that the real node provides: storing and exchanging
+ * topologies.
+ */
+export class PaxosPod {
   readonly name: string;
   readonly store: Disk;
   readonly machine: TopologyPaxos;
@@ -76,7 +82,7 @@ export class EpochPod {
   constructor(name: string, store: Disk, random: () => number = () => 0, nowMs = 0) {
     this.name = name;
     this.store = store;
-    this.ring = ringOf(must(store.readMeta('topology'), 'a pod begins with a topology'));
+    this.ring = ringOf(must(store.readMeta('topology'), 'a pod starts with a topology'));
     this.machine = new TopologyPaxos({ store, self: name, random });
     this.machine.adopt(this.ring, nowMs);
   }
@@ -89,38 +95,42 @@ export class EpochPod {
     return readVote(this.store, { epoch: this.epoch, topology: this.ring.digest });
   }
 
-  handle(event: PodEvent, nowMs = 0): Turn {
+  handle(event: PodEvent, nowMs = 0): StepResult {
     const { vote, ring } = this;
-    const { letters, chosen, verdict, refused } = this.step(event, nowMs);
-    const said: { to: string; message: Said }[] = [...letters];
+    const { outbound, chosen, verdict, refused } = this.step(event, nowMs);
+    const sent: { to: string; message: PodMessage }[] = [...outbound];
     if (event.kind === 'message') {
       const { from: to, message } = event;
-      const isOwed = verdict === 'behind' || message.kind === 'ask';
-      if (isOwed) said.push({ to, message: { kind: 'told', document: ring.bytes } });
-      if (verdict === 'ahead') said.push({ to, message: { kind: 'ask' } });
+      const needsTopology = verdict === 'behind' || message.kind === 'topologyRequest';
+      if (needsTopology) sent.push({ to, message: { kind: 'topologyResponse', document: ring.bytes } });
+      if (verdict === 'ahead') sent.push({ to, message: { kind: 'topologyRequest' } });
     }
     const { accepted } = this.vote;
     const isNew = accepted !== undefined && !sameBallot(vote.accepted?.ballot, accepted.ballot);
     if (chosen !== undefined && chosen.epoch > this.epoch) this.adopt(encodeTopology(chosen), nowMs);
-    return { said, voted: isNew ? accepted : undefined, verdict, refused };
+    return { sent, voted: isNew ? accepted : undefined, verdict, refused };
   }
 
-  /** The same pod in the same state: what happens to one does not touch the other. */
-  copy(): EpochPod {
+  /** Returns an independent copy of the pod in the same state. */
+  copy(): PaxosPod {
     const store = this.store.copy();
-    // What a machine holds is replaced and never changed, so that only its store has to be copied.
+    // `TopologyPaxos` replaces its fields and never mutates them, so only its store needs a deep copy.
     const machine = Object.assign(Object.create(TopologyPaxos.prototype) as TopologyPaxos, this.machine, {
       store,
     });
-    return Object.assign(Object.create(EpochPod.prototype) as EpochPod, this, { store, machine });
+    return Object.assign(Object.create(PaxosPod.prototype) as PaxosPod, this, { store, machine });
   }
 
-  private step(event: PodEvent, nowMs: number): Outcome & Partial<Pick<Turn, 'verdict' | 'refused'>> {
+  private step(
+    event: PodEvent,
+    nowMs: number,
+  ): PaxosOutcome & Partial<Pick<StepResult, 'verdict' | 'refused'>> {
     if (event.kind === 'propose') return this.machine.propose(event.document, nowMs);
     if (event.kind === 'tick') return this.machine.tick(nowMs);
     const { from, message } = event;
-    if (message.kind === 'ask') return { letters: [], chosen: undefined };
-    if (message.kind === 'told') return { letters: [], chosen: decodeTopology(message.document) };
+    if (message.kind === 'topologyRequest') return { outbound: [], chosen: undefined };
+    if (message.kind === 'topologyResponse')
+      return { outbound: [], chosen: decodeTopology(message.document) };
     return this.machine.receive(from, message, nowMs);
   }
 
@@ -131,9 +141,9 @@ export class EpochPod {
   }
 }
 
-/** A pod that has voted for nothing, on the disk that belongs to its name. */
-export function podOf(name: string, topology: Topology, random?: () => number): EpochPod {
-  return new EpochPod(name, diskWith(topology, diskOf(name)), random);
+/** Returns a pod that has not voted yet, on the disk that belongs to its name. */
+export function podOf(name: string, topology: Topology, random?: () => number): PaxosPod {
+  return new PaxosPod(name, diskWith(topology, diskOf(name)), random);
 }
 
 export function ringOf(document: Uint8Array): Ring {

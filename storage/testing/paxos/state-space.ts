@@ -1,64 +1,66 @@
 import { assert, must } from '@circlet/shared/assert.ts';
 import { latin1 } from '@circlet/shared/codec/bytes.ts';
 import type { Topology } from '@circlet/shared/ring/topology.ts';
-import type { EpochPod, PodEvent, Said } from './pod.ts';
+import type { PaxosPod, PodEvent, PodMessage } from './pod.ts';
 
 /**
- * Every state that a few pods can get into, whatever becomes of their messages and whenever they crash.
+ * The rules for an exhaustive search of the states that a few Paxos nodes can reach, under any message
+ * schedule and any crashes.
  *
- * What was ever said can be delivered from then on, at any time and any number of times, or never: so it is
- * lost, doubled, out of order and hours late in every way at once. A crash between a commit and its messages
- * is one with all of them lost. Timers fire whenever they like. Only the number of ballots is limited.
+ * Once sent, a message can be delivered at any time, any number of times, or never. That covers loss,
+ * duplication, reordering and delay. A crash between a commit and its messages is the same as losing those
+ * messages. Timers fire at arbitrary times. Only the number of ballots is limited.
  *
- * Two things keep the search small, and leave nothing out:
- * - A pod is a function of its state and an event: each such step is computed once, by the code that ships.
- * - Of two places with the same pods, the one where more was said can go wherever the other can: only it is
- *   explored. A search without this, over 1,443,568 places instead of 21,671, met the same 13,760 pods'
- *   states.
+ * Two reductions keep the search small without missing a state:
+ * - A pod's step is a pure function of its state and an event, so each step is computed once, by the
+ *   production code.
+ * - If two global states have the same pod states, the one with a superset of sent messages can reach
+ *   everything that the other can, so only that one is explored. A search without this reduction visited
+ *   1,443,568 global states instead of 21,671, and found the same 13,760 combinations of pod states.
  */
 export interface Rules {
-  readonly pods: readonly EpochPod[];
-  /** What each may be asked to propose, whenever it is not at it. */
+  readonly pods: readonly PaxosPod[];
+  /** The document that each pod may be asked to propose whenever it has no proposal running. */
   readonly plans: ReadonlyMap<string, Topology>;
   readonly ballotsMax: number;
-  readonly restart: (pod: EpochPod) => EpochPod;
-  /** What a receiver makes of a message: a bug to be found, or nothing. */
-  readonly heard?: (message: Said) => Said;
+  readonly restart: (pod: PaxosPod) => PaxosPod;
+  /** Alters a message on receipt, to inject a bug that the search should find. */
+  readonly tamper?: (message: PodMessage) => PodMessage;
   /** Messages that never arrive. */
-  readonly lost?: readonly Said['kind'][];
+  readonly lost?: readonly PodMessage['kind'][];
 }
 
-export interface Found {
-  readonly places: number;
-  /** Steps of single pods, each a pair of a state and an event. */
+export interface SearchResult {
+  readonly globalStates: number;
+  /** The number of distinct (pod state, event) pairs computed. */
   readonly steps: number;
-  /** Places in which a document is chosen. */
+  /** The number of global states in which a document is chosen. */
   readonly decided: number;
-  /** A shortest way to two chosen documents, if there is one. */
+  /** A shortest trace that leads to two chosen documents, if there is one. */
   readonly violation: readonly string[] | undefined;
 }
 
-/** A set of facts, 32 to a word. What happened once has happened for good. */
+/** A bit set of facts, 32 to a word. Facts are only ever added. */
 type Facts = readonly number[];
 
 type Fact =
-  | { readonly kind: 'said'; readonly from: string; readonly to: number; readonly message: Said }
+  | { readonly kind: 'sent'; readonly from: string; readonly to: number; readonly message: PodMessage }
   | { readonly kind: 'voted'; readonly ballot: string; readonly document: string };
 
-/** What comes of an event at a pod. */
-interface Step {
+/** The result of one event at one pod. */
+interface Transition {
   readonly next: number;
   readonly facts: Facts;
   readonly begins: boolean;
 }
 
-interface Place {
-  /** The state of each pod, by its number. */
+interface GlobalState {
+  /** The state number of each pod. */
   readonly pods: readonly number[];
   readonly facts: Facts;
   readonly ballots: number;
-  /** The place before, and the event that led here. */
-  readonly from: Place | undefined;
+  /** The previous global state, and the event that led here. */
+  readonly from: GlobalState | undefined;
   readonly by: number;
 }
 
@@ -66,22 +68,25 @@ const CRASH = 0;
 const PROPOSE = 1;
 const TICK = 2;
 const MESSAGES = 3;
-/** Every machine has waited for as long as it wanted to. */
+/** A time after every timeout. */
 const LATER_MS = 1e9;
 
-export function explore(rules: Rules): Found {
+export function explore(rules: Rules): SearchResult {
   return new Space(rules).explore();
 }
 
 class Space {
   private readonly rules: Rules;
-  private readonly states = new Numbered<EpochPod>();
+  private readonly states = new Numbered<PaxosPod>();
   private readonly facts = new Numbered<Fact>();
-  /** Messages to each pod, by their number as a fact. */
+  /** The fact numbers of the messages addressed to each pod. */
   private readonly inboxes: readonly number[][];
-  private readonly steps: (Step | undefined)[][] = [];
+  private readonly steps: (Transition | undefined)[][] = [];
   private stepCount = 0;
-  /** So many states of each pod, and fewer than ten ballots, still make an exact number. */
+  /**
+   * With at most this many pod states and fewer than ten ballots, the key of a global state is still a safe
+   * integer.
+   */
   private readonly statesMax: number;
   private readonly seen = new Map<number, readonly Facts[]>();
 
@@ -91,52 +96,56 @@ class Space {
     this.statesMax = Math.floor((Number.MAX_SAFE_INTEGER / 10) ** (1 / rules.pods.length));
   }
 
-  explore(): Found {
+  explore(): SearchResult {
     const pods = this.rules.pods.map((pod) => this.states.numberOf(fingerprint(pod), pod));
-    let frontier: Place[] = [{ pods, facts: [], ballots: 0, from: undefined, by: CRASH }];
-    let [places, decided] = [0, 0];
+    let frontier: GlobalState[] = [{ pods, facts: [], ballots: 0, from: undefined, by: CRASH }];
+    let [globalStates, decided] = [0, 0];
     while (frontier.length > 0) {
-      const further: Place[] = [];
-      for (const place of frontier) {
-        if (this.isOutdone(place)) continue;
-        places++;
-        const chosen = this.chosenIn(place);
+      const nextFrontier: GlobalState[] = [];
+      for (const global of frontier) {
+        if (this.isSubsumed(global)) continue;
+        globalStates++;
+        const chosen = this.chosenIn(global);
         if (chosen.size > 0) decided++;
-        if (chosen.size > 1) return { places, steps: this.stepCount, decided, violation: this.wayTo(place) };
-        this.goOn(place, further);
+        if (chosen.size > 1)
+          return { globalStates, steps: this.stepCount, decided, violation: this.traceTo(global) };
+        this.expand(global, nextFrontier);
       }
-      frontier = further;
+      frontier = nextFrontier;
     }
-    return { places, steps: this.stepCount, decided, violation: undefined };
+    return { globalStates, steps: this.stepCount, decided, violation: undefined };
   }
 
-  private goOn(place: Place, further: Place[]): void {
-    const own = place.ballots < this.rules.ballotsMax ? [CRASH, PROPOSE, TICK] : [CRASH];
-    for (let i = 0; i < place.pods.length; i++) {
-      for (const event of own) this.go(place, i, event, further);
+  private expand(global: GlobalState, nextFrontier: GlobalState[]): void {
+    const own = global.ballots < this.rules.ballotsMax ? [CRASH, PROPOSE, TICK] : [CRASH];
+    for (let i = 0; i < global.pods.length; i++) {
+      for (const event of own) this.follow(global, i, event, nextFrontier);
       for (const number of this.inbox(i)) {
-        if (has(place.facts, number)) this.go(place, i, MESSAGES + number, further);
+        if (has(global.facts, number)) this.follow(global, i, MESSAGES + number, nextFrontier);
       }
     }
   }
 
-  private go(place: Place, i: number, event: number, further: Place[]): void {
-    const state = must(place.pods[i], 'a pod');
+  private follow(global: GlobalState, i: number, event: number, nextFrontier: GlobalState[]): void {
+    const state = must(global.pods[i], 'a pod');
     const step = this.step(state, event);
     if (step.next === state) return;
-    const pods = place.pods.with(i, step.next);
-    const ballots = place.ballots + (step.begins ? 1 : 0);
+    const pods = global.pods.with(i, step.next);
+    const ballots = global.ballots + (step.begins ? 1 : 0);
     const key = this.keyOf({ pods, ballots });
     const met = this.seen.get(key) ?? [];
-    const said = union(place.facts, step.facts);
-    if (met.some((other) => covers(other, said))) return;
-    const facts = this.allSaid(pods, said);
+    const sent = union(global.facts, step.facts);
+    if (met.some((other) => covers(other, sent))) return;
+    const facts = this.withIdleResponses(pods, sent);
     this.seen.set(key, [...met.filter((other) => !covers(facts, other)), facts]);
-    further.push({ pods, facts, ballots, from: place, by: event });
+    nextFrontier.push({ pods, facts, ballots, from: global, by: event });
   }
 
-  /** With all answers that change nobody: they are repeated whenever their question is. */
-  private allSaid(pods: readonly number[], facts: Facts): Facts {
+  /**
+   * Adds the responses that change no pod's state. They can be produced at any time by redelivering their
+   * request.
+   */
+  private withIdleResponses(pods: readonly number[], facts: Facts): Facts {
     let all = facts;
     for (let grown = true; grown; ) {
       grown = false;
@@ -154,30 +163,30 @@ class Space {
     return all;
   }
 
-  /** Whether a place has been met since from which one can go wherever one can from here. */
-  private isOutdone(place: Place): boolean {
-    return this.seen.get(this.keyOf(place))?.includes(place.facts) === false;
+  /** Returns whether a state found later can reach everything that this one can. */
+  private isSubsumed(global: GlobalState): boolean {
+    return this.seen.get(this.keyOf(global))?.includes(global.facts) === false;
   }
 
-  private step(state: number, event: number): Step {
+  private step(state: number, event: number): Transition {
     const steps = (this.steps[state] ??= []);
     return (steps[event] ??= this.compute(this.podOf(state), event));
   }
 
-  private compute(before: EpochPod, event: number): Step {
+  private compute(before: PaxosPod, event: number): Transition {
     this.stepCount++;
     const { restart, pods, lost = [] } = this.rules;
     const pod = event === CRASH ? restart(before) : before.copy();
     const happening = this.eventOf(event, pod.name);
-    const { said, voted } =
+    const { sent, voted } =
       happening === undefined
         ? { said: [], voted: undefined }
         : pod.handle(happening, event === TICK ? LATER_MS : 0);
     let facts: Facts = [];
-    for (const { to: name, message } of said) {
+    for (const { to: name, message } of sent) {
       if (lost.includes(message.kind)) continue;
       const to = pods.findIndex((other) => other.name === name);
-      const fact = { kind: 'said', from: pod.name, to, message } as const;
+      const fact = { kind: 'sent', from: pod.name, to, message } as const;
       const number = this.facts.numberOf(text(fact), fact);
       if (this.inboxes[to]?.includes(number) === false) this.inboxes[to].push(number);
       facts = union(facts, only(number));
@@ -187,23 +196,23 @@ class Space {
       facts = union(facts, only(this.facts.numberOf(text([pod.name, fact]), fact)));
     }
     const next = this.states.numberOf(fingerprint(pod), pod);
-    return { next, facts, begins: said.some(({ message }) => message.kind === 'epochPrepare') };
+    return { next, facts, begins: sent.some(({ message }) => message.kind === 'epochPrepare') };
   }
 
   private eventOf(event: number, name: string): PodEvent | undefined {
-    const { plans, heard = (message) => message } = this.rules;
+    const { plans, tamper = (message) => message } = this.rules;
     if (event === CRASH) return undefined;
     if (event === TICK) return { kind: 'tick' };
     if (event === PROPOSE) {
       const document = plans.get(name);
       return document === undefined ? undefined : { kind: 'propose', document };
     }
-    const { from, message } = this.saidAs(event);
-    return { kind: 'message', from, message: heard(message) };
+    const { from, message } = this.sentFactOf(event);
+    return { kind: 'message', from, message: tamper(message) };
   }
 
-  /** What a majority of the acceptors accepted in one ballot, and what anybody acts on. */
-  private chosenIn({ pods, facts }: Place): ReadonlySet<string> {
+  /** Returns the documents that a majority accepted in one ballot, or that any pod has adopted. */
+  private chosenIn({ pods, facts }: GlobalState): ReadonlySet<string> {
     const votes = new Map<string, number>();
     const chosen = new Set<string>();
     for (const state of pods) {
@@ -212,46 +221,46 @@ class Space {
     }
     this.facts.values.forEach((fact, number) => {
       if (fact.kind !== 'voted' || !has(facts, number)) return;
-      const of = fact.ballot + fact.document;
-      const count = (votes.get(of) ?? 0) + 1;
-      votes.set(of, count);
+      const voteKey = fact.ballot + fact.document;
+      const count = (votes.get(voteKey) ?? 0) + 1;
+      votes.set(voteKey, count);
       if (count > pods.length / 2) chosen.add(fact.document);
     });
     return chosen;
   }
 
-  private keyOf({ pods, ballots }: Pick<Place, 'pods' | 'ballots'>): number {
-    assert(this.states.values.length <= this.statesMax, 'a place has a number of its own');
+  private keyOf({ pods, ballots }: Pick<GlobalState, 'pods' | 'ballots'>): number {
+    assert(this.states.values.length <= this.statesMax, 'every global state has a unique key');
     return pods.reduce((key, state) => key * this.statesMax + state, ballots);
   }
 
-  private wayTo(place: Place): readonly string[] {
-    const way: string[] = [];
-    for (let at = place; at.from !== undefined; at = at.from) {
+  private traceTo(global: GlobalState): readonly string[] {
+    const trace: string[] = [];
+    for (let at = global; at.from !== undefined; at = at.from) {
       const i = at.pods.findIndex((state, pod) => state !== at.from?.pods[pod]);
-      way.push(`${this.rules.pods[i]?.name} ${this.describe(at.by)}`);
+      trace.push(`${this.rules.pods[i]?.name} ${this.describe(at.by)}`);
     }
-    return way.toReversed();
+    return trace.toReversed();
   }
 
-  private podOf(state: number): EpochPod {
-    return must(this.states.values[state], 'a state has its number from a pod');
+  private podOf(state: number): PaxosPod {
+    return must(this.states.values[state], 'every state number belongs to a pod');
   }
 
   private inbox(i: number): readonly number[] {
     return must(this.inboxes[i], 'a pod');
   }
 
-  private saidAs(event: number): Extract<Fact, { kind: 'said' }> {
+  private sentFactOf(event: number): Extract<Fact, { kind: 'sent' }> {
     const fact = this.facts.values[event - MESSAGES];
-    return must(fact?.kind === 'said' ? fact : undefined, 'an event is something that was said');
+    return must(fact?.kind === 'sent' ? fact : undefined, 'the event is the delivery of a sent message');
   }
 
   private describe(event: number): string {
     if (event < MESSAGES) return must(['crashes', 'proposes', 'times out'][event], 'an event');
-    const { from, message } = this.saidAs(event);
+    const { from, message } = this.sentFactOf(event);
     const ballot = 'ballot' in message ? ` ${message.ballot.round}${message.ballot.node}` : '';
-    return `hears ${message.kind}${ballot} from ${from}`;
+    return `receives ${message.kind}${ballot} from ${from}`;
   }
 }
 
@@ -267,10 +276,13 @@ class Numbered<T> {
   }
 }
 
-/** All that decides what a pod will do. When it is due does not: here its timers fire whenever they like. */
-function fingerprint(pod: EpochPod): string {
+/**
+ * Returns everything that determines a pod's behaviour. Timer state is left out, because timers fire at
+ * arbitrary times here.
+ */
+function fingerprint(pod: PaxosPod): string {
   const machine = Object.entries(pod.machine).filter(
-    ([field]) => !['dueMs', 'inVain', 'status', 'electorate'].includes(field),
+    ([field]) => !['dueMs', 'failedBallots', 'status', 'voters'].includes(field),
   );
   return text([pod.name, pod.ring.topology.epoch, machine]);
 }

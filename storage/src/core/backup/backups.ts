@@ -1,10 +1,13 @@
 import type { BackupState } from '@circlet/shared/protocol/backup.ts';
 
-/** The backups of this pod, which its host makes beside the turns (`storage/src/backup`). */
+/**
+ * The core's interface to this node's backups. The host writes them outside the node's steps
+ * (`storage/src/backup`).
+ */
 export interface Backups {
   readonly state: BackupState;
-  /** Whether the last one is as old as they may become. */
+  /** Whether the last backup has reached the maximum age. */
   readonly isDue: boolean;
-  /** Begins one, unless one is being made. */
+  /** Starts a backup, unless one is already running. */
   begin(epoch: number): void;
 }

@@ -11,39 +11,43 @@ import { idsInMask } from '@circlet/shared/causality/single-attempt-mask.ts';
 import type { Locator, Store, Table } from '../store/store.ts';
 
 /**
- * What a backup holds: every row and hint of one store, in pieces of some hundred kilobytes, each read in one go and written
- * before the next is read. Rows change meanwhile, and nothing is kept back for that: each is a state by itself, and is in the
- * backup as it was when the backup began, or later.
+ * A backup holds every row and hint of one store, in pieces of a few hundred kilobytes. Each piece is read in
+ * one go and written before the next is read. A backup is not a snapshot, and writes continue meanwhile: each
+ * row is a valid state on its own, and is at least as new as it was when the backup began.
  *
- * Hints come first. One that is settled into a row of this store meanwhile is in both; the other way round it could be in none.
+ * Hints come first. A hint that is merged into a row of this store during the backup then appears twice. In
+ * the opposite order it could be missed altogether.
  */
 export interface Piece {
   readonly table: Table;
   readonly entries: number;
-  /** Rows that cannot be read here: the other owners have them. */
+  /** The number of corrupt rows that were skipped. The other owners have copies of them. */
   readonly damaged: number;
   readonly encoded: Uint8Array;
 }
 
 const TABLES: readonly Table[] = ['hints', 'rows'];
-/** A millisecond or two of the thread that answers requests. */
+/** Limits a piece to a millisecond or two on the thread that serves requests. */
 const PIECE = { entries: 256, bytes: 256 * 1024 };
-/** A row holds any number of siblings; SQLite's own limit is below this. */
+/** A row can hold any number of siblings. SQLite's own limit is below this. */
 const ROW_BYTES_MAX = 2 ** 31;
 
-const copied = struct({ prefix: varint, key: bytes(FULL_KEY_BYTES_MAX), value: bytes(ROW_BYTES_MAX) });
-/** The topology that the store had when the backup was begun: which reap rounds are behind its rows. */
+const backupEntry = struct({ prefix: varint, key: bytes(FULL_KEY_BYTES_MAX), value: bytes(ROW_BYTES_MAX) });
+/**
+ * The cluster generation and epoch when the backup began. They show which reap rounds the rows already
+ * reflect.
+ */
 const origin = struct({ incarnation: id(16), epoch: varint });
 const piece = struct({
   origin: optional(origin),
   table: word('rows', 'hints'),
-  entries: list(copied, PIECE.entries),
+  entries: list(backupEntry, PIECE.entries),
 });
 
-export type Origin = Infer<typeof origin>;
+export type BackupOrigin = Infer<typeof origin>;
 
 export function* piecesOf(store: Store): Generator<Piece, void> {
-  let from = originNow(store);
+  let from = currentOrigin(store);
   for (const table of TABLES) {
     let isAll = false;
     for (let after: Locator | undefined; !isAll; ) {
@@ -63,10 +67,11 @@ export function* piecesOf(store: Store): Generator<Piece, void> {
 }
 
 /**
- * A round that has begun is behind the rows only if the store remembers its part in it. One that was put back, or whose log was cut,
- * may have told of a delete that it has no more, and finds that out only when the round has ended.
+ * Returns the origin for a backup that starts now. During a reap round, it names the previous epoch unless
+ * the store has a record of taking part. A reattached old disk, or one whose WAL was truncated, may have
+ * reported a delete that it no longer has, and only finds out when the round ends.
  */
-function originNow(store: Store): Origin | undefined {
+function currentOrigin(store: Store): BackupOrigin | undefined {
   const document = store.readMeta('topology');
   if (document === undefined) return undefined;
   const { generation, epoch, reaping } = decodeTopology(document);
@@ -75,16 +80,17 @@ function originNow(store: Store): Origin | undefined {
 }
 
 /**
- * Puts a piece into a new store, all of it as rows: whom a key belongs to is found out when there is a topology to go by. Only
- * the states are left of the life that they come from. No row is suspect any more, for the whole disk vouches for nothing until
- * it has been refilled from all other owners, which is what a damaged row waits for. How many entries there were.
+ * Restores a piece into a new store and returns its number of entries. Hints become rows too, because
+ * ownership is only known once there is a topology. Only key states are kept; the old node's local
+ * bookkeeping is dropped. That includes the suspect mark: a restored disk is not authoritative until it has
+ * been refilled from all other owners, which is also what a suspect row waits for.
  *
- * Throws {@link DecodeError} on what no version up to this one has written.
+ * Throws {@link DecodeError} on data that neither this version nor an earlier one writes.
  */
 export function putPiece(store: Store, digestKey: SipKey, encoded: Uint8Array): number {
   const reader = new Reader(encoded);
   const { origin: from, entries } = piece.read(reader);
-  if (reader.left > 0) throw new DecodeError('more than a piece');
+  if (reader.left > 0) throw new DecodeError('unexpected bytes after a backup piece');
   if (from !== undefined) {
     const writer = new Writer();
     origin.write(writer, from);
@@ -94,16 +100,16 @@ export function putPiece(store: Store, digestKey: SipKey, encoded: Uint8Array): 
     const at = { prefix, key };
     const row = decodeRow(value);
     const before = store.get('rows', at);
-    const next = merged(before.kind === 'found' ? decodeRow(before.value) : undefined, row, digestKey);
-    // Nothing but the mark that something was lost.
+    const next = mergeRestored(before.kind === 'found' ? decodeRow(before.value) : undefined, row, digestKey);
+    // The row holds only the mark that its content was lost.
     const isVacant = next.suspectSince !== undefined && isEmptyState(stateOf(next));
-    if (!isVacant) store.put('rows', at, encodeRow({ ...next, ...OF_NO_LIFE }));
+    if (!isVacant) store.put('rows', at, encodeRow({ ...next, ...NO_LOCAL_STATE }));
   }
   return entries.length;
 }
 
-/** Where the rows of a restored store come from. */
-export function originOf(store: Store): Origin | undefined {
+/** Returns the origin of the backup from which this store was restored, if any. */
+export function originOf(store: Store): BackupOrigin | undefined {
   const record = store.readMeta(ORIGIN);
   return record && origin.read(new Reader(record));
 }
@@ -111,10 +117,11 @@ export function originOf(store: Store): Origin | undefined {
 const ORIGIN = 'origin';
 
 /**
- * With what is there already of a key of which there was a hint too. What reap rounds have said of it is of their cluster: in one that
- * is founded anew epochs begin again, and no context would be newer.
+ * Merges a restored entry into the row that is already there, if the key was backed up both as a hint and as
+ * a row. The reap mark is dropped because it is only valid in the original cluster: a newly founded cluster
+ * restarts its epochs, so no context would ever be newer than the mark.
  */
-function merged(before: Row | undefined, row: Row, digestKey: SipKey): Row {
+function mergeRestored(before: Row | undefined, row: Row, digestKey: SipKey): Row {
   const state = { ...stateOf(row), folded: undefined };
   const other = before === undefined ? emptyState : stateOf(before);
   const singleAttempt = idsOf([
@@ -124,4 +131,4 @@ function merged(before: Row | undefined, row: Row, digestKey: SipKey): Row {
   return { ...row, ...stateFields(digestKey, merge(other, state, singleAttempt).state, singleAttempt) };
 }
 
-const OF_NO_LIFE = { own: undefined, suspectSince: undefined, changedIn: 0, ...NO_HINT_FIELDS };
+const NO_LOCAL_STATE = { own: undefined, suspectSince: undefined, changedIn: 0, ...NO_HINT_FIELDS };

@@ -3,7 +3,7 @@ import type { EpochMessage } from '@circlet/shared/protocol/paxos.ts';
 import { describe, expect, it } from 'vitest';
 import { NO_VOTE } from './acceptor.ts';
 import {
-  aboutOf,
+  instanceOf,
   accept,
   accepted,
   ballot,
@@ -12,34 +12,36 @@ import {
   documentOf,
   next,
   Node,
-  OF,
+  BASE_INSTANCE,
   prepare,
   promise,
   refused,
   ringOf,
-  said,
+  sentMessages,
 } from '../../../testing/paxos/node.ts';
 
-describe('an acceptor', () => {
-  it('stores a promise before it answers, and says what it had accepted', () => {
+describe('the Paxos acceptor', () => {
+  it('an acceptor stores a promise before responding, and reports what it had accepted', () => {
     const node = new Node('c');
-    expect(said(node.hears('a', prepare(ballot(1, 'a'))))).toEqual([{ to: 'a', ...promise(ballot(1, 'a')) }]);
-    node.hears('a', accept(ballot(1, 'a'), documentOf('a')));
+    expect(sentMessages(node.receive('a', prepare(ballot(1, 'a'))))).toEqual([
+      { to: 'a', ...promise(ballot(1, 'a')) },
+    ]);
+    node.receive('a', accept(ballot(1, 'a'), documentOf('a')));
     node.restart();
     const held = { ballot: ballot(1, 'a'), document: documentOf('a') };
-    expect(said(node.hears('b', prepare(ballot(1, 'b'))))).toEqual([
+    expect(sentMessages(node.receive('b', prepare(ballot(1, 'b'))))).toEqual([
       { to: 'b', ...promise(ballot(1, 'b'), held) },
     ]);
     expect(node.vote()).toEqual({ promised: ballot(1, 'b'), accepted: held });
   });
 
-  it('votes in no lower ballot than it promised, and says which that is', () => {
+  it('an acceptor refuses a ballot below its promise, and reports the promised ballot', () => {
     const node = new Node('c');
-    node.hears('b', prepare(ballot(2, 'b')));
+    node.receive('b', prepare(ballot(2, 'b')));
     node.restart();
     const { writes } = node.store;
-    for (const question of [prepare(ballot(2, 'a')), accept(ballot(2, 'a'), documentOf('a'))]) {
-      expect(said(node.hears('a', question))).toEqual([
+    for (const request of [prepare(ballot(2, 'a')), accept(ballot(2, 'a'), documentOf('a'))]) {
+      expect(sentMessages(node.receive('a', request))).toEqual([
         { to: 'a', ...refused(ballot(2, 'a'), ballot(2, 'b')) },
       ]);
     }
@@ -47,10 +49,10 @@ describe('an acceptor', () => {
     expect(node.vote().accepted).toBeUndefined();
   });
 
-  it('accepts in a ballot that it never promised, if it promised no higher one', () => {
+  it('an acceptor accepts a ballot that it never promised, unless it promised a higher one', () => {
     const node = new Node('c');
-    node.hears('a', prepare(ballot(1, 'a')));
-    expect(said(node.hears('b', accept(ballot(1, 'b'), documentOf('b'))))).toEqual([
+    node.receive('a', prepare(ballot(1, 'a')));
+    expect(sentMessages(node.receive('b', accept(ballot(1, 'b'), documentOf('b'))))).toEqual([
       { to: 'b', ...accepted(ballot(1, 'b')) },
     ]);
     expect(node.vote()).toEqual({
@@ -59,70 +61,70 @@ describe('an acceptor', () => {
     });
   });
 
-  it('answers a question that comes again, and writes nothing for it', () => {
+  it('an acceptor responds to a duplicate request without writing to its store', () => {
     const node = new Node('c');
-    for (const question of [prepare(ballot(1, 'a')), accept(ballot(1, 'a'), documentOf('a'))]) {
-      const first = node.hears('a', question);
+    for (const request of [prepare(ballot(1, 'a')), accept(ballot(1, 'a'), documentOf('a'))]) {
+      const first = node.receive('a', request);
       const { writes } = node.store;
-      expect(node.hears('a', question)).toEqual(first);
+      expect(node.receive('a', request)).toEqual(first);
       expect(node.store.writes).toBe(writes);
     }
   });
 
-  it('believes what is said of a ballot only of its own node', () => {
+  it('an acceptor rejects a ballot that does not belong to the sender', () => {
     const node = new Node('c');
-    for (const question of [prepare(ballot(1, 'a')), accept(ballot(1, 'a'), documentOf('a'))]) {
-      expect(() => node.hears('b', question)).toThrow('a ballot of another node');
+    for (const request of [prepare(ballot(1, 'a')), accept(ballot(1, 'a'), documentOf('a'))]) {
+      expect(() => node.receive('b', request)).toThrow('a ballot of another node');
     }
     expect(node.vote()).toEqual(NO_VOTE);
   });
 
-  it('accepts no second document in a ballot: two processes would have to share a disk', () => {
+  it('an acceptor rejects a second document in one ballot, which only two processes sharing a disk could send', () => {
     const node = new Node('c');
-    node.hears('a', accept(ballot(1, 'a'), documentOf('a')));
-    expect(() => node.hears('a', accept(ballot(1, 'a'), documentOf('b')))).toThrow(DecodeError);
+    node.receive('a', accept(ballot(1, 'a'), documentOf('a')));
+    expect(() => node.receive('a', accept(ballot(1, 'a'), documentOf('b')))).toThrow(DecodeError);
     expect(node.vote().accepted?.document).toEqual(documentOf('a'));
   });
 
-  it('keeps a document for longer than the frame that it came in', () => {
+  it('an acceptor copies an accepted document out of its frame', () => {
     const node = new Node('c');
     const frame = documentOf('a');
-    node.hears('a', accept(ballot(1, 'a'), frame));
+    node.receive('a', accept(ballot(1, 'a'), frame));
     frame.fill(0);
-    expect(said(node.hears('b', prepare(ballot(2, 'b'))))[0]).toMatchObject({
+    expect(sentMessages(node.receive('b', prepare(ballot(2, 'b'))))[0]).toMatchObject({
       accepted: { document: documentOf('a') },
     });
   });
 
-  it('that has accepted and learns nothing proposes the document itself', () => {
+  it('an acceptor that learns no outcome proposes the accepted document itself', () => {
     const node = new Node('c');
-    node.hears('a', accept(ballot(1, 'a'), documentOf('a')), 1_000);
-    expect(node.choice.tick(1_499).letters).toEqual([]);
-    expect(said(node.choice.tick(1_500))).toEqual([
+    node.receive('a', accept(ballot(1, 'a'), documentOf('a')), 1_000);
+    expect(node.paxos.tick(1_499).outbound).toEqual([]);
+    expect(sentMessages(node.paxos.tick(1_500))).toEqual([
       { to: 'a', ...prepare(ballot(2, 'c')) },
       { to: 'b', ...prepare(ballot(2, 'c')) },
     ]);
-    const outcome = node.hears('b', promise(ballot(2, 'c')), 1_600);
-    expect(said(outcome)[0]).toEqual({ to: 'a', ...accept(ballot(2, 'c'), documentOf('a')) });
+    const outcome = node.receive('b', promise(ballot(2, 'c')), 1_600);
+    expect(sentMessages(outcome)[0]).toEqual({ to: 'a', ...accept(ballot(2, 'c'), documentOf('a')) });
   });
 
-  it('leaves the ballot to whoever has begun one meanwhile', () => {
+  it('an acceptor delays its own ballot when another proposer has started one', () => {
     const node = new Node('c');
-    node.hears('a', accept(ballot(1, 'a'), documentOf('a')), 0);
-    node.hears('b', prepare(ballot(2, 'b')), 400);
-    expect(node.choice.tick(899).letters).toEqual([]);
-    expect(ballotIn(node.choice.tick(900))).toEqual(ballot(3, 'c'));
+    node.receive('a', accept(ballot(1, 'a'), documentOf('a')), 0);
+    node.receive('b', prepare(ballot(2, 'b')), 400);
+    expect(node.paxos.tick(899).outbound).toEqual([]);
+    expect(ballotIn(node.paxos.tick(900))).toEqual(ballot(3, 'c'));
   });
 
-  it('learns what was chosen, whoever of the members says it', () => {
+  it('an acceptor learns the chosen document from any member, but not from a non-member', () => {
     const node = new Node('c');
-    const chosen: EpochMessage = { kind: 'epochChosen', of: OF, document: documentOf('a') };
-    expect(node.hears('b', chosen).chosen).toEqual(next('a'));
-    expect(node.hears('d', chosen)).toMatchObject({ verdict: 'stranger', chosen: undefined });
+    const chosen: EpochMessage = { kind: 'epochChosen', of: BASE_INSTANCE, document: documentOf('a') };
+    expect(node.receive('b', chosen).chosen).toEqual(next('a'));
+    expect(node.receive('d', chosen)).toMatchObject({ verdict: 'stranger', chosen: undefined });
   });
 });
 
-describe('a message of a choice that is over', () => {
+describe('messages of a completed Paxos instance', () => {
   const later = next('a');
   const everything: readonly EpochMessage[] = [
     prepare(ballot(9, 'a')),
@@ -130,21 +132,21 @@ describe('a message of a choice that is over', () => {
     promise(ballot(1, 'c')),
     accepted(ballot(1, 'c')),
     refused(ballot(1, 'c'), ballot(9, 'a')),
-    { kind: 'epochChosen', of: OF, document: documentOf('b') },
+    { kind: 'epochChosen', of: BASE_INSTANCE, document: documentOf('b') },
   ];
 
   function successor(): Node {
     const node = new Node('c');
-    node.choice.propose(next('c'), 0);
-    node.hears('a', accept(ballot(2, 'a'), documentOf('a')));
-    node.choice.adopt(ringOf(later), 0);
+    node.paxos.propose(next('c'), 0);
+    node.receive('a', accept(ballot(2, 'a'), documentOf('a')));
+    node.paxos.adopt(ringOf(later), 0);
     return node;
   }
 
-  it('tells that an acceptor is behind, and is late otherwise; it changes nothing', () => {
+  it('a message of a completed instance changes nothing, and a request shows that its sender is behind', () => {
     const node = successor();
     const { writes } = node.store;
-    const verdicts = everything.map((message) => node.hears('a', message));
+    const verdicts = everything.map((message) => node.receive('a', message));
     expect(verdicts.map(({ verdict }) => verdict)).toEqual([
       'behind',
       'behind',
@@ -153,20 +155,20 @@ describe('a message of a choice that is over', () => {
       'late',
       'late',
     ]);
-    for (const { letters, chosen } of verdicts) expect([letters, chosen]).toEqual([[], undefined]);
+    for (const { outbound, chosen } of verdicts) expect([outbound, chosen]).toEqual([[], undefined]);
     expect(node.store.writes).toBe(writes);
-    expect(node.choice.tick(60_000).letters).toEqual([]);
+    expect(node.paxos.tick(60_000).outbound).toEqual([]);
   });
 
-  it('finds a node that begins the next choice without a vote, also after a restart', () => {
+  it('a node starts the next instance without a vote, even after a restart', () => {
     const node = successor();
     expect(node.vote(later)).toEqual(NO_VOTE);
     node.restart(later);
-    const question: EpochMessage = { kind: 'epochPrepare', of: aboutOf(later), ballot: ballot(1, 'a') };
-    expect(said(node.hears('a', question))).toEqual([
-      { to: 'a', kind: 'epochPromise', of: aboutOf(later), ballot: ballot(1, 'a'), accepted: undefined },
+    const request: EpochMessage = { kind: 'epochPrepare', of: instanceOf(later), ballot: ballot(1, 'a') };
+    expect(sentMessages(node.receive('a', request))).toEqual([
+      { to: 'a', kind: 'epochPromise', of: instanceOf(later), ballot: ballot(1, 'a'), accepted: undefined },
     ]);
-    // What it held of the choice before has made room for it.
+    // The new vote has overwritten the vote of the previous instance.
     expect(node.vote(BASE)).toEqual(NO_VOTE);
     expect(node.vote(later).promised).toEqual(ballot(1, 'a'));
   });

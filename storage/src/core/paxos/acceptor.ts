@@ -11,16 +11,16 @@ import {
 import { compareBallots, sameBallot } from './ballot.ts';
 
 /**
- * What an acceptor must never forget within one choice (Lamport, Paxos Made Simple, 2.5): the highest ballot
- * that it promised, and the last document that it accepted. The rules are functions from what it holds to
- * what comes.
+ * The durable state of an acceptor in one Paxos instance (Lamport, Paxos Made Simple, 2.5): the highest
+ * ballot that it has promised, and the last topology document that it has accepted. `promise` and `accept`
+ * are pure functions of this state.
  */
 export interface Vote {
   readonly promised: Ballot | undefined;
   readonly accepted: Acceptance | undefined;
 }
 
-/** The part of a store that a vote needs. */
+/** The part of a store that an acceptor needs. */
 export interface VoteStore {
   readonly disk: string;
   readonly readOnly: boolean;
@@ -30,35 +30,46 @@ export interface VoteStore {
 
 export const NO_VOTE: Vote = { promised: undefined, accepted: undefined };
 
-/** 2.2, phase 1b: undefined when a higher ballot was promised. Promising the same again changes nothing. */
-export function promise(vote: Vote, to: Ballot): Vote | undefined {
-  if (isAbove(vote.promised, to)) return undefined;
-  return sameBallot(vote.promised, to) ? vote : { promised: to, accepted: vote.accepted };
+/**
+ * Applies phase 1b (2.2). Returns undefined if a higher ballot was promised. Repeating a promise changes
+ * nothing.
+ */
+export function promise(vote: Vote, proposed: Ballot): Vote | undefined {
+  if (isAbove(vote.promised, proposed)) return undefined;
+  return sameBallot(vote.promised, proposed) ? vote : { promised: proposed, accepted: vote.accepted };
 }
 
-/** 2.2, phase 2b: undefined when a higher ballot was promised. It need not have promised this one. */
-export function accept(vote: Vote, within: Ballot, document: Uint8Array): Vote | undefined {
-  if (isAbove(vote.promised, within)) return undefined;
+/**
+ * Applies phase 2b (2.2). Returns undefined if a higher ballot was promised. This ballot need not have been
+ * promised.
+ */
+export function accept(vote: Vote, proposed: Ballot, document: Uint8Array): Vote | undefined {
+  if (isAbove(vote.promised, proposed)) return undefined;
   const { accepted } = vote;
-  if (accepted !== undefined && sameBallot(accepted.ballot, within)) {
+  if (accepted !== undefined && sameBallot(accepted.ballot, proposed)) {
     if (!equalBytes(accepted.document, document)) throw new DecodeError('two documents in one ballot');
     return vote;
   }
-  // The document outlives the frame it came in.
-  return { promised: within, accepted: { ballot: within, document: document.slice() } };
+  // Copy the document, which outlives the frame it came in.
+  return { promised: proposed, accepted: { ballot: proposed, document: document.slice() } };
 }
 
-/** What this disk holds of this choice. What it holds of another one is over: its document was adopted. */
-export function readVote(store: VoteStore, of: SuccessionOf): Vote {
+/**
+ * Returns the stored vote for this instance. A vote for another instance is obsolete, because its outcome has
+ * been adopted.
+ */
+export function readVote(store: VoteStore, instance: SuccessionOf): Vote {
   const stored = store.readMeta(VOTE_RECORD);
   if (stored === undefined) return NO_VOTE;
-  const { of: about, promised, accepted } = record.read(new Reader(stored));
-  return about.epoch === of.epoch && about.topology === of.topology ? { promised, accepted } : NO_VOTE;
+  const { of: storedInstance, promised, accepted } = record.read(new Reader(stored));
+  return storedInstance.epoch === instance.epoch && storedInstance.topology === instance.topology
+    ? { promised, accepted }
+    : NO_VOTE;
 }
 
-export function writeVote(store: VoteStore, of: SuccessionOf, vote: Vote): void {
+export function writeVote(store: VoteStore, instance: SuccessionOf, vote: Vote): void {
   const writer = new Writer();
-  record.write(writer, { of, ...vote });
+  record.write(writer, { of: instance, ...vote });
   store.writeMeta(VOTE_RECORD, writer.finish());
 }
 

@@ -2,36 +2,37 @@ import type { Acceptance, Ballot } from '@circlet/shared/protocol/paxos.ts';
 import { compareBallots } from './ballot.ts';
 
 /**
- * One ballot as its proposer sees it. It is lost in a crash and may be: the ballot is never used again.
+ * The proposer's state for one ballot. It is not durable: losing it in a crash is safe because a ballot is
+ * never reused.
  *
- *     promises  --a majority-->  a document to accept  --accepted by a majority-->  chosen
+ *     collect promises  --majority-->  collect accepts for one document  --majority-->  chosen
  */
 export interface Attempt {
   readonly ballot: Ballot;
-  /** Who promised, and what each had accepted before. */
+  /** The acceptors that have promised, each with what it had accepted before. */
   readonly promises: ReadonlyMap<string, Acceptance | undefined>;
-  /** What all are asked to accept, once a majority has promised. It never changes within the ballot. */
+  /** The document to accept, set once a majority has promised. It never changes within the ballot. */
   readonly document: Uint8Array | undefined;
   readonly acceptors: ReadonlySet<string>;
 }
 
-export function attemptIn(ballot: Ballot): Attempt {
+export function newAttempt(ballot: Ballot): Attempt {
   return { ballot, promises: new Map(), document: undefined, acceptors: new Set() };
 }
 
-export function promisedBy(of: Attempt, acceptor: string, accepted: Acceptance | undefined): Attempt {
-  return { ...of, promises: new Map([...of.promises, [acceptor, accepted]]) };
+export function withPromise(attempt: Attempt, acceptor: string, accepted: Acceptance | undefined): Attempt {
+  return { ...attempt, promises: new Map([...attempt.promises, [acceptor, accepted]]) };
 }
 
-export function acceptedBy(of: Attempt, acceptor: string): Attempt {
-  return { ...of, acceptors: new Set([...of.acceptors, acceptor]) };
+export function withAcceptor(attempt: Attempt, acceptor: string): Attempt {
+  return { ...attempt, acceptors: new Set([...attempt.acceptors, acceptor]) };
 }
 
 /**
- * The document that may have been chosen already: the one accepted in the highest ballot (Paxos Made Simple,
- * 2.2, P2c). Only that may be proposed; undefined leaves the proposer free.
+ * Returns the document that may already have been chosen: the one accepted in the highest ballot (Paxos Made
+ * Simple, 2.2, P2c). The proposer must propose that document. If the result is undefined, it may propose any.
  */
-export function boundTo({ promises }: Attempt): Uint8Array | undefined {
+export function highestAccepted({ promises }: Attempt): Uint8Array | undefined {
   let last: Acceptance | undefined;
   for (const accepted of promises.values()) {
     if (accepted !== undefined && (last === undefined || compareBallots(accepted.ballot, last.ballot) > 0))

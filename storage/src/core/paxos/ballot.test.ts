@@ -9,7 +9,7 @@ const ballots: fc.Arbitrary<Ballot> = fc.record({
 });
 
 describe('ballots', () => {
-  it('are in one order, in which two that differ are never equal', () => {
+  it('ballots are totally ordered', () => {
     fc.assert(
       fc.property(ballots, ballots, ballots, (a, b, c) => {
         const [ab, ba, bc, ac] = [
@@ -26,7 +26,7 @@ describe('ballots', () => {
     );
   });
 
-  it('go by round first, and then by name', () => {
+  it('ballots are ordered by round, then by node name', () => {
     const order = [
       { round: 1, node: 'a' },
       { round: 1, node: 'b' },
@@ -36,7 +36,7 @@ describe('ballots', () => {
     expect(order.toReversed().toSorted(compareBallots)).toEqual(order);
   });
 
-  it('of any node can be outbid by any other, until there are no rounds left', () => {
+  it('any node can outbid any ballot until the round numbers are exhausted', () => {
     fc.assert(
       fc.property(fc.option(ballots, { nil: undefined }), fc.constantFrom('a', 'z'), (highest, node) => {
         const above = outbid(highest, node);

@@ -4,7 +4,7 @@ import { DIGEST_KEY } from '../../../testing/one-key.ts';
 import { diskOf, topologyOf } from '../../../testing/ring.ts';
 import { readVote, type Vote } from './acceptor.ts';
 import { sameBallot } from './ballot.ts';
-import { Disk, diskWith, EpochPod, podOf, type Said } from '../../../testing/paxos/pod.ts';
+import { Disk, diskWith, PaxosPod, podOf, type PodMessage } from '../../../testing/paxos/pod.ts';
 import { explore, type Rules } from '../../../testing/paxos/state-space.ts';
 
 const NAMES = ['a', 'b', 'c'];
@@ -15,22 +15,23 @@ function rulesOf(proposers: number, ballotsMax: number, more: Partial<Rules> = {
   const names = pods.map(({ name }) => name);
   return {
     pods,
-    // Each wants another member.
+    // Each proposer wants to add a different member.
     plans: new Map(names.slice(0, proposers).map((name) => [name, topologyOf([...names, `by-${name}`], 2)])),
     ballotsMax,
-    restart: (pod) => new EpochPod(pod.name, pod.store.afterCrash()),
+    restart: (pod) => new PaxosPod(pod.name, pod.store.afterCrash()),
     ...more,
   };
 }
 
-describe('whatever the network does and whoever crashes when, at most one document is chosen', () => {
-  // 6,485, 14,555 and 421,668 places. Three who propose within three ballots have 1,373,011, and all is well.
+describe('Paxos safety under every schedule of messages and crashes', () => {
+  // 6,485, 14,555 and 421,668 states. Three proposers with three ballots also pass, but take 1,373,011
+  // states.
   it.each([
     [2, 2, 5_000],
     [3, 2, 10_000],
     [2, 3, 300_000],
   ])(
-    'by three members of whom %i propose, within %i ballots',
+    'three members choose at most one document with %i proposers and %i ballots',
     (proposers, ballots, decided) => {
       const found = explore(rulesOf(proposers, ballots));
       expect(found.violation).toBeUndefined();
@@ -39,121 +40,122 @@ describe('whatever the network does and whoever crashes when, at most one docume
     240_000,
   );
 
-  // 50,871 places, in which nobody hears of a vote: the search counts them itself. With all heard: 425,222.
-  it('by four members, where half are no majority', () => {
+  // 50,871 states with the responses to accepts dropped (the search counts the votes itself), and 425,222
+  // with them delivered.
+  it('four members, of which two are not a majority, choose at most one document', () => {
     const pods = [...NAMES, 'd'].map((name) => podOf(name, topologyOf([...NAMES, 'd'])));
     const found = explore(
-      rulesOf(2, 2, { pods, lost: ['told', 'epochChosen', 'epochAccepted', 'epochRefused'] }),
+      rulesOf(2, 2, { pods, lost: ['topologyResponse', 'epochChosen', 'epochAccepted', 'epochRefused'] }),
     );
     expect(found.violation).toBeUndefined();
     expect(found.decided).toBeGreaterThan(30_000);
   });
 
   // @rule 11
-  it('by three members who lose their disks and go on with empty ones', () => {
-    const restart = ({ name }: EpochPod) => new EpochPod(name, diskWith(BASE, diskOf(`${name}-new`)));
+  it('three members that lose their disks and restart empty choose at most one document', () => {
+    const restart = ({ name }: PaxosPod) => new PaxosPod(name, diskWith(BASE, diskOf(`${name}-new`)));
     const found = explore(rulesOf(3, 2, { restart }));
     expect(found.violation).toBeUndefined();
     expect(found.decided).toBeGreaterThan(50_000);
   });
 });
 
-/** Each breaks one rule. A search that overlooks something would not find out. */
-describe('two documents are chosen within a few steps', () => {
+/** Negative controls: each test breaks one rule, and an incomplete search would miss the violation. */
+describe('shortest counterexamples for broken variants of Paxos', () => {
   const shortest = (rules: Rules) => explore(rules).violation;
 
   // @rule 11
-  it('if a disk keeps what was accepted and forgets what was promised', () => {
-    const pods = NAMES.map((name) => new EpochPod(name, new ForgetsPromises(diskOf(name), CONTENT)));
+  it('two documents are chosen if a disk keeps accepted documents but loses promises', () => {
+    const pods = NAMES.map((name) => new PaxosPod(name, new ForgetsPromises(diskOf(name), CONTENT)));
     expect(shortest(rulesOf(2, 2, { pods }))).toEqual([
       'a proposes',
       'b proposes',
-      'c hears epochPrepare 1a from a',
-      'a hears epochPromise 1a from c',
-      'a hears epochPrepare 1b from b',
-      'c hears epochPrepare 1b from b',
-      'b hears epochPromise 1b from c',
-      'a hears epochAccept 1b from b',
+      'c receives epochPrepare 1a from a',
+      'a receives epochPromise 1a from c',
+      'a receives epochPrepare 1b from b',
+      'c receives epochPrepare 1b from b',
+      'b receives epochPromise 1b from c',
+      'a receives epochAccept 1b from b',
       'c crashes',
-      'c hears epochAccept 1a from a',
+      'c receives epochAccept 1a from a',
     ]);
   });
 
   // @rule 11
-  it('if votes went by name, so that a member votes again with an empty disk', () => {
+  it('two documents are chosen if votes belong to names, so that a member votes again with an empty disk', () => {
     expect(shortest(rulesOf(2, 2, { restart: ({ name }) => podOf(name, BASE) }))).toEqual([
       'a proposes',
       'b proposes',
-      'c hears epochPrepare 1a from a',
-      'a hears epochPromise 1a from c',
+      'c receives epochPrepare 1a from a',
+      'a receives epochPromise 1a from c',
       'a crashes',
-      'a hears epochPrepare 1b from b',
-      'b hears epochPromise 1b from a',
-      'a hears epochAccept 1b from b',
-      'c hears epochAccept 1a from a',
+      'a receives epochPrepare 1b from b',
+      'b receives epochPromise 1b from a',
+      'a receives epochAccept 1b from b',
+      'c receives epochAccept 1a from a',
     ]);
   });
 
-  it('if proposers do not hear what was accepted', () => {
-    const heard = (said: Said): Said =>
-      said.kind === 'epochPromise' ? { ...said, accepted: undefined } : said;
-    expect(shortest(rulesOf(2, 2, { heard }))).toEqual([
+  it('two documents are chosen if proposers ignore previously accepted documents', () => {
+    const tamper = (message: PodMessage): PodMessage =>
+      message.kind === 'epochPromise' ? { ...message, accepted: undefined } : message;
+    expect(shortest(rulesOf(2, 2, { tamper }))).toEqual([
       'a proposes',
       'b proposes',
-      'c hears epochPrepare 1a from a',
-      'a hears epochPromise 1a from c',
-      'a hears epochPrepare 1b from b',
-      'b hears epochPromise 1b from a',
-      'a hears epochAccept 1b from b',
-      'c hears epochAccept 1a from a',
+      'c receives epochPrepare 1a from a',
+      'a receives epochPromise 1a from c',
+      'a receives epochPrepare 1b from b',
+      'b receives epochPromise 1b from a',
+      'a receives epochAccept 1b from b',
+      'c receives epochAccept 1a from a',
     ]);
   });
 
-  it('if proposers go by the lowest ballot in which something was accepted', () => {
-    const heard = (said: Said): Said => {
-      if (said.kind !== 'epochPromise' || said.accepted === undefined) return said;
-      const { ballot, document } = said.accepted;
-      return { ...said, accepted: { ballot: { ...ballot, round: 100 - ballot.round }, document } };
+  it('two documents are chosen if proposers prefer the document accepted in the lowest ballot', () => {
+    const tamper = (message: PodMessage): PodMessage => {
+      if (message.kind !== 'epochPromise' || message.accepted === undefined) return message;
+      const { ballot, document } = message.accepted;
+      return { ...message, accepted: { ballot: { ...ballot, round: 100 - ballot.round }, document } };
     };
-    expect(shortest(rulesOf(2, 3, { heard }))).toEqual([
+    expect(shortest(rulesOf(2, 3, { tamper }))).toEqual([
       'a proposes',
       'b proposes',
-      'c hears epochPrepare 1a from a',
-      'a hears epochPromise 1a from c',
-      'a hears epochPrepare 1b from b',
-      'c hears epochPrepare 1b from b',
-      'b hears epochPromise 1b from c',
-      'c hears epochAccept 1b from b',
+      'c receives epochPrepare 1a from a',
+      'a receives epochPromise 1a from c',
+      'a receives epochPrepare 1b from b',
+      'c receives epochPrepare 1b from b',
+      'b receives epochPromise 1b from c',
+      'c receives epochAccept 1b from b',
       'c times out',
-      'a hears epochPrepare 2c from c',
-      'c hears epochPromise 2c from a',
-      'a hears epochAccept 2c from c',
+      'a receives epochPrepare 2c from c',
+      'c receives epochPromise 2c from a',
+      'a receives epochAccept 2c from c',
     ]);
   });
 });
 
 const CONTENT = diskWith(BASE, '').content;
 
-/** Keeps what was accepted, and over a crash loses what was only promised. */
+/** A faulty disk: a crash keeps accepted documents but loses later promises. */
 class ForgetsPromises extends Disk {
-  private lasting = this.meta;
+  private durable = this.meta;
 
   override writeMeta(name: string, value: Uint8Array): void {
     super.writeMeta(name, value);
     const { accepted } = voteOn(this.meta);
-    const isLasting =
-      accepted === undefined || sameBallot(voteOn(this.lasting).accepted?.ballot, accepted.ballot);
-    if (!isLasting) this.lasting = this.meta;
+    const isDurable =
+      accepted === undefined || sameBallot(voteOn(this.durable).accepted?.ballot, accepted.ballot);
+    if (!isDurable) this.durable = this.meta;
   }
 
   override copy(): Disk {
     const copy = new ForgetsPromises(this.disk, this.meta);
-    copy.lasting = this.lasting;
+    copy.durable = this.durable;
     return copy;
   }
 
   override afterCrash(): Disk {
-    return new ForgetsPromises(this.disk, this.lasting);
+    return new ForgetsPromises(this.disk, this.durable);
   }
 }
 

@@ -13,65 +13,63 @@ import {
 } from '@circlet/shared/ring/topology.ts';
 import * as fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
-import { ANY_OF_KIND, KINDS, read, SAMPLES, written } from '../../../testing/paxos/messages.ts';
+import { ANY_OF_KIND, KINDS, decode, SAMPLES, encode } from '../../../testing/paxos/messages.ts';
 
-describe('on the wire', () => {
-  it.each(KINDS)('every message %s is read as it was written', (kind) => {
+describe('encoding of Paxos messages', () => {
+  it.each(KINDS)('every %s message survives encoding and decoding', (kind) => {
     const arbitrary: fc.Arbitrary<EpochMessage> = ANY_OF_KIND[kind];
     fc.assert(
       fc.property(arbitrary, (message) => {
-        const bytes = written(message);
-        expect(read(kind, bytes)).toEqual(message);
+        const bytes = encode(message);
+        expect(decode(kind, bytes)).toEqual(message);
         expect(bytes.length).toBeLessThan(FRAME_BYTES_MAX);
       }),
     );
   });
 
+  it.each(SAMPLES)('a truncated or overlong $kind message is rejected', (message) => {
+    const bytes = encode(message);
+    for (const malformed of [...cuts(bytes), Uint8Array.of(...bytes, 0)]) {
+      expect(readOrRefusal(() => decode(message.kind, malformed))).toBeInstanceOf(DecodeError);
+    }
+  });
+
+  // Encodings are canonical, so corrupt bytes never decode to the same message.
   it.each(SAMPLES)(
-    'the message $kind that is cut short anywhere, or goes on behind its end, is refused',
+    'a $kind message with a flipped bit is rejected or decodes to a different message',
     (message) => {
-      const bytes = written(message);
-      for (const cut of [...cuts(bytes), Uint8Array.of(...bytes, 0)]) {
-        expect(readOrRefusal(() => read(message.kind, cut))).toBeInstanceOf(DecodeError);
+      let [refused, others] = [0, 0];
+      for (const flipped of bitFlips(encode(message))) {
+        const other = readOrRefusal(() => decode(message.kind, flipped));
+        if (other instanceof DecodeError) {
+          refused++;
+          continue;
+        }
+        others++;
+        expect(other).not.toEqual(message);
+        expect(encode(other)).toEqual(flipped);
       }
+      expect(Math.min(refused, others)).toBeGreaterThan(10);
     },
   );
 
-  // Encodings are canonical: damaged bytes are never the same message in another form.
-  it.each(SAMPLES)('the message $kind with a bit changed is refused, or another message', (message) => {
-    let [refused, others] = [0, 0];
-    for (const flipped of bitFlips(written(message))) {
-      const other = readOrRefusal(() => read(message.kind, flipped));
-      if (other instanceof DecodeError) {
-        refused++;
-        continue;
-      }
-      others++;
-      expect(other).not.toEqual(message);
-      expect(written(other)).toEqual(flipped);
-    }
-    expect(Math.min(refused, others)).toBeGreaterThan(10);
-  });
-
-  it.each([0, ROUND_MAX + 1, Number.MAX_SAFE_INTEGER])('round %i is none', (round) => {
+  it.each([0, ROUND_MAX + 1, Number.MAX_SAFE_INTEGER])('a ballot with round %i is rejected', (round) => {
     const [prepare] = SAMPLES;
     const { ballot, ...message } = must(prepare?.kind === 'epochPrepare' ? prepare : undefined, 'a prepare');
-    const wrong = written({ ...message, ballot: { ...ballot, round } });
-    expect(() => read('epochPrepare', wrong)).toThrow('round out of range');
+    const wrong = encode({ ...message, ballot: { ...ballot, round } });
+    expect(() => decode('epochPrepare', wrong)).toThrow('round out of range');
   });
 
-  it('a document above its bound is not written, and refused before it is looked at', () => {
+  it('an oversized document is neither encoded nor decoded', () => {
     const chosen = { kind: 'epochChosen' as const, of: { epoch: 1, topology: '0'.repeat(16) } };
-    expect(() => written({ ...chosen, document: new Uint8Array(DOCUMENT_BYTES_MAX + 1) })).toThrow(
-      RangeError,
-    );
-    const largest = written({ ...chosen, document: new Uint8Array(DOCUMENT_BYTES_MAX) });
-    expect(read('epochChosen', largest)).toMatchObject(chosen);
+    expect(() => encode({ ...chosen, document: new Uint8Array(DOCUMENT_BYTES_MAX + 1) })).toThrow(RangeError);
+    const largest = encode({ ...chosen, document: new Uint8Array(DOCUMENT_BYTES_MAX) });
+    expect(decode('epochChosen', largest)).toMatchObject(chosen);
     const larger = new Uint8Array(largest.length + 1);
     larger.set(largest);
-    // The lowest byte of the length, which lies behind the epoch and the digest.
+    // The lowest byte of the length, which follows the epoch and the digest.
     larger[17] = 0x81;
-    expect(() => read('epochChosen', larger)).toThrow('count larger than its data');
+    expect(() => decode('epochChosen', larger)).toThrow('count larger than its data');
   });
 });
 
@@ -109,7 +107,7 @@ describe('the largest topology', () => {
     },
   };
 
-  it('fits a message, and leaves room for a topology that grows a field', () => {
+  it('the largest topology fits in a message, with room for another field', () => {
     expect(validateTopology(largest)).toBeUndefined();
     const document = encodeTopology(largest);
     expect(decodeTopology(document)).toEqual(largest);
@@ -117,7 +115,7 @@ describe('the largest topology', () => {
     expect(document.length).toBeLessThan(DOCUMENT_BYTES_MAX - 16 * 1024);
     for (const sample of SAMPLES) {
       const message = { ...sample, document, accepted: { ballot: { round: 1, node: 'a' }, document } };
-      expect(written(message as EpochMessage).length).toBeLessThan(FRAME_BYTES_MAX);
+      expect(encode(message as EpochMessage).length).toBeLessThan(FRAME_BYTES_MAX);
     }
   });
 });

@@ -8,24 +8,23 @@ import { diskOf, topologyOf } from '../../../testing/ring.ts';
 import {
   type Disk,
   diskWith,
-  EpochPod,
+  PaxosPod,
   podOf,
   type PodEvent,
-  type Said,
+  type PodMessage,
 } from '../../../testing/paxos/pod.ts';
 
 /**
- * Five pods over several epochs, under anything that is not a lie: messages are kept for ever and arrive at
- * any time, any number of times; pods crash on either side of a commit, lose their disks, and run out of
- * room.
+ * Runs five nodes through several epochs under arbitrary non-Byzantine faults. Any message can arrive at any
+ * time and any number of times. Nodes crash before or after a commit, lose their disks, and run out of space.
  *
- * No epoch may ever have two documents, by votes or by what anybody acted on. And once messages arrive again,
- * a majority that kept its disks comes to the end of what was begun.
+ * Safety: no epoch ever has two documents, whether judged by the votes or by what any node adopted. Liveness:
+ * once messages are delivered again, a majority that kept its disks completes the open instance.
  */
 const NAMES = ['a', 'b', 'c', 'd', 'e'];
 const BASE = topologyOf(NAMES);
 
-type Step =
+type ScheduleStep =
   | { readonly kind: 'propose'; readonly at: number; readonly change: number }
   | { readonly kind: 'tick'; readonly at: number }
   | { readonly kind: 'deliver'; readonly message: number }
@@ -38,25 +37,25 @@ type Step =
 interface Sent {
   readonly from: string;
   readonly to: string;
-  readonly message: Said;
+  readonly message: PodMessage;
 }
 
 class World {
   readonly documents = new Map<number, Set<string>>();
   readonly wiped = new Set<string>();
-  private readonly pods: EpochPod[] = NAMES.map((name) => podOf(name, BASE));
+  private readonly pods: PaxosPod[] = NAMES.map((name) => podOf(name, BASE));
   private readonly sent: Sent[] = [];
   private pending: Sent[] = [];
   private readonly votes = new Map<string, Set<string>>();
   private crashes: { readonly name: string; readonly committed: boolean } | undefined;
   private nowMs = 0;
 
-  run(step: Step): void {
+  run(step: ScheduleStep): void {
     this.nowMs += 100;
     switch (step.kind) {
       case 'propose': {
         const { topology } = this.podAt(step.at).ring;
-        this.handle(step.at, { kind: 'propose', document: this.changed(topology, step.change) });
+        this.handle(step.at, { kind: 'propose', document: this.successorWith(topology, step.change) });
         break;
       }
       case 'tick':
@@ -78,7 +77,7 @@ class World {
       case 'wipe': {
         const { name, ring } = this.podAt(step.at);
         this.wiped.add(name);
-        // It learns where the cluster is from somebody, and not what it promised.
+        // The new disk learns the current topology from a peer, but has lost its promises.
         this.restart(step.at, diskWith(ring.topology, diskOf(`${name}-${this.nowMs}`)));
         break;
       }
@@ -88,7 +87,10 @@ class World {
     }
   }
 
-  /** All is well from now on: there is room, time passes, messages arrive, and gossip tells who is behind. */
+  /**
+   * Ends all faults: disks have space, time passes, messages arrive, and gossip updates the nodes that are
+   * behind.
+   */
   settle(rounds: number): void {
     this.crashes = undefined;
     for (const { store } of this.pods) store.readOnly = false;
@@ -98,27 +100,27 @@ class World {
       while (this.pending.length > 0) this.deliver(this.pending.shift());
       const { name: to, epoch: newest } = this.newest;
       for (const { name: from, epoch } of this.pods) {
-        if (epoch < newest) this.deliver({ from, to, message: { kind: 'ask' } });
+        if (epoch < newest) this.deliver({ from, to, message: { kind: 'topologyRequest' } });
       }
       while (this.pending.length > 0) this.deliver(this.pending.shift());
     }
   }
 
-  /** All act on one document, and nobody is about to propose another. */
+  /** Whether all nodes have adopted the same document and none is about to propose another. */
   get isSettled(): boolean {
-    const isDone = ({ machine, vote }: EpochPod) =>
+    const isDone = ({ machine, vote }: PaxosPod) =>
       machine.proposal !== 'running' && vote.accepted === undefined;
     return new Set(this.pods.map(({ ring }) => ring.digest)).size === 1 && this.pods.every(isDone);
   }
 
-  /** Whether those who vote on what comes next are there, each with its disk. */
+  /** Whether a majority of the current voters still have the disks that the topology names. */
   get hasMajority(): boolean {
     const voters = votersOf(this.newest.ring.topology);
     const present = voters.filter(({ name, disk }) => this.disks.get(name) === disk);
     return present.length > voters.length / 2;
   }
 
-  get newest(): EpochPod {
+  get newest(): PaxosPod {
     return must(this.pods.toSorted((a, b) => b.epoch - a.epoch)[0], 'a pod');
   }
 
@@ -126,8 +128,11 @@ class World {
     return new Map(this.pods.map(({ name, store }) => [name, store.disk]));
   }
 
-  /** The next epoch: a member that comes, goes, weighs more, or goes on with the disk that it has now. */
-  private changed({ members, ...topology }: Topology, change: number): Topology {
+  /**
+   * Returns a successor in which one member changes its weight, changes its state, or is registered with its
+   * current disk.
+   */
+  private successorWith({ members, ...topology }: Topology, change: number): Topology {
     const i = change % members.length;
     const member = must(members[i], 'a member');
     const disk = this.disks.get(member.name) ?? member.disk;
@@ -149,7 +154,7 @@ class World {
   private handle(at: number, event: PodEvent): void {
     const before = this.podAt(at);
     const pod = before.copy();
-    const { said, voted } = pod.handle(event, this.nowMs);
+    const { sent, voted } = pod.handle(event, this.nowMs);
     const crash = this.crashes?.name === pod.name ? this.crashes : undefined;
     if (crash !== undefined) this.crashes = undefined;
     if (crash?.committed === false) {
@@ -163,7 +168,7 @@ class World {
       this.restart(at, pod.store.afterCrash());
       return;
     }
-    for (const { to, message } of said) {
+    for (const { to, message } of sent) {
       this.sent.push({ from: pod.name, to, message });
       this.pending.push({ from: pod.name, to, message });
     }
@@ -171,12 +176,12 @@ class World {
 
   private count(
     { topology, digest }: Ring,
-    { name, store }: EpochPod,
+    { name, store }: PaxosPod,
     { ballot, document }: Acceptance,
   ): void {
-    const of = JSON.stringify([digest, ballot, toHex(document)]);
-    const votes = (this.votes.get(of) ?? new Set()).add(`${name} ${store.disk}`);
-    this.votes.set(of, votes);
+    const voteKey = JSON.stringify([digest, ballot, toHex(document)]);
+    const votes = (this.votes.get(voteKey) ?? new Set()).add(`${name} ${store.disk}`);
+    this.votes.set(voteKey, votes);
     if (votes.size > votersOf(topology).length / 2) this.note(topology.epoch + 1, toHex(document));
   }
 
@@ -185,10 +190,10 @@ class World {
   }
 
   private restart(at: number, disk: Disk): void {
-    this.pods[at % NAMES.length] = new EpochPod(this.podAt(at).name, disk, () => 0.5, this.nowMs);
+    this.pods[at % NAMES.length] = new PaxosPod(this.podAt(at).name, disk, () => 0.5, this.nowMs);
   }
 
-  private podAt(at: number): EpochPod {
+  private podAt(at: number): PaxosPod {
     return must(this.pods[at % NAMES.length], 'a pod');
   }
 }
@@ -198,7 +203,7 @@ function votersOf({ members }: Topology): Topology['members'] {
 }
 
 const at = fc.nat({ max: NAMES.length - 1 });
-const step: fc.Arbitrary<Step> = fc.oneof(
+const step: fc.Arbitrary<ScheduleStep> = fc.oneof(
   {
     weight: 4,
     arbitrary: fc.record({ kind: fc.constant('propose' as const), at, change: fc.nat({ max: 999 }) }),
@@ -216,27 +221,27 @@ const step: fc.Arbitrary<Step> = fc.oneof(
   { weight: 2, arbitrary: fc.record({ kind: fc.constant('crashIn' as const), at, committed: fc.boolean() }) },
   { weight: 1, arbitrary: fc.record({ kind: fc.constant('fill' as const), at, full: fc.boolean() }) },
 );
-const wipe: fc.Arbitrary<Step> = fc.record({ kind: fc.constant('wipe' as const), at });
+const wipe: fc.Arbitrary<ScheduleStep> = fc.record({ kind: fc.constant('wipe' as const), at });
 
-function ran(steps: readonly Step[]): World {
+function runSchedule(steps: readonly ScheduleStep[]): World {
   const world = new World();
   for (const one of steps) world.run(one);
   return world;
 }
 
 function expectOneDocumentEach({ documents }: World): void {
-  for (const [epoch, of] of documents) expect([epoch, of.size]).toEqual([epoch, 1]);
+  for (const [epoch, epochDocuments] of documents) expect([epoch, epochDocuments.size]).toEqual([epoch, 1]);
 }
 
-const schedules = (of: fc.Arbitrary<Step>) => fc.array(of, { maxLength: 120, size: 'max' });
+const schedules = (steps: fc.Arbitrary<ScheduleStep>) => fc.array(steps, { maxLength: 120, size: 'max' });
 
-describe('five pods under a random schedule', () => {
-  it('never have two documents for one epoch, whatever becomes of their disks', () => {
+describe('five Paxos nodes under random schedules', () => {
+  it('no epoch ever has two documents, even if disks are lost', () => {
     let [ended, frozen] = [0, 0];
     const any = fc.oneof({ weight: 15, arbitrary: step }, { weight: 1, arbitrary: wipe });
     fc.assert(
       fc.property(schedules(any), (steps) => {
-        const world = ran(steps);
+        const world = runSchedule(steps);
         expectOneDocumentEach(world);
         world.settle(20);
         expectOneDocumentEach(world);
@@ -250,11 +255,11 @@ describe('five pods under a random schedule', () => {
     expect(frozen).toBeGreaterThan(100);
   });
 
-  it('that keep their disks end in one epoch with nothing left to decide, once messages arrive again', () => {
+  it('nodes that keep their disks converge on one epoch once messages are delivered again', () => {
     let epochs = 1;
     fc.assert(
       fc.property(schedules(step), (steps) => {
-        const world = ran(steps);
+        const world = runSchedule(steps);
         world.settle(20);
         expectOneDocumentEach(world);
         expect(world.isSettled).toBe(true);

@@ -11,138 +11,165 @@ import type {
 } from '@circlet/shared/protocol/paxos.ts';
 import type { Ring, Topology } from '@circlet/shared/ring/topology.ts';
 import { accept, NO_VOTE, promise, readVote, type Vote, type VoteStore, writeVote } from './acceptor.ts';
-import { acceptedBy, type Attempt, attemptIn, boundTo, promisedBy } from './attempt.ts';
+import { withAcceptor, type Attempt, newAttempt, highestAccepted, withPromise } from './attempt.ts';
 import { higher, outbid, sameBallot } from './ballot.ts';
-import type { EpochChoiceOptions, Letter, Outcome, ProposalStatus, Refusal, Verdict } from './contract.ts';
+import type {
+  TopologyPaxosOptions,
+  OutboundMessage,
+  PaxosOutcome,
+  ProposalStatus,
+  ProposalRefusal,
+  PaxosVerdict,
+} from './contract.ts';
 import { Voters } from './voters.ts';
 
 /**
- * This node's part in choosing what follows its topology (protocol.md, rule 11): for each epoch one Paxos
- * instance, in which it may be acceptor and proposer (Lamport, Paxos Made Simple, 2.2 to 2.5).
+ * This node's part in choosing the next topology (rule 11). Each epoch has one single-decree Paxos instance,
+ * in which the node can be both acceptor and proposer (Lamport, Paxos Made Simple, 2.2 to 2.5). A "plan" is
+ * the document that this node was asked to propose.
  *
- *     has a plan, or has promised and not learnt
- *             | due
+ *     has a plan, or has promised and not learned the outcome
+ *             | timeout
  *             v
- *     +--> prepare --majority--> accept --majority--> chosen --adopt--> the next choice
+ *     +--> prepare --majority--> accept --majority--> chosen --adopt--> next instance
  *     |       |                    |
- *     +-------+---- outbid, due ---+
+ *     +-------+-- outbid, timeout -+
  *
- * - What its acceptor holds is in the store with the turn, before an answer leaves. All else may be lost.
- * - Only acceptors propose: so a ballot is above all that its node ever began, without a record of its own.
- * - Who has promised and does not hear that something was chosen begins a ballot: for what was accepted, or for the topology as it is. So
- *   no death of a proposer freezes the topology, and what one had accepted alone does not come about when it is back.
+ * - The acceptor's state is committed with the step, before any response is sent. All other state may be
+ *   lost.
+ * - Only acceptors propose. A new ballot is therefore above every ballot that the node has ever started, and
+ *   the proposer needs no durable record of its own.
+ * - An acceptor that has promised but learns no outcome starts its own ballot, for the accepted document or
+ *   else for the unchanged topology. So a dead proposer cannot freeze the topology, and a document that only
+ *   that proposer accepted cannot take effect when it returns much later.
  *
- * Nothing waits in here: the caller hands in the time, sends the letters after the commit, and adopts what
- * was chosen.
+ * The class never waits. The caller passes in the time, sends the outbound messages after the commit, and
+ * adopts the chosen topology.
  */
 export class TopologyPaxos {
   private readonly store: VoteStore;
   private readonly self: string;
   private readonly random: () => number;
-  private electorate: Voters | undefined;
-  /** As the store has it. */
+  private voters: Voters | undefined;
+  /** A copy of the vote in the store. */
   private vote: Vote = NO_VOTE;
   private attempt: Attempt | undefined;
-  /** The highest ballot that others refused ours for. */
+  /** The highest ballot for which an acceptor refused one of this node's ballots. */
   private refusedFor: Ballot | undefined;
   /** The document that this node was asked to propose. */
   private plan: Uint8Array | undefined;
   private plannedMs = 0;
   private status: ProposalStatus = 'none';
-  /** Ballots of this choice in which nothing was chosen. */
-  private inVain = 0;
-  /** When to ask again, or in another ballot, if there is reason to. */
+  /** The number of this node's ballots in this instance that chose nothing. Drives the backoff. */
+  private failedBallots = 0;
+  /** When to resend, or to start a new ballot, if the node has a plan or an open promise. */
   private dueMs = 0;
 
-  constructor({ store, self, random }: EpochChoiceOptions) {
+  constructor({ store, self, random }: TopologyPaxosOptions) {
     this.store = store;
     this.self = self;
     this.random = random;
   }
 
-  /** Of what was last proposed here, in this life. */
+  /** The status of the last proposal made in this boot. */
   get proposal(): ProposalStatus {
     return this.status;
   }
 
-  /** From now on the choice is what follows this topology. A restarted node finds its vote in the store. */
+  /**
+   * Moves on to the instance that chooses the successor of `ring`. After a restart, this reloads the vote
+   * from the store.
+   */
   adopt(ring: Ring, nowMs: number): void {
-    this.settle(ring);
-    this.electorate = new Voters(ring);
-    this.vote = readVote(this.store, this.electorate.of);
+    this.resolvePlan(ring);
+    this.voters = new Voters(ring);
+    this.vote = readVote(this.store, this.voters.of);
     this.attempt = undefined;
     this.refusedFor = undefined;
-    this.inVain = 0;
-    this.postpone(nowMs);
+    this.failedBallots = 0;
+    this.resetTimer(nowMs);
   }
 
-  /** Proposes this document for some seconds: what speaks for it may be over then, and whoever still wants it proposes it again. */
-  propose(document: Topology, nowMs: number): Outcome & { readonly refused: Refusal | undefined } {
-    const out = nothing();
+  /**
+   * Proposes `document` for at most `PLAN_MS`. The reason for a change may lapse, so a caller that still
+   * wants it must propose again.
+   */
+  propose(
+    document: Topology,
+    nowMs: number,
+  ): PaxosOutcome & { readonly refused: ProposalRefusal | undefined } {
+    const out = emptyOutcome();
     const refused = this.reasonToRefuse;
     if (refused !== undefined) return { ...out, refused };
     try {
-      this.plan = this.choice.documentOf(document);
+      this.plan = this.currentVoters.documentOf(document);
     } catch (error) {
       if (!(error instanceof DecodeError)) throw error;
       return { ...out, refused: { unsound: error.message } };
     }
     this.status = 'running';
     this.plannedMs = nowMs;
-    // Promises that are on their way are as good for this plan as for the last one.
+    // If a ballot is still collecting promises, reuse it: its promises are valid for any plan.
     const isOpen = this.attempt !== undefined && this.attempt.document === undefined && !this.isOutbid;
-    if (!isOpen) this.begin(out, nowMs);
+    if (!isOpen) this.startBallot(out, nowMs);
     return { ...out, refused: undefined };
   }
 
-  /** To be called a few times a second. */
-  tick(nowMs: number): Outcome {
-    const out = nothing();
-    if (this.attempt?.document === undefined) this.forgetOldPlan(nowMs);
+  /** Handles timeouts. Call it a few times a second. */
+  tick(nowMs: number): PaxosOutcome {
+    const out = emptyOutcome();
+    if (this.attempt?.document === undefined) this.expirePlan(nowMs);
     const hasReason = this.plan !== undefined || this.vote.promised !== undefined;
     if (!hasReason || nowMs < this.dueMs || this.store.readOnly) return out;
-    if (this.attempt === undefined || this.isOutbid) this.begin(out, nowMs);
-    else this.ask(out, this.attempt, nowMs);
+    if (this.attempt === undefined || this.isOutbid) this.startBallot(out, nowMs);
+    else this.sendRequests(out, this.attempt, nowMs);
     return out;
   }
 
-  /** Throws {@link DecodeError}, before it changed anything, on what no sound sender says. */
-  receive(from: string, message: EpochMessage, nowMs: number): Outcome & { readonly verdict: Verdict } {
-    const out = nothing();
-    const misplaced = this.misplaced(from, message);
-    if (misplaced === undefined && this.attempt?.document === undefined) this.heardOf([from]);
-    const verdict = misplaced ?? this.take(out, from, message, nowMs);
+  /**
+   * Handles a message. Throws {@link DecodeError}, before changing any state, on a message that no correct
+   * node would send.
+   */
+  receive(
+    from: string,
+    message: EpochMessage,
+    nowMs: number,
+  ): PaxosOutcome & { readonly verdict: PaxosVerdict } {
+    const out = emptyOutcome();
+    const rejection = this.checkInstance(from, message);
+    if (rejection === undefined && this.attempt?.document === undefined) this.noteAlive([from]);
+    const verdict = rejection ?? this.dispatch(out, from, message, nowMs);
     return { ...out, verdict };
   }
 
   private get hasVote(): boolean {
-    return this.electorate?.admits(this.self, this.store.disk) ?? false;
+    return this.voters?.mayVote(this.self, this.store.disk) ?? false;
   }
 
-  private misplaced(from: string, { kind, of }: EpochMessage): Verdict | undefined {
-    const { electorate } = this;
-    if (electorate === undefined || of.epoch > electorate.of.epoch) return 'ahead';
-    if (of.epoch < electorate.of.epoch) {
+  private checkInstance(from: string, { kind, of }: EpochMessage): PaxosVerdict | undefined {
+    const { voters } = this;
+    if (voters === undefined || of.epoch > voters.of.epoch) return 'ahead';
+    if (of.epoch < voters.of.epoch) {
       return kind === 'epochPrepare' || kind === 'epochAccept' ? 'behind' : 'late';
     }
-    if (of.topology !== electorate.of.topology) return 'other_topology';
-    const hasPart = kind === 'epochChosen' ? electorate.isMember(from) : electorate.isVoter(from);
+    if (of.topology !== voters.of.topology) return 'other_topology';
+    const hasPart = kind === 'epochChosen' ? voters.isMember(from) : voters.isVoter(from);
     return hasPart ? undefined : 'stranger';
   }
 
-  private take(out: Draft, from: string, message: EpochMessage, nowMs: number): Verdict {
+  private dispatch(out: OutcomeDraft, from: string, message: EpochMessage, nowMs: number): PaxosVerdict {
     switch (message.kind) {
       case 'epochPrepare':
       case 'epochAccept':
-        return this.answer(out, from, message, nowMs);
+        return this.onRequest(out, from, message, nowMs);
       case 'epochPromise':
-        return this.promised(out, from, message, nowMs);
+        return this.onPromise(out, from, message, nowMs);
       case 'epochAccepted':
-        return this.accepted(out, from, message);
+        return this.onAccepted(out, from, message);
       case 'epochRefused':
-        return this.refused(message, nowMs);
+        return this.onRefused(message, nowMs);
       case 'epochChosen':
-        out.chosen = this.choice.successor(message.document);
+        out.chosen = this.currentVoters.successor(message.document);
         return 'taken';
       default:
         return unreachable(message);
@@ -151,122 +178,142 @@ export class TopologyPaxos {
 
   // ---- acceptor ----
 
-  private answer(out: Draft, from: string, asked: EpochPrepare | EpochAccept, nowMs: number): Verdict {
-    const { of, ballot } = asked;
+  private onRequest(
+    out: OutcomeDraft,
+    from: string,
+    request: EpochPrepare | EpochAccept,
+    nowMs: number,
+  ): PaxosVerdict {
+    const { of, ballot } = request;
     if (ballot.node !== from) throw new DecodeError('a ballot of another node');
-    if (asked.kind === 'epochAccept') this.choice.successor(asked.document);
+    if (request.kind === 'epochAccept') this.currentVoters.successor(request.document);
     if (!this.hasVote || this.store.readOnly) return 'abstained';
-    // Nobody has to vote, least of all the dead.
-    if (asked.kind === 'epochAccept' && this.choice.takenForDead(asked.document) === this.self)
+    // Abstaining is always safe, and a node does not vote for a document that presumes it dead.
+    if (request.kind === 'epochAccept' && this.currentVoters.replacedMember(request.document) === this.self)
       return 'abstained';
     const { vote } = this;
-    const next = asked.kind === 'epochPrepare' ? promise(vote, ballot) : accept(vote, ballot, asked.document);
+    const next =
+      request.kind === 'epochPrepare' ? promise(vote, ballot) : accept(vote, ballot, request.document);
     if (next === undefined) {
-      const promised = must(vote.promised, 'only what was promised stands against a ballot');
-      this.say(out, from, { kind: 'epochRefused', of, ballot, promised }, nowMs);
+      const promised = must(vote.promised, 'a ballot is only refused because of a promise');
+      this.send(out, from, { kind: 'epochRefused', of, ballot, promised }, nowMs);
       return 'taken';
     }
-    if (next !== vote) this.keep(next, nowMs);
-    else this.postpone(nowMs);
+    if (next !== vote) this.storeVote(next, nowMs);
+    else this.resetTimer(nowMs);
     const { accepted } = next;
-    if (asked.kind === 'epochPrepare')
-      this.say(out, from, { kind: 'epochPromise', of, ballot, accepted }, nowMs);
-    else this.say(out, from, { kind: 'epochAccepted', of, ballot }, nowMs);
+    if (request.kind === 'epochPrepare')
+      this.send(out, from, { kind: 'epochPromise', of, ballot, accepted }, nowMs);
+    else this.send(out, from, { kind: 'epochAccepted', of, ballot }, nowMs);
     return 'taken';
   }
 
-  private keep(vote: Vote, nowMs: number): void {
-    writeVote(this.store, this.choice.of, vote);
+  private storeVote(vote: Vote, nowMs: number): void {
+    writeVote(this.store, this.currentVoters.of, vote);
     this.vote = vote;
-    // Whoever begins now would only take the ballot away from one that is under way.
-    this.postpone(nowMs);
+    // Starting a ballot now would only preempt the one that is running.
+    this.resetTimer(nowMs);
   }
 
   // ---- proposer ----
 
-  private get reasonToRefuse(): Refusal | undefined {
-    if (this.electorate === undefined) return 'no_topology';
+  private get reasonToRefuse(): ProposalRefusal | undefined {
+    if (this.voters === undefined) return 'no_topology';
     if (!this.hasVote) return 'not_a_voter';
     if (this.store.readOnly) return 'read_only';
     return this.plan === undefined ? undefined : 'running';
   }
 
-  private begin(out: Draft, nowMs: number): void {
+  private startBallot(out: OutcomeDraft, nowMs: number): void {
     const ballot = outbid(this.highest, this.self);
     if (ballot === undefined) return;
-    if (this.attempt !== undefined) this.inVain++;
-    this.attempt = attemptIn(ballot);
-    this.ask(out, this.attempt, nowMs);
+    if (this.attempt !== undefined) this.failedBallots++;
+    this.attempt = newAttempt(ballot);
+    this.sendRequests(out, this.attempt, nowMs);
   }
 
-  /** Whoever has not answered: at first that is everybody. */
-  private ask(out: Draft, { ballot, promises, document, acceptors }: Attempt, nowMs: number): void {
-    const { of, voters } = this.choice;
-    this.postpone(nowMs);
-    for (const voter of voters) {
+  /** Sends the current phase's request to every voter that has not responded to it yet. */
+  private sendRequests(
+    out: OutcomeDraft,
+    { ballot, promises, document, acceptors }: Attempt,
+    nowMs: number,
+  ): void {
+    const { of, names } = this.currentVoters;
+    this.resetTimer(nowMs);
+    for (const voter of names) {
       if (document === undefined) {
-        if (!promises.has(voter)) this.say(out, voter, { kind: 'epochPrepare', of, ballot }, nowMs);
+        if (!promises.has(voter)) this.send(out, voter, { kind: 'epochPrepare', of, ballot }, nowMs);
       } else if (!acceptors.has(voter)) {
-        this.say(out, voter, { kind: 'epochAccept', of, ballot, document }, nowMs);
+        this.send(out, voter, { kind: 'epochAccept', of, ballot, document }, nowMs);
       }
     }
   }
 
-  private promised(out: Draft, from: string, { ballot, accepted }: EpochPromise, nowMs: number): Verdict {
-    if (accepted !== undefined) this.choice.successor(accepted.document);
+  private onPromise(
+    out: OutcomeDraft,
+    from: string,
+    { ballot, accepted }: EpochPromise,
+    nowMs: number,
+  ): PaxosVerdict {
+    if (accepted !== undefined) this.currentVoters.successor(accepted.document);
     if (!sameBallot(this.attempt?.ballot, ballot)) return 'late';
-    const before = must(this.attempt, 'it has a ballot');
+    const before = must(this.attempt, 'an attempt is running');
     if (before.document !== undefined) return 'late';
-    const now = promisedBy(before, from, accepted);
-    this.attempt = now;
-    if (now.promises.size < this.choice.majority) return 'taken';
-    this.forgetOldPlan(nowMs);
-    this.heardOf([...now.promises.keys()]);
-    const document = boundTo(now) ?? this.plan ?? this.choice.unchanged;
-    this.attempt = { ...now, document };
-    this.ask(out, this.attempt, nowMs);
+    const updated = withPromise(before, from, accepted);
+    this.attempt = updated;
+    if (updated.promises.size < this.currentVoters.majority) return 'taken';
+    this.expirePlan(nowMs);
+    this.noteAlive([...updated.promises.keys()]);
+    const document = highestAccepted(updated) ?? this.plan ?? this.currentVoters.unchanged;
+    this.attempt = { ...updated, document };
+    this.sendRequests(out, this.attempt, nowMs);
     return 'taken';
   }
 
-  private accepted(out: Draft, from: string, { of, ballot }: EpochAccepted): Verdict {
-    const { attempt: before, choice } = this;
+  private onAccepted(out: OutcomeDraft, from: string, { of, ballot }: EpochAccepted): PaxosVerdict {
+    const { attempt: before, currentVoters } = this;
     if (before?.document === undefined || !sameBallot(before.ballot, ballot)) return 'late';
     const { document } = before;
-    const now = acceptedBy(before, from);
-    this.attempt = now;
-    if (now.acceptors.size < choice.majority) return 'taken';
+    const updated = withAcceptor(before, from);
+    this.attempt = updated;
+    if (updated.acceptors.size < currentVoters.majority) return 'taken';
     this.attempt = undefined;
-    out.chosen = choice.successor(document);
-    for (const to of choice.members) {
+    out.chosen = currentVoters.successor(document);
+    for (const to of currentVoters.members) {
       if (to !== this.self) out.letters.push({ to, message: { kind: 'epochChosen', of, document } });
     }
     return 'taken';
   }
 
-  /** The ballot may still win without that acceptor; the next one will be above what it promised. */
-  private refused({ ballot, promised }: EpochRefused, nowMs: number): Verdict {
+  /**
+   * Records a refusal. The ballot can still win without that acceptor; the next ballot will be above the
+   * acceptor's promise.
+   */
+  private onRefused({ ballot, promised }: EpochRefused, nowMs: number): PaxosVerdict {
     if (!sameBallot(this.attempt?.ballot, ballot)) return 'late';
     this.refusedFor = higher(this.refusedFor, promised);
-    this.postpone(nowMs);
+    this.resetTimer(nowMs);
     return 'taken';
   }
 
-  /** In the topology that was learnt, the plan has won or lost. */
-  private settle(ring: Ring): void {
+  /** Records whether the plan won or lost, given the topology that is being adopted. */
+  private resolvePlan(ring: Ring): void {
     if (this.plan === undefined) return;
-    const next = this.choice.of.epoch + 1;
+    const next = this.currentVoters.of.epoch + 1;
     const isOurs = equalBytes(this.plan, ring.bytes);
     this.status = ring.topology.epoch !== next ? 'overtaken' : isOurs ? 'won' : 'another_won';
     this.plan = undefined;
   }
 
-  private forgetOldPlan(nowMs: number): void {
+  private expirePlan(nowMs: number): void {
     if (nowMs - this.plannedMs > PLAN_MS) this.giveUpPlan();
   }
 
-  /** Whoever speaks is not dead. */
-  private heardOf(names: readonly string[]): void {
-    const dead = this.plan && this.choice.takenForDead(this.plan);
+  /**
+   * Abandons a plan to replace a member if that member is among the senders, because it is evidently alive.
+   */
+  private noteAlive(names: readonly string[]): void {
+    const dead = this.plan && this.currentVoters.replacedMember(this.plan);
     if (dead !== undefined && names.includes(dead)) this.giveUpPlan();
   }
 
@@ -281,50 +328,58 @@ export class TopologyPaxos {
   }
 
   private get isOutbid(): boolean {
-    const { attempt: of } = this;
-    return of !== undefined && !sameBallot(higher(this.highest, of.ballot), of.ballot);
+    const { attempt } = this;
+    return attempt !== undefined && !sameBallot(higher(this.highest, attempt.ballot), attempt.ballot);
   }
 
-  private postpone(nowMs: number): void {
+  private resetTimer(nowMs: number): void {
     const { plan, vote, attempt, isOutbid } = this;
-    const times = 1 + this.random();
-    const waitMs = times * WAIT_MS * (isOutbid ? 2 ** Math.min(this.inVain, DOUBLINGS_MAX) : 1);
-    // With time for a ballot.
-    const hasPlanThen = plan !== undefined && nowMs + waitMs + WAIT_MS - this.plannedMs <= PLAN_MS;
-    // Somebody's plan may win yet, on disks however slow: only when it cannot any more is the topology proposed as it is.
+    const jitter = 1 + this.random();
+    const waitMs = jitter * WAIT_MS * (isOutbid ? 2 ** Math.min(this.failedBallots, DOUBLINGS_MAX) : 1);
+    // The plan must outlast the wait by enough time for one ballot.
+    const willHavePlan = plan !== undefined && nowMs + waitMs + WAIT_MS - this.plannedMs <= PLAN_MS;
+    // Another node's plan may still win, even on slow disks. Propose the unchanged topology only after that
+    // plan must have expired.
     const hasPromisedOnly =
-      !hasPlanThen && vote.accepted === undefined && (attempt === undefined || isOutbid);
-    this.dueMs = nowMs + (hasPromisedOnly ? times * 2 * PLAN_MS : waitMs);
+      !willHavePlan && vote.accepted === undefined && (attempt === undefined || isOutbid);
+    this.dueMs = nowMs + (hasPromisedOnly ? jitter * 2 * PLAN_MS : waitMs);
   }
 
   // ---- both ----
 
-  private get choice(): Voters {
-    return must(this.electorate, 'without a topology there is nothing to choose');
+  private get currentVoters(): Voters {
+    return must(this.voters, 'there is no Paxos instance without a topology');
   }
 
-  /** What this node says to itself happens at once, in the same turn: its own acceptor is like any other. */
-  private say(out: Draft, to: string, message: EpochMessage, nowMs: number): void {
-    if (to === this.self) this.take(out, to, message, nowMs);
+  /**
+   * Queues a message. A message to this node itself is handled at once, in the same step, by the same code as
+   * any other.
+   */
+  private send(out: OutcomeDraft, to: string, message: EpochMessage, nowMs: number): void {
+    if (to === this.self) this.dispatch(out, to, message, nowMs);
     else out.letters.push({ to, message });
   }
 }
 
-interface Draft {
-  readonly letters: Letter[];
+interface OutcomeDraft {
+  readonly letters: OutboundMessage[];
   chosen: Topology | undefined;
 }
 
-function nothing(): Draft {
+function emptyOutcome(): OutcomeDraft {
   return { letters: [], chosen: undefined };
 }
 
 /**
- * How long a ballot, and a document that was accepted, are given before somebody asks again: once to twice
- * this. A ballot takes two round trips and three commits, with which even a slow disk is done by then.
+ * The base timeout for a ballot, or for learning the fate of an accepted document. The actual wait is one to
+ * two times this. A ballot takes two round trips and three commits, which even a slow disk completes in that
+ * time.
  */
 const WAIT_MS = 500;
-/** What a plan is good for: a ballot of disks that take two seconds for each commit. */
+/** How long a plan stays valid: enough for one ballot on disks that take two seconds per commit. */
 const PLAN_MS = 10_000;
-/** For ballots that others outbid. At 8 to 16 s any number of rivals leaves gaps for one to get through. */
+/**
+ * Limits the backoff after outbid ballots. Waits of 8 to 16 s leave gaps in which one of any number of rivals
+ * can finish.
+ */
 const DOUBLINGS_MAX = 4;

@@ -14,7 +14,7 @@ import { topologyOf } from '../../../testing/ring.ts';
 import { TopologyPaxos } from './topology-paxos.ts';
 import { Voters } from './voters.ts';
 import {
-  aboutOf,
+  instanceOf,
   accept,
   ballot,
   BASE,
@@ -22,90 +22,92 @@ import {
   NAMES,
   next,
   Node,
-  OF,
+  BASE_INSTANCE,
   prepare,
   promise,
   ringOf,
-  said,
+  sentMessages,
 } from '../../../testing/paxos/node.ts';
 
-describe('nobody votes', () => {
-  const questions = [prepare(ballot(1, 'a')), accept(ballot(1, 'a'), documentOf('a'))];
+describe('who may vote', () => {
+  const requests = [prepare(ballot(1, 'a')), accept(ballot(1, 'a'), documentOf('a'))];
 
   function expectNoVote(node: Node, verdict: string): void {
-    for (const question of questions) {
-      expect(node.hears('a', question)).toEqual({ letters: [], chosen: undefined, verdict });
+    for (const request of requests) {
+      expect(node.receive('a', request)).toEqual({ outbound: [], chosen: undefined, verdict });
     }
-    expect(node.choice.tick(10_000).letters).toEqual([]);
+    expect(node.paxos.tick(10_000).outbound).toEqual([]);
     expect(node.store.writes).toBe(0);
   }
 
-  it('who has lost the disk that the topology names; nor does it propose', () => {
+  it('a node that has lost the disk named in the topology neither votes nor proposes', () => {
     const node = new Node('c', BASE, 'f'.repeat(32));
     expectNoVote(node, 'abstained');
-    expect(node.choice.propose(next('c'), 0).refused).toBe('not_a_voter');
-    // It learns what the others chose like anybody.
-    expect(node.hears('a', { kind: 'epochChosen', of: OF, document: documentOf('a') }).chosen).toBeDefined();
+    expect(node.paxos.propose(next('c'), 0).refused).toBe('not_a_voter');
+    // The node still learns what the others chose.
+    expect(
+      node.receive('a', { kind: 'epochChosen', of: BASE_INSTANCE, document: documentOf('a') }).chosen,
+    ).toBeDefined();
   });
 
-  it('who is not a member', () => {
+  it('a node that is not a member neither votes nor proposes', () => {
     const node = new Node('d');
     expectNoVote(node, 'abstained');
-    expect(node.choice.propose(next('d'), 0).refused).toBe('not_a_voter');
+    expect(node.paxos.propose(next('d'), 0).refused).toBe('not_a_voter');
   });
 
   it.each([
     ['joining', 'abstained', 'not_a_voter'],
     ['leaving', 'taken', undefined],
-  ] as const)('who is joining; who is leaving does (%s)', (state, verdict, refusal) => {
+  ] as const)('a leaving member votes and a joining member does not (%s)', (state, verdict, refusal) => {
     const members = BASE.members.map((member) => (member.name === 'c' ? { ...member, state } : member));
     const base = { ...BASE, members };
     const node = new Node('c', base);
-    const question: EpochMessage = { kind: 'epochPrepare', of: aboutOf(base), ballot: ballot(1, 'a') };
-    expect(node.hears('a', question).verdict).toBe(verdict);
-    expect(node.choice.propose({ ...next('c') }, 0).refused).toBe(refusal);
+    const request: EpochMessage = { kind: 'epochPrepare', of: instanceOf(base), ballot: ballot(1, 'a') };
+    expect(node.receive('a', request).verdict).toBe(verdict);
+    expect(node.paxos.propose({ ...next('c') }, 0).refused).toBe(refusal);
   });
 
-  it('who is at an earlier epoch, or has no topology yet', () => {
+  it('a node in an earlier epoch, or without a topology, does not vote', () => {
     const behind = new Node('c', topologyOf(NAMES, 1));
-    const of = aboutOf(topologyOf(NAMES, 2));
+    const of = instanceOf(topologyOf(NAMES, 2));
     const document = encodeTopology(topologyOf(NAMES, 3));
-    for (const question of questions.map((message) => ({ ...message, of, document }))) {
-      expect(behind.hears('a', question as EpochMessage)).toMatchObject({ verdict: 'ahead', letters: [] });
+    for (const request of requests.map((message) => ({ ...message, of, document }))) {
+      expect(behind.receive('a', request as EpochMessage)).toMatchObject({ verdict: 'ahead', outbound: [] });
     }
     expect(behind.store.writes).toBe(0);
     const empty = new TopologyPaxos({ store: new MemoryStore(), self: 'c', random: () => 0 });
-    expect(empty.receive('a', prepare(ballot(1, 'a')), 0)).toMatchObject({ verdict: 'ahead', letters: [] });
+    expect(empty.receive('a', prepare(ballot(1, 'a')), 0)).toMatchObject({ verdict: 'ahead', outbound: [] });
     expect(empty.propose(next('c'), 0).refused).toBe('no_topology');
-    expect(empty.tick(10_000).letters).toEqual([]);
+    expect(empty.tick(10_000).outbound).toEqual([]);
   });
 
-  it('who has another document of that epoch', () => {
+  it('a node with a different topology for the same epoch does not vote', () => {
     expectNoVote(new Node('c', topologyOf(['a', 'b', 'c', 'x'])), 'other_topology');
   });
 
-  it('whose disk is full, as long as it is', () => {
+  it('a node does not vote while its disk is full', () => {
     const node = new Node('c');
     node.store.readOnly = true;
     expectNoVote(node, 'abstained');
-    expect(node.choice.propose(next('c'), 0).refused).toBe('read_only');
+    expect(node.paxos.propose(next('c'), 0).refused).toBe('read_only');
     node.store.readOnly = false;
-    expect(node.hears('a', prepare(ballot(1, 'a'))).verdict).toBe('taken');
+    expect(node.receive('a', prepare(ballot(1, 'a'))).verdict).toBe('taken');
   });
 });
 
-describe('a document that may not follow', () => {
+describe('invalid successor documents', () => {
   const [first, ...others] = BASE.members;
   const WRONG: readonly (readonly [string, Topology, RegExp])[] = [
     ['of the same epoch', topologyOf(NAMES, 1), /does not follow/],
     ['of a later epoch', topologyOf(NAMES, 3), /does not follow/],
     ['of another cluster', { ...next('a'), cluster: 'other' }, /another cluster/],
-    ['of another incarnation', { ...next('a'), generation: 'incarnation-0002' }, /another cluster/],
+    ['of another cluster generation', { ...next('a'), generation: 'incarnation-0002' }, /another cluster/],
     ['without members', { ...next('a'), members: [] }, /no members/],
     ['with members out of order', { ...next('a'), members: [...others, must(first, 'one')] }, /order/],
-    ['with an owner that is no member', { ...next('a'), owners: [[0, 1, 9]] }, /owner/],
+    ['with an owner that is not a member', { ...next('a'), owners: [[0, 1, 9]] }, /owner/],
     [
-      'without anybody to vote on what follows it',
+      'without voters',
       {
         ...next('a'),
         members: next('a').members.map((member) => ({ ...member, state: 'joining' as const })),
@@ -114,54 +116,56 @@ describe('a document that may not follow', () => {
     ],
   ];
 
-  it.each(WRONG)('%s is refused by every acceptor, and changes nothing', (_, topology, reason) => {
+  it.each(WRONG)('a document %s is rejected by an acceptor and changes nothing', (_, topology, reason) => {
     const node = new Node('c');
     const document = encodeTopology(topology);
     const held = { ballot: ballot(1, 'b'), document };
-    node.choice.propose(next('c'), 0);
+    node.paxos.propose(next('c'), 0);
     const { writes } = node.store;
-    expect(() => node.hears('a', accept(ballot(2, 'a'), document))).toThrow(DecodeError);
-    expect(() => node.hears('a', accept(ballot(2, 'a'), document))).toThrow(reason);
-    expect(() => node.hears('b', promise(ballot(1, 'c'), held))).toThrow(reason);
-    expect(() => node.hears('b', { kind: 'epochChosen', of: OF, document })).toThrow(reason);
+    expect(() => node.receive('a', accept(ballot(2, 'a'), document))).toThrow(DecodeError);
+    expect(() => node.receive('a', accept(ballot(2, 'a'), document))).toThrow(reason);
+    expect(() => node.receive('b', promise(ballot(1, 'c'), held))).toThrow(reason);
+    expect(() => node.receive('b', { kind: 'epochChosen', of: BASE_INSTANCE, document })).toThrow(reason);
     expect(node.store.writes).toBe(writes);
     expect(node.vote()).toEqual({ promised: ballot(1, 'c'), accepted: undefined });
-    // Nobody was counted with it.
-    expect(said(node.hears('a', promise(ballot(1, 'c'))))[0]).toMatchObject({ document: documentOf('c') });
+    // The rejected promise was not counted.
+    expect(sentMessages(node.receive('a', promise(ballot(1, 'c'))))[0]).toMatchObject({
+      document: documentOf('c'),
+    });
   });
 
-  it.each(WRONG)('%s is not proposed', (_, topology, reason) => {
+  it.each(WRONG)('a document %s is not proposed', (_, topology, reason) => {
     const node = new Node('a');
-    const { refused: refusal, letters } = node.choice.propose(topology, 0);
+    const { refused: refusal, outbound } = node.paxos.propose(topology, 0);
     expect(refusal).toMatchObject({ unsound: expect.stringMatching(reason) as string });
-    expect([letters, node.store.writes, node.choice.proposal]).toEqual([[], 0, 'none']);
+    expect([outbound, node.store.writes, node.paxos.proposal]).toEqual([[], 0, 'none']);
   });
 
   it.each([
-    ['a name that no node has', { name: 'A B' }],
-    ['a zone of no length that fits', { zone: 'z'.repeat(64) }],
-    ['a weight that the wire would cut to a sound one', { weight: 257 }],
-  ])('because of %s is not proposed', (_, change) => {
+    ['an invalid node name', { name: 'A B' }],
+    ['an overlong zone', { zone: 'z'.repeat(64) }],
+    ['a weight that encoding would wrap to a valid one', { weight: 257 }],
+  ])('a document with %s is not proposed', (_, change) => {
     const node = new Node('a');
     const members = next('a').members.map((member, i) => (i === 0 ? { ...member, ...change } : member));
-    const { refused: refusal } = node.choice.propose({ ...next('a'), members }, 0);
+    const { refused: refusal } = node.paxos.propose({ ...next('a'), members }, 0);
     expect(refusal).toHaveProperty('unsound');
   });
 
-  it('is what damage makes of one, or another sound one: no third thing is ever accepted', () => {
-    let [refusals, sound] = [0, 0];
+  it('a document with a flipped bit is either rejected or is another valid successor', () => {
+    let [refusals, valid] = [0, 0];
     for (const document of bitFlips(documentOf('a'), 200)) {
       const node = new Node('c');
-      const answer = readOrRefusal(() => node.hears('a', accept(ballot(1, 'a'), document)));
-      if (answer instanceof DecodeError) {
+      const outcome = readOrRefusal(() => node.receive('a', accept(ballot(1, 'a'), document)));
+      if (outcome instanceof DecodeError) {
         refusals++;
         expect(node.store.writes).toBe(0);
         continue;
       }
-      // It would have this very node lose its disk.
-      if (new Voters(ringOf(BASE)).takenForDead(document) === 'c') continue;
-      sound++;
-      const { document: stored } = must(node.vote().accepted, 'it was accepted');
+      // This document replaces the acceptor's own disk, so the acceptor abstains.
+      if (new Voters(ringOf(BASE)).replacedMember(document) === 'c') continue;
+      valid++;
+      const { document: stored } = must(node.vote().accepted, 'the document was accepted');
       expect(stored).toEqual(document);
       const topology = decodeTopology(stored);
       expect([topology.epoch, topology.cluster, validateTopology(topology)]).toEqual([
@@ -170,6 +174,6 @@ describe('a document that may not follow', () => {
         undefined,
       ]);
     }
-    expect(Math.min(refusals, sound)).toBeGreaterThan(100);
+    expect(Math.min(refusals, valid)).toBeGreaterThan(100);
   });
 });

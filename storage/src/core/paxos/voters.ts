@@ -10,21 +10,24 @@ import {
   votersOf,
 } from '@circlet/shared/ring/topology.ts';
 
-/** Who votes on what follows a topology, and what may follow it at all. */
+/**
+ * The fixed terms of one Paxos instance: which members vote on the successor of a topology, and which
+ * documents are valid successors.
+ */
 export class Voters {
   readonly of: SuccessionOf;
-  /** Members that have joined, sorted by name. */
-  readonly voters: readonly string[];
+  /** The names of the members that have finished joining, sorted. */
+  readonly names: readonly string[];
   readonly majority: number;
   private readonly ring: Ring;
-  /** The last document found sound: most messages of a choice carry the same one. */
-  private sound: { readonly document: Uint8Array; readonly topology: Topology } | undefined;
+  /** A cache of the last valid document, because most messages of an instance carry the same one. */
+  private lastValid: { readonly document: Uint8Array; readonly topology: Topology } | undefined;
 
   constructor(ring: Ring) {
     this.ring = ring;
     this.of = { epoch: ring.topology.epoch, topology: ring.digest };
-    this.voters = votersOf(ring.topology).map(({ name }) => name);
-    this.majority = Math.floor(this.voters.length / 2) + 1;
+    this.names = votersOf(ring.topology).map(({ name }) => name);
+    this.majority = Math.floor(this.names.length / 2) + 1;
   }
 
   get members(): readonly string[] {
@@ -36,50 +39,59 @@ export class Voters {
   }
 
   isVoter(name: string): boolean {
-    return this.voters.includes(name);
+    return this.names.includes(name);
   }
 
-  /** A vote is the disk's: another one under the same name knows nothing of what was promised. */
-  admits(name: string, disk: string): boolean {
+  /**
+   * Returns whether this node may vote with this disk. A vote belongs to the disk: a new disk under the same
+   * name has lost its promises.
+   */
+  mayVote(name: string, disk: string): boolean {
     return this.isVoter(name) && this.ring.member(name)?.disk === disk;
   }
 
-  /** The topology that a document is. Throws {@link DecodeError} on anything that may not follow this one. */
+  /**
+   * Decodes a document. Throws {@link DecodeError} if it is not a valid successor of the current topology.
+   */
   successor(document: Uint8Array): Topology {
-    if (this.sound !== undefined && equalBytes(this.sound.document, document)) return this.sound.topology;
+    if (this.lastValid !== undefined && equalBytes(this.lastValid.document, document))
+      return this.lastValid.topology;
     const topology = decodeTopology(document);
     const { cluster, generation, epoch } = this.ring.topology;
     if (topology.cluster !== cluster || topology.generation !== generation)
       throw new DecodeError('a document of another cluster');
     if (topology.epoch !== epoch + 1)
       throw new DecodeError(`epoch ${topology.epoch} does not follow ${epoch}`);
-    // Nobody could ever choose what follows it.
+    // No later topology could ever be chosen.
     if (votersOf(topology).length === 0) throw new DecodeError('a document without voters');
-    this.sound = { document: document.slice(), topology };
+    this.lastValid = { document: document.slice(), topology };
     return topology;
   }
 
-  /** The topology as it is, as the next epoch: it ends a choice that somebody has begun. */
+  /**
+   * The current topology with the next epoch number. Proposing it completes an instance that another proposer
+   * abandoned.
+   */
   get unchanged(): Uint8Array {
     return this.documentOf(successorOf(this.ring.topology));
   }
 
-  /** The member whose place another disk is to have. */
-  takenForDead(document: Uint8Array): string | undefined {
+  /** Returns the member whose disk the document replaces, and which it therefore presumes dead. */
+  replacedMember(document: Uint8Array): string | undefined {
     const next = this.successor(document).members;
     const { members } = this.ring.topology;
-    // Fewer are left when one goes of its own accord.
+    // A member that leaves voluntarily shrinks the list, and is not presumed dead.
     if (next.length !== members.length) return undefined;
     return members.find(({ disk }) => next.every((of) => of.disk !== disk))?.name;
   }
 
-  /** The document of a topology. Throws {@link DecodeError} on one that may not follow this one. */
+  /** Encodes a topology. Throws {@link DecodeError} if it is not a valid successor of the current one. */
   documentOf(topology: Topology): Uint8Array {
-    const flaw = validateTopology(topology);
-    if (flaw !== undefined) throw new DecodeError(flaw);
+    const problem = validateTopology(topology);
+    if (problem !== undefined) throw new DecodeError(problem);
     try {
       const document = encodeTopology(topology);
-      // As they will read it.
+      // Validate the encoded form, as the acceptors will.
       this.successor(document);
       return document;
     } catch (error) {

@@ -12,7 +12,7 @@ import type { Member, Ring, Topology } from '@circlet/shared/ring/topology.ts';
 import type { Trees } from '../anti-entropy/trees.ts';
 import { log, send, toPeer, type Step } from '../effects.ts';
 import { TopologyPaxos } from '../paxos/topology-paxos.ts';
-import type { Outcome } from '../paxos/contract.ts';
+import type { PaxosOutcome } from '../paxos/contract.ts';
 import type { Gossip } from '../cluster/gossip.ts';
 import type { Pruner } from '../reaping/pruner.ts';
 import type { Replicas } from '../replica/replicas.ts';
@@ -392,8 +392,8 @@ export class Reconfiguration {
     return this.came(step, outcome);
   }
 
-  private came(step: Step, { letters, chosen }: Outcome): Topology | undefined {
-    for (const { to, message } of letters) step.effects.push(send({ role: 'storage', name: to }, message));
+  private came(step: Step, { outbound, chosen }: PaxosOutcome): Topology | undefined {
+    for (const { to, message } of outbound) step.effects.push(send({ role: 'storage', name: to }, message));
     // It is told again when there is room.
     return this.options.store.readOnly ? undefined : chosen;
   }
