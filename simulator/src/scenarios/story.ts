@@ -316,7 +316,7 @@ export class Story {
   ): string {
     const hash = (...parts: (string | number)[]) =>
       latin1(siphash(this.world.clusterKey, new TextEncoder().encode(parts.join('|'))), 0, 8);
-    const content = hash('content', body.length, crc32(body), JSON.stringify(context ?? null));
+    const content = hash('content', body.length, crc32(body), JSON.stringify(context ?? null, withoutKeys));
     if (sequence !== undefined)
       return sequencedId(hash('writer', latin1(key), idempotencyKey), sequence, content);
     return hash('key', latin1(key), idempotencyKey, String(deleted)) + content;
@@ -363,4 +363,9 @@ export function valueOf({ body, check }: Sibling, bytesMax = 40): string {
 
 function describe(response: Answer): string {
   return response.kind === 'failed' ? JSON.stringify(response.failure) : response.kind;
+}
+
+/** A JSON replacer that drops field names, so that renaming a field does not change what a seed does. */
+function withoutKeys(_key: string, value: unknown): unknown {
+  return typeof value === 'object' && value !== null ? Object.values(value) : value;
 }
