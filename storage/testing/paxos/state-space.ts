@@ -180,7 +180,7 @@ class Space {
     const happening = this.eventOf(event, pod.name);
     const { sent, voted } =
       happening === undefined
-        ? { said: [], voted: undefined }
+        ? { sent: [], voted: undefined }
         : pod.handle(happening, event === TICK ? LATER_MS : 0);
     let facts: Facts = [];
     for (const { to: name, message } of sent) {

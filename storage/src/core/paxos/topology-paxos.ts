@@ -280,7 +280,7 @@ export class TopologyPaxos {
     this.attempt = undefined;
     out.chosen = currentVoters.successor(document);
     for (const to of currentVoters.members) {
-      if (to !== this.self) out.letters.push({ to, message: { kind: 'epochChosen', of, document } });
+      if (to !== this.self) out.outbound.push({ to, message: { kind: 'epochChosen', of, document } });
     }
     return 'taken';
   }
@@ -357,17 +357,17 @@ export class TopologyPaxos {
    */
   private send(out: OutcomeDraft, to: string, message: EpochMessage, nowMs: number): void {
     if (to === this.self) this.dispatch(out, to, message, nowMs);
-    else out.letters.push({ to, message });
+    else out.outbound.push({ to, message });
   }
 }
 
 interface OutcomeDraft {
-  readonly letters: OutboundMessage[];
+  readonly outbound: OutboundMessage[];
   chosen: Topology | undefined;
 }
 
 function emptyOutcome(): OutcomeDraft {
-  return { letters: [], chosen: undefined };
+  return { outbound: [], chosen: undefined };
 }
 
 /**

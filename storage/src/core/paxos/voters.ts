@@ -82,7 +82,7 @@ export class Voters {
     const { members } = this.ring.topology;
     // A member that leaves voluntarily shrinks the list, and is not presumed dead.
     if (next.length !== members.length) return undefined;
-    return members.find(({ disk }) => next.every((of) => of.disk !== disk))?.name;
+    return members.find(({ disk }) => next.every((member) => member.disk !== disk))?.name;
   }
 
   /** Encodes a topology. Throws {@link DecodeError} if it is not a valid successor of the current one. */

@@ -124,7 +124,7 @@ class Model {
 
   /** Explores every reachable state and returns their number. */
   run(): number {
-    const fresh = { row: NO_ROW, epoch: 1, changedIn: 0, had: NO_ROW };
+    const fresh = { row: NO_ROW, epoch: 1, changedIn: 0, snapshot: NO_ROW };
     this.add({ members: [fresh, fresh, fresh], frames: [], done: 0, chosen: 1 });
     for (let world = this.open.pop(); world !== undefined; world = this.open.pop()) {
       this.check(world);
