@@ -7,17 +7,17 @@ export type StorageTimer =
   | { readonly kind: 'swim'; readonly timer: SwimTimer }
   | { readonly kind: 'founding' }
   | { readonly kind: 'hints' }
-  /** A step of background work, and the monotonic time that it is for. */
+  /** A slice of background work, with the monotonic time at which it was due. */
   | { readonly kind: 'repair' | 'refill'; readonly dueMs: number }
   | { readonly kind: 'readiness' };
 
 export type StorageEvent =
   | HostEvent<StorageTimer>
-  /** The pod is to go for good, when it can: see `membership/drain.ts`. */
+  /** Asks the node to leave the cluster permanently; see `reconfiguration/drain.ts`. */
   | { readonly kind: 'drain' };
 export type StorageEffect = HostEffect<StorageTimer, never>;
 
-/** The event that is being handled: when it came, and what comes of it. */
+/** The handling of one event: the time at which it arrived, and the effects produced so far. */
 export interface Step {
   readonly now: Now;
   readonly effects: StorageEffect[];

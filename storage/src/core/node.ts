@@ -146,7 +146,7 @@ export class StorageNode implements Machine<StorageEvent, StorageEffect>, Step {
         this.changes++;
         if (event.to.role === 'storage') {
           this.gossip.unreachable(this, event.to.name);
-          this.antiEntropy.unreachable(event.to.name);
+          this.antiEntropy.onUnreachable(event.to.name);
         }
         break;
       case 'bus':
@@ -173,7 +173,7 @@ export class StorageNode implements Machine<StorageEvent, StorageEffect>, Step {
 
   /** What a pod that is to go for good does or waits for; undefined for any other. */
   get draining(): string | undefined {
-    return this.drain.step;
+    return this.drain.status;
   }
 
   private get isMember(): boolean {
@@ -231,9 +231,9 @@ export class StorageNode implements Machine<StorageEvent, StorageEffect>, Step {
       changed: (at, was, is) => trees.changed(at, was, is),
       replaced: (at) => {
         trees.replaced(at);
-        this.antiEntropy.replaced(at.prefix);
+        this.antiEntropy.onCorruptRowReplaced(at.prefix);
       },
-      suspect: (at, { monoMs }) => this.antiEntropy.found(at.prefix, monoMs),
+      suspect: (at, { monoMs }) => this.antiEntropy.onCorruptRow(at.prefix, monoMs),
     });
     this.exchange.adopt(this.hints);
     this.loss.adopt(this.hints);
@@ -299,7 +299,7 @@ export class StorageNode implements Machine<StorageEvent, StorageEffect>, Step {
         this.reconfiguration.step(this, timer.dueMs);
         break;
       case 'repair':
-        this.antiEntropy.step(this, timer.dueMs);
+        this.antiEntropy.runSlice(this, timer.dueMs);
         break;
     }
   }
@@ -307,8 +307,8 @@ export class StorageNode implements Machine<StorageEvent, StorageEffect>, Step {
   private followSuccession(): void {
     const holdsUpMove = this.hints?.blocksMove(this.options.name) ?? false;
     const held = { held: this.hintsHeld, holdsUpMove };
-    const { lacksRows } = this.antiEntropy;
-    this.follow(this.reconfiguration.tick(this, { ...held, lacksRows }, this.gossip));
+    const { needsPreviousOwner } = this.antiEntropy;
+    this.follow(this.reconfiguration.tick(this, { ...held, lacksRows: needsPreviousOwner }, this.gossip));
     this.readiness.setOpen(!this.reconfiguration.isClosed);
     const { ring } = this;
     const { status } = this.gossip;
@@ -321,8 +321,8 @@ export class StorageNode implements Machine<StorageEvent, StorageEffect>, Step {
 
   private get condition(): ReapCondition {
     const { hintsHeld, antiEntropy, folds, readiness } = this;
-    const isSettled = readiness.ready && antiEntropy.isWhole && folds.isDone;
-    return { isSettled, hints: hintsHeld, dead: antiEntropy.dead };
+    const isSettled = readiness.ready && antiEntropy.areTreesBuilt && folds.isDone;
+    return { isSettled, hints: hintsHeld, dead: antiEntropy.reapableRows };
   }
 
   private get hintsHeld(): number {
@@ -405,7 +405,7 @@ export class StorageNode implements Machine<StorageEvent, StorageEffect>, Step {
   private peerMessage(from: FrameHeader, message: Message): void {
     switch (message.kind) {
       case 'heartbeatAck':
-        this.drain.heard(from.name, from.topology, this.ring);
+        this.drain.onHeartbeatAck(from.name, from.topology, this.ring);
         if (from.name === this.options.name && from.boot === this.options.boot)
           this.readiness.onSelfHeartbeatAck();
         return;
@@ -490,7 +490,7 @@ export class StorageNode implements Machine<StorageEvent, StorageEffect>, Step {
 
   /** What only whoever watches this pod wants to know. */
   get figures(): Figures {
-    return { ...this.antiEntropy.figures, hintHolders: this.exchange.hintHolders(this).length };
+    return { ...this.antiEntropy.stats, hintHolders: this.exchange.hintHolders(this).length };
   }
 
   get topology(): Topology | undefined {

@@ -31,13 +31,13 @@ it('a name that a disk has changed is found by the scrub, and given back', () =>
   const store = open();
   const trees = new Trees(store, 1);
   while (!trees.isComplete) trees.build(1_000);
-  const scrubbed = (monoMs: number) => new Scrub(store, trees, 1).step(1_000, { monoMs, wallMs: 0 });
-  const { unnamed, suspects } = scrubbed(0);
-  expect([unnamed.length, suspects]).toEqual([2, []]);
+  const scrubbed = (monoMs: number) => new Scrub(store, trees, 1).runSlice(1_000, { monoMs, wallMs: 0 });
+  const { unindexed, suspects } = scrubbed(0);
+  expect([unindexed.length, suspects]).toEqual([2, []]);
   store.begin();
-  for (const at of unnamed) store.reindex(at);
+  for (const at of unindexed) store.reindex(at);
   store.commit();
-  expect(scrubbed(0).unnamed).toEqual([]);
+  expect(scrubbed(0).unindexed).toEqual([]);
   // The one that the disk has made up leads nowhere.
   expect(store.scanKeys(FIRST, LAST, 1_000)).toEqual(expect.arrayContaining([...names]));
   store.close();

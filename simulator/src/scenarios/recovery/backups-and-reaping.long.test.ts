@@ -118,7 +118,7 @@ describe('backups from before a reap round', () => {
   });
 
   it('are not dropped any further when the only owner dies that has what they have', () => {
-    type Step = (this: ThrottledScan, ...of: Parameters<ThrottledScan['step']>) => void;
+    type Step = (this: ThrottledScan, ...of: Parameters<ThrottledScan['runSlice']>) => void;
     const { step } = ThrottledScan.prototype as { readonly step: Step };
     const story = new Story({ seed: 7, ...options });
     const { world, A, B, C } = story;

@@ -7,12 +7,12 @@ import { after, log, toPeer, type Step } from '../effects.ts';
 import type { Pruner } from '../reaping/pruner.ts';
 import type { Replicas } from '../replica/replicas.ts';
 import { RING_END, type Store } from '../store/store.ts';
-import { Budget, STEP_MS } from '../transfer/budget.ts';
+import { Budget, SLICE_MS } from '../transfer/budget.ts';
 import { rowsAt } from '../transfer/positions.ts';
-import { type Asked, Repairs } from '../scrub/repairs.ts';
+import { type RepairRequest, Repairs } from '../scrub/repairs.ts';
 import { isSuspect, Scrub } from '../scrub/scrub.ts';
 import { Trees } from './trees.ts';
-import { type TreeMessage, Walk } from './merkle-exchange.ts';
+import { type TreeMessage, MerkleExchange } from './merkle-exchange.ts';
 
 export type AntiEntropyMessage = TreeMessage | MessageOf<'rowsRequest'> | MessageOf<'rowsResponse'>;
 
@@ -28,311 +28,336 @@ export function isAntiEntropyMessage(message: Message): message is AntiEntropyMe
   return KINDS.includes(message.kind);
 }
 
-/** What background repair may cost. */
+/** Limits on background repair. */
 export interface RepairOptions {
-  /** How often one of the other owners is told what we have, milliseconds. */
+  /** Interval between rounds. Each round sends Merkle roots to one other owner. */
   readonly everyMs: number;
-  /** What may be sent to repair others, bytes a second. */
+  /** Bandwidth for repairing other owners. */
   readonly bytesPerSecond: number;
-  /** Rows that are read again to verify them, a second. */
+  /** Rate at which the scrub verifies stored rows. */
   readonly scrubRowsPerSecond: number;
-  /** How far apart reap rounds are at least, milliseconds; undefined: this node calls for none. */
+  /** Minimum interval between reap rounds. If undefined, this node starts none. */
   readonly reapEveryMs?: number | undefined;
 }
 
 export interface AntiEntropyOptions {
   readonly name: string;
   readonly store: Store;
-  /** Undefined: nothing is begun here, and others are still answered. */
+  /** If undefined, this node starts no repair but still responds to its peers. */
   readonly repair: RepairOptions | undefined;
 }
 
-/** What there is of it in one topology. */
-interface Parts {
+/** The state that belongs to one topology. */
+interface TopologyState {
   readonly ring: Ring;
   readonly trees: Trees;
   readonly scrub: Scrub;
-  readonly walk: Walk;
+  readonly exchange: MerkleExchange;
 }
 
 /**
- * Makes the owners of a vnode equal, whatever they missed: every few seconds one of the others is told the hashes of what both
- * own, and a walk down the trees finds the rows that differ. What is sent is a state to merge, as everywhere. Beside it, rows
- * that went bad are looked for and repaired. All of it is done in small steps, within a {@link Budget}.
+ * Makes the owners of a vnode converge, whatever writes they missed.
+ *
+ * Every few seconds this node sends the Merkle roots of the shared vnodes to one peer, and a
+ * {@link MerkleExchange} descends the trees to the rows that differ. Those rows are sent as states and
+ * merged. This class also drives the scrub, the repair of corrupt rows, and pruning after a reap round. All
+ * of it runs in small slices within a {@link Budget}.
  */
 export class AntiEntropy {
-  /** Rows since the process began: compared one by one, and those that had something new. */
-  readonly figures = { compared: 0, repaired: 0 };
+  /** Rows compared individually since boot, and rows that gained something from a peer. */
+  readonly stats = { compared: 0, repaired: 0 };
   private readonly options: AntiEntropyOptions;
   private readonly replicas: Replicas;
-  private readonly folds: Pruner;
+  private readonly pruner: Pruner;
   private readonly budget: Budget;
   private readonly repairs: Repairs;
-  private parts: Parts | undefined;
-  private isStepDue = false;
-  /** The last part of a step was work on a difference, not on the trees. */
-  private hasWorked = false;
-  /** Of the time between two rounds: nodes that start together do not go on together. */
-  private readonly firstRoundAt: number;
+  private state: TopologyState | undefined;
+  private isSliceScheduled = false;
+  /** Whether the last unit of work was an exchange task rather than building the trees. */
+  private didExchangeLast = false;
+  /** A random fraction of the round interval, so that nodes that start together do not stay in step. */
+  private readonly firstRoundFraction: number;
   private nextRoundMs: number | undefined;
-  /** When it was last the turn of each of the others. */
-  private readonly toldMs = new Map<string, number>();
+  /** When this node last started a round with each peer. */
+  private readonly lastRoundMs = new Map<string, number>();
 
-  /** `random` is in [0, 1). */
-  constructor(options: AntiEntropyOptions, replicas: Replicas, folds: Pruner, random: () => number) {
+  /** `random` returns numbers in [0, 1). */
+  constructor(options: AntiEntropyOptions, replicas: Replicas, pruner: Pruner, random: () => number) {
     this.options = options;
     this.replicas = replicas;
-    this.folds = folds;
-    this.budget = new Budget(options.repair?.bytesPerSecond ?? ANSWERS_BYTES_PER_SECOND);
+    this.pruner = pruner;
+    this.budget = new Budget(options.repair?.bytesPerSecond ?? RESPONSE_BYTES_PER_SECOND);
     this.repairs = new Repairs(Math.floor(random() * 2 ** 40));
-    this.firstRoundAt = random();
+    this.firstRoundFraction = random();
   }
 
-  /** The trees, for whoever writes rows. */
+  /** Switches to a new topology. Returns the trees, which every row write must update. */
   adopt(ring: Ring): Trees {
     const { name, store } = this.options;
-    // Another cluster of our name can have other vnodes.
-    const before = this.parts?.ring.vnodes === ring.vnodes ? this.parts : undefined;
+    // Another generation of the cluster can have a different number of vnodes.
+    const before = this.state?.ring.vnodes === ring.vnodes ? this.state : undefined;
     const trees = before?.trees ?? new Trees(store, ring.vnodes);
     const scrub = before?.scrub ?? new Scrub(store, trees, ring.vnodes);
-    this.repairs.askAnew();
-    const walk = new Walk(name, store, this.budget, ring, trees, (prefix, nowMs) =>
-      this.found(prefix, nowMs),
+    this.repairs.restartRequests();
+    const exchange = new MerkleExchange(name, store, this.budget, ring, trees, (prefix, nowMs) =>
+      this.onCorruptRow(prefix, nowMs),
     );
-    this.parts = { ring, trees, scrub, walk };
+    this.state = { ring, trees, scrub, exchange };
     return trees;
   }
 
-  /** Whether every row is counted. */
-  get isWhole(): boolean {
-    return this.parts?.trees.isComplete === true;
+  /** Whether the trees cover every row. */
+  get areTreesBuilt(): boolean {
+    return this.state?.trees.isComplete === true;
   }
 
-  /** Rows went bad here that are still to come from whoever had the slot, and is about to drop them. */
-  get lacksRows(): boolean {
+  /**
+   * Whether a corrupt row must still be fetched from its slot's previous owner, which drops it when the move
+   * ends.
+   */
+  get needsPreviousOwner(): boolean {
     const { repair, name } = this.options;
-    const ring = this.parts?.ring;
+    const ring = this.state?.ring;
     if (repair === undefined || ring?.topology.move?.phase !== 'switching') return false;
-    return this.repairs.areMissing((prefix) => {
+    return this.repairs.awaitsPreviousOwner((prefix) => {
       const { vnode } = rangeOf(prefix, 0, ring.vnodes);
       return ring.isOwner(vnode, name) ? ring.transitionReplicas(vnode)[ring.slotOf(vnode, name)] : undefined;
     });
   }
 
-  /** Rows with something that a reap round would take away, as far as the scrub has seen. */
-  get dead(): number {
-    return this.parts?.scrub.dead ?? 0;
+  /** The number of rows with something to reap, as far as the scrub has seen. */
+  get reapableRows(): number {
+    return this.state?.scrub.reapableRows ?? 0;
   }
 
-  /** The process is about to stop, and this turn is its last. */
+  /** Saves the trees. Call it in the last commit before a clean stop. */
   save(): void {
-    if (!this.options.store.readOnly) this.parts?.trees.save();
+    if (!this.options.store.readOnly) this.state?.trees.save();
   }
 
-  /** A row was met that is damaged, or in the place of one that was. */
-  found(prefix: number, nowMs: number): void {
-    this.repairs.found(prefix, nowMs);
+  /** Schedules the repair of a row that is corrupt, or that replaced a corrupt row. */
+  onCorruptRow(prefix: number, nowMs: number): void {
+    this.repairs.add(prefix, nowMs);
   }
 
-  /** Something was written in the place of a damaged row. */
-  replaced(prefix: number): void {
-    this.repairs.replaced(prefix);
+  /** Records that a corrupt row was overwritten. */
+  onCorruptRowReplaced(prefix: number): void {
+    this.repairs.onReplaced(prefix);
   }
 
-  /** The bus found nobody who listens under this name. */
-  unreachable(peer: string): void {
-    this.parts?.walk.drop(peer);
+  /** Drops the pending work for a peer that has no subscriber on the bus. */
+  onUnreachable(peer: string): void {
+    this.state?.exchange.drop(peer);
   }
 
-  /** Once a second, in a pod that is ready. */
+  /** Runs once a second while the node is ready. */
   tick(step: Step, isAlive: (name: string) => boolean): void {
-    const { parts } = this;
+    const { state } = this;
     const { repair } = this.options;
-    if (parts === undefined) return;
+    if (state === undefined) return;
     if (repair === undefined) {
-      // Others compare themselves and take part in reap rounds: what these leave has to be folded, or nobody is told a row.
-      this.wake(step, parts);
+      // This node still takes part in reap rounds, and sends peers no rows until it has pruned after one.
+      this.scheduleSlice(step, state);
       return;
     }
     const { monoMs } = step.now;
-    this.nextRoundMs ??= monoMs + repair.everyMs * this.firstRoundAt;
+    this.nextRoundMs ??= monoMs + repair.everyMs * this.firstRoundFraction;
     if (monoMs >= this.nextRoundMs) {
-      // After a standstill there is one round, not all that were missed.
+      // After a pause, run one round rather than every missed one.
       this.nextRoundMs = Math.max(this.nextRoundMs + repair.everyMs, monoMs);
-      this.beginRound(step, parts, isAlive);
+      this.beginRound(step, state, isAlive);
     }
-    this.scrub(step, parts, repair);
-    this.askForRepairs(step, parts);
-    this.wake(step, parts);
+    this.scrub(step, state, repair);
+    this.requestRepairs(step, state);
+    this.scheduleSlice(step, state);
   }
 
-  /** The time of a step that was asked for has come. */
-  step(step: Step, dueMs: number): void {
-    this.isStepDue = false;
-    const { budget, parts } = this;
-    if (parts === undefined) return;
+  /** Runs the slice of background work that was scheduled for `dueMs`. */
+  runSlice(step: Step, dueMs: number): void {
+    this.isSliceScheduled = false;
+    const { budget, state } = this;
+    if (state === undefined) return;
     budget.begin(step.now.monoMs, dueMs);
-    while (!budget.isSpent && this.isBusy(parts)) {
-      // By turns: what is counted already can be repaired while the rest is.
-      const builds = !parts.trees.isComplete && (this.hasWorked || !parts.walk.isBusy);
-      if (builds) this.build(step, parts);
-      else if (this.folds.isRunning)
-        budget.read(this.folds.runSlice(BUILD_ROWS, (at) => this.replicas.pruneIfDue(at)));
-      else parts.walk.work(step);
-      this.hasWorked = !builds;
+    while (!budget.isSpent && this.isBusy(state)) {
+      // Alternate, so that vnodes whose trees are built can be repaired while the others are being built.
+      const builds = !state.trees.isComplete && (this.didExchangeLast || !state.exchange.isBusy);
+      if (builds) this.build(step, state);
+      else if (this.pruner.isRunning)
+        budget.read(this.pruner.runSlice(BUILD_ROWS, (at) => this.replicas.pruneIfDue(at)));
+      else state.exchange.runTask(step);
+      this.didExchangeLast = !builds;
     }
-    this.wake(step, parts);
+    this.scheduleSlice(step, state);
   }
 
-  /** From a member of the topology. Throws {@link DecodeError} before anything is changed. */
+  /** Handles a message from a member. Throws {@link DecodeError} before changing anything. */
   receive(step: Step, peer: string, message: AntiEntropyMessage): void {
-    const { parts } = this;
-    if (parts === undefined) return;
-    check(message, parts.ring.vnodes);
-    // Its trees have what others have forgotten already: what they compare would come back.
-    if (!this.folds.isDone && isAboutTrees(message)) return;
-    // So would rows, and whoever lacks some asks again.
-    if (this.folds.isRunning && message.kind === 'rowsRequest') return;
+    const { state } = this;
+    if (state === undefined) return;
+    validate(message, state.ring.vnodes);
+    // Until pruning is done, our trees include what peers have already pruned. Comparing would bring it back.
+    if (!this.pruner.isDone && isTreeMessage(message)) return;
+    // Sending rows would bring it back too. The requester retries.
+    if (this.pruner.isRunning && message.kind === 'rowsRequest') return;
     if (message.kind === 'rowsResponse') {
-      this.take(step, peer, parts, message);
+      this.mergeRows(step, peer, state, message);
     } else {
-      const { walk } = parts;
-      if (message.kind === 'treeRows') this.figures.compared += message.rows.length;
+      const { exchange } = state;
+      if (message.kind === 'treeRows') this.stats.compared += message.rows.length;
       if (message.kind === 'rowsRequest')
-        walk.add({ kind: 'give', peer, id: message.id, prefixes: message.prefixes, more: message.id === 0 });
+        exchange.add({
+          kind: 'send',
+          peer,
+          id: message.id,
+          prefixes: message.prefixes,
+          more: message.id === 0,
+        });
       else if (message.kind === 'treeRoots')
-        walk.add({ kind: 'round', peer, roots: message.roots, sinceMs: step.now.monoMs });
-      else walk.add({ kind: 'compare', peer, message });
+        exchange.add({ kind: 'round', peer, roots: message.roots, sinceMs: step.now.monoMs });
+      else exchange.add({ kind: 'compare', peer, message });
     }
-    this.wake(step, parts);
+    this.scheduleSlice(step, state);
   }
 
-  private beginRound(step: Step, { ring, walk }: Parts, isAlive: (name: string) => boolean): void {
+  private beginRound(
+    step: Step,
+    { ring, exchange }: TopologyState,
+    isAlive: (name: string) => boolean,
+  ): void {
     const { name, store } = this.options;
-    if (!this.folds.isDone || store.readOnly) return;
+    if (!this.pruner.isDone || store.readOnly) return;
     const { monoMs } = step.now;
     const peers = ring.topology.members.map((member) => member.name);
-    const others = peers.filter((peer) => peer !== name && isAlive(peer) && walk.isWith(peer));
-    const sinceMs = (peer: string) => this.toldMs.get(peer) ?? 0;
-    // Whoever was away comes first: it may have missed the most.
+    const others = peers.filter((peer) => peer !== name && isAlive(peer) && exchange.sharesVnodesWith(peer));
+    const sinceMs = (peer: string) => this.lastRoundMs.get(peer) ?? 0;
+    // The peer that has waited longest goes first, because it may have missed the most.
     const [peer] = others.toSorted((a, b) => sinceMs(a) - sinceMs(b));
     if (peer === undefined) return;
-    // Its turn it was, also when all is being compared already: two that fill a third would both send everything.
-    this.toldMs.set(peer, monoMs);
-    const roots = walk.rootsFor(peer, monoMs);
+    // Record the round even if no roots are sent. Otherwise two nodes that fill a third would both send
+    // everything.
+    this.lastRoundMs.set(peer, monoMs);
+    const roots = exchange.rootsFor(peer, monoMs);
     if (roots !== undefined) step.effects.push(toPeer(peer, roots));
   }
 
-  private wake(step: Step, parts: Parts): void {
-    if (this.isStepDue || !this.isBusy(parts)) return;
-    this.isStepDue = true;
-    step.effects.push(after(STEP_MS, { kind: 'repair', dueMs: step.now.monoMs + STEP_MS }));
+  private scheduleSlice(step: Step, state: TopologyState): void {
+    if (this.isSliceScheduled || !this.isBusy(state)) return;
+    this.isSliceScheduled = true;
+    step.effects.push(after(SLICE_MS, { kind: 'repair', dueMs: step.now.monoMs + SLICE_MS }));
   }
 
-  private isBusy({ trees, walk }: Parts): boolean {
-    return walk.isBusy || !trees.isComplete || this.folds.isRunning;
+  private isBusy({ trees, exchange }: TopologyState): boolean {
+    return exchange.isBusy || !trees.isComplete || this.pruner.isRunning;
   }
 
-  private build(step: Step, { trees }: Parts): void {
+  private build(step: Step, { trees }: TopologyState): void {
     const entries = trees.build(BUILD_ROWS);
     this.budget.read(entries);
-    for (const entry of entries) if (isSuspect(entry)) this.found(entry.at.prefix, step.now.monoMs);
+    for (const entry of entries) if (isSuspect(entry)) this.onCorruptRow(entry.at.prefix, step.now.monoMs);
     if (trees.isComplete)
       step.effects.push(log('info', 'trees_built', { rows: this.options.store.count('rows') }));
   }
 
-  /** Merges what another owner has. */
-  private take(step: Step, from: string, { walk }: Parts, message: MessageOf<'rowsResponse'>): void {
+  /** Merges rows from another owner, and sends back those of which this node has more. */
+  private mergeRows(
+    step: Step,
+    from: string,
+    { exchange }: TopologyState,
+    message: MessageOf<'rowsResponse'>,
+  ): void {
     if (this.options.store.readOnly) return;
-    const taken = this.replicas.mergeFromPeer(step, from, message.entries);
-    if (taken === undefined) return;
-    for (const { prefix, isNew } of taken) walk.heard(prefix, step.now.monoMs, isNew);
-    for (const { entry, prefix, isNew } of taken)
-      if (!isNew && entry.parts === 1) walk.covers(prefix, entry.digest);
-    const repaired = taken.filter(({ isNew }) => isNew).length;
-    this.figures.repaired += repaired;
+    const merged = this.replicas.mergeFromPeer(step, from, message.entries);
+    if (merged === undefined) return;
+    for (const { prefix, isNew } of merged) exchange.onRow(prefix, step.now.monoMs, isNew);
+    for (const { entry, prefix, isNew } of merged)
+      if (!isNew && entry.parts === 1) exchange.markCovered(prefix, entry.digest);
+    const repaired = merged.filter(({ isNew }) => isNew).length;
+    this.stats.repaired += repaired;
     if (repaired > 0) step.effects.push(log('debug', 'rows_repaired', { rows: repaired, from }));
-    const isBeyond = ({ entry, digest }: (typeof taken)[number]) =>
+    const isAheadOfPeer = ({ entry, digest }: (typeof merged)[number]) =>
       entry.part === entry.parts - 1 && digest !== entry.digest;
-    const beyond = message.more ? taken.filter(isBeyond).map(({ prefix }) => prefix) : [];
-    if (beyond.length > 0) walk.add({ kind: 'give', peer: from, id: 0, prefixes: beyond, more: false });
-    if (message.answers !== 0 && taken.length === message.entries.length) this.answered(step, from, message);
+    const ahead = message.more ? merged.filter(isAheadOfPeer).map(({ prefix }) => prefix) : [];
+    if (ahead.length > 0) exchange.add({ kind: 'send', peer: from, id: 0, prefixes: ahead, more: false });
+    if (message.answers !== 0 && merged.length === message.entries.length)
+      this.onRepairPage(step, from, message);
   }
 
-  // ---- rows that went bad ----
+  // ---- corrupt rows ----
 
-  private scrub(step: Step, { scrub }: Parts, { scrubRowsPerSecond }: RepairOptions): void {
+  private scrub(step: Step, { scrub }: TopologyState, { scrubRowsPerSecond }: RepairOptions): void {
     const { monoMs } = step.now;
-    const { suspects, vanished, unnamed } = scrub.step(scrubRowsPerSecond, step.now);
-    for (const prefix of suspects) this.found(prefix, monoMs);
+    const { suspects, vanished, unindexed } = scrub.runSlice(scrubRowsPerSecond, step.now);
+    for (const prefix of suspects) this.onCorruptRow(prefix, monoMs);
     if (vanished > 0) step.effects.push(log('alarm', 'rows_vanished', { leaves: vanished }));
-    if (unnamed.length === 0 || this.options.store.readOnly) return;
-    step.effects.push(log('alarm', 'names_damaged', { names: unnamed.length }));
-    for (const at of unnamed) this.options.store.reindex(at);
+    if (unindexed.length === 0 || this.options.store.readOnly) return;
+    step.effects.push(log('alarm', 'names_damaged', { names: unindexed.length }));
+    for (const at of unindexed) this.options.store.reindex(at);
   }
 
-  private askForRepairs(step: Step, { ring }: Parts): void {
+  private requestRepairs(step: Step, { ring }: TopologyState): void {
     if (this.options.store.readOnly) return;
     const { name } = this.options;
     const othersOf = (prefix: number) => {
       const { vnode } = rangeOf(prefix, 0, ring.vnodes);
       if (ring.slotOf(vnode, name) < 0) return undefined;
-      // Also those whom a slot moves to or from: they may have the only copy that is left.
-      return ring.writeReplicas(vnode).filter((keeper) => keeper !== name);
+      // Include transition replicas: one of them may have the only remaining copy.
+      return ring.writeReplicas(vnode).filter((replica) => replica !== name);
     };
     for (const { prefix, id, others } of this.repairs.due(step.now.monoMs, othersOf)) {
       for (const other of others)
         step.effects.push(toPeer(other, { kind: 'rowsRequest', id, prefixes: [prefix] }));
-      if (others.length === 0) this.heal(step, this.repairs.ended(id));
+      if (others.length === 0) this.completeRepair(step, this.repairs.closeRequest(id));
     }
   }
 
-  private answered(step: Step, from: string, message: MessageOf<'rowsResponse'>): void {
-    if (this.repairs.told(from, message)) this.heal(step, this.repairs.ended(message.answers));
+  private onRepairPage(step: Step, from: string, message: MessageOf<'rowsResponse'>): void {
+    if (this.repairs.onPage(from, message))
+      this.completeRepair(step, this.repairs.closeRequest(message.answers));
   }
 
-  /** Everybody has told what he has of it, if there is anybody. */
-  private heal(step: Step, asked: Asked | undefined): void {
-    if (asked === undefined) return;
-    const { prefix, askedMs } = asked;
+  /** Completes a repair once every other replica has sent its rows at the position. */
+  private completeRepair(step: Step, request: RepairRequest | undefined): void {
+    if (request === undefined) return;
+    const { prefix, requestedMs } = request;
     const rows = rowsAt(this.options.store, prefix);
     const isLost = rows.some(({ kind }) => kind === 'corrupt');
     const lostMs = isLost ? this.repairs.lostSince(prefix, step.now.monoMs) : step.now.monoMs;
-    const waitsFrom = this.replicas.completeRepair(step, rows, askedMs, lostMs);
-    if (waitsFrom !== undefined) this.repairs.waits(prefix, waitsFrom);
-    else this.repairs.done(prefix);
+    const waitsFrom = this.replicas.completeRepair(step, rows, requestedMs, lostMs);
+    if (waitsFrom !== undefined) this.repairs.retryAfterWait(prefix, waitsFrom);
+    else this.repairs.remove(prefix);
   }
 }
 
-function isAboutTrees(message: AntiEntropyMessage): message is TreeMessage {
+function isTreeMessage(message: AntiEntropyMessage): message is TreeMessage {
   return message.kind !== 'rowsRequest' && message.kind !== 'rowsResponse';
 }
 
-/** What the schema cannot say. */
-function check(message: AntiEntropyMessage, vnodes: number): void {
+/** Checks the constraints that the wire schema cannot express. */
+function validate(message: AntiEntropyMessage, vnodes: number): void {
   if (message.kind === 'rowsResponse') {
-    if (!isPage(message)) throw new DecodeError('not a page of an answer');
+    if (!isPage(message)) throw new DecodeError('invalid page number');
   } else if (message.kind === 'rowsRequest') {
     if (message.prefixes.some((prefix) => prefix >= RING_END))
-      throw new DecodeError('a place outside the ring');
-    if (message.id !== 0 && message.prefixes.length !== 1) throw new DecodeError('one place at a time');
+      throw new DecodeError('position outside the ring');
+    if (message.id !== 0 && message.prefixes.length !== 1)
+      throw new DecodeError('a numbered request must name exactly one position');
   } else if (message.kind === 'treeRoots') {
-    if (message.roots.some(({ vnode }) => vnode >= vnodes)) throw new DecodeError('a vnode outside the ring');
+    if (message.roots.some(({ vnode }) => vnode >= vnodes)) throw new DecodeError('vnode outside the ring');
     if (new Set(message.roots.map(({ vnode }) => vnode)).size < message.roots.length)
-      throw new DecodeError('a vnode twice');
+      throw new DecodeError('duplicate vnode');
   } else if (!isRange(message, vnodes)) {
-    throw new DecodeError('a range outside the ring');
+    throw new DecodeError('range outside the ring');
   } else if (
     message.kind === 'treeNodes' &&
     (message.level === LEVEL_MAX || message.hashes.length !== FANOUT)
   ) {
-    throw new DecodeError('not the parts of a range');
+    throw new DecodeError('hashes do not match the children of a range');
   } else if (message.kind === 'treeRows') {
     const [first, end] = prefixesOf(message, vnodes);
     if (message.rows.some(({ offset }) => offset >= end - first))
-      throw new DecodeError('a place outside the range');
+      throw new DecodeError('position outside the range');
   }
 }
 
-const ANSWERS_BYTES_PER_SECOND = 1024 * 1024;
+const RESPONSE_BYTES_PER_SECOND = 1024 * 1024;
 const BUILD_ROWS = 128;

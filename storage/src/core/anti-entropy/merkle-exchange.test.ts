@@ -8,7 +8,7 @@ import { ringOf } from '../../../testing/ring.ts';
 import { Budget } from '../transfer/budget.ts';
 import { fill, keysOf, stateOfBytes } from '../../../testing/rows.ts';
 import { Trees } from './trees.ts';
-import { Walk } from './merkle-exchange.ts';
+import { MerkleExchange } from './merkle-exchange.ts';
 
 const RING = ringOf(['a', 'b', 'c']);
 const KEYS = keysOf(300);
@@ -17,7 +17,7 @@ describe('what a peer says', () => {
   let store: MemoryStore;
   let trees: Trees;
   let budget: Budget;
-  let walk: Walk;
+  let walk: MerkleExchange;
   let turn: Step;
 
   beforeEach(() => {
@@ -26,7 +26,7 @@ describe('what a peer says', () => {
     trees = new Trees(store, RING.vnodes);
     trees.build(1_000);
     budget = new Budget(1024 * 1024);
-    walk = new Walk('a', store, budget, RING, trees, () => undefined);
+    walk = new MerkleExchange('a', store, budget, RING, trees, () => undefined);
     turn = { now: { monoMs: 1_000, wallMs: 1_000 }, effects: [] };
   });
 
@@ -34,7 +34,7 @@ describe('what a peer says', () => {
   function step(): number {
     budget.begin(0, 0);
     let tasks = 0;
-    for (; walk.isBusy && !budget.isSpent; tasks++) walk.work(turn);
+    for (; walk.isBusy && !budget.isSpent; tasks++) walk.runTask(turn);
     return tasks;
   }
 
@@ -51,7 +51,7 @@ describe('what a peer says', () => {
     { brings: 'the old rows of a full disk', isNew: false, compared: [false, true, false] },
   ])('keeps another peer waiting only while it is of use: $brings', ({ isNew, compared }) => {
     const turns = [0, 10_000, 20_000].map((nowMs) => {
-      walk.heard(0, nowMs, isNew);
+      walk.onRow(0, nowMs, isNew);
       return walk.rootsFor('c', nowMs + 1_000)?.roots.some(({ vnode }) => vnode === 0);
     });
     expect(turns).toEqual(compared);
@@ -84,7 +84,7 @@ describe('what a peer says', () => {
     for (; walk.isBusy; parts++) {
       budget.begin(0, 0);
       budget.rows = 30;
-      walk.work(turn);
+      walk.runTask(turn);
     }
     expect(parts).toBeGreaterThan(2);
     const described = turn.effects.map((effect) => (effect.kind === 'send' ? effect.message : undefined));
@@ -99,7 +99,7 @@ describe('what a peer says', () => {
     walk.add({ kind: 'give', peer: 'b', id: 0, prefixes, more: false });
     const told: number[] = [];
     for (; walk.isBusy; turn.effects.length = 0) {
-      walk.work(turn);
+      walk.runTask(turn);
       const messages = turn.effects.map((effect) => (effect.kind === 'send' ? effect.message : undefined));
       told.push(
         messages.reduce((sum, each) => sum + (each?.kind === 'rowsResponse' ? each.entries.length : 0), 0),
@@ -115,7 +115,7 @@ describe('what a peer says', () => {
     );
     for (let id = 1; id <= 100; id++) walk.add({ kind: 'give', peer: 'b', id, prefixes, more: false });
     let asked = 0;
-    for (; walk.isBusy; asked += 64) walk.work(turn);
+    for (; walk.isBusy; asked += 64) walk.runTask(turn);
     expect(asked).toBeGreaterThan(50_000);
     expect(asked).toBeLessThan(70_000);
   });

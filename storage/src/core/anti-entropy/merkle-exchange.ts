@@ -32,43 +32,64 @@ import type { Budget } from '../transfer/budget.ts';
 import {
   dotsIn,
   partsOfEntries,
-  placesIn,
+  groupByPosition,
   rowsAt,
   rowsIn,
-  type Stretch,
-  stretchOf,
+  type KeyRange,
+  scanRange,
 } from '../transfer/positions.ts';
-import { type Compare, type Give, type Reconcile, type Round, type Task, Tasks } from './tasks.ts';
+import {
+  type CompareTask,
+  type SendTask,
+  type ReconcileTask,
+  type RoundTask,
+  type Task,
+  Tasks,
+} from './tasks.ts';
 import { hashOf, type Trees } from './trees.ts';
 
 /**
- * Finds the rows that two owners have otherwise (`protocol/anti-entropy.ts`). What a peer says becomes a task; a task compares
- * it with what is here when its turn comes, and says what is one step nearer to the rows. The last task is done first: the
- * walk goes deep before it goes wide, so that little is waiting however much differs.
+ * Finds and sends the rows in which two owners differ (messages: `protocol/anti-entropy.ts` in shared).
+ *
+ * Each message from a peer becomes a task. A task compares the message with the local data and responds one
+ * level closer to the rows. The newest task runs first, so the descent is depth-first and few tasks are
+ * queued however much differs.
  */
-export class Walk {
+export class MerkleExchange {
   private readonly name: string;
   private readonly store: Store;
   private readonly budget: Budget;
   private readonly ring: Ring;
   private readonly trees: Trees;
-  private readonly damaged: Damaged;
+  private readonly onCorrupt: CorruptRowHandler;
   private readonly peers: ReadonlySet<string>;
   private readonly tasks = new Tasks();
-  /** Vnodes of which a walk is under way, and when it was last heard of. */
-  private readonly walked = new Map<number, number>();
-  /** By vnode, the rounds that have had to wait for a walk since it last brought something new, and since when. */
-  private readonly waiting = new Map<number, Map<RoundOf, number>>();
-  /** By their place, rows of others that had nothing new: one whose disk is full has them for as long as it is. */
+  /** When each vnode last saw exchange activity. */
+  private readonly lastActiveMs = new Map<number, number>();
+  /**
+   * For each vnode, the rounds that were deferred since an exchange last brought new data, and since when.
+   */
+  private readonly deferred = new Map<number, Map<RoundKey, number>>();
+  /**
+   * Hashes of peers' rows that added nothing here, by position. A peer with a full disk keeps offering the
+   * same rows.
+   */
   private readonly covered = new Map<number, string>();
 
-  constructor(name: string, store: Store, budget: Budget, ring: Ring, trees: Trees, damaged: Damaged) {
+  constructor(
+    name: string,
+    store: Store,
+    budget: Budget,
+    ring: Ring,
+    trees: Trees,
+    onCorrupt: CorruptRowHandler,
+  ) {
     this.name = name;
     this.store = store;
     this.budget = budget;
     this.ring = ring;
     this.trees = trees;
-    this.damaged = damaged;
+    this.onCorrupt = onCorrupt;
     const owners = Array.from({ length: ring.vnodes }, (_, vnode) => ring.owners(vnode));
     this.peers = new Set(owners.filter((names) => names.includes(name)).flat());
   }
@@ -77,18 +98,22 @@ export class Walk {
     return !this.tasks.isEmpty;
   }
 
-  /** There is something that both own. */
-  isWith(peer: string): boolean {
+  /** Returns whether this node and the peer own a vnode in common. */
+  sharesVnodesWith(peer: string): boolean {
     return this.peers.has(peer);
   }
 
-  /** What a round begins with; undefined when there is nothing to compare, or nothing that is not compared already. */
+  /**
+   * Returns the message that starts a round, or undefined if every shared vnode is ineligible or already
+   * being compared.
+   */
   rootsFor(peer: string, nowMs: number): MessageOf<'treeRoots'> | undefined {
-    // The answers would come on top of those of the last round, and with a full disk there are as many each time.
-    if (this.tasks.areFor(peer)) return undefined;
+    // The responses would pile onto those of the last round, and a peer with a full disk causes as many each
+    // time.
+    if (this.tasks.hasPeer(peer)) return undefined;
     const roots = [];
     for (let vnode = 0; vnode < this.ring.vnodes; vnode++) {
-      if (this.isCompared(vnode, peer) && !this.mustWait(vnode, `to ${peer}`, nowMs))
+      if (this.canCompare(vnode, peer) && !this.mustDefer(vnode, `to ${peer}`, nowMs))
         roots.push({ vnode, hash: wholeHash(this.trees.hash(wholeVnode(vnode))) });
     }
     return roots.length === 0 ? undefined : { kind: 'treeRoots', roots };
@@ -102,8 +127,8 @@ export class Walk {
     this.tasks.drop(peer);
   }
 
-  /** Does the last task, or the next part of it. */
-  work(step: Step): void {
+  /** Runs the newest task, or its next part. */
+  runTask(step: Step): void {
     const task = this.tasks.next();
     if (task === undefined) return;
     this.budget.rows--;
@@ -117,51 +142,53 @@ export class Walk {
       case 'reconcile':
         this.reconcile(step, task);
         break;
-      case 'give':
-        this.give(step, task);
+      case 'send':
+        this.sendRequested(step, task);
         break;
       default:
         unreachable(task);
     }
   }
 
-  private isCompared(vnode: number, peer: string): boolean {
-    return this.isWhole(vnode, this.name) && this.isWhole(vnode, peer) && this.trees.isBuilt(vnode);
+  private canCompare(vnode: number, peer: string): boolean {
+    return this.participates(vnode, this.name) && this.participates(vnode, peer) && this.trees.isBuilt(vnode);
   }
 
   /**
-   * The second nodes of slots that move, and whoever is refilled, get what they lack otherwise: from both they would get it twice.
-   * Only a disk that was restored has rows that others may be waiting for.
+   * Returns whether the node takes part in anti-entropy for the vnode. Transition replicas and refilling
+   * members do not, because their refill would deliver the same rows again. A refilling disk restored from a
+   * backup does, because it may have rows that the others lack.
    */
-  private isWhole(vnode: number, node: string): boolean {
+  private participates(vnode: number, node: string): boolean {
     if (!this.ring.isOwner(vnode, node)) return false;
     const member = this.ring.member(node);
     return member?.state !== 'refilling' || member.disk.startsWith(RESTORED_DISK);
   }
 
   /**
-   * One walk at a time: two would send the same rows, and a node that has none gets them from one owner, not from all. But nobody waits
-   * twice for walks that bring nothing, as those with a full disk: rounds keep their beat, so it would be the same peer each time.
+   * Allows one exchange per vnode at a time: two would send the same rows, and an empty node should get them
+   * from one owner only. A round is not deferred indefinitely by exchanges that bring nothing, such as those
+   * with a full disk. Rounds are periodic, so the same peer would be starved every time.
    */
-  private mustWait(vnode: number, round: RoundOf, nowMs: number): boolean {
-    const waiting = this.waiting.get(vnode);
-    const sinceMs = waiting?.get(round) ?? nowMs;
-    const isWalked = nowMs - (this.walked.get(vnode) ?? Number.NEGATIVE_INFINITY) <= SILENCE_MS;
-    const waits = this.tasks.areAbout(vnode) || (isWalked && nowMs - sinceMs <= SILENCE_MS);
-    if (waits) this.waiting.set(vnode, (waiting ?? new Map<RoundOf, number>()).set(round, sinceMs));
-    else waiting?.delete(round);
+  private mustDefer(vnode: number, round: RoundKey, nowMs: number): boolean {
+    const deferred = this.deferred.get(vnode);
+    const sinceMs = deferred?.get(round) ?? nowMs;
+    const isActive = nowMs - (this.lastActiveMs.get(vnode) ?? Number.NEGATIVE_INFINITY) <= SILENCE_MS;
+    const waits = this.tasks.hasVnode(vnode) || (isActive && nowMs - sinceMs <= SILENCE_MS);
+    if (waits) this.deferred.set(vnode, (deferred ?? new Map<RoundKey, number>()).set(round, sinceMs));
+    else deferred?.delete(round);
     return waits;
   }
 
-  /** A walk of the vnode that lies there has brought a row. */
-  heard(prefix: number, nowMs: number, isNew: boolean): void {
+  /** Records that an exchange delivered a row at this position. */
+  onRow(prefix: number, nowMs: number, isNew: boolean): void {
     const { vnode } = rangeOf(prefix, 0, this.ring.vnodes);
-    this.walked.set(vnode, nowMs);
-    if (isNew) this.waiting.delete(vnode);
+    this.lastActiveMs.set(vnode, nowMs);
+    if (isNew) this.deferred.delete(vnode);
   }
 
-  /** What was told of a place was here already, and more. */
-  covers(prefix: number, digest: string): void {
+  /** Records that the local row already includes everything in the peer's row. */
+  markCovered(prefix: number, digest: string): void {
     if (this.covered.size < COVERED_MAX) this.covered.set(prefix, shortHash(rowHash(prefix, digest)));
   }
 
@@ -169,17 +196,17 @@ export class Walk {
     return prefixesOf(range, this.ring.vnodes)[0];
   }
 
-  private send(step: Step, peer: string, message: Sent): void {
+  private send(step: Step, peer: string, message: OutboundMessage): void {
     this.budget.bytes -= sizeOf(message);
     step.effects.push(toPeer(peer, message));
   }
 
-  // ---- down the trees ----
+  // ---- descending the trees ----
 
-  private compare(step: Step, { peer, message }: Compare): void {
+  private compare(step: Step, { peer, message }: CompareTask): void {
     const { vnode, level, index } = message;
-    if (!this.isCompared(vnode, peer)) return;
-    this.walked.set(vnode, step.now.monoMs);
+    if (!this.canCompare(vnode, peer)) return;
+    this.lastActiveMs.set(vnode, step.now.monoMs);
     const range = { vnode, level, index };
     if (message.kind === 'treeNodes') {
       this.compareNodes(step, peer, range, message);
@@ -197,9 +224,9 @@ export class Walk {
     }
   }
 
-  private compareRoots(step: Step, round: Round): void {
+  private compareRoots(step: Step, round: RoundTask): void {
     const { peer, roots } = round;
-    // What it lacked then may be just what the round has waited behind.
+    // The round may have waited behind the very transfer that filled the peer's empty vnode.
     const isStale = step.now.monoMs - round.sinceMs > STALE_MS;
     for (const [i, { vnode, hash }] of roots.entries()) {
       if (this.budget.isSpent && i > 0) {
@@ -207,10 +234,10 @@ export class Walk {
         return;
       }
       this.budget.rows--;
-      if (!this.isCompared(vnode, peer) || this.mustWait(vnode, `from ${peer}`, step.now.monoMs)) continue;
+      if (!this.canCompare(vnode, peer) || this.mustDefer(vnode, `from ${peer}`, step.now.monoMs)) continue;
       const ours = this.trees.hash(wholeVnode(vnode));
       if (hash === wholeHash(ours)) continue;
-      this.walked.set(vnode, step.now.monoMs);
+      this.lastActiveMs.set(vnode, step.now.monoMs);
       this.describe(step, peer, wholeVnode(vnode), ours, hash === NOTHING_WHOLE && !isStale);
     }
   }
@@ -224,7 +251,7 @@ export class Walk {
     });
   }
 
-  /** Has a pod whose disk is full list what it has in a range, or tell it when there is nothing here. */
+  /** Prompts a peer with a full disk to list a range, or to send all of it if this node has nothing there. */
   private inquire(step: Step, peer: string, range: Range, ours: Words128): void {
     if (isNothing(ours) || range.level === LEVEL_MAX) this.sendRows(step, peer, range, []);
     else this.sendNodes(step, peer, range);
@@ -239,7 +266,10 @@ export class Walk {
     this.send(step, peer, { kind: 'treeRows', ...range, full: this.store.readOnly, rows });
   }
 
-  /** Says what is in a range that the other has otherwise: its rows if they are few, else the hashes of its parts. */
+  /**
+   * Describes a range that differs: lists its rows if they are few, and otherwise sends its children's
+   * hashes.
+   */
   private describe(step: Step, peer: string, range: Range, ours: Words128, isEmptyThere: boolean): void {
     if (isNothing(ours)) {
       if (!this.store.readOnly) this.sendRows(step, peer, range, []);
@@ -263,17 +293,17 @@ export class Walk {
       return;
     }
     const first = this.firstOf(range);
-    const listed = placesIn(rows).map((place) => ({
-      offset: place.prefix - first,
-      hash: shortHash(place.hash),
-      dots: dotsIn(place),
+    const listed = groupByPosition(rows).map((position) => ({
+      offset: position.prefix - first,
+      hash: shortHash(position.hash),
+      dots: dotsIn(position),
     }));
     this.sendRows(step, peer, range, listed);
   }
 
-  /** All that can be listed by their hashes; undefined when they are more, or larger than what the tree says of its parts. */
+  /** Returns the rows of a range, or undefined if they are too many or too large to list. */
   private fewRowsIn(range: Range): readonly Entry[] | undefined {
-    // Sixteen leaves with rows have about fifty: it would be no use to read them and see.
+    // Sixteen non-empty leaves hold about fifty rows, so reading them to check would be wasted.
     if (this.trees.rowsAtLeast(range) >= FANOUT) return undefined;
     const bytes = range.level < TREE_DEPTH ? STATE_PART_BYTES_MAX : Number.POSITIVE_INFINITY;
     const limits = { entries: ROWS_LISTED_MAX + 1, bytes };
@@ -282,7 +312,7 @@ export class Walk {
     return isAll ? entries : undefined;
   }
 
-  /** The hashes of a range's parts: from the tree, or below its leaves from the rows. */
+  /** Returns the hashes of a range's children: from the tree, or computed from the rows below leaf level. */
   private childrenOf(range: Range): readonly Words128[] {
     const level = range.level + 1;
     const children = Array.from({ length: FANOUT }, (_, child) => childOf(range, child));
@@ -300,28 +330,31 @@ export class Walk {
 
   // ---- rows ----
 
-  /** A damaged row is in the tree and cannot be sent: left to the scrub, it would draw the same walk in every round, in place of others. */
-  private read(step: Step, entries: readonly Entry[]): void {
+  /**
+   * Charges rows to the budget and reports corrupt ones. A corrupt row is in the tree but cannot be sent, so
+   * until the scrub found it, it would cause the same exchange in every round and crowd out others.
+   */
+  private charge(step: Step, entries: readonly Entry[]): void {
     this.budget.read(entries);
-    for (const { kind, at } of entries) if (kind === 'corrupt') this.damaged(at.prefix, step.now.monoMs);
+    for (const { kind, at } of entries) if (kind === 'corrupt') this.onCorrupt(at.prefix, step.now.monoMs);
   }
 
-  /** Sends what the other has not, or has otherwise, and at the end asks for what only it has. */
-  private reconcile(step: Step, task: Reconcile): void {
+  /** Sends the rows that the peer lacks or has differently, then requests those that only the peer has. */
+  private reconcile(step: Step, task: ReconcileTask): void {
     const { peer, range, theirs } = task;
-    if (!this.isCompared(range.vnode, peer)) return;
-    this.walked.set(range.vnode, step.now.monoMs);
+    if (!this.canCompare(range.vnode, peer)) return;
+    this.lastActiveMs.set(range.vnode, step.now.monoMs);
     const [first, end] = prefixesOf(range, this.ring.vnodes);
     const isStale = !task.full && task.from === first && step.now.monoMs - task.sinceMs > STALE_MS;
     if (isStale && range.level <= TREE_DEPTH) {
-      // Another owner may have sent all of it since.
+      // Another owner may have sent the peer the whole range in the meantime.
       this.describe(step, peer, range, this.trees.hash(range), false);
       return;
     }
     const entries = Math.max(1, Math.min(Math.floor(this.budget.rows), ROWS_PER_TASK));
-    const stretch = stretchOf(this.store, task.from, end, { entries, bytes: STATE_PART_BYTES_MAX });
-    for (const place of stretch.places) this.read(step, place.entries);
-    const from = this.sendDiffering(step, task, stretch);
+    const span = scanRange(this.store, task.from, end, { entries, bytes: STATE_PART_BYTES_MAX });
+    for (const position of span.positions) this.charge(step, position.entries);
+    const from = this.sendDiffering(step, task, span);
     if (from < end) {
       this.add({ ...task, from });
     } else if (theirs.size > 0) {
@@ -330,57 +363,61 @@ export class Walk {
     }
   }
 
-  /** Until about a frame is full. The place that comes next. */
-  private sendDiffering(step: Step, { peer, range, theirs, full }: Reconcile, stretch: Stretch): number {
+  /** Sends about one frame of differing rows. Returns the next position to examine. */
+  private sendDiffering(step: Step, { peer, range, theirs, full }: ReconcileTask, span: KeyRange): number {
     const first = this.firstOf(range);
     const missing: StatePartSent[] = [];
     const other: StatePartSent[] = [];
     let bytes = 0;
-    let { reached } = stretch;
-    for (const { prefix, hash, entries } of stretch.places) {
+    let { reached } = span;
+    for (const { prefix, hash, entries } of span.positions) {
       if (bytes > STATE_PART_BYTES_MAX) {
         reached = prefix;
         break;
       }
-      // What is damaged here is missing here: it stays among theirs, and is asked for.
+      // A corrupt row counts as missing: it stays in `theirs` and is requested.
       if (isNothing(hash)) continue;
-      const has = theirs.get(prefix - first);
+      const peerRow = theirs.get(prefix - first);
       if (full) {
-        const isKnown = has?.hash === shortHash(hash) || has?.hash === this.covered.get(prefix);
+        const isKnown = peerRow?.hash === shortHash(hash) || peerRow?.hash === this.covered.get(prefix);
         if (isKnown) theirs.delete(prefix - first);
         continue;
       }
-      // They know more, by the look of it: it stays among theirs.
-      if (has !== undefined && has.hash !== shortHash(hash) && has.dots > dotsIn({ prefix, hash, entries }))
+      // The peer's row has more dots and is probably newer: it stays in `theirs` and is requested.
+      if (
+        peerRow !== undefined &&
+        peerRow.hash !== shortHash(hash) &&
+        peerRow.dots > dotsIn({ prefix, hash, entries })
+      )
         continue;
       theirs.delete(prefix - first);
-      if (has?.hash === shortHash(hash)) continue;
+      if (peerRow?.hash === shortHash(hash)) continue;
       const parts = partsOfEntries(entries);
-      (has === undefined ? missing : other).push(...parts);
+      (peerRow === undefined ? missing : other).push(...parts);
       for (const part of parts) bytes += partBytes(part);
     }
-    this.tell(step, peer, missing, false);
-    this.tell(step, peer, other, true);
+    this.pushRows(step, peer, missing, false);
+    this.pushRows(step, peer, other, true);
     return reached;
   }
 
-  private tell(step: Step, peer: string, entries: readonly StatePartSent[], more: boolean): void {
+  private pushRows(step: Step, peer: string, entries: readonly StatePartSent[], more: boolean): void {
     if (entries.length === 0) return;
-    const told = { answers: 0, page: 0, pages: 1, more: more && !this.store.readOnly };
+    const header = { answers: 0, page: 0, pages: 1, more: more && !this.store.readOnly };
     for (const each of inFrames(entries))
-      this.send(step, peer, { kind: 'rowsResponse', ...told, entries: each });
+      this.send(step, peer, { kind: 'rowsResponse', ...header, entries: each });
   }
 
-  private give(step: Step, task: Give): void {
+  private sendRequested(step: Step, task: SendTask): void {
     const { peer, id } = task;
     const entries: StatePartSent[] = [];
     let bytes = 0;
     let done = 0;
-    for (const prefix of task.prefixes.slice(0, PLACES_PER_TASK)) {
+    for (const prefix of task.prefixes.slice(0, POSITIONS_PER_TASK)) {
       if (bytes > STATE_PART_BYTES_MAX) break;
       const rows = rowsAt(this.store, prefix);
       this.budget.rows--;
-      this.read(step, rows);
+      this.charge(step, rows);
       const parts = partsOfEntries(rows);
       entries.push(...parts);
       for (const part of parts) bytes += partBytes(part);
@@ -388,7 +425,7 @@ export class Walk {
     }
     const later = task.prefixes.slice(done);
     if (id === 0) {
-      this.tell(step, peer, entries, task.more);
+      this.pushRows(step, peer, entries, task.more);
     } else {
       const frames = inFrames(entries);
       frames.forEach((each, page) => {
@@ -400,18 +437,18 @@ export class Walk {
   }
 }
 
-/** Is told the place of a row that has failed its checksum. */
-type Damaged = (prefix: number, nowMs: number) => void;
+/** Receives the position of a row that failed its checksum. */
+type CorruptRowHandler = (prefix: number, nowMs: number) => void;
 
-/** Who begins it. Both ends may make it wait, and each lets it pass by itself. */
-type RoundOf = `${'to' | 'from'} ${string}`;
+/** The direction of a round. Both ends can defer a round, and each tracks that separately. */
+type RoundKey = `${'to' | 'from'} ${string}`;
 
-export type TreeMessage = MessageOf<'treeRoots'> | Compare['message'];
+export type TreeMessage = MessageOf<'treeRoots'> | CompareTask['message'];
 
-type Sent = TreeMessage | MessageOf<'rowsRequest'> | MessageOf<'rowsResponse'>;
+type OutboundMessage = TreeMessage | MessageOf<'rowsRequest'> | MessageOf<'rowsResponse'>;
 
-/** About: what is not states has a few bytes an item. */
-function sizeOf(message: Sent): number {
+/** Estimates the encoded size of a message, for the budget. */
+function sizeOf(message: OutboundMessage): number {
   switch (message.kind) {
     case 'treeRoots':
       return 20 * message.roots.length;
@@ -428,13 +465,13 @@ function sizeOf(message: Sent): number {
   }
 }
 
-/** A walk that was not heard of for so long has ended. */
+/** An exchange with no activity for this long has ended. */
 const SILENCE_MS = 3_000;
-/** What a peer was said to have so long ago it may have otherwise by now. */
+/** A description of a peer's rows that is older than this may be out of date. */
 const STALE_MS = 1_000;
-/** Some megabytes. Of more than these the others are told again in each round. */
+/** Bounds `covered` to a few megabytes. Peers send rows beyond this number again in each round. */
 const COVERED_MAX = 65_536;
 const ROWS_PER_TASK = 128;
-const PLACES_PER_TASK = 64;
-/** Rows under one leaf; it takes a pod of billions to have so many. */
+const POSITIONS_PER_TASK = 64;
+/** The most rows hashed under one leaf. Only a node with billions of rows reaches it. */
 const ROWS_SUMMED_MAX = 100_000;

@@ -2,26 +2,27 @@ import type { MessageOf } from '@circlet/shared/protocol/message.ts';
 import type { Range } from '@circlet/shared/merkle/range.ts';
 
 /**
- * What is to be compared, sent and answered; there is so much memory for each peer, and no more. The last task is first, except
- * that a round waits behind all others: a peer that never gets equal, as with a full disk, brings new work in every round, and on top
- * of the stack that would bury the rest for good.
+ * The pending work of Merkle exchanges, bounded per peer.
+ *
+ * Tasks form a stack, except that a new round goes to the bottom. A peer that never converges, such as one
+ * with a full disk, brings new work in every round, and on top of the stack that work would starve the rest.
  */
 export class Tasks {
   private stack: Task[] = [];
-  /** How much of them is for each peer. */
+  /** The total size of the queued tasks of each peer. */
   private readonly waiting = new Map<string, number>();
-  /** How many of them are about each vnode. */
-  private readonly queued = new Map<number, number>();
+  /** The number of queued tasks for each vnode. */
+  private readonly countByVnode = new Map<number, number>();
 
   get isEmpty(): boolean {
     return this.stack.length === 0;
   }
 
-  areAbout(vnode: number): boolean {
-    return (this.queued.get(vnode) ?? 0) > 0;
+  hasVnode(vnode: number): boolean {
+    return (this.countByVnode.get(vnode) ?? 0) > 0;
   }
 
-  areFor(peer: string): boolean {
+  hasPeer(peer: string): boolean {
     return (this.waiting.get(peer) ?? 0) > 0;
   }
 
@@ -31,32 +32,32 @@ export class Tasks {
     return task;
   }
 
-  /** What there is no room for is met again in a later round. */
+  /** Queues a task, or drops it if the peer's queue is full. A later round finds the difference again. */
   add(task: Task): void {
-    const waiting = this.waiting.get(task.peer) ?? 0;
-    if (waiting + sizeOfTask(task) > WAITING_PER_PEER || this.isAskedAgain(task)) return;
+    const sizeByPeer = this.waiting.get(task.peer) ?? 0;
+    if (sizeByPeer + sizeOfTask(task) > WAITING_PER_PEER || this.isDuplicate(task)) return;
     if (task.kind === 'round') this.stack.unshift(task);
     else this.stack.push(task);
     this.tally(task, 1);
   }
 
-  /** The same question waits already: one answer will do. */
-  private isAskedAgain(task: Task): boolean {
+  /** Returns whether the same request is already queued, in which case one response is enough. */
+  private isDuplicate(task: Task): boolean {
     if (task.kind === 'round')
       return this.stack.some((other) => other.kind === 'round' && other.peer === task.peer);
-    if (task.kind !== 'give' || task.id === 0) return false;
+    if (task.kind !== 'send' || task.id === 0) return false;
     return this.stack.some(
-      (other) => other.kind === 'give' && other.peer === task.peer && other.id === task.id,
+      (other) => other.kind === 'send' && other.peer === task.peer && other.id === task.id,
     );
   }
 
   private tally(task: Task, by: 1 | -1): void {
     this.waiting.set(task.peer, (this.waiting.get(task.peer) ?? 0) + by * sizeOfTask(task));
     const vnode = vnodeOf(task);
-    if (vnode !== undefined) this.queued.set(vnode, (this.queued.get(vnode) ?? 0) + by);
+    if (vnode !== undefined) this.countByVnode.set(vnode, (this.countByVnode.get(vnode) ?? 0) + by);
   }
 
-  /** Nobody listens there: what it was to be told can wait for its next life. */
+  /** Discards the tasks of an unreachable peer. Rounds after its restart recreate them. */
   drop(peer: string): void {
     const dropped = this.stack.filter((task) => task.peer === peer);
     for (const task of dropped) this.tally(task, -1);
@@ -64,60 +65,60 @@ export class Tasks {
   }
 }
 
-export interface Round {
+export interface RoundTask {
   readonly kind: 'round';
   readonly peer: string;
-  /** Those that are still to be compared. */
+  /** The roots that remain to be compared. */
   readonly roots: MessageOf<'treeRoots'>['roots'];
   readonly sinceMs: number;
 }
 
-export interface Compare {
+export interface CompareTask {
   readonly kind: 'compare';
   readonly peer: string;
   readonly message: MessageOf<'treeNodes'> | MessageOf<'treeRows'>;
 }
 
-export interface Reconcile {
+export interface ReconcileTask {
   readonly kind: 'reconcile';
   readonly peer: string;
   readonly range: Range;
-  /** The other's rows by their place in the range: those that are left at the end are asked for. */
+  /** The peer's rows by offset in the range. Those that remain at the end are requested. */
   readonly theirs: Map<number, { readonly hash: string; readonly dots: number }>;
-  /** The other takes nothing. */
+  /** The peer's disk is full, so it accepts no rows. */
   readonly full: boolean;
-  /** The place that comes next. */
+  /** The next position to examine. */
   readonly from: number;
   readonly sinceMs: number;
 }
 
-export interface Give {
-  readonly kind: 'give';
+export interface SendTask {
+  readonly kind: 'send';
   readonly peer: string;
-  /** Of the question, which names one place; 0 when nobody waits for all of it. */
+  /** The id of a repair request, which names one position, or 0 if the peer does not track the response. */
   readonly id: number;
   readonly prefixes: readonly number[];
-  /** What the other has beyond this is wanted. */
+  /** Asks the peer to send back anything newer that it has for these rows. */
   readonly more: boolean;
 }
 
-export type Task = Round | Compare | Reconcile | Give;
+export type Task = RoundTask | CompareTask | ReconcileTask | SendTask;
 
 function vnodeOf(task: Task): number | undefined {
   if (task.kind === 'reconcile') return task.range.vnode;
   return task.kind === 'compare' ? task.message.vnode : undefined;
 }
 
-/** In items of a list, of about a hundred bytes each. */
+/** Measures a task in list items, which take about a hundred bytes each. */
 function sizeOfTask(task: Task): number {
-  if (task.kind === 'give') return TASK_SIZE + task.prefixes.length;
+  if (task.kind === 'send') return TASK_SIZE + task.prefixes.length;
   if (task.kind === 'reconcile') return TASK_SIZE + task.theirs.size;
   if (task.kind === 'round') return TASK_SIZE + task.roots.length;
   const { message } = task;
   return TASK_SIZE + (message.kind === 'treeNodes' ? message.hashes : message.rows).length;
 }
 
-/** Some megabytes, and the thousands of small tasks that a walk of all vnodes can come to. */
+/** A few megabytes, and enough for the thousands of small tasks in an exchange of all vnodes. */
 const WAITING_PER_PEER = 65_536;
-/** What a task takes beside its items. */
+/** The overhead of a task, in items. */
 const TASK_SIZE = 16;

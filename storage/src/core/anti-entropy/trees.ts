@@ -9,22 +9,24 @@ import { decodeRow, type Row } from '../store/row.ts';
 import { type Entry, justBefore, type Locator, RING_END, type Store } from '../store/store.ts';
 
 /**
- * The Merkle trees of all vnodes, in step with the table of rows: whoever writes a row says so in the same turn. They live in
- * memory. A clean stop saves them; after any other end they are summed from the rows again, in the background and in ring
- * order: what is written behind that pass counts at once, what is written ahead of it is met by it.
+ * The in-memory Merkle trees of all vnodes. Every row write updates them in the same step.
  *
- * A row that fails its checksum counts as none, so that a peer sees it missing. One that goes bad later is still counted as
- * it was until somebody meets it (`scrub.ts`).
+ * A clean stop saves the trees. After any other exit they are rebuilt from the rows, in the background and in
+ * ring order. A write behind the build cursor is applied at once; a write ahead of it is picked up by the
+ * build.
+ *
+ * A row that fails its checksum counts as absent, so a peer sees it as missing. A row that becomes corrupt
+ * later keeps its old hash until a read or the scrub finds it.
  */
 export class Trees {
   private readonly store: Store;
   private readonly vnodes: number;
   private readonly trees = new Map<number, MerkleTree>();
-  /** Everything up to here is in the trees. */
+  /** The build cursor: the trees include every row up to here. */
   private built: Locator | undefined;
   isComplete = false;
-  /** Of the saved ones in the store: they are true until a row is written, or are not what they should be. */
-  private record: 'none' | 'true' | 'useless' = 'none';
+  /** The state of the copy saved in the store. It is `current` until the next row write. */
+  private record: 'none' | 'current' | 'unusable' = 'none';
 
   constructor(store: Store, vnodes: number) {
     this.store = store;
@@ -32,53 +34,55 @@ export class Trees {
     this.load();
   }
 
-  /** Whether all rows of a vnode are counted: until then it is compared with nobody. */
+  /** Returns whether the tree includes all rows of the vnode. A vnode is not compared before that. */
   isBuilt(vnode: number): boolean {
     return this.isComplete || (this.built !== undefined && this.built.prefix >= this.endOf(vnode));
   }
 
-  /** Of a node at level {@link TREE_DEPTH} or above. */
+  /** Returns the hash of a tree node at level {@link TREE_DEPTH} or above. */
   hash({ vnode, level, index }: Range): Words128 {
     return this.trees.get(vnode)?.hash(level, index) ?? NOTHING;
   }
 
-  /** How many rows a node has at least. */
+  /** Returns a lower bound on the number of rows under a tree node. */
   rowsAtLeast({ vnode, level, index }: Range): number {
     return level > TREE_DEPTH ? 0 : (this.trees.get(vnode)?.leavesWithRows(level, index) ?? 0);
   }
 
-  /** A row is written, or deleted, in this turn. */
+  /** Applies a row write or deletion of the current step. */
   changed(at: Locator, before: Row | undefined, after: Row | undefined): void {
-    this.areNoLonger();
+    this.invalidateSaved();
     if (!this.isCounted(at)) return;
-    const was = before === undefined ? NOTHING : rowHash(at.prefix, before.digest);
-    const is = after === undefined ? NOTHING : rowHash(at.prefix, after.digest);
-    this.toggle(at.prefix, xor(was, is));
+    const oldHash = before === undefined ? NOTHING : rowHash(at.prefix, before.digest);
+    const newHash = after === undefined ? NOTHING : rowHash(at.prefix, after.digest);
+    this.toggle(at.prefix, xor(oldHash, newHash));
   }
 
-  /** A row was written where something could not be read: what that was counted as is found by summing the leaf anew. */
+  /** Applies the overwrite of an unreadable row. Its old hash is unknown, so the leaf is recomputed. */
   replaced(at: Locator): void {
-    this.areNoLonger();
+    this.invalidateSaved();
     if (this.isCounted(at)) this.recount(rangeOf(at.prefix, TREE_DEPTH, this.vnodes));
   }
 
-  /** Sums a leaf from its rows: `short` when it was not what it should have been, and no row that cannot be read says why. */
+  /**
+   * Recomputes a leaf from its rows. Returns `short` if the hash was wrong and no corrupt row explains that.
+   */
   recount(leaf: Range): 'right' | 'damaged' | 'short' {
     const [first, end] = prefixesOf(leaf, this.vnodes);
     let sum = NOTHING;
-    let hasBad = false;
+    let hasCorrupt = false;
     for (const entry of this.store.scan('rows', justBefore(first), ROWS_MAX, end)) {
       if (!this.isCounted(entry.at)) continue;
       sum = xor(sum, hashOf(entry));
-      hasBad ||= entry.kind === 'corrupt';
+      hasCorrupt ||= entry.kind === 'corrupt';
     }
-    const off = xor(sum, this.hash(leaf));
-    if (isNothing(off)) return 'right';
-    this.toggle(first, off);
-    return hasBad ? 'damaged' : 'short';
+    const difference = xor(sum, this.hash(leaf));
+    if (isNothing(difference)) return 'right';
+    this.toggle(first, difference);
+    return hasCorrupt ? 'damaged' : 'short';
   }
 
-  /** Counts the next rows; those that were read, for whoever wants to see them. */
+  /** Adds the next rows to the trees, and returns them. */
   build(limit: number): readonly Entry[] {
     if (this.isComplete) return [];
     const { entries, isAll } = this.store.scanWithin('rows', this.built, {
@@ -87,19 +91,19 @@ export class Trees {
     });
     for (const entry of entries) this.toggle(entry.at.prefix, hashOf(entry));
     const last = entries.at(-1)?.at;
-    // The key is a view into what was scanned, and outlives it.
+    // Copy the key, which is a view into the scan's buffer.
     if (!isAll && last !== undefined) this.built = { prefix: last.prefix, key: last.key.slice() };
     else this.isComplete = true;
     return entries;
   }
 
-  /** At a clean stop, in its last transaction. */
+  /** Saves the trees. Call it in the last transaction before a clean stop. */
   save(): void {
-    if (!this.isComplete || this.record === 'true') return;
+    if (!this.isComplete || this.record === 'current') return;
     const writer = new Writer();
     saved.write(writer, { vnodes: this.vnodes, leaves: [...this.leaves()] });
     this.store.writeMeta(RECORD, writer.finish());
-    this.record = 'true';
+    this.record = 'current';
   }
 
   private *leaves(): Generator<Infer<typeof savedLeaf>> {
@@ -116,20 +120,20 @@ export class Trees {
     if (record === undefined || record.length === 0) return;
     const leaves = leavesIn(record, this.vnodes);
     if (leaves === undefined) {
-      this.record = 'useless';
+      this.record = 'unusable';
       return;
     }
     for (const { at, hash } of leaves)
       this.tree(Math.floor(at / LEAVES)).toggle(at % LEAVES, rowHash(0, hash));
     this.isComplete = true;
-    this.record = 'true';
+    this.record = 'current';
   }
 
   /**
-   * In the transaction of the first row that is written: a crash must not find trees that miss it, and another version of
-   * this program must not find those that this one could not read.
+   * Invalidates the saved trees in the transaction of the first row write. A restart after a crash must not
+   * load trees that miss the write, and another release must not load trees that this one could not read.
    */
-  private areNoLonger(): void {
+  private invalidateSaved(): void {
     if (this.record === 'none') return;
     this.record = 'none';
     this.store.writeMeta(RECORD, new Uint8Array(0));
@@ -160,21 +164,26 @@ export class Trees {
   }
 }
 
-/** Of what was scanned: nothing for an entry that cannot be read. */
+/** Returns the hash of a scanned row. A corrupt row hashes to nothing. */
 export function hashOf(entry: Entry): Words128 {
   return entry.kind === 'corrupt' ? NOTHING : rowHash(entry.at.prefix, decodeRow(entry.value).digest);
 }
 
-/** Undefined when the record is not of such a ring, or of none: then the rows have to be summed again, which is all it saved. */
+/**
+ * Decodes saved trees. Returns undefined if they are malformed or for another ring, and the trees are then
+ * rebuilt.
+ */
 function leavesIn(record: Uint8Array, vnodes: number): readonly Infer<typeof savedLeaf>[] | undefined {
   try {
     const reader = new Reader(record);
-    const { vnodes: of, leaves } = saved.read(reader);
+    const { vnodes: savedVnodes, leaves } = saved.read(reader);
     reader.finish();
-    const places = new Set(leaves.map(({ at }) => at));
-    const isSound =
-      of === vnodes && places.size === leaves.length && leaves.every(({ at }) => at < vnodes * LEAVES);
-    return isSound ? leaves : undefined;
+    const indexes = new Set(leaves.map(({ at }) => at));
+    const isValid =
+      savedVnodes === vnodes &&
+      indexes.size === leaves.length &&
+      leaves.every(({ at }) => at < vnodes * LEAVES);
+    return isValid ? leaves : undefined;
   } catch (error) {
     if (!(error instanceof DecodeError)) throw error;
     return undefined;
@@ -187,7 +196,7 @@ function isUpTo(at: Locator, last: Locator): boolean {
 
 const RECORD = 'trees';
 const ROWS_MAX = 2 ** 31;
-/** A fraction of a millisecond. */
+/** This much is read in a fraction of a millisecond. */
 const BUILD_BYTES = 512 * 1024;
 const savedLeaf = struct({ at: varint, hash: id(16) });
 const saved = struct({ vnodes: varint, leaves: list(savedLeaf, VNODES_MAX * LEAVES) });

@@ -56,7 +56,7 @@ export class HintExchange {
 
   /** Returns the peers that hold hints for this node. */
   hintHolders({ now }: Step): readonly string[] {
-    return this.pulls.owedBy(now.monoMs);
+    return this.pulls.holders(now.monoMs);
   }
 
   /** Offers hints to every live target, and advances the ledger's background scan. Called once a second. */
@@ -96,11 +96,11 @@ export class HintExchange {
     switch (message.kind) {
       case 'hintOffer': {
         if (this.store.readOnly) {
-          this.pulls.declined(from, message.keys, step.now.monoMs);
+          this.pulls.decline(from, message.keys, step.now.monoMs);
           if (message.keys > 0) step.effects.push(toPeer(from, { kind: 'hintRefused', why: 'full' }));
           return;
         }
-        const pull = this.pulls.offered(from, message.keys, step.now.monoMs);
+        const pull = this.pulls.onOffer(from, message.keys, step.now.monoMs);
         if (pull !== undefined) step.effects.push(toPeer(from, { kind: 'hintPull', ...pull }));
         return;
       }
@@ -135,7 +135,7 @@ export class HintExchange {
       step.effects.push(toPeer(from, { kind: 'hintRefused', why: 'unmerged' }));
     if (merged === undefined) return;
     const entries = merged.map(({ entry }) => entry);
-    const { ack, pull } = this.pulls.merged(from, page, entries, step.now.monoMs);
+    const { ack, pull } = this.pulls.onPageMerged(from, page, entries, step.now.monoMs);
     if (ack.entries.length > 0) step.effects.push(toPeer(from, { kind: 'hintAck', ...ack }));
     if (pull !== undefined) step.effects.push(toPeer(from, { kind: 'hintPull', ...pull }));
   }

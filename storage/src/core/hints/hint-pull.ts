@@ -2,16 +2,16 @@ import { must } from '@circlet/shared/assert.ts';
 import { toHex } from '@circlet/shared/codec/bytes.ts';
 import type { HintAck, HintPage, HintPull } from '@circlet/shared/protocol/hint.ts';
 import { NO_KEY } from './hint-ledger.ts';
-import { Patience } from '../transfer/adaptive-timeout.ts';
+import { AdaptiveTimeout } from '../transfer/adaptive-timeout.ts';
 
 /**
- * The recovered side of hinted handoff: this node pulls what others hold for it, one page at a time from each, at its own
- * pace. A pull that hears nothing for a while is abandoned; the holder's next offer starts a new one, and merging a
- * state twice changes nothing.
+ * The owner's side of hinted handoff: pulls hints from each holder, one page at a time and at its own pace. A
+ * pull that times out is abandoned, and the holder's next offer starts a new one. That is safe because
+ * merging is idempotent.
  */
 export class HintPulls {
   private readonly pulls = new Map<string, Pull>();
-  /** Who said lately that it holds hints for us, and when. */
+  /** When each holder last reported that it has hints for this node. */
   private readonly offers = new Map<string, number>();
   private lastId: number;
 
@@ -19,50 +19,52 @@ export class HintPulls {
     this.lastId = firstId;
   }
 
-  /** Holders of writes that this node owns and may not have (protocol.md, rule 7). */
-  owedBy(nowMs: number): readonly string[] {
-    if (this.offers.size === 0) return NO_NODE;
-    for (const [holder, atMs] of this.offers) if (nowMs - atMs > OFFER_LIFE_MS) this.offers.delete(holder);
+  /** Returns the nodes that hold writes which this owner may lack (rule 7). */
+  holders(nowMs: number): readonly string[] {
+    if (this.offers.size === 0) return NO_HOLDERS;
+    for (const [holder, atMs] of this.offers) if (nowMs - atMs > OFFER_TTL_MS) this.offers.delete(holder);
     return [...this.offers.keys()].toSorted();
   }
 
-  /** A holder offers, and cannot be taken up on it: the next pull is as the first, however many offers there were. */
-  declined(holder: string, keys: number, nowMs: number): void {
-    this.note(holder, keys, nowMs);
+  /** Records an offer that this node cannot accept. The next pull starts afresh. */
+  decline(holder: string, keys: number, nowMs: number): void {
+    this.recordOffer(holder, keys, nowMs);
     this.pulls.delete(holder);
   }
 
-  /** A holder offers; the request that begins a pull, unless one is running. */
-  offered(holder: string, keys: number, nowMs: number): HintPull | undefined {
-    this.note(holder, keys, nowMs);
+  /** Records an offer. Returns the request that starts a pull, unless one is running. */
+  onOffer(holder: string, keys: number, nowMs: number): HintPull | undefined {
+    this.recordOffer(holder, keys, nowMs);
     if (keys === 0) return undefined;
     const running = this.pulls.get(holder);
-    const patience = running?.patience ?? new Patience(STALL_MS, STALL_MS_MAX);
+    const timeout = running?.timeout ?? new AdaptiveTimeout(TIMEOUT_MS, TIMEOUT_MS_MAX);
     if (running !== undefined) {
-      if (nowMs - running.heardMs < patience.ms) return undefined;
-      patience.gaveUp(running.id);
+      if (nowMs - running.lastActiveMs < timeout.ms) return undefined;
+      timeout.onTimeout(running.id);
     }
-    return this.ask(holder, NO_KEY, { parts: new Map(), patience }, nowMs);
+    return this.request(holder, NO_KEY, { parts: new Map(), timeout }, nowMs);
   }
 
-  /** Whether a page answers the pull that is running. */
+  /** Returns whether a page belongs to the running pull. */
   expects(holder: string, page: HintPage): boolean {
     const running = this.pulls.get(holder);
     if (running?.id === page.id) return true;
-    running?.patience.late(page.id);
+    running?.timeout.onLateResponse(page.id);
     return false;
   }
 
-  /** After the states of a page were merged, those in `taken`: what to acknowledge, and what to ask for next. */
-  merged(
+  /**
+   * Records which entries of a page were merged. Returns the acknowledgement and the next request, if any.
+   */
+  onPageMerged(
     holder: string,
     page: HintPage,
     taken: HintPage['entries'],
     nowMs: number,
   ): { ack: HintAck; pull: HintPull | undefined } {
     const running = must(this.pulls.get(holder), 'only expected pages are merged');
-    const { parts, patience } = running;
-    patience.answered();
+    const { parts, timeout } = running;
+    timeout.onResponse();
     const whole = taken.filter((entry) => {
       if (entry.parts === 1) return true;
       const of = `${toHex(entry.key)}/${entry.digest}`;
@@ -72,42 +74,41 @@ export class HintPulls {
       return have.size === entry.parts;
     });
     const ack = { entries: whole.map(({ key, digest }) => ({ key, digest })) };
-    if (page.more) this.pulls.set(holder, { ...running, heardMs: nowMs });
-    else if (page.next.length > 0) return { ack, pull: this.ask(holder, page.next, running, nowMs) };
+    if (page.more) this.pulls.set(holder, { ...running, lastActiveMs: nowMs });
+    else if (page.next.length > 0) return { ack, pull: this.request(holder, page.next, running, nowMs) };
     else this.pulls.delete(holder);
     return { ack, pull: undefined };
   }
 
-  private note(holder: string, keys: number, nowMs: number): void {
+  private recordOffer(holder: string, keys: number, nowMs: number): void {
     if (keys === 0) this.offers.delete(holder);
     else this.offers.set(holder, nowMs);
   }
 
-  private ask(
+  private request(
     holder: string,
     after: Uint8Array,
-    { parts, patience }: Pick<Pull, 'parts' | 'patience'>,
+    { parts, timeout }: Pick<Pull, 'parts' | 'patience'>,
     nowMs: number,
   ): HintPull {
     const id = ++this.lastId;
-    // The cursor outlives the frame it came in.
+    // Copy the cursor, which is a view into the frame.
     const pull = { id, after: after.slice() };
-    this.pulls.set(holder, { id, heardMs: nowMs, parts, patience });
+    this.pulls.set(holder, { id, lastActiveMs: nowMs, parts, timeout });
     return pull;
   }
 }
 
 interface Pull {
   readonly id: number;
-  readonly heardMs: number;
-  /** Of hearing nothing. */
-  readonly patience: Patience;
-  /** Parts merged so far of states that came in several. */
+  readonly lastActiveMs: number;
+  readonly timeout: AdaptiveTimeout;
+  /** For each state that arrives in several parts, the parts merged so far. */
   readonly parts: Map<string, Set<number>>;
 }
 
-const NO_NODE: readonly string[] = [];
-const STALL_MS = 2_000;
-const STALL_MS_MAX = 32_000;
+const NO_HOLDERS: readonly string[] = [];
+const TIMEOUT_MS = 2_000;
+const TIMEOUT_MS_MAX = 32_000;
 /** Holders repeat their offers every second. */
-const OFFER_LIFE_MS = 5_000;
+const OFFER_TTL_MS = 5_000;

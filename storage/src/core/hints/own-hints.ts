@@ -34,7 +34,7 @@ export class OwnHints {
   /** Merges one slice. Called once a second. */
   tick(step: Step): void {
     if (this.store.readOnly) return;
-    this.scan.step((entries) => {
+    this.scan.runSlice((entries) => {
       for (const entry of entries) this.mergeHint(step, entry);
     }, MERGING_SHARE);
   }

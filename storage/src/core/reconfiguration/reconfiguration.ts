@@ -17,21 +17,21 @@ import type { Gossip } from '../cluster/gossip.ts';
 import type { Pruner } from '../reaping/pruner.ts';
 import type { Replicas } from '../replica/replicas.ts';
 import type { Store } from '../store/store.ts';
-import { type Called, CALLS_PER_TICK, Changes, ZONE_UNKNOWN } from './changes.ts';
+import { type Announcement, ANNOUNCEMENTS_PER_TICK, ChangePlanner, ZONE_UNKNOWN } from './change-planner.ts';
 import { RangeCleanup } from '../refill/range-cleanup.ts';
-import { Moves } from './moves.ts';
+import { MoveProgress } from './move-progress.ts';
 import { OwnHints } from '../hints/own-hints.ts';
-import { Recall } from '../refill/wal-loss-recovery.ts';
+import { WalLossRecovery } from '../refill/wal-loss-recovery.ts';
 import { Refill } from '../refill/refill.ts';
 import { checkRefillAsk, tellForRefill } from '../refill/refill-server.ts';
 import { RestoredRows } from '../refill/restored-rows.ts';
-import { Steps } from '../refill/refill-scheduler.ts';
+import { RefillScheduler } from '../refill/refill-scheduler.ts';
 
 export type SuccessionMessage =
   | MessageOf<'replace'>
   | MessageOf<'refillRequest'>
   | MessageOf<'refillResponse'>
-  | Called
+  | Announcement
   | MessageOf<'moved'>;
 
 export function isEpochMessage(message: Message): message is EpochMessage {
@@ -82,18 +82,18 @@ export class Reconfiguration {
   private readonly folds: Pruner;
   private readonly choice: TopologyPaxos;
   private readonly prng: Prng;
-  private readonly steps: Steps;
-  private readonly recall: Recall;
+  private readonly steps: RefillScheduler;
+  private readonly recall: WalLossRecovery;
   /** The questions of each member's refills that were answered last, the oldest first. */
   private readonly answered = new Map<string, readonly number[]>();
   private ring: Ring | undefined;
   private trees: Trees | undefined;
   private refill: Refill | undefined;
-  private moves: Moves | undefined;
+  private moves: MoveProgress | undefined;
   private leftovers: RangeCleanup | undefined;
   private ownHints: OwnHints | undefined;
   private restored: RestoredRows | undefined;
-  private readonly changes: Changes;
+  private readonly changes: ChangePlanner;
   /** It is to go for good, and must not be taken in again meanwhile. */
   isGoing = false;
   private called = 0;
@@ -103,11 +103,11 @@ export class Reconfiguration {
     this.options = options;
     this.replicas = replicas;
     this.folds = folds;
-    this.steps = new Steps(this.bytesPerSecond);
+    this.steps = new RefillScheduler(this.bytesPerSecond);
     // Draws of its own: what others draw does not depend on what is voted on.
     this.prng = new Prng(options.seed ^ 0x5ccede);
-    this.changes = new Changes(options.clusterKey);
-    this.recall = new Recall(options.store, replicas);
+    this.changes = new ChangePlanner(options.clusterKey);
+    this.recall = new WalLossRecovery(options.store, replicas);
     this.choice = new TopologyPaxos({ store: options.store, self: options.name, random: this.prng.next });
   }
 
@@ -121,7 +121,7 @@ export class Reconfiguration {
     const fetches = this.isMember && (this.self?.state === 'refilling' || ring.isMoving);
     this.refill = fetches ? this.newRefill(ring, trees, false) : undefined;
     this.recall.adopt();
-    this.moves = this.isMember && ring.isMoving ? new Moves(name, ring) : undefined;
+    this.moves = this.isMember && ring.isMoving ? new MoveProgress(name, ring) : undefined;
     const isRestored = this.self !== undefined && RestoredRows.areIn(store, this.isMember);
     this.restored = isRestored ? new RestoredRows(name, store, this.replicas, ring) : undefined;
     // A disk that is no member's keeps what it has: nobody has proved that it is wanted no more.
@@ -144,7 +144,7 @@ export class Reconfiguration {
 
   /** What a backup has brought is not sorted yet: nobody may be told of any row, nor any be written. */
   get isClosed(): boolean {
-    return this.isMember && this.restored?.areOfToday === false;
+    return this.isMember && this.restored?.areCurrent === false;
   }
 
   /** Once a second. What it returns was chosen and is to be adopted. */
@@ -190,7 +190,7 @@ export class Reconfiguration {
 
   /** The time of a step of refills has come. */
   step(step: Step, dueMs: number): void {
-    this.steps.step(step, dueMs);
+    this.steps.runSlice(step, dueMs);
   }
 
   /** About a topology that need not be ours: the message says which. Throws {@link DecodeError} before any change. */
@@ -223,17 +223,18 @@ export class Reconfiguration {
       case 'refillRequest':
         checkRefillAsk(ring, this.options.name, from, message);
         // It is asked again, and then has no more than the other owners.
-        if (!this.folds.isRunning) this.steps.do(step, from, (then) => this.tell(then, ring, from, message));
+        if (!this.folds.isRunning)
+          this.steps.submit(step, from, (then) => this.tell(then, ring, from, message));
         return undefined;
       case 'refillResponse':
-        (this.refill?.isDone === false ? this.refill : this.recall).told(step, from, boot, message);
+        (this.refill?.isDone === false ? this.refill : this.recall).onResponse(step, from, boot, message);
         return undefined;
       case 'candidate':
       case 'volunteer':
-        this.changes.called(from, message, step.now.monoMs);
+        this.changes.onAnnouncement(from, message, step.now.monoMs);
         return undefined;
       case 'moved':
-        this.moves?.heard(from, message.isDone, step.now.monoMs);
+        this.moves?.onReport(from, message.isDone, step.now.monoMs);
         return undefined;
       default:
         return unreachable(message);
@@ -259,9 +260,9 @@ export class Reconfiguration {
   ): Topology | undefined {
     if (!this.isMember) return undefined;
     const isRunning = this.choice.proposal === 'running';
-    const { answer, proposes } = this.changes.asked(ask, step.now.monoMs, status, isRunning);
-    step.effects.push(send(addressOf(from), { kind: 'changeResponse', id: ask.id, ...answer }));
-    return proposes === undefined ? undefined : this.put(step, proposes);
+    const { response, proposal } = this.changes.planRequested(ask, step.now.monoMs, status, isRunning);
+    step.effects.push(send(addressOf(from), { kind: 'changeResponse', id: ask.id, ...response }));
+    return proposal === undefined ? undefined : this.put(step, proposal);
   }
 
   /** One member does it, so that they do not outbid each other: the first by name. Only when all are there, or the move could not end. */
@@ -273,7 +274,7 @@ export class Reconfiguration {
     if (topology.members[0]?.name !== this.options.name) return undefined;
     if (topology.members.slice(1).some(({ name }) => status(name) !== 'alive')) return undefined;
     try {
-      return this.changes.unasked(step.now.monoMs);
+      return this.changes.planAutomatic(step.now.monoMs);
     } catch (error) {
       // Something else is under way: they call on.
       if (!(error instanceof ChangeRefused)) throw error;
@@ -314,7 +315,7 @@ export class Reconfiguration {
   private newRefill(ring: Ring, trees: Trees, fromAll: boolean): Refill {
     const { name, store } = this.options;
     return new Refill(
-      { name, store, trees, steps: this.steps, fromAll },
+      { name, store, trees, scheduler: this.steps, fromAll },
       this.replicas,
       ring,
       Math.floor(this.prng.next() * 2 ** 40),
@@ -353,9 +354,9 @@ export class Reconfiguration {
   private call(step: Step, { topology: { members } }: Ring): void {
     const { name, store, joins } = this.options;
     const kind = joins.isEager === true && !this.isGoing ? 'volunteer' : 'candidate';
-    const candidate: Called = { kind, disk: store.disk, zone: joins.zone, weight: joins.weight };
-    if (this.isMember) this.changes.called(name, candidate, step.now.monoMs);
-    for (let i = 0; i < Math.min(members.length, CALLS_PER_TICK); i++) {
+    const candidate: Announcement = { kind, disk: store.disk, zone: joins.zone, weight: joins.weight };
+    if (this.isMember) this.changes.onAnnouncement(name, candidate, step.now.monoMs);
+    for (let i = 0; i < Math.min(members.length, ANNOUNCEMENTS_PER_TICK); i++) {
       const member = members[this.called++ % members.length];
       if (member !== undefined && member.name !== name) step.effects.push(toPeer(member.name, candidate));
     }

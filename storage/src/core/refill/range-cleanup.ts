@@ -4,22 +4,22 @@ import type { Store } from '../store/store.ts';
 import { ThrottledScan } from './throttled-scan.ts';
 
 /**
- * Drops the rows of vnodes that this node keeps no more. The owner that came in its place has asked for all of them twice
- * ({@link sourcesOf}), or they were never read here.
+ * Deletes the rows of vnodes that this node no longer replicates. That is safe because either the new owner
+ * has fetched them twice ({@link sourcesOf}), or this node never served reads from them.
  */
 export class RangeCleanup {
   private readonly store: Store;
   private readonly replicas: Replicas;
-  private readonly clearing: ThrottledScan;
+  private readonly scan: ThrottledScan;
 
   constructor(name: string, store: Store, replicas: Replicas, ring: Ring) {
     this.store = store;
     this.replicas = replicas;
-    this.clearing = new ThrottledScan(store, ring, (vnode) => ring.slotOf(vnode, name) < 0);
+    this.scan = new ThrottledScan(store, ring, (vnode) => ring.slotOf(vnode, name) < 0);
   }
 
-  /** Once a second. */
+  /** Runs once a second. */
   tick(): void {
-    if (!this.store.readOnly) this.clearing.step((entries) => this.replicas.drop(entries));
+    if (!this.store.readOnly) this.scan.runSlice((entries) => this.replicas.drop(entries));
   }
 }

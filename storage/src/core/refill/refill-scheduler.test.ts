@@ -1,20 +1,20 @@
 import { beforeEach, describe, expect, it } from 'vitest';
 import type { Step } from '../effects.ts';
-import { Steps } from './refill-scheduler.ts';
+import { RefillScheduler } from './refill-scheduler.ts';
 
 describe('refills, on both sides', () => {
-  let steps: Steps;
+  let steps: RefillScheduler;
   let turn: Step;
   let done: string[];
 
   beforeEach(() => {
-    steps = new Steps(1024 * 1024);
+    steps = new RefillScheduler(1024 * 1024);
     turn = { now: { monoMs: 10_000, wallMs: 0 }, effects: [] };
     done = [];
   });
 
-  const ask = (node: string, what = node) => steps.do(turn, node, () => void done.push(what));
-  const step = (lateMs: number) => steps.step(turn, turn.now.monoMs - lateMs);
+  const ask = (node: string, what = node) => steps.submit(turn, node, () => void done.push(what));
+  const step = (lateMs: number) => steps.runSlice(turn, turn.now.monoMs - lateMs);
 
   it('stand still while requests wait, and go on a little when that does not end', () => {
     step(100);

@@ -1,48 +1,49 @@
-import { Budget, STEP_MS } from '../transfer/budget.ts';
+import { Budget, SLICE_MS } from '../transfer/budget.ts';
 import { after, type Step } from '../effects.ts';
 
-type Work = (step: Step) => void;
+type Job = (step: Step) => void;
 
 /**
- * Refills, on the side that asks and on the side that is asked, within a {@link Budget}: at once while there is some of it left, else in
- * one of the next steps. One piece of work waits for each node, first come first served.
+ * Runs the work of refill clients and servers within a {@link Budget}: at once if budget remains, and
+ * otherwise in a later slice. At most one job waits per node, and jobs run in arrival order.
  */
-export class Steps {
+export class RefillScheduler {
   readonly budget: Budget;
-  private readonly waiting = new Map<string, Work>();
+  private readonly waiting = new Map<string, Job>();
   private isDue = false;
 
   constructor(bytesPerSecond: number) {
     this.budget = new Budget(bytesPerSecond);
   }
 
-  /** What waited was of another topology. */
+  /** Discards the waiting jobs, which belong to an earlier topology. */
   clear(): void {
     this.waiting.clear();
   }
 
-  /** What is done must not throw. Whatever else waits for this node is out of date. */
-  do(step: Step, node: string, work: Work): void {
-    this.waiting.set(node, work);
-    this.work(step);
+  /** Runs or queues a job, replacing any that waits for the same node. The job must not throw. */
+  submit(step: Step, node: string, job: Job): void {
+    this.waiting.set(node, job);
+    this.runJobs(step);
   }
 
-  /** The time of a step has come. */
-  step(step: Step, dueMs: number): void {
+  /** Runs the slice that was scheduled for `dueMs`. */
+  runSlice(step: Step, dueMs: number): void {
     this.isDue = false;
     this.budget.begin(step.now.monoMs, dueMs);
-    if (this.waiting.size > 0 || this.budget.isSpent) this.work(step);
+    if (this.waiting.size > 0 || this.budget.isSpent) this.runJobs(step);
   }
 
-  private work(step: Step): void {
-    for (const [node, work] of this.waiting) {
+  private runJobs(step: Step): void {
+    for (const [node, job] of this.waiting) {
       if (this.budget.isSpent) break;
       this.waiting.delete(node);
-      work(step);
+      job(step);
     }
-    // After the last piece, too: what it took is made up for, and the next finds out whether requests wait.
+    // Schedule a slice after the last job too: it repays any overdraft, and measures whether requests are
+    // waiting.
     if (this.isDue) return;
     this.isDue = true;
-    step.effects.push(after(STEP_MS, { kind: 'refill', dueMs: step.now.monoMs + STEP_MS }));
+    step.effects.push(after(SLICE_MS, { kind: 'refill', dueMs: step.now.monoMs + SLICE_MS }));
   }
 }

@@ -6,7 +6,7 @@ import type { RefillAsk } from '@circlet/shared/protocol/refill.ts';
 import type { StatePartSent } from '@circlet/shared/protocol/state-part.ts';
 import type { Ring } from '@circlet/shared/ring/topology.ts';
 import type { Budget } from '../transfer/budget.ts';
-import { partsOfEntries, stretchOf } from '../transfer/positions.ts';
+import { partsOfEntries, scanRange } from '../transfer/positions.ts';
 import type { Trees } from '../anti-entropy/trees.ts';
 import { inFrames, partBytes } from '../transfer/state-parts.ts';
 import type { Store } from '../store/store.ts';
@@ -40,10 +40,10 @@ export function tellForRefill(
   let bytes = 0;
   let reached = behindEqual(trees, vnodes, vnode, parts, first);
   if (reached < end) {
-    const stretch = stretchOf(store, reached, end, { entries: ROWS_READ_MAX, bytes: BYTES_READ_MAX });
+    const stretch = scanRange(store, reached, end, { entries: ROWS_READ_MAX, bytes: BYTES_READ_MAX });
     ({ reached } = stretch);
     const bytesMax = Math.min(BYTES_MAX, bytesPerSecond / STRETCHES_PER_SECOND);
-    for (const { prefix, hash, entries: of } of stretch.places) {
+    for (const { prefix, hash, entries: of } of stretch.positions) {
       budget.read(of);
       if (bytes > bytesMax) {
         reached = prefix;

@@ -3,7 +3,7 @@ import { shortHash } from '@circlet/shared/merkle/hash.ts';
 import * as fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { Budget } from '../transfer/budget.ts';
-import { placesIn } from '../transfer/positions.ts';
+import { groupByPosition } from '../transfer/positions.ts';
 import { keysOf, putRow, readsOf, stateOfBytes } from '../../../testing/rows.ts';
 import { Trees } from '../anti-entropy/trees.ts';
 import { MemoryStore } from '../store/memory-store.ts';
@@ -39,7 +39,7 @@ function toldOf(rows: readonly Owned[]): { readonly told: readonly string[]; rea
   const asked = { store, trees, vnodes: VNODES, budget, bytesPerSecond: BYTES_PER_SECOND };
   const reads = readsOf(store);
   const told: string[] = [];
-  const have = placesIn(asking.scan('rows', undefined, 1_000));
+  const have = groupByPosition(asking.scan('rows', undefined, 1_000));
   for (let first = FIRST; first < END; ) {
     const places = have.filter(({ prefix }) => prefix >= first);
     const listed = places.map(({ prefix, hash }) => ({ offset: prefix - first, hash: shortHash(hash) }));

@@ -7,31 +7,37 @@ import { justBefore, type Store } from '../store/store.ts';
 import { ThrottledScan } from './throttled-scan.ts';
 
 /**
- * Sorts what a backup has brought into this store. The rows are states, and merging an old one undoes nothing, unless what it undoes
- * has been forgotten in a reap round since: then they are outdated, and go. But they may be all that is left of a write. So they go
- * only while an owner is there that was whole all the time, and has what they had; never when all owners had lost their disks since;
- * and nothing is vouched for before this node has been refilled from all other owners.
+ * Decides what happens to the rows of a store that was restored from a backup.
  *
- *     restored --calls to be taken back, as with an empty disk--> refilling, and says nothing
- *        --what is outdated is gone--> refilling --all is here--> active
+ * Merging an old state is harmless unless a reap round has since pruned what superseded it. Rows from before
+ * such a round are outdated and are dropped. They may also be the last copy of a write, so they are dropped
+ * only while an owner that never lost its data is alive, and never if all owners have lost their disks since
+ * the backup. The node is not authoritative until it has been refilled from all other owners.
  *
- * It may wait to be taken back as long as the pod lives whose name it has, and through any number of reap rounds. What is outdated
- * is judged when it is a member, for whom rounds wait.
+ *     restored --asks to replace its old disk--> refilling, exchanges no rows
+ *        --outdated rows dropped--> refilling --refill complete--> active
  *
- * From the first topology that names the disk on, it is a disk like any other: when it is replaced, its rows are wanted no more.
+ * A restored node may wait to be accepted for as long as another process runs under its name, through any
+ * number of reap rounds. So rows are judged only once the node is a member, because rounds wait for members.
+ *
+ * Once a topology names the disk, it is an ordinary disk: if it is replaced in turn, its rows are not used
+ * again.
  */
 export class RestoredRows {
   private readonly name: string;
   private readonly store: Store;
   private readonly replicas: Replicas;
   private readonly ring: Ring;
-  /** Outdated vnodes of which there are rows here; found once, at the first look. */
+  /** The outdated vnodes that have rows here. Computed once. */
   private outdated: readonly number[] | undefined;
   private dropping: ThrottledScan | undefined;
-  /** Of what others are to have. */
-  private owing: ThrottledScan | undefined;
+  /** Turns rows of vnodes that this node does not replicate into hints. */
+  private hinting: ThrottledScan | undefined;
 
-  /** Whether the store has what a backup brought, and has been in no topology yet; or in one, and was not sorted since. */
+  /**
+   * Returns whether the store holds restored rows: it has never been a member, or is one and has not finished
+   * with them.
+   */
   static areIn(store: Store, isMember: boolean): boolean {
     if (!store.disk.startsWith(RESTORED_DISK)) return false;
     const sorted = store.readMeta(SORTED)?.[0];
@@ -45,8 +51,8 @@ export class RestoredRows {
     this.ring = ring;
   }
 
-  /** Whether nothing that is outdated is left: before that, no other node may be told of any row, nor any be written. */
-  get areOfToday(): boolean {
+  /** Whether all outdated rows are gone. Until then the node must neither send nor write any row. */
+  get areCurrent(): boolean {
     return this.store.readMeta(SORTED) !== undefined;
   }
 
@@ -54,37 +60,41 @@ export class RestoredRows {
     return this.store.readMeta(SORTED)?.[0] === ALL;
   }
 
-  /** Once a second, in a member. `isThere`: heard in this topology, and alive. */
+  /**
+   * Runs once a second on a member. `isThere` is true for a peer that is alive and was heard in this
+   * topology.
+   */
   tick(step: Step, isThere: (name: string) => boolean): void {
     if (this.store.readOnly || this.areSorted) return;
-    if (this.areOfToday) this.owe(step);
+    if (this.areCurrent) this.convertToHints(step);
     else this.drop(isThere);
   }
 
   private drop(isThere: (name: string) => boolean): void {
     this.outdated ??= this.outdatedVnodes();
     const { outdated, ring } = this;
-    // At each step anew: whoever was there may have died since, and its disk with it.
-    if (!outdated.every((vnode) => this.wholeOwners(vnode).some(isThere))) return;
+    // Check on every tick, because an owner that was alive may since have died with its disk.
+    if (!outdated.every((vnode) => this.intactOwners(vnode).some(isThere))) return;
     this.dropping ??= new ThrottledScan(this.store, ring, (vnode) => outdated.includes(vnode));
-    this.dropping.step((entries) => this.replicas.drop(entries));
-    // It is written down: a later topology must not have dropped what came since.
-    if (this.dropping.isDone) this.store.writeMeta(SORTED, Uint8Array.of(OF_TODAY));
+    this.dropping.runSlice((entries) => this.replicas.drop(entries));
+    // Persist this, so that a later topology does not drop rows that were written since.
+    if (this.dropping.isDone) this.store.writeMeta(SORTED, Uint8Array.of(CURRENT));
   }
 
-  private owe(step: Step): void {
-    this.owing ??= new ThrottledScan(
+  private convertToHints(step: Step): void {
+    this.hinting ??= new ThrottledScan(
       this.store,
       this.ring,
       (vnode) => this.ring.slotOf(vnode, this.name) < 0,
     );
-    this.owing.step((entries) => this.replicas.convertToHints(step, entries));
-    if (this.owing.isDone) this.store.writeMeta(SORTED, Uint8Array.of(ALL));
+    this.hinting.runSlice((entries) => this.replicas.convertToHints(step, entries));
+    if (this.hinting.isDone) this.store.writeMeta(SORTED, Uint8Array.of(ALL));
   }
 
   /**
-   * A reap round has been since: what it took away is in these rows, perhaps, and would come back (rule 8). Where all owners had lost
-   * their disks since, nobody knows any more what that was, nor anything else that these rows have.
+   * Returns the vnodes that had a reap round after the backup, whose rows could resurrect deleted data (rule
+   * 8). A vnode whose owners have all lost their disks since is excluded, because the backup is then the only
+   * copy.
    */
   private outdatedVnodes(): readonly number[] {
     const { ring, store } = this;
@@ -102,9 +112,9 @@ export class RestoredRows {
     return entries.length > 0;
   }
 
-  private wholeOwners(vnode: number): readonly string[] {
+  private intactOwners(vnode: number): readonly string[] {
     const { ring } = this;
-    // Whoever was the owner until now has everything still.
+    // While a move is switching, the previous owner still has everything.
     const isSwitching = ring.topology.move?.phase === 'switching';
     const owners = isSwitching ? ring.writeReplicas(vnode) : ring.owners(vnode);
     return owners.filter((owner) => owner !== this.name && ring.member(owner)?.state !== 'refilling');
@@ -113,4 +123,4 @@ export class RestoredRows {
 
 const SORTED = 'sorted';
 const ALL = 1;
-const OF_TODAY = 2;
+const CURRENT = 2;

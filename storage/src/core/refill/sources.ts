@@ -1,41 +1,42 @@
 import type { Ring } from '@circlet/shared/ring/topology.ts';
 
-/** One question of a refill: all that the owner has of the vnode. */
+/** One unit of a refill: everything that one replica has of one vnode. */
 export interface Source {
   readonly owner: string;
   readonly vnode: number;
 }
 
 /**
- * From whom a node has to fetch what it is to have in this topology, vnode by vnode:
+ * Returns the replicas from which a node must fetch each vnode in this topology:
  *
- *     its disk was lost,    from every other owner: acknowledged writes of the old disk are each on some of them (rule 13);
- *     or its last commits   and from the other node of a slot that moves, which may have the only copy left
- *     it is to own a slot   from the owner of the slot first, and what that one has lost without knowing, from the others
- *     it owns a slot now    from the owner that was, once more: what reached that one alone is gone when it drops its rows
+ *     it lost its disk      every other owner, because each write that the old disk acknowledged is on one of
+ *     or its last commits   them (rule 13), and any transition replica, which may have the only copy left
+ *     it is to own a slot   the slot's owner first, then the others, for rows that the owner lost unnoticed
+ *     it now owns a slot    the previous owner once more, which is about to drop writes that only it received
  */
 export function sourcesOf(ring: Ring, name: string, fromAll: boolean): readonly Source[] {
   const hasLost = fromAll || isRefilling(ring, name);
   if (!hasLost && !ring.isMoving) return [];
   const sources: Source[] = [];
   for (let vnode = 0; vnode < ring.vnodes; vnode++) {
-    for (const owner of ownersToAsk(ring, vnode, name, hasLost)) sources.push({ owner, vnode });
+    for (const owner of replicasToFetchFrom(ring, vnode, name, hasLost)) sources.push({ owner, vnode });
   }
   return sources;
 }
 
-function ownersToAsk(ring: Ring, vnode: number, name: string, hasLost: boolean): readonly string[] {
+function replicasToFetchFrom(ring: Ring, vnode: number, name: string, hasLost: boolean): readonly string[] {
   const owners = ring.owners(vnode);
   const slot = ring.slotOf(vnode, name);
   if (slot < 0) return [];
-  if (hasLost) return ring.writeReplicas(vnode).filter((keeper) => keeper !== name);
-  // What one has whose disk was lost, it has from the others, and what it took since, both nodes of its slot took.
-  const isWhole = (owner: string | undefined): owner is string =>
+  if (hasLost) return ring.writeReplicas(vnode).filter((replica) => replica !== name);
+  // Skip a refilling owner: its old rows come from the others, and both nodes of its slot received the later
+  // writes.
+  const isIntact = (owner: string | undefined): owner is string =>
     owner !== undefined && !isRefilling(ring, owner);
   const phase = ring.topology.move?.phase;
   if (owners[slot] === name)
-    return [phase === 'switching' ? ring.transitionReplicas(vnode)[slot] : undefined].filter(isWhole);
-  return phase === 'filling' ? [owners[slot], ...owners.toSpliced(slot, 1)].filter(isWhole) : [];
+    return [phase === 'switching' ? ring.transitionReplicas(vnode)[slot] : undefined].filter(isIntact);
+  return phase === 'filling' ? [owners[slot], ...owners.toSpliced(slot, 1)].filter(isIntact) : [];
 }
 
 function isRefilling(ring: Ring, name: string): boolean {

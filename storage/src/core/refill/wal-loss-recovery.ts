@@ -7,16 +7,17 @@ import type { Store } from '../store/store.ts';
 import type { Refill } from './refill.ts';
 
 /**
- * How a node whose log was cut short gets back what it had acknowledged, all of which somebody else has too:
+ * Recovers the acknowledged writes that a truncated WAL lost, from the other replicas that have them:
  *
- *     cut short --70 s--> asks every other owner for all that it lacks --all is here--> counts again
+ *     WAL truncated --70 s--> refill from every other owner --complete--> authoritative again
  *
- * The wait is that of a damaged row: what this node had acknowledged may be under way to the others until then.
+ * The wait is the same as for a corrupt row: until it ends, a write that this node acknowledged may still be
+ * in flight to the others.
  */
-export class Recall {
+export class WalLossRecovery {
   private readonly store: Store;
   private readonly replicas: Replicas;
-  private bornMs: number | undefined;
+  private startedMs: number | undefined;
   private refill: Refill | undefined;
 
   constructor(store: Store, replicas: Replicas) {
@@ -24,17 +25,17 @@ export class Recall {
     this.replicas = replicas;
   }
 
-  /** Under another topology others are asked. */
+  /** Abandons the refill, because a new topology has other sources. */
   adopt(): void {
     this.refill = undefined;
   }
 
-  /** Once a second, while nothing else is fetched. */
+  /** Runs once a second while no other refill is running. */
   tick(step: Step, status: (name: string) => Liveness | undefined, begin: () => Refill): void {
     if (!this.replicas.mayHaveLostCommits) return;
     const { monoMs } = step.now;
-    this.bornMs ??= monoMs;
-    if (monoMs <= this.bornMs + IN_FLIGHT_MS_MAX || this.store.readOnly) return;
+    this.startedMs ??= monoMs;
+    if (monoMs <= this.startedMs + IN_FLIGHT_MS_MAX || this.store.readOnly) return;
     this.refill ??= begin();
     this.refill.tick(step, (name) => status(name) === 'alive');
     if (!this.refill.isDone) return;
@@ -43,7 +44,7 @@ export class Recall {
     step.effects.push(log('info', 'recalled'));
   }
 
-  told(step: Step, from: string, boot: string, message: MessageOf<'refillResponse'>): void {
-    this.refill?.told(step, from, boot, message);
+  onResponse(step: Step, from: string, boot: string, message: MessageOf<'refillResponse'>): void {
+    this.refill?.onResponse(step, from, boot, message);
   }
 }

@@ -10,13 +10,13 @@ describe('repairs that wait for an owner who is away', () => {
 
   it('do not keep others from being asked about, whose owners are all there', () => {
     const repairs = new Repairs(0);
-    for (let prefix = 0; prefix <= WAITING; prefix++) repairs.found(prefix, 0);
+    for (let prefix = 0; prefix <= WAITING; prefix++) repairs.add(prefix, 0);
     const othersOf = (prefix: number) => (prefix < WAITING ? ['b', 'away'] : ['b', 'd']);
     const answered: number[] = [];
     for (let nowMs = 0; nowMs < 30_000; nowMs += 1_000) {
       for (const { id, others } of repairs.due(nowMs, othersOf))
         for (const other of others.filter((name) => name !== 'away')) {
-          if (repairs.told(other, told(id))) answered.push(repairs.ended(id)?.prefix ?? -1);
+          if (repairs.onPage(other, told(id))) answered.push(repairs.closeRequest(id)?.prefix ?? -1);
         }
     }
     expect(new Set(answered)).toEqual(new Set([WAITING]));
@@ -24,7 +24,7 @@ describe('repairs that wait for an owner who is away', () => {
 
   it('are themselves asked about again and again, each in its turn', () => {
     const repairs = new Repairs(0);
-    for (let prefix = 0; prefix < WAITING; prefix++) repairs.found(prefix, 0);
+    for (let prefix = 0; prefix < WAITING; prefix++) repairs.add(prefix, 0);
     const asked = new Map<number, number>();
     for (let nowMs = 0; nowMs < 60_000; nowMs += 1_000) {
       for (const { prefix } of repairs.due(nowMs, () => ['away']))

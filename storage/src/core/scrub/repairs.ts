@@ -2,15 +2,18 @@ import type { RowsTold } from '@circlet/shared/protocol/anti-entropy.ts';
 import { IN_FLIGHT_MS_MAX } from '../replica/replica.ts';
 
 /**
- * Rows of this node that failed their checksum, or replaced such a row and do not vouch yet, by their place in the ring: of
- * one that cannot be read nobody knows the key. All other owners are asked for everything that they have there. What they
- * tell is merged as it comes; when all have told, the row has what is left of it anywhere, and it vouches again once no write
- * from before the damage can be on its way (`suspicion` in `replica.ts`): that takes a second question, later.
+ * Tracks the repair of rows that failed their checksum, or that replaced such a row and are not yet
+ * authoritative. Repairs are keyed by ring position, because the key of an unreadable row is unknown.
+ *
+ * The node requests the rows at that position from all other replicas and merges the responses. Once all have
+ * responded, the row holds everything that survives anywhere. It becomes authoritative again after a second
+ * round of requests, sent when no write from before the corruption can still be in flight (see
+ * `replica/replica.ts`).
  */
 export class Repairs {
-  /** By when they were asked about last: those first that have waited longest for it. */
+  /** Ordered by the time of the last request, oldest first. */
   private readonly repairs = new Map<number, Repair>();
-  private readonly asked = new Map<number, number>();
+  private readonly prefixByRequest = new Map<number, number>();
   private lastId: number;
 
   constructor(firstId: number) {
@@ -21,40 +24,40 @@ export class Repairs {
     return this.repairs.size;
   }
 
-  /** Whether something may be here no more that `formerOf` its place has, who has not told it yet. */
-  areMissing(formerOf: (prefix: number) => string | undefined): boolean {
+  /** Returns whether a repair still awaits a response from the previous owner of its position. */
+  awaitsPreviousOwner(previousOwnerOf: (prefix: number) => string | undefined): boolean {
     if (this.repairs.size >= REPAIRS_MAX) return true;
     return [...this.repairs].some(([prefix, { id, isMissing, waiting }]) => {
-      const former = isMissing ? formerOf(prefix) : undefined;
-      return former !== undefined && (id === 0 || waiting.has(former));
+      const previous = isMissing ? previousOwnerOf(prefix) : undefined;
+      return previous !== undefined && (id === 0 || waiting.has(previous));
     });
   }
 
-  /** Owners have changed: those who had been asked may be none any more, and others have not been. */
-  askAnew(): void {
+  /** Restarts the outstanding requests, because a new topology changes who must respond. */
+  restartRequests(): void {
     for (const repair of this.repairs.values()) {
-      this.asked.delete(repair.id);
-      repair.nextMs = repair.id === 0 ? repair.nextMs : repair.askedMs;
+      this.prefixByRequest.delete(repair.id);
+      repair.nextMs = repair.id === 0 ? repair.nextMs : repair.requestedMs;
       repair.id = 0;
     }
   }
 
-  /** What there is no room for is found again by the next pass of the scrub. */
-  found(prefix: number, nowMs: number): void {
+  /** Schedules a repair. If too many are pending, the next pass of the scrub finds the row again. */
+  add(prefix: number, nowMs: number): void {
     if (this.repairs.has(prefix) || this.repairs.size >= REPAIRS_MAX) return;
     this.repairs.set(prefix, {
       lostMs: undefined,
       nextMs: nowMs,
       id: 0,
-      askedMs: nowMs,
+      requestedMs: nowMs,
       isMissing: true,
       waiting: new Map(),
     });
   }
 
   /**
-   * Repairs whose time has come: their owners are to be asked with these ids. `othersOf` is undefined for what is kept here no more:
-   * nothing that is told of it would be taken.
+   * Returns the repairs that are due, each with its request id and the replicas to send it to. `othersOf`
+   * returns undefined for a position that this node no longer replicates, and that repair is dropped.
    */
   due(
     nowMs: number,
@@ -62,42 +65,45 @@ export class Repairs {
   ): readonly { readonly prefix: number; readonly id: number; readonly others: readonly string[] }[] {
     const due: { prefix: number; id: number; others: readonly string[] }[] = [];
     for (const [prefix, repair] of this.repairs) {
-      if (due.length === ASKED_PER_STEP) break;
+      if (due.length === REQUESTS_PER_TICK) break;
       if (repair.nextMs > nowMs) continue;
       const others = othersOf(prefix);
       if (others === undefined) {
-        this.done(prefix);
+        this.remove(prefix);
         continue;
       }
       repair.nextMs = nowMs + RETRY_MS;
       if (repair.id === 0) {
         repair.id = ++this.lastId;
-        repair.askedMs = nowMs;
+        repair.requestedMs = nowMs;
         repair.waiting = new Map(others.map((name) => [name, { digest: '', pages: new Set() }]));
-        this.asked.set(repair.id, prefix);
+        this.prefixByRequest.set(repair.id, prefix);
       }
-      // Whoever has not told everything is asked the same again: an answer to either is one from after the question.
+      // A retry reuses the id, because a response to either copy is newer than the first request.
       due.push({ prefix, id: repair.id, others: others.filter((name) => repair.waiting.has(name)) });
     }
     for (const { prefix } of due) this.putLast(prefix);
     return due;
   }
 
-  /** Those that wait for an owner who is away are due for ever: the others must have their turn. */
+  /**
+   * Moves a repair to the back. One that waits for a down owner is always due, and must not starve the
+   * others.
+   */
   private putLast(prefix: number): void {
     const repair = this.repairs.get(prefix);
     this.repairs.delete(prefix);
     if (repair !== undefined) this.repairs.set(prefix, repair);
   }
 
-  /** A page of an answer was merged, all of it: whether that was the last of everything that was waited for. */
-  told(from: string, { answers, page, pages, entries }: RowsTold): boolean {
-    const prefix = this.asked.get(answers);
+  /** Records a fully merged page. Returns whether every replica has now responded completely. */
+  onPage(from: string, { answers, page, pages, entries }: RowsTold): boolean {
+    const prefix = this.prefixByRequest.get(answers);
     const repair = prefix === undefined ? undefined : this.repairs.get(prefix);
     if (repair === undefined) return false;
     const arrived = repair.waiting.get(from);
     if (arrived !== undefined) {
-      // Pages of two answers are parts of two states.
+      // Pages of two responses are parts of two different states.
       const digest = entries[0]?.digest ?? '';
       if (arrived.digest !== digest) arrived.pages.clear();
       arrived.digest = digest;
@@ -107,20 +113,21 @@ export class Repairs {
     return repair.waiting.size === 0;
   }
 
-  /** Nobody has to answer this question any more. */
-  ended(id: number): Asked | undefined {
-    const prefix = this.asked.get(id);
+  /** Closes a request that needs no more responses. */
+  closeRequest(id: number): RepairRequest | undefined {
+    const prefix = this.prefixByRequest.get(id);
     const repair = prefix === undefined ? undefined : this.repairs.get(prefix);
     if (prefix === undefined || repair === undefined) return undefined;
-    this.asked.delete(id);
+    this.prefixByRequest.delete(id);
     repair.id = 0;
     repair.isMissing = false;
-    return { prefix, askedMs: repair.askedMs };
+    return { prefix, requestedMs: repair.requestedMs };
   }
 
   /**
-   * All others have told what they have and the row still cannot be read: since when that has been so. Not since it was first
-   * found damaged: it may have been replaced meanwhile, and the replacement gone bad when the others had been asked already.
+   * Returns since when the row has stayed unreadable although all other replicas have responded. The time of
+   * first detection would be wrong: the row may have been replaced since, and the replacement may have become
+   * corrupt after the requests were sent.
    */
   lostSince(prefix: number, nowMs: number): number {
     const repair = this.repairs.get(prefix);
@@ -129,44 +136,44 @@ export class Repairs {
     return repair.lostMs;
   }
 
-  /** Something was written where nothing could be read. */
-  replaced(prefix: number): void {
+  /** Records that the unreadable row was overwritten. */
+  onReplaced(prefix: number): void {
     const repair = this.repairs.get(prefix);
     if (repair !== undefined) repair.lostMs = undefined;
   }
 
-  /** The row is there and says when its wait began; the others are asked again when it is over. */
-  waits(prefix: number, sinceMs: number): void {
+  /** Schedules the second round of requests for the end of the wait that began at `sinceMs`. */
+  retryAfterWait(prefix: number, sinceMs: number): void {
     const repair = this.repairs.get(prefix);
     if (repair !== undefined) repair.nextMs = sinceMs + IN_FLIGHT_MS_MAX + 1;
   }
 
-  done(prefix: number): void {
+  remove(prefix: number): void {
     const repair = this.repairs.get(prefix);
-    if (repair !== undefined) this.asked.delete(repair.id);
+    if (repair !== undefined) this.prefixByRequest.delete(repair.id);
     this.repairs.delete(prefix);
   }
 }
 
-/** Where a row lies, and since when the others have been asked about it. */
-export interface Asked {
+/** The position of a row, and when the other replicas were first asked for it. */
+export interface RepairRequest {
   readonly prefix: number;
-  readonly askedMs: number;
+  readonly requestedMs: number;
 }
 
 interface Repair {
-  /** Since when it is known that nobody else has anything for what cannot be read here. */
+  /** Since when it is known that no other replica has the unreadable row. */
   lostMs: number | undefined;
   nextMs: number;
-  /** Of the question that is open. */
+  /** The id of the outstanding request, or 0. */
   id: number;
-  askedMs: number;
-  /** Until all others have told what they have of it. */
+  requestedMs: number;
+  /** True until all other replicas have responded once. */
   isMissing: boolean;
-  /** Owners who have not told everything, with the pages of their answers that are here. */
+  /** The replicas that have not responded completely, with the pages received so far. */
   waiting: Map<string, { digest: string; readonly pages: Set<number> }>;
 }
 
 const REPAIRS_MAX = 10_000;
-const ASKED_PER_STEP = 100;
+const REQUESTS_PER_TICK = 100;
 const RETRY_MS = 5_000;

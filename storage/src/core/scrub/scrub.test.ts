@@ -45,7 +45,7 @@ describe('a leaf with more rows than a step reads', () => {
     let vanished = 0;
     for (let step = 0; step <= KEYS.length / ROWS_PER_STEP; step++) {
       meanwhile(step);
-      const found = scrub.step(ROWS_PER_STEP, { monoMs: nowMs, wallMs: 0 });
+      const found = scrub.runSlice(ROWS_PER_STEP, { monoMs: nowMs, wallMs: 0 });
       for (const prefix of found.suspects) suspects.add(prefix);
       vanished += found.vanished;
       nowMs += 1_000;
@@ -84,8 +84,8 @@ describe('a leaf with more rows than a step reads', () => {
 
   it('is read once in a pass of one step, too, and in the next', () => {
     const scan = vi.spyOn(store, 'scanWithin');
-    scrub.step(2 * KEYS.length, { monoMs: 0, wallMs: 0 });
-    scrub.step(2 * KEYS.length, { monoMs: 100_000, wallMs: 0 });
+    scrub.runSlice(2 * KEYS.length, { monoMs: 0, wallMs: 0 });
+    scrub.runSlice(2 * KEYS.length, { monoMs: 100_000, wallMs: 0 });
     expect(scan).toHaveBeenCalledTimes(2);
   });
 
@@ -129,7 +129,7 @@ describe('a leaf with more rows than a step reads', () => {
     store.damage('rows', bad);
     vanish(locate(large[55] as Uint8Array));
     const reads = readsOf(store);
-    const found = [0, 1, 2, 3, 4, 5].map((step) => scrub.step(500, { monoMs: step * 1_000, wallMs: 0 }));
+    const found = [0, 1, 2, 3, 4, 5].map((step) => scrub.runSlice(500, { monoMs: step * 1_000, wallMs: 0 }));
     expect(found.flatMap(({ suspects }) => suspects)).toEqual([bad.prefix]);
     expect(found.reduce((sum, { vanished }) => sum + vanished, 0)).toBe(1);
     expect(reads.mostAtOnce).toBeLessThan(1_200_000);

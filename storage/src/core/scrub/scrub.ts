@@ -8,40 +8,40 @@ import { decodeRow, stateOf } from '../store/row.ts';
 import type { Entry, Locator, Store } from '../store/store.ts';
 import { hashOf, type Trees } from '../anti-entropy/trees.ts';
 
-export interface Scrubbed {
-  /** Places of rows that fail their checksum, or replaced such a one and may still miss something. */
+export interface ScrubFindings {
+  /** Positions of rows that fail their checksum, or that replaced such a row and may be incomplete. */
   readonly suspects: readonly number[];
-  /** Leaves that lack rows which the tree still had, though none that is there is bad. */
+  /** The number of leaves that lack rows which the tree still counts, with no corrupt row to explain it. */
   readonly vanished: number;
-  /** Rows that listings would leave out. */
-  readonly unnamed: readonly Locator[];
+  /** Rows that are missing from the key index, so that listings would omit them. */
+  readonly unindexed: readonly Locator[];
 }
 
-/** What the rows of a leaf come to that were read so far. */
+/** The combined hash of the rows of a leaf that were read so far. */
 interface Sum {
   readonly hash: Words128;
-  readonly hasBad: boolean;
+  readonly hasCorrupt: boolean;
 }
 
 /**
- * Reads every row again, slowly and in ring order: a disk does not say which of its bits have turned, and the store verifies
- * the checksum of whatever it reads. The rows must also come to what the Merkle tree says: a page that SQLite lost track of
- * takes its rows with it, and leaves nothing that could fail a checksum.
+ * Rereads every row, slowly and in ring order, to find silent corruption. The store verifies the checksum of
+ * each row that it reads. The scrub also compares the rows with the Merkle tree, because a page that SQLite
+ * loses takes its rows with it and leaves nothing to fail a checksum.
  */
 export class Scrub {
   private readonly store: Store;
   private readonly trees: Trees;
   private readonly vnodes: number;
-  /** Of the pass that is under way; undefined between two. */
+  /** The position of the current pass, or undefined between passes. */
   private cursor: Locator | undefined;
-  /** Leaves are counted round the whole ring; this one is read next, or on. */
+  /** The leaf to read next, numbered across the whole ring. */
   private next = 0;
-  /** Of that leaf, up to the cursor. */
-  private begun: Sum = NO_ROWS;
+  /** The sum of that leaf up to the cursor. */
+  private partialSum: Sum = NO_ROWS;
   private passBeganMs = Number.NEGATIVE_INFINITY;
-  /** Rows with something to reap: of the last whole pass, and of the one that is under way. */
-  private deadBefore = 0;
-  private deadSoFar = 0;
+  /** Rows with something to reap, in the last complete pass and in the current one. */
+  private reapableLastPass = 0;
+  private reapableThisPass = 0;
 
   constructor(store: Store, trees: Trees, vnodes: number) {
     this.store = store;
@@ -49,53 +49,59 @@ export class Scrub {
     this.vnodes = vnodes;
   }
 
-  /** Rows of which a reap round would take something away. */
-  get dead(): number {
-    return Math.max(this.deadBefore, this.deadSoFar);
+  /** The number of rows from which a reap round would prune something. */
+  get reapableRows(): number {
+    return Math.max(this.reapableLastPass, this.reapableThisPass);
   }
 
-  /** Reads the next rows; nothing when the last pass is hardly over. Leaves that are wrong in the trees are summed anew. */
-  step(limit: number, { monoMs, wallMs }: Now): Scrubbed {
+  /**
+   * Verifies the next rows, and recomputes leaves that are wrong. Does nothing if the last pass began
+   * recently.
+   */
+  runSlice(limit: number, { monoMs, wallMs }: Now): ScrubFindings {
     if (this.cursor === undefined) {
       if (monoMs - this.passBeganMs < PASS_MS_MIN) return NOTHING_FOUND;
       this.passBeganMs = monoMs;
     }
-    const bytes = Math.max(STEP_BYTES_MIN, limit * BYTES_PER_ROW);
+    const bytes = Math.max(SLICE_BYTES_MIN, limit * BYTES_PER_ROW);
     const { entries, isAll } = this.store.scanWithin('rows', this.cursor, { entries: limit, bytes });
-    this.deadSoFar += entries.filter((entry) => hasDead(entry, wallMs)).length;
+    this.reapableThisPass += entries.filter((entry) => isReapable(entry, wallMs)).length;
     if (isAll) {
-      this.deadBefore = this.deadSoFar;
-      this.deadSoFar = 0;
+      this.reapableLastPass = this.reapableThisPass;
+      this.reapableThisPass = 0;
     }
     const last = isAll ? undefined : entries.at(-1)?.at;
     const end = last === undefined ? this.leaves : this.leafOf(last.prefix);
     const sums = this.sum(entries);
     const vanished = this.compare(sums, end);
-    // The key is a view into what was scanned, and outlives it.
+    // Copy the key, which is a view into the scan's buffer.
     this.cursor = last && { prefix: last.prefix, key: last.key.slice() };
     this.next = last === undefined ? 0 : end;
-    this.begun = (last && sums.get(end)) ?? NO_ROWS;
-    // A scan goes from row to row. That the way to each from the top is sound too, a store finds out when it is asked for it.
+    this.partialSum = (last && sums.get(end)) ?? NO_ROWS;
+    // A scan goes from row to row. A lookup also verifies the B-tree path from the root to each row.
     for (const { at } of entries) this.store.get('rows', at);
-    const unnamed = entries.filter((entry) => entry.kind === 'found' && !this.store.isIndexed(entry.at));
+    const unindexed = entries.filter((entry) => entry.kind === 'found' && !this.store.isIndexed(entry.at));
     return {
       suspects: entries.filter(isSuspect).map(({ at }) => at.prefix),
       vanished,
-      unnamed: unnamed.map(({ at }) => at),
+      unindexed: unindexed.map(({ at }) => at),
     };
   }
 
   private sum(entries: readonly Entry[]): ReadonlyMap<number, Sum> {
-    const sums = new Map([[this.next, this.begun]]);
+    const sums = new Map([[this.next, this.partialSum]]);
     for (const entry of entries) {
       const leaf = this.leafOf(entry.at.prefix);
-      const { hash, hasBad } = sums.get(leaf) ?? NO_ROWS;
-      sums.set(leaf, { hash: xor(hash, hashOf(entry)), hasBad: hasBad || entry.kind === 'corrupt' });
+      const { hash, hasCorrupt } = sums.get(leaf) ?? NO_ROWS;
+      sums.set(leaf, { hash: xor(hash, hashOf(entry)), hasCorrupt: hasCorrupt || entry.kind === 'corrupt' });
     }
     return sums;
   }
 
-  /** All leaves from the next until before `end`, vnode by vnode: most have nothing, and most vnodes are as they should be. */
+  /**
+   * Compares the leaves from `next` up to `end` with the trees. It goes by vnode, because most vnodes match
+   * as a whole.
+   */
   private compare(sums: ReadonlyMap<number, Sum>, end: number): number {
     const vnodes = new Map<number, Words128>();
     for (const [leaf, { hash }] of sums) {
@@ -106,12 +112,12 @@ export class Scrub {
     for (let at = this.next; at < end; ) {
       const vnode = Math.floor(at / LEAVES);
       const until = Math.min(end, (vnode + 1) * LEAVES);
-      const isWhole = until - at === LEAVES;
-      const off = xor(vnodes.get(vnode) ?? NOTHING, this.trees.hash(wholeVnode(vnode)));
-      if (this.trees.isBuilt(vnode) && !(isWhole && isNothing(off))) {
+      const coversVnode = until - at === LEAVES;
+      const difference = xor(vnodes.get(vnode) ?? NOTHING, this.trees.hash(wholeVnode(vnode)));
+      if (this.trees.isBuilt(vnode) && !(coversVnode && isNothing(difference))) {
         for (let leaf = at; leaf < until; leaf++) {
-          const { hash, hasBad } = sums.get(leaf) ?? NO_ROWS;
-          if (this.isShort(this.leaf(leaf), hash) && !hasBad) vanished++;
+          const { hash, hasCorrupt } = sums.get(leaf) ?? NO_ROWS;
+          if (this.isShort(this.leaf(leaf), hash) && !hasCorrupt) vanished++;
         }
       }
       at = until;
@@ -120,9 +126,9 @@ export class Scrub {
   }
 
   /**
-   * A leaf that was read in several steps may have been written to between them, behind the cursor or ahead of it, and a row
-   * that was read may have gone bad. So what its rows came to is no proof against the tree; what they come to now, all of them
-   * in this turn, is.
+   * Returns whether a leaf has lost rows. A sum taken over several slices proves nothing, because rows may
+   * have been written or corrupted in between, so a mismatch is confirmed by recomputing the leaf in this
+   * step.
    */
   private isShort(leaf: Range, hash: Words128): boolean {
     return !isNothing(xor(hash, this.trees.hash(leaf))) && this.trees.recount(leaf) === 'short';
@@ -142,19 +148,21 @@ export class Scrub {
   }
 }
 
-/** Whether it is to be repaired: damaged, or in the place of what was. */
+/** Returns whether a row needs repair: it is corrupt, or it replaced a corrupt row. */
 export function isSuspect(entry: Entry): boolean {
   return entry.kind === 'corrupt' || decodeRow(entry.value).suspectSince !== undefined;
 }
 
-function hasDead(entry: Entry, wallMs: number): boolean {
+function isReapable(entry: Entry, wallMs: number): boolean {
   return entry.kind === 'found' && isPrunable(stateOf(decodeRow(entry.value)), wallMs);
 }
 
-/** A small store is not read all day long. */
+/** The minimum duration of a pass, so that a small store is not reread constantly. */
 const PASS_MS_MIN = 60_000;
-/** Large rows are read more slowly: at 500 a second, those of 400 kB would be all that the disk and the thread can do. */
-const STEP_BYTES_MIN = 1024 * 1024;
+/**
+ * Large rows are scrubbed more slowly: 500 rows of 400 kB a second would saturate the disk and the thread.
+ */
+const SLICE_BYTES_MIN = 1024 * 1024;
 const BYTES_PER_ROW = 2 * 1024;
-const NOTHING_FOUND: Scrubbed = { suspects: [], vanished: 0, unnamed: [] };
-const NO_ROWS: Sum = { hash: NOTHING, hasBad: false };
+const NOTHING_FOUND: ScrubFindings = { suspects: [], vanished: 0, unindexed: [] };
+const NO_ROWS: Sum = { hash: NOTHING, hasCorrupt: false };

@@ -1,33 +1,34 @@
 /**
- * For how long somebody may be silent who was asked something, in milliseconds. An answer to a question that was given up was not
- * lost, it is late: where a turn takes that long, the next has to be waited for longer. Questions are numbered upwards.
+ * A response timeout that adapts to a slow peer. A response to an abandoned request shows that the peer is
+ * slow rather than gone, so the timeout doubles. It shrinks again with each timely response. Request ids must
+ * increase.
  */
-export class Patience {
+export class AdaptiveTimeout {
   ms: number;
-  private readonly leastMs: number;
-  private readonly mostMs: number;
-  /** The first question that was given up since the last answer in time. */
-  private givenUp = Number.POSITIVE_INFINITY;
+  private readonly minMs: number;
+  private readonly maxMs: number;
+  /** The first request that timed out since the last timely response. */
+  private firstTimedOut = Number.POSITIVE_INFINITY;
 
-  constructor(leastMs: number, mostMs: number) {
-    this.ms = this.leastMs = leastMs;
-    this.mostMs = mostMs;
+  constructor(minMs: number, maxMs: number) {
+    this.ms = this.minMs = minMs;
+    this.maxMs = maxMs;
   }
 
-  gaveUp(question: number): void {
-    this.givenUp = Math.min(this.givenUp, question);
+  onTimeout(requestId: number): void {
+    this.firstTimedOut = Math.min(this.firstTimedOut, requestId);
   }
 
-  /** Something has come of an answer to a question that is not open. */
-  late(question: number): void {
-    if (question < this.givenUp) return;
-    // An answer comes in several pages.
-    this.givenUp = question + 1;
-    this.ms = Math.min(2 * this.ms, this.mostMs);
+  /** Records a page of a response to a request that is no longer outstanding. */
+  onLateResponse(requestId: number): void {
+    if (requestId < this.firstTimedOut) return;
+    // Double once per response, not once per page.
+    this.firstTimedOut = requestId + 1;
+    this.ms = Math.min(2 * this.ms, this.maxMs);
   }
 
-  answered(): void {
-    this.givenUp = Number.POSITIVE_INFINITY;
-    this.ms = Math.max(this.leastMs, 0.75 * this.ms);
+  onResponse(): void {
+    this.firstTimedOut = Number.POSITIVE_INFINITY;
+    this.ms = Math.max(this.minMs, 0.75 * this.ms);
   }
 }

@@ -8,20 +8,23 @@ import { partsOfRow } from './state-parts.ts';
 import { type Entry, justBefore, type ScanLimits, type ScanResult, type Store } from '../store/store.ts';
 import { hashOf } from '../anti-entropy/trees.ts';
 
-/** A place in the ring with the rows that lie there: nearly always one. */
-export interface Place {
+/** A position on the ring with the rows stored there, nearly always one. */
+export interface RingPosition {
   readonly prefix: number;
   readonly hash: Words128;
   readonly entries: readonly Entry[];
 }
 
-/** Places of a stretch from its beginning, and where it goes on behind them: at its end when they are all. */
-export interface Stretch {
-  readonly places: readonly Place[];
+/**
+ * The first positions of a range that hold rows. `reached` is where the next scan starts, or the end of the
+ * range.
+ */
+export interface KeyRange {
+  readonly positions: readonly RingPosition[];
   readonly reached: number;
 }
 
-/** The first rows of a range. */
+/** Returns the first rows of a range. */
 export function rowsIn(
   store: Store,
   range: Range,
@@ -32,44 +35,44 @@ export function rowsIn(
   return store.scanWithin('rows', justBefore(first), { ...limits, end });
 }
 
-/** The first places from `first` on, of about so many rows and bytes: each with all its rows, and one at least. */
-export function stretchOf(
+/** Scans from `first` up to about the limits. Every returned position has all its rows. */
+export function scanRange(
   store: Store,
   first: number,
   end: number,
   limits: { readonly entries: number; readonly bytes: number },
-): Stretch {
+): KeyRange {
   const { entries, isAll } = store.scanWithin('rows', justBefore(first), { ...limits, end });
   const last = entries.at(-1)?.at;
-  if (isAll || last === undefined) return { places: placesIn(entries), reached: end };
-  // What was read ends with a row, and there may be more of them in its place.
-  const behind = last.prefix + 1;
-  const rest = store.scan('rows', last, ROWS_MAX, behind);
-  return { places: placesIn([...entries, ...rest]), reached: behind };
+  if (isAll || last === undefined) return { positions: groupByPosition(entries), reached: end };
+  // The scan stopped at a row, and its position may hold more.
+  const next = last.prefix + 1;
+  const rest = store.scan('rows', last, ROWS_MAX, next);
+  return { positions: groupByPosition([...entries, ...rest]), reached: next };
 }
 
-/** All of them: what is not told of a place would count as not there. */
+/** Returns all rows at a position. A peer would treat any row that is left out as absent. */
 export function rowsAt(store: Store, prefix: number): readonly Entry[] {
   return store.scan('rows', justBefore(prefix), ROWS_MAX, prefix + 1);
 }
 
-export function placesIn(rows: readonly Entry[]): readonly Place[] {
-  const places: { prefix: number; hash: Words128; entries: Entry[] }[] = [];
+export function groupByPosition(rows: readonly Entry[]): readonly RingPosition[] {
+  const positions: { prefix: number; hash: Words128; entries: Entry[] }[] = [];
   for (const entry of rows) {
     const { prefix } = entry.at;
-    const last = places.at(-1);
+    const last = positions.at(-1);
     if (last?.prefix === prefix) {
       last.hash = xor(last.hash, hashOf(entry));
       last.entries.push(entry);
     } else {
-      places.push({ prefix, hash: hashOf(entry), entries: [entry] });
+      positions.push({ prefix, hash: hashOf(entry), entries: [entry] });
     }
   }
-  return places;
+  return positions;
 }
 
-/** How many dots the histories there have, modulo 256. */
-export function dotsIn({ entries }: Place): number {
+/** Returns the number of dots in the histories at a position, modulo 256. */
+export function dotsIn({ entries }: RingPosition): number {
   let dots = 0;
   for (const entry of entries) {
     if (entry.kind === 'found') dots += countDots(stateOf(decodeRow(entry.value)).history);
@@ -77,7 +80,7 @@ export function dotsIn({ entries }: Place): number {
   return dots % 256;
 }
 
-/** What can be read of them, as it is sent: a damaged row is never copied. */
+/** Encodes rows for sending. A corrupt row is never copied. */
 export function partsOfEntries(entries: readonly Entry[]): readonly StatePartSent[] {
   return entries.flatMap((entry) =>
     entry.kind === 'corrupt' ? [] : partsOfRow(entry.at.key, decodeRow(entry.value)),

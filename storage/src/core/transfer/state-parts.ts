@@ -7,7 +7,7 @@ import type { StatePartSent } from '@circlet/shared/protocol/state-part.ts';
 import type { FullKey } from '@circlet/shared/ring/key.ts';
 import { type Row, stateOf } from '../store/row.ts';
 
-/** A row as it goes to another storage pod: whole, or in parts that are valid states themselves (rule 3). */
+/** Encodes a row for another node: whole, or in parts that are each a valid state (rule 3). */
 export function partsOfRow(key: FullKey, row: Row): readonly StatePartSent[] {
   const state = stateOf(row);
   const singleAttempt = new Set(idsInMask(state, row.singleAttempt));
@@ -22,7 +22,7 @@ export function partsOfRow(key: FullKey, row: Row): readonly StatePartSent[] {
   }));
 }
 
-/** Parts dealt out to messages that fit a frame each: one at least, which may be empty. */
+/** Groups parts into messages that each fit a frame. Returns at least one group, which may be empty. */
 export function inFrames(entries: readonly StatePartSent[]): readonly (readonly StatePartSent[])[] {
   const frames: StatePartSent[][] = [[]];
   let bytes = 0;

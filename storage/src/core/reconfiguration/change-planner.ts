@@ -13,20 +13,20 @@ import {
 } from '@circlet/shared/placement/change.ts';
 import { NO_TOPOLOGY, Ring, type Topology, type TopologyDigest } from '@circlet/shared/ring/topology.ts';
 
-export type Called = MessageOf<'candidate'> | MessageOf<'volunteer'>;
+export type Announcement = MessageOf<'candidate'> | MessageOf<'volunteer'>;
 
 /**
- * What operators ask of this member: what would come of a change, and that it be chosen. Pods that want to join say so
- * themselves, so that their disks and zones are what they are.
+ * Plans topology changes: those that an operator requests, and automatic joins and zone corrections. A node
+ * that wants to join announces itself, so its disk id and zone come from the node and not from the operator.
  */
-export class Changes {
+export class ChangePlanner {
   private readonly clusterKey: SipKey;
   private readonly candidates = new Map<
     string,
-    Called & { readonly atMs: number; readonly sinceMs: number }
+    Announcement & { readonly atMs: number; readonly sinceMs: number }
   >();
-  /** The last topologies that this life has adopted. */
-  private readonly adopted: Adopted[] = [];
+  /** The most recent topologies adopted since boot. */
+  private readonly adopted: AdoptedTopology[] = [];
   private ring: Ring | undefined;
 
   constructor(clusterKey: SipKey) {
@@ -35,9 +35,10 @@ export class Changes {
 
   adopt(ring: Ring): void {
     const { epoch } = ring.topology;
-    const ended = moveCancelled(this.ring?.topology, ring.topology);
-    for (const of of this.adopted) of.isCancelled ||= of.epoch === ended?.since;
-    // In an epoch that was missed, whoever called before it may have joined and been given rows.
+    const ended = cancelledMove(this.ring?.topology, ring.topology);
+    for (const each of this.adopted) each.isCancelled ||= each.epoch === ended?.since;
+    // After a missed epoch, an earlier candidate may have joined and received rows, so it is no longer known
+    // to be empty.
     if (epoch !== (this.ring?.topology.epoch ?? 0) + 1) this.candidates.clear();
     this.ring = ring;
     this.adopted.push({ digest: ring.digest, epoch, isCancelled: false });
@@ -45,74 +46,78 @@ export class Changes {
     for (const { name } of ring.topology.members) this.candidates.delete(name);
   }
 
-  /** A pod wants to be in our topology, or to be elsewhere in it. */
-  called(name: string, candidate: Called, nowMs: number): void {
+  /** Records the announcement of a node that wants to join, or to change its zone. */
+  onAnnouncement(name: string, candidate: Announcement, nowMs: number): void {
     if (!this.candidates.has(name) && this.candidates.size >= NODES_MAX) return;
     const before = this.candidates.get(name);
-    const goesOn = before?.disk === candidate.disk && this.isCalling(before.atMs, nowMs);
-    const sinceMs = goesOn ? before.sinceMs : nowMs;
+    const isContinuous = before?.disk === candidate.disk && this.isAnnouncing(before.atMs, nowMs);
+    const sinceMs = isContinuous ? before.sinceMs : nowMs;
     this.candidates.set(name, { ...candidate, atMs: nowMs, sinceMs });
   }
 
   /**
-   * The document of what pods want without an operator's doing: first that members stand where they say, then that whoever else calls is
-   * taken in. Undefined when there is none, or not yet: those who call together move what they are to have once. Throws {@link ChangeRefused}.
+   * Returns the topology that volunteers ask for: zone corrections first, then joins. Waits until every
+   * volunteer has announced itself for a while, so that nodes that start together cause one move. Throws
+   * {@link ChangeRefused}.
    */
-  unasked(nowMs: number): Topology | undefined {
-    const calling = [...this.candidates].filter(([, { atMs }]) => this.isCalling(atMs, nowMs));
-    const eager = calling.filter(([, { kind }]) => kind === 'volunteer');
-    if (this.ring === undefined || eager.length === 0) return undefined;
-    if (eager.some(([, { atMs, sinceMs }]) => atMs - sinceMs < TOGETHER_MS)) return undefined;
+  planAutomatic(nowMs: number): Topology | undefined {
+    const active = [...this.candidates].filter(([, { atMs }]) => this.isAnnouncing(atMs, nowMs));
+    const volunteers = active.filter(([, { kind }]) => kind === 'volunteer');
+    if (this.ring === undefined || volunteers.length === 0) return undefined;
+    if (volunteers.some(([, { atMs, sinceMs }]) => atMs - sinceMs < TOGETHER_MS)) return undefined;
     const { topology } = this.ring;
-    const members = eager.map(([name, { disk, zone, weight }]) => ({ name, disk, zone, weight }));
-    const within = members.filter((of) => topology.members.some(({ disk }) => disk === of.disk));
-    // The first to know its zone would be the only one outside that of all others, and be given a copy of everything.
+    const members = volunteers.map(([name, { disk, zone, weight }]) => ({ name, disk, zone, weight }));
+    const existing = members.filter((each) => topology.members.some(({ disk }) => disk === each.disk));
+    // The first member to get a zone would be alone in it, and would be given a copy of everything.
     const unplaced = topology.members.filter(({ zone }) => zone === ZONE_UNKNOWN);
-    const areZonesKnown = unplaced.length < topology.members.length || within.length === unplaced.length;
-    if (within.length > 0 && areZonesKnown) return begun(topology, { kind: 'zones', of: within });
+    const areZonesKnown = unplaced.length < topology.members.length || existing.length === unplaced.length;
+    if (existing.length > 0 && areZonesKnown) return begun(topology, { kind: 'zones', of: existing });
     const newcomers = members
-      .filter((of) => !within.includes(of))
-      .map((of) => (areZonesKnown ? of : { ...of, zone: ZONE_UNKNOWN }));
+      .filter((each) => !existing.includes(each))
+      .map((each) => (areZonesKnown ? each : { ...each, zone: ZONE_UNKNOWN }));
     return newcomers.length === 0 ? undefined : begun(topology, { kind: 'join', members: newcomers });
   }
 
-  /** Whether no more than two calls in a row have failed to come. A move to one that has died would wait for it. */
-  private isCalling(lastMs: number, nowMs: number): boolean {
-    const everyMs = 1_000 * Math.ceil((this.ring?.topology.members.length ?? 1) / CALLS_PER_TICK);
+  /**
+   * Returns whether at most two announcements in a row were missed. A move to a dead node would wait for it
+   * indefinitely.
+   */
+  private isAnnouncing(lastMs: number, nowMs: number): boolean {
+    const everyMs = 1_000 * Math.ceil((this.ring?.topology.members.length ?? 1) / ANNOUNCEMENTS_PER_TICK);
     return nowMs - lastMs <= 3.5 * everyMs;
   }
 
-  /** What to answer, and the document to propose, if any. `isRunning`: something has been proposed here already. */
-  asked(
-    ask: ChangeAsk,
+  /** Returns the response to an operator's request, and the topology to propose, if any. */
+  planRequested(
+    request: ChangeAsk,
     nowMs: number,
     status: StatusOf,
-    isRunning: boolean,
-  ): { readonly answer: Omit<ChangeTold, 'id'>; readonly proposes: Topology | undefined } {
+    isProposing: boolean,
+  ): { readonly response: Omit<ChangeTold, 'id'>; readonly proposal: Topology | undefined } {
     const { ring } = this;
     if (ring === undefined) return refusal('this pod has no topology yet');
-    const { commits } = ask;
+    const { commits } = request;
     const known = this.adopted.find(({ digest }) => digest === commits);
     if (known?.isCancelled === true) return refusal('it was begun, and cancelled since: plan it again');
     if (commits !== undefined && known !== undefined)
-      return { answer: { ...told('chosen'), digest: commits }, proposes: undefined };
-    if (commits !== undefined && isRunning)
-      return { answer: { ...told('proposed'), digest: commits }, proposes: undefined };
+      return { response: { ...responseOf('chosen'), digest: commits }, proposal: undefined };
+    if (commits !== undefined && isProposing)
+      return { response: { ...responseOf('proposed'), digest: commits }, proposal: undefined };
     try {
-      const topology = this.document(ring.topology, ask, nowMs, status);
+      const topology = this.plan(ring.topology, request, nowMs, status);
       const { digest, bytes } = new Ring(topology, this.clusterKey);
       if (commits === undefined)
-        return { answer: { ...told('planned'), digest, document: bytes }, proposes: undefined };
+        return { response: { ...responseOf('planned'), digest, document: bytes }, proposal: undefined };
       if (commits !== digest) return refusal('the cluster has changed since this was planned: plan it again');
-      return { answer: { ...told('proposed'), digest }, proposes: topology };
+      return { response: { ...responseOf('proposed'), digest }, proposal: topology };
     } catch (error) {
       if (!(error instanceof ChangeRefused)) throw error;
       return refusal(error.message);
     }
   }
 
-  private document(topology: Topology, ask: ChangeAsk, nowMs: number, status: StatusOf): Topology {
-    const { verb, names, weight } = ask;
+  private plan(topology: Topology, request: ChangeAsk, nowMs: number, status: StatusOf): Topology {
+    const { verb, names, weight } = request;
     switch (verb) {
       case 'cancel':
         return cancelled(topology);
@@ -138,14 +143,14 @@ export class Changes {
     if (name === undefined || next === undefined || more.length > 0)
       throw new ChangeRefused('name the member that goes and the pod that comes');
     const by = this.candidate(next, nowMs);
-    const is = status(name);
-    if (is === 'suspect') throw mayBeDown(name);
-    return { kind: 'replace', name, by, isDead: is === 'down' };
+    const liveness = status(name);
+    if (liveness === 'suspect') throw mayBeDown(name);
+    return { kind: 'replace', name, by, isDead: liveness === 'down' };
   }
 
   private candidate(name: string, nowMs: number): Candidate {
-    const called = this.candidates.get(name);
-    if (called === undefined || nowMs - called.atMs > CALLED_MS) {
+    const announcement = this.candidates.get(name);
+    if (announcement === undefined || nowMs - announcement.atMs > ANNOUNCEMENT_TTL_MS) {
       const isMember = this.ring?.member(name) !== undefined;
       throw new ChangeRefused(
         isMember
@@ -153,27 +158,30 @@ export class Changes {
           : `no pod called ${name} with an empty disk has asked to join: start it so, unless its disk, or the backup on it, has what nobody else has`,
       );
     }
-    const { disk, zone, weight } = called;
+    const { disk, zone, weight } = announcement;
     return { name, disk, zone, weight };
   }
 }
 
-interface Adopted {
+interface AdoptedTopology {
   readonly digest: TopologyDigest;
   readonly epoch: number;
-  /** It began a move that was cancelled. */
+  /** This topology began a move that was later cancelled. */
   isCancelled: boolean;
 }
 
-/** Only a cancelled move ends in the step behind its filling. Whoever has missed steps does not know. */
-function moveCancelled(before: Topology | undefined, after: Topology): Topology['move'] {
+/**
+ * Returns the move that `after` cancelled. Only a cancelled move ends directly after filling; after missed
+ * epochs it is unknown.
+ */
+function cancelledMove(before: Topology | undefined, after: Topology): Topology['move'] {
   const isOver = before?.move?.phase === 'filling' && after.move === undefined;
   return isOver && after.epoch === before.epoch + 1 ? before.move : undefined;
 }
 
 type StatusOf = (name: string) => Liveness | undefined;
 
-/** Taken for alive, it would have to hand over what it has, and the change wait for that for ever. */
+/** If a dead node were treated as alive, the change would wait forever for it to hand over its data. */
 const mayBeDown = (name: string) =>
   new ChangeRefused(`${name} does not answer, and may be down: ask again in some seconds`);
 
@@ -187,20 +195,20 @@ function checkUp(names: readonly string[], status: StatusOf): void {
   );
 }
 
-function told(status: ChangeTold['status']): Omit<ChangeTold, 'id'> {
+function responseOf(status: ChangeTold['status']): Omit<ChangeTold, 'id'> {
   return { status, digest: NO_TOPOLOGY, document: new Uint8Array(0), reason: '' };
 }
 
-function refusal(reason: string): { answer: Omit<ChangeTold, 'id'>; proposes: undefined } {
-  return { answer: { ...told('refused'), reason: reason.slice(0, REASON_MAX) }, proposes: undefined };
+function refusal(reason: string): { response: Omit<ChangeTold, 'id'>; proposal: undefined } {
+  return { response: { ...responseOf('refused'), reason: reason.slice(0, REASON_MAX) }, proposal: undefined };
 }
 
-export const CALLS_PER_TICK = 8;
-/** What a pod says that was not told its zone. */
+export const ANNOUNCEMENTS_PER_TICK = 8;
+/** The zone of a node that was not configured with one. */
 export const ZONE_UNKNOWN = 'default';
 const ADOPTED_MAX = 16;
 const REASON_MAX = 200;
-/** Pods that are started together come up within seconds of each other. */
+/** Nodes that are started together come up within seconds of each other. */
 const TOGETHER_MS = 10_000;
-/** Pods call every second or every few. */
-const CALLED_MS = 30_000;
+/** How long an announcement is valid. Nodes repeat it every few seconds. */
+const ANNOUNCEMENT_TTL_MS = 30_000;

@@ -3,15 +3,16 @@ import { decodeTopology, Ring, type Topology } from '@circlet/shared/ring/topolo
 import { expect, it } from 'vitest';
 import { DIGEST_KEY } from '../../../testing/one-key.ts';
 import { topologyOf } from '../../../testing/ring.ts';
-import { Changes } from './changes.ts';
+import { ChangePlanner } from './change-planner.ts';
 
 const LEAVE = { id: 1, verb: 'leave', names: ['d'], weight: 0 } as const;
 
 /** A member of four that has shown what comes of a change, and has adopted what began it. */
 function begunLeave() {
-  const changes = new Changes(DIGEST_KEY);
+  const changes = new ChangePlanner(DIGEST_KEY);
   const adopt = (topology: Topology) => changes.adopt(new Ring(topology, DIGEST_KEY));
-  const ask = (commits?: string) => changes.asked({ ...LEAVE, commits }, 0, () => 'alive', false).answer;
+  const ask = (commits?: string) =>
+    changes.planRequested({ ...LEAVE, commits }, 0, () => 'alive', false).response;
   adopt(topologyOf(['a', 'b', 'c', 'd']));
   const { digest, document } = ask();
   const begun = decodeTopology(document);
@@ -33,10 +34,10 @@ it.each([
 ] as const)(
   'nobody is asked to leave who is %s: the change would wait for that member for ever',
   (status, reason) => {
-    const changes = new Changes(DIGEST_KEY);
+    const changes = new ChangePlanner(DIGEST_KEY);
     changes.adopt(new Ring(topologyOf(['a', 'b', 'c', 'd']), DIGEST_KEY));
-    const { answer } = changes.asked({ ...LEAVE, commits: undefined }, 0, () => status, false);
-    expect(answer).toMatchObject({ status: 'refused', reason: expect.stringMatching(reason) });
+    const { response } = changes.planRequested({ ...LEAVE, commits: undefined }, 0, () => status, false);
+    expect(response).toMatchObject({ status: 'refused', reason: expect.stringMatching(reason) });
   },
 );
 

@@ -4,15 +4,16 @@ import type { Ring, Topology } from '@circlet/shared/ring/topology.ts';
 import { toPeer, type Step } from '../effects.ts';
 
 /**
- * Takes a move from one step to the next (protocol.md, rule 10). Every member says once a second whether it is ready for it, to
- * the first living one that votes; that one proposes the next document when all are. What a member says, it says in frames of
- * the topology that it is about, and whoever sends such a frame has that topology on its disk: so being ready is also the
- * acknowledgement of the step before. One that is away holds the move up, and no write.
+ * Advances a move from one phase to the next (rule 10).
+ *
+ * Once a second, every member reports whether it is ready to the first live voter, which proposes the next
+ * topology when all are. A report travels in a frame that names the sender's topology, which the sender has
+ * on disk, so it also acknowledges the previous phase. A member that is down delays the move but no write.
  */
-export class Moves {
+export class MoveProgress {
   private readonly name: string;
   private readonly ring: Ring;
-  /** When each member last said so. */
+  /** When each member last reported that it is ready. */
   private readonly readyMs = new Map<string, number>();
 
   constructor(name: string, ring: Ring) {
@@ -20,13 +21,16 @@ export class Moves {
     this.ring = ring;
   }
 
-  /** A member says how far it is, in our topology. */
-  heard(from: string, isDone: boolean, nowMs: number): void {
+  /** Records the report of a member in our topology. */
+  onReport(from: string, isDone: boolean, nowMs: number): void {
     if (isDone && this.ring.member(from) !== undefined) this.readyMs.set(from, nowMs);
     else this.readyMs.delete(from);
   }
 
-  /** Once a second: the document to propose, when it is ours to do so and its time has come. */
+  /**
+   * Runs once a second. Returns the topology to propose, if this node leads the move and all members are
+   * ready.
+   */
   tick(step: Step, isDone: boolean, status: (name: string) => Liveness | undefined): Topology | undefined {
     const { name, ring } = this;
     const { topology } = ring;
@@ -39,13 +43,14 @@ export class Moves {
       return undefined;
     }
     const { monoMs } = step.now;
-    this.heard(name, isDone, monoMs);
-    const isReady = (of: string) => monoMs - (this.readyMs.get(of) ?? Number.NEGATIVE_INFINITY) < READY_MS;
-    // A disk that was lost is refilled first: until then its slots count on the others.
-    if (!topology.members.every((of) => of.state !== 'refilling' && isReady(of.name))) return undefined;
+    this.onReport(name, isDone, monoMs);
+    const isReady = (each: string) =>
+      monoMs - (this.readyMs.get(each) ?? Number.NEGATIVE_INFINITY) < READY_MS;
+    // A lost disk is refilled first, because its slots rely on the other replicas until then.
+    if (!topology.members.every((each) => each.state !== 'refilling' && isReady(each.name))) return undefined;
     return topology.move.phase === 'filling' ? switched(topology) : finished(topology);
   }
 }
 
-/** Hints may have come since: what was said longer ago is asked anew. */
+/** A report expires after this long, because the member may have received hints since. */
 const READY_MS = 4_000;
