@@ -30,7 +30,7 @@ import { idsInMask } from '@circlet/shared/causality/single-attempt-mask.ts';
 /** One key as replicas and a coordinator see it, for tests of `replica.ts`. Rows live as the bytes a store keeps. */
 export const DIGEST_KEY = sipKey(new Uint8Array(16).fill(7));
 export const KEY = Uint8Array.of(1, 98, 107);
-const OWNER = { owed: 0, wallMs: 0 };
+const OWNER = { hintSlots: 0, wallMs: 0 };
 
 /** Everything about a write but its dots. */
 export type Copy = Omit<Sibling, 'dots'>;

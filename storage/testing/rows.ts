@@ -51,7 +51,7 @@ export const LOCAL = {
   own: undefined,
   suspectSince: undefined,
   changedIn: 1,
-  owed: 0,
+  hintSlots: 0,
   covered: [],
   hintedAtMs: 0,
 };

@@ -134,7 +134,7 @@ describe('a backup', () => {
         own: undefined,
         suspectSince: undefined,
         changedIn: 1,
-        owed: 1,
+        hintSlots: 1,
         covered: [],
         hintedAtMs: 5,
       };

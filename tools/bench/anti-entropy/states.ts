@@ -57,7 +57,7 @@ export function rowOf(n: number, version: number): Uint8Array {
     own: undefined,
     suspectSince: undefined,
     changedIn: 1,
-    owed: 0,
+    hintSlots: 0,
     covered: [],
     hintedAtMs: 0,
   };

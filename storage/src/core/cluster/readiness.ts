@@ -53,7 +53,7 @@ export class Readiness {
       member: this.isMember,
       sorted: this.isOpen,
       bus: this.isConnected,
-      heartbeat: this.isReachable,
+      echo: this.isReachable,
       consistent: !this.guard.isConflicted,
       current: !this.guard.isOfFormerCluster,
     };

@@ -151,7 +151,7 @@ export class Reconfiguration {
   tick(
     step: Step,
     hints: HintsHeld,
-    { status, isConfirmedAlive }: Pick<Gossip, 'status' | 'isThere'>,
+    { status, isConfirmedAlive }: Pick<Gossip, 'status' | 'isConfirmedAlive'>,
   ): Topology | undefined {
     const { ring, refill, choice } = this;
     if (ring === undefined) return undefined;

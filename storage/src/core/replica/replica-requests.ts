@@ -96,24 +96,22 @@ export class ReplicaRequests {
     else step.effects.push(send(addressOf(from), listKeys(options.store, replicas, ring.vnodes, message)));
   }
 
+  /**
+   * Replies in one of three roles: as `owner` from the `rows` table, as `holder` of a hint, or as `stranger`,
+   * a fallback that holds nothing.
+   */
   private read(step: Step, from: FrameHeader, message: MessageOf<'read'>): void {
-    const { at, isWriteReplica: isKeeper, isAuthoritative } = this.replicas.place(message.key);
-    // Hints taken as a fallback, before this node became a write replica of the key, stay until the owners
-    // have them.
-    const mayHold = isKeeper && !isAuthoritative && !this.replicas.mayHaveLostCommits;
-    const bytes =
-      (mayHold || !isKeeper ? this.oversize(from, message, 'hints', at) : undefined) ??
-      (isKeeper ? this.oversize(from, message, 'rows', at) : undefined);
+    const placement = this.replicas.place(message.key);
+    const bytes = this.oversize(from, message, placement);
     if (bytes !== undefined) {
       step.effects.push(send(addressOf(from), { kind: 'oversize', id: message.id, bytes }));
       return;
     }
-    const isHolder = mayHold && this.options.store.get('hints', at).kind === 'found';
-    const isOwner = isKeeper && !isHolder;
-    const answer = {
+    const { role, row } = this.loadForRead(step, placement);
+    const defaults = {
       kind: 'readReply' as const,
       id: message.id,
-      role: isOwner ? ('owner' as const) : ('holder' as const),
+      role,
       content: 'absent' as const,
       digest: NO_DIGEST,
       singleAttempt: '',
@@ -121,65 +119,68 @@ export class ReplicaRequests {
       parts: 1,
       state: NO_STATE,
       shownIn: this.replicas.epoch,
-      hintHolders: isOwner ? this.hintExchange.hintHolders(step) : [],
+      hintHolders: role === 'owner' ? this.hintExchange.hintHolders(step) : [],
     };
     const reply = (fields: Partial<MessageOf<'readReply'>>) =>
-      step.effects.push(send(addressOf(from), { ...answer, ...fields }));
-    const row = isHolder
-      ? this.hintMergedWithRow(step, at)
-      : this.replicas.find(isOwner ? 'rows' : 'hints', at);
+      step.effects.push(send(addressOf(from), { ...defaults, ...fields }));
     // A refilling owner or a transition replica may still be missing writes, so neither a row nor its absence
     // is authoritative.
-    const isUnsure = isOwner && !isAuthoritative;
+    const mayLackWrites = role === 'owner' && !placement.isAuthoritative;
     if (row === undefined) {
-      reply(isOwner ? { content: isUnsure ? 'suspect' : 'absent' } : { role: 'stranger' });
+      reply(role === 'owner' ? { content: mayLackWrites ? 'suspect' : 'absent' } : { role: 'stranger' });
       return;
     }
-    const isDamaged = row === 'corrupt' || row.suspectSince !== undefined;
-    const isSuspect = isDamaged || isUnsure;
-    const shownIn = this.replicas.shownIn(row);
-    if (isDamaged) step.effects.push(log('alarm', 'row_suspect', { table: isOwner ? 'rows' : 'hints' }));
-    if (isDamaged && isOwner) this.replicas.rows?.suspect(at, step.now);
+    const needsRepair = row === 'corrupt' || row.suspectSince !== undefined;
+    if (needsRepair) {
+      step.effects.push(log('alarm', 'row_suspect', { table: role === 'owner' ? 'rows' : 'hints' }));
+      if (role === 'owner') this.replicas.rows?.suspect(placement.at, step.now);
+    }
     if (row === 'corrupt') {
       reply({ content: 'suspect' });
-    } else if (message.want === 'digest') {
-      reply({
-        content: isSuspect ? 'suspect' : 'digest',
-        digest: row.digest,
-        singleAttempt: row.singleAttempt,
-        shownIn,
-      });
-    } else {
-      // A suspect row's state does not count towards the quorum, but may hold what another corrupt row has
-      // lost.
-      const content = isSuspect ? 'suspect' : 'state';
-      const states = inParts(row.state);
-      states.forEach((state, part) => {
-        reply({
-          content,
-          digest: row.digest,
-          singleAttempt: row.singleAttempt,
-          part,
-          parts: states.length,
-          state,
-          shownIn,
-        });
-      });
+      return;
     }
+    // A suspect reply does not count towards the quorum. It still carries the row, which may hold what
+    // another corrupt row has lost.
+    const content = needsRepair || mayLackWrites ? 'suspect' : message.want;
+    const { digest, singleAttempt } = row;
+    const shownIn = this.replicas.shownIn(row);
+    const states = message.want === 'digest' ? [NO_STATE] : inParts(row.state);
+    states.forEach((state, part) => {
+      reply({ content, digest, singleAttempt, part, parts: states.length, state, shownIn });
+    });
+  }
+
+  /** Loads the row or hint that a read returns, and chooses the role in which this node replies. */
+  private loadForRead(step: Step, placement: KeyPlacement): { role: 'owner' | 'holder'; row: StoredRow } {
+    const { at, isWriteReplica } = placement;
+    if (!isWriteReplica) return { role: 'holder', row: this.replicas.find('hints', at) };
+    if (this.mayHoldEarlierHint(placement) && this.options.store.get('hints', at).kind === 'found')
+      return { role: 'holder', row: this.hintMergedWithRow(step, at) };
+    return { role: 'owner', row: this.replicas.find('rows', at) };
   }
 
   /**
-   * Returns the row's size if it exceeds the coordinator's allowance. This applies to digest reads too: they
-   * load the whole row.
+   * Returns whether a write replica that is not yet authoritative may reply with a hint. It may have taken one
+   * as a fallback, before it was assigned the key, and holds it until the owners have it.
+   */
+  private mayHoldEarlierHint({ isWriteReplica, isAuthoritative }: KeyPlacement): boolean {
+    return isWriteReplica && !isAuthoritative && !this.replicas.mayHaveLostCommits;
+  }
+
+  /**
+   * Returns the size of a row or hint that the read would load, if it exceeds the coordinator's allowance.
+   * This applies to digest reads too: they load the whole row.
    */
   private oversize(
     from: FrameHeader,
     { id }: MessageOf<'read'>,
-    table: Table,
-    at: Locator,
+    placement: KeyPlacement,
   ): number | undefined {
     const bytesMax = this.allowances.bytesFor(from.boot, id);
-    return bytesMax === undefined ? undefined : this.options.store.sizeAbove(table, at, bytesMax);
+    if (bytesMax === undefined) return undefined;
+    const excess = (table: Table) => this.options.store.sizeAbove(table, placement.at, bytesMax);
+    if (!placement.isWriteReplica) return excess('hints');
+    return (this.mayHoldEarlierHint(placement) ? excess('hints') : undefined) ?? excess('rows');
   }
 
   /**
@@ -267,7 +268,7 @@ export class ReplicaRequests {
   ): void {
     const hintSlots = isWriteReplica ? 0 : this.targetSlots(message, before);
     const incoming = decodeState(message.state);
-    const hinting = { owed: hintSlots, wallMs: step.now.wallMs };
+    const hinting = { hintSlots, wallMs: step.now.wallMs };
     const part = { state: incoming, requires: message.requires };
     // The deadline is that of the read that collected the other owners' states, so that read began no earlier
     // than this.

@@ -715,7 +715,7 @@ describe('a row', () => {
     const full = {
       ...a.row,
       suspectSince,
-      owed: 5,
+      hintSlots: 5,
       hintedAtMs: 1_700_000_000_000,
       singleAttempt: '\x01\0\0\0\x80',
     };

@@ -454,11 +454,11 @@ function hintFields(
 ): Pick<Row, 'hintSlots' | 'covered' | 'hintedAtMs'> {
   if (hintSlots === 0) return NO_HINT_FIELDS;
   return {
-    owed: (row?.hintSlots ?? 0) | hintSlots,
+    hintSlots: (row?.hintSlots ?? 0) | hintSlots,
     // No target has acknowledged the new state yet.
     covered: [],
     hintedAtMs: row?.hintedAtMs || Math.max(0, Math.floor(wallMs)),
   };
 }
 
-export const NO_HINT_FIELDS = { owed: 0, covered: [], hintedAtMs: 0 };
+export const NO_HINT_FIELDS = { hintSlots: 0, covered: [], hintedAtMs: 0 };

@@ -183,7 +183,7 @@ export class Replicas {
         const row = decodeRow(entry.value);
         const before = this.toStoredRow(this.store.get('hints', entry.at));
         const part = { state: stateOf(row), requires: [] };
-        const hinting = { owed: this.allSlots, wallMs: step.now.wallMs };
+        const hinting = { hintSlots: this.allSlots, wallMs: step.now.wallMs };
         const singleAttempt = idsInMask(part.state, row.singleAttempt);
         const result = mergeInto(before, part, singleAttempt, undefined, this.minter(step), hinting);
         assert(result.kind === 'merged', 'a row from an earlier boot always merges');
