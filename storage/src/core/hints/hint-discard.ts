@@ -48,8 +48,8 @@ export class HintDiscard {
     const preview = new Preview(++this.lastPreviewId, target);
     this.preview = preview;
     hints.observer = preview;
-    const owed = hints.owed.find((backlog) => backlog.target === target);
-    const { keys, bytes, oldestAtMs } = owed ?? { keys: 0, bytes: 0, oldestAtMs: now.wallMs };
+    const backlog = hints.backlogs.find((each) => each.target === target);
+    const { keys, bytes, oldestAtMs } = backlog ?? { keys: 0, bytes: 0, oldestAtMs: now.wallMs };
     const oldestAgeMs = Math.max(0, Math.floor(now.wallMs - oldestAtMs));
     return { status: 'shown', look: preview.id, keys, bytes, oldestAgeMs };
   }

@@ -64,9 +64,9 @@ export class HintExchange {
     if (this.hints === undefined) return;
     const lost = this.hints.scanSlice();
     if (lost > 0) step.effects.push(log('alarm', 'hint_lost', { hints: lost }));
-    const { owed } = this.hints;
-    this.errors.retain((target) => owed.some((backlog) => backlog.target === target));
-    for (const { target } of owed) {
+    const { backlogs } = this.hints;
+    this.errors.retain((target) => backlogs.some((backlog) => backlog.target === target));
+    for (const { target } of backlogs) {
       if (!isAlive(target)) this.errors.record(target, 'away', step.now.monoMs);
       else if (this.store.readOnly) this.errors.record(target, 'holder_full', step.now.monoMs);
       else this.offer(step, target);
@@ -75,7 +75,7 @@ export class HintExchange {
 
   /** Returns a summary of the hints held for each target, for operators. */
   held({ now }: Step): HeartbeatAck['hintsHeld'] {
-    return (this.hints?.owed ?? []).map(({ target, keys, bytes, oldestAtMs }) => ({
+    return (this.hints?.backlogs ?? []).map(({ target, keys, bytes, oldestAtMs }) => ({
       target,
       keys,
       bytes,

@@ -42,11 +42,11 @@ class Holder {
   }
 
   get owed(): readonly { readonly target: string; readonly keys: number }[] {
-    return this.ledger.owed.map(({ target, keys }) => ({ target, keys }));
+    return this.ledger.backlogs.map(({ target, keys }) => ({ target, keys }));
   }
 
   get oldestAtMs(): number | undefined {
-    const ages = this.ledger.owed.map((of) => of.oldestAtMs);
+    const ages = this.ledger.backlogs.map((of) => of.oldestAtMs);
     return ages.length === 0 ? undefined : Math.min(...ages);
   }
 
@@ -100,7 +100,7 @@ const FILLING = begun(RING.topology, {
 });
 
 /** Whatever a ledger counts, but for ages, which are as of the last pass. */
-const sums = ({ owed, bytes }: HintLedger) => [bytes, owed.map((of) => ({ ...of, oldestAtMs: 0 }))];
+const sums = ({ backlogs, bytes }: HintLedger) => [bytes, backlogs.map((of) => ({ ...of, oldestAtMs: 0 }))];
 
 const [KEY = NO_KEY, OTHER = NO_KEY] = keysOwnedBy(RING, ['a', 'b', 'c'], 2);
 const large = (n: number, bytes = 400_000) => copyOf(n, { body: new Uint8Array(bytes).fill(n) });

@@ -68,7 +68,7 @@ export class HintLedger {
   }
 
   /** The backlog of each target, in name order. */
-  get owed(): readonly HintBacklog[] {
+  get backlogs(): readonly HintBacklog[] {
     return this.tally.backlogs;
   }
 
