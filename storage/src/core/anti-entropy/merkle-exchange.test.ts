@@ -96,7 +96,7 @@ describe('what a peer says', () => {
   it('that it lacks is told about a frame at a time when the rows are large', () => {
     fill(store, KEYS.slice(0, 60), stateOfBytes(100_000));
     const prefixes = KEYS.slice(0, 60).map((key) => prefixOf(positionOf(key)));
-    walk.add({ kind: 'give', peer: 'b', id: 0, prefixes, more: false });
+    walk.add({ kind: 'send', peer: 'b', id: 0, prefixes, more: false });
     const told: number[] = [];
     for (; walk.isBusy; turn.effects.length = 0) {
       walk.runTask(turn);
@@ -113,7 +113,7 @@ describe('what a peer says', () => {
     const prefixes = Array.from({ length: 4_000 }, (_, i) =>
       prefixOf(positionOf(KEYS[i % 300] as Uint8Array)),
     );
-    for (let id = 1; id <= 100; id++) walk.add({ kind: 'give', peer: 'b', id, prefixes, more: false });
+    for (let id = 1; id <= 100; id++) walk.add({ kind: 'send', peer: 'b', id, prefixes, more: false });
     let asked = 0;
     for (; walk.isBusy; asked += 64) walk.runTask(turn);
     expect(asked).toBeGreaterThan(50_000);

@@ -88,7 +88,7 @@ export class HintPulls {
   private request(
     holder: string,
     after: Uint8Array,
-    { parts, timeout }: Pick<Pull, 'parts' | 'patience'>,
+    { parts, timeout }: Pick<Pull, 'parts' | 'timeout'>,
     nowMs: number,
   ): HintPull {
     const id = ++this.lastId;

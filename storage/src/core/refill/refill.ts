@@ -156,7 +156,7 @@ export class Refill {
     const limits = { entries: ROWS_COMPARED_MAX, bytes: BYTES_READ_MAX };
     const { positions, reached: end } = isListed
       ? scanRange(this.store, first, source.end, limits)
-      : { places: [], reached: first };
+      : { positions: [], reached: first };
     for (const position of positions) this.scheduler.budget.read(position.entries);
     const id = ++this.lastId;
     this.open = { id, first, end, lastActiveMs: step.now.monoMs, pages: new Set(), boot: undefined };
