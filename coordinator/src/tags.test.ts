@@ -29,7 +29,7 @@ it('the tag that a client is shown is the one that If-Match is checked against, 
     [sibling('a', true), sibling('b', true)],
     [sibling('a', false), sibling('b', false), sibling('c', true)],
   ]) {
-    const state = { siblings, history: historyOf(siblings.flatMap(({ dots }) => dots)), closed: [] };
+    const state = { siblings, history: historyOf(siblings.flatMap(({ dots }) => dots)), supersededIds: [] };
     const reading = { state, context: contextOf(state, new Set()), atMs: 0 };
     const shown = represent({ tokens, etagKey }, Uint8Array.of(1, 98, 107), reading, 1_000);
     const ids = siblings.map(({ writeId }) => writeId);

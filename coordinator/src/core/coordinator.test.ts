@@ -466,7 +466,7 @@ describe('the topology', () => {
   it('of another incarnation is taken when a majority acts on it, and more pods than on ours: its epoch says nothing', () => {
     for (const epoch of [1, 9]) {
       const rig = Rig.up();
-      const other = { ...next, epoch, incarnation: 'incarnation-0002' };
+      const other = { ...next, epoch, generation: 'incarnation-0002' };
       const from = { epoch, topology: new Ring(other, DIGEST_KEY).digest };
       const told = { kind: 'topologyResponse', document: encodeTopology(other) } as const;
       // Of five, two and then three.
@@ -484,7 +484,7 @@ describe('the topology', () => {
 
   it('of another incarnation, told by too few, is not taken though nobody acts on ours: they may be cut off', () => {
     const rig = Rig.up();
-    const other = { ...next, epoch: 9, incarnation: 'incarnation-0002' };
+    const other = { ...next, epoch: 9, generation: 'incarnation-0002' };
     const from = { epoch: 9, topology: new Ring(other, DIGEST_KEY).digest };
     for (let i = 0; i < 20; i++) {
       rig.pass(1_000);
@@ -505,7 +505,7 @@ describe('the topology', () => {
     rig.pass(10_000);
     expect(rig.to('*', 'topologyRequest')).toHaveLength(1);
     const members = ['x', 'y', 'z'].map((name, i) => ({ ...must(next.members[i], 'a member'), name }));
-    const other = { ...next, epoch: 1, incarnation: 'incarnation-0002', members, owners: [[0, 1, 2]] };
+    const other = { ...next, epoch: 1, generation: 'incarnation-0002', members, owners: [[0, 1, 2]] };
     const from = { epoch: 1, topology: new Ring(other, DIGEST_KEY).digest };
     for (const name of ['x', 'y']) {
       expect(rig.coordinator.membership.ring?.topology).toEqual(TOPOLOGY);
@@ -616,7 +616,7 @@ describe('a write that reads first', () => {
       });
       const writes = [{ writeId: idOf('Y'), singleAttempt: true }];
       expect(rig.lastTo('a', 'lead').context).toEqual(
-        context ?? { history: state.history, writes, epoch: 1, incarnation: TOPOLOGY.generation },
+        context ?? { history: state.history, writes, epoch: 1, generation: TOPOLOGY.generation },
       );
     }
   });

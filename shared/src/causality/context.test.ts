@@ -233,7 +233,7 @@ describe('the closed ids of a context', () => {
       context = contextWith(context, attempt.writeId, attempt.dots, false);
       expect([isTruncated(context), context.writes.length]).toEqual(n <= MAX ? [false, n + 1] : [true, 1]);
     }
-    const folded = { ...overwritten(200), folded: { at: 5, closed: [] } };
+    const folded = { ...overwritten(200), pruned: { at: 5, agedIds: [] } };
     expect([4, 5].map((epoch) => isTruncated(withoutPruned({ ...context, epoch }, folded)))).toEqual([
       false,
       true,

@@ -228,7 +228,7 @@ export const contextSchema = {
       writes,
       superseded,
       epoch: epochField.read(reader),
-      incarnation: generationField.read(reader),
+      generation: generationField.read(reader),
     };
     const last = writes.at(-1);
     const isMarked = last?.singleAttempt === true && last.writeId === TRUNCATION_MARK.writeId;

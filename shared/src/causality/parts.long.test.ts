@@ -579,9 +579,9 @@ describe('a history too large to travel beside siblings', () => {
     });
     const history = { actors, ranges: actors.map((_, i) => (i === 3 ? holes : [1, 2])) };
     for (const state of [
-      { siblings: siblings.slice(0, 1), history, closed: ids_(90_000).map((id) => `x${id.slice(1)}`) },
-      { siblings, history, closed: [] },
-      { siblings: [], history, closed: ids_(90_000) },
+      { siblings: siblings.slice(0, 1), history, supersededIds: ids_(90_000).map((id) => `x${id.slice(1)}`) },
+      { siblings, history, supersededIds: [] },
+      { siblings: [], history, supersededIds: ids_(90_000) },
     ]) {
       const parts = partsOf(state, STATE_PART_BYTES_MAX);
       expect(Math.max(...parts.map(bytesOf))).toBeLessThan(STATE_PART_BYTES_MAX);
@@ -687,7 +687,7 @@ describe('the parts of a state', () => {
             return { writeId: writeIdOf(n), dots, deleted: false, writtenAtMs: n, check: n, body };
           });
           siblings.sort((a, b) => (a.writeId < b.writeId ? -1 : 1));
-          const state = { siblings, history: { actors: [A], ranges: [[1, 2 ** 51]] }, closed: [] };
+          const state = { siblings, history: { actors: [A], ranges: [[1, 2 ** 51]] }, supersededIds: [] };
           expect(wrongParts(state, maxBytes)).toEqual([]);
         },
       ),
@@ -725,7 +725,7 @@ describe('the parts of a state', () => {
         body,
       };
     });
-    const state = { siblings, history: historyOf(siblings.flatMap(({ dots }) => dots)), closed: [] };
+    const state = { siblings, history: historyOf(siblings.flatMap(({ dots }) => dots)), supersededIds: [] };
     const parts = partsOf(state, STATE_PART_BYTES_MAX);
     expect(parts.length).toBeGreaterThan(1);
     for (const { state: part, requires } of parts) {

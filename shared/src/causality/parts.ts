@@ -202,7 +202,7 @@ export function assemble(parts: readonly KeyState[]): KeyState {
     history: parts.reduceRight((history, part) => union(history, part.history), emptyHistory),
     supersededIds: sortedIds(parts.flatMap((part) => part.supersededIds)),
     pruned: parts.reduce<KeyState['pruned']>(
-      (folded, part) => mergePruneMarks(folded, part.pruned),
+      (pruned, part) => mergePruneMarks(pruned, part.pruned),
       undefined,
     ),
   };

@@ -37,7 +37,7 @@ describe('a reap round', () => {
   it('forgets a closed write in the next round, not in the one that finds it', () => {
     const first = prune(state(['a2'], ['a1'], ['a1']), 7, NOW_MS);
     expect(first).toMatchObject({ supersededIds: [idOf('a1')], pruned: { at: 7, agedIds: [idOf('a1')] } });
-    const later = { ...(first ?? state([], [])), closed: [idOf('a1'), idOf('b1')] };
+    const later = { ...(first ?? state([], [])), supersededIds: [idOf('a1'), idOf('b1')] };
     expect(prune(later, 9, NOW_MS)).toMatchObject({
       supersededIds: [idOf('b1')],
       pruned: { at: 9, agedIds: [idOf('b1')] },
@@ -86,7 +86,7 @@ describe('a reap round', () => {
   });
 
   it('keeps a deletion that was written since', () => {
-    const since = { ...state(['-a2'], ['a1']), folded: { at: 7, closed: [] } };
+    const since = { ...state(['-a2'], ['a1']), pruned: { at: 7, agedIds: [] } };
     expect(prune(since, 9, NOW_MS)?.siblings).toHaveLength(1);
   });
 

@@ -267,7 +267,7 @@ describe('a digest', () => {
       changed({ check: 1 }),
       changed({ body: Uint8Array.of(1) }),
       { ...RICH, siblings: [TWICE_ATTEMPTED, PLAIN] },
-      { ...RICH, closed: RICH.supersededIds.slice(1) },
+      { ...RICH, supersededIds: RICH.supersededIds.slice(1) },
       {
         ...RICH,
         history: {

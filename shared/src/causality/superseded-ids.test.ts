@@ -81,7 +81,7 @@ describe('the closed ids of a sequenced writer', () => {
   });
 
   it('lose the mark of a reap round when they become part of a run, and still encode', () => {
-    const marked = { ...emptyState, closed: [of('w', 1)], folded: { at: 3, closed: [of('w', 1)] } };
+    const marked = { ...emptyState, supersededIds: [of('w', 1)], pruned: { at: 3, agedIds: [of('w', 1)] } };
     const { state } = merge(marked, { ...emptyState, supersededIds: [of('w', 2)] }, NONE);
     expect(decodeState(encodeState(state)).pruned).toEqual({ at: 3, agedIds: [] });
   });

@@ -268,7 +268,7 @@ describe('epochs', () => {
     const net = readyNet(TOPOLOGY);
     const a = net.pod('a');
     const ours = { kind: 'topologyResponse', document: encodeTopology(TOPOLOGY) };
-    const former = { ...topologyOf(['a', 'b', 'c'], 9), incarnation: FORMER };
+    const former = { ...topologyOf(['a', 'b', 'c'], 9), generation: FORMER };
     const from = { epoch: 9, topology: ring(former).digest, toBoot: a.boot };
     const told: Message = { kind: 'topologyResponse', document: encodeTopology(former) };
     expect(net.tell(a, { name: 'b', ...from }, PING)).toEqual([{ kind: 'topologyRequest' }]);
@@ -286,7 +286,7 @@ describe('epochs', () => {
   it('of another incarnation on which more pods act stop a disk of the former one, for as long as that is so', () => {
     const net = readyNet(TOPOLOGY, {}, ['a']);
     const a = net.pod('a');
-    const founded = { ...TOPOLOGY, incarnation: FORMER };
+    const founded = { ...TOPOLOGY, generation: FORMER };
     const from = { epoch: 1, topology: ring(founded).digest, toBoot: a.boot };
     const told: Message = { kind: 'topologyResponse', document: encodeTopology(founded) };
     net.tell(a, { name: 'b', ...from }, told);

@@ -275,7 +275,7 @@ describe('a read that cannot take what it has', () => {
 
   it('waits for the owners without whom it must not say "not found", and says at the deadline that they are missing', () => {
     const tombstone = { ...sibling('T', 'a'), deleted: true };
-    const dead = { siblings: [tombstone], history: historyOf([dotOf('a')]), closed: [] };
+    const dead = { siblings: [tombstone], history: historyOf([dotOf('a')]), supersededIds: [] };
     const readings = [1, 2].map(() => {
       const reading = begin();
       const { env, operation } = reading;

@@ -293,7 +293,11 @@ describe('"not found"', () => {
 
   it('holds also of tombstones, whose context is handed out', () => {
     const tombstone = { ...sibling('T', 'a', 2), deleted: true };
-    const dead = { siblings: [tombstone], history: historyOf([dotOf('a'), dotOf('a', 2)]), closed: [] };
+    const dead = {
+      siblings: [tombstone],
+      history: historyOf([dotOf('a'), dotOf('a', 2)]),
+      supersededIds: [],
+    };
     const reading = begin();
     const { env, operation } = reading;
     env.found(operation, 'a', dead);

@@ -455,7 +455,7 @@ export class ReadOperation implements Operation {
     this.replies.collectSingleAttemptFlags();
     const epoch = this.replies.shownIn() ?? env.ring.topology.epoch;
     const { generation } = env.ring.topology;
-    const context = { ...contextOf(state, this.replies.singleAttempt), epoch, incarnation: generation };
+    const context = { ...contextOf(state, this.replies.singleAttempt), epoch, generation };
     this.options.done(env, {
       kind: 'read',
       reading: { state, context, atMs: this.options.atMs },

@@ -15,7 +15,7 @@ import {
 import { begin, contexts, failure, merges } from '../../../testing/scripted-write.ts';
 
 /** What every context says of where it was given. */
-const GIVEN = { epoch: 1, incarnation: TOPOLOGY.generation };
+const GIVEN = { epoch: 1, generation: TOPOLOGY.generation };
 
 describe('a write', () => {
   it('is led by the first owner, copied to the others, and answered when W have it', () => {
@@ -362,7 +362,11 @@ describe('a lead that holds the write already', () => {
     const writing = begin();
     const { env, operation } = writing;
     const alive = stateWith(sibling('Y', 'a', 2), sibling('Z', 'b'));
-    const superseder = { ...alive, history: withDot(alive.history, dotOf('a', 1)), closed: [idOf('X')] };
+    const superseder = {
+      ...alive,
+      history: withDot(alive.history, dotOf('a', 1)),
+      supersededIds: [idOf('X')],
+    };
     const parts = [stateOfOnly([sibling('Y', 'a', 2)]), { ...superseder, siblings: [sibling('Z', 'b')] }];
     const closed = { outcome: 'closed' as const, dots: [], parts: 2 };
     // A part that comes out of order is not taken; in order they make the whole.
@@ -390,7 +394,7 @@ describe('a copy in several parts', () => {
     const writing = begin({}, new ScriptedEnv(['a', 'b']));
     const { env, operation } = writing;
     const large = Array.from({ length: 4 }, (_, i) => sibling('ABCD'.charAt(i), 'c', i + 1, 400_000));
-    const state = { ...stateWith(...large), closed: [idOf('X')] };
+    const state = { ...stateWith(...large), supersededIds: [idOf('X')] };
     const parts = [...large.map((each) => stateOfOnly([each])), { ...state, siblings: [] }];
     parts.forEach((part, i) =>
       env.led(operation, 'a', {

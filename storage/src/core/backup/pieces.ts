@@ -122,7 +122,7 @@ const ORIGIN = 'origin';
  * restarts its epochs, so no context would ever be newer than the mark.
  */
 function mergeRestored(before: Row | undefined, row: Row, digestKey: SipKey): Row {
-  const state = { ...stateOf(row), folded: undefined };
+  const state = { ...stateOf(row), pruned: undefined };
   const other = before === undefined ? emptyState : stateOf(before);
   const singleAttempt = idsOf([
     ...idsInMask(state, row.singleAttempt),
