@@ -104,7 +104,7 @@ export class CoordinatorPod implements CoordinatorPort, AdminPort {
       clock: systemClock,
       scheduler: systemScheduler(),
       respond: (id, answer) => this.settle(id, answer),
-      notice: options.notice,
+      log: options.notice,
       newBoot,
       isFatal: () => false,
       fatal: () => undefined,

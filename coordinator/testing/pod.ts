@@ -19,7 +19,7 @@ export function hostStandIn(bus: MemoryBus, name: string, machine: StandIn): Hos
     clock: systemClock,
     scheduler: systemScheduler(),
     respond: () => undefined,
-    notice: () => undefined,
+    log: () => undefined,
     newBoot,
     isFatal: () => false,
     fatal: () => undefined,

@@ -10,18 +10,18 @@ export class RawClient {
 
   private constructor(socket: Socket) {
     this.socket = socket;
-    const notify = () => {
+    const log = () => {
       for (const watcher of this.watchers) watcher();
     };
     socket.on('data', (chunk: Buffer) => {
       this.received += chunk.toString('latin1');
-      notify();
+      log();
     });
     // A reset is a way to be closed.
     socket.on('error', () => undefined);
     socket.on('close', () => {
       this.isClosed = true;
-      notify();
+      log();
     });
   }
 

@@ -89,7 +89,7 @@ export class Rig {
         rollback: () => this.log.push('rollback'),
       },
       respond: (id, answer) => this.log.push(`respond ${id} ${answer}`),
-      notice: (notice) => {
+      log: (notice) => {
         this.notices.push(notice);
         this.log.push(`notice ${notice.event}`);
       },

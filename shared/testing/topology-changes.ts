@@ -5,14 +5,14 @@ import { Reader, Writer } from '../src/codec/bytes.ts';
 import { sipKey } from '../src/hash/siphash.ts';
 import { changeResponse } from '../src/protocol/change.ts';
 import {
-  begun,
+  beginChange,
   type Candidate,
   type Change,
   ChangeRefused,
-  finished,
-  switched,
+  finishChange,
+  switchReads,
 } from '../src/placement/change.ts';
-import { found } from '../src/ring/founding.ts';
+import { foundTopology } from '../src/ring/founding.ts';
 import { planPlacement } from '../src/placement/planner.ts';
 import { NO_NODE, type Topology } from '../src/ring/topology.ts';
 
@@ -35,7 +35,7 @@ export function clusterOf(count: number, size: { vnodes?: number; replicas?: num
     weight: 1,
   }));
   const config = { cluster: 'circlet', vnodes: 16, replicas: 3, ...size, members };
-  return found(
+  return foundTopology(
     KEY,
     config,
     members.map((_, i) => disk(i + 1)),
@@ -46,7 +46,7 @@ const namesIn = ({ members }: Topology, row: readonly number[]) =>
   row.map((index) => (index === NO_NODE ? undefined : must(members[index], 'a member').name));
 export const ownersOf = (topology: Topology) => topology.owners.map((row) => namesIn(topology, row));
 export const secondsOf = (topology: Topology) =>
-  topology.move?.transitionReplicas.map((row) => namesIn(topology, row)) ?? [];
+  topology.moveSchema?.transitionReplicas.map((row) => namesIn(topology, row)) ?? [];
 export const membersOf = ({ members }: Topology) => members.map(({ name }) => name);
 
 /** A change from its beginning to its end. */
@@ -68,10 +68,10 @@ interface Wave {
 }
 
 export function course(before: Topology, change: Change): Course {
-  const first = waveOf(before, begun(before, change));
+  const first = waveOf(before, beginChange(before, change));
   const waves = [first];
   let last = first;
-  while (last.after.move !== undefined) {
+  while (last.after.moveSchema !== undefined) {
     last = waveOf(last.switching, last.after);
     waves.push(last);
   }
@@ -79,8 +79,8 @@ export function course(before: Topology, change: Change): Course {
 }
 
 function waveOf(before: Topology, filling: Topology): Wave {
-  const switching = switched(filling);
-  return { before, filling, switching, after: finished(switching) };
+  const switching = switchReads(filling);
+  return { before, filling, switching, after: finishChange(switching) };
 }
 
 export const documentsOf = ({ waves, after }: Course) => [
@@ -146,7 +146,7 @@ export const aCluster = fc
   })
   .map(({ members, ...size }) => {
     const inOrder = members.toSorted((a, b) => (a.name < b.name ? -1 : 1));
-    return found(
+    return foundTopology(
       KEY,
       { cluster: 'circlet', ...size, members: inOrder },
       inOrder.map((of) => of.disk),
@@ -174,13 +174,13 @@ export function live({ cluster, changes }: { cluster: Topology; changes: readonl
     const before = topology;
     let first: Topology;
     try {
-      first = begun(before, change);
+      first = beginChange(before, change);
     } catch (error) {
       if (!(error instanceof ChangeRefused)) throw error;
       refusals.push(error.message);
       continue;
     }
-    if (first.move === undefined) {
+    if (first.moveSchema === undefined) {
       leaps.push({ change, before, after: first });
       topology = refilled(first);
     } else {

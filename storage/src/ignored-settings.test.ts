@@ -1,7 +1,7 @@
 import { sipKey } from '@circlet/shared/hash/siphash.ts';
 import { natsCredentials } from '@circlet/shared/config/cluster-options.ts';
 import { givenOptions, readOptions } from '@circlet/shared/config/options.ts';
-import { found } from '@circlet/shared/ring/founding.ts';
+import { foundTopology } from '@circlet/shared/ring/founding.ts';
 import { expect, it } from 'vitest';
 import { ignoredAtStart, topologyWarnings } from './ignored-settings.ts';
 import { storageOptions } from './options.ts';
@@ -14,7 +14,7 @@ function read(flags: string, env = {}) {
 function topologyOf(names: readonly string[]) {
   const members = names.map((name) => ({ name, zone: 'east', weight: 1 }));
   const disks = names.map((_, i) => `${i + 1}`.repeat(32));
-  return found(sipKey(new Uint8Array(16)), { cluster: 'c', vnodes: 16, replicas: 3, members }, disks);
+  return foundTopology(sipKey(new Uint8Array(16)), { cluster: 'c', vnodes: 16, replicas: 3, members }, disks);
 }
 
 it.each([

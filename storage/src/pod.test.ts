@@ -114,7 +114,7 @@ class Asker {
   private clockMs: number | undefined;
 
   private async ask(message: Message & { readonly id: number }): Promise<Message> {
-    if (this.pod !== undefined) this.outbox.at(this.pod.epoch, this.pod.topology);
+    if (this.pod !== undefined) this.outbox.setEpoch(this.pod.epoch, this.pod.topology);
     this.outbox.add({ role: 'storage', name: 'a', boot: this.pod?.boot }, message);
     this.outbox.flush();
     const answer = () => this.heard.find((each) => 'id' in each.message && each.message.id === message.id);

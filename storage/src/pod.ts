@@ -115,7 +115,7 @@ export class StoragePod {
         rollback: () => store.rollback(),
       },
       respond: () => undefined,
-      notice: (notice) => {
+      log: (notice) => {
         options.notice(notice);
         if (notice.event === 'drained') options.drained?.();
       },

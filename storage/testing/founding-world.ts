@@ -140,7 +140,7 @@ export class FoundingWorld {
     }
     for (const effect of effects) {
       if (effect.kind === 'epoch') Object.assign(pod, { epoch: effect.epoch, topology: effect.topology });
-      else if (effect.kind === 'notify') this.notices.push({ ...effect.entry, by: name });
+      else if (effect.kind === 'log') this.notices.push({ ...effect.entry, by: name });
       else if (effect.kind === 'send' && effect.to.role === 'storage' && CARRIED.has(effect.message.kind)) {
         const others = NAMES.filter((other) => other !== name);
         const receivers = effect.to.name === '*' ? others : [effect.to.name];

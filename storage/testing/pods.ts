@@ -181,7 +181,7 @@ export class Net {
         pod.epoch = effect.epoch;
         pod.topology = effect.topology;
         break;
-      case 'notify':
+      case 'log':
         this.notices.push({ ...effect.entry, by: pod.name });
         break;
       default:

@@ -63,7 +63,7 @@ class Rig {
     for (const effect of this.coordinator.handle(event, { monoMs: this.nowMs, wallMs: 0 })) {
       if (effect.kind === 'send') this.sent.push(effect);
       else if (effect.kind === 'respond') this.answers.set(effect.id, effect.answer);
-      else if (effect.kind === 'notify') this.notices.push(effect.entry.event);
+      else if (effect.kind === 'log') this.notices.push(effect.entry.event);
       else if (effect.kind === 'schedule') {
         this.timers.push({ atMs: this.nowMs + effect.afterMs, timer: effect.timer });
       }
@@ -411,14 +411,17 @@ describe('the topology', () => {
     const rig = Rig.up();
     const id = rig.request(put);
     rig.led('a');
-    const move = {
+    const moveSchema = {
       phase: 'filling' as const,
       since: 2,
       transitionReplicas: [[NO_NODE, 3, NO_NODE]],
       later: [],
       weights: [1, 1, 1, 1, 1],
     };
-    rig.hear('a', { kind: 'topologyResponse', document: encodeTopology({ ...TOPOLOGY, epoch: 2, move }) });
+    rig.hear('a', {
+      kind: 'topologyResponse',
+      document: encodeTopology({ ...TOPOLOGY, epoch: 2, moveSchema }),
+    });
     const merged = (name: string) =>
       rig.hear(name, { kind: 'mergeReply', id: rig.lastTo(name, 'merge').id }, { epoch: 2 });
     for (const name of ['a', 'b']) merged(name);
@@ -444,7 +447,7 @@ describe('the topology', () => {
       ...TOPOLOGY,
       epoch: 2,
       members,
-      move: { ...move, transitionReplicas },
+      moveSchema: { ...move, transitionReplicas },
     });
     rig.hear('a', { kind: 'topologyResponse', document });
     expect(rig.coordinator.membership.awaitsMembers).toBe(true);
@@ -453,7 +456,12 @@ describe('the topology', () => {
     rig.hear('a', { kind: 'topologyResponse', document: encodeTopology({ ...TOPOLOGY, epoch: 3 }) });
     rig.hear('a', {
       kind: 'topologyResponse',
-      document: encodeTopology({ ...TOPOLOGY, epoch: 4, members, move: { ...move, transitionReplicas } }),
+      document: encodeTopology({
+        ...TOPOLOGY,
+        epoch: 4,
+        members,
+        moveSchema: { ...move, transitionReplicas },
+      }),
     });
     expect(rig.coordinator.membership.awaitsMembers).toBe(true);
     rig.pass(3_001);

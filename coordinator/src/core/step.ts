@@ -45,6 +45,6 @@ export class Step {
   }
 
   log(level: LogEvent['level'], event: string, fields: LogEvent['fields'] = {}): void {
-    this.effects.push({ kind: 'notify', entry: { level, event, fields } });
+    this.effects.push({ kind: 'log', entry: { level, event, fields } });
   }
 }

@@ -74,11 +74,11 @@ describe('the spans of a request', () => {
   it('are below that of the server, and a question takes its own along', () => {
     tell({ step: 'begun', account });
     tell({ step: 'asked', asked: asked(5, 'a', read) });
-    const travels = traces.before({ kind: 'heartbeat', id: 5, sentMs: 0 });
+    const travels = traces.traceFor({ kind: 'heartbeat', id: 5, sentMs: 0 });
     expect(travels).toMatchObject({ kind: 'traced' });
     expect(travels?.traceId).toHaveLength(16);
     // Once: the same message, sent again, has a span of its own.
-    expect(traces.before({ kind: 'heartbeat', id: 5, sentMs: 0 })).toBeUndefined();
+    expect(traces.traceFor({ kind: 'heartbeat', id: 5, sentMs: 0 })).toBeUndefined();
     tell({ step: 'heard', asked: asked(5, 'a', read, 'busy') });
     tell({ step: 'settled', as: 'met' });
     tell({ step: 'over' });

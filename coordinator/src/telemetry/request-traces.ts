@@ -104,7 +104,7 @@ export class RequestTraces implements HostObserver<unknown, unknown> {
     if (call !== undefined) this.endUnanswered(call);
   }
 
-  before(message: Message): MessageOf<'traced'> | undefined {
+  traceFor(message: Message): MessageOf<'traced'> | undefined {
     const { leaving } = this;
     if (leaving === undefined || !('id' in message) || message.id !== leaving.id) return undefined;
     this.leaving = undefined;
@@ -112,9 +112,9 @@ export class RequestTraces implements HostObserver<unknown, unknown> {
   }
 
   /** Storage pods trace nothing that they send to coordinators. */
-  traced(): void {}
+  onTraced(): void {}
 
-  turned(): void {}
+  onCommit(): void {}
 
   private begun(parent: Span, account: OperationReport): Operation {
     return {

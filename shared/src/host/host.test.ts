@@ -15,7 +15,7 @@ import {
   toP,
 } from '../../testing/host-rig.ts';
 
-const say = (event: string): Effect => ({ kind: 'notify', entry: { level: 'info', event } });
+const say = (event: string): Effect => ({ kind: 'log', entry: { level: 'info', event } });
 const sendTo = (name: string, message: Message): Effect => ({
   kind: 'send',
   to: { role: 'coordinator', name },
@@ -796,9 +796,9 @@ describe('an onlooker', () => {
     const rig = new Rig({
       observer: {
         isInterested: true,
-        traced: (message) => told.push(`traced ${message.kind}`),
-        before: (message) => (message.kind === 'merge' ? traced : undefined),
-        turned: ({ events, effects }) => told.push(`turned ${events.length} ${effects.length}`),
+        onTraced: (message) => told.push(`traced ${message.kind}`),
+        traceFor: (message) => (message.kind === 'merge' ? traced : undefined),
+        onCommit: ({ events, effects }) => told.push(`turned ${events.length} ${effects.length}`),
       },
     }).started();
     told.length = 0;
@@ -814,9 +814,9 @@ describe('an onlooker', () => {
     const rig = new Rig({
       observer: {
         isInterested: false,
-        traced: () => undefined,
-        before: () => traced,
-        turned: () => undefined,
+        onTraced: () => undefined,
+        traceFor: () => traced,
+        onCommit: () => undefined,
       },
     }).started();
     // 1 MB is a frame: two of these are none.

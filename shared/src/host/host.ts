@@ -12,26 +12,27 @@ import { TimerQueue } from './timer-queue.ts';
 import { Traffic } from './traffic.ts';
 
 /**
- * The thin host around a machine (law 1): it queues events, handles a batch of them in one transaction, and performs
- * the effects after the commit.
+ * The thin host around a state machine (design principle 1). It queues events, handles a group of them in one
+ * transaction, and performs their effects after the commit.
  *
- *     messages, requests, timers  ->  queue  ->  begin  handle*  commit  ->  send, schedule, respond, notify
+ *     messages, requests, timers  ->  queue  ->  begin  handle*  commit  ->  send, schedule, respond, log
  *
- * A batch is what arrived since the last turn, never what was waited for: group commit under load, no delay without.
+ * A commit group is whatever arrived since the previous one. The host never waits for more, so it gets group
+ * commit under load and adds no delay when idle.
  */
 
 /** Events that every pod's machine understands besides its own. */
 export type HostEvent<Timer> =
-  /** First event of every machine, also of one that was rebuilt. */
+  /** The first event of every machine, including a rebuilt one. */
   | { readonly kind: 'start' }
   | { readonly kind: 'message'; readonly from: FrameHeader; readonly message: Message }
   | { readonly kind: 'timer'; readonly timer: Timer }
   /** The bus found no subscriber for messages with these ids. */
   | { readonly kind: 'undelivered'; readonly to: Address; readonly ids: readonly number[] }
   | { readonly kind: 'bus'; readonly up: boolean }
-  /** The pod has left a stalled server of the bus, and frames were lost with that. */
+  /** The process has switched away from a stalled bus server, and frames were lost in the switch. */
   | { readonly kind: 'rerouted' }
-  /** The last event of a clean stop: what it writes is committed, what it sends may go nowhere. */
+  /** The last event of a clean stop. Its writes are committed, but its messages may not be delivered. */
   | { readonly kind: 'stop' };
 
 export type HostEffect<Timer, Answer> =
@@ -40,7 +41,7 @@ export type HostEffect<Timer, Answer> =
   | Log
   /** The epoch and topology digest that frames carry from now on. */
   | { readonly kind: 'epoch'; readonly epoch: number; readonly topology: string }
-  /** The answer to a request of this process, by the id it was made with. */
+  /** The response to a request made in this process, identified by the request's id. */
   | { readonly kind: 'respond'; readonly id: number; readonly answer: Answer };
 
 export interface HostOptions<Event, Timer, Answer> {
@@ -51,31 +52,48 @@ export interface HostOptions<Event, Timer, Answer> {
   readonly scheduler: Scheduler;
   readonly transaction?: Transaction;
   readonly respond: (id: number, answer: Answer) => void;
-  readonly notice: (notice: LogEvent) => void;
+  readonly log: (entry: LogEvent) => void;
   /** Draws the boot id of a machine that replaces a discarded one. */
   readonly newBoot: () => string;
-  /** After a discard: the store cannot be trusted any more, the process must end. */
+  /**
+   * Decides whether an error means that the store can no longer be trusted, so that the process must exit.
+   */
   readonly isFatal: (error: unknown) => boolean;
   readonly fatal: (error: unknown) => void;
-  /** An event of this process was dropped because the machine threw on it; whoever waits for it must be told. */
+  /**
+   * Called when the machine threw on an event and the host dropped it, so that a waiting caller can be
+   * failed.
+   */
   readonly dropped?: (event: Event | HostEvent<Timer>) => void;
-  /** The machine was discarded: nothing that was under way will be answered. */
+  /** Called when the machine was discarded. No request in progress will get a response. */
   readonly discarded?: () => void;
   readonly observer?: HostObserver<Event | HostEvent<Timer>, HostEffect<Timer, Answer>> | undefined;
 }
 
-/** Events handled in one transaction: long enough to share an fsync, short enough to keep answering. */
-const TURN_EVENTS_MAX = 512;
-/** A turn takes no further event after this long: one event can load or rewrite a row of megabytes. */
-const TURN_MS_MAX = 25;
-/** Anti-entropy pushes rows without flow control, and one push can fill a turn. A pod that is behind queues only this many. */
+/** The most events in one commit group: enough to share an fsync, few enough to stay responsive. */
+const GROUP_EVENTS_MAX = 512;
+/**
+ * A commit group takes no further event after this long: one event can load or rewrite a row of megabytes.
+ */
+const GROUP_MS_MAX = 25;
+/**
+ * Anti-entropy pushes rows without flow control, and one push can fill a commit group. A host that is behind
+ * queues only this many.
+ */
 const PUSHES_QUEUED_MAX = 2;
-/** Beyond this the pod says `busy` instead of falling further behind. At 20 µs each, 160 ms of work. */
+/**
+ * Beyond this the host refuses requests as `busy` instead of falling further behind. At 20 µs each, this is
+ * 160 ms of work.
+ */
 const INBOX_EVENTS_MAX = 8192;
 const INBOX_BYTES_MAX = 64 * 1024 * 1024;
-/** A machine that cannot start from its store is not helped by another start. */
+/**
+ * Consecutive failures after which the host gives up: more rebuilds will not help a machine that cannot start
+ * from its store.
+ */
 const FAILURES_MAX = 10;
 
+/** Drives one state machine: receives frames, runs commit groups and timers, and performs the effects. */
 export class Host<Event, Timer, Answer> {
   readonly traffic = new Traffic();
   private readonly options: HostOptions<Event, Timer, Answer>;
@@ -84,15 +102,15 @@ export class Host<Event, Timer, Answer> {
   private identity: Identity;
   private inbox: (Event | HostEvent<Timer>)[] = [];
   private inboxBytes = 0;
-  /** The last turn ran out of time before it ran out of events. */
+  /** Whether the last commit group ran out of time before it ran out of events. */
   private isBehind = false;
-  private readonly received = new ReplayWindow();
+  private readonly replayWindow = new ReplayWindow();
   private readonly timers = new TimerQueue<Timer>();
   private alarmAtMs = Number.POSITIVE_INFINITY;
-  private turnScheduled = false;
+  private groupScheduled = false;
   private stopped = false;
   private busUp = false;
-  /** Turns in a row that came to nothing. */
+  /** Consecutive commit groups that failed. */
   private failures = 0;
 
   constructor(options: HostOptions<Event, Timer, Answer>) {
@@ -101,7 +119,7 @@ export class Host<Event, Timer, Answer> {
     this.machine = options.build(this.identity.boot);
     this.outbox = new Outbox(this.identity, options.transport, this.traffic);
     options.transport.listen({
-      frame: (bytes, conversation) => this.receive(bytes, conversation),
+      frame: (bytes, channel) => this.receive(bytes, channel),
       undelivered: (token) => this.undelivered(token),
       rerouted: () => this.deliver({ kind: 'rerouted' }),
       connected: (up) => {
@@ -116,21 +134,21 @@ export class Host<Event, Timer, Answer> {
     return this.identity.boot;
   }
 
-  /** Queues an event; it is handled in the next turn. */
+  /** Queues an event for the next commit group. */
   deliver(event: Event | HostEvent<Timer>): void {
     if (this.stopped) return;
     this.inbox.push(event);
     this.wake();
   }
 
-  /** Handles what is queued, and nothing that arrives later. */
+  /** Handles the events already queued and ignores any that arrive later. */
   stop(): void {
     this.deliver({ kind: 'stop' });
-    while (this.inbox.length > 0 && !this.stopped) this.turn();
+    while (this.inbox.length > 0 && !this.stopped) this.runGroup();
     this.stopped = true;
   }
 
-  private receive(bytes: Uint8Array, conversation: Channel | undefined): void {
+  private receive(bytes: Uint8Array, channel: Channel | undefined): void {
     if (this.stopped) return;
     let header: FrameHeader;
     let messages: readonly Message[];
@@ -138,17 +156,18 @@ export class Host<Event, Timer, Answer> {
       const reader = new Reader(bytes);
       header = readHeader(reader);
       if (header.cluster !== this.identity.clusterMark) return this.refuse('wrong_cluster', header);
-      // Who has the credential of one role may not speak for the other.
-      if (conversation !== undefined && !mayTakePart(header.role, conversation))
+      // One role's credential must not be able to impersonate the other role.
+      if (channel !== undefined && !mayTakePart(header.role, channel))
         return this.refuse('wrong_role', header);
-      // Addressed to an earlier life of this pod. Storage pods answer that; replies to a dead coordinator are moot.
+      // The frame is for an earlier boot. A storage node responds to those; a coordinator has no use for such
+      // replies.
       if (header.toBoot !== undefined && header.toBoot !== this.boot && this.identity.role === 'coordinator')
         return;
       const { monoMs } = this.options.clock.now();
-      if (this.received.isFull(header.boot, monoMs)) return this.refuse('too_many_senders', header);
-      if (!this.received.isFirst(header.boot, header.number, monoMs)) return;
+      if (this.replayWindow.isFull(header.boot, monoMs)) return this.refuse('too_many_senders', header);
+      if (!this.replayWindow.isFirst(header.boot, header.number, monoMs)) return;
       messages = readMessages(reader);
-      if (conversation === 'discover' && messages.some(({ kind }) => kind !== 'topologyRequest'))
+      if (channel === 'discover' && messages.some(({ kind }) => kind !== 'topologyRequest'))
         return this.refuse('wrong_conversation', header);
     } catch (error) {
       if (!(error instanceof DecodeError)) throw error;
@@ -161,11 +180,11 @@ export class Host<Event, Timer, Answer> {
         this.shed(header, message);
       } else if (this.isBehind && isPush(message) && this.pushesQueued() >= PUSHES_QUEUED_MAX) {
         // Safe, like any lost frame: the trees still differ, so a later round sends the rows again.
-        this.options.notice({ level: 'debug', event: 'repair_shed' });
+        this.options.log({ level: 'debug', event: 'repair_shed' });
       } else if (this.inbox.length < 2 * INBOX_EVENTS_MAX) {
         this.inbox.push({ kind: 'message', from: header, message });
-        const by = messages[i - 1];
-        if (by?.kind === 'traced') this.options.observer?.traced(message, by);
+        const trace = messages[i - 1];
+        if (trace?.kind === 'traced') this.options.observer?.onTraced(message, trace);
       } else {
         this.refuse('inbox full', header);
       }
@@ -179,11 +198,14 @@ export class Host<Event, Timer, Answer> {
     return this.inbox.filter((event) => isPush(messageOf(event))).length;
   }
 
-  /** Overload: say so at once, without touching machine or store. Gossip and answers still get in. */
+  /**
+   * Refuses a request at once under overload, without touching machine or store. Gossip and responses are
+   * still queued.
+   */
   private shed(to: FrameHeader, { id }: ReplicaRequest): void {
     const monoMs = Math.floor(this.options.clock.now().monoMs);
     this.outbox.add(addressOf(to), { kind: 'refused', id, reason: 'busy', monoMs });
-    this.options.notice({ level: 'debug', event: 'request_shed' });
+    this.options.log({ level: 'debug', event: 'request_shed' });
   }
 
   private undelivered(token: number): void {
@@ -193,40 +215,40 @@ export class Host<Event, Timer, Answer> {
 
   private refuse(reason: string, header?: FrameHeader): void {
     const fields = header === undefined ? { reason } : { reason, role: header.role, name: header.name };
-    this.options.notice({ level: 'warn', event: 'bad_frame', fields });
+    this.options.log({ level: 'warn', event: 'bad_frame', fields });
   }
 
   private wake(): void {
-    if (this.turnScheduled || this.stopped) return;
-    this.turnScheduled = true;
+    if (this.groupScheduled || this.stopped) return;
+    this.groupScheduled = true;
     this.options.scheduler.defer(() => {
-      this.turnScheduled = false;
-      if (!this.stopped) this.turn();
+      this.groupScheduled = false;
+      if (!this.stopped) this.runGroup();
       if (this.inbox.length > 0) this.wake();
     });
   }
 
-  private turn(): void {
+  private runGroup(): void {
     const now = this.options.clock.now();
     for (let timer = this.timers.pop(now.monoMs); timer !== undefined; timer = this.timers.pop(now.monoMs)) {
       this.inbox.push({ kind: 'timer', timer });
     }
-    let batch: readonly (Event | HostEvent<Timer>)[];
+    let events: readonly (Event | HostEvent<Timer>)[];
     const effects: HostEffect<Timer, Answer>[] = [];
     const observer = this.options.observer?.isInterested === true ? this.options.observer : undefined;
     let handledMs = now.monoMs;
     try {
       this.options.transaction?.begin();
-      batch = this.handleSome(now, effects);
+      events = this.handleSome(now, effects);
       if (observer !== undefined) handledMs = this.options.clock.now().monoMs;
-      this.options.transaction?.commit(batch.length);
+      this.options.transaction?.commit(events.length);
     } catch (error) {
       this.discard(error);
       return;
     }
     this.failures = 0;
-    observer?.turned({
-      events: batch,
+    observer?.onCommit({
+      events,
       effects,
       beganMs: now.monoMs,
       handledMs,
@@ -235,50 +257,58 @@ export class Host<Event, Timer, Answer> {
     this.perform(effects, now);
   }
 
-  /** Takes events off the inbox until the turn is full, and returns them. */
+  /** Handles events from the inbox until the commit group is full, and returns them. */
   private handleSome(now: Now, effects: HostEffect<Timer, Answer>[]): readonly (Event | HostEvent<Timer>)[] {
-    const batch = this.inbox;
-    const queued = batch.length;
+    const events = this.inbox;
+    const queued = events.length;
     this.inbox = [];
     let handled = 0;
     let isLate = false;
-    for (const event of batch) {
+    for (const event of events) {
       this.handle(event, now, effects);
-      if (++handled === queued || handled === TURN_EVENTS_MAX) break;
-      isLate = this.options.clock.now().monoMs - now.monoMs >= TURN_MS_MAX;
+      if (++handled === queued || handled === GROUP_EVENTS_MAX) break;
+      isLate = this.options.clock.now().monoMs - now.monoMs >= GROUP_MS_MAX;
       if (isLate) break;
     }
     this.isBehind = isLate;
     if (handled < queued) {
-      const left = batch.splice(handled);
-      // A pod that is behind is still alive, and has to say so in time.
-      const ordered = isLate ? [...left.filter(isProbe), ...left.filter((event) => !isProbe(event))] : left;
+      const remaining = events.splice(handled);
+      // Probes go first: a node that is behind is still alive and must respond to them in time.
+      const ordered = isLate
+        ? [...remaining.filter(isProbe), ...remaining.filter((event) => !isProbe(event))]
+        : remaining;
       this.inbox = [...ordered, ...this.inbox];
     }
-    // What is left is taken to be as large as what is gone: under load there is always something left.
+    // Scale the byte count by the share of events left. It cannot simply be reset, as the inbox never empties
+    // under load.
     this.inboxBytes = queued === 0 ? 0 : (this.inboxBytes * (queued - handled)) / queued;
-    return batch;
+    return events;
   }
 
-  /** A throw before any mutation costs only its event; after one, memory and store can disagree (rule 20). */
+  /**
+   * A throw before any mutation drops only that event. After a mutation, memory and store may disagree, so it
+   * propagates (rule 20).
+   */
   private handle(event: Event | HostEvent<Timer>, now: Now, effects: HostEffect<Timer, Answer>[]): void {
     const before = this.machine.mutations;
     try {
-      const made = this.machine.handle(event, now);
-      for (const effect of made) effects.push(effect);
+      const produced = this.machine.handle(event, now);
+      for (const effect of produced) effects.push(effect);
     } catch (error) {
       if (this.machine.mutations !== before || this.options.isFatal(error)) throw error;
-      this.options.notice({ level: 'alarm', event: 'event_dropped', fields: { error: describe(error) } });
+      this.options.log({ level: 'alarm', event: 'event_dropped', fields: { error: describe(error) } });
       this.options.dropped?.(event);
-      const answer = internalError(event, now);
-      if (answer !== undefined) effects.push(answer);
+      const refusal = internalError(event, now);
+      if (refusal !== undefined) effects.push(refusal);
     }
   }
 
-  /** No effect of the batch is performed; the machine starts again from what is durable, in a new life. */
+  /**
+   * Drops all effects of the commit group and rebuilds the machine from durable state, under a new boot id.
+   */
   private discard(error: unknown): void {
-    const { notice, isFatal, fatal, transaction, build, newBoot } = this.options;
-    notice({ level: 'alarm', event: 'machine_discarded', fields: { error: describe(error) } });
+    const { log, isFatal, fatal, transaction, build, newBoot } = this.options;
+    log({ level: 'alarm', event: 'machine_discarded', fields: { error: describe(error) } });
     this.outbox.discard();
     this.failures++;
     if (isFatal(error) || this.failures > FAILURES_MAX) {
@@ -295,7 +325,7 @@ export class Host<Event, Timer, Answer> {
     this.outbox = new Outbox(this.identity, this.options.transport, this.traffic, this.outbox.next);
     this.options.discarded?.();
     this.deliver({ kind: 'start' });
-    // The transport says it when it changes, not again for a machine that was not there.
+    // The transport reports only changes, so the new machine would not learn that the bus is up.
     if (this.busUp) this.deliver({ kind: 'bus', up: true });
   }
 
@@ -312,10 +342,10 @@ export class Host<Event, Timer, Answer> {
           this.options.respond(effect.id, effect.answer);
           break;
         case 'epoch':
-          this.outbox.at(effect.epoch, effect.topology);
+          this.outbox.setEpoch(effect.epoch, effect.topology);
           break;
-        case 'notify':
-          this.options.notice(effect.entry);
+        case 'log':
+          this.options.log(effect.entry);
           break;
       }
     }
@@ -323,13 +353,16 @@ export class Host<Event, Timer, Answer> {
     this.arm(now);
   }
 
-  /** What was committed cannot be taken back: a message that no frame can carry costs only itself. */
+  /**
+   * Sends a message. The commit cannot be undone, so a message that fits no frame is dropped without
+   * affecting the rest.
+   */
   private send({ to, message }: Send<Message>, now: Now): void {
     try {
-      this.outbox.add(to, message, this.options.observer?.before(message));
+      this.outbox.add(to, message, this.options.observer?.traceFor(message));
     } catch (error) {
       const fields = { kind: logNameOf(message.kind), to: to.name, error: describe(error) };
-      this.options.notice({ level: 'alarm', event: 'message_unsendable', fields });
+      this.options.log({ level: 'alarm', event: 'message_unsendable', fields });
       if (to.role !== 'coordinator' || !('id' in message)) return;
       this.outbox.add(to, {
         kind: 'refused',
@@ -347,7 +380,7 @@ export class Host<Event, Timer, Answer> {
     this.options.scheduler.alarm(Math.max(0, next - now.monoMs), () => {
       this.alarmAtMs = Number.POSITIVE_INFINITY;
       if (this.stopped) return;
-      this.turn();
+      this.runGroup();
       if (this.inbox.length > 0) this.wake();
       this.arm(this.options.clock.now());
     });
@@ -358,18 +391,21 @@ function messageOf(event: unknown): Message | undefined {
   return (event as Partial<Extract<HostEvent<never>, { kind: 'message' }>>).message;
 }
 
-/** Rows that another owner sends without having been asked. */
+/** Returns whether a message carries rows that another owner sent unrequested. */
 function isPush(message: Message | undefined): boolean {
   return message?.kind === 'rowsResponse' && message.answers === 0;
 }
 
-/** Messages by which pods judge whether another is alive. */
+/** Returns whether an event is a failure-detection message. */
 function isProbe(event: unknown): boolean {
   const kind = messageOf(event)?.kind;
   return kind === 'swim' || kind === 'heartbeat';
 }
 
-/** A coordinator whose request hit a bug is told, so that it can try another replica instead of waiting. */
+/**
+ * Returns the refusal for a request that hit a bug, so that the coordinator tries another replica instead of
+ * waiting.
+ */
 function internalError(event: unknown, now: Now): Send<Message> | undefined {
   const { kind, from, message } = event as Partial<Extract<HostEvent<never>, { kind: 'message' }>>;
   if (kind !== 'message' || from === undefined || message === undefined) return undefined;

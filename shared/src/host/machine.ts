@@ -1,40 +1,44 @@
 /**
- * Law 1: a pod is a pure machine inside a thin host.
+ * A deterministic state machine inside a thin host (design principle 1). Storage nodes and coordinators
+ * implement it.
  *
- * The machine is synchronous: it takes one event and the time, changes its own state and its store, and says what
- * should happen next. It may throw only before its first mutation. The host turns messages, requests and expired
- * timers into events, handles a batch of them in one store transaction, and performs the effects after the commit:
- * nothing is ever sent that a crash could take back. If the commit fails the effects are dropped and the machine is
- * rebuilt from its store (protocol.md, rule 20).
+ * The machine is synchronous: it takes one event and the time, updates its own state and its store, and
+ * returns effects. It may throw only before its first mutation. The host turns messages, requests and expired
+ * timers into events, handles a group of them in one store transaction, and performs the effects after the
+ * commit, so nothing is sent that a crash could undo. If the commit fails, the effects are dropped and the
+ * machine is rebuilt from its store (rule 20).
  */
 export interface Machine<Event, Effect> {
   handle(event: Event, now: Now): readonly Effect[];
   /**
-   * Grows with every change of machine or store state. When `handle` throws, an unchanged number tells the host that
-   * dropping the event is enough.
+   * Counts changes to machine or store state. If `handle` throws and the count is unchanged, the host only
+   * has to drop the event.
    */
   readonly mutations: number;
 }
 
-/** The time as the host reads it once for each event. */
+/** The time, which the host reads once for each commit group. */
 export interface Now {
-  /** Milliseconds since the process started: never steps, means nothing elsewhere. All deadlines are in it. */
+  /**
+   * Milliseconds since the process started. It never steps and means nothing to another process. All
+   * deadlines use it.
+   */
   readonly monoMs: number;
-  /** Milliseconds since 1970: may step and be wrong. Shown to users, decides nothing. */
+  /** Milliseconds since 1970. It may step or be wrong, so no causal order depends on it. */
   readonly wallMs: number;
 }
 
-/** `storage` pods keep replicas; `coordinator` pods drive requests and keep nothing. */
+/** Storage nodes keep replicas; coordinators drive requests and keep no durable state. */
 export type Role = 'storage' | 'coordinator';
 
 export interface Address {
   readonly role: Role;
   readonly name: string;
-  /** When given, only the process that drew these bits at its start is meant. */
+  /** When set, only the process with this boot id is addressed. */
   readonly boot?: string | undefined;
 }
 
-/** To every storage pod there is, known or not: used to find a topology before one is known. */
+/** Addresses all storage nodes, known or not. Used to discover the first topology. */
 export const EVERY_STORAGE: Address = { role: 'storage', name: '*' };
 
 export interface Send<Message> {
@@ -43,22 +47,24 @@ export interface Send<Message> {
   readonly message: Message;
 }
 
-/** Comes back as an event after `afterMs`. Never cancelled: a timer that is no longer due is ignored on arrival. */
+/**
+ * Delivers `timer` as an event after `afterMs`. Timers are never cancelled; the machine ignores a stale one.
+ */
 export interface Schedule<Timer> {
   readonly kind: 'schedule';
   readonly afterMs: number;
   readonly timer: Timer;
 }
 
-/** Something to count or log. Never carries keys, values or tokens. */
+/** An event to count or log. It never carries keys, values or tokens. */
 export interface Log {
-  readonly kind: 'notify';
+  readonly kind: 'log';
   readonly entry: LogEvent;
 }
 
 export interface LogEvent {
   readonly level: 'debug' | 'info' | 'warn' | 'alarm';
-  /** Stable snake_case name: it is the metric label and the log message at once. */
+  /** A stable snake_case name, used both as the metric label and as the log message. */
   readonly event: string;
   readonly fields?: Readonly<Record<string, string | number | boolean>>;
 }

@@ -1,22 +1,22 @@
 import type { Message, MessageOf } from '../protocol/message.ts';
 
 /**
- * Looks on while a host works, to tell traces of it. Nothing that a pod does depends on one, and a host without one takes not even
- * the time.
+ * Observes a host in order to record traces. No behaviour depends on an observer, and a host without one
+ * skips the extra clock reads.
  */
 export interface HostObserver<Event, Effect> {
-  /** Whether the turn that begins is worth measuring. */
+  /** Whether the commit group about to start should be measured. */
   readonly isInterested: boolean;
-  /** What a message belongs to that waits for its turn. */
-  traced(message: Message, by: MessageOf<'traced'>): void;
-  /** What is to travel before a message, if anything. */
-  before(message: Message): MessageOf<'traced'> | undefined;
-  /** A turn is durable, and none of its effects has been performed yet. */
-  turned(turn: TurnSeen<Event, Effect>): void;
+  /** Reports the trace context of a message that has been queued. */
+  onTraced(message: Message, trace: MessageOf<'traced'>): void;
+  /** Returns the trace context to send ahead of a message, if any. */
+  traceFor(message: Message): MessageOf<'traced'> | undefined;
+  /** Reports a commit group that is durable, before any of its effects is performed. */
+  onCommit(group: CommitGroup<Event, Effect>): void;
 }
 
-/** Times are in the monotonic clock of the process, milliseconds. */
-export interface TurnSeen<Event, Effect> {
+/** A committed group of events. Times are milliseconds on the process's monotonic clock. */
+export interface CommitGroup<Event, Effect> {
   readonly events: readonly Event[];
   readonly effects: readonly Effect[];
   readonly beganMs: number;

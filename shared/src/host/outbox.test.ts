@@ -53,9 +53,9 @@ describe('an outbox', () => {
   it('says who sends, and in which epoch: none at first, then what it was told when the frame was begun', () => {
     const { box, frames } = outbox();
     box.add(toP, heartbeat(1));
-    box.at(4, 'x'.repeat(16));
+    box.setEpoch(4, 'x'.repeat(16));
     box.add(toP, heartbeat(2));
-    box.at(4, 'x'.repeat(16));
+    box.setEpoch(4, 'x'.repeat(16));
     box.add(toP, heartbeat(3));
     box.flush();
     expect(frames.map(ids)).toEqual([[1], [2, 3]]);
@@ -168,7 +168,7 @@ describe('a frame that found nobody', () => {
         steps.forEach((each, id) => {
           if (each === 'flush') box.flush();
           else if (each === 'discard') box.discard();
-          else if (each === 'epoch') box.at(id, 'x'.repeat(16));
+          else if (each === 'epoch') box.setEpoch(id, 'x'.repeat(16));
           else {
             const add = () =>
               box.add({ role: 'coordinator', name: each.to, boot: each.boot }, merge(id, each.bytes));

@@ -6,7 +6,7 @@ import { NO_TOPOLOGY } from '../ring/topology.ts';
 import type { Transport } from './ports.ts';
 import type { Traffic } from './traffic.ts';
 
-/** Of everything a frame says about its sender, what changes while it runs. */
+/** The sender's identity, as frames carry it. Only `boot` ever changes, when the machine is rebuilt. */
 export interface Identity {
   readonly cluster: string;
   readonly clusterMark: string;
@@ -16,24 +16,24 @@ export interface Identity {
 }
 
 /**
- * Messages to one pod made in one turn share a frame: under load the cost of the bus, the codec and the transaction is
- * spread over the batch, and an idle pod waits for nobody.
+ * Packs the messages that one commit group sends to one receiver into a shared frame. Under load this spreads
+ * the cost of the bus, the codec and the receiver's transaction; when idle, nothing waits.
  */
 export class Outbox {
   private readonly identity: Identity;
   private readonly transport: Transport;
   private readonly traffic: Traffic;
-  /** A turn speaks to a few pods: looking through them is cheaper than making a key. */
-  private open: Pending[] = [];
+  /** A commit group sends to few receivers, so a linear search is cheaper than building a map key. */
+  private open: OpenFrame[] = [];
   private readonly spare: FrameBuilder[] = [];
-  /** What was in the last frames, for when the bus says that one of them found nobody. */
-  private readonly recent: (Sent | undefined)[] = [];
+  /** The most recent frames, kept in case the bus reports one as undelivered. */
+  private readonly recent: (SentFrame | undefined)[] = [];
   private epoch = 0;
   private topology = NO_TOPOLOGY;
 
   /**
-   * The number of the next frame. The outbox of the next life goes on with it: "nobody was there" comes back with nothing but
-   * a number, and one of a life that is over must not mean a frame of this one.
+   * The number of the next frame. A rebuilt machine's outbox continues the sequence: a "no responders" report
+   * carries only the number, and a report for the old boot must not match a new frame.
    */
   next: number;
 
@@ -44,15 +44,17 @@ export class Outbox {
     this.next = first;
   }
 
-  /** Frames name the epoch of the sender as it was when they were begun. */
-  at(epoch: number, topology: string): void {
+  /**
+   * Sets the epoch for later frames. Open frames are flushed first, since their headers have the old epoch.
+   */
+  setEpoch(epoch: number, topology: string): void {
     if (epoch === this.epoch && topology === this.topology) return;
     this.flush();
     this.epoch = epoch;
     this.topology = topology;
   }
 
-  /** `ahead` goes right before it, in the same frame. */
+  /** Queues a message. `ahead`, if given, goes directly before it in the same frame. */
   add(to: Address, message: Message, ahead?: Message): void {
     let pending = this.open.find((other) => isSame(other.to, to));
     if (pending === undefined) {
@@ -62,9 +64,9 @@ export class Outbox {
     let before = pending.builder.size;
     if (!addBoth(pending.builder, message, ahead)) {
       this.dispatch(pending);
-      const at = this.open.indexOf(pending);
+      const index = this.open.indexOf(pending);
       pending = this.begin(to, pending.builder);
-      this.open[at] = pending;
+      this.open[index] = pending;
       before = pending.builder.size;
       addBoth(pending.builder, message, ahead);
     }
@@ -80,19 +82,19 @@ export class Outbox {
     this.open = [];
   }
 
-  /** Drops what has not been dispatched: the turn that made it failed. */
+  /** Drops the frames not yet dispatched, after their commit group failed. */
   discard(): void {
     for (const { builder } of this.open) this.spare.push(builder);
     this.open = [];
   }
 
-  /** What the undelivered frame was about, if it is recent enough to be remembered. */
-  sent(number: number): Sent | undefined {
+  /** Returns the receiver and request ids of a frame, if it is recent enough to be remembered. */
+  sent(number: number): SentFrame | undefined {
     const entry = this.recent[number % RECENT_FRAMES];
     return entry?.number === number ? entry : undefined;
   }
 
-  private begin(to: Address, builder: FrameBuilder): Pending {
+  private begin(to: Address, builder: FrameBuilder): OpenFrame {
     const number = this.next++;
     builder.begin({
       cluster: this.identity.clusterMark,
@@ -107,7 +109,7 @@ export class Outbox {
     return { number, to, builder, ids: [] };
   }
 
-  private dispatch({ number, to, builder, ids }: Pending): void {
+  private dispatch({ number, to, builder, ids }: OpenFrame): void {
     if (builder.isEmpty) return;
     this.recent[number % RECENT_FRAMES] = { number, to, ids };
     this.transport.send(subjectOf(this.identity.cluster, this.identity.role, to), builder.finish(), number);
@@ -118,24 +120,24 @@ function isSame(a: Address, b: Address): boolean {
   return a.name === b.name && a.role === b.role && a.boot === b.boot;
 }
 
-/** If only the first has room, it is left at the end of its frame, where it is before nothing. */
+/** If only `ahead` fits, it stays at the end of the frame, where it precedes nothing and is ignored. */
 function addBoth(builder: FrameBuilder, message: Message, ahead: Message | undefined): boolean {
   return (ahead === undefined || builder.add(ahead)) && builder.add(message);
 }
 
-interface Pending {
+interface OpenFrame {
   readonly number: number;
   readonly to: Address;
   readonly builder: FrameBuilder;
   readonly ids: number[];
 }
 
-export interface Sent {
+export interface SentFrame {
   readonly number: number;
   readonly to: Address;
   /** Request ids of the messages in the frame. */
   readonly ids: readonly number[];
 }
 
-/** "No responders" comes back within milliseconds; at 10,000 frames a second this remembers 400 of them. */
+/** "No responders" comes back within milliseconds. At 10,000 frames a second, this covers 400 ms. */
 const RECENT_FRAMES = 4096;

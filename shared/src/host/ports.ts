@@ -1,7 +1,10 @@
 import type { Now } from './machine.ts';
 import type { Channel } from '../protocol/subjects.ts';
 
-/** What a host needs from the outside. Real ones are in `adapters/`; the simulator brings its own. */
+/**
+ * The interfaces through which a host reaches the outside. `adapters/` has the real ones; the simulator has
+ * its own.
+ */
 export interface Clock {
   now(): Now;
 }
@@ -9,42 +12,48 @@ export interface Clock {
 export interface Scheduler {
   /** Runs soon, after everything that has already arrived. */
   defer(run: () => void): void;
-  /** Runs once after `ms`; replaces the alarm set before. */
+  /** Runs once after `ms`, replacing any earlier alarm. */
   alarm(ms: number, run: () => void): void;
 }
 
 /**
- * `refused`: the bus has just refused the pod's credentials, or one of its subjects. `stalled`: the pod's server is silent.
- * `recovering`: a stall or a disconnection has just ended, and the other pods may not have been heard again yet.
+ * `refused`: the bus has just refused the credentials or a subject. `stalled`: the connected server is
+ * silent. `recovering`: a stall or disconnection has just ended, and peers may not have been heard from yet.
  */
 export type BusFault = 'refused' | 'stalled' | 'recovering';
 
-/** A bus that carries frames at most once, in order for each pair, or not at all. */
+/** A bus that delivers frames at most once, and in order between each pair of processes. */
 export interface Transport {
-  /** Largest frame that the bus takes, bytes. */
+  /** The largest frame that the bus accepts, in bytes. */
   readonly payloadBytesMax: number;
-  /** For error messages and health; machines go by `connected` alone. */
+  /** Used for error messages and health checks; machines rely on `connected` alone. */
   readonly fault?: BusFault | undefined;
   listen(listener: TransportListener): void;
-  /** `token` comes back through `undelivered` if the bus knows that nobody listens. */
+  /** `token` comes back through `undelivered` if the bus finds no subscriber. */
   send(subject: string, frame: Uint8Array, token: number): void;
 }
 
 export interface TransportListener {
-  /** `conversation`: where it was heard, on a bus that lets each role publish in its own alone. */
-  frame(bytes: Uint8Array, conversation?: Channel): void;
-  /** The bus found no subscriber for the frame sent with this token: skip that pod now; it is not proof of death. */
+  /** `channel` is where the frame arrived, on a bus that restricts each role to its own channels. */
+  frame(bytes: Uint8Array, channel?: Channel): void;
+  /**
+   * The bus found no subscriber for the frame with this token. Skip that node for now; it is not proof of
+   * failure.
+   */
   undelivered(token: number): void;
-  /** Whether the connection to the bus stands. What is sent while it does not is lost without a word. */
+  /** Reports whether the bus is connected. Frames sent while it is not are silently lost. */
   connected(up: boolean): void;
-  /** The pod has left a stalled server for another, and was never down. Frames to and from it were lost meanwhile. */
+  /**
+   * The process switched from a stalled server to another without going down. Frames in both directions were
+   * lost.
+   */
   rerouted?(): void;
 }
 
-/** The store's transaction around one turn. */
+/** The store's transaction around one commit group. */
 export interface Transaction {
   begin(): void;
-  /** Durable when it returns, and with it what so many events have written. Throws if it is not. */
+  /** Makes the writes of `events` events durable before it returns, or throws. */
   commit(events: number): void;
   rollback(): void;
 }

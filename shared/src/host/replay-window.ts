@@ -1,23 +1,27 @@
 /**
- * Which frames have been seen, so that a copy is never handled: a second lead request must not mint a second dot, nor a
- * refused one be done after its client was told "none" (protocol.md, rule 14). Copies are dropped before anything in them
- * is looked at; the first one's answer stands.
+ * Remembers which frames have been seen, so that duplicates are dropped unread. A duplicated lead request
+ * must not mint a second dot, and a refused one must not run after its client received the outcome "none"
+ * (rule 14). The response to the first copy stands.
  *
- * Senders number their frames. For each life of a sender the last 65,536 numbers are remembered, and older ones count as
- * seen: that is seconds at the highest rate, and a frame delayed by more is as good as lost. A sender not heard from for
- * longer than any deadline is forgotten; what it may still repeat is refused as expired.
+ * Senders number their frames. For each sender boot the last 65,536 numbers are remembered, and older ones
+ * count as seen: that is seconds at the highest rate, and a frame delayed longer is as good as lost. A sender
+ * that is silent for longer than any deadline is forgotten; a request that it repeats after that is refused
+ * as expired.
  */
 export class ReplayWindow {
   private readonly senders = new Map<string, Window>();
   private sweptMs = 0;
 
-  /** Whether no more senders can be remembered: a frame of another one could be a copy, so it must not be handled. */
+  /**
+   * Returns whether this sender is new and cannot be tracked. Its frame could be a duplicate, so it must be
+   * dropped.
+   */
   isFull(boot: string, nowMs: number): boolean {
     this.forgetIdle(nowMs);
     return this.senders.size >= SENDERS_MAX && !this.senders.has(boot);
   }
 
-  /** Remembers the frame; false when it was there before. */
+  /** Records the frame. Returns false if it is a duplicate. */
   isFirst(boot: string, number: number, nowMs: number): boolean {
     this.forgetIdle(nowMs);
     let window = this.senders.get(boot);
@@ -35,7 +39,7 @@ export class ReplayWindow {
     return (before & bit) === 0;
   }
 
-  /** The numbers between the old highest and the new one have not been seen. */
+  /** Marks the numbers between the old highest and the new one as not seen. */
   private advance(window: Window, highest: number): void {
     if (highest - window.highest >= NUMBERS) window.seen.fill(0);
     else {
@@ -57,12 +61,12 @@ export class ReplayWindow {
 interface Window {
   highest: number;
   heardMs: number;
-  /** One bit for each of the last numbers. */
+  /** One bit for each number in the window. */
   readonly seen: Uint32Array;
 }
 
 const NUMBERS = 65_536;
-/** Lives of all pods within two minutes, 32 MB of them. Only somebody who makes them up has more. */
+/** The most sender boots within two minutes, 32 MB of windows. Only forged boot ids would exceed it. */
 export const SENDERS_MAX = 4_096;
 /** Twice the longest deadline. */
 const IDLE_MS = 120_000;

@@ -1,4 +1,4 @@
-/** A binary heap of things that are due at a time; equal times come out in the order they went in. */
+/** A binary heap of items by due time. Items with equal times come out in insertion order. */
 export class TimerQueue<T> {
   private readonly heap: Entry<T>[] = [];
   private pushed = 0;
@@ -20,7 +20,7 @@ export class TimerQueue<T> {
     heap[at] = entry;
   }
 
-  /** The earliest item if it is due by `nowMs`. */
+  /** Removes and returns the earliest item, if it is due by `nowMs`. */
   pop(nowMs: number): T | undefined {
     const { heap } = this;
     const top = heap[0];

@@ -1,8 +1,9 @@
 import type { Message, MessageKind } from '../protocol/message.ts';
 
-/** What a pod has sent since it began, by what for: numbers that are added to, for whoever reads the metrics. */
+/** The purposes by which the traffic metrics are labelled. */
 export type TrafficName = 'requests' | 'membership' | 'hints' | 'anti_entropy' | 'refill' | 'operators';
 
+/** Counts the messages and bytes that this process has sent, by purpose. */
 export class Traffic {
   readonly sent: Readonly<Record<TrafficName, { messages: number; bytes: number }>> = {
     requests: { messages: 0, bytes: 0 },
@@ -14,9 +15,9 @@ export class Traffic {
   };
 
   add({ kind }: Message, bytes: number): void {
-    const of = this.sent[NAMES[kind]];
-    of.messages++;
-    of.bytes += bytes;
+    const counter = this.sent[NAMES[kind]];
+    counter.messages++;
+    counter.bytes += bytes;
   }
 }
 

@@ -15,14 +15,14 @@ import {
   everyCourse,
 } from '../../testing/topology-changes.ts';
 import {
-  begun,
+  beginChange,
   type Candidate,
-  cancelled,
+  cancelChange,
   type Change,
   ChangeRefused,
-  finished,
-  refilled,
-  switched,
+  finishChange,
+  markRefilled,
+  switchReads,
   transfersOf,
   withDisk,
 } from './change.ts';
@@ -59,7 +59,7 @@ describe('a cluster with fewer members than copies', () => {
   it('grows by several at once, by slots that are added and slots that are handed on', () => {
     const { filling, after } = course(clusterOf(2), { kind: 'join', members: [pod('c'), pod('d')] });
     const transfers = transfersOf(filling);
-    expect(filling.move?.transitionReplicas.every((row) => row.length === 3)).toBe(true);
+    expect(filling.moveSchema?.transitionReplicas.every((row) => row.length === 3)).toBe(true);
     expect(transfers.filter(({ from }) => from === undefined)).toHaveLength(16);
     expect(transfers.filter(({ from }) => from !== undefined).length).toBeGreaterThan(0);
     const held = membersOf(after).map((name) => ownersOf(after).filter((row) => row.includes(name)).length);
@@ -68,12 +68,12 @@ describe('a cluster with fewer members than copies', () => {
 
   it('is as it was when its growth is cancelled', () => {
     const two = clusterOf(2);
-    const filling = begun(two, { kind: 'join', members: [pod('c')] });
-    expect(cancelled(filling)).toEqual({ ...two, epoch: 3 });
+    const filling = beginChange(two, { kind: 'join', members: [pod('c')] });
+    expect(cancelChange(filling)).toEqual({ ...two, epoch: 3 });
   });
 
   it('is not left by any', () => {
-    expect(reasonOf(() => begun(clusterOf(2), { kind: 'leave', names: ['a'] }))).toBe(
+    expect(reasonOf(() => beginChange(clusterOf(2), { kind: 'leave', names: ['a'] }))).toBe(
       '1 member would be left for 2 copies of each key: let others join first',
     );
   });
@@ -92,7 +92,7 @@ describe('a weight', () => {
 
   it('that moves nothing is one step, and needs nobody to be ready', () => {
     const three = clusterOf(3);
-    expect(begun(three, { kind: 'weight', name: 'b', weight: 3 })).toEqual({
+    expect(beginChange(three, { kind: 'weight', name: 'b', weight: 3 })).toEqual({
       ...three,
       epoch: 2,
       members: three.members.map((of) => (of.name === 'b' ? { ...of, weight: 3 } : of)),
@@ -120,7 +120,7 @@ describe('a member without slots', () => {
   });
 
   it('is replaced when it is dead: nobody misses a copy', () => {
-    const after = begun(two, { kind: 'replace', name: idle, by: pod('n'), isDead: true });
+    const after = beginChange(two, { kind: 'replace', name: idle, by: pod('n'), isDead: true });
     expect(membersOf(after)).toEqual([must(owner, 'an owner'), 'n']);
   });
 });
@@ -138,7 +138,7 @@ describe('a dead member is replaced while slots move', () => {
         for (const { name, state } of document.members) {
           let after: Topology;
           try {
-            after = begun(document, { kind: 'replace', name, by, isDead: true });
+            after = beginChange(document, { kind: 'replace', name, by, isDead: true });
           } catch (error) {
             expect((error as Error).message).toMatch(/has the only copy/);
             continue;
@@ -164,18 +164,18 @@ describe('a dead member is replaced while slots move', () => {
 
   it('and is a member after a cancel when the dead one would be', () => {
     const before = clusterOf(4);
-    const filling = begun(before, { kind: 'join', members: [pod('n')] });
+    const filling = beginChange(before, { kind: 'join', members: [pod('n')] });
     const after = (name: string) =>
-      membersOf(cancelled(begun(filling, { kind: 'replace', name, by, isDead: true })));
+      membersOf(cancelChange(beginChange(filling, { kind: 'replace', name, by, isDead: true })));
     expect(after('n')).toEqual(['a', 'b', 'c', 'd']);
     expect(after('b')).toEqual(['a', 'c', 'd', 'new']);
   });
 
   it('only when somebody else has whole what it had: the old owner, of a slot that has moved', () => {
-    const filling = begun(clusterOf(3, { replicas: 1 }), { kind: 'join', members: [pod('n')] });
+    const filling = beginChange(clusterOf(3, { replicas: 1 }), { kind: 'join', members: [pod('n')] });
     const dead = (name: string): Change => ({ kind: 'replace', name, by, isDead: true });
-    expect(reasonOf(() => begun(filling, dead('a')))).toMatch(/only copy/);
-    expect(membersOf(begun(switched(filling), dead('n')))).toEqual(['a', 'b', 'c', 'new']);
+    expect(reasonOf(() => beginChange(filling, dead('a')))).toMatch(/only copy/);
+    expect(membersOf(beginChange(switchReads(filling), dead('n')))).toEqual(['a', 'b', 'c', 'new']);
   });
 });
 
@@ -191,8 +191,8 @@ describe('a disk that is lost while slots move', () => {
     (state) => {
       for (const count of [1, 2, 5]) {
         const before = clusterOf(count);
-        const filling = begun(before, { kind: 'join', members: [pod('n')] });
-        const { epoch, ...rest } = cancelled(emptied(filling, 'n', state));
+        const filling = beginChange(before, { kind: 'join', members: [pod('n')] });
+        const { epoch, ...rest } = cancelChange(emptied(filling, 'n', state));
         expect({ ...rest, epoch: 1 }).toEqual(before);
         expect(epoch).toBe(4);
       }
@@ -202,8 +202,8 @@ describe('a disk that is lost while slots move', () => {
 
 describe('a change is refused', () => {
   const four = clusterOf(4);
-  const filling = begun(four, { kind: 'join', members: [pod('n')] });
-  const refilling = begun(four, { kind: 'replace', name: 'd', by: pod('n'), isDead: true });
+  const filling = beginChange(four, { kind: 'join', members: [pod('n')] });
+  const refilling = beginChange(four, { kind: 'replace', name: 'd', by: pod('n'), isDead: true });
   const join = (...members: readonly Candidate[]): Change => ({ kind: 'join', members });
   const leave = (...names: readonly string[]): Change => ({ kind: 'leave', names });
   const replace = (name: string, by: Candidate, isDead = false): Change => ({
@@ -334,26 +334,26 @@ describe('a change is refused', () => {
     ],
     [
       'another is switching',
-      switched(filling),
+      switchReads(filling),
       leave('a'),
       'another change is under way: wait until it is done, and replace whoever is down for good',
     ],
     [
       'a dead member is replaced whose keys the others have not got back yet',
-      begun(clusterOf(2), replace('a', pod('n'), true)),
+      beginChange(clusterOf(2), replace('a', pod('n'), true)),
       replace('b', pod('o'), true),
       'b has the only copy of some keys, and is down: start it, and replace it while it is up',
     ],
     ['a member is refilling', refilling, join(pod('o')), 'n is being refilled: wait until it is done'],
   ])('when %s', (_, topology, change, reason) => {
-    expect(reasonOf(() => begun(topology, change))).toBe(reason);
+    expect(reasonOf(() => beginChange(topology, change))).toBe(reason);
     expect(carried(reason)).toBe(reason);
   });
 
   it('and so is to cancel what is not under way, or what is read already', () => {
-    expect(reasonOf(() => cancelled(four))).toBe('no change is under way');
+    expect(reasonOf(() => cancelChange(four))).toBe('no change is under way');
     const late = 'the new owners are read already: wait until it is done, and turn it back by another change';
-    expect(reasonOf(() => cancelled(switched(filling)))).toBe(late);
+    expect(reasonOf(() => cancelChange(switchReads(filling)))).toBe(late);
     expect(carried(late)).toBe(late);
   });
 
@@ -364,26 +364,26 @@ describe('a change is refused', () => {
     const of = { ...config, members };
     const crowded = crowd(NODES_MAX, 8, (i) => `${'v'.repeat(60)}${String(i).padStart(3, '0')}`);
     const reasons = [
-      () => begun(of, leave(long, long)),
-      () => begun(of, leave(other)),
-      () => begun(of, join(pod(long))),
-      () => begun(of, join(pod(other, { disk: disk(3) }))),
-      () => begun(of, join(pod(other, { weight: -1.797e308 }))),
-      () => begun(of, join(pod(other), pod('o', { disk: pod(other).disk }))),
-      () => begun(of, replace(long, pod(long))),
-      () => begun(clusterOfOne(long), replace(long, pod(other), true)),
-      () => begun(of, weight(long, 0)),
-      () => begun(of, weight(long, 1)),
-      () => begun(crowded, replace(must(membersOf(crowded)[0], 'one'), pod(other))),
+      () => beginChange(of, leave(long, long)),
+      () => beginChange(of, leave(other)),
+      () => beginChange(of, join(pod(long))),
+      () => beginChange(of, join(pod(other, { disk: disk(3) }))),
+      () => beginChange(of, join(pod(other, { weight: -1.797e308 }))),
+      () => beginChange(of, join(pod(other), pod('o', { disk: pod(other).disk }))),
+      () => beginChange(of, replace(long, pod(long))),
+      () => beginChange(clusterOfOne(long), replace(long, pod(other), true)),
+      () => beginChange(of, weight(long, 0)),
+      () => beginChange(of, weight(long, 1)),
+      () => beginChange(crowded, replace(must(membersOf(crowded)[0], 'one'), pod(other))),
     ].map(reasonOf);
     for (const reason of reasons) expect(carried(reason)).toBe(reason);
   });
 
   it('steps that do not follow are our own mistake', () => {
-    expect(() => switched(four)).toThrow('only what is filled is switched to');
-    expect(() => switched(switched(filling))).toThrow('only what is filled is switched to');
-    expect(() => finished(filling)).toThrow('only what was switched to is finished');
-    expect(() => finished(four)).toThrow('only what was switched to is finished');
+    expect(() => switchReads(four)).toThrow('only what is filled is switched to');
+    expect(() => switchReads(switchReads(filling))).toThrow('only what is filled is switched to');
+    expect(() => finishChange(filling)).toThrow('only what was switched to is finished');
+    expect(() => finishChange(four)).toThrow('only what was switched to is finished');
   });
 });
 
@@ -393,17 +393,17 @@ it('a member that owns nothing yet, and loses its disk while others join, does n
     before.members.find((_, i) => !before.owners.some((row) => row.includes(i))),
     'six members for four vnodes',
   ).name;
-  const joining = begun(before, { kind: 'join', members: [pod('x', { weight: 4 })] });
-  const after = refilled(withDisk(joining, idle, disk(77)), idle);
+  const joining = beginChange(before, { kind: 'join', members: [pod('x', { weight: 4 })] });
+  const after = markRefilled(withDisk(joining, idle, disk(77)), idle);
   expect(after.members.find(({ name }) => name === idle)?.state).toBe('active');
 });
 
 it('members that stand in other zones than was known: copies move only where they share one', () => {
   const before = clusterOf(6);
   expect(new Set(before.members.map(({ zone }) => zone)).size).toBe(1);
-  const of = before.members.map(({ name }, i) => ({ name, zone: ['x', 'y', 'z'][i % 3] ?? '' }));
-  const { after, waves } = course(before, { kind: 'zones', of });
-  expect(after.members.map(({ name, zone }) => ({ name, zone }))).toEqual(of);
+  const members = before.members.map(({ name }, i) => ({ name, zone: ['x', 'y', 'z'][i % 3] ?? '' }));
+  const { after, waves } = course(before, { kind: 'zones', members });
+  expect(after.members.map(({ name, zone }) => ({ name, zone }))).toEqual(members);
   const zonesOf = (row: readonly number[]) => new Set(row.map((i) => after.members[i]?.zone)).size;
   expect(after.owners.map(zonesOf)).toEqual(after.owners.map(() => 3));
   const shared = before.owners.map((row) => 3 - zonesOf(row)).reduce((sum, n) => sum + n, 0);
@@ -411,23 +411,23 @@ it('members that stand in other zones than was known: copies move only where the
   expect(shared).toBeGreaterThan(0);
   expect(moved).toHaveLength(shared);
   // They are all where they should be, or it would be asked for again.
-  expect(begun(after, { kind: 'zones', of }).move).toBeUndefined();
-  expect(reasonOf(() => begun(after, { kind: 'zones', of: [{ name: 'nobody', zone: 'x' }] }))).toMatch(
-    /not a member/,
-  );
+  expect(beginChange(after, { kind: 'zones', members }).moveSchema).toBeUndefined();
+  expect(
+    reasonOf(() => beginChange(after, { kind: 'zones', members: [{ name: 'nobody', zone: 'x' }] })),
+  ).toMatch(/not a member/);
 });
 
 describe('n takes the place of a', () => {
   const filling = (replicas: number) =>
-    begun(clusterOf(3, { replicas }), { kind: 'replace', name: 'a', by: pod('n'), isDead: false });
+    beginChange(clusterOf(3, { replicas }), { kind: 'replace', name: 'a', by: pod('n'), isDead: false });
   const lost = ({ lost: epochs }: Topology) => epochs.filter((epoch) => epoch > 0);
 
   it.each([1, 2, 3])('and all owners but a lose their disks: a is not replaced as a dead one (N=%i)', (N) => {
     const gone = ['n', 'b', 'c'].slice(0, N);
-    const after = gone.reduce((of, name, i) => withDisk(of, name, disk(77 + i)), switched(filling(N)));
+    const after = gone.reduce((of, name, i) => withDisk(of, name, disk(77 + i)), switchReads(filling(N)));
     expect(lost(after)).toEqual([]);
     const by = pod('x', { disk: disk(99) });
-    expect(() => begun(after, { kind: 'replace', name: 'a', by, isDead: true })).toThrow(/only copy/);
+    expect(() => beginChange(after, { kind: 'replace', name: 'a', by, isDead: true })).toThrow(/only copy/);
   });
 
   it('and has everything when a loses its disk: what counts as the loss is that of its own', () => {
@@ -439,7 +439,7 @@ describe('n takes the place of a', () => {
 
 it('a change that would take everything from a member is refused: it would be taken for one that leaves', () => {
   const few = clusterOf(4, { vnodes: 4, replicas: 1 });
-  expect(reasonOf(() => begun(few, { kind: 'weight', name: 'a', weight: 64 }))).toMatch(/own nothing/);
+  expect(reasonOf(() => beginChange(few, { kind: 'weight', name: 'a', weight: 64 }))).toMatch(/own nothing/);
 });
 
 function clusterOfOne(name: string): Topology {
@@ -464,7 +464,7 @@ function crowd(count: number, vnodes: number, nameOf = (i: number) => `node-${St
     owners: Array.from({ length: vnodes }, (_, vnode) =>
       Array.from({ length: REPLICAS_MAX }, (__, slot) => (vnode * REPLICAS_MAX + slot) % count),
     ),
-    move: undefined,
+    moveSchema: undefined,
     reaping: undefined,
     reaped: undefined,
     lost: [],
@@ -499,7 +499,7 @@ describe('speed', () => {
   // Measured: 15 ms. It is planned within one turn of a pod that serves requests.
   it('plans a tenth member of 256 vnodes while nobody notices', { timeout: 1000 }, () => {
     const nine = clusterOf(9, { vnodes: 256 });
-    const filling = begun(nine, { kind: 'join', members: [pod('n')] });
+    const filling = beginChange(nine, { kind: 'join', members: [pod('n')] });
     expect(transfersOf(filling)).toHaveLength(76);
   });
 });

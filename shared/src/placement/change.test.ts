@@ -21,12 +21,12 @@ import {
   everyCourse,
 } from '../../testing/topology-changes.ts';
 import {
-  begun,
-  cancelled,
+  beginChange,
+  cancelChange,
   type Change,
   ChangeRefused,
-  finished,
-  switched,
+  finishChange,
+  switchReads,
   type Transfer,
   transfersOf,
 } from './change.ts';
@@ -55,14 +55,17 @@ describe('any change of the members', { timeout: 30_000 }, () => {
     everyCourse((of) => {
       const { before, waves } = of;
       const documents = documentsOf(of);
-      for (const document of [...documents, ...waves.map(({ filling }) => cancelled(filling))]) {
+      for (const document of [...documents, ...waves.map(({ filling }) => cancelChange(filling))]) {
         expect(validateTopology(document)).toBeUndefined();
         expect(decodeTopology(encodeTopology(document))).toEqual(document);
         expect(document).toMatchObject({ cluster: before.cluster, replicas: before.replicas });
       }
       expect(documents.map(({ epoch }) => epoch - before.epoch)).toEqual(documents.map((_, i) => i + 1));
       for (const { filling, switching } of waves)
-        expect([filling.move?.since, switching.move?.since]).toEqual([filling.epoch, filling.epoch]);
+        expect([filling.moveSchema?.since, switching.moveSchema?.since]).toEqual([
+          filling.epoch,
+          filling.epoch,
+        ]);
     });
   });
 
@@ -71,8 +74,8 @@ describe('any change of the members', { timeout: 30_000 }, () => {
       for (const { before, filling, switching, after } of waves) {
         expect(ownersOf(filling)).toEqual(ownersOf(before));
         expect(ownersOf(switching)).toEqual(ownersOf(after));
-        expect([filling.move?.phase, switching.move?.phase]).toEqual(['filling', 'switching']);
-        expect(after.move?.phase).toBe(after === end ? undefined : 'filling');
+        expect([filling.moveSchema?.phase, switching.moveSchema?.phase]).toEqual(['filling', 'switching']);
+        expect(after.moveSchema?.phase).toBe(after === end ? undefined : 'filling');
       }
     });
   });
@@ -176,7 +179,7 @@ describe('any change of the members', { timeout: 30_000 }, () => {
         }
         const made: Transfer[] = [];
         for (const wave of waves) {
-          const later = wave.after.move === undefined ? [] : transfersOf(wave.after);
+          const later = wave.after.moveSchema === undefined ? [] : transfersOf(wave.after);
           const all = transfersOf(wave.filling);
           const its = all.slice(0, all.length - later.length);
           made.push(...its);
@@ -194,7 +197,7 @@ describe('any change of the members', { timeout: 30_000 }, () => {
 
   it('that is cancelled leaves the members, owners and weights of before', () => {
     everyCourse(({ before, filling }) => {
-      expect(cancelled(filling)).toEqual({ ...before, epoch: filling.epoch + 1 });
+      expect(cancelChange(filling)).toEqual({ ...before, epoch: filling.epoch + 1 });
     });
   });
 
@@ -203,8 +206,8 @@ describe('any change of the members', { timeout: 30_000 }, () => {
     everyCourse(({ before, waves }) => {
       for (const { filling } of waves.slice(1)) {
         seen++;
-        const left = cancelled(filling);
-        expect(left.move).toBeUndefined();
+        const left = cancelChange(filling);
+        expect(left.moveSchema).toBeUndefined();
         expect(ownersOf(left)).toEqual(ownersOf(filling));
         expect(membersOf(left)).toEqual(membersOf(filling));
         expect(left.members.every(({ state }) => state === 'active')).toBe(true);
@@ -305,9 +308,9 @@ describe('anything that is asked', { timeout: 30_000 }, () => {
   );
   const steps: readonly ((topology: Topology) => Topology)[] = [
     (topology) => topology,
-    cancelled,
-    (topology) => (topology.move?.phase === 'filling' ? switched(topology) : topology),
-    (topology) => (topology.move?.phase === 'switching' ? finished(topology) : topology),
+    cancelChange,
+    (topology) => (topology.moveSchema?.phase === 'filling' ? switchReads(topology) : topology),
+    (topology) => (topology.moveSchema?.phase === 'switching' ? finishChange(topology) : topology),
     refilled,
   ];
 
@@ -318,7 +321,7 @@ describe('anything that is asked', { timeout: 30_000 }, () => {
       fc.property(aCluster, asked, (cluster, asks) => {
         let topology = cluster;
         for (const [change, step] of asks) {
-          for (const make of [() => begun(topology, change), () => step(topology)]) {
+          for (const make of [() => beginChange(topology, change), () => step(topology)]) {
             try {
               topology = make();
               expect(validateTopology(topology)).toBeUndefined();

@@ -12,234 +12,249 @@ import {
 import { heirsOf, nextWave } from './waves.ts';
 
 /**
- * What an operator may want of the members, and the documents that follow one another until it is so:
+ * A membership change that an operator can request. This file computes the topologies that carry it out:
  *
- *     owned --begun--> filling --switched--> switching --finished--> owned
- *                       | ^                      |
- *             cancelled | +------- finished -----+  while slots wait for their turn (`waves.ts`)
- *                       +--> owned
+ *     stable --beginChange--> filling --switchReads--> switching --finishChange--> stable
+ *                               | ^                        |
+ *                  cancelChange | +----- finishChange -----+  while slots wait for a later wave (`waves.ts`)
+ *                               +--> stable
  *
- * A dead member whose place another one takes needs no such steps: nothing of the old one is read or written any more, as
- * with a lost disk (protocol.md, rules 10 and 13). So that can be at any time.
+ * Replacing a dead member needs no such steps: as with a lost disk, the old member is no longer read or
+ * written (rules 10 and 13). It is therefore allowed at any time.
  */
 export type Change =
   | { readonly kind: 'join'; readonly members: readonly Candidate[] }
   | { readonly kind: 'leave'; readonly names: readonly string[] }
   | { readonly kind: 'replace'; readonly name: string; readonly by: Candidate; readonly isDead: boolean }
   | { readonly kind: 'weight'; readonly name: string; readonly weight: number }
-  | { readonly kind: 'zones'; readonly of: readonly Pick<Member, 'name' | 'zone'>[] };
+  | { readonly kind: 'zones'; readonly members: readonly Pick<Member, 'name' | 'zone'>[] };
 
-/** A pod that is no member, on a disk that no member has. */
+/** A node that is not a member, on a disk that no member has. */
 export type Candidate = Omit<Member, 'state'>;
 
-/** Why a change cannot be, in words for the operator: they fit the reason of a `changeResponse`. */
+/**
+ * The reason why a change is refused, worded for the operator. It must fit the `reason` of a
+ * `changeResponse`.
+ */
 export class ChangeRefused extends Error {
   override name = 'ChangeRefused';
 }
 
-/** The document that begins the change. Throws {@link ChangeRefused}. */
-export function begun(topology: Topology, change: Change): Topology {
-  // Whatever is under way waits for the dead one: this is what ends that.
-  if (change.kind === 'replace' && change.isDead) return succeeded(topology, change);
-  const { move, members } = topology;
-  if (move?.phase === 'filling') refuse('another change is under way: wait until it is done, or cancel it');
-  if (move !== undefined)
+/** Returns the topology that begins the change. Throws {@link ChangeRefused}. */
+export function beginChange(topology: Topology, change: Change): Topology {
+  // Allowed during another change, which may be blocked on the dead member until it is replaced.
+  if (change.kind === 'replace' && change.isDead) return replaceDead(topology, change);
+  const { moveSchema, members } = topology;
+  if (moveSchema?.phase === 'filling')
+    refuse('another change is under way: wait until it is done, or cancel it');
+  if (moveSchema !== undefined)
     refuse('another change is under way: wait until it is done, and replace whoever is down for good');
   const refilling = members.find(({ state }) => state === 'refilling');
   if (refilling !== undefined) refuse(`${refilling.name} is being refilled: wait until it is done`);
   switch (change.kind) {
     case 'join':
-      return joined(topology, change.members);
+      return beginJoin(topology, change.members);
     case 'leave':
-      return left(topology, change.names);
+      return beginLeave(topology, change.names);
     case 'replace':
-      return replaced(topology, change);
+      return beginReplace(topology, change);
     case 'weight':
-      return weighed(topology, change);
+      return beginReweight(topology, change);
     case 'zones':
-      return zoned(topology, change);
+      return beginRezone(topology, change);
     default:
       return unreachable(change);
   }
 }
 
-/** The new have everything: from now on they are read, and the old are still written. */
-export function switched(topology: Topology): Topology {
-  const { move, owners } = topology;
-  assert(move?.phase === 'filling', 'only what is filled is switched to');
-  const pairs = move.transitionReplicas.map((seconds, vnode) =>
-    seconds.map((second, slot) => ({ first: owners[vnode]?.[slot] ?? NO_NODE, second })),
+/** Switches reads to the new owners, once they have all their data. The old owners still receive writes. */
+export function switchReads(topology: Topology): Topology {
+  const { moveSchema, owners } = topology;
+  assert(moveSchema?.phase === 'filling', 'reads switch only from the filling phase');
+  const pairs = moveSchema.transitionReplicas.map((replicas, vnode) =>
+    replicas.map((transition, slot) => ({ first: owners[vnode]?.[slot] ?? NO_NODE, second: transition })),
   );
   return {
     ...successorOf(topology),
-    members: topology.members.map((of) =>
-      of.state === 'joining' ? { ...of, state: 'active' as const } : of,
+    members: topology.members.map((member) =>
+      member.state === 'joining' ? { ...member, state: 'active' as const } : member,
     ),
-    owners: pairs.map((of) => of.map(({ first, second }) => (second === NO_NODE ? first : second))),
-    move: {
-      ...move,
+    owners: pairs.map((row) =>
+      row.map(({ first: owner, second: transition }) => (transition === NO_NODE ? owner : transition)),
+    ),
+    moveSchema: {
+      ...moveSchema,
       phase: 'switching',
-      transitionReplicas: pairs.map((of) =>
-        of.map(({ first, second }) => (second === NO_NODE ? NO_NODE : first)),
+      transitionReplicas: pairs.map((row) =>
+        row.map(({ first: owner, second: transition }) => (transition === NO_NODE ? NO_NODE : owner)),
       ),
     },
   };
 }
 
-/** The next wave begins, or whoever was to go is gone. */
-export function finished(topology: Topology): Topology {
-  const { members, move } = topology;
-  assert(move?.phase === 'switching', 'only what was switched to is finished');
-  if (move.later.length === 0) return without(topology, (of) => of.state === 'leaving');
-  // Whoever came with a wave before is a member, and stays one.
-  const weights = members.map(({ weight }, i) => move.weights[i] || weight);
-  return filling(topology, move.later, weights);
+/** Begins the next wave or, after the last one, removes the leaving members. */
+export function finishChange(topology: Topology): Topology {
+  const { members, moveSchema } = topology;
+  assert(moveSchema?.phase === 'switching', 'a change finishes only from the switching phase');
+  if (moveSchema.later.length === 0) return withoutMembers(topology, (member) => member.state === 'leaving');
+  // A node that joined in an earlier wave stays a member even if the rest is cancelled.
+  const weights = members.map(({ weight }, i) => moveSchema.weights[i] || weight);
+  return beginWave(topology, moveSchema.later, weights);
 }
 
-/** Whether this member has handed over all that it had, and left with the step from one to the other. */
+/** Returns whether this member handed over all its data and left in the step from `before` to `after`. */
 export function hasLeft(name: string, before: Topology, after: Topology): boolean {
-  const isLeaving = before.members.some((of) => of.name === name && of.state === 'leaving');
-  const isLast = before.move?.phase === 'switching' && before.move.later.length === 0;
+  const isLeaving = before.members.some((member) => member.name === name && member.state === 'leaving');
+  const isLast = before.moveSchema?.phase === 'switching' && before.moveSchema.later.length === 0;
   return (
     isLeaving &&
     isLast &&
     after.epoch === before.epoch + 1 &&
-    after.move === undefined &&
-    !after.members.some((of) => of.name === name)
+    after.moveSchema === undefined &&
+    !after.members.some((member) => member.name === name)
   );
 }
 
 /**
- * As it was before this wave, while nothing is read from those who are new in it. What waves before it have moved stays where it
- * is, and the next change evens it out. Throws {@link ChangeRefused}.
+ * Undoes the current wave, provided that its new owners are not read yet. Slots that earlier waves moved stay
+ * where they are, and the next change rebalances them. Throws {@link ChangeRefused}.
  */
-export function cancelled(topology: Topology): Topology {
-  const { move, members } = topology;
-  if (move === undefined) return refuse('no change is under way');
-  if (move.phase === 'switching')
+export function cancelChange(topology: Topology): Topology {
+  const { moveSchema, members } = topology;
+  if (moveSchema === undefined) return refuse('no change is under way');
+  if (moveSchema.phase === 'switching')
     refuse('the new owners are read already: wait until it is done, and turn it back by another change');
   const lost = ownerWithoutCopy(topology);
   if (lost !== undefined)
     refuse(`${lost} lost its disk, and only the new owners have some of its keys: wait until it is refilled`);
-  const before = members.map((of, i) => ({
-    ...of,
-    weight: must(move.weights[i], 'each member has a weight'),
-    state: of.state === 'leaving' ? ('active' as const) : of.state,
+  const before = members.map((member, i) => ({
+    ...member,
+    weight: must(moveSchema.weights[i], 'each member has a weight'),
+    state: member.state === 'leaving' ? ('active' as const) : member.state,
   }));
-  // Whoever had no weight before was no member.
-  return without({ ...topology, members: before }, ({ weight }) => weight === 0);
+  // A previous weight of 0 marks a node that was not a member.
+  return withoutMembers({ ...topology, members: before }, ({ weight }) => weight === 0);
 }
 
 /**
- * A member comes back on another disk, an empty one. One that is not read need not be refilled: what it is to have it is sent. One
- * that was read until now must be, though it is to leave: some may not have heard of the switch yet, and read the disk that it had.
+ * Returns the topology in which a member is back on a new, empty disk. A member that is not read needs no
+ * refill, as the move sends it its data. A member that was read until now needs one even if it is leaving:
+ * coordinators that have not learned of the switch still read from it.
  */
 export function withDisk(topology: Topology, name: string, disk: string): Topology {
-  const { members, owners, move } = topology;
-  const self = members.findIndex((of) => of.name === name);
-  const isSecond = move?.transitionReplicas.some((row) => row.includes(self)) === true;
+  const { members, owners, moveSchema } = topology;
+  const self = members.findIndex((member) => member.name === name);
+  const isTransitionReplica = moveSchema?.transitionReplicas.some((row) => row.includes(self)) === true;
   const isUnread = ({ state }: Member) =>
-    state === 'joining' || (state === 'leaving' && !isSecond && !owners.some((row) => row.includes(self)));
-  const isGoing = members[self]?.state === 'leaving' && move?.phase === 'switching';
-  const changed = changedMember(topology, name, (of) => ({
-    ...of,
+    state === 'joining' ||
+    (state === 'leaving' && !isTransitionReplica && !owners.some((row) => row.includes(self)));
+  const isLeaving = members[self]?.state === 'leaving' && moveSchema?.phase === 'switching';
+  const changed = withMember(topology, name, (member) => ({
+    ...member,
     disk,
-    state: isUnread(of) ? of.state : 'refilling',
+    state: isUnread(member) ? member.state : 'refilling',
   }));
   const next = { ...changed, lost: lostWith(topology, self) };
-  if (!isGoing || move === undefined) return next;
-  // So that it is known, when it is full, to be on its way out: see `refilled`.
-  return { ...next, move: { ...move, weights: move.weights.with(self, 0) } };
+  if (!isLeaving || moveSchema === undefined) return next;
+  // A weight of 0 records that the member is still leaving after its refill: see `markRefilled`.
+  return { ...next, moveSchema: { ...moveSchema, weights: moveSchema.weights.with(self, 0) } };
 }
 
-/** With the disk of this member, vnodes lose all copies that nobody else has whole. */
+/** Returns `lost` updated for the vnodes whose last complete copy was on this member's disk. */
 function lostWith(topology: Topology, index: number): Topology['lost'] {
-  const { move, lost, epoch } = topology;
-  const isLost = keepersOf(topology).map((writeReplicas, vnode) => {
-    // Whoever is to own it may be the last to have it.
-    const had = writeReplicas.includes(index) || move?.transitionReplicas[vnode]?.includes(index) === true;
-    return had && !hasOther(topology, writeReplicas, index);
+  const { moveSchema, lost, epoch } = topology;
+  const isLost = dataHoldersOf(topology).map((holders, vnode) => {
+    // A future owner may hold the last copy too.
+    const had = holders.includes(index) || moveSchema?.transitionReplicas[vnode]?.includes(index) === true;
+    return had && !hasOther(topology, holders, index);
   });
   if (!isLost.includes(true)) return lost;
   return isLost.map((isNow, vnode) => (isNow ? epoch + 1 : (lost[vnode] ?? 0)));
 }
 
-/** A member has everything again. That it was on its way out shows in what it is to own. */
-export function refilled(topology: Topology, name: string): Topology {
-  const { members, owners, move } = topology;
-  const self = members.findIndex((of) => of.name === name);
+/**
+ * Marks a member's refill as complete. Whether it was leaving is inferred from the slots that it will own.
+ */
+export function markRefilled(topology: Topology, name: string): Topology {
+  const { members, owners, moveSchema } = topology;
+  const self = members.findIndex((member) => member.name === name);
   const heirs =
-    move === undefined ? [] : [move.later, move.phase === 'filling' ? move.transitionReplicas : []];
-  const isKept = owners.some((of, vnode) =>
-    of.some((owner, slot) => {
+    moveSchema === undefined
+      ? []
+      : [moveSchema.later, moveSchema.phase === 'filling' ? moveSchema.transitionReplicas : []];
+  const isKept = owners.some((row, vnode) =>
+    row.some((owner, slot) => {
       const heir = heirs.map((rows) => rows[vnode]?.[slot] ?? NO_NODE).find((index) => index !== NO_NODE);
       return (heir ?? owner) === self;
     }),
   );
-  // Whoever owns nothing at all was not leaving, unless it is an owner that was, and marked as such.
+  // A member that owns nothing was not leaving, unless it is a former owner that `withDisk` marked.
   const owns = owners.some((row) => row.includes(self));
-  const isGoing =
-    move?.phase === 'switching' &&
-    move.weights[self] === 0 &&
-    move.transitionReplicas.some((row) => row.includes(self));
-  const state = isGoing || (owns && !isKept) ? 'leaving' : 'active';
-  return changedMember(topology, name, (of) => ({ ...of, state }));
+  const isLeaving =
+    moveSchema?.phase === 'switching' &&
+    moveSchema.weights[self] === 0 &&
+    moveSchema.transitionReplicas.some((row) => row.includes(self));
+  const state = isLeaving || (owns && !isKept) ? 'leaving' : 'active';
+  return withMember(topology, name, (member) => ({ ...member, state }));
 }
 
-function changedMember(topology: Topology, name: string, change: (member: Member) => Member): Topology {
-  const members = topology.members.map((of) => (of.name === name ? change(of) : of));
+function withMember(topology: Topology, name: string, change: (member: Member) => Member): Topology {
+  const members = topology.members.map((member) => (member.name === name ? change(member) : member));
   return { ...successorOf(topology), members };
 }
 
-/** What goes where, now or in a later wave. */
+/** The move of one slot of a vnode, in this wave or a later one. */
 export interface Transfer {
   readonly vnode: number;
   readonly slot: number;
-  /** Undefined where one more copy is made. */
+  /** Undefined when a replica is being added. */
   readonly from: string | undefined;
   readonly to: string;
 }
 
-export function transfersOf({ members, owners, move }: Topology): readonly Transfer[] {
-  if (move === undefined) return [];
+export function transfersOf({ members, owners, moveSchema }: Topology): readonly Transfer[] {
+  if (moveSchema === undefined) return [];
   const nameOf = (index: number | undefined) =>
     index === undefined || index === NO_NODE ? undefined : members[index]?.name;
   const between = (others: readonly (readonly number[])[], areOld: boolean) =>
     others.flatMap((row, vnode) =>
       row.flatMap((other, slot) => {
-        const [owner, its] = [nameOf(owners[vnode]?.[slot]), nameOf(other)];
-        const [from, to] = areOld ? [its, owner] : [owner, its];
+        const [owner, otherName] = [nameOf(owners[vnode]?.[slot]), nameOf(other)];
+        const [from, to] = areOld ? [otherName, owner] : [owner, otherName];
         return other === NO_NODE || to === undefined ? [] : [{ vnode, slot, from, to }];
       }),
     );
-  return [...between(move.transitionReplicas, move.phase === 'switching'), ...between(move.later, false)];
+  return [
+    ...between(moveSchema.transitionReplicas, moveSchema.phase === 'switching'),
+    ...between(moveSchema.later, false),
+  ];
 }
 
-// ---- each change ----
+// ---- the kinds of change ----
 
-function joined(topology: Topology, candidates: readonly Candidate[]): Topology {
+function beginJoin(topology: Topology, candidates: readonly Candidate[]): Topology {
   if (candidates.length === 0) refuse('name the pods that are to join');
   checkDistinct(candidates.map(({ name }) => name));
   for (const [i, candidate] of candidates.entries()) {
     checkCandidate(topology, candidate);
-    const twin = candidates.find(({ disk }, j) => j < i && disk === candidate.disk);
-    if (twin !== undefined) refuse(`${twin.name} and ${candidate.name} have the same disk`);
+    const duplicate = candidates.find(({ disk }, j) => j < i && disk === candidate.disk);
+    if (duplicate !== undefined) refuse(`${duplicate.name} and ${candidate.name} have the same disk`);
   }
   const count = topology.members.length + candidates.length;
   if (count > NODES_MAX) refuse(`there would be ${count} members, and a cluster has at most ${NODES_MAX}`);
   const members = inOrder([
     ...topology.members,
-    ...candidates.map((of) => ({ ...of, state: 'joining' as const })),
+    ...candidates.map((member) => ({ ...member, state: 'joining' as const })),
   ]);
-  return moved(topology, members, placed(topology, members));
+  return beginMove(topology, members, planOwners(topology, members));
 }
 
-function left(topology: Topology, names: readonly string[]): Topology {
+function beginLeave(topology: Topology, names: readonly string[]): Topology {
   if (names.length === 0) refuse('name the members that are to leave');
   checkDistinct(names);
   for (const name of names) memberOf(topology, name);
-  const members = topology.members.map((of) =>
-    names.includes(of.name) ? { ...of, state: 'leaving' as const } : of,
+  const members = topology.members.map((member) =>
+    names.includes(member.name) ? { ...member, state: 'leaving' as const } : member,
   );
   const rest = members.filter(({ state }) => state !== 'leaving').length;
   const copies = topology.owners[0]?.length ?? 0;
@@ -247,107 +262,118 @@ function left(topology: Topology, names: readonly string[]): Topology {
     refuse(
       `${rest === 1 ? '1 member' : `${rest === 0 ? 'no' : rest} members`} would be left for ${copies === 1 ? '1 copy' : `${copies} copies`} of each key: let others join first`,
     );
-  return moved(topology, members, placed(topology, members));
+  return beginMove(topology, members, planOwners(topology, members));
 }
 
-function replaced(topology: Topology, { name, by }: Change & { readonly kind: 'replace' }): Topology {
+function beginReplace(topology: Topology, { name, by }: Change & { readonly kind: 'replace' }): Topology {
   checkReplacement(topology, name, by);
   if (topology.members.length === NODES_MAX)
     refuse(
       `a cluster has at most ${NODES_MAX} members, and ${by.name} would be one more until ${name} has left`,
     );
   const members = inOrder([
-    ...topology.members.map((of) => (of.name === name ? { ...of, state: 'leaving' as const } : of)),
+    ...topology.members.map((member) =>
+      member.name === name ? { ...member, state: 'leaving' as const } : member,
+    ),
     { ...by, state: 'joining' as const },
   ]);
-  return moved(topology, members, (names) => names.map((of) => (of === name ? by.name : of)));
+  return beginMove(topology, members, (names) => names.map((owner) => (owner === name ? by.name : owner)));
 }
 
-/** One step: what a dead member was to have, an empty one is to have, as when the dead one comes back on another disk. */
-function succeeded(topology: Topology, { name, by }: Change & { readonly kind: 'replace' }): Topology {
+/** Replaces a dead member in one step, as if it had come back under another name with an empty disk. */
+function replaceDead(topology: Topology, { name, by }: Change & { readonly kind: 'replace' }): Topology {
   checkReplacement(topology, name, by);
   if (hasOnlyCopy(topology, indexOf(topology.members, name)))
     refuse(`${name} has the only copy of some keys, and is down: start it, and replace it while it is up`);
-  const { members: before, move, lost } = withDisk(topology, name, by.disk);
-  const after = before.map((of) => (of.name === name ? { ...by, state: of.state } : of));
+  const { members: before, moveSchema, lost } = withDisk(topology, name, by.disk);
+  const after = before.map((member) => (member.name === name ? { ...by, state: member.state } : member));
   const members = inOrder(after);
   const moveTo = (rows: readonly (readonly number[])[]) =>
     rows.map((row) =>
       row.map((i) => (i === NO_NODE ? NO_NODE : members.indexOf(must(after[i], 'a member')))),
     );
   const { owners } = topology;
-  const weightOf = (of: Member) => {
-    const weight = must(move?.weights[after.indexOf(of)], 'each member has a weight');
-    return of.name === by.name && weight > 0 ? by.weight : weight;
+  const weightOf = (member: Member) => {
+    const weight = must(moveSchema?.weights[after.indexOf(member)], 'each member has a weight');
+    return member.name === by.name && weight > 0 ? by.weight : weight;
   };
-  return sound({
+  return validated({
     ...successorOf(topology),
     members,
     lost,
     owners: moveTo(owners),
-    move: move && {
-      ...move,
-      transitionReplicas: moveTo(move.transitionReplicas),
-      later: moveTo(move.later),
+    moveSchema: moveSchema && {
+      ...moveSchema,
+      transitionReplicas: moveTo(moveSchema.transitionReplicas),
+      later: moveTo(moveSchema.later),
       weights: members.map(weightOf),
     },
   });
 }
 
 function hasOnlyCopy(topology: Topology, index: number): boolean {
-  return keepersOf(topology).some(
-    (writeReplicas) => writeReplicas.includes(index) && !hasOther(topology, writeReplicas, index),
+  return dataHoldersOf(topology).some(
+    (holders) => holders.includes(index) && !hasOther(topology, holders, index),
   );
 }
 
-/** Who should have everything of each vnode: its owners, and whoever was one until now. */
-function keepersOf({ owners, move }: Topology): readonly (readonly number[])[] {
-  if (move?.phase !== 'switching') return owners;
-  return owners.map((row, vnode) => [...row, ...(move.transitionReplicas[vnode] ?? [])]);
+/**
+ * Returns, for each vnode, the nodes that should have all its data: the owners and, while switching, the
+ * previous owners.
+ */
+function dataHoldersOf({ owners, moveSchema }: Topology): readonly (readonly number[])[] {
+  if (moveSchema?.phase !== 'switching') return owners;
+  return owners.map((row, vnode) => [...row, ...(moveSchema.transitionReplicas[vnode] ?? [])]);
 }
 
-/** Whoever is being refilled does not have it. */
-function hasOther({ members }: Topology, writeReplicas: readonly number[], index: number): boolean {
-  return writeReplicas.some((i) => i !== index && i !== NO_NODE && members[i]?.state !== 'refilling');
+/** Returns whether another of these nodes has a complete copy. A refilling member does not. */
+function hasOther({ members }: Topology, holders: readonly number[], index: number): boolean {
+  return holders.some((i) => i !== index && i !== NO_NODE && members[i]?.state !== 'refilling');
 }
 
-/** One that is refilled, of a vnode that no other owner has whole, from whoever is to have it. */
-function ownerWithoutCopy({ members, owners, move }: Topology): string | undefined {
+/**
+ * Returns a refilling owner of a vnode that has no complete owner and therefore depends on its transition
+ * replicas.
+ */
+function ownerWithoutCopy({ members, owners, moveSchema }: Topology): string | undefined {
   const isLost = (i: number) => members[i]?.state === 'refilling';
   const vnode = owners.findIndex(
-    (row, at) => row.every(isLost) && move?.transitionReplicas[at]?.some((i) => i !== NO_NODE) === true,
+    (row, at) => row.every(isLost) && moveSchema?.transitionReplicas[at]?.some((i) => i !== NO_NODE) === true,
   );
   return vnode < 0 ? undefined : members[owners[vnode]?.[0] ?? NO_NODE]?.name;
 }
 
-function weighed(topology: Topology, { name, weight }: Change & { readonly kind: 'weight' }): Topology {
+function beginReweight(topology: Topology, { name, weight }: Change & { readonly kind: 'weight' }): Topology {
   if (memberOf(topology, name).weight === weight) refuse(`${name} has weight ${weight} already`);
   checkWeight(name, weight);
-  const members = topology.members.map((of) => (of.name === name ? { ...of, weight } : of));
-  const next = placed(topology, members);
+  const members = topology.members.map((member) => (member.name === name ? { ...member, weight } : member));
+  const next = planOwners(topology, members);
   const after = new Set(namesOf(topology).flatMap(next));
-  // It would look like one that is to leave.
+  // A member that owns nothing would be mistaken for a leaving one.
   const idle = namesOf(topology)
     .flat()
     .find((owner) => !after.has(owner));
   if (idle !== undefined) refuse(`${idle} would own nothing any more: give it more weight, or have it leave`);
-  return moved(topology, members, next);
+  return beginMove(topology, members, next);
 }
 
-/** Members stand elsewhere than was known. */
-function zoned(topology: Topology, { of: named }: Change & { readonly kind: 'zones' }): Topology {
+/** Moves members to the zones that they now report. */
+function beginRezone(topology: Topology, { members: named }: Change & { readonly kind: 'zones' }): Topology {
   for (const { name } of named) memberOf(topology, name);
   const members = topology.members.map((member) => ({
     ...member,
     zone: named.find(({ name }) => name === member.name)?.zone ?? member.zone,
   }));
-  return moved(topology, members, placed(topology, members));
+  return beginMove(topology, members, planOwners(topology, members));
 }
 
-// ---- documents ----
+// ---- building topologies ----
 
-/** Owners keep their slots, and whoever is new takes that of one who goes. */
-function moved(
+/**
+ * Begins the move to a new placement. Remaining owners keep their slots, and each new owner takes a departing
+ * one's slot.
+ */
+function beginMove(
   topology: Topology,
   members: readonly Member[],
   next: (names: readonly string[], vnode: number) => readonly string[],
@@ -356,52 +382,54 @@ function moved(
   const zones = new Map(members.map(({ name, zone }) => [name, zone]));
   const zoneOf = (name: string) => must(zones.get(name), 'an owner is a member');
   const heirs = before.map((names, vnode) =>
-    heirsOf(names, next(names, vnode), zoneOf).map((of) =>
-      of === undefined ? NO_NODE : indexOf(members, of),
+    heirsOf(names, next(names, vnode), zoneOf).map((heir) =>
+      heir === undefined ? NO_NODE : indexOf(members, heir),
     ),
   );
-  const isStill =
+  const isUnchanged =
     heirs.every((row) => row.every((index) => index === NO_NODE)) &&
     members.every(({ state }) => state !== 'joining' && state !== 'leaving');
-  if (isStill) return sound({ ...successorOf(topology), members });
-  const weights = members.map((of) => topology.members.find(({ name }) => name === of.name)?.weight ?? 0);
-  const owners = before.map((names) => names.map((of) => indexOf(members, of)));
-  return filling({ ...topology, members, owners }, heirs, weights);
+  if (isUnchanged) return validated({ ...successorOf(topology), members });
+  const weights = members.map(
+    (member) => topology.members.find(({ name }) => name === member.name)?.weight ?? 0,
+  );
+  const owners = before.map((names) => names.map((owner) => indexOf(members, owner)));
+  return beginWave({ ...topology, members, owners }, heirs, weights);
 }
 
-function filling(
+function beginWave(
   topology: Topology,
   heirs: readonly (readonly number[])[],
   weights: readonly number[],
 ): Topology {
   const since = topology.epoch + 1;
-  const move = { phase: 'filling' as const, since, ...nextWave(heirs, topology), weights };
-  return sound({ ...successorOf(topology), move });
+  const moveSchema = { phase: 'filling' as const, since, ...nextWave(heirs, topology), weights };
+  return validated({ ...successorOf(topology), moveSchema });
 }
 
-function placed(
+function planOwners(
   topology: Topology,
   members: readonly Member[],
 ): (names: readonly string[], vnode: number) => readonly string[] {
   const staying = members.filter(({ state }) => state !== 'leaving');
   const size = { vnodes: topology.owners.length, replicas: topology.replicas };
   const placement = planPlacement(namesOf(topology), staying, size);
-  return (_, vnode) => must(placement[vnode], 'a vnode has a place');
+  return (_, vnode) => must(placement[vnode], 'every vnode has a placement');
 }
 
-function without(topology: Topology, isGone: (member: Member) => boolean): Topology {
-  const members = topology.members.filter((of) => !isGone(of));
-  const owners = namesOf(topology).map((names) => names.map((of) => indexOf(members, of)));
-  return sound({ ...successorOf(topology), members, owners, move: undefined });
+function withoutMembers(topology: Topology, isGone: (member: Member) => boolean): Topology {
+  const members = topology.members.filter((member) => !isGone(member));
+  const owners = namesOf(topology).map((names) => names.map((owner) => indexOf(members, owner)));
+  return validated({ ...successorOf(topology), members, owners, moveSchema: undefined });
 }
 
 function namesOf({ members, owners }: Topology): readonly (readonly string[])[] {
-  return owners.map((of) => of.map((index) => must(members[index], 'an owner is a member').name));
+  return owners.map((row) => row.map((index) => must(members[index], 'an owner is a member').name));
 }
 
 function indexOf(members: readonly Member[], name: string): number {
-  const index = members.findIndex((of) => of.name === name);
-  assert(index >= 0, `${name} is no member`);
+  const index = members.findIndex((member) => member.name === name);
+  assert(index >= 0, `${name} is not a member`);
   return index;
 }
 
@@ -410,7 +438,7 @@ function inOrder(members: readonly Member[]): readonly Member[] {
 }
 
 function memberOf({ members }: Topology, name: string): Member {
-  return members.find((of) => of.name === name) ?? refuse(`${name} is not a member`);
+  return members.find((member) => member.name === name) ?? refuse(`${name} is not a member`);
 }
 
 function checkDistinct(names: readonly string[]): void {
@@ -425,9 +453,9 @@ function checkReplacement(topology: Topology, name: string, by: Candidate): void
 }
 
 function checkCandidate({ members }: Topology, { name, disk, weight }: Candidate): void {
-  if (members.some((of) => of.name === name)) refuse(`${name} is a member already`);
-  const twin = members.find((of) => of.disk === disk);
-  if (twin !== undefined) refuse(`${name} has the disk of ${twin.name}, which is a member`);
+  if (members.some((member) => member.name === name)) refuse(`${name} is a member already`);
+  const duplicate = members.find((member) => member.disk === disk);
+  if (duplicate !== undefined) refuse(`${name} has the disk of ${duplicate.name}, which is a member`);
   checkWeight(name, weight);
 }
 
@@ -436,12 +464,12 @@ function checkWeight(name: string, weight: number): void {
     refuse(`${name} cannot have weight ${weight}: it is a whole number of 1 to ${WEIGHT_MAX}`);
 }
 
-/** What the document's rules forbid, the operator cannot have. */
-function sound(topology: Topology): Topology {
-  const flaw = validateTopology(topology);
-  return flaw === undefined ? topology : refuse(flaw);
+/** Refuses a change that would produce an invalid topology. */
+function validated(topology: Topology): Topology {
+  const error = validateTopology(topology);
+  return error === undefined ? topology : refuse(error);
 }
 
-function refuse(why: string): never {
-  throw new ChangeRefused(why);
+function refuse(reason: string): never {
+  throw new ChangeRefused(reason);
 }

@@ -21,7 +21,7 @@ export interface Vertex {
 export class Arc {
   readonly to: Vertex;
   readonly cost: number;
-  /** This arc walked backwards: its room is what this one carries, and undoing a unit refunds its cost. */
+  /** The reverse arc. Its room is the flow on this arc, and undoing a unit refunds its cost. */
   readonly back: Arc;
   /** Units that still fit. */
   room: number;
@@ -48,14 +48,16 @@ export class FlowNetwork {
     return vertex;
   }
 
-  /** `capacity` in whole units. `cost` of a unit, whole and not negative: no cycle may pay for itself. */
+  /**
+   * Adds an arc. `capacity` and the unit `cost` are non-negative integers, so there are no negative cycles.
+   */
   connect(from: Vertex, to: Vertex, capacity: number, cost: number): Arc {
     return new Arc(from, to, capacity, cost);
   }
 
   /**
-   * Answers the units sent. A second call with another source keeps every unit the first source sent, though it
-   * may reroute them, and the sum of both costs is the least possible.
+   * Returns the units sent. A second call with another source keeps every unit that the first source sent,
+   * though it may reroute them, and the sum of both costs is minimal.
    */
   maximise(source: Vertex, sink: Vertex): number {
     let sent = 0;

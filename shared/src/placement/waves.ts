@@ -1,16 +1,23 @@
 import { must } from '../assert.ts';
 import { NO_NODE, type Topology } from '../ring/topology.ts';
 
-/** For each vnode, by slot, the index of who is to own it, or {@link NO_NODE} where it stays as it is. */
+/**
+ * For each vnode, by slot, the member index of the future owner, or {@link NO_NODE} if the slot does not
+ * move.
+ */
 type Heirs = readonly (readonly number[])[];
 
 /**
- * A slot that moves counts for a write when both its nodes have it (protocol.md, rule 10), so whoever dies while it is filled
- * takes all its slots out of the count. Two newcomers can have two slots of one vnode, and then the third is no majority.
+ * Splits the slots to move into the next wave and the rest.
  *
- * So the slots of a vnode move in waves, and a majority of N stays out of each: all who are filled can die, and writes go on.
- * With N < 3 a majority is everybody, and one slot moves at a time. Slots that are added come first and alone: nobody counts
- * them before they are owned, and from then on there are more that can stay.
+ * A moving slot counts for a write only when both of its nodes have the write (rule 10), so a node that dies
+ * while it is being filled takes all its slots out of the quorum. If two new nodes held two slots of one
+ * vnode, the third slot would be no majority. Each wave therefore leaves a majority of N slots untouched:
+ * writes continue even if all nodes being filled die. With N < 3 the majority is every slot, and one slot
+ * moves at a time.
+ *
+ * Added slots go first, in a wave of their own. They do not count before they are owned, and afterwards more
+ * slots can stay put.
  */
 export function nextWave(
   heirs: Heirs,
@@ -21,32 +28,35 @@ export function nextWave(
   const majority = Math.floor(replicas / 2) + 1;
   const most = Math.max(1, owned - majority);
   const isNext = (row: readonly number[], slot: number) =>
-    isGrowing ? slot >= owned : row.slice(0, slot).filter((of) => of !== NO_NODE).length < most;
+    isGrowing ? slot >= owned : row.slice(0, slot).filter((heir) => heir !== NO_NODE).length < most;
   const chosen = (isWanted: boolean) =>
-    heirs.map((row) => row.map((of, slot) => (isNext(row, slot) === isWanted ? of : NO_NODE)));
+    heirs.map((row) => row.map((heir, slot) => (isNext(row, slot) === isWanted ? heir : NO_NODE)));
   const later = chosen(false);
-  const isLast = later.every((row) => row.every((of) => of === NO_NODE));
+  const isLast = later.every((row) => row.every((heir) => heir === NO_NODE));
   return { transitionReplicas: chosen(true), later: isLast ? [] : later };
 }
 
 /**
- * Who takes the place of whom, by slot, and then who is added: one of the same zone where there is one, so that owners who are
- * in N zones before and after are so between two waves.
+ * Returns the successor of each departing owner, by slot, followed by the added owners. A successor comes
+ * from the same zone where possible, so owners that span N zones before and after the change also do between
+ * waves.
  */
 export function heirsOf(
   before: readonly string[],
   after: readonly string[],
   zoneOf: (name: string) => string,
 ): readonly (string | undefined)[] {
-  const coming = after.filter((name) => !before.includes(name));
-  const neighbours = new Map<string, string>();
+  const newcomers = after.filter((name) => !before.includes(name));
+  const sameZone = new Map<string, string>();
   for (const name of before) {
     if (after.includes(name)) continue;
-    const at = coming.findIndex((of) => zoneOf(of) === zoneOf(name));
-    for (const neighbour of at < 0 ? [] : coming.splice(at, 1)) neighbours.set(name, neighbour);
+    const at = newcomers.findIndex((newcomer) => zoneOf(newcomer) === zoneOf(name));
+    for (const successor of at < 0 ? [] : newcomers.splice(at, 1)) sameZone.set(name, successor);
   }
   const heirs = before.map((name) =>
-    after.includes(name) ? undefined : (neighbours.get(name) ?? must(coming.shift(), 'as many come as go')),
+    after.includes(name)
+      ? undefined
+      : (sameZone.get(name) ?? must(newcomers.shift(), 'every departing owner has a successor')),
   );
-  return [...heirs, ...coming];
+  return [...heirs, ...newcomers];
 }

@@ -9,7 +9,7 @@ import { digestOf, encodeState } from '../causality/state-codec.ts';
 import type { Infer, Schema } from '../codec/schema.ts';
 import { latin1, toHex, Writer } from '../codec/bytes.ts';
 import { sipKey } from '../hash/siphash.ts';
-import { configDigest, presence, rosterDigest, rosterSchema, sealed } from '../ring/founding.ts';
+import { configDigest, presence, rosterDigest, rosterSchema, withSeal } from '../ring/founding.ts';
 import { encodeTopology, NO_NODE, Ring, type Topology, topologyLayout } from '../ring/topology.ts';
 import { FrameBuilder, frameLayout } from './frame.ts';
 import { wireLayout } from './message.ts';
@@ -100,14 +100,14 @@ const TOPOLOGY: Topology = {
     [2, 0],
     [0, 2],
   ],
-  move: undefined,
+  moveSchema: undefined,
   reaping: undefined,
   reaped: undefined,
   lost: [],
 };
 const MOVING: Topology = {
   ...TOPOLOGY,
-  move: {
+  moveSchema: {
     phase: 'switching',
     since: 299,
     transitionReplicas: [
@@ -138,7 +138,7 @@ function samples(): readonly string[] {
   builder.add({ kind: 'heartbeat', id: 1, sentMs: 300 });
   builder.add({ kind: 'refused', id: 2 ** 40, reason: 'internal', monoMs: 0 });
   const roster = rosterDigest(KEY, CONFIG, DISKS);
-  const said = sealed(KEY, { config: configDigest(KEY, CONFIG), name: 'a', disk: DISKS[0] ?? '', roster });
+  const said = withSeal(KEY, { config: configDigest(KEY, CONFIG), name: 'a', disk: DISKS[0] ?? '', roster });
   const context = { history: STATE.history, writes: [{ writeId: X, singleAttempt: true }] };
   return [
     toHex(encodeState(STATE)),

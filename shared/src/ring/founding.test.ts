@@ -4,12 +4,12 @@ import { Reader, Writer } from '../codec/bytes.ts';
 import { sipKey } from '../hash/siphash.ts';
 import {
   configDigest,
-  found,
+  foundTopology,
   type FoundingConfig,
-  isGenuine,
+  hasValidSeal,
   presence,
   rosterDigest,
-  sealed,
+  withSeal,
   UNSIGNED,
 } from './founding.ts';
 import { decodeTopology, encodeTopology, validateTopology } from './topology.ts';
@@ -89,8 +89,8 @@ const SAID = {
 describe('a presence', () => {
   it('is genuine as it was sealed, and under the key of its cluster only', () => {
     for (const said of [SAID, { ...SAID, roster: UNSIGNED }]) {
-      expect(isGenuine(KEY, sealed(KEY, said))).toBe(true);
-      expect(isGenuine(OTHER_KEY, sealed(KEY, said))).toBe(false);
+      expect(hasValidSeal(KEY, withSeal(KEY, said))).toBe(true);
+      expect(hasValidSeal(OTHER_KEY, withSeal(KEY, said))).toBe(false);
     }
   });
 
@@ -101,11 +101,11 @@ describe('a presence', () => {
     ['roster', UNSIGNED],
     ['seal', UNSIGNED],
   ])('is not when its %s was changed', (field, value) => {
-    expect(isGenuine(KEY, { ...sealed(KEY, SAID), [field]: value })).toBe(false);
+    expect(hasValidSeal(KEY, { ...withSeal(KEY, SAID), [field]: value })).toBe(false);
   });
 
   it('is not when any bit of it was flipped on the way', () => {
-    const good = sealed(KEY, SAID);
+    const good = withSeal(KEY, SAID);
     const writer = new Writer();
     presence.write(writer, good);
     const bytes = writer.finish();
@@ -117,7 +117,7 @@ describe('a presence', () => {
         const said = presence.read(reader);
         reader.finish();
         read++;
-        expect(isGenuine(KEY, said)).toBe(false);
+        expect(hasValidSeal(KEY, said)).toBe(false);
       } catch (error) {
         expect(error).toMatchObject({ name: 'DecodeError' });
       }
@@ -132,7 +132,7 @@ describe('a presence', () => {
       fc.property(fc.stringMatching(/^[a-z0-9]{1,20}$/), fc.nat({ max: 15 }), (name, n) => {
         const said = { ...SAID, name: `a${n.toString(16)}`, disk: disk(n) };
         const moved = { ...said, name, disk: disk(n + 1) };
-        expect(isGenuine(KEY, { ...moved, seal: sealed(KEY, said).seal })).toBe(false);
+        expect(hasValidSeal(KEY, { ...moved, seal: withSeal(KEY, said).seal })).toBe(false);
       }),
     );
   });
@@ -164,7 +164,7 @@ describe('epoch 1', () => {
     fc.assert(
       fc.property(configs, (config) => {
         const roster = config.members.map((_, i) => disk(i + 1));
-        const topology = found(KEY, config, roster);
+        const topology = foundTopology(KEY, config, roster);
         expect(validateTopology(topology)).toBeUndefined();
         expect(topology).toMatchObject({ cluster: 'circlet', epoch: 1, replicas: config.replicas });
         expect(topology.owners).toHaveLength(config.vnodes);
@@ -178,14 +178,16 @@ describe('epoch 1', () => {
   });
 
   it('is a function of what was signed: the same bytes wherever it is computed', () => {
-    const first = encodeTopology(found(KEY, CONFIG, ROSTER));
-    expect(encodeTopology(found(KEY, structuredClone(CONFIG), [...ROSTER]))).toEqual(first);
-    expect(encodeTopology(found(KEY, CONFIG, [disk(1), disk(2), disk(4)]))).not.toEqual(first);
+    const first = encodeTopology(foundTopology(KEY, CONFIG, ROSTER));
+    expect(encodeTopology(foundTopology(KEY, structuredClone(CONFIG), [...ROSTER]))).toEqual(first);
+    expect(encodeTopology(foundTopology(KEY, CONFIG, [disk(1), disk(2), disk(4)]))).not.toEqual(first);
     // Who owns what does not hang on the disks.
-    expect(found(KEY, CONFIG, [disk(7), disk(8), disk(9)]).owners).toEqual(found(KEY, CONFIG, ROSTER).owners);
+    expect(foundTopology(KEY, CONFIG, [disk(7), disk(8), disk(9)]).owners).toEqual(
+      foundTopology(KEY, CONFIG, ROSTER).owners,
+    );
   });
 
   it('cannot be computed from a roster that lacks a disk', () => {
-    expect(() => found(KEY, CONFIG, ROSTER.slice(1))).toThrow('names the disk of every member');
+    expect(() => foundTopology(KEY, CONFIG, ROSTER.slice(1))).toThrow('names the disk of every member');
   });
 });

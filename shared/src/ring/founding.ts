@@ -8,14 +8,14 @@ import { planPlacement } from '../placement/planner.ts';
 import { clusterId, diskId, RESTORED_DISK, type Topology, zoneName } from './topology.ts';
 
 /**
- * How a cluster begins, without a leader (protocol.md, rule 12).
+ * How a cluster is founded, without a leader (rule 12).
  *
  *     present, with a disk  --all are present-->  signed: these members on these disks  --all signed the same-->  epoch 1
  *
- * A store signs once, durably, and never after it held a topology. The signature names every member's *disk*: were it only
- * for the configured names, a member could found with one disk of a peer while others, still holding its signature,
- * found a second cluster with the disk that replaced it. Epoch 1 is a function of what was signed, so everybody who
- * has all signatures computes the same.
+ * A store signs once, durably, and never after it has held a topology. The signature names every member's
+ * *disk*. If it covered only the names, a member could found a cluster with a peer's disk while others, still
+ * holding its signature, founded a second one with that disk's replacement. Epoch 1 is a function of the
+ * signed roster, so every node that has all signatures computes the same topology.
  */
 const foundingMember = struct({ name: nodeName, zone: zoneName, weight: u8 });
 
@@ -30,15 +30,18 @@ const configuration = struct({
 export type FoundingMember = Infer<typeof foundingMember>;
 export type FoundingConfig = Infer<typeof configuration>;
 
-/** What a member says of itself while there is no topology. */
+/** What a member announces about itself while there is no topology. */
 export const presence = struct({
   /** Digest of the configuration it was started with. */
   config: id(16),
   name: nodeName,
   disk: diskId,
-  /** Digest of the roster it has signed; {@link UNSIGNED} before. */
+  /** Digest of the roster it has signed, or {@link UNSIGNED}. */
   roster: id(16),
-  /** Keyed with the cluster secret over the fields above: only a pod of this cluster can say it. */
+  /**
+   * A MAC over the fields above, keyed with the cluster secret, so that only a node of this cluster can
+   * produce it.
+   */
   seal: id(16),
 });
 
@@ -62,19 +65,19 @@ export function rosterDigest(key: SipKey, config: FoundingConfig, roster: Roster
   return latin1(siphash(key, writer.finish()));
 }
 
-export function sealed(key: SipKey, said: Omit<Presence, 'seal'>): Presence {
-  return { ...said, seal: sealOf(key, said) };
+export function withSeal(key: SipKey, announcement: Omit<Presence, 'seal'>): Presence {
+  return { ...announcement, seal: sealOf(key, announcement) };
 }
 
-export function isGenuine(key: SipKey, said: Presence): boolean {
-  return sealOf(key, said) === said.seal;
+export function hasValidSeal(key: SipKey, announcement: Presence): boolean {
+  return sealOf(key, announcement) === announcement.seal;
 }
 
 /**
- * Epoch 1 of the members on these disks. Where one of them was filled from a backup, none is read before it has what all the
- * others have: copies are of different times, and an empty disk would say "not found" of what they hold.
+ * Returns epoch 1 for the members on these disks. If any disk was restored from a backup, all members start
+ * as refilling: the backups are from different times, and an empty disk would report their keys as not found.
  */
-export function found(key: SipKey, config: FoundingConfig, roster: Roster): Topology {
+export function foundTopology(key: SipKey, config: FoundingConfig, roster: Roster): Topology {
   const { cluster, vnodes, replicas, members } = config;
   const names = members.map((member) => member.name);
   const placement = planPlacement(undefined, members, { vnodes, replicas });
@@ -90,7 +93,7 @@ export function found(key: SipKey, config: FoundingConfig, roster: Roster): Topo
       state,
     })),
     owners: placement.map((owners) => owners.map((name) => names.indexOf(name))),
-    move: undefined,
+    moveSchema: undefined,
     reaping: undefined,
     reaped: undefined,
     lost: [],

@@ -1,8 +1,8 @@
 import { describe, expect, it } from 'vitest';
 import { must } from '../assert.ts';
 import { sipKey } from '../hash/siphash.ts';
-import { begun, finished, switched } from '../placement/change.ts';
-import { found } from './founding.ts';
+import { beginChange, finishChange, switchReads } from '../placement/change.ts';
+import { foundTopology } from './founding.ts';
 import { PreferenceLists } from './preference-list.ts';
 import { decodeTopology, NO_NODE, Ring, type Topology } from './topology.ts';
 
@@ -25,7 +25,7 @@ const ring = new Ring(
     })),
     // All vnodes have the same owners, so what differs between their lists is their fallbacks.
     owners: Array.from({ length: VNODES }, () => OWNERS),
-    move: undefined,
+    moveSchema: undefined,
     reaping: undefined,
     reaped: undefined,
     lost: [],
@@ -53,9 +53,9 @@ describe('a preference list', () => {
   it('spreads the leads over all members also when they came one by one', () => {
     const pod = (i: number) => ({ name: `n${i}`, disk: String(i).repeat(32), zone: 'z', weight: 1 });
     const config = { cluster: 'test', vnodes: VNODES, replicas: 3, members: [pod(1)] };
-    let topology = found(KEY, config, [pod(1).disk]);
+    let topology = foundTopology(KEY, config, [pod(1).disk]);
     for (let count = 2; count <= 6; count++) {
-      topology = finished(switched(begun(topology, { kind: 'join', members: [pod(count)] })));
+      topology = finishChange(switchReads(beginChange(topology, { kind: 'join', members: [pod(count)] })));
       const its = new PreferenceLists(new Ring(topology, KEY));
       const leads = topology.owners.map((_, vnode) => its.of(vnode).lead);
       for (const { name } of topology.members) {
@@ -99,7 +99,7 @@ const MOVING: Topology = {
         ? { ...of, state: 'leaving' as const }
         : of,
   ),
-  move: {
+  moveSchema: {
     phase: 'filling',
     since: 1,
     transitionReplicas: Array.from({ length: VNODES }, (_, vnode) => [

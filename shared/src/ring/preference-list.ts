@@ -3,20 +3,22 @@ import { md5 } from '../hash/md5.ts';
 import type { Ring } from './topology.ts';
 
 /**
- * The preference list of a vnode: its owners in slot order, then every other member in an order of the vnode's own
- * (Dynamo, SOSP'07 sections 4.3 and 4.6). The order is a hash of (vnode, name), so that the load of a dead node
- * falls on all others and not on one neighbour, and so that every coordinator picks the same stand-ins.
+ * The preference list of a vnode: its owners in slot order, then every other member in an order specific to
+ * the vnode (Dynamo, SOSP'07 sections 4.3 and 4.6). The order is a hash of (vnode, name), so that a dead
+ * node's load spreads over all others instead of one neighbour, and every coordinator picks the same
+ * fallbacks.
  */
 export interface PreferenceList {
-  /** Those who are read, in slot order. */
+  /** The nodes that serve reads, in slot order. */
   readonly owners: readonly string[];
-  /** The owner that is asked first: to lead a write, and for a whole value. */
+  /** The owner that is tried first, both to lead a write and to return the full value. */
   readonly lead: string;
-  /** By slot, whoever takes its writes too while it moves; empty when nothing does. */
+  /** For each slot, the node that also takes its writes while it moves. Empty when nothing moves. */
   readonly transitionReplicas: readonly (string | undefined)[];
   readonly fallbacks: readonly string[];
 }
 
+/** The preference lists of one ring, built on demand and cached. */
 export class PreferenceLists {
   private readonly ring: Ring;
   private readonly lists = new Map<number, PreferenceList>();
@@ -40,15 +42,15 @@ export class PreferenceLists {
     const { ring } = this;
     const writeReplicas = ring.writeReplicas(vnode);
     const fallbacks = ring.topology.members
-      // One that is on its way in takes no hints: when that is cancelled, they would go along.
+      // A joining member takes no hints: they would be lost if the join were cancelled.
       .filter(({ name, state }) => state !== 'joining' && !writeReplicas.includes(name))
       .map(({ name, state }) => ({
         name,
-        goes: Number(state === 'leaving'),
+        leaving: Number(state === 'leaving'),
         rank: md5(asciiBytes(`${vnode}/${name}`)),
       }))
-      // Whoever is about to go is given no more hints than it must be.
-      .toSorted((a, b) => a.goes - b.goes || a.rank[0] - b.rank[0] || a.rank[1] - b.rank[1]);
+      // Leaving members come last, so that they get as few hints as possible.
+      .toSorted((a, b) => a.leaving - b.leaving || a.rank[0] - b.rank[0] || a.rank[1] - b.rank[1]);
     return {
       owners: ring.owners(vnode),
       lead: must(this.leads[vnode], 'a vnode has a lead'),
@@ -59,19 +61,20 @@ export class PreferenceLists {
 }
 
 /**
- * By vnode. In a new cluster it is the owner in slot 0, and these are balanced. Later it cannot be: owners keep their slots, since
- * hints name them, so whoever founded a cluster alone has slot 0 of every vnode for good. Each vnode takes the owner that has the
- * smallest part of its vnodes to lead so far.
+ * Returns the lead of each vnode. In a new cluster it is the owner in slot 0, and those are balanced. Later
+ * they are not: owners keep their slots because hints refer to them, so a node that founded a cluster alone
+ * keeps slot 0 of every vnode. Each vnode therefore picks the owner that so far leads the smallest fraction
+ * of its vnodes.
  */
 function leadsOf(ring: Ring): readonly string[] {
   const { owners, members } = ring.topology;
-  const kept = members.map(() => 0);
-  for (const row of owners) for (const i of row) kept[i] = (kept[i] ?? 0) + 1;
-  const led = members.map(() => 0);
-  const partWithOneMore = (i: number) => ((led[i] ?? 0) + 1) / (kept[i] ?? 1);
+  const ownedCounts = members.map(() => 0);
+  for (const row of owners) for (const i of row) ownedCounts[i] = (ownedCounts[i] ?? 0) + 1;
+  const ledCounts = members.map(() => 0);
+  const fractionWithOneMore = (i: number) => ((ledCounts[i] ?? 0) + 1) / (ownedCounts[i] ?? 1);
   return owners.map((row) => {
-    const lead = row.reduce((best, i) => (partWithOneMore(i) < partWithOneMore(best) ? i : best));
-    led[lead] = (led[lead] ?? 0) + 1;
+    const lead = row.reduce((best, i) => (fractionWithOneMore(i) < fractionWithOneMore(best) ? i : best));
+    ledCounts[lead] = (ledCounts[lead] ?? 0) + 1;
     return must(members[lead], 'an owner is a member').name;
   });
 }

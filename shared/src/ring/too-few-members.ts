@@ -1,9 +1,11 @@
-/** The default of R and W. */
+/** Returns a majority of N, the default for R and W. */
 export function majorityOf(replicas: number): number {
   return Math.floor(replicas / 2) + 1;
 }
 
-/** What a cluster with fewer members than N cannot do, for its operator; undefined when it has enough. */
+/**
+ * Returns a warning for the operator of a cluster with fewer members than N, or undefined if it has enough.
+ */
 export function tooFewMembers(members: number, replicas: number): string | undefined {
   if (members >= replicas) return undefined;
   const quorum = majorityOf(replicas);

@@ -18,7 +18,7 @@ function cluster(generation: string, names: string): Topology {
     replicas: 1,
     members,
     owners: [[0]],
-    move: undefined,
+    moveSchema: undefined,
     reaping: undefined,
     reaped: undefined,
     lost: [],
@@ -31,7 +31,7 @@ const [OLD, NEW] = [cluster('old', 'abc'), cluster('new', 'abc')];
 function heard(acts: Readonly<Record<string, string>>, atMs = 0): TopologySightings {
   const census = new TopologySightings();
   for (const [incarnation, names] of Object.entries(acts))
-    for (const name of names.split('')) census.heard(name, incarnation, `${incarnation} 1`, atMs);
+    for (const name of names.split('')) census.record(name, incarnation, `${incarnation} 1`, atMs);
   return census;
 }
 
@@ -51,22 +51,22 @@ describe('of two clusters with one name', () => {
 
   it('a pod counts for the one on which it was heard to act last, for as long as is asked for', () => {
     const census = heard({ old: 'abc' }, 1_000);
-    for (const name of ['a', 'b']) census.heard(name, 'new', 'new 1', 2_000);
+    for (const name of ['a', 'b']) census.record(name, 'new', 'new 1', 2_000);
     expect(census.isOutnumbered(OLD, NEW, 2_000)).toBe(true);
     expect(census.isAlive(NEW, 2_001)).toBe(false);
-    census.heard('a', 'new', 'new 1', 3_000);
-    census.heard('b', 'new', 'new 2', 3_000);
+    census.record('a', 'new', 'new 1', 3_000);
+    census.record('b', 'new', 'new 2', 3_000);
     expect(census.isAlive(NEW, 3_000)).toBe(true);
   });
 
   it('the incarnation is known of a topology that was told, and of no later one', () => {
     const census = heard({ old: 'a' }, 1_000);
-    expect(census.incarnationOf('a', 'old 1', 1_000)).toBe('old');
+    expect(census.generationOf('a', 'old 1', 1_000)).toBe('old');
     for (const [name, topology, sinceMs] of [
       ['a', 'old 2', 0],
       ['b', 'old 1', 0],
       ['a', 'old 1', 1_001],
     ] as const)
-      expect(census.incarnationOf(name, topology, sinceMs)).toBeUndefined();
+      expect(census.generationOf(name, topology, sinceMs)).toBeUndefined();
   });
 });

@@ -1,45 +1,45 @@
 import { type Topology, type TopologyDigest, votersOf } from './topology.ts';
 
-interface Act {
-  readonly incarnation: string;
+interface Sighting {
+  readonly generation: string;
   readonly topology: TopologyDigest;
   atMs: number;
 }
 
 /**
- * On which topology each storage pod was last heard to act. Of two clusters that bear one name, the one that lives has a
- * majority of its own members, and more of them than the other: what is left of one that was wiped is outnumbered, whatever
- * its epoch.
+ * Records the topology that each storage node was last seen using. Of two clusters with the same name, the
+ * live one is the one that has a majority of its own members, and more of them than the other. The remnant of
+ * a wiped cluster is thus outnumbered, whatever its epoch.
  */
 export class TopologySightings {
-  private readonly acts = new Map<string, Act>();
+  private readonly sightings = new Map<string, Sighting>();
 
-  heard(name: string, incarnation: string, topology: TopologyDigest, nowMs: number): void {
-    const before = this.acts.get(name);
+  record(name: string, generation: string, topology: TopologyDigest, nowMs: number): void {
+    const before = this.sightings.get(name);
     if (before?.topology === topology) before.atMs = nowMs;
-    else this.acts.set(name, { incarnation, topology, atMs: nowMs });
+    else this.sightings.set(name, { generation, topology, atMs: nowMs });
   }
 
-  /** The incarnation on which it acts, if that topology is known since then. */
-  incarnationOf(name: string, topology: TopologyDigest, sinceMs: number): string | undefined {
-    const act = this.acts.get(name);
-    return act?.topology === topology && act.atMs >= sinceMs ? act.incarnation : undefined;
+  /** Returns the node's cluster generation, if it has been seen using this topology since `sinceMs`. */
+  generationOf(name: string, topology: TopologyDigest, sinceMs: number): string | undefined {
+    const sighting = this.sightings.get(name);
+    return sighting?.topology === topology && sighting.atMs >= sinceMs ? sighting.generation : undefined;
   }
 
-  /** Whether a majority of its members acts on a topology, or on another one of its incarnation, by who was heard since then. */
+  /** Returns whether a majority of the topology's voters has been seen in its generation since `sinceMs`. */
   isAlive(topology: Topology, sinceMs: number): boolean {
     return 2 * this.count(topology, sinceMs) > votersOf(topology).length;
   }
 
-  /** Whether a cluster gives way to another one. */
-  isOutnumbered(ours: Topology, by: Topology, sinceMs: number): boolean {
-    return this.isAlive(by, sinceMs) && this.count(by, sinceMs) > this.count(ours, sinceMs);
+  /** Returns whether our cluster must yield to another one. */
+  isOutnumbered(ours: Topology, other: Topology, sinceMs: number): boolean {
+    return this.isAlive(other, sinceMs) && this.count(other, sinceMs) > this.count(ours, sinceMs);
   }
 
   private count(topology: Topology, sinceMs: number): number {
     return votersOf(topology).filter(({ name }) => {
-      const act = this.acts.get(name);
-      return act?.incarnation === topology.generation && act.atMs >= sinceMs;
+      const sighting = this.sightings.get(name);
+      return sighting?.generation === topology.generation && sighting.atMs >= sinceMs;
     }).length;
   }
 }

@@ -7,16 +7,18 @@ import { NODES_MAX, REPLICAS_MAX } from '../protocol/limits.ts';
 import { VNODES_MAX } from './position.ts';
 
 /**
- * The one document that decides who owns what. Gossip spreads it and never changes it; every frame names the epoch and
- * digest of its sender's, so two pods that disagree find out before they act.
+ * The topology is the one document that decides which nodes own which vnodes. Gossip spreads it and never
+ * changes it. Every frame carries its sender's epoch and topology digest, so two nodes that disagree find out
+ * before they act.
  */
 export const CLUSTER_ID = /^[a-z0-9](?:[a-z0-9-]{0,30}[a-z0-9])?$/;
 export const ZONE = /^[A-Za-z0-9](?:[A-Za-z0-9._-]{0,62})$/;
-/** 128 random bits drawn when a store is created, in lower-case hex: a disk keeps it, a lost disk takes it along. */
+/** 128 random bits in lower-case hex, drawn when a store is created. The id lives and dies with the disk. */
 const DISK_ID = /^[0-9a-f]{32}$/;
 /**
- * How the id of a disk begins that was filled from a backup; 96 bits of it are random. Everybody who founds a cluster or meets
- * such a disk has to know that there may be rows on it, and sees its id. An empty one that happens to begin so is refilled once.
+ * The id prefix of a disk that was restored from a backup; the other 96 bits are random. It shows every node
+ * that sees the id that the disk may hold rows. An empty disk whose id begins this way by chance is just
+ * refilled once.
  */
 export const RESTORED_DISK = '5afec0b1';
 
@@ -31,73 +33,87 @@ const member = struct({
   zone: zoneName,
   weight: u8,
   /**
-   * `joining`, `leaving`: on its way into or out of the cluster; it votes when it has joined and until it has left.
-   * `refilling`: its disk was lost. It takes writes on the new one, and vouches for nothing until it has what it lacks.
+   * `joining`, `leaving`: on its way into or out of the cluster. A member votes once it has joined and until
+   * it has left. `refilling`: its disk was lost. It takes writes on the new one, but is not authoritative
+   * until the refill is complete.
    */
   state: word('joining', 'active', 'leaving', 'refilling'),
 });
 
-/** In the place of an index: a slot that does not move has no second node. */
+/** A placeholder for a member index: a slot that does not move has no transition replica. */
 export const NO_NODE = NODES_MAX;
 
 /**
- * Vnodes on their way to other owners (protocol.md, rule 10). A slot that moves has two nodes, and a write counts for it when
- * both have it; the owner is the one that is read.
+ * Vnodes on their way to other owners (rule 10). A moving slot has an owner and a transition replica. A write
+ * counts for the slot when both have it; reads go to the owner.
  *
- *     owned  -->  filling: read old, write both  --the new have everything-->  switching: read new, write both  -->  owned
+ *     stable  -->  filling: read old, write both  --new nodes filled-->  switching: read new, write both  -->  stable
  */
-const move = struct({
-  /** What the seconds are: owners to be, or owners that were. */
+const moveSchema = struct({
+  /**
+   * The transition replicas are the future owners while `filling`, and the former owners while `switching`.
+   */
   phase: word('filling', 'switching'),
-  /** The epoch in which it began, or its last wave. */
+  /** The epoch in which the current wave began. */
   since: varint,
-  /** For each vnode, by slot, the index of the second node, or {@link NO_NODE}; as long as the owners or longer. */
+  /**
+   * For each vnode, by slot, the transition replica's member index or {@link NO_NODE}. At least as long as
+   * the owners.
+   */
   transitionReplicas: list(list(u8, REPLICAS_MAX), VNODES_MAX),
-  /** Likewise who is to own a slot whose turn comes with a later wave (`waves.ts`). Empty in the last one. */
+  /**
+   * In the same form, the future owners of slots that move in a later wave (`waves.ts`). Empty in the last
+   * wave.
+   */
   later: list(list(u8, REPLICAS_MAX), VNODES_MAX),
-  /** Of the members before it began, 0 for one that was none: what they return to when it is cancelled. */
+  /** The members' weights before the move, 0 for a new member. Cancelling restores them. */
   weights: list(u8, NODES_MAX),
 });
 
-/** A reap round that begins with this epoch: every member tells this one, in this life of it, what it had then (rule 8). */
+/**
+ * A reap round that begins with this epoch. Every member reports its state at that point to this node and
+ * boot (rule 8).
+ */
 const reaping = struct({
   by: nodeName,
   boot: bootId,
 });
 
-/** Rounds that came to an end: what was dead when they began is to go. */
+/** The outcome of completed reap rounds: whatever was dead when they began may be pruned. */
 const reaped = struct({
   /**
-   * When the last one ended, by its caller's wall clock, milliseconds since 1970. That it was called for may have been long before
-   * it began, and what was closed in between is to be known as long as anything else.
+   * When the last round ended, by its caller's wall clock, in milliseconds since 1970. The time of the
+   * request would not do: the round may have begun much later, and ids superseded in between must be kept as
+   * long as any others.
    */
   atMs: varint,
-  /** What had expired by then goes too: it had by the wall clocks of all members. */
+  /** Values that had expired by this time are pruned too. The wall clocks of all members had passed it. */
   expiredMs: varint,
-  /** For each vnode the epoch with which its last round began, 0 when it had none. */
+  /** For each vnode, its reap epoch: the epoch with which its last round began, or 0 if it had none. */
   epochs: list(varint, VNODES_MAX),
 });
 
 const document = struct({
   cluster: clusterId,
   /**
-   * Digest of what was signed when the cluster was founded (`founding.ts`), the same in all epochs. Epochs only order the
-   * documents of one incarnation: a cluster of this name that was founded on other disks has epochs of its own.
+   * Digest of the roster signed at founding (`founding.ts`), the same in all epochs. Epochs only order the
+   * topologies of one generation: a cluster founded under the same name on other disks counts its own.
    */
   generation: id(16),
   epoch: varint,
-  /** Copies of every key, N. A cluster with fewer members keeps one copy on each of them. */
+  /** N, the number of copies of every key. A cluster with fewer members keeps one copy on each of them. */
   replicas: u8,
   /** Sorted by name. */
   members: list(member, NODES_MAX),
   /** For each vnode the indices of its owners among the members, in slot order. */
   owners: list(list(u8, REPLICAS_MAX), VNODES_MAX),
-  move: optional(move),
+  moveSchema: optional(moveSchema),
   reaping: optional(reaping),
   reaped: optional(reaped),
   /**
-   * For each vnode the epoch in which the last disk was given up that had all of it, 0 when there always was one. Empty: of all. A backup
-   * from before that may be all that is left of a write, whatever rounds have been since.
+   * For each vnode, the epoch in which its last complete copy was given up, or 0 if that never happened.
+   * Empty means all 0. A backup from before that epoch may hold the only copy of a write, regardless of later
+   * reap rounds.
    */
   lost: list(varint, VNODES_MAX),
 });
@@ -117,12 +133,12 @@ export function decodeTopology(bytes: Uint8Array): Topology {
   const reader = new Reader(bytes);
   const topology = document.read(reader);
   reader.finish();
-  const flaw = validateTopology(topology);
-  if (flaw !== undefined) throw new DecodeError(`topology: ${flaw}`);
+  const error = validateTopology(topology);
+  if (error !== undefined) throw new DecodeError(`topology: ${error}`);
   return topology;
 }
 
-/** What is wrong with a topology, if anything. */
+/** Returns the first validation error of a topology, if any. */
 export function validateTopology(topology: Topology): string | undefined {
   const { epoch, members, replicas } = topology;
   if (epoch < 1) return 'epochs start at 1';
@@ -132,95 +148,116 @@ export function validateTopology(topology: Topology): string | undefined {
     return 'members out of order';
   if (members.some((m) => m.weight < 1 || m.weight > WEIGHT_MAX)) return 'weight out of range';
   if (replicas < 1 || replicas > REPLICAS_MAX) return 'replicas out of range';
-  return flawOfOwners(topology) ?? flawOfMove(topology) ?? flawOfReaping(topology) ?? flawOfLosses(topology);
+  return (
+    validateOwners(topology) ??
+    validateMove(topology) ??
+    validateReaping(topology) ??
+    validateLosses(topology)
+  );
 }
 
-/** What follows this topology, but for what changes: no reap round outlives the epoch that it began with. */
+/**
+ * Returns the base for the next epoch's topology. A reap round never outlives the epoch that it began with.
+ */
 export function successorOf(topology: Topology): Topology {
   return { ...topology, epoch: topology.epoch + 1, reaping: undefined };
 }
 
-function flawOfOwners({ members, owners, replicas, move: of }: Topology): string | undefined {
+function validateOwners({ members, owners, replicas, moveSchema: move }: Topology): string | undefined {
   if (owners.length < 1 || (owners.length & (owners.length - 1)) !== 0) return 'vnodes not a power of two';
   const most = Math.min(replicas, members.length);
   const copies = owners[0]?.length ?? 0;
-  // Fewer only while more are on their way.
-  if (copies < 1 || copies > most || (of === undefined && copies < most)) return 'not N distinct owners';
-  if (owners.some((its) => its.length !== copies || new Set(its).size !== copies))
+  // Fewer owners are allowed only while a move adds more.
+  if (copies < 1 || copies > most || (move === undefined && copies < most)) return 'not N distinct owners';
+  if (owners.some((row) => row.length !== copies || new Set(row).size !== copies))
     return 'not N distinct owners';
-  if (owners.some((its) => its.some((index) => index >= members.length))) return 'owner outside the members';
+  if (owners.some((row) => row.some((index) => index >= members.length))) return 'owner outside the members';
   return undefined;
 }
 
-function flawOfMove({ epoch, members, owners, replicas, move: of }: Topology): string | undefined {
-  if (of === undefined) return undefined;
-  const { phase, since, transitionReplicas, later, weights } = of;
+function validateMove({ epoch, members, owners, replicas, moveSchema: move }: Topology): string | undefined {
+  if (move === undefined) return undefined;
+  const { phase, since, transitionReplicas, later, weights } = move;
   if (since < 1 || since > epoch) return 'a move of another time';
   if (weights.length !== members.length || weights.some((weight) => weight > WEIGHT_MAX))
     return 'not a weight for each member';
-  if (phase === 'filling' && owners.some((its) => its.some((index) => weights[index] === 0)))
+  if (phase === 'filling' && owners.some((row) => row.some((index) => weights[index] === 0)))
     return 'an owner that was no member';
   if (transitionReplicas.length !== owners.length) return 'not all vnodes have second nodes';
   const slots = transitionReplicas[0]?.length ?? 0;
   const owned = owners[0]?.length ?? 0;
-  // Slots are only added: the owners of what would be taken away have nobody in their place.
-  if (slots < owned || slots > replicas || transitionReplicas.some((its) => its.length !== slots))
+  // Slots are only ever added: the owners of a removed slot would have no successor.
+  if (slots < owned || slots > replicas || transitionReplicas.some((row) => row.length !== slots))
     return 'not N second nodes';
-  if (later.length !== 0 && (later.length !== owners.length || later.some((its) => its.length !== slots)))
+  if (later.length !== 0 && (later.length !== owners.length || later.some((row) => row.length !== slots)))
     return 'not N later owners';
-  for (const [vnode, its] of transitionReplicas.entries()) {
+  for (const [vnode, row] of transitionReplicas.entries()) {
     const waiting = later[vnode] ?? [];
-    if (its.some((index, slot) => index !== NO_NODE && (waiting[slot] ?? NO_NODE) !== NO_NODE))
+    if (row.some((index, slot) => index !== NO_NODE && (waiting[slot] ?? NO_NODE) !== NO_NODE))
       return 'a slot that moves twice';
-    const moving = [...its, ...waiting].filter((index) => index !== NO_NODE);
+    const moving = [...row, ...waiting].filter((index) => index !== NO_NODE);
     if (moving.some((index) => index >= members.length)) return 'second node outside the members';
     if (new Set([...moving, ...(owners[vnode] ?? [])]).size !== moving.length + owned)
       return 'a node has two slots of a vnode';
   }
-  // What is added has nobody until its second becomes its owner.
-  const areFilled = phase === 'filling' && !transitionReplicas.some((its) => its.includes(NO_NODE, owned));
+  // An added slot has no owner until its transition replica becomes one.
+  const areFilled = phase === 'filling' && !transitionReplicas.some((row) => row.includes(NO_NODE, owned));
   return slots > owned && !areFilled ? 'a slot without an owner' : undefined;
 }
 
-function flawOfReaping({ epoch, members, owners, move: of, reaping: round, reaped: rounds }: Topology) {
-  if (round !== undefined && of !== undefined) return 'a reap round while vnodes move';
+function validateReaping({
+  epoch,
+  members,
+  owners,
+  moveSchema: move,
+  reaping: round,
+  reaped: rounds,
+}: Topology) {
+  if (round !== undefined && move !== undefined) return 'a reap round while vnodes move';
   if (round !== undefined && !members.some(({ name }) => name === round.by))
     return 'a reap round of no member';
   if (rounds === undefined) return undefined;
-  const isOfThisTime = rounds.epochs.length === owners.length && rounds.epochs.every((cut) => cut < epoch);
-  return isOfThisTime ? undefined : 'reap rounds of other vnodes or another time';
+  const isInRange =
+    rounds.epochs.length === owners.length && rounds.epochs.every((reapEpoch) => reapEpoch < epoch);
+  return isInRange ? undefined : 'reap rounds of other vnodes or another time';
 }
 
-function flawOfLosses({ epoch, owners, lost }: Topology): string | undefined {
-  const isOfThisTime = lost.every((since) => since <= epoch);
-  return (lost.length === 0 || lost.length === owners.length) && isOfThisTime
+function validateLosses({ epoch, owners, lost }: Topology): string | undefined {
+  const isInRange = lost.every((since) => since <= epoch);
+  return (lost.length === 0 || lost.length === owners.length) && isInRange
     ? undefined
     : 'losses of other vnodes or another time';
 }
 
-/** Who votes on what follows a topology. A refilling member is its new disk, which has promised nothing before. */
+/**
+ * Returns the members that vote on the next topology. A refilling member votes as its new disk, which has
+ * made no promises.
+ */
 export function votersOf({ members }: Topology): readonly Member[] {
   return members.filter(({ state }) => state !== 'joining');
 }
 
-/** 16 bytes as a binary string. Keyed, so that pods with different cluster secrets never agree by accident. */
+/**
+ * 16 bytes as a binary string. It is keyed, so that nodes with different cluster secrets never agree by
+ * accident.
+ */
 export type TopologyDigest = string;
 export const topologyDigest = id(16);
-/** What a pod without a topology says it has, at epoch 0. */
+/** The digest that a process without a topology reports, at epoch 0. */
 export const NO_TOPOLOGY: TopologyDigest = '\0'.repeat(16);
 
-/** A topology with what is looked up in it all the time. */
+/** A validated topology with its encoding, its digest and the frequent look-ups. */
 export class Ring {
   readonly topology: Topology;
   readonly bytes: Uint8Array;
   readonly digest: TopologyDigest;
-  /** The epoch with which the last reap round began that is over, 0 when there was none. */
+  /** The reap epoch of the last completed round, or 0 if there was none. */
   readonly lastReapEpoch: number;
   private readonly index: ReadonlyMap<string, number>;
 
   constructor(topology: Topology, key: SipKey) {
-    const flaw = validateTopology(topology);
-    assert(flaw === undefined, `topology: ${flaw}`);
+    const error = validateTopology(topology);
+    assert(error === undefined, `topology: ${error}`);
     this.topology = topology;
     this.bytes = encodeTopology(topology);
     this.digest = latin1(siphash(key, this.bytes));
@@ -237,51 +274,57 @@ export class Ring {
     return i === undefined ? undefined : this.topology.members[i];
   }
 
-  /** The epoch with which the last reap round of the vnode began, 0 when it had none. */
+  /** Returns the epoch with which the vnode's last reap round began, or 0 if it had none. */
   reapEpochOf(vnode: number): number {
     return this.topology.reaped?.epochs[vnode] ?? 0;
   }
 
-  /** The epoch in which the last disk of the vnode was given up that had all of it, 0 when there always was one. */
+  /** Returns the epoch in which the vnode's last complete copy was given up, or 0 if that never happened. */
   lostIn(vnode: number): number {
     return this.topology.lost[vnode] ?? 0;
   }
 
-  /** The last epoch that began with what members had being noted: nothing that was read before is sent from then on. */
+  /**
+   * The epoch of the running or last completed reap round. State that was read before this epoch must no
+   * longer be sent.
+   */
   get fence(): number {
     return this.topology.reaping === undefined ? this.lastReapEpoch : this.topology.epoch;
   }
 
   get isMoving(): boolean {
-    return this.topology.move !== undefined;
+    return this.topology.moveSchema !== undefined;
   }
 
-  /** Names of those who are read, in slot order. */
+  /** Returns the nodes that serve reads, in slot order. */
   owners(vnode: number): readonly string[] {
-    const of = this.topology.owners[vnode];
-    assert(of !== undefined, `vnode ${vnode} outside the ring`);
-    return of.map((i) => this.nameOf(i));
+    const indices = this.topology.owners[vnode];
+    assert(indices !== undefined, `vnode ${vnode} outside the ring`);
+    return indices.map((i) => this.nameOf(i));
   }
 
-  /** By slot, whoever takes its writes too while it moves. Longer than the owners where a slot is being added. */
+  /**
+   * Returns, by slot, the node that also takes its writes while it moves. Longer than the owners while a slot
+   * is added.
+   */
   transitionReplicas(vnode: number): readonly (string | undefined)[] {
-    const of = this.topology.move?.transitionReplicas[vnode] ?? [];
-    return of.map((i) => (i === NO_NODE ? undefined : this.nameOf(i)));
+    const indices = this.topology.moveSchema?.transitionReplicas[vnode] ?? [];
+    return indices.map((i) => (i === NO_NODE ? undefined : this.nameOf(i)));
   }
 
-  /** Everybody who keeps rows of the vnode: its owners, and the second nodes of slots that move. */
+  /** Returns all nodes that keep rows of the vnode: its owners and transition replicas. */
   writeReplicas(vnode: number): readonly string[] {
-    const { move: of } = this.topology;
-    if (of === undefined) return this.owners(vnode);
+    const { moveSchema: move } = this.topology;
+    if (move === undefined) return this.owners(vnode);
     return [...this.owners(vnode), ...this.transitionReplicas(vnode).filter((name) => name !== undefined)];
   }
 
-  /** The slot for which a node keeps rows of a vnode, -1 when it does not. */
+  /** Returns the slot for which a node keeps rows of a vnode, or -1 if it keeps none. */
   slotOf(vnode: number, name: string): number {
     const i = this.index.get(name);
     if (i === undefined) return -1;
     const slot = this.topology.owners[vnode]?.indexOf(i) ?? -1;
-    return slot >= 0 ? slot : (this.topology.move?.transitionReplicas[vnode]?.indexOf(i) ?? -1);
+    return slot >= 0 ? slot : (this.topology.moveSchema?.transitionReplicas[vnode]?.indexOf(i) ?? -1);
   }
 
   isOwner(vnode: number, name: string): boolean {
@@ -289,9 +332,9 @@ export class Ring {
     return i !== undefined && this.topology.owners[vnode]?.includes(i) === true;
   }
 
-  /** Of every vnode: those of its owners, and one that is being added. */
+  /** The number of slots of every vnode, including any that are being added. */
   get slots(): number {
-    return this.topology.move?.transitionReplicas[0]?.length ?? this.topology.owners[0]?.length ?? 0;
+    return this.topology.moveSchema?.transitionReplicas[0]?.length ?? this.topology.owners[0]?.length ?? 0;
   }
 
   private nameOf(index: number): string {

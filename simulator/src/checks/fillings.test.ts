@@ -1,7 +1,7 @@
 import { sipKey } from '@circlet/shared/hash/siphash.ts';
 import { prefixesOf, wholeVnode } from '@circlet/shared/merkle/range.ts';
-import { refilled, withDisk } from '@circlet/shared/placement/change.ts';
-import { found } from '@circlet/shared/ring/founding.ts';
+import { markRefilled, withDisk } from '@circlet/shared/placement/change.ts';
+import { foundTopology } from '@circlet/shared/ring/founding.ts';
 import { positionOf, prefixOf, vnodeOf } from '@circlet/shared/ring/position.ts';
 import { Ring, type Topology } from '@circlet/shared/ring/topology.ts';
 import { describe, expect, it } from 'vitest';
@@ -20,7 +20,11 @@ const disk = (n: number) => n.toString(16).padStart(32, '0');
 /** Three pods that own everything; the disk of `b` is lost, and it is read again when `told` have answered as far as they say. */
 function blamedWhenTold(told: Readonly<Record<string, number>>): readonly string[] {
   const members = ['a', 'b', 'c'].map((name) => ({ name, zone: 'z', weight: 1 }));
-  const whole = found(SIP_KEY, { cluster: 'sim', vnodes: VNODES, replicas: 3, members }, [1, 2, 3].map(disk));
+  const whole = foundTopology(
+    SIP_KEY,
+    { cluster: 'sim', vnodes: VNODES, replicas: 3, members },
+    [1, 2, 3].map(disk),
+  );
   const refilling = withDisk(whole, 'b', disk(4));
   const ring = (topology: Topology) => new Ring(topology, SIP_KEY);
   const blamed: string[] = [];
@@ -53,7 +57,7 @@ function blamedWhenTold(told: Readonly<Record<string, number>>): readonly string
       ++nowMs,
     );
   });
-  fillings.follows(ring(refilling), ring(refilled(refilling, 'b')));
+  fillings.follows(ring(refilling), ring(markRefilled(refilling, 'b')));
   return blamed;
 }
 

@@ -58,7 +58,7 @@ export class Hints {
    */
   saidReady(pod: string, epoch: number, sinceMs: number): void {
     const ring = this.copies.topologies.of(pod);
-    if (ring?.topology.epoch !== epoch || ring.topology.move?.phase !== 'filling') return;
+    if (ring?.topology.epoch !== epoch || ring.topology.moveSchema?.phase !== 'filling') return;
     const leaves = ring.member(pod)?.state === 'leaving';
     for (const [name, { owed, covered }] of this.copies.diskOf(pod).hints) {
       if ((this.owesSinceMs.get(`${pod}/${name}`) ?? Number.POSITIVE_INFINITY) > sinceMs) continue;

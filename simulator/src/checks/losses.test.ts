@@ -2,8 +2,8 @@ import { must } from '@circlet/shared/assert.ts';
 import { emptyState } from '@circlet/shared/causality/key-state.ts';
 import { latin1 } from '@circlet/shared/codec/bytes.ts';
 import { sipKey } from '@circlet/shared/hash/siphash.ts';
-import { begun, finished, switched } from '@circlet/shared/placement/change.ts';
-import { found } from '@circlet/shared/ring/founding.ts';
+import { beginChange, finishChange, switchReads } from '@circlet/shared/placement/change.ts';
+import { foundTopology } from '@circlet/shared/ring/founding.ts';
 import { encodeTopology } from '@circlet/shared/ring/topology.ts';
 import { describe, expect, it } from 'vitest';
 import { keyNamed } from '../scenarios/story.ts';
@@ -45,10 +45,10 @@ function written(...holders: readonly string[]) {
   const members = ['a', 'b', 'c'].map((name) => ({ name, zone: 'z', weight: 1 }));
   const disks = [1, 2, 3].map((n) => n.toString(16).padStart(32, '0'));
   const whole = { cluster: 'sim', vnodes: 2, replicas: 3, members };
-  const founded = found(sipKey(new Uint8Array(16)), whole, disks);
+  const founded = foundTopology(sipKey(new Uint8Array(16)), whole, disks);
   copies.topologies.recorded('a', encodeTopology(founded));
   const by = { name: 'd', zone: 'z', weight: 1, disk: '9'.repeat(32) };
-  const filling = begun(founded, { kind: 'replace', name: 'c', isDead: false, by });
+  const filling = beginChange(founded, { kind: 'replace', name: 'c', isDead: false, by });
   const record = ledger.attempt({
     writeId: WRITE,
     name: 'w',
@@ -68,7 +68,7 @@ function written(...holders: readonly string[]) {
     take,
     /** The slot of c, to d. */
     move: (phase: 'filling' | 'switching') =>
-      copies.topologies.recorded('a', encodeTopology(phase === 'filling' ? filling : switched(filling))),
+      copies.topologies.recorded('a', encodeTopology(phase === 'filling' ? filling : switchReads(filling))),
     hint: (pod: string, owed: number) => copies.diskOf(pod).hints.set(NAME, { ...HELD, owed }),
     placement: new Placement(copies, losses, options),
     refills: new Refills(copies, losses, options),
@@ -80,7 +80,7 @@ function written(...holders: readonly string[]) {
     /** Of a coordinator that knows only of the founding, when c knows that d has its slot for good, or does not. */
     acknowledge: (isKnownToC: boolean) => {
       const ring = must(copies.topologies.newest, 'it is founded');
-      if (isKnownToC) copies.topologies.recorded('c', encodeTopology(finished(switched(filling))));
+      if (isKnownToC) copies.topologies.recorded('c', encodeTopology(finishChange(switchReads(filling))));
       new Placement(copies, losses, options).acknowledged(KEY, record, { any: 2, owners: 0 }, 0, [ring]);
     },
     lose: (pod: string) => losses.ofDisk(pod, () => void copies.diskOf(pod).rows.delete(NAME), false),

@@ -181,7 +181,7 @@ export class Losses {
     const after = this.copies.spreadOf(key);
     // Others may go by what a new owner said before its disk lost something, and read it as it is.
     const left = this.paired(ledger, key, after, (second) => this.isRecent(second, key));
-    const isFilling = this.copies.topologies.newest?.topology.move?.phase === 'filling';
+    const isFilling = this.copies.topologies.newest?.topology.moveSchema?.phase === 'filling';
     const whole = this.paired(ledger, key, after, () => isFilling);
     const { forgotten, shownBy } = this.votes(ledger, key, pod, isVoterStill);
     for (const record of ledger.writes) {

@@ -26,7 +26,7 @@ export class ReapRounds {
     if (next.lastReapEpoch !== last.lastReapEpoch) this.checkEqual(next);
     // Whoever is to own a key would have to have all of it too (I8): no round begins or ends while there is such a one.
     const begins = next.topology.reaping !== undefined && last.topology.reaping === undefined;
-    if ((begins || next.lastReapEpoch !== last.lastReapEpoch) && next.topology.move !== undefined)
+    if ((begins || next.lastReapEpoch !== last.lastReapEpoch) && next.topology.moveSchema !== undefined)
       this.options.blame('I8', 'a reap round while vnodes move');
     // What a backup brings is sorted before its pod is whole, and nobody is told of it before that.
     const isRefilled = next.topology.members.some(

@@ -36,5 +36,5 @@ export function after(afterMs: number, timer: StorageTimer): StorageEffect {
 }
 
 export function log(level: LogEvent['level'], event: string, fields: LogEvent['fields'] = {}): StorageEffect {
-  return { kind: 'notify', entry: { level, event, fields } };
+  return { kind: 'log', entry: { level, event, fields } };
 }

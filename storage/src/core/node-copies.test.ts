@@ -69,7 +69,7 @@ class HostedPod {
       },
       transaction: store,
       respond: () => undefined,
-      notice: () => undefined,
+      log: () => undefined,
       newBoot: () => 'anotherlife',
       isFatal: () => false,
       fatal: (error) => {

@@ -3,9 +3,9 @@ import type { Message, MessageOf } from '@circlet/shared/protocol/message.ts';
 import {
   configDigest,
   type FoundingConfig,
-  found,
+  foundTopology,
   rosterDigest,
-  sealed,
+  withSeal,
   UNSIGNED,
 } from '@circlet/shared/ring/founding.ts';
 import { decodeTopology, encodeTopology, type Topology } from '@circlet/shared/ring/topology.ts';
@@ -31,7 +31,7 @@ function presenceOf(
   { disk = diskOf(name), roster, key = DIGEST_KEY, config = CONFIG }: Said = {},
 ): MessageOf<'foundingRequest'>['presence'] {
   const digest = roster === undefined ? UNSIGNED : rosterDigest(key, config, roster);
-  return sealed(key, { config: configDigest(key, config), name, disk, roster: digest });
+  return withSeal(key, { config: configDigest(key, config), name, disk, roster: digest });
 }
 
 interface Said {
@@ -78,7 +78,7 @@ describe('three pods with empty stores', () => {
     const digests = new Set([...net.pods.values()].map(({ topology, epoch }) => `${epoch} ${topology}`));
     expect(digests.size).toBe(1);
     expect(net.pod('a').epoch).toBe(1);
-    expect(documentOf(net.pod('b'))).toEqual(found(DIGEST_KEY, CONFIG, DISKS));
+    expect(documentOf(net.pod('b'))).toEqual(foundTopology(DIGEST_KEY, CONFIG, DISKS));
     // Before the wait for peers is over: each has heard the others gossip.
     net.run(1500);
     expect(ready(net)).toEqual(['a true', 'b true', 'c true']);
@@ -161,7 +161,7 @@ describe('one pod that is the only initial member', () => {
     expect(epochs(net)).toEqual(['a 0']);
     net.run(700);
     expect([epochs(net), ready(net)]).toEqual([['a 1'], ['a true']]);
-    expect(documentOf(net.pod('a'))).toEqual(found(DIGEST_KEY, alone, [diskOf('a')]));
+    expect(documentOf(net.pod('a'))).toEqual(foundTopology(DIGEST_KEY, alone, [diskOf('a')]));
   });
 
   it('asks first whether there is a cluster', () => {
@@ -258,7 +258,7 @@ describe('a roster', () => {
     expect(a.epoch).toBe(0);
     expect(reasons(net, 'a')).toEqual(['warn: c: other disk', 'warn: c: other roster']);
     tell('c', { roster: DISKS });
-    expect([a.epoch, documentOf(a)]).toEqual([1, found(DIGEST_KEY, CONFIG, DISKS)]);
+    expect([a.epoch, documentOf(a)]).toEqual([1, foundTopology(DIGEST_KEY, CONFIG, DISKS)]);
   });
 
   // B signed with the disk that C had before. What it signed is not known here until A has signed too.
@@ -429,7 +429,7 @@ describe('a disk that changes while a cluster is founded', () => {
     net.run(3000);
     expect(ready(net).toSorted()).toEqual(['a true', 'b true', 'c true']);
     expect(documentOf(net.pod('a'))).toEqual(
-      found(DIGEST_KEY, CONFIG, [diskOf('a'), OTHER_DISK, diskOf('c')]),
+      foundTopology(DIGEST_KEY, CONFIG, [diskOf('a'), OTHER_DISK, diskOf('c')]),
     );
     expect(net.notices.filter(({ level }) => level === 'warn' || level === 'alarm')).toEqual([]);
   });

@@ -12,7 +12,7 @@ import {
 } from '@circlet/otel/traces/span.ts';
 import type { Tracer } from '@circlet/otel/traces/tracing.ts';
 import { latin1 } from '@circlet/shared/codec/bytes.ts';
-import type { HostObserver, TurnSeen } from '@circlet/shared/host/observer.ts';
+import type { HostObserver, CommitGroup } from '@circlet/shared/host/observer.ts';
 import type { FrameHeader } from '@circlet/shared/protocol/frame.ts';
 import type { Message, MessageOf } from '@circlet/shared/protocol/message.ts';
 import { type Attributes, SpanKind } from '@opentelemetry/api';
@@ -51,7 +51,7 @@ export class ReplicaTraces implements HostObserver<StorageEvent, StorageEffect> 
     return this.arrived.size > 0 || this.writers.size > 0 || this.owed.size > 0;
   }
 
-  traced(message: Message, span: MessageOf<'traced'>): void {
+  onTraced(message: Message, span: MessageOf<'traced'>): void {
     const parent = remoteParent(span);
     if (this.tracer.sampler.takes(parent.traceId, true))
       keep(this.arrived, message, { parent, atMs: performance.now() }, ARRIVED_MAX);
@@ -69,14 +69,14 @@ export class ReplicaTraces implements HostObserver<StorageEvent, StorageEffect> 
     this.underWay.clear();
   }
 
-  before(message: Message): MessageOf<'traced'> | undefined {
+  traceFor(message: Message): MessageOf<'traced'> | undefined {
     const span = this.leaving.size === 0 ? undefined : this.leaving.get(message);
     if (span === undefined) return undefined;
     this.leaving.delete(message);
     return { kind: 'traced', ...carried(span) };
   }
 
-  turned(turn: TurnSeen<StorageEvent, StorageEffect>): void {
+  onCommit(turn: CommitGroup<StorageEvent, StorageEffect>): void {
     if (this.arrived.size + this.owed.size + this.underWay.size > 0) this.heard(turn);
     if (this.leaving.size > 0) this.leaving.clear();
     if (this.writers.size + this.owed.size === 0) return;
@@ -84,7 +84,7 @@ export class ReplicaTraces implements HostObserver<StorageEvent, StorageEffect> 
       if (effect.kind === 'send' && effect.to.role === 'storage') this.sentOn(effect.to.name, effect.message);
   }
 
-  private heard(turn: TurnSeen<StorageEvent, StorageEffect>): void {
+  private heard(turn: CommitGroup<StorageEvent, StorageEffect>): void {
     for (const event of turn.events) {
       if (event.kind !== 'message') continue;
       const { from, message } = event;
@@ -99,7 +99,7 @@ export class ReplicaTraces implements HostObserver<StorageEvent, StorageEffect> 
   }
 
   private served(
-    turn: TurnSeen<StorageEvent, StorageEffect>,
+    turn: CommitGroup<StorageEvent, StorageEffect>,
     from: FrameHeader,
     message: Message,
     { parent, atMs }: Arrival,
@@ -127,7 +127,7 @@ export class ReplicaTraces implements HostObserver<StorageEvent, StorageEffect> 
     this.tracer.end(span, turn.committedMs);
   }
 
-  private committed({ events, handledMs, committedMs }: TurnSeen<unknown, unknown>, parent: Span): void {
+  private committed({ events, handledMs, committedMs }: CommitGroup<unknown, unknown>, parent: Span): void {
     const attributes: Attributes = {
       'db.system.name': this.engine,
       'db.operation.name': 'COMMIT',

@@ -91,7 +91,7 @@ export class Pair {
           owner.epoch = effect.epoch;
           owner.topology = effect.topology;
           break;
-        case 'notify':
+        case 'log':
           this.onNotice(owner, effect.entry);
           break;
         default:
@@ -131,7 +131,7 @@ export class Pair {
       replicas: 2,
       members: members.map((member) => ({ ...member, state: 'active' as const })),
       owners: placement.map((names) => names.map((name) => members.findIndex((of) => of.name === name))),
-      move: undefined,
+      moveSchema: undefined,
       reaping: undefined,
       reaped: undefined,
       lost: [],

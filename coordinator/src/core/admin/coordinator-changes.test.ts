@@ -101,7 +101,7 @@ it('answers what a member says, with the epoch that it is in, and says when it i
   } as const;
   hear('a', { ...told, status: 'planned' });
   expect(answers()).toEqual([]);
-  expect(effects.some((of) => of.kind === 'notify' && of.entry.event === 'unexpected_answer')).toBe(true);
+  expect(effects.some((of) => of.kind === 'log' && of.entry.event === 'unexpected_answer')).toBe(true);
   hear('a', { ...told, status: 'chosen' });
   expect(answers()).toMatchObject([{ kind: 'told', status: 'chosen', epoch: 9 }]);
 });

@@ -149,10 +149,10 @@ export class Membership {
     this.settle();
     if (from.topology === ours?.digest) {
       // Only a disk that its topology names is ready.
-      if (message.ready) this.census.heard(from.name, ours.topology.generation, ours.digest, step.nowMs);
+      if (message.ready) this.census.record(from.name, ours.topology.generation, ours.digest, step.nowMs);
     } else if (
       from.epoch > 0 &&
-      this.census.incarnationOf(from.name, from.topology, step.nowMs - TOLD_AGAIN_MS) === undefined
+      this.census.generationOf(from.name, from.topology, step.nowMs - TOLD_AGAIN_MS) === undefined
     ) {
       step.send(addressOf(from), { kind: 'topologyRequest' });
     }
@@ -169,7 +169,7 @@ export class Membership {
   told(from: FrameHeader, document: Uint8Array): boolean {
     const topology = decodeTopology(document);
     if (topology.cluster !== this.cluster) return false;
-    this.census.heard(from.name, topology.generation, from.topology, this.step.nowMs);
+    this.census.record(from.name, topology.generation, from.topology, this.step.nowMs);
     const before = this.ring;
     if (before !== undefined && !this.isToFollow(before.topology, topology)) return false;
     this.adopt(new Ring(topology, this.clusterKey), before);

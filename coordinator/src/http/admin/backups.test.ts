@@ -1,5 +1,5 @@
 import { backupsSchema } from '@circlet/api/backups.ts';
-import { begun } from '@circlet/shared/placement/change.ts';
+import { beginChange } from '@circlet/shared/placement/change.ts';
 import type { Topology } from '@circlet/shared/ring/topology.ts';
 import { describe, expect, it } from 'vitest';
 import { AdminTest } from '../../../testing/admin-app.ts';
@@ -64,7 +64,7 @@ describe('POST /v1/backups/{node}', () => {
   it('is 409 for a pod that is being refilled: its backup would lack most', async () => {
     const test = withBackups();
     const by = { name: 'node-9', disk: 'f'.repeat(32), zone: 'z', weight: 1 };
-    test.act(begun(ACTIVE, { kind: 'replace', name: 'node-1', by, isDead: true }));
+    test.act(beginChange(ACTIVE, { kind: 'replace', name: 'node-1', by, isDead: true }));
     test.cluster.status.set('node-9', { reachable: true, pulse: pulse({ backup: RUNNING }) });
     const problem = await problemOfResponse(await test.send('POST', '/v1/backups/node-9'));
     expect(problem.detail).toContain('is refilling');

@@ -1,7 +1,7 @@
 import { connect } from 'node:net';
 import { moveSchema, planSchema, progressSchema } from '@circlet/api/changes.ts';
 import { latin1 } from '@circlet/shared/codec/bytes.ts';
-import { begun, finished, switched, transfersOf } from '@circlet/shared/placement/change.ts';
+import { beginChange, finishChange, switchReads, transfersOf } from '@circlet/shared/placement/change.ts';
 import type { Topology } from '@circlet/shared/ring/topology.ts';
 import { describe, expect, it } from 'vitest';
 import { hintsFor } from '../../../testing/node-report.ts';
@@ -22,7 +22,7 @@ const OWNED: Topology = {
   members: TOPOLOGY.members.map((of) => ({ ...of, state: 'active' as const })),
 };
 const candidate = { name: 'node-5', disk: 'f'.repeat(32), zone: 'zone-5', weight: 1 };
-const JOINING = begun(OWNED, { kind: 'join', members: [candidate] });
+const JOINING = beginChange(OWNED, { kind: 'join', members: [candidate] });
 
 describe('POST /v1/changes', () => {
   it('shows what would move, with a digest to commit it by', async () => {
@@ -51,7 +51,7 @@ describe('POST /v1/changes', () => {
       hintsFor('node-3', { keys: 1, bytes: 50 }),
     ];
     test.cluster.status.set('node-1', { reachable: false, pulse: pulse({ hintsHeld }) });
-    const document = begun(OWNED, { kind: 'replace', name: 'node-1', by: candidate, isDead: true });
+    const document = beginChange(OWNED, { kind: 'replace', name: 'node-1', by: candidate, isDead: true });
     test.answers.push(told('planned', { digest: DIGEST, document }));
     const answer = await test.send('POST', '/v1/changes', { verb: 'replace', names: ['node-1', 'node-5'] });
     expect(await answer.json()).toMatchObject({ givenUp: [{ node: 'node-1', keys: 4, bytes: 350 }] });
@@ -179,7 +179,7 @@ describe('nobody answers', () => {
 });
 
 describe('a replacement that takes hints along', () => {
-  const document = begun(OWNED, { kind: 'replace', name: 'node-1', by: candidate, isDead: true });
+  const document = beginChange(OWNED, { kind: 'replace', name: 'node-1', by: candidate, isDead: true });
   const REPLACE = { verb: 'replace', names: ['node-1', 'node-5'] };
   const planned = told('planned', { digest: DIGEST, document });
   const commit = (test: AdminTest, change: object) => test.send('POST', `/v1/changes/${HEX}`, change);
@@ -283,7 +283,7 @@ describe('GET /v1/changes', () => {
     const filling = await show(test);
     expect(filling.nodes).toEqual([{ name: 'node-5', status: 'alive', left: 3, of: 9, bytes: 77 }]);
     expect(filling.waitsFor).toEqual([]);
-    test.act(switched(JOINING));
+    test.act(switchReads(JOINING));
     expect(await show(test)).toEqual({ ...filling, epoch: 5, phase: 'switching' });
   });
 
@@ -304,18 +304,18 @@ describe('GET /v1/changes', () => {
       disk: n.repeat(32),
       zone: `zone-${n}`,
     }));
-    const filling = begun(OWNED, { kind: 'join', members: comers });
+    const filling = beginChange(OWNED, { kind: 'join', members: comers });
     test.act(filling);
     const { transfers, later } = await show(test);
     const vnodes = transfers.reduce((sum, each) => sum + each.vnodes, 0);
     expect(vnodes).toBe(transfersOf(filling).length);
     expect(later).toBeGreaterThan(0);
-    expect(transfersOf(finished(switched(filling)))).toHaveLength(later);
+    expect(transfersOf(finishChange(switchReads(filling)))).toHaveLength(later);
   });
 
   it('shows who takes the place of a dead member', async () => {
     const test = new AdminTest();
-    test.act(begun(OWNED, { kind: 'replace', name: 'node-1', by: candidate, isDead: true }));
+    test.act(beginChange(OWNED, { kind: 'replace', name: 'node-1', by: candidate, isDead: true }));
     expect(await show(test)).toMatchObject({
       phase: 'refilling',
       transfers: [{ from: null, to: 'node-5', vnodes: 6, bytes: 1_000 }],
@@ -334,7 +334,7 @@ describe('estimates', () => {
   it('of one more copy come from any owner that has said how much it has', () => {
     const members = OWNED.members.slice(0, 2);
     const two: Topology = { ...OWNED, members, owners: OWNED.owners.map(() => [0, 1]) };
-    const third = begun(two, { kind: 'join', members: [candidate] });
+    const third = beginChange(two, { kind: 'join', members: [candidate] });
     expect(transferFigures(third, (name) => (name === 'node-2' ? 800 : undefined))).toEqual([
       { from: null, to: 'node-5', vnodes: 8, bytes: 800 },
     ]);

@@ -62,9 +62,9 @@ export class ChangeRequests {
   move(): Reply {
     const { cluster } = this.port;
     const ring = ringOf(cluster);
-    const { epoch, move, members } = ring.topology;
+    const { epoch, moveSchema, members } = ring.topology;
     const isRefilling = members.some(({ state }) => state === 'refilling');
-    const phase = move?.phase ?? (isRefilling ? 'refilling' : null);
+    const phase = moveSchema?.phase ?? (isRefilling ? 'refilling' : null);
     const transfers = transferFigures(ring.topology, this.bytesOf);
     const receivers = [...new Set(transfers.map(({ to }) => to))];
     return freshReply(200, {
@@ -73,7 +73,7 @@ export class ChangeRequests {
       waitsFor: this.away(members),
       full: receivers.filter((name) => cluster.node(name).pulse?.writable === false),
       transfers,
-      later: move?.later.flat().filter((index) => index !== NO_NODE).length ?? 0,
+      later: moveSchema?.later.flat().filter((index) => index !== NO_NODE).length ?? 0,
       nodes: receivers.map((name) => {
         const filling = cluster.node(name).pulse?.filling;
         return {

@@ -44,11 +44,11 @@ function copiesOf(topology: Topology): readonly Copy[] {
 
 /** Of each vnode. */
 function ownersBefore(topology: Topology): readonly (readonly string[])[] {
-  const { move, members } = topology;
+  const { moveSchema, members } = topology;
   const now = namesOf(topology);
-  if (move?.phase !== 'switching') return now;
+  if (moveSchema?.phase !== 'switching') return now;
   return now.map((names, vnode) =>
-    names.map((name, slot) => members[move.transitionReplicas[vnode]?.[slot] ?? NO_NODE]?.name ?? name),
+    names.map((name, slot) => members[moveSchema.transitionReplicas[vnode]?.[slot] ?? NO_NODE]?.name ?? name),
   );
 }
 

@@ -1,5 +1,5 @@
 import { clusterSchema, locationSchema, nodesSchema, ringSchema } from '@circlet/api/cluster.ts';
-import { switched } from '@circlet/shared/placement/change.ts';
+import { switchReads } from '@circlet/shared/placement/change.ts';
 import { positionHex, positionOf, vnodeOf } from '@circlet/shared/ring/position.ts';
 import { NO_NODE, Ring, type Topology } from '@circlet/shared/ring/topology.ts';
 import { describe, expect, it } from 'vitest';
@@ -23,7 +23,7 @@ async function nodes(test: TestApp) {
 /** node-4 leaves: whoever is no owner yet gets its slot, the last. */
 const LEAVING: Topology = {
   ...TOPOLOGY,
-  move: {
+  moveSchema: {
     phase: 'filling',
     since: 2,
     transitionReplicas: TOPOLOGY.owners.map((_, vnode) => [
@@ -220,7 +220,7 @@ describe('GET /v1/cluster/ring', () => {
       'node-1 node-2 node-4 + node-3',
       'node-1 node-2 node-3 +',
     ]);
-    expect(await moving(testWith(switched(LEAVING)))).toEqual([
+    expect(await moving(testWith(switchReads(LEAVING)))).toEqual([
       'node-2 node-3 node-1 +',
       'node-1 node-3 node-2 +',
       'node-1 node-2 node-3 +',
@@ -262,7 +262,7 @@ describe('GET /v1/cluster/locate', () => {
       'node-4 primary',
       'node-1 pending',
     ]);
-    expect(await roles(testWith(switched(LEAVING)))).toEqual([
+    expect(await roles(testWith(switchReads(LEAVING)))).toEqual([
       'node-2 primary',
       'node-3 primary',
       'node-1 primary',

@@ -98,7 +98,7 @@ function ringJson(ring: Ring): RingLayout {
 
 /** Owners to be. Later in a move the seconds are owners that were: still written, and on their way out. */
 function pendingOf(ring: Ring, vnode: number): string[] {
-  if (ring.topology.move?.phase !== 'filling') return [];
+  if (ring.topology.moveSchema?.phase !== 'filling') return [];
   return ring.transitionReplicas(vnode).filter((name) => name !== undefined);
 }
 

@@ -5,13 +5,13 @@ import type { SipKey } from '@circlet/shared/hash/siphash.ts';
 import {
   configDigest,
   type FoundingConfig,
-  found,
-  isGenuine,
+  foundTopology,
+  hasValidSeal,
   type Presence,
   type Roster,
   rosterDigest,
   rosterSchema,
-  sealed,
+  withSeal,
   UNSIGNED,
 } from '@circlet/shared/ring/founding.ts';
 import type { Topology } from '@circlet/shared/ring/topology.ts';
@@ -59,7 +59,7 @@ export class Founding {
    */
   get presence(): Presence {
     const { configDigest: config, self: name, signed } = this;
-    return sealed(this.key, { config, name, disk: this.store.disk, roster: signed?.digest ?? UNSIGNED });
+    return withSeal(this.key, { config, name, disk: this.store.disk, roster: signed?.digest ?? UNSIGNED });
   }
 
   /** Handles another founder's announcement. The caller logs any result but `taken` as a warning. */
@@ -67,7 +67,7 @@ export class Founding {
     from: string,
     presence: Presence,
   ): 'taken' | 'forged' | 'other configuration' | 'other disk' | 'other roster' {
-    if (presence.name !== from || !isGenuine(this.key, presence)) return 'forged';
+    if (presence.name !== from || !hasValidSeal(this.key, presence)) return 'forged';
     if (presence.config !== this.configDigest) return 'other configuration';
     if (this.signed === undefined) {
       this.disks.set(from, presence.disk);
@@ -85,7 +85,7 @@ export class Founding {
     const { signed } = this;
     if (signed === undefined || this.config.members.some(({ name }) => !this.signers.has(name)))
       return undefined;
-    return found(this.key, this.config, signed.roster);
+    return foundTopology(this.key, this.config, signed.roster);
   }
 
   private signIfAllPresent(): void {

@@ -45,7 +45,7 @@ export class SplitBrainGuard {
   onSameTopology(name: string, { now }: Step): void {
     const { ring, rival } = this;
     if (ring === undefined) return;
-    this.sightings.heard(name, ring.topology.generation, ring.digest, now.monoMs);
+    this.sightings.record(name, ring.topology.generation, ring.digest, now.monoMs);
     if (rival !== undefined && !this.isOutnumberedBy(rival)) this.rival = undefined;
   }
 
@@ -62,7 +62,7 @@ export class SplitBrainGuard {
    * ignored.
    */
   isOfOtherGeneration({ name, topology }: FrameHeader, { now }: Step): boolean {
-    const generation = this.sightings.incarnationOf(name, topology, now.monoMs - RECENT_MS);
+    const generation = this.sightings.generationOf(name, topology, now.monoMs - RECENT_MS);
     return generation !== undefined && generation !== this.ring?.topology.generation;
   }
 
@@ -71,9 +71,9 @@ export class SplitBrainGuard {
    * ours.
    */
   onOtherGeneration(step: Step, { name, topology: digest }: FrameHeader, topology: Topology): boolean {
-    if (this.sightings.incarnationOf(name, digest, Number.NEGATIVE_INFINITY) === undefined)
+    if (this.sightings.generationOf(name, digest, Number.NEGATIVE_INFINITY) === undefined)
       step.effects.push(log('warn', 'topology_of_another_cluster', { from: name }));
-    this.sightings.heard(name, topology.generation, digest, step.now.monoMs);
+    this.sightings.record(name, topology.generation, digest, step.now.monoMs);
     return this.isOutnumberedBy(topology);
   }
 

@@ -6,7 +6,7 @@ import { decodeState, encodeState } from '@circlet/shared/causality/state-codec.
 import type { HintPage } from '@circlet/shared/protocol/hint.ts';
 import { STATE_PART_BYTES_MAX } from '@circlet/shared/protocol/limits.ts';
 import type { FullKey } from '@circlet/shared/ring/key.ts';
-import { begun, cancelled, finished, switched } from '@circlet/shared/placement/change.ts';
+import { beginChange, cancelChange, finishChange, switchReads } from '@circlet/shared/placement/change.ts';
 import { Ring, type Topology } from '@circlet/shared/ring/topology.ts';
 import * as fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
@@ -92,7 +92,7 @@ class Holder {
 }
 
 /** Everything that a has goes to g. */
-const FILLING = begun(RING.topology, {
+const FILLING = beginChange(RING.topology, {
   kind: 'replace',
   name: 'a',
   by: { name: 'g', disk: diskOf('g'), zone: 'z', weight: 1 },
@@ -301,7 +301,7 @@ it('a move waits for what its new owner holds for others, and not for what is ow
   const holds = (owed: number, self: string) => {
     const holder = new Holder();
     holder.take(at, owed);
-    holder.adopt(new Ring(switched(FILLING), DIGEST_KEY));
+    holder.adopt(new Ring(switchReads(FILLING), DIGEST_KEY));
     return holder.ledger.blocksMove(self);
   };
   // The old owner may have no room for it, and gets some by this very move.
@@ -325,7 +325,7 @@ describe('a restart', () => {
   // @rule 6
   it('finds the same sums as before, whatever was taken, delivered, given up or damaged, and whoever the owners became', () => {
     const targets = ['a', 'b', 'c', 'g'] as const;
-    const later = [FILLING, switched(FILLING), finished(switched(FILLING))];
+    const later = [FILLING, switchReads(FILLING), finishChange(switchReads(FILLING))];
     const rings = [RING, ...later.map((topology) => new Ring(topology, DIGEST_KEY))];
     const step = fc.oneof(
       {
@@ -405,7 +405,7 @@ describe('a hint for a slot that moves (rule 10)', () => {
     const { digest } = holder.take(key, slot);
     holder.adopt(ringIn(FILLING));
     expect(owedTo(holder)).toEqual([1, 1]);
-    holder.adopt(ringIn(finished(switched(FILLING))));
+    holder.adopt(ringIn(finishChange(switchReads(FILLING))));
     expect(owedTo(holder)).toEqual([0, 1]);
     holder.discharge('g', key, digest);
     expect(holder.ledger.held).toBe(0);
@@ -415,7 +415,7 @@ describe('a hint for a slot that moves (rule 10)', () => {
     const holder = new Holder(undefined, ringIn(FILLING));
     const { digest } = holder.take(key, slot);
     holder.discharge('g', key, digest);
-    const without = cancelled(FILLING);
+    const without = cancelChange(FILLING);
     holder.adopt(ringIn({ ...FILLING, epoch: without.epoch + 1 }));
     expect(owedTo(holder)).toEqual([1, 1]);
     holder.discharge('a', key, digest);

@@ -1,4 +1,4 @@
-import { cancelled, finished, switched } from '@circlet/shared/placement/change.ts';
+import { cancelChange, finishChange, switchReads } from '@circlet/shared/placement/change.ts';
 import { decodeTopology, Ring, type Topology } from '@circlet/shared/ring/topology.ts';
 import { expect, it } from 'vitest';
 import { DIGEST_KEY } from '../../../testing/one-key.ts';
@@ -23,8 +23,8 @@ function begunLeave() {
 it('a change that was chosen is chosen however often it is committed, also when it is done', () => {
   const { adopt, begun, commit } = begunLeave();
   expect(commit().status).toBe('chosen');
-  adopt(switched(begun));
-  adopt(finished(switched(begun)));
+  adopt(switchReads(begun));
+  adopt(finishChange(switchReads(begun)));
   expect(commit().status).toBe('chosen');
 });
 
@@ -43,6 +43,6 @@ it.each([
 
 it('a change that was cancelled is refused when it is committed again: it is not what the cluster does', () => {
   const { adopt, begun, commit } = begunLeave();
-  adopt(cancelled(begun));
+  adopt(cancelChange(begun));
   expect(commit()).toMatchObject({ status: 'refused', reason: expect.stringMatching(/cancelled/) });
 });

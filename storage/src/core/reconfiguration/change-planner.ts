@@ -5,9 +5,9 @@ import type { ChangeAsk, ChangeTold } from '@circlet/shared/protocol/change.ts';
 import type { MessageOf } from '@circlet/shared/protocol/message.ts';
 import { NODES_MAX } from '@circlet/shared/protocol/limits.ts';
 import {
-  begun,
+  beginChange,
   type Candidate,
-  cancelled,
+  cancelChange,
   type Change,
   ChangeRefused,
 } from '@circlet/shared/placement/change.ts';
@@ -71,11 +71,12 @@ export class ChangePlanner {
     // The first member to get a zone would be alone in it, and would be given a copy of everything.
     const unplaced = topology.members.filter(({ zone }) => zone === ZONE_UNKNOWN);
     const areZonesKnown = unplaced.length < topology.members.length || existing.length === unplaced.length;
-    if (existing.length > 0 && areZonesKnown) return begun(topology, { kind: 'zones', of: existing });
+    if (existing.length > 0 && areZonesKnown)
+      return beginChange(topology, { kind: 'zones', members: existing });
     const newcomers = members
       .filter((each) => !existing.includes(each))
       .map((each) => (areZonesKnown ? each : { ...each, zone: ZONE_UNKNOWN }));
-    return newcomers.length === 0 ? undefined : begun(topology, { kind: 'join', members: newcomers });
+    return newcomers.length === 0 ? undefined : beginChange(topology, { kind: 'join', members: newcomers });
   }
 
   /**
@@ -120,20 +121,23 @@ export class ChangePlanner {
     const { verb, names, weight } = request;
     switch (verb) {
       case 'cancel':
-        return cancelled(topology);
+        return cancelChange(topology);
       case 'join':
-        return begun(topology, { kind: 'join', members: names.map((name) => this.candidate(name, nowMs)) });
+        return beginChange(topology, {
+          kind: 'join',
+          members: names.map((name) => this.candidate(name, nowMs)),
+        });
       case 'leave':
         checkUp(names, status);
-        return begun(topology, { kind: 'leave', names });
+        return beginChange(topology, { kind: 'leave', names });
       case 'weight': {
         const [name] = names;
         if (name === undefined || names.length !== 1)
           throw new ChangeRefused('name one member and its weight');
-        return begun(topology, { kind: 'weight', name, weight });
+        return beginChange(topology, { kind: 'weight', name, weight });
       }
       case 'replace':
-        return begun(topology, this.replacement(names, nowMs, status));
+        return beginChange(topology, this.replacement(names, nowMs, status));
       default:
         return unreachable(verb);
     }
@@ -174,9 +178,9 @@ interface AdoptedTopology {
  * Returns the move that `after` cancelled. Only a cancelled move ends directly after filling; after missed
  * epochs it is unknown.
  */
-function cancelledMove(before: Topology | undefined, after: Topology): Topology['move'] {
-  const isOver = before?.move?.phase === 'filling' && after.move === undefined;
-  return isOver && after.epoch === before.epoch + 1 ? before.move : undefined;
+function cancelledMove(before: Topology | undefined, after: Topology): Topology['moveSchema'] {
+  const isOver = before?.moveSchema?.phase === 'filling' && after.moveSchema === undefined;
+  return isOver && after.epoch === before.epoch + 1 ? before.moveSchema : undefined;
 }
 
 type StatusOf = (name: string) => Liveness | undefined;

@@ -7,7 +7,7 @@ import { addressOf, type FrameHeader } from '@circlet/shared/protocol/frame.ts';
 import type { EpochMessage } from '@circlet/shared/protocol/paxos.ts';
 import type { Message, MessageOf } from '@circlet/shared/protocol/message.ts';
 import type { RefillAsk } from '@circlet/shared/protocol/refill.ts';
-import { begun, ChangeRefused, refilled, withDisk } from '@circlet/shared/placement/change.ts';
+import { beginChange, ChangeRefused, markRefilled, withDisk } from '@circlet/shared/placement/change.ts';
 import type { Member, Ring, Topology } from '@circlet/shared/ring/topology.ts';
 import type { Trees } from '../anti-entropy/trees.ts';
 import { log, send, toPeer, type Step } from '../effects.ts';
@@ -174,7 +174,7 @@ export class Reconfiguration {
     const isFree = choice.proposal !== 'running';
     if (this.self?.state === 'refilling' && isFilled && isFree) {
       step.effects.push(log('info', 'refilled'));
-      return this.put(step, refilled(ring.topology, this.options.name));
+      return this.put(step, markRefilled(ring.topology, this.options.name));
     }
     const isFreeOfHints =
       this.ownHints?.isDone !== false &&
@@ -286,7 +286,7 @@ export class Reconfiguration {
   leave(step: Step): Topology | undefined {
     const { ring, choice } = this;
     if (ring === undefined || !this.isMember || choice.proposal === 'running') return undefined;
-    return this.put(step, begun(ring.topology, { kind: 'leave', names: [this.options.name] }));
+    return this.put(step, beginChange(ring.topology, { kind: 'leave', names: [this.options.name] }));
   }
 
   private get self(): Member | undefined {
