@@ -154,8 +154,8 @@ async function start(
       const replica = named(name);
       replica.start();
       await until(`${name} to be ready`, () => {
-        const { reachable, pulse } = pod.cluster.node(name);
-        return replica.isUp && (!replica.isMember || (reachable && pulse?.ready === true));
+        const { reachable, lastReport } = pod.cluster.node(name);
+        return replica.isUp && (!replica.isMember || (reachable && lastReport?.ready === true));
       });
       await until(`${name} to receive its hints`, () => !replicas.some((other) => other.holdsHintsFor(name)));
     },

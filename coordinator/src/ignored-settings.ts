@@ -5,6 +5,10 @@ import { URL_START } from './auth/url-start.ts';
 import { existsSync } from './node/builtins.ts';
 import { coordinatorOptions } from './options.ts';
 
+/**
+ * Returns the settings that were given but have no effect, so that the process can warn about them at
+ * startup.
+ */
 export function ignoredAtStart(
   options: OptionValues<typeof coordinatorOptions>,
   given: Given<typeof coordinatorOptions>,
@@ -24,7 +28,7 @@ export function ignoredAtStart(
       ...ignoredOf(given, ['oidcAudience', 'oidcRolesClaim'], 'without --oidc-issuer no JWT is accepted'),
     );
   } else if (!URL_START.test(options.oidcJwks) && !existsSync(options.oidcJwks)) {
-    ignored.push(...ignoredOf(given, ['oidcJwks'], 'there is no such file: JWTs get 503 until there is'));
+    ignored.push(...ignoredOf(given, ['oidcJwks'], 'the file does not exist: JWTs get 503 until it does'));
   }
   return ignored;
 }

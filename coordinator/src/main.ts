@@ -29,11 +29,11 @@ import type { Tls } from './node/server.ts';
 import { serveAdmin, serveApi } from './serve.ts';
 import { VERSION } from './version.ts';
 
-/** The coordinator process: options, bus, pod, HTTP, signals. */
+/** The coordinator process: reads the options, connects to NATS, serves HTTP, and stops on a signal. */
 const STOP_WITHIN_MS = 20_000;
-/** What a collector that does not answer may cost a stop. */
+/** The longest that an unresponsive trace collector may delay shutdown. */
 const LAST_SPANS_MS = 1_000;
-/** Requests under way when we are told to stop have their default timeout to finish. */
+/** How long requests in flight get to finish at shutdown: the default request timeout. */
 const DRAIN_MS = 5_000;
 
 async function main(): Promise<void> {
@@ -44,10 +44,10 @@ async function main(): Promise<void> {
   exitOnSignal();
   const options = readOptions(coordinatorOptions, process.argv.slice(2), process.env);
   const credentials = natsCredentials(options);
-  const isGuarded = options.accessFile !== '';
-  if (!isGuarded && !options.insecureDev) throw new OptionError(NO_ACCESS_FILE);
+  const requiresAuth = options.accessFile !== '';
+  if (!requiresAuth && !options.insecureDev) throw new OptionError(NO_ACCESS_FILE);
   const adminAt = adminAddress(options.adminListen);
-  if (!isGuarded) {
+  if (!requiresAuth) {
     checkLoopback('host', options.host);
     if (adminAt !== undefined) checkLoopback('admin-listen', adminAt.host);
   }
@@ -56,9 +56,9 @@ async function main(): Promise<void> {
   const logger = createLogger({ role: 'coordinator', name: options.name, level: options.logLevel });
   const telemetry = new Telemetry();
   const floods = new LogFloods(() => performance.now());
-  const notice = (noticed: Parameters<typeof logNotice>[1]) => {
-    telemetry.count(noticed);
-    logNotice(logger, floods.thinned(noticed));
+  const notice = (event: Parameters<typeof logNotice>[1]) => {
+    telemetry.count(event);
+    logNotice(logger, floods.thinned(event));
   };
   const given = givenOptions(coordinatorOptions, process.argv.slice(2), process.env);
   for (const ignored of ignoredAtStart(options, given, process.env)) notice(ignoredNotice(ignored));
@@ -94,10 +94,10 @@ async function main(): Promise<void> {
     const { offsetMs } = clock;
     return offsetMs === undefined ? [] : [{ name: 'circlet.clock.offset', value: offsetMs / 1000 }];
   });
-  telemetry.observe(() => pod.readings);
-  const guard = isGuarded ? await guardedBy(options, notice) : undefined;
+  telemetry.observe(() => pod.metrics);
+  const auth = requiresAuth ? await setUpAuth(options, notice) : undefined;
   const api = await serveApi({
-    gate: guard?.gate,
+    gate: auth?.gate,
     tls,
     pod,
     secrets,
@@ -109,7 +109,7 @@ async function main(): Promise<void> {
     notice,
   });
   const admin =
-    adminAt === undefined ? undefined : await serveAdmin({ pod, ...adminAt, notice, gate: guard?.gate, tls });
+    adminAt === undefined ? undefined : await serveAdmin({ pod, ...adminAt, notice, gate: auth?.gate, tls });
   telemetry.observe(() => [{ name: 'circlet.ready', value: isHealthy(api.health.ready()) ? 1 : 0 }]);
   const health = await serveHealth(api.health, telemetry, options.metricsHost, options.metricsPort);
   tuneHeap();
@@ -120,26 +120,26 @@ async function main(): Promise<void> {
     await Promise.all([transport.close(), modules.close()]);
     await sendLastSpans(LAST_SPANS_MS);
     health.close();
-    guard?.close();
+    auth?.close();
     logger.info('stopped');
   }, STOP_WITHIN_MS);
-  // A NATS server that comes up later and refuses the pod ends it too.
+  // Also exit if a NATS server that starts later rejects this pod.
   await transport.reached;
 }
 
 const NO_ACCESS_FILE =
-  '--access-file is needed: it says who may do what. To run without credentials, on loopback only, give --insecure-dev';
+  '--access-file is needed: it defines the clients and their rights. To run without credentials, on loopback only, give --insecure-dev';
 
 type Options = OptionValues<typeof coordinatorOptions>;
 
-async function guardedBy(
+async function setUpAuth(
   options: Options,
   log: (notice: LogEvent) => void,
 ): Promise<{ readonly gate: Gate; close(): void }> {
   const { oidcIssuer, oidcAudience, oidcRolesClaim, oidcJwks: jwks } = options;
   if (jwks !== '' && oidcIssuer === '') throw new OptionError('--oidc-jwks needs --oidc-issuer');
   const provider = { issuer: oidcIssuer, audience: oidcAudience, rolesClaim: oidcRolesClaim, jwks, log };
-  // Only a coordinator that takes JWTs loads jose.
+  // Load jose only if this coordinator accepts JWTs.
   const issuer = oidcIssuer === '' ? undefined : new (await import('./auth/issuer.ts')).Oidc(provider);
   const gate = new Gate({ monotonicMs: () => performance.now(), wallClockMs: Date.now, issuer });
   const watch = watchAccess(options.accessFile, log, (access) => gate.adopt(access));

@@ -92,7 +92,9 @@ export const coordinatorOptions = {
   }),
 } as const;
 
-/** Browsers send one spelling of an origin, so any other could never match. */
+/**
+ * Validates a CORS origin. Browsers send only the canonical form, so any other spelling would never match.
+ */
 function checkedOrigin(origin: string): string {
   const url = URL.parse(origin);
   if (url !== null && origin === `${url.protocol}//${url.host}` && !origin.includes('*')) return origin;
@@ -106,7 +108,7 @@ export interface ListenAddress {
   readonly port: number;
 }
 
-/** Where the admin listener is to be, if anywhere. Throws {@link OptionError}. */
+/** Parses the admin listener's address, or returns undefined for `none`. Throws {@link OptionError}. */
 export function adminAddress(adminListen: string): ListenAddress | undefined {
   if (adminListen === 'none') return undefined;
   const colon = adminListen.lastIndexOf(':');
@@ -116,7 +118,10 @@ export function adminAddress(adminListen: string): ListenAddress | undefined {
   return { host, port };
 }
 
-/** Throws {@link OptionError} unless it is on this machine alone: nobody has to show who they are. */
+/**
+ * Throws {@link OptionError} unless the host is loopback. A listener without authentication must not be
+ * reachable from other machines.
+ */
 export function checkLoopback(option: string, host: string): void {
   if (!LOOPBACK.test(host))
     throw new OptionError(`--${option}: without credentials only loopback is allowed, not "${host}"`);

@@ -7,12 +7,12 @@ import { encodeTopology } from '@circlet/shared/ring/topology.ts';
 import { afterEach, expect, it, vi } from 'vitest';
 import { TOPOLOGY } from '../testing/scripted-env.ts';
 import { pulse } from '../testing/memory-port.ts';
-import { hostStandIn, podOn, type StandIn } from '../testing/pod.ts';
+import { hostFakeNode, podOn, type FakeNode } from '../testing/pod.ts';
 
 const document = encodeTopology(TOPOLOGY);
 
 /** A member that answers echoes, and questions about changes if it does not break on them. */
-class Member implements StandIn {
+class Member implements FakeNode {
   readonly mutations = 0;
   readonly asked: MessageOf<'changeRequest'>[] = [];
 
@@ -51,7 +51,7 @@ afterEach(() => {
 it('carries what operators ask to a member and its answer back, over the bus', async () => {
   const bus = new MemoryBus();
   const member = new Member();
-  const host = hostStandIn(bus, 'b', member);
+  const host = hostFakeNode(bus, 'b', member);
   const pod = podOn(bus);
   cleanups.push(
     () => pod.stop(),
@@ -59,7 +59,7 @@ it('carries what operators ask to a member and its answer back, over the bus', a
   );
   const change = { verb: 'weight', names: ['a'], weight: 2 } as const;
   expect(await pod.change(change, undefined)).toEqual({ kind: 'untold', why: 'not_ready' });
-  await vi.waitFor(() => expect(pod.cluster.node('b').pulse).toBeDefined(), 5_000);
+  await vi.waitFor(() => expect(pod.cluster.node('b').lastReport).toBeDefined(), 5_000);
   const loss = { holder: 'b', target: 'a', look: undefined };
   expect(await pod.discardHints(loss)).toMatchObject({ kind: 'loss', status: 'shown', keys: 1 });
   expect(await pod.discardHints({ ...loss, holder: 'c' })).toEqual({ kind: 'untold', why: 'unreachable' });

@@ -3,9 +3,9 @@ import { addressOf } from '@circlet/shared/protocol/frame.ts';
 import type { Message } from '@circlet/shared/protocol/message.ts';
 import { encodeTopology } from '@circlet/shared/ring/topology.ts';
 import { expect, it, onTestFinished, vi } from 'vitest';
-import { pulse } from '../testing/node-report.ts';
+import { nodeReport } from '../testing/node-report.ts';
 import { KEY, OWNERS, QUORUM, TOPOLOGY } from '../testing/scripted-env.ts';
-import { hostStandIn, podOn } from '../testing/pod.ts';
+import { hostFakeNode, podOn } from '../testing/pod.ts';
 
 /** A coordinator that takes 10 requests and 1,000 bytes, and owners that reply to each read as `reply` says. */
 async function rig(reply: (id: number) => Message | undefined) {
@@ -16,11 +16,11 @@ async function rig(reply: (id: number) => Message | undefined) {
     if (message.kind === 'topologyRequest')
       return { kind: 'topologyResponse', document: encodeTopology(TOPOLOGY) };
     if (message.kind === 'heartbeat')
-      return { kind: 'heartbeatAck', ...pulse({ sentMs: message.sentMs, monoMs }) };
+      return { kind: 'heartbeatAck', ...nodeReport({ sentMs: message.sentMs, monoMs }) };
     return message.kind === 'read' ? reply(message.id) : undefined;
   };
   const hosts = OWNERS.map((name) =>
-    hostStandIn(bus, name, {
+    hostFakeNode(bus, name, {
       mutations: 0,
       handle: (event, now) => {
         if (event.kind !== 'message') return [];
@@ -43,7 +43,7 @@ it('a request beyond --requests-max is refused without waiting for a turn of the
   const { pod, get } = await rig(() => undefined);
   for (let i = 0; i < 10; i++) void get();
   expect(await get()).toMatchObject(OVERLOADED);
-  const active = pod.readings.find(({ name }) => name === 'circlet.request.active');
+  const active = pod.metrics.find(({ name }) => name === 'circlet.request.active');
   expect(active?.value).toBe(0);
 });
 

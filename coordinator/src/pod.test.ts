@@ -3,13 +3,13 @@ import type { HostEffect, HostEvent } from '@circlet/shared/host/host.ts';
 import { addressOf } from '@circlet/shared/protocol/frame.ts';
 import { encodeTopology, type Topology } from '@circlet/shared/ring/topology.ts';
 import { expect, it, onTestFinished, vi } from 'vitest';
-import { pulse } from '../testing/node-report.ts';
+import { nodeReport } from '../testing/node-report.ts';
 import { KEY, OWNERS, QUORUM, TOPOLOGY } from '../testing/scripted-env.ts';
 import { objectParams } from './http/parse/quorum-params.ts';
-import { hostStandIn, podOn, type StandIn } from '../testing/pod.ts';
+import { hostFakeNode, podOn, type FakeNode } from '../testing/pod.ts';
 
 /** All that a storage pod says here is the topology, to whoever asks. */
-class Teller implements StandIn {
+class Teller implements FakeNode {
   readonly mutations = 0;
   private readonly topology: Topology;
 
@@ -28,7 +28,7 @@ class Teller implements StandIn {
 it('a quorum is one of the configured N, also while there are fewer members (rule 24)', async () => {
   const bus = new MemoryBus();
   const members = TOPOLOGY.members.slice(0, 2);
-  const teller = hostStandIn(bus, 'a', new Teller({ ...TOPOLOGY, replicas: 5, members, owners: [[0, 1]] }));
+  const teller = hostFakeNode(bus, 'a', new Teller({ ...TOPOLOGY, replicas: 5, members, owners: [[0, 1]] }));
   const pod = podOn(bus);
   await vi.waitFor(() => expect(pod.cluster.ring?.topology.members).toHaveLength(2), 5_000);
   expect(pod.cluster.replicas).toBe(5);
@@ -42,19 +42,19 @@ it('an explanation says who was passed over, though that one is back by the end 
   const teller = new Teller(TOPOLOGY);
   let isAsked = false;
   const hosts = OWNERS.map((name) =>
-    hostStandIn(bus, name, {
+    hostFakeNode(bus, name, {
       mutations: 0,
       handle: (event, now) => {
         if (event.kind !== 'message' || event.message.kind !== 'heartbeat') return teller.handle(event);
         const ready = name === 'c' ? isAsked : !isAsked;
-        const said = pulse({ sentMs: event.message.sentMs, monoMs: Math.floor(now.monoMs), ready });
+        const said = nodeReport({ sentMs: event.message.sentMs, monoMs: Math.floor(now.monoMs), ready });
         return [{ kind: 'send', to: addressOf(event.from), message: { kind: 'heartbeatAck', ...said } }];
       },
     }),
   );
   const pod = podOn(bus);
   onTestFinished(() => [pod, ...hosts].forEach((each) => each.stop()));
-  const readiness = () => OWNERS.map((name) => pod.cluster.node(name)?.pulse?.ready);
+  const readiness = () => OWNERS.map((name) => pod.cluster.node(name)?.lastReport?.ready);
   await vi.waitFor(() => expect(readiness()).toEqual([true, true, false]), 5_000);
   const quorum = { ...QUORUM, timeoutMs: 1_500 };
   const answer = pod.submit({
@@ -66,6 +66,6 @@ it('an explanation says who was passed over, though that one is back by the end 
     isExplained: true,
   });
   isAsked = true;
-  const owners = (await answer).accounts?.[0]?.nodes.slice(0, 3);
+  const owners = (await answer).reports?.[0]?.nodes.slice(0, 3);
   expect(owners?.map(({ skipped }) => skipped)).toEqual([undefined, undefined, 'not_ready']);
 });

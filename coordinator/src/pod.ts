@@ -10,34 +10,33 @@ import type { LogEvent } from '@circlet/shared/host/machine.ts';
 import type { TopologyDigest } from '@circlet/shared/ring/topology.ts';
 import { ByteBudget } from './service/byte-budget.ts';
 import { clusterView } from './service/cluster-view.ts';
-import type { Change, ChangeAnswer, Untold } from './core/admin/changes.ts';
+import type { TopologyChange, TopologyChangeResponse, NoResponse } from './core/admin/changes.ts';
 import {
-  type Answer,
-  type ClientAnswer,
+  type CoordinatorResponse,
+  type ClientResponse,
   type ClientRequest,
-  type OperatorAnswer,
+  type OperatorResponse,
   overloaded,
 } from './core/client.ts';
 import {
-  type AskedEvent,
+  type ApiEvent,
   type ChangeEvent,
   Coordinator,
   type CoordinatorOptions,
   type ListEvent,
-  type LossEvent,
+  type HintDiscardEvent,
 } from './core/coordinator.ts';
 import type { OperationReport, OperationEvent } from './core/rpc/report.ts';
 import { InFlight } from './core/rpc/in-flight.ts';
-import type { ListAnswer, ListRequest } from './core/list/listing.ts';
-import type { LossAnswer, LossRequest } from './core/admin/hint-discards.ts';
+import type { ListResponse, ListRequest } from './core/list/listing.ts';
+import type { HintDiscardResponse, HintDiscardRequest } from './core/admin/hint-discards.ts';
 import type { CoordinatorTimer } from './core/step.ts';
 import type { AdminPort, ClusterView, CoordinatorPort, Submission } from './service/port.ts';
 import { RequestCount } from './service/request-count.ts';
-import { RequestFigures } from './telemetry/request-metrics.ts';
-import { withPassedOver } from './telemetry/skipped-nodes.ts';
+import { RequestMetrics } from './telemetry/request-metrics.ts';
+import { withInitialSkipReasons } from './telemetry/skipped-nodes.ts';
 import { RequestTraces } from './telemetry/request-traces.ts';
 
-/** A coordinator pod without its HTTP server: the machine, the bus, and requests as promises. */
 export interface CoordinatorPodOptions extends Omit<CoordinatorOptions, 'clusterKey' | 'responses'> {
   readonly name: string;
   readonly secrets: Secrets;
@@ -46,35 +45,44 @@ export interface CoordinatorPodOptions extends Omit<CoordinatorOptions, 'cluster
   readonly notice: (notice: LogEvent) => void;
 }
 
-interface Waiting {
+interface PendingRequest {
   readonly id: number;
-  readonly isOwn: boolean;
-  /** Of a request that is explained: its operations so far, as each began. */
+  readonly isInternal: boolean;
+  /** For an explained request: a report from the start of each of its operations. */
   readonly begun: OperationReport[] | undefined;
-  readonly resolve: (answer: ClientAnswer) => void;
+  readonly resolve: (response: ClientResponse) => void;
 }
 
-type RareAnswer = OperatorAnswer | ListAnswer;
+type OtherResponse = OperatorResponse | ListResponse;
 
-function isRare(answer: Exclude<Answer, OperationEvent>): answer is RareAnswer {
+function isOtherResponse(response: Exclude<CoordinatorResponse, OperationEvent>): response is OtherResponse {
   return (
-    answer.kind === 'listed' || answer.kind === 'told' || answer.kind === 'loss' || answer.kind === 'untold'
+    response.kind === 'listed' ||
+    response.kind === 'told' ||
+    response.kind === 'loss' ||
+    response.kind === 'untold'
   );
 }
 
+/**
+ * A coordinator without its HTTP server. It hosts the state machine on the bus and exposes requests as
+ * promises.
+ */
 export class CoordinatorPod implements CoordinatorPort, AdminPort {
   readonly cluster: ClusterView;
-  readonly figures = new RequestFigures();
-  /** The HTTP server counts its responses here, and the machine admits large reads by what is left. */
+  readonly requestMetrics = new RequestMetrics();
+  /**
+   * The HTTP server counts unsent responses here, and the machine admits large reads against what remains.
+   */
   readonly responses: ByteBudget;
   readonly requests: RequestCount;
   private readonly options: CoordinatorPodOptions;
-  private readonly host: Host<AskedEvent, CoordinatorTimer, Answer>;
+  private readonly host: Host<ApiEvent, CoordinatorTimer, CoordinatorResponse>;
   private machine: Coordinator;
-  private readonly waiting = new InFlight<Waiting>();
-  /** Of operators and listings, by id: there are few. */
-  private readonly operating = new Map<number, (answer: RareAnswer) => void>();
-  /** Undefined when this process traces nothing. */
+  private readonly pending = new InFlight<PendingRequest>();
+  /** The resolvers of operator and list requests, by id. There are few, so a Map will do. */
+  private readonly pendingOthers = new Map<number, (response: OtherResponse) => void>();
+  /** Undefined when tracing is off. */
   private readonly traces: RequestTraces | undefined;
   private lastId = 0;
 
@@ -91,7 +99,7 @@ export class CoordinatorPod implements CoordinatorPort, AdminPort {
     this.cluster = clusterView(
       options.cluster,
       options.version,
-      () => this.machine.membership,
+      () => this.machine.clusterState,
       options.transport,
     );
     this.host = new Host({
@@ -103,7 +111,7 @@ export class CoordinatorPod implements CoordinatorPort, AdminPort {
       transport: options.transport,
       clock: systemClock,
       scheduler: systemScheduler(),
-      respond: (id, answer) => this.settle(id, answer),
+      respond: (id, response) => this.settle(id, response),
       log: options.notice,
       newBoot,
       isFatal: () => false,
@@ -116,18 +124,18 @@ export class CoordinatorPod implements CoordinatorPort, AdminPort {
       observer: this.traces,
       discarded: () => {
         this.traces?.discarded();
-        for (const { id } of this.waiting.values()) this.settle(id, INTERNAL);
-        for (const id of this.operating.keys()) this.settle(id, FAILED);
+        for (const { id } of this.pending.values()) this.settle(id, INTERNAL);
+        for (const id of this.pendingOthers.keys()) this.settle(id, FAILED);
       },
     });
   }
 
-  /** For the metrics port. */
-  get readings(): readonly Reading[] {
-    const { membership, active } = this.machine;
-    const members = membership.ring?.topology.members ?? [];
+  /** The samples for the metrics port. */
+  get metrics(): readonly Reading[] {
+    const { clusterState, active } = this.machine;
+    const members = clusterState.ring?.topology.members ?? [];
     return [
-      ...this.figures.readings(),
+      ...this.requestMetrics.samples(),
       { name: 'circlet.request.active', value: active },
       {
         name: 'circlet.request.memory',
@@ -140,7 +148,7 @@ export class CoordinatorPod implements CoordinatorPort, AdminPort {
         attributes: { 'circlet.held': 'responses' },
       },
       ...members.flatMap(({ name }) => {
-        const { reads, writes } = membership.node(name);
+        const { reads, writes } = clusterState.node(name);
         return Object.entries({ read: reads, write: writes }).map(([call, { histogram }]) => ({
           name: 'circlet.replica.call.duration' as const,
           value: histogram,
@@ -151,35 +159,35 @@ export class CoordinatorPod implements CoordinatorPort, AdminPort {
     ];
   }
 
-  submit(request: Submission): Promise<ClientAnswer> {
-    const isOwn = request.isOwn === true;
-    if (!isOwn && this.requests.isFull) return Promise.resolve(this.refuse(request));
+  submit(request: Submission): Promise<ClientResponse> {
+    const isInternal = request.isInternal === true;
+    if (!isInternal && this.requests.isFull) return Promise.resolve(this.refuse(request));
     const id = ++this.lastId;
     this.requests.active++;
     return new Promise((resolve) => {
       const begun = request.isExplained === true ? [] : undefined;
-      this.waiting.set({ id, isOwn, begun, resolve });
-      const within = this.traces && serving.getStore();
-      const isSampled = within !== undefined && !isOwn;
-      if (isSampled) this.traces?.follow(id, within);
+      this.pending.set({ id, isInternal, begun, resolve });
+      const serverSpan = this.traces && serving.getStore();
+      const isSampled = serverSpan !== undefined && !isInternal;
+      if (isSampled) this.traces?.follow(id, serverSpan);
       const isTraced = isSampled || begun !== undefined;
       this.deliver({ kind: 'request', request: { ...request, id, isTraced } as ClientRequest });
     });
   }
 
-  list(request: Omit<ListRequest, 'id'>): Promise<ListAnswer | Untold> {
+  list(request: Omit<ListRequest, 'id'>): Promise<ListResponse | NoResponse> {
     const id = ++this.lastId;
-    return this.operate<ListAnswer | Untold>({ kind: 'list', request: { ...request, id } });
+    return this.submitOther<ListResponse | NoResponse>({ kind: 'list', request: { ...request, id } });
   }
 
-  change(change: Change, commits: TopologyDigest | undefined): Promise<ChangeAnswer> {
+  change(change: TopologyChange, commits: TopologyDigest | undefined): Promise<TopologyChangeResponse> {
     const id = ++this.lastId;
-    return this.operate<ChangeAnswer>({ kind: 'change', request: { id, change, commits } });
+    return this.submitOther<TopologyChangeResponse>({ kind: 'change', request: { id, change, commits } });
   }
 
-  discardHints(request: Omit<LossRequest, 'id'>): Promise<LossAnswer> {
+  discardHints(request: Omit<HintDiscardRequest, 'id'>): Promise<HintDiscardResponse> {
     const id = ++this.lastId;
-    return this.operate<LossAnswer>({ kind: 'loss', request: { ...request, id } });
+    return this.submitOther<HintDiscardResponse>({ kind: 'loss', request: { ...request, id } });
   }
 
   backUp(node: string): void {
@@ -191,51 +199,65 @@ export class CoordinatorPod implements CoordinatorPort, AdminPort {
     this.traces?.discarded();
   }
 
-  /** The machine would refuse it too, but only after all that is in its inbox. */
-  private refuse({ kind }: Submission): ClientAnswer {
-    const answer = { kind: 'failed' as const, failure: overloaded(kind === 'write' ? 'none' : undefined) };
+  /**
+   * Refuses a request for overload. The machine would do the same, but only after working through its inbox.
+   */
+  private refuse({ kind }: Submission): ClientResponse {
+    const response = { kind: 'failed' as const, failure: overloaded(kind === 'write' ? 'none' : undefined) };
     this.options.notice({ level: 'debug', event: 'request_refused_overloaded' });
-    this.figures.answered(answer);
-    return answer;
+    this.requestMetrics.recordOutcome(response);
+    return response;
   }
 
-  /** Apart from the request that brings it: turns and timers come of it that others share, and their log lines are not about this one. */
+  /**
+   * Delivers an event outside the request's trace. The commit groups and timers that follow are shared with
+   * other requests, so their log lines must not carry this trace id.
+   */
   private deliver(event: Parameters<typeof this.host.deliver>[0]): void {
-    // Node copies a map to enter a context and another to leave it: what is not sampled is in none, and does neither.
+    // Node copies a map on entering and on leaving an AsyncLocalStorage scope. An unsampled request has no
+    // scope and skips both.
     if (this.traces === undefined || serving.getStore() === undefined) this.host.deliver(event);
     else serving.run(undefined, () => this.host.deliver(event));
   }
 
-  /** Each event has answers of its own kind. */
-  private operate<A extends RareAnswer>(event: ListEvent | ChangeEvent | LossEvent): Promise<A> {
+  /**
+   * Runs an operator or list request. Each kind of event has its own response type, which makes the cast
+   * safe.
+   */
+  private submitOther<A extends OtherResponse>(
+    event: ListEvent | ChangeEvent | HintDiscardEvent,
+  ): Promise<A> {
     return new Promise((resolve) => {
-      this.operating.set(event.request.id, resolve as (answer: RareAnswer) => void);
+      this.pendingOthers.set(event.request.id, resolve as (response: OtherResponse) => void);
       this.deliver(event);
     });
   }
 
-  private settle(id: number, answer: Answer): void {
-    if (answer.kind === 'step') {
-      if (answer.step === 'begun') this.waiting.get(id)?.begun?.push(answer.account);
-      this.traces?.told(id, answer);
+  private settle(id: number, response: CoordinatorResponse): void {
+    if (response.kind === 'step') {
+      if (response.type === 'begun') this.pending.get(id)?.begun?.push(response.report);
+      this.traces?.onEvent(id, response);
       return;
     }
-    if (isRare(answer)) {
-      this.operating.get(id)?.(answer);
-      this.operating.delete(id);
+    if (isOtherResponse(response)) {
+      this.pendingOthers.get(id)?.(response);
+      this.pendingOthers.delete(id);
       return;
     }
-    const waiting = this.waiting.get(id);
-    if (waiting !== undefined) this.requests.active--;
-    this.waiting.delete(id);
-    this.traces?.answered(id);
-    if (waiting?.isOwn !== true) this.figures.answered(answer);
-    const accounts = answer.accounts?.map((ended, i) => withPassedOver(ended, waiting?.begun?.[i]));
-    waiting?.resolve(accounts === undefined ? answer : { ...answer, accounts });
+    const pending = this.pending.get(id);
+    if (pending !== undefined) this.requests.active--;
+    this.pending.delete(id);
+    this.traces?.onResponse(id);
+    if (pending?.isInternal !== true) this.requestMetrics.recordOutcome(response);
+    const reports = response.reports?.map((ended, i) => withInitialSkipReasons(ended, pending?.begun?.[i]));
+    pending?.resolve(reports === undefined ? response : { ...response, reports });
   }
 }
 
-/** The machine broke on the request itself, before it sent anything, or with others under way. */
-const INTERNAL_UNSENT: ClientAnswer = { kind: 'failed', failure: { code: 'internal', outcome: 'none' } };
-const INTERNAL: ClientAnswer = { kind: 'failed', failure: { code: 'internal', outcome: 'unknown' } };
-const FAILED: Untold = { kind: 'untold', why: 'internal' };
+/**
+ * For a machine that threw: on this request before sending anything (`none`), or while this one was in flight
+ * (`unknown`).
+ */
+const INTERNAL_UNSENT: ClientResponse = { kind: 'failed', failure: { code: 'internal', outcome: 'none' } };
+const INTERNAL: ClientResponse = { kind: 'failed', failure: { code: 'internal', outcome: 'unknown' } };
+const FAILED: NoResponse = { kind: 'untold', why: 'internal' };

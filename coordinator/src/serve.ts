@@ -12,32 +12,34 @@ import { serveHttp, type Tls } from './node/server.ts';
 import { TRACE_HEADER } from './http/parse/trace-id.ts';
 import type { CoordinatorPod } from './pod.ts';
 
-/** A coordinator pod's HTTP API on a port: the same for a process of its own and for a cluster in one process. */
 export interface ApiOptions {
   readonly pod: CoordinatorPod;
   readonly secrets: Secrets;
   readonly host: string;
-  /** 0 for any free one. */
+  /** 0 picks a free port. */
   readonly port: number;
   readonly connectionsMax: number;
   readonly reconcilers: Reconcilers;
   readonly notice: (notice: LogEvent) => void;
-  /** Undefined: anybody may do anything. */
+  /** Undefined disables authentication. */
   readonly gate?: Gate | undefined;
   readonly tls?: Tls | undefined;
-  /** Origins of web pages that may call the API. Default none. */
+  /** Origins of web pages that may call the API. None by default. */
   readonly corsOrigins?: readonly string[] | undefined;
-  /** Pages in HTML beside the API, by path: of a cluster on somebody's own machine. */
+  /** HTML pages served beside the API, by path. The local development cluster uses them. */
   readonly pages?: Readonly<Record<string, () => string>> | undefined;
 }
 
 export interface Api {
   readonly port: number;
   readonly health: Health;
-  /** Not ready at once; then takes no new connection and lets requests finish for `graceMs`. */
+  /** Reports not ready at once, then stops accepting connections and gives requests `graceMs` to finish. */
   close(graceMs: number): Promise<void>;
 }
 
+/**
+ * Serves a coordinator's HTTP API on a port. The coordinator process and the in-process cluster both use it.
+ */
 export async function serveApi({
   pod,
   secrets,
@@ -65,13 +67,13 @@ export async function serveApi({
     log: notice,
     reconcilers,
     tracer: processTracer(),
-    figures: pod.figures,
+    figures: pod.requestMetrics,
     responses: pod.responses,
     gate,
     corsOrigins,
   });
   for (const [path, page] of Object.entries(pages))
-    app.get(path, (c) => c.html(page(), 200, { ...PAGE_GUARDS, [TRACE_HEADER]: newTraceId() }));
+    app.get(path, (c) => c.html(page(), 200, { ...PAGE_HEADERS, [TRACE_HEADER]: newTraceId() }));
   const bounds = { connectionsMax };
   const server = await serveHttp(app, { host, port, log: notice, bounds, tls, requests: pod.requests });
   return {
@@ -84,13 +86,13 @@ export async function serveApi({
   };
 }
 
-/** Nothing on them is anybody else's, and nothing runs. */
-const PAGE_GUARDS = {
+/** The pages load no external resources and run no scripts. */
+const PAGE_HEADERS = {
   'Cache-Control': 'no-store',
   'Content-Security-Policy': "default-src 'none'; style-src 'unsafe-inline'",
 };
 
-/** Few operators, each with one connection or two; whoever opens more has lost track of them. */
+/** There are few operators, each with one or two connections. More than this indicates a leak. */
 const ADMIN_CONNECTIONS_MAX = 32;
 
 export interface Admin {
@@ -98,7 +100,7 @@ export interface Admin {
   close(graceMs: number): Promise<void>;
 }
 
-/** Membership changes, on a port of their own. */
+/** Serves the admin API (topology changes, hints and backups) on its own port. */
 export async function serveAdmin({
   pod,
   host,

@@ -1,7 +1,7 @@
 import type { LogEvent } from '@circlet/shared/host/machine.ts';
 import { Ring, type Topology, type TopologyDigest } from '@circlet/shared/ring/topology.ts';
-import type { Change, ChangeAnswer } from '../src/core/admin/changes.ts';
-import type { LossAnswer, LossRequest } from '../src/core/admin/hint-discards.ts';
+import type { TopologyChange, TopologyChangeResponse } from '../src/core/admin/changes.ts';
+import type { HintDiscardResponse, HintDiscardRequest } from '../src/core/admin/hint-discards.ts';
 import { type AdminAppOptions, createAdminApp } from '../src/http/admin-app.ts';
 import { CLUSTER_KEY, MemoryCluster } from './memory-port.ts';
 import type { App } from '../src/http/mount.ts';
@@ -10,16 +10,16 @@ import type { AdminPort } from '../src/service/port.ts';
 /** The admin application over members that answer what the test says. */
 export class AdminTest implements AdminPort {
   readonly cluster = new MemoryCluster();
-  readonly asked: { readonly change: Change; readonly commits: TopologyDigest | undefined }[] = [];
+  readonly asked: { readonly change: TopologyChange; readonly commits: TopologyDigest | undefined }[] = [];
   readonly backedUp: string[] = [];
   readonly log: LogEvent[] = [];
   readonly options: AdminAppOptions;
   readonly app: App;
   /** What the members answer, in order. */
-  readonly answers: ChangeAnswer[] = [];
-  readonly lost: Omit<LossRequest, 'id'>[] = [];
+  readonly answers: TopologyChangeResponse[] = [];
+  readonly lost: Omit<HintDiscardRequest, 'id'>[] = [];
   /** What holders answer, in order. */
-  readonly losses: LossAnswer[] = [];
+  readonly losses: HintDiscardResponse[] = [];
 
   constructor() {
     this.options = {
@@ -30,14 +30,14 @@ export class AdminTest implements AdminPort {
     this.app = createAdminApp(this.options);
   }
 
-  async change(change: Change, commits: TopologyDigest | undefined): Promise<ChangeAnswer> {
+  async change(change: TopologyChange, commits: TopologyDigest | undefined): Promise<TopologyChangeResponse> {
     this.asked.push({ change, commits });
     const answer = this.answers.shift();
     if (answer === undefined) throw new Error('asked more than the test expects');
     return await Promise.resolve(answer);
   }
 
-  async discardHints(request: Omit<LossRequest, 'id'>): Promise<LossAnswer> {
+  async discardHints(request: Omit<HintDiscardRequest, 'id'>): Promise<HintDiscardResponse> {
     this.lost.push(request);
     const answer = this.losses.shift();
     if (answer === undefined) throw new Error('asked more than the test expects');
@@ -62,8 +62,8 @@ export class AdminTest implements AdminPort {
 }
 
 export function told(
-  status: Extract<ChangeAnswer, { kind: 'told' }>['status'],
-  parts: Partial<Extract<ChangeAnswer, { kind: 'told' }>> = {},
-): ChangeAnswer {
+  status: Extract<TopologyChangeResponse, { kind: 'told' }>['status'],
+  parts: Partial<Extract<TopologyChangeResponse, { kind: 'told' }>> = {},
+): TopologyChangeResponse {
   return { kind: 'told', status, digest: '', document: undefined, reason: '', epoch: 3, ...parts };
 }

@@ -24,10 +24,10 @@ import type { HeartbeatAck } from '@circlet/shared/protocol/heartbeat.ts';
 import { behind } from '@circlet/shared/protocol/listing.ts';
 import { PreferenceLists } from '@circlet/shared/ring/preference-list.ts';
 import { Ring, type Topology } from '@circlet/shared/ring/topology.ts';
-import type { ClientAnswer, Failure, Quorum } from '../src/core/client.ts';
+import type { ClientResponse, Failure, Quorum } from '../src/core/client.ts';
 import { etagOf } from '../src/core/request/etag.ts';
-import { pulse as pulseOf } from './node-report.ts';
-import type { ListAnswer, ListRequest } from '../src/core/list/listing.ts';
+import { nodeReport as pulseOf } from './node-report.ts';
+import type { ListResponse, ListRequest } from '../src/core/list/listing.ts';
 import type { CoordinatorPort, NodeStatus, Submission } from '../src/service/port.ts';
 
 /**
@@ -54,7 +54,7 @@ export class MemoryPort implements CoordinatorPort {
   private readonly states = new Map<string, KeyState>();
   private counter = 0;
 
-  async submit(request: Submission): Promise<ClientAnswer> {
+  async submit(request: Submission): Promise<ClientResponse> {
     const isClients = request.key[1] !== 0;
     if (isClients) this.submitted.push(request);
     if (isClients) await this.hold?.();
@@ -66,7 +66,7 @@ export class MemoryPort implements CoordinatorPort {
   }
 
   /** As one owner that has everything would tell it. */
-  async list({ from, end, limit, atMs }: Omit<ListRequest, 'id'>): Promise<ListAnswer> {
+  async list({ from, end, limit, atMs }: Omit<ListRequest, 'id'>): Promise<ListResponse> {
     const names = [...this.states]
       .map(([name, state]) => ({ key: Buffer.from(name, 'latin1'), state: asOf(state, atMs) }))
       .filter(({ key }) => Buffer.compare(key, from) >= 0 && Buffer.compare(key, end) < 0)
@@ -108,15 +108,15 @@ export class MemoryPort implements CoordinatorPort {
     };
   }
 
-  private get(key: Uint8Array, atLeast: Context | undefined, atMs: number): ClientAnswer {
+  private get(key: Uint8Array, atLeast: Context | undefined, atMs: number): ClientResponse {
     const state = asOf(this.stateOf(key), atMs);
     if (atLeast !== undefined && !isAtLeast(state, atLeast)) {
       return { kind: 'failed', failure: { code: 'stale_replicas' } };
     }
-    return { kind: 'read', reading: { state, context: contextOf(state, new Set()), atMs } };
+    return { kind: 'read', read: { state, context: contextOf(state, new Set()), atMs } };
   }
 
-  private write({ key, write, context, condition, returnValue }: Write): ClientAnswer {
+  private write({ key, write, context, condition, returnValue }: Write): ClientResponse {
     const state = asOf(this.stateOf(key), write.writtenAtMs);
     const read = contextOf(state, new Set());
     const etag =
@@ -164,7 +164,7 @@ function needed({ r, w, pr, pw }: Quorum, kind: Submission['kind']): number {
   return kind === 'get' ? Math.max(r, pr) : Math.max(w, pw);
 }
 
-function failed(failure: Failure): ClientAnswer {
+function failed(failure: Failure): ClientResponse {
   return { kind: 'failed', failure };
 }
 
@@ -207,7 +207,7 @@ export class MemoryCluster {
   );
 
   node(name: string): NodeStatus {
-    return this.status.get(name) ?? { reachable: false, pulse: undefined };
+    return this.status.get(name) ?? { reachable: false, lastReport: undefined };
   }
 
   preferences(vnode: number) {

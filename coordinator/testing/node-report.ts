@@ -1,8 +1,8 @@
 import { NO_BACKUPS } from '@circlet/shared/protocol/backup.ts';
 import type { HeartbeatAck } from '@circlet/shared/protocol/heartbeat.ts';
 
-/** What an empty storage pod that is ready says of itself. */
-export function pulse(fields: Partial<HeartbeatAck> = {}): HeartbeatAck {
+/** Returns the heartbeat ack of an empty storage node that is ready. */
+export function nodeReport(fields: Partial<HeartbeatAck> = {}): HeartbeatAck {
   return {
     id: 0,
     sentMs: 0,
@@ -22,7 +22,7 @@ export function pulse(fields: Partial<HeartbeatAck> = {}): HeartbeatAck {
   };
 }
 
-/** What a pod holds for another. */
+/** Returns a heartbeat ack's entry for the hints held for `target`. */
 export function hintsFor(
   target: string,
   fields: Partial<HeartbeatAck['hintsHeld'][number]> = {},

@@ -6,12 +6,12 @@ import { Host, type HostEffect, type HostEvent } from '@circlet/shared/host/host
 import type { Machine } from '@circlet/shared/host/machine.ts';
 import { CoordinatorPod } from '../src/pod.ts';
 
-/** A coordinator pod, and what stands in for storage pods, on the bus of one process. */
+/** Helpers that run a coordinator pod and fake storage nodes on an in-memory bus. */
 const secrets = parseSecrets(newSecrets(), 'secrets');
 
-export type StandIn = Machine<HostEvent<never>, HostEffect<never, never>>;
+export type FakeNode = Machine<HostEvent<never>, HostEffect<never, never>>;
 
-export function hostStandIn(bus: MemoryBus, name: string, machine: StandIn): Host<never, never, never> {
+export function hostFakeNode(bus: MemoryBus, name: string, machine: FakeNode): Host<never, never, never> {
   return new Host<never, never, never>({
     identity: identityOf('test', secrets.clusterKey, 'storage', name),
     build: () => machine,

@@ -18,13 +18,13 @@ import type {
   RequestFailure,
 } from '../src/core/rpc/operation.ts';
 import { NodeView } from '../src/core/cluster/node-view.ts';
-import { pulse } from './node-report.ts';
+import { nodeReport } from './node-report.ts';
 
-/** Five pods and one vnode: a, b and c own everything, d and e stand in. */
+/** Five nodes and one vnode: a, b and c own every key, and d and e are the fallbacks. */
 export const OWNERS = ['a', 'b', 'c'];
 export const FALLBACKS = ['d', 'e'];
-/** Two more, for whom slots move in some tests. */
-export const SECONDS = ['f', 'g'];
+/** Two more nodes, to which slots move in some tests. */
+export const TRANSITION_REPLICAS = ['f', 'g'];
 export const KEY = new TextEncoder().encode('\x01bk');
 export const DIGEST_KEY = sipKey(new Uint8Array(16).fill(3));
 
@@ -57,37 +57,40 @@ export const QUORUM: Quorum = {
   timeoutMs: 4_000,
 };
 
-interface Asked {
+interface RecordedRequest {
   readonly id: number;
   readonly node: string;
-  readonly question: OutgoingRequest;
+  readonly request: OutgoingRequest;
   readonly deadlineMs: number;
 }
 
-/** A desk where the test plays all storage pods: it sees each question and chooses what is answered, and when. */
+/**
+ * An environment in which the test plays all storage nodes: it sees each request and decides what is replied,
+ * and when.
+ */
 export class ScriptedEnv implements OperationEnv {
   nowMs = 0;
   ring = new Ring(TOPOLOGY, DIGEST_KEY);
-  /** By slot, while the vnode moves. */
+  /** By slot, while the vnode is moving. */
   transitionReplicas: PreferenceList['transitionReplicas'] = [];
   readonly digestKey = DIGEST_KEY;
   readonly siblingsMax = 1_000;
   awaitsMembers = false;
-  /** Every question so far. */
-  readonly asked: Asked[] = [];
+  /** Every request sent so far. */
+  readonly sent: RecordedRequest[] = [];
   readonly counted: string[] = [];
   hedges = 10;
   finishedAtMs: number | undefined;
   private readonly views = new Map<string, NodeView>();
   private wakeMs = Number.POSITIVE_INFINITY;
 
-  constructor(up: readonly string[] = [...OWNERS, ...FALLBACKS, ...SECONDS]) {
-    for (const name of [...OWNERS, ...FALLBACKS, ...SECONDS]) {
+  constructor(up: readonly string[] = [...OWNERS, ...FALLBACKS, ...TRANSITION_REPLICAS]) {
+    for (const name of [...OWNERS, ...FALLBACKS, ...TRANSITION_REPLICAS]) {
       const view = new NodeView(name);
       this.views.set(name, view);
-      view.heard(`boot-${name}`.padEnd(11, '0'), 0);
-      view.heartbeatAck(pulse(), 0);
-      if (!up.includes(name)) view.undelivered();
+      view.recordMessage(`boot-${name}`.padEnd(11, '0'), 0);
+      view.recordHeartbeatAck(nodeReport(), 0);
+      if (!up.includes(name)) view.markMissing();
     }
   }
 
@@ -97,14 +100,14 @@ export class ScriptedEnv implements OperationEnv {
 
   node(name: string): NodeView {
     const view = must(this.views.get(name), name);
-    // Everybody answers an echo now and then.
+    // Simulate regular heartbeat acks from every node.
     view.heardMs = Math.max(view.heardMs, this.nowMs - 2_000);
     return view;
   }
 
-  sendRequest(_: Operation, node: string, question: OutgoingRequest, deadlineMs: number): number {
-    const id = this.asked.length + 1;
-    this.asked.push({ id, node, question, deadlineMs });
+  sendRequest(_: Operation, node: string, request: OutgoingRequest, deadlineMs: number): number {
+    const id = this.sent.length + 1;
+    this.sent.push({ id, node, request, deadlineMs });
     return id;
   }
 
@@ -124,15 +127,15 @@ export class ScriptedEnv implements OperationEnv {
     this.counted.push(event);
   }
 
-  // ---- the script ----
+  // ---- scripting ----
 
-  /** A node that was not there is. */
-  comes(name: string): void {
-    this.node(name).heartbeatAck(pulse(), this.nowMs);
+  /** Brings up a node that was down. */
+  bringUp(name: string): void {
+    this.node(name).recordHeartbeatAck(nodeReport(), this.nowMs);
   }
 
-  /** Lets time pass, and the operation look when it wanted to. */
-  pass(operation: Operation, ms: number): void {
+  /** Advances the clock, and fires the operation's timers on the way. */
+  advance(operation: Operation, ms: number): void {
     const untilMs = this.nowMs + ms;
     while (this.wakeMs <= untilMs && this.finishedAtMs === undefined) {
       this.nowMs = Math.max(this.nowMs, this.wakeMs);
@@ -142,24 +145,24 @@ export class ScriptedEnv implements OperationEnv {
     this.nowMs = untilMs;
   }
 
-  /** `node kind` of every question from the n-th on. */
-  questions(from = 0): readonly string[] {
-    return this.asked
+  /** Returns `node kind` for every request from index `from` on. */
+  requests(from = 0): readonly string[] {
+    return this.sent
       .slice(from)
-      .map(({ node, question }) => `${node} ${question.kind === 'read' ? question.want : question.kind}`);
+      .map(({ node, request }) => `${node} ${request.kind === 'read' ? request.want : request.kind}`);
   }
 
-  /** The last question of this kind to a node. */
-  to(node: string, kind: OutgoingRequest['kind']): Asked {
+  /** Returns the last request of this kind to a node. */
+  lastRequest(node: string, kind: OutgoingRequest['kind']): RecordedRequest {
     return must(
-      this.asked.findLast((each) => each.node === node && each.question.kind === kind),
-      `${node} was asked to ${kind}`,
+      this.sent.findLast((each) => each.node === node && each.request.kind === kind),
+      `${node} was sent a ${kind} request`,
     );
   }
 
-  led(operation: Operation, node: string, fields: Partial<MessageOf<'leadReply'>> = {}): void {
-    const { id } = this.to(node, 'lead');
-    const answer = {
+  replyToLead(operation: Operation, node: string, fields: Partial<MessageOf<'leadReply'>> = {}): void {
+    const { id } = this.lastRequest(node, 'lead');
+    const defaults = {
       outcome: 'minted' as const,
       context: undefined,
       dots: [dotOf(node)],
@@ -170,31 +173,32 @@ export class ScriptedEnv implements OperationEnv {
       parts: 1,
       state: NO_STATE,
     };
-    this.reply(operation, node, { kind: 'leadReply', id, ...answer, ...fields });
+    this.reply(operation, node, { kind: 'leadReply', id, ...defaults, ...fields });
   }
 
-  merged(operation: Operation, node: string): void {
-    for (const { id, node: to, question } of this.asked) {
-      if (to === node && question.kind === 'merge') this.reply(operation, node, { kind: 'mergeReply', id });
+  replyToMerges(operation: Operation, node: string): void {
+    for (const { id, node: lastRequest, request } of this.sent) {
+      if (lastRequest === node && request.kind === 'merge')
+        this.reply(operation, node, { kind: 'mergeReply', id });
     }
   }
 
-  /** Answers the last read of a node with what it holds. */
-  found(
+  /** Replies to a node's last read request with the given state. */
+  replyToRead(
     operation: Operation,
     node: string,
     state: KeyState | undefined,
     fields: Partial<MessageOf<'readReply'>> = {},
   ): void {
-    const { id, question } = this.to(node, 'read');
-    const isWhole = question.kind === 'read' && question.want === 'state';
+    const { id, request } = this.lastRequest(node, 'read');
+    const wantsState = request.kind === 'read' && request.want === 'state';
     const holds =
       state === undefined
         ? { content: 'absent' as const, digest: NO_DIGEST, state: NO_STATE }
         : {
-            content: isWhole ? ('state' as const) : ('digest' as const),
+            content: wantsState ? ('state' as const) : ('digest' as const),
             digest: latin1(digestOf(DIGEST_KEY, state)),
-            state: isWhole ? encodeState(state) : NO_STATE,
+            state: wantsState ? encodeState(state) : NO_STATE,
           };
     const isOwner = OWNERS.includes(node);
     const role = isOwner
@@ -202,12 +206,21 @@ export class ScriptedEnv implements OperationEnv {
       : state === undefined
         ? ('stranger' as const)
         : ('holder' as const);
-    const answer = { id, role, ...holds, singleAttempt: '', part: 0, parts: 1, shownIn: 1, hintHolders: [] };
-    this.reply(operation, node, { kind: 'readReply', ...answer, ...fields });
+    const defaults = {
+      id,
+      role,
+      ...holds,
+      singleAttempt: '',
+      part: 0,
+      parts: 1,
+      shownIn: 1,
+      hintHolders: [],
+    };
+    this.reply(operation, node, { kind: 'readReply', ...defaults, ...fields });
   }
 
-  refuse(operation: Operation, node: string, kind: OutgoingRequest['kind'], why: RequestFailure): void {
-    operation.onFailure(this, node, this.to(node, kind).id, why);
+  refuse(operation: Operation, node: string, kind: OutgoingRequest['kind'], failure: RequestFailure): void {
+    operation.onFailure(this, node, this.lastRequest(node, kind).id, failure);
   }
 
   private reply(operation: Operation, node: string, reply: Reply): void {
@@ -219,7 +232,7 @@ export function dotOf(node: string, counter = 1): Dot {
   return { actor: `${node}.AAAAAAAAAAA.1`, counter };
 }
 
-/** A write-id that can be told apart by its first letter. */
+/** Returns a write id that its first letter identifies. */
 export const idOf = (letter: string): WriteId => letter.padEnd(16, '.');
 
 export function sibling(letter: string, node: string, counter = 1, bytes = 3): Sibling {

@@ -1,12 +1,12 @@
 import { type Context, emptyContext } from '@circlet/shared/causality/context.ts';
 import { decodeState } from '@circlet/shared/causality/state-codec.ts';
-import type { NewWrite, Quorum, Reading } from '../src/core/client.ts';
+import type { NewWrite, Quorum, ReadResult } from '../src/core/client.ts';
 import type { Operation } from '../src/core/rpc/operation.ts';
 import { idOf, KEY, QUORUM, ScriptedEnv } from './scripted-env.ts';
 import { WriteOperation, type WriteOperationResult } from '../src/core/write/write.ts';
 
-/** One write to three owners (a, b, c) and two fallbacks (d, e), whose answers the test gives. */
-export interface Writing {
+/** One write to three owners (a, b, c) and two fallbacks (d, e), whose replies the test scripts. */
+export interface ScriptedWrite {
   readonly env: ScriptedEnv;
   readonly operation: Operation;
   readonly results: WriteOperationResult[];
@@ -17,15 +17,15 @@ export function begin(
   env = new ScriptedEnv(),
   write: Partial<NewWrite> = {},
   context: Context = emptyContext,
-  found?: Reading,
-): Writing {
+  found?: ReadResult,
+): ScriptedWrite {
   const results: WriteOperationResult[] = [];
   const body = Uint8Array.of(1, 2, 3);
-  const whole = { ...QUORUM, ...quorum };
+  const fullQuorum = { ...QUORUM, ...quorum };
   const operation = new WriteOperation({
     id: 1,
     key: KEY,
-    quorum: whole,
+    quorum: fullQuorum,
     write: {
       writeId: idOf('X'),
       keyed: false,
@@ -38,18 +38,18 @@ export function begin(
     },
     context,
     found,
-    deadlineMs: env.nowMs + whole.timeoutMs,
+    deadlineMs: env.nowMs + fullQuorum.timeoutMs,
     done: (_, result) => results.push(result),
   });
   operation.begin(env);
   return { env, operation, results };
 }
 
-export const failure = ({ results }: Writing) =>
+export const failure = ({ results }: ScriptedWrite) =>
   results.map((result) => (result.kind === 'failed' ? result.failure : result.kind));
-export const contexts = ({ results }: Writing) =>
+export const contexts = ({ results }: ScriptedWrite) =>
   results.map((result) => (result.kind === 'written' ? result.context : undefined));
-export const merges = ({ env }: Writing) =>
-  env.asked.flatMap(({ node, question }) =>
-    question.kind === 'merge' ? [{ node, ...question, state: decodeState(question.state) }] : [],
+export const merges = ({ env }: ScriptedWrite) =>
+  env.sent.flatMap(({ node, request }) =>
+    request.kind === 'merge' ? [{ node, ...request, state: decodeState(request.state) }] : [],
   );

@@ -13,7 +13,7 @@ const VALUE_BYTES_MAX = 100_000;
 function read(story: Story, via: string) {
   const answer = story.response(story.get(via, { timeoutMs: 500 }));
   if (answer.kind !== 'read') return undefined;
-  const { state, context } = answer.reading;
+  const { state, context } = answer.read;
   const values = state.siblings.map((sibling) => storedSample(valueOf(sibling, VALUE_BYTES_MAX)));
   const { value } =
     values.length === 0 ? storedSample([]) : mergeStored(merge, values, { bucket: 'bucket', key: 'key' });

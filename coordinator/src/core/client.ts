@@ -2,109 +2,130 @@ import type { Context } from '@circlet/shared/causality/context.ts';
 import type { KeyState, WriteId } from '@circlet/shared/causality/key-state.ts';
 import type { FullKey } from '@circlet/shared/ring/key.ts';
 import type { OperationReport, OperationEvent } from './rpc/report.ts';
-import type { ChangeAnswer } from './admin/changes.ts';
-import type { ListAnswer } from './list/listing.ts';
-import type { LossAnswer } from './admin/hint-discards.ts';
+import type { TopologyChangeResponse } from './admin/changes.ts';
+import type { ListResponse } from './list/listing.ts';
+import type { HintDiscardResponse } from './admin/hint-discards.ts';
 
-/** What a client asks of the coordinator, checked by the HTTP layer, and what it is told. */
+/** The quorum parameters of a client request, already validated by the HTTP layer. */
 export interface Quorum {
   /** Replies needed to read: 1..N. */
   readonly r: number;
   /**
-   * The client named `r` itself: then that many replicas must vouch for the answer. The default instead gives way, in
-   * sloppy mode, to everything reachable (protocol.md, rule 7).
+   * The client set `r` itself, so the read needs that many authoritative replies. In sloppy mode a default
+   * `r` degrades to the reachable replicas instead (rule 7).
    */
   readonly rIsExplicit: boolean;
   /** Durable copies needed to write: 1..N. */
   readonly w: number;
-  /** How many of those must be owners: 0..N. */
+  /** How many of the replies (`pr`) or copies (`pw`) must be from owners: 0..N. */
   readonly pr: number;
   readonly pw: number;
-  /** Whether a fallback may stand in for an owner that cannot be reached. */
+  /** Whether a fallback counts in place of an unreachable owner. */
   readonly sloppy: boolean;
   readonly timeoutMs: number;
 }
 
-/** Everything of a write that is fixed before its first attempt (protocol.md, rule 1). */
+/** The fields of a write that are fixed before its first attempt (rule 1). */
 export interface NewWrite {
   readonly writeId: WriteId;
-  /** The id was derived from a client's Idempotency-Key, so another coordinator may lead it too: never sole. */
+  /**
+   * The id derives from the client's Idempotency-Key. Another coordinator may retry the write, so it is never
+   * single-attempt.
+   */
   readonly keyed: boolean;
-  /** The Idempotency-Key names a writer, and the id has its sequence number. */
+  /** The Idempotency-Key names a writer, and the id contains that writer's sequence number. */
   readonly isSequenced?: boolean;
   readonly deleted: boolean;
   readonly writtenAtMs: number;
-  /** Undefined for a value that stays, and for a delete. */
+  /** Undefined for a value that never expires, and for a delete. */
   readonly ttlSeconds: number | undefined;
   readonly check: number;
   readonly body: Uint8Array;
 }
 
-/** `If-None-Match: *` and `If-Match`: checks against what the coordinator reads, not compare-and-set. */
+/**
+ * `If-None-Match: *` or `If-Match`. It is checked against a preceding read, so it is not an atomic
+ * compare-and-set.
+ */
 export type Condition =
   | { readonly kind: 'absent' }
   | { readonly kind: 'matches'; readonly etags: readonly string[] };
 
-interface Asked {
-  /** Names the request among those of this process; the answer repeats it. */
+interface RequestBase {
+  /** Unique within this process. The response carries the same id. */
   readonly id: number;
   readonly key: FullKey;
   readonly quorum: Quorum;
-  /** The answer says how it came about. One that failed for want of replicas does so anyway. */
+  /** The response includes operation reports. A request that fails for lack of replicas gets them anyway. */
   readonly isExplained?: boolean;
-  /** Told step by step while it is under way, also after its answer. */
+  /**
+   * The machine emits an event for each thing that the request's operations do, including after the response.
+   */
   readonly isTraced?: boolean;
-  /** The coordinator itself asks, about the bucket registry. A few such requests are admitted under any load. */
-  readonly isOwn?: boolean;
+  /** The coordinator's own request for the bucket registry. A few of these are admitted under any load. */
+  readonly isInternal?: boolean;
 }
 
-export interface GetRequest extends Asked {
+export interface GetRequest extends RequestBase {
   readonly kind: 'get';
-  /** When it was asked, milliseconds since 1970: what has expired by then is not shown. */
+  /**
+   * The time of the request, in milliseconds since 1970. Values that have expired by then count as deleted.
+   */
   readonly atMs: number;
-  /** The answer must be at least this new (session guarantee). */
+  /** The result must be at least as new as this context (session guarantee). */
   readonly atLeast: Context | undefined;
 }
 
-export interface WriteRequest extends Asked {
+export interface WriteRequest extends RequestBase {
   readonly kind: 'write';
   readonly write: NewWrite;
   readonly context: Context | undefined;
   readonly condition: Condition | undefined;
-  /** Answer like a get that is at least as new as the write. */
+  /** Respond like a get whose result is at least as new as the write. */
   readonly returnValue: boolean;
 }
 
 export type ClientRequest = GetRequest | WriteRequest;
 
 /** What a read found: the merged siblings, possibly none, and the context that covers exactly them. */
-export interface Reading {
-  /** As its replicas have it: whoever shows it takes what has expired for a deletion (`causality/expiry.ts`). */
+export interface ReadResult {
+  /**
+   * The state as the replicas store it. The caller must treat expired siblings as deleted
+   * (`causality/expiry.ts`).
+   */
   readonly state: KeyState;
   readonly context: Context;
-  /** As of when, milliseconds since 1970. */
+  /** The time against which expiry is judged, in milliseconds since 1970. */
   readonly atMs: number;
 }
 
-/** What the machine answers: to a client, or to an operator. */
-export type Answer = ClientAnswer | ListAnswer | OperatorAnswer | OperationEvent;
-export type OperatorAnswer = ChangeAnswer | LossAnswer;
+/** Everything that the coordinator's state machine returns to its pod. */
+export type CoordinatorResponse = ClientResponse | ListResponse | OperatorResponse | OperationEvent;
+export type OperatorResponse = TopologyChangeResponse | HintDiscardResponse;
 
-export type ClientAnswer = Outcomes & {
-  /** Of the reads and writes that it took, in order; or of the one that failed. */
-  readonly accounts?: readonly OperationReport[];
-  /** Of a write without an Idempotency-Key: a second lead may have given it a dot too, or may yet. */
-  readonly mayHaveTwin?: true;
+export type ClientResponse = ClientResult & {
+  /**
+   * One report per read or write of the request, in order. Unless the request is explained, only the failed
+   * one.
+   */
+  readonly reports?: readonly OperationReport[];
+  /**
+   * For a write without an Idempotency-Key: a second lead may have minted a dot for it, or may still do so.
+   */
+  readonly mayHaveDuplicateAttempt?: true;
 };
 
-type Outcomes =
-  | { readonly kind: 'read'; readonly reading: Reading; readonly gaveWay?: boolean }
+type ClientResult =
+  | { readonly kind: 'read'; readonly read: ReadResult; readonly isDegraded?: boolean }
   | { readonly kind: 'written'; readonly context: Context; readonly writeId: WriteId }
   /** A delete that found nothing to delete. */
   | { readonly kind: 'nothing'; readonly context: Context }
   | { readonly kind: 'failed'; readonly failure: Failure };
 
-/** Of a write: `none` when no replica can hold it, ever; `unknown` when one might. Undefined for a read. */
+/**
+ * The effect of a failed write: `none` if no replica can ever hold it, `unknown` if one might. Reads have no
+ * outcome.
+ */
 export type Outcome = 'none' | 'unknown';
 
 /** A lead's refusal that any other lead would repeat. */
@@ -118,9 +139,12 @@ export type Failure =
       readonly from: 'any' | 'owners';
       readonly outcome: Outcome | undefined;
     }
-  /** Of a write: nobody that could lead it has seen all that it replaces. */
+  /**
+   * No replica has caught up with the request's context: a read's result is too old, or a write found no
+   * lead.
+   */
   | { readonly code: 'stale_replicas'; readonly outcome?: 'none' }
-  /** What was read does not meet the condition; the tag of what is there. */
+  /** The state that was read does not meet the condition. `etag` is that state's ETag. */
   | { readonly code: 'precondition_failed'; readonly etag: string | undefined }
   | { readonly code: FinalRefusal }
   | { readonly code: 'overloaded'; readonly outcome: Outcome | undefined; readonly retryAfterMs: number }

@@ -8,10 +8,10 @@ import type { Message, MessageKind } from '@circlet/shared/protocol/message.ts';
 import { NO_DIGEST, NO_STATE, type RefusalReason } from '@circlet/shared/protocol/replica.ts';
 import { encodeTopology, NO_TOPOLOGY, NO_NODE, Ring, type Topology } from '@circlet/shared/ring/topology.ts';
 import { describe, expect, it } from 'vitest';
-import type { Answer, GetRequest, WriteRequest } from './client.ts';
+import type { CoordinatorResponse, GetRequest, WriteRequest } from './client.ts';
 import { Coordinator, type CoordinatorEvent } from './coordinator.ts';
 import { etagOf } from './request/etag.ts';
-import { pulse } from '../../testing/node-report.ts';
+import { nodeReport } from '../../testing/node-report.ts';
 import {
   DIGEST_KEY,
   dotOf,
@@ -32,7 +32,7 @@ class Rig {
   nowMs = 100;
   readonly coordinator: Coordinator;
   readonly sent: Sent[] = [];
-  readonly answers = new Map<number, Answer>();
+  readonly answers = new Map<number, CoordinatorResponse>();
   readonly notices: string[] = [];
   private requests = 0;
   private timers: { readonly atMs: number; readonly timer: CoordinatorTimer }[] = [];
@@ -100,7 +100,7 @@ class Rig {
 
   pulse(name: string, header: Partial<FrameHeader> = {}, clockMs = 50_000): void {
     const clocks = { sentMs: this.nowMs - 2, monoMs: this.nowMs + clockMs };
-    this.hear(name, { kind: 'heartbeatAck', ...pulse(clocks) }, header);
+    this.hear(name, { kind: 'heartbeatAck', ...nodeReport(clocks) }, header);
   }
 
   request(request: Omit<GetRequest, 'id'> | Omit<WriteRequest, 'id'>): number {
@@ -205,12 +205,12 @@ describe('a coordinator that has learnt nothing yet', () => {
     rig.pass(1_000);
     expect(rig.sent.length).toBeGreaterThanOrEqual(5);
     rig.hear('a', { kind: 'topologyResponse', document: encodeTopology({ ...TOPOLOGY, cluster: 'other' }) });
-    expect(rig.coordinator.membership.ring).toBeUndefined();
+    expect(rig.coordinator.clusterState.ring).toBeUndefined();
     rig.hear('a', { kind: 'topologyResponse', document: Uint8Array.of(1, 2, 3) });
-    expect(rig.coordinator.membership.ring).toBeUndefined();
+    expect(rig.coordinator.clusterState.ring).toBeUndefined();
     expect(rig.notices).toContain('bad_state');
     rig.hear('a', { kind: 'topologyResponse', document: encodeTopology(TOPOLOGY) });
-    expect(rig.coordinator.membership.ring?.topology).toEqual(TOPOLOGY);
+    expect(rig.coordinator.clusterState.ring?.topology).toEqual(TOPOLOGY);
   });
 
   it('refuses also when the bus is gone', () => {
@@ -391,7 +391,7 @@ describe('a pod that the bus cannot find', () => {
   it('does not say so of a call to everybody', () => {
     const rig = Rig.up();
     rig.handle({ kind: 'undelivered', to: EVERY_STORAGE, ids: [] });
-    expect(rig.coordinator.membership.seen('a').reachable).toBe(true);
+    expect(rig.coordinator.clusterState.statusOf('a').reachable).toBe(true);
   });
 });
 
@@ -450,9 +450,9 @@ describe('the topology', () => {
       moveSchema: { ...move, transitionReplicas },
     });
     rig.hear('a', { kind: 'topologyResponse', document });
-    expect(rig.coordinator.membership.awaitsMembers).toBe(true);
+    expect(rig.coordinator.clusterState.awaitsMembers).toBe(true);
     rig.pulse('z', { epoch: 2 });
-    expect(rig.coordinator.membership.awaitsMembers).toBe(false);
+    expect(rig.coordinator.clusterState.awaitsMembers).toBe(false);
     rig.hear('a', { kind: 'topologyResponse', document: encodeTopology({ ...TOPOLOGY, epoch: 3 }) });
     rig.hear('a', {
       kind: 'topologyResponse',
@@ -463,10 +463,10 @@ describe('the topology', () => {
         moveSchema: { ...move, transitionReplicas },
       }),
     });
-    expect(rig.coordinator.membership.awaitsMembers).toBe(true);
+    expect(rig.coordinator.clusterState.awaitsMembers).toBe(true);
     rig.pass(3_001);
     rig.pulse('a', { epoch: 4 });
-    expect(rig.coordinator.membership.awaitsMembers).toBe(false);
+    expect(rig.coordinator.clusterState.awaitsMembers).toBe(false);
   });
 
   // One old disk must not take a coordinator away, and one that outlived its cluster must find the new one.
@@ -480,12 +480,12 @@ describe('the topology', () => {
       // Of five, two and then three.
       for (const name of ['a', 'b', 'a', 'b']) rig.hear(name, told, from);
       rig.pass(1_000);
-      expect(rig.coordinator.membership.ring?.topology).toEqual(TOPOLOGY);
+      expect(rig.coordinator.clusterState.ring?.topology).toEqual(TOPOLOGY);
       rig.hear('c', told, from);
-      expect(rig.coordinator.membership.ring?.topology).toEqual(other);
+      expect(rig.coordinator.clusterState.ring?.topology).toEqual(other);
       rig.hear('d', { kind: 'topologyResponse', document: encodeTopology(TOPOLOGY) });
       rig.hear('e', { kind: 'topologyResponse', document: encodeTopology({ ...TOPOLOGY, epoch: 10 }) });
-      expect(rig.coordinator.membership.ring?.topology).toEqual(other);
+      expect(rig.coordinator.clusterState.ring?.topology).toEqual(other);
       expect(rig.notices.filter((event) => event === 'topology_replaced')).toHaveLength(1);
     }
   });
@@ -499,7 +499,7 @@ describe('the topology', () => {
       rig.pulse('a', from);
       rig.hear('a', { kind: 'topologyResponse', document: encodeTopology(other) }, from);
     }
-    expect(rig.coordinator.membership.ring?.topology).toEqual(TOPOLOGY);
+    expect(rig.coordinator.clusterState.ring?.topology).toEqual(TOPOLOGY);
   });
 
   it('is asked of everybody when no majority acts on ours: another cluster may have other names', () => {
@@ -516,10 +516,10 @@ describe('the topology', () => {
     const other = { ...next, epoch: 1, generation: 'incarnation-0002', members, owners: [[0, 1, 2]] };
     const from = { epoch: 1, topology: new Ring(other, DIGEST_KEY).digest };
     for (const name of ['x', 'y']) {
-      expect(rig.coordinator.membership.ring?.topology).toEqual(TOPOLOGY);
+      expect(rig.coordinator.clusterState.ring?.topology).toEqual(TOPOLOGY);
       rig.hear(name, { kind: 'topologyResponse', document: encodeTopology(other) }, from);
     }
-    expect(rig.coordinator.membership.ring?.topology).toEqual(other);
+    expect(rig.coordinator.clusterState.ring?.topology).toEqual(other);
   });
 
   // Found by the simulator (seed 2136 of 83c98fb): a coordinator cut off from who had gone on went back to those who had not.
@@ -531,7 +531,7 @@ describe('the topology', () => {
       rig.pass(1_000);
       rig.pulse('a', from);
       rig.hear('a', { kind: 'topologyResponse', document: encodeTopology(TOPOLOGY) }, from);
-      expect(rig.coordinator.membership.ring?.topology).toEqual(next);
+      expect(rig.coordinator.clusterState.ring?.topology).toEqual(next);
     }
   });
 
@@ -539,7 +539,7 @@ describe('the topology', () => {
     const rig = Rig.up();
     rig.pass(60_000);
     rig.pulse('a', { epoch: 0, topology: NO_TOPOLOGY });
-    expect(rig.coordinator.membership.ring?.topology).toEqual(TOPOLOGY);
+    expect(rig.coordinator.clusterState.ring?.topology).toEqual(TOPOLOGY);
     expect(rig.to('a', 'topologyRequest')).toEqual([]);
   });
 
@@ -554,8 +554,8 @@ describe('the topology', () => {
   it('decides who is known: a pod outside it is not taken note of', () => {
     const rig = Rig.up();
     rig.pulse('stranger');
-    expect(rig.coordinator.membership.seen('stranger').pulse).toBeUndefined();
-    expect(rig.coordinator.membership.seen('a').pulse).toBeDefined();
+    expect(rig.coordinator.clusterState.statusOf('stranger').pulse).toBeUndefined();
+    expect(rig.coordinator.clusterState.statusOf('a').pulse).toBeDefined();
   });
 });
 
@@ -683,21 +683,21 @@ describe('a coordinator that has just connected', () => {
     ['a', 10_000, true],
     ['', 20_000, false],
   ])('and has heard the pods "%s" for %i ms is settled: %s', (names, forMs, isSettled) => {
-    expect(hearing(names.split(''), forMs).coordinator.membership.isSettled).toBe(isSettled);
+    expect(hearing(names.split(''), forMs).coordinator.clusterState.isSettled).toBe(isSettled);
   });
 
   it('stays settled when pods go away, and meets them anew after a reconnection', () => {
     const rig = Rig.up();
     rig.handle({ kind: 'undelivered', to: { role: 'storage', name: 'a' }, ids: [] });
     rig.pass(300);
-    expect(rig.coordinator.membership.isSettled).toBe(true);
+    expect(rig.coordinator.clusterState.isSettled).toBe(true);
     rig.pulse('a');
     rig.handle({ kind: 'bus', up: false });
     rig.pass(100);
     rig.handle({ kind: 'bus', up: true });
-    expect(rig.coordinator.membership.isSettled).toBe(false);
+    expect(rig.coordinator.clusterState.isSettled).toBe(false);
     for (const { name } of TOPOLOGY.members) rig.pulse(name);
-    expect(rig.coordinator.membership.isSettled).toBe(true);
+    expect(rig.coordinator.clusterState.isSettled).toBe(true);
   });
 });
 
@@ -707,13 +707,13 @@ describe('a pod that leaves a read with a short timeout unanswered', () => {
     ['is skipped while other pods answer', false, true, false],
     ['is still used when the read was the coordinator’s own', true, true, true],
     ['is still used when no other pod answers either, as in a pause of the bus', false, false, true],
-  ])('%s', (_, isOwn, isOtherHeard, isUsed) => {
+  ])('%s', (_, isInternal, isOtherHeard, isUsed) => {
     const rig = Rig.up();
     rig.pass(10);
-    rig.request({ ...get, isOwn, quorum: { ...QUORUM, timeoutMs: 1_000 } });
+    rig.request({ ...get, isInternal, quorum: { ...QUORUM, timeoutMs: 1_000 } });
     rig.pass(600);
     if (isOtherHeard) rig.pulse('e');
-    expect(rig.coordinator.membership.isUsable('a')).toBe(isUsed);
+    expect(rig.coordinator.clusterState.isUsable('a')).toBe(isUsed);
   });
 });
 

@@ -6,12 +6,12 @@ import type { FrameHeader } from '@circlet/shared/protocol/frame.ts';
 import { logNameOf } from '@circlet/shared/protocol/log-names.ts';
 import type { Message } from '@circlet/shared/protocol/message.ts';
 import { NO_TOPOLOGY } from '@circlet/shared/ring/topology.ts';
-import { type ChangeRequest, Changes } from './admin/changes.ts';
+import { type TopologyChangeRequest, TopologyChanges } from './admin/changes.ts';
 import type { ClientRequest } from './client.ts';
 import { Listings, type ListRequest } from './list/listing.ts';
-import { Losses, type LossRequest } from './admin/hint-discards.ts';
-import { Membership } from './cluster/cluster-state.ts';
-import { ECHO_RETRY_MS } from './cluster/node-view.ts';
+import { HintDiscards, type HintDiscardRequest } from './admin/hint-discards.ts';
+import { ClusterState } from './cluster/cluster-state.ts';
+import { HEARTBEAT_RETRY_MS } from './cluster/node-view.ts';
 import { Operations } from './rpc/operations.ts';
 import { type RequestLimits, Requests } from './request/requests.ts';
 import { type CoordinatorEffect, type CoordinatorTimer, Step } from './step.ts';
@@ -21,32 +21,32 @@ export interface RequestEvent {
   readonly request: ClientRequest;
 }
 
-/** An operator wants something of the members. */
+/** An operator plans or commits a topology change. */
 export interface ChangeEvent {
   readonly kind: 'change';
-  readonly request: ChangeRequest;
+  readonly request: TopologyChangeRequest;
 }
 
-/** An operator asks for hints to be given up. */
-export interface LossEvent {
+/** An operator previews or discards hints. */
+export interface HintDiscardEvent {
   readonly kind: 'loss';
-  readonly request: LossRequest;
+  readonly request: HintDiscardRequest;
 }
 
-/** An operator wants a backup of this pod; its pulse says what comes of it. */
+/** An operator requests a backup of a node, which reports its progress in heartbeat acks. */
 export interface BackupEvent {
   readonly kind: 'backup';
   readonly node: string;
 }
 
-/** A client wants to know what keys there are. */
+/** A client lists keys. */
 export interface ListEvent {
   readonly kind: 'list';
   readonly request: ListRequest;
 }
 
-export type AskedEvent = RequestEvent | ListEvent | ChangeEvent | LossEvent | BackupEvent;
-export type CoordinatorEvent = HostEvent<CoordinatorTimer> | AskedEvent;
+export type ApiEvent = RequestEvent | ListEvent | ChangeEvent | HintDiscardEvent | BackupEvent;
+export type CoordinatorEvent = HostEvent<CoordinatorTimer> | ApiEvent;
 
 export interface CoordinatorOptions extends RequestLimits {
   readonly cluster: string;
@@ -55,38 +55,39 @@ export interface CoordinatorOptions extends RequestLimits {
 }
 
 /**
- * The coordinator's machine. A client's request becomes reads and writes; they ask storage pods, as far as those are known:
+ * The coordinator's state machine, which does no I/O: it takes one event and returns the effects. Client
+ * requests become operations, which send requests to the storage nodes that the cluster state knows:
  *
- *     requests -> operations (read, write) -> membership
+ *    Requests -> Operations (read, write) -> ClusterState
  *
- * It keeps nothing that matters: another coordinator can serve the next request of any client.
+ * It keeps no durable state, so any coordinator can serve a client's next request.
  */
 export class Coordinator implements Machine<CoordinatorEvent, CoordinatorEffect> {
   mutations = 0;
-  readonly membership: Membership;
+  readonly clusterState: ClusterState;
   private readonly step = new Step();
   private readonly operations: Operations;
   private readonly requests: Requests;
-  private readonly changes: Changes;
-  private readonly losses: Losses;
+  private readonly changes: TopologyChanges;
+  private readonly hintDiscards: HintDiscards;
   private readonly listings: Listings;
 
   constructor(options: CoordinatorOptions) {
     const { cluster, clusterKey, siblingsMax } = options;
-    this.membership = new Membership(this.step, cluster, clusterKey, options.smallBytesMax);
-    this.operations = new Operations(this.step, this.membership, clusterKey, siblingsMax);
-    this.requests = new Requests(this.step, this.membership, this.operations, options);
-    this.changes = new Changes(this.step, this.membership);
-    this.losses = new Losses(this.step, this.membership);
-    this.listings = new Listings(this.step, this.membership, this.operations);
+    this.clusterState = new ClusterState(this.step, cluster, clusterKey, options.smallBytesMax);
+    this.operations = new Operations(this.step, this.clusterState, clusterKey, siblingsMax);
+    this.requests = new Requests(this.step, this.clusterState, this.operations, options);
+    this.changes = new TopologyChanges(this.step, this.clusterState);
+    this.hintDiscards = new HintDiscards(this.step, this.clusterState);
+    this.listings = new Listings(this.step, this.clusterState, this.operations);
   }
 
-  /** Requests of clients that wait for their answer. */
+  /** The number of client requests that await their response. */
   get active(): number {
     return this.requests.active;
   }
 
-  /** Bytes that are reserved for their values. */
+  /** The bytes reserved for the values of requests in flight. */
   get bytesHeld(): number {
     return this.requests.bytesHeld;
   }
@@ -97,7 +98,7 @@ export class Coordinator implements Machine<CoordinatorEvent, CoordinatorEffect>
     switch (event.kind) {
       case 'start':
         this.step.effects.push({ kind: 'epoch', epoch: 0, topology: NO_TOPOLOGY });
-        this.pulse();
+        this.tick();
         break;
       case 'request':
         this.requests.begin(event.request);
@@ -109,25 +110,25 @@ export class Coordinator implements Machine<CoordinatorEvent, CoordinatorEffect>
         this.changes.begin(event.request);
         break;
       case 'loss':
-        this.losses.begin(event.request);
+        this.hintDiscards.begin(event.request);
         break;
       case 'backup':
-        this.step.send(this.membership.node(event.node).address, { kind: 'backupRequest' });
+        this.step.send(this.clusterState.node(event.node).address, { kind: 'backupRequest' });
         break;
       case 'message':
         this.receive(event.from, event.message);
         break;
       case 'timer':
-        this.timer(event.timer);
+        this.onTimer(event.timer);
         break;
       case 'undelivered':
-        this.undelivered(event.to, event.ids);
+        this.onUndelivered(event.to, event.ids);
         break;
       case 'bus':
-        this.membership.connected(event.up);
+        this.clusterState.onBusChange(event.up);
         break;
       case 'rerouted':
-        this.operations.askAgain(undefined);
+        this.operations.resend(undefined);
         break;
       case 'stop':
         break;
@@ -137,8 +138,8 @@ export class Coordinator implements Machine<CoordinatorEvent, CoordinatorEffect>
 
   private receive(from: FrameHeader, message: Message): void {
     if (from.role !== 'storage') return;
-    const { membership, operations } = this;
-    const view = membership.heard(from, message.kind === 'heartbeatAck');
+    const { clusterState, operations } = this;
+    const view = clusterState.onMessage(from, message.kind === 'heartbeatAck');
     try {
       switch (message.kind) {
         case 'leadReply':
@@ -146,34 +147,34 @@ export class Coordinator implements Machine<CoordinatorEvent, CoordinatorEffect>
         case 'readReply':
         case 'oversize':
         case 'listReply':
-          operations.replied(from, message);
+          operations.onReply(from, message);
           break;
         case 'refused':
-          operations.refused(from, message);
+          operations.onRefused(from, message);
           break;
         case 'sequencePassed':
-          operations.passed(from, message.id);
+          operations.onSequencePassed(from, message.id);
           break;
         case 'changeResponse':
-          if (!this.changes.told(from.name, from.epoch, message))
+          if (!this.changes.onResponse(from.name, from.epoch, message))
             this.step.log('warn', 'unexpected_answer', { kind: logNameOf(message.kind), from: from.name });
           break;
         case 'discardResponse':
-          this.losses.told(from.name, message);
+          this.hintDiscards.onResponse(from.name, message);
           break;
         case 'heartbeatAck':
-          if (view !== undefined) membership.heartbeatAck(from, view, message);
+          if (view !== undefined) clusterState.onHeartbeatAck(from, view, message);
           break;
         case 'rerouted':
-          operations.askAgain(from.name);
+          operations.resend(from.name);
           break;
         case 'topologyResponse':
-          if (!membership.told(from, message.document)) break;
+          if (!clusterState.onTopologyResponse(from, message.document)) break;
           operations.restart();
-          membership.echoAll();
+          clusterState.sendHeartbeats();
           break;
         case 'topologyRequest':
-          membership.tell(from);
+          clusterState.sendTopology(from);
           break;
         default:
           this.step.log('warn', 'unexpected_message', { kind: logNameOf(message.kind), from: from.name });
@@ -184,36 +185,36 @@ export class Coordinator implements Machine<CoordinatorEvent, CoordinatorEffect>
     }
   }
 
-  private timer(timer: CoordinatorTimer): void {
-    switch (timer.kind) {
+  private onTimer(onTimer: CoordinatorTimer): void {
+    switch (onTimer.kind) {
       case 'heartbeat':
-        this.pulse();
+        this.tick();
         break;
       case 'change':
-        this.changes.check(timer.step);
+        this.changes.onTimer(onTimer.step);
         break;
       case 'loss':
-        this.losses.expire(timer.messageId);
+        this.hintDiscards.expire(onTimer.messageId);
         break;
       case 'admission':
-        this.requests.admission.expire(timer.id);
+        this.requests.admission.expire(onTimer.id);
         break;
       case 'operations':
-        this.operations.check(timer.atMs);
+        this.operations.onTimer(onTimer.atMs);
         break;
     }
   }
 
-  private pulse(): void {
-    this.step.wake(ECHO_RETRY_MS, { kind: 'heartbeat' });
-    this.operations.forgetUnanswered();
-    if (this.membership.isConnected) this.membership.echoAll();
+  private tick(): void {
+    this.step.wake(HEARTBEAT_RETRY_MS, { kind: 'heartbeat' });
+    this.operations.dropExpiredRequests();
+    if (this.clusterState.isConnected) this.clusterState.sendHeartbeats();
   }
 
-  private undelivered(to: Address, ids: readonly number[]): void {
+  private onUndelivered(to: Address, ids: readonly number[]): void {
     if (to.role !== 'storage' || to.name === EVERY_STORAGE.name) return;
-    this.operations.undelivered(to.name, ids);
-    this.changes.undelivered(to.name, ids);
-    this.losses.undelivered(to.name, ids);
+    this.operations.onUndelivered(to.name, ids);
+    this.changes.onUndelivered(to.name, ids);
+    this.hintDiscards.onUndelivered(to.name, ids);
   }
 }

@@ -1,7 +1,7 @@
 import type { HostEffect } from '@circlet/shared/host/host.ts';
 import type { Address, LogEvent, Now } from '@circlet/shared/host/machine.ts';
 import type { Message } from '@circlet/shared/protocol/message.ts';
-import type { Answer } from './client.ts';
+import type { CoordinatorResponse } from './client.ts';
 
 export type CoordinatorTimer =
   | { readonly kind: 'heartbeat' }
@@ -10,9 +10,12 @@ export type CoordinatorTimer =
   | { readonly kind: 'loss'; readonly messageId: number }
   | { readonly kind: 'operations'; readonly atMs: number };
 
-export type CoordinatorEffect = HostEffect<CoordinatorTimer, Answer>;
+export type CoordinatorEffect = HostEffect<CoordinatorTimer, CoordinatorResponse>;
 
-/** The event that is being handled: when it came, and what comes of it. All parts of the machine share one. */
+/**
+ * The handling of one event: its time, and the effects produced so far. All parts of the machine share one
+ * instance.
+ */
 export class Step {
   now: Now = { monoMs: 0, wallMs: 0 };
   effects: CoordinatorEffect[] = [];
@@ -27,7 +30,7 @@ export class Step {
     return this.now.monoMs;
   }
 
-  /** For a message or an operation: no other of this process has it. */
+  /** Returns an id for a message or an operation, unique within this process. */
   nextId(): number {
     return ++this.lastId;
   }
@@ -40,8 +43,8 @@ export class Step {
     this.effects.push({ kind: 'schedule', afterMs, timer });
   }
 
-  respond(id: number, answer: Answer): void {
-    this.effects.push({ kind: 'respond', id, answer });
+  respond(id: number, response: CoordinatorResponse): void {
+    this.effects.push({ kind: 'respond', id, answer: response });
   }
 
   log(level: LogEvent['level'], event: string, fields: LogEvent['fields'] = {}): void {

@@ -9,7 +9,7 @@ import { Buckets } from '../service/buckets/buckets.ts';
 import { NO_RECONCILERS, type Reconcilers } from '../service/buckets/reconcile.ts';
 import { WallClock } from '../service/buckets/wall-clock.ts';
 import { WriteNumbers } from '../core/write/write-numbers.ts';
-import type { OperationName, RequestFigures } from '../telemetry/request-metrics.ts';
+import type { OperationName, RequestMetrics } from '../telemetry/request-metrics.ts';
 import { Batch } from './kv/batch.ts';
 import { BucketProperties } from './kv/bucket-properties.ts';
 import { ByteBudget } from '../service/byte-budget.ts';
@@ -56,7 +56,7 @@ export interface AppOptions {
   readonly corsOrigins?: readonly string[] | undefined;
   /** Undefined when this process traces nothing. */
   readonly tracer?: Tracer | undefined;
-  readonly figures?: RequestFigures | undefined;
+  readonly figures?: RequestMetrics | undefined;
 }
 
 export function createApp(options: AppOptions): App {
@@ -154,9 +154,10 @@ const OPERATIONS: Partial<Record<RouteId, OperationName>> = {
   batch: 'batch',
 };
 
-function servedInto(figures: RequestFigures, monotonicMs: () => number): Watch {
+function servedInto(figures: RequestMetrics, monotonicMs: () => number): Watch {
   return {
     nowMs: monotonicMs,
-    served: (route, status, ms) => figures.served(OPERATIONS[route as RouteId] ?? 'other', status, ms / 1000),
+    served: (route, status, ms) =>
+      figures.recordDuration(OPERATIONS[route as RouteId] ?? 'other', status, ms / 1000),
   };
 }

@@ -13,7 +13,7 @@ export interface ProblemWithHeaders {
 export type Handled = Reply | ProblemWithHeaders;
 
 export function problemBody(problem: Problem, traceId: string): ProblemBody {
-  const { code, detail, status: _status, retryAfterMs: _retryAfterMs, accounts, ...rest } = problem;
+  const { code, detail, status: _status, retryAfterMs: _retryAfterMs, reports, ...rest } = problem;
   return {
     type: `urn:circlet:problem:${code}`,
     title: PROBLEMS[code].title,
@@ -22,7 +22,7 @@ export function problemBody(problem: Problem, traceId: string): ProblemBody {
     detail,
     traceId,
     ...rest,
-    ...(accounts === undefined ? {} : { explain: explanationOf(traceId, accounts) }),
+    ...(reports === undefined ? {} : { explain: explanationOf(traceId, reports) }),
   };
 }
 

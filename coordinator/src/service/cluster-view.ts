@@ -1,5 +1,5 @@
 import type { Transport } from '@circlet/shared/host/ports.ts';
-import type { Membership } from '../core/cluster/cluster-state.ts';
+import type { ClusterState } from '../core/cluster/cluster-state.ts';
 import type { ClusterView } from './port.ts';
 
 /** The N that is reported until a topology is known. */
@@ -12,7 +12,7 @@ const REPLICAS_UNKNOWN = 3;
 export function clusterView(
   clusterId: string,
   version: string,
-  clusterState: () => Membership,
+  clusterState: () => ClusterState,
   bus: Pick<Transport, 'fault'> = {},
 ): ClusterView {
   return {
@@ -33,7 +33,7 @@ export function clusterView(
     get isSettled() {
       return clusterState().isSettled;
     },
-    node: (name) => clusterState().seen(name),
+    node: (name) => clusterState().statusOf(name),
     preferences: (vnode) => clusterState().preferences(vnode),
   };
 }

@@ -10,7 +10,13 @@ import { contextOfLosers, lastWritten, laterThan } from './buckets/last-write.ts
 import type { Reconcile, Resolution } from './buckets/reconcile.ts';
 import type { OperationReport } from '../core/rpc/report.ts';
 import { type Body, encodeBody } from '../core/request/body.ts';
-import { type ClientAnswer, type Condition, overloaded, type Quorum, type Reading } from '../core/client.ts';
+import {
+  type ClientResponse,
+  type Condition,
+  overloaded,
+  type Quorum,
+  type ReadResult,
+} from '../core/client.ts';
 import { etagOf } from '../core/request/etag.ts';
 import type { WriteTicket, WriteNumbers } from '../core/write/write-numbers.ts';
 import { crc32 } from '../node/builtins.ts';
@@ -27,7 +33,7 @@ import { type Idempotency, keyedWriteId } from './write-id.ts';
 
 interface Explainable {
   /** If set, receives a report of each read and write that the request needed (`explain=1`). */
-  readonly accounts?: OperationReport[] | undefined;
+  readonly reports?: OperationReport[] | undefined;
 }
 
 /** A read of one key, from an HTTP request of its own, a batch or a listing. */
@@ -86,7 +92,7 @@ export type ObjectResult =
     }
   | { readonly kind: 'failed'; readonly problem: Problem };
 
-type WriteOutcome = ClientAnswer & {
+type WriteOutcome = ClientResponse & {
   /** In an `lww` bucket: this is a retry of a stored write, and a later write wins over it. */
   readonly hasLost?: boolean;
 };
@@ -123,11 +129,11 @@ export class ObjectRequests {
     const request = { kind: 'get' as const, key, quorum, atMs: this.nowMs, atLeast: clientContext?.context };
     const answer = await this.submit(request, get);
     if (answer.kind !== 'read') return this.resultOfOutcome(key, answer, 'get');
-    const { reading } = answer;
-    const result = await this.resultOfRead(get, reading, 'get');
+    const { read } = answer;
+    const result = await this.resultOfRead(get, read, 'get');
     const isConfirmedByOwners = quorum.rIsExplicit && quorum.pr >= quorum.r;
     const isNotFound = result.kind === 'representation' && result.representation.status === 404;
-    if (!isNotFound || isConfirmedByOwners || liveSiblings(asOf(reading.state, reading.atMs)).length === 0)
+    if (!isNotFound || isConfirmedByOwners || liveSiblings(asOf(read.state, read.atMs)).length === 0)
       return result;
     // The bucket's resolution let a delete win over a live sibling. Like any 404, that needs R owners to
     // confirm it (rule 7).
@@ -215,7 +221,7 @@ export class ObjectRequests {
     // nothing.
     const hasOwnEtag = write.method === 'PUT' && !(replacesUnread(write) && request.write.keyed);
     if (answer.kind !== 'read') return this.resultOfOutcome(key, answer, 'write', hasOwnEtag);
-    const result = await this.resultOfRead(write, answer.reading, 'write');
+    const result = await this.resultOfRead(write, answer.read, 'write');
     if (result.kind !== 'representation' || result.representation.status !== 404) return result;
     // The value was deleted before it was read back. A 404 would wrongly suggest that the write did not
     // happen.
@@ -273,14 +279,14 @@ export class ObjectRequests {
     const remaining = { ...request, quorum: this.withTimeLeft(quorum, readMs) };
     if (read.kind !== 'read') return await this.submit(remaining, objectWrite);
     const context = this.mayReplace(objectWrite, beganMs)
-      ? contextOfLosers(read.reading, write)
+      ? contextOfLosers(read.read, write)
       : request.context;
     const answer = await this.submit(
-      { ...remaining, context, write: laterThan(read.reading, write, context) },
+      { ...remaining, context, write: laterThan(read.read, write, context) },
       objectWrite,
     );
     // A retry keeps the timestamp of its first attempt, so it loses to anything written since.
-    const { state } = read.reading;
+    const { state } = read.read;
     const hasLost =
       findWrite(state, write.writeId) !== undefined &&
       lastWritten(this.options.etagKey, state.siblings)?.writeId !== write.writeId;
@@ -342,16 +348,16 @@ export class ObjectRequests {
    * Passes a request to the state machine. A rejection is a bug in the pod, and a write may already have been
    * sent by then.
    */
-  private async submit(request: Submission, { accounts }: Explainable): Promise<ClientAnswer> {
+  private async submit(request: Submission, { reports }: Explainable): Promise<ClientResponse> {
     try {
-      const { port, isOwn } = this.options;
-      const isExplained = accounts !== undefined;
+      const { port, isOwn: isInternal } = this.options;
+      const isExplained = reports !== undefined;
       const answer = await port.submit(
-        isExplained || isOwn
-          ? { ...request, ...(isExplained && { isExplained }), ...(isOwn && { isOwn }) }
+        isExplained || isInternal
+          ? { ...request, ...(isExplained && { isExplained }), ...(isInternal && { isInternal }) }
           : request,
       );
-      accounts?.push(...(answer.accounts ?? []));
+      reports?.push(...(answer.reports ?? []));
       return answer;
     } catch (error) {
       this.options.alarm('submit_failed', error);
@@ -363,7 +369,7 @@ export class ObjectRequests {
   /** Converts a read into its representation, resolving siblings as the bucket specifies. */
   private async resultOfRead(
     objectRequest: ObjectGet | ObjectWrite,
-    reading: Reading,
+    reading: ReadResult,
     request: 'get' | 'write',
   ): Promise<ObjectResult> {
     const { key, bytesMax, reconcile } = objectRequest;
@@ -423,10 +429,10 @@ export class ObjectRequests {
  */
 function reportsOfFailure({
   failure,
-  accounts,
-}: Extract<ClientAnswer, { kind: 'failed' }>): Pick<Problem, 'accounts'> {
+  reports,
+}: Extract<ClientResponse, { kind: 'failed' }>): Pick<Problem, 'accounts'> {
   const isReplicaFailure = ['quorum_unavailable', 'timeout', 'stale_replicas'].includes(failure.code);
-  return isReplicaFailure && accounts !== undefined ? { accounts } : {};
+  return isReplicaFailure && reports !== undefined ? { reports } : {};
 }
 
 /**

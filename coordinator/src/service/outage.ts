@@ -72,10 +72,10 @@ const OBSTACLES = [
 ] as const;
 
 function obstacleOf(view: ClusterView, name: string, isWrite: boolean): Outage['reason'] | undefined {
-  const { reachable, pulse } = view.node(name);
+  const { reachable, lastReport } = view.node(name);
   if (!reachable) return 'nodes_down';
-  if (pulse?.ready !== true) return 'nodes_not_ready';
-  return isWrite && !pulse.writable ? 'disk_full' : undefined;
+  if (lastReport?.ready !== true) return 'nodes_not_ready';
+  return isWrite && !lastReport.writable ? 'disk_full' : undefined;
 }
 
 const BUS_DOWN: Outage = {

@@ -2,11 +2,11 @@ import type { BusFault } from '@circlet/shared/host/ports.ts';
 import type { HeartbeatAck } from '@circlet/shared/protocol/heartbeat.ts';
 import type { PreferenceList } from '@circlet/shared/ring/preference-list.ts';
 import type { Ring, TopologyDigest } from '@circlet/shared/ring/topology.ts';
-import type { Change, ChangeAnswer, Untold } from '../core/admin/changes.ts';
-import type { ClientAnswer, ClientRequest } from '../core/client.ts';
+import type { TopologyChange, TopologyChangeResponse, NoResponse } from '../core/admin/changes.ts';
+import type { ClientResponse, ClientRequest } from '../core/client.ts';
 import type { Offset } from '../core/cluster/clock-offset.ts';
-import type { ListAnswer, ListRequest } from '../core/list/listing.ts';
-import type { LossAnswer, LossRequest } from '../core/admin/hint-discards.ts';
+import type { ListResponse, ListRequest } from '../core/list/listing.ts';
+import type { HintDiscardResponse, HintDiscardRequest } from '../core/admin/hint-discards.ts';
 
 /**
  * The interface between the API and the coordinator's state machine. The pod implements it over the machine,
@@ -15,18 +15,18 @@ import type { LossAnswer, LossRequest } from '../core/admin/hint-discards.ts';
  */
 export interface CoordinatorPort {
   /** Runs a read or write. Resolves within the request's timeout; a rejection is a bug. */
-  submit(request: Submission): Promise<ClientAnswer>;
+  submit(request: Submission): Promise<ClientResponse>;
   /** Lists keys in byte order. Always resolves. */
-  list(request: Omit<ListRequest, 'id'>): Promise<ListAnswer | Untold>;
+  list(request: Omit<ListRequest, 'id'>): Promise<ListResponse | NoResponse>;
   readonly cluster: ClusterView;
 }
 
 /** The operations that the admin listener needs. */
 export interface AdminPort {
   /** Plans a membership change or, given the digest of its plan, commits it. Always resolves. */
-  change(change: Change, planDigest: TopologyDigest | undefined): Promise<ChangeAnswer>;
+  change(change: TopologyChange, planDigest: TopologyDigest | undefined): Promise<TopologyChangeResponse>;
   /** Previews a hint discard, or discards some of the previewed hints. Always resolves. */
-  discardHints(request: Omit<LossRequest, 'id'>): Promise<LossAnswer>;
+  discardHints(request: Omit<HintDiscardRequest, 'id'>): Promise<HintDiscardResponse>;
   /** Asks a storage pod to start a backup. The pod reports its progress in heartbeat acks. */
   backUp(node: string): void;
   readonly cluster: ClusterView;
@@ -36,7 +36,7 @@ type WithoutId<R> = R extends ClientRequest ? Omit<R, 'id'> : never;
 /** A client request without its id, which the pod assigns. */
 export type Submission = WithoutId<ClientRequest> & {
   /** The coordinator's own request, which is left out of traces and request metrics. */
-  readonly isOwn?: true;
+  readonly isInternal?: true;
 };
 export type WriteSubmission = Extract<Submission, { readonly kind: 'write' }>;
 
@@ -64,7 +64,7 @@ export interface NodeStatus {
   /** Judged by this coordinator's own exchanges with the node. */
   readonly reachable: boolean;
   /** The node's latest heartbeat ack. Undefined until one arrives. */
-  readonly pulse: HeartbeatAck | undefined;
+  readonly lastReport: HeartbeatAck | undefined;
   /** The node's wall clock minus this process's monotonic clock. Undefined until it is measured. */
   readonly wallClock?: Offset | undefined;
 }

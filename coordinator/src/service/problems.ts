@@ -19,7 +19,7 @@ export interface Problem {
   readonly etag?: string;
   readonly retryAfterMs?: number;
   /** The replica calls that led to the problem, if missing replicas caused it. */
-  readonly accounts?: readonly OperationReport[] | undefined;
+  readonly reports?: readonly OperationReport[] | undefined;
 }
 
 /**

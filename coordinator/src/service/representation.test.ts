@@ -4,7 +4,7 @@ import { emptyState, type KeyState, merge, type Sibling } from '@circlet/shared/
 import { fullKey } from '@circlet/shared/ring/key.ts';
 import { describe, expect, it } from 'vitest';
 import { encodeBody } from '../core/request/body.ts';
-import type { Reading } from '../core/client.ts';
+import type { ReadResult } from '../core/client.ts';
 import { CONTEXT_KEYS } from '../../testing/app.ts';
 import { ContextTokens } from './context-token.ts';
 import { CLUSTER_KEY } from '../../testing/memory-port.ts';
@@ -13,7 +13,7 @@ import { CorruptValueError, represent } from './representation.ts';
 const KEY = fullKey(Buffer.from('b'), Buffer.from('k'));
 const tokens = new ContextTokens({ clusterId: 'test', contextKeys: CONTEXT_KEYS, signWith: 'k1' });
 const presenter = { tokens, etagKey: CLUSTER_KEY };
-const show = (reading: Reading, bytesMax = 1_000_000) => represent(presenter, KEY, reading, bytesMax);
+const show = (reading: ReadResult, bytesMax = 1_000_000) => represent(presenter, KEY, reading, bytesMax);
 
 const writeId = (i: number) => `${i}`.padStart(16, '0');
 
@@ -31,7 +31,7 @@ function sibling(i: number, { bytes = 10, deleted = false, actor = 'node-1.AAAAA
   };
 }
 
-function readingOf(siblings: readonly Sibling[]): Reading {
+function readingOf(siblings: readonly Sibling[]): ReadResult {
   const context = { history: { actors: [], ranges: [] }, writes: [] };
   const state = siblings.reduce<KeyState>(
     (sum, each) => merge(sum, delta(context, each), new Set()).state,
@@ -41,7 +41,7 @@ function readingOf(siblings: readonly Sibling[]): Reading {
 }
 
 /** What is left after a client that was shown this writes one value with the context it was given. */
-function afterResolving(reading: Reading, token: string | undefined): KeyState {
+function afterResolving(reading: ReadResult, token: string | undefined): KeyState {
   const context = tokens.accept(KEY, token ?? '');
   const resolution = sibling(5_000, { actor: 'node-9.CCCCCCCCCCC.1' });
   return merge(reading.state, delta(context, resolution), new Set()).state;
@@ -123,7 +123,7 @@ describe('too much to show', () => {
       ranges: [...reading.state.history.ranges, ...actors.map(() => [1, 1])],
     };
     const state = { ...reading.state, history };
-    const large: Reading = { state, context: contextOf(state, new Set()), atMs: 0 };
+    const large: ReadResult = { state, context: contextOf(state, new Set()), atMs: 0 };
     const { parts, omitted, token } = show(large);
     expect({ shown: parts.length, omitted }).toEqual({ shown: 2, omitted: 0 });
     expect(tokens.accept(KEY, token ?? '').history.actors).toEqual(['node-1.AAAAAAAAAAA.1']);

@@ -6,7 +6,7 @@ import type { FullKey } from '@circlet/shared/ring/key.ts';
 import { lastWritten } from './buckets/last-write.ts';
 import type { Unmerged } from './buckets/reconcile.ts';
 import { decodeBody, NO_META } from '../core/request/body.ts';
-import type { Reading } from '../core/client.ts';
+import type { ReadResult } from '../core/client.ts';
 import { etagOf } from '../core/request/etag.ts';
 import { crc32 } from '../node/builtins.ts';
 import type { ContextTokens } from './context-token.ts';
@@ -58,7 +58,7 @@ export interface Presenter {
 export function represent(
   presenter: Presenter,
   key: FullKey,
-  reading: Reading,
+  reading: ReadResult,
   bytesMax: number,
 ): Representation {
   const all = asOf(reading.state, reading.atMs).siblings;
@@ -94,7 +94,7 @@ export function represent(
 export function representLast(
   { tokens, etagKey }: Presenter,
   key: FullKey,
-  reading: Reading,
+  reading: ReadResult,
 ): Representation {
   const { siblings } = asOf(reading.state, reading.atMs);
   const last = lastWritten(etagKey, siblings);
@@ -136,7 +136,7 @@ const NOTHING: Representation = { status: 404, etag: undefined, token: undefined
 function selectSiblings(
   tokens: ContextTokens,
   key: FullKey,
-  { state, context }: Reading,
+  { state, context }: ReadResult,
   siblings: readonly Sibling[],
   bytesMax: number,
 ): SiblingSelection {

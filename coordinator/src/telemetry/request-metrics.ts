@@ -1,10 +1,12 @@
 import type { Reading } from '@circlet/otel/metrics/instruments.ts';
 import { AMOUNTS, DURATIONS, Histogram } from '@circlet/shared/histogram.ts';
-import type { ClientAnswer, Failure } from '../core/client.ts';
+import type { ClientResponse, Failure } from '../core/client.ts';
 
-/** What a coordinator counts of its clients' requests: plain numbers, read when somebody looks. */
-export class RequestFigures {
-  /** All from the start: `rate()` does not see what a series has when it first appears. */
+/** The coordinator's metrics of client requests. They are plain counters, read on each scrape. */
+export class RequestMetrics {
+  /**
+   * Every series exists from the start, because `rate()` misses the value with which a series first appears.
+   */
   private readonly durations = {
     get: byOutcome(),
     put: byOutcome(),
@@ -25,18 +27,18 @@ export class RequestFigures {
   };
   private readonly siblings = new Histogram(AMOUNTS);
 
-  /** An answer has gone out: `seconds` after its request's head had come. */
-  served(operation: OperationName, status: number, seconds: number): void {
+  /** Records an HTTP response that was sent `seconds` after the request's headers arrived. */
+  recordDuration(operation: OperationName, status: number, seconds: number): void {
     const outcome = status < 400 ? 'ok' : status < 500 ? 'refused' : 'failed';
     this.durations[operation][outcome].add(seconds);
   }
 
-  answered(answer: ClientAnswer): void {
-    this.outcomes[outcomeOf(answer)]++;
-    if (answer.kind === 'read') this.siblings.add(answer.reading.state.siblings.length);
+  recordOutcome(response: ClientResponse): void {
+    this.outcomes[outcomeOf(response)]++;
+    if (response.kind === 'read') this.siblings.add(response.read.state.siblings.length);
   }
 
-  readings(): readonly Reading[] {
+  samples(): readonly Reading[] {
     return [
       ...Object.entries(this.durations).flatMap(([operation, outcomes]) =>
         Object.entries(outcomes).map(([outcome, histogram]) => ({
@@ -75,12 +77,12 @@ type QuorumOutcome =
   | 'refused'
   | 'internal';
 
-function outcomeOf(answer: ClientAnswer): QuorumOutcome {
-  if (answer.kind === 'failed') return OUTCOMES[answer.failure.code];
-  return answer.kind === 'read' && answer.gaveWay === true ? 'gave_way' : 'met';
+function outcomeOf(response: ClientResponse): QuorumOutcome {
+  if (response.kind === 'failed') return OUTCOMES[response.failure.code];
+  return response.kind === 'read' && response.isDegraded === true ? 'gave_way' : 'met';
 }
 
-/** `refused`: enough replicas answered, and that is why. */
+/** `refused`: enough replicas replied, and the request was rejected because of what they hold. */
 const OUTCOMES: Readonly<Record<Failure['code'], QuorumOutcome>> = {
   quorum_unavailable: 'quorum_unavailable',
   timeout: 'timeout',

@@ -5,7 +5,7 @@ import type { Tracer } from '@circlet/otel/traces/tracing.ts';
 import { type HrTime, SpanKind } from '@opentelemetry/api';
 import { InMemorySpanExporter, SimpleSpanProcessor, TracerProvider } from '@opentelemetry/sdk-trace';
 import { beforeEach, describe, expect, it, vi } from 'vitest';
-import type { OperationReport, Asked, OperationEvent } from '../core/rpc/report.ts';
+import type { OperationReport, SentRequest, OperationEvent } from '../core/rpc/report.ts';
 import type { OutgoingRequest } from '../core/rpc/operation.ts';
 import { RequestTraces } from './request-traces.ts';
 
@@ -24,7 +24,7 @@ beforeEach(() => {
   traces.follow(1, parent);
 });
 
-const account: OperationReport = {
+const report: OperationReport = {
   does: 'read',
   epoch: 1,
   vnode: 2,
@@ -50,8 +50,13 @@ const merge: OutgoingRequest = {
   state: new Uint8Array(0),
 };
 
-function asked(id: number, node: string, question: OutgoingRequest, outcome?: Asked['outcome']): Asked {
-  return { id, node, question, deadlineMs: 100, sentMs: 0, heardMs: undefined, outcome };
+function asked(
+  id: number,
+  node: string,
+  request: OutgoingRequest,
+  outcome?: SentRequest['outcome'],
+): SentRequest {
+  return { id, node, request, deadlineMs: 100, sentMs: 0, repliedMs: undefined, outcome };
 }
 
 type Told = OperationEvent extends infer S
@@ -59,7 +64,7 @@ type Told = OperationEvent extends infer S
     ? Omit<S, 'kind' | 'operation'>
     : never
   : never;
-const tell = (told: Told) => traces.told(1, { kind: 'step', operation: 9, ...told });
+const tell = (told: Told) => traces.onEvent(1, { kind: 'step', operation: 9, ...told });
 
 const spans = () =>
   exporter.getFinishedSpans().map(({ name, attributes, parentSpanContext, links, status }) => ({
@@ -72,16 +77,16 @@ const spans = () =>
 
 describe('the spans of a request', () => {
   it('are below that of the server, and a question takes its own along', () => {
-    tell({ step: 'begun', account });
-    tell({ step: 'asked', asked: asked(5, 'a', read) });
+    tell({ type: 'begun', report });
+    tell({ type: 'asked', sent: asked(5, 'a', read) });
     const travels = traces.traceFor({ kind: 'heartbeat', id: 5, sentMs: 0 });
     expect(travels).toMatchObject({ kind: 'traced' });
     expect(travels?.traceId).toHaveLength(16);
     // Once: the same message, sent again, has a span of its own.
     expect(traces.traceFor({ kind: 'heartbeat', id: 5, sentMs: 0 })).toBeUndefined();
-    tell({ step: 'heard', asked: asked(5, 'a', read, 'busy') });
-    tell({ step: 'settled', as: 'met' });
-    tell({ step: 'over' });
+    tell({ type: 'heard', sent: asked(5, 'a', read, 'busy') });
+    tell({ type: 'settled', result: 'met' });
+    tell({ type: 'over' });
     const [call, operation] = spans();
     expect(operation).toMatchObject({ name: 'read', parent: parent.spanId });
     expect(operation?.attributes).toMatchObject({
@@ -93,15 +98,15 @@ describe('the spans of a request', () => {
   });
 
   it('of what comes after there was enough say so', () => {
-    tell({ step: 'begun', account });
-    tell({ step: 'asked', asked: asked(5, 'a', read) });
-    tell({ step: 'asked', asked: asked(6, 'c', read) });
-    tell({ step: 'settled', as: 'met' });
-    traces.answered(1);
-    tell({ step: 'heard', asked: asked(5, 'a', read, 'expired') });
-    tell({ step: 'over' });
+    tell({ type: 'begun', report });
+    tell({ type: 'asked', sent: asked(5, 'a', read) });
+    tell({ type: 'asked', sent: asked(6, 'c', read) });
+    tell({ type: 'settled', result: 'met' });
+    traces.onResponse(1);
+    tell({ type: 'heard', sent: asked(5, 'a', read, 'expired') });
+    tell({ type: 'over' });
     // The request is over and forgotten, and a slow one is told from one that is gone.
-    tell({ step: 'heard', asked: asked(6, 'c', read, 'busy') });
+    tell({ type: 'heard', sent: asked(6, 'c', read, 'busy') });
     const [late, , latest] = spans();
     expect([late, latest].map((span) => span?.attributes)).toMatchObject([
       { 'circlet.late': true, 'circlet.outcome': 'expired' },
@@ -116,10 +121,10 @@ describe('the spans of a request', () => {
     { as: 'timeout', event: undefined, status: 'quorum not met' },
     // Enough replicas answered, and said no.
     { as: 'precondition_failed', event: undefined, status: undefined },
-  ] as const)('say what came of it: $as', ({ as, event, status }) => {
-    tell({ step: 'begun', account });
-    tell({ step: 'settled', as });
-    tell({ step: 'over' });
+  ] as const)('say what came of it: $as', ({ as: result, event, status }) => {
+    tell({ type: 'begun', report });
+    tell({ type: 'settled', result });
+    tell({ type: 'over' });
     const [span] = exporter.getFinishedSpans();
     expect([span?.events[0]?.name, span?.status.message]).toEqual([event, status]);
   });
@@ -127,9 +132,9 @@ describe('the spans of a request', () => {
   it('of whoever never answers end some seconds later', () => {
     vi.useFakeTimers();
     try {
-      tell({ step: 'begun', account });
-      tell({ step: 'asked', asked: asked(5, 'a', read) });
-      tell({ step: 'over' });
+      tell({ type: 'begun', report });
+      tell({ type: 'asked', sent: asked(5, 'a', read) });
+      tell({ type: 'over' });
       expect(spans()).toHaveLength(1);
       vi.advanceTimersByTime(10_000);
       expect(spans()[1]?.attributes).toMatchObject({ 'circlet.outcome': 'none' });
@@ -139,11 +144,11 @@ describe('the spans of a request', () => {
   });
 
   it('of a read repair are a trace of their own, linked to the read', () => {
-    tell({ step: 'begun', account });
-    tell({ step: 'settled', as: 'met' });
-    tell({ step: 'asked', asked: asked(7, 'a', merge) });
-    tell({ step: 'heard', asked: asked(7, 'a', merge, 'busy') });
-    tell({ step: 'over' });
+    tell({ type: 'begun', report });
+    tell({ type: 'settled', result: 'met' });
+    tell({ type: 'asked', sent: asked(7, 'a', merge) });
+    tell({ type: 'heard', sent: asked(7, 'a', merge, 'busy') });
+    tell({ type: 'over' });
     const all = spans();
     const readSpan = exporter.getFinishedSpans().find(({ name }) => name === 'read');
     const repair = exporter.getFinishedSpans().find(({ name }) => name === 'read repair');
@@ -154,12 +159,12 @@ describe('the spans of a request', () => {
   });
 
   it('end when the machine is discarded, and nothing is told of others', () => {
-    tell({ step: 'begun', account });
-    tell({ step: 'asked', asked: asked(5, 'a', read) });
-    traces.told(2, { kind: 'step', step: 'begun', operation: 1, account });
+    tell({ type: 'begun', report });
+    tell({ type: 'asked', sent: asked(5, 'a', read) });
+    traces.onEvent(2, { kind: 'step', type: 'begun', operation: 1, report });
     traces.discarded();
     expect(spans().map(({ name }) => name)).toEqual(['read a', 'read']);
-    tell({ step: 'over' });
+    tell({ type: 'over' });
     expect(spans()).toHaveLength(2);
     const times: readonly HrTime[] = exporter.getFinishedSpans().map(({ endTime }) => endTime);
     expect(times.every(([seconds]) => seconds > 0)).toBe(true);

@@ -5,31 +5,34 @@ import type { Message, MessageOf } from '@circlet/shared/protocol/message.ts';
 import { type Attributes, SpanKind } from '@opentelemetry/api';
 import {
   type OperationReport,
-  type Asked,
-  inWord,
-  type Settled,
+  type SentRequest,
+  outcomeName,
+  type ResultCode,
   type OperationEvent,
 } from '../core/rpc/report.ts';
 import { InFlight } from '../core/rpc/in-flight.ts';
 import { TRACED_LATE_MS } from '../core/rpc/operations.ts';
 
 /**
- * Makes spans of the steps that the machine tells of a request:
+ * Turns the machine's operation events into spans:
  *
- *     PUT /v1/kv/{bucket}/{key}          of the HTTP server, in `http/server-spans.ts`
- *       write                            until all copies and hints are placed; an event marks when the client could be answered
- *         lead storage-1                 one for each question, in the frame of which its span travels on
- *         merge storage-2
- *     read repair                        a trace of its own, linked to the read that found what was missing
+ *    PUT /v1/kv/{bucket}/{key}          the server span, from `http/server-spans.ts`
+ *      write                            until all copies and hints are placed; an event marks when the client could be answered
+ *        lead storage-1                 one span per replica request; its id travels in the request's frame
+ *        merge storage-2
+ *    read repair                        a separate trace, linked to the read that found the difference
  */
 export class RequestTraces implements HostObserver<unknown, unknown> {
   readonly isInterested = false;
   private readonly tracer: Tracer;
-  private readonly requests = new InFlight<Traced>();
-  /** The question that is about to be sent: the machine tells of each right before it sends it. */
-  private leaving: Call | undefined;
-  /** Of questions without an answer when their request was over: it may come yet, and tells who is slow from who is gone. */
-  private readonly late = new InFlight<Call>();
+  private readonly requests = new InFlight<TracedRequest>();
+  /** The request about to be sent. The machine emits its event immediately before sending it. */
+  private nextCall: TracedCall | undefined;
+  /**
+   * Requests that had no reply when their operation ended. A late reply distinguishes a slow node from a lost
+   * one.
+   */
+  private readonly late = new InFlight<TracedCall>();
 
   constructor(tracer: Tracer) {
     this.tracer = tracer;
@@ -39,58 +42,58 @@ export class RequestTraces implements HostObserver<unknown, unknown> {
     this.requests.set({ id: request, parent, operations: new Map(), isAnswered: false });
   }
 
-  /** The client has its answer; what is still under way is told on. */
-  answered(request: number): void {
+  /** Notes that the client has its response. Operations that are still running continue to be traced. */
+  onResponse(request: number): void {
     const traced = this.requests.get(request);
     if (traced === undefined) return;
     traced.isAnswered = true;
     this.forgetIfOver(request, traced);
   }
 
-  told(request: number, step: OperationEvent): void {
-    if (step.step === 'heard' && this.heard(this.late, step.asked, true)) return;
+  onEvent(request: number, event: OperationEvent): void {
+    if (event.type === 'heard' && this.endCall(this.late, event.sent, true)) return;
     const traced = this.requests.get(request);
     if (traced === undefined) return;
-    if (step.step === 'begun') {
-      traced.operations.set(step.operation, this.begun(traced.parent, step.account));
+    if (event.type === 'begun') {
+      traced.operations.set(event.operation, this.startOperation(traced.parent, event.report));
       return;
     }
-    const operation = traced.operations.get(step.operation);
+    const operation = traced.operations.get(event.operation);
     if (operation === undefined) return;
-    switch (step.step) {
+    switch (event.type) {
       case 'asked':
-        this.asked(operation, step.asked);
+        this.startCall(operation, event.sent);
         break;
       case 'heard':
-        this.heard(operation.calls, step.asked, operation.isMet);
+        this.endCall(operation.calls, event.sent, operation.isMet);
         break;
       case 'settled':
         operation.isMet = true;
-        settle(operation.span, step.as);
+        settle(operation.span, event.result);
         break;
       case 'restarted':
-        addEvent(operation.span, 'topology changed', { 'circlet.epoch': step.epoch });
+        addEvent(operation.span, 'topology changed', { 'circlet.epoch': event.epoch });
         break;
       case 'over':
         this.waitFor(operation.calls);
         this.end(operation);
-        traced.operations.delete(step.operation);
+        traced.operations.delete(event.operation);
         this.forgetIfOver(request, traced);
         break;
     }
   }
 
-  /** The machine was discarded: nothing more is told of anything. */
+  /** Ends all spans, because the machine was discarded and will emit no more events. */
   discarded(): void {
     for (const { operations } of this.requests.values())
       for (const operation of operations.values()) this.end(operation);
     for (const call of this.late.values()) this.endUnanswered(call);
     this.late.clear();
     this.requests.clear();
-    this.leaving = undefined;
+    this.nextCall = undefined;
   }
 
-  private waitFor(calls: Map<number, Call>): void {
+  private waitFor(calls: Map<number, TracedCall>): void {
     for (const [id, call] of calls) {
       this.late.set(call);
       call.timer = setTimeout(() => this.giveUp(id), TRACED_LATE_MS).unref();
@@ -105,21 +108,21 @@ export class RequestTraces implements HostObserver<unknown, unknown> {
   }
 
   traceFor(message: Message): MessageOf<'traced'> | undefined {
-    const { leaving } = this;
-    if (leaving === undefined || !('id' in message) || message.id !== leaving.id) return undefined;
-    this.leaving = undefined;
-    return { kind: 'traced', ...carried(leaving.span) };
+    const { nextCall } = this;
+    if (nextCall === undefined || !('id' in message) || message.id !== nextCall.id) return undefined;
+    this.nextCall = undefined;
+    return { kind: 'traced', ...carried(nextCall.span) };
   }
 
-  /** Storage pods trace nothing that they send to coordinators. */
+  /** Storage nodes attach no trace to what they send to coordinators. */
   onTraced(): void {}
 
   onCommit(): void {}
 
-  private begun(parent: Span, account: OperationReport): Operation {
+  private startOperation(parent: Span, report: OperationReport): TracedOperation {
     return {
-      span: begin(account.does, SpanKind.INTERNAL, parent, ofQuorum(account)),
-      account,
+      span: begin(report.does, SpanKind.INTERNAL, parent, quorumAttributes(report)),
+      report,
       calls: new Map(),
       attempts: new Map(),
       isMet: false,
@@ -127,27 +130,27 @@ export class RequestTraces implements HostObserver<unknown, unknown> {
     };
   }
 
-  private asked(operation: Operation, asked: Asked): void {
-    const { question, node, id } = asked;
-    const isRepair = operation.account.does === 'read' && question.kind === 'merge';
-    const parent = isRepair ? repairOf(operation) : operation.span;
+  private startCall(operation: TracedOperation, startCall: SentRequest): void {
+    const { request, node, id } = startCall;
+    const isRepair = operation.report.does === 'read' && request.kind === 'merge';
+    const parent = isRepair ? repairSpanOf(operation) : operation.span;
     const attempt = (operation.attempts.get(node) ?? 0) + 1;
     operation.attempts.set(node, attempt);
     const span = begin(
-      nameOf(question.kind, node),
+      nameOf(request.kind, node),
       SpanKind.CLIENT,
       parent,
-      ofCall(operation, asked, attempt),
+      callAttributes(operation, startCall, attempt),
     );
     const call = { id, span, timer: undefined };
     operation.calls.set(id, call);
-    this.leaving = call;
+    this.nextCall = call;
   }
 
-  /** Whether the question was among these. */
-  private heard(
-    calls: Pick<InFlight<Call>, 'get' | 'delete'>,
-    { id, outcome }: Asked,
+  /** Ends the span of a request, and returns whether the request was among `calls`. */
+  private endCall(
+    calls: Pick<InFlight<TracedCall>, 'get' | 'delete'>,
+    { id, outcome }: SentRequest,
     isLate: boolean,
   ): boolean {
     const call = calls.get(id);
@@ -155,76 +158,82 @@ export class RequestTraces implements HostObserver<unknown, unknown> {
     const { span, timer } = call;
     clearTimeout(timer);
     calls.delete(id);
-    span.attributes['circlet.outcome'] = inWord(outcome);
+    span.attributes['circlet.outcome'] = outcomeName(outcome);
     if (isLate) span.attributes['circlet.late'] = true;
     if (typeof outcome === 'string') span.error = outcome;
     this.tracer.end(span);
     return true;
   }
 
-  private end({ span, calls, repair }: Operation): void {
+  private end({ span, calls, repair }: TracedOperation): void {
     for (const call of calls.values()) this.endUnanswered(call);
     if (repair !== undefined) this.tracer.end(repair);
     this.tracer.end(span);
   }
 
-  private endUnanswered({ span, timer }: Call): void {
+  private endUnanswered({ span, timer }: TracedCall): void {
     clearTimeout(timer);
     span.attributes['circlet.outcome'] = 'none';
     span.error = 'no answer';
     this.tracer.end(span);
   }
 
-  private forgetIfOver(request: number, { isAnswered, operations }: Traced): void {
+  private forgetIfOver(request: number, { isAnswered, operations }: TracedRequest): void {
     if (isAnswered && operations.size === 0) this.requests.delete(request);
   }
 }
 
-/** A request of a client whose trace is sampled. */
-interface Traced {
+/** A client request whose trace is sampled. */
+interface TracedRequest {
   readonly id: number;
   readonly parent: Span;
-  readonly operations: Map<number, Operation>;
+  readonly operations: Map<number, TracedOperation>;
   isAnswered: boolean;
 }
 
-interface Operation {
+interface TracedOperation {
   readonly span: Span;
-  readonly account: OperationReport;
-  /** Without an answer yet, by message. */
-  readonly calls: Map<number, Call>;
-  /** By node. */
+  readonly report: OperationReport;
+  /** The requests without a reply, by message id. */
+  readonly calls: Map<number, TracedCall>;
+  /** The number of requests sent to each node. */
   readonly attempts: Map<string, number>;
   /** The client was answered, or could have been. */
   isMet: boolean;
   repair: Span | undefined;
 }
 
-/** A question, by the id of its message. */
-interface Call {
+/** A replica request. `id` is its message id. */
+interface TracedCall {
   readonly id: number;
   readonly span: Span;
-  /** Runs when its request is over and its answer has not come. */
+  /** Bounds the wait for a reply after the operation has ended. */
   timer: NodeJS.Timeout | undefined;
 }
 
-function repairOf(operation: Operation): Span {
+function repairSpanOf(operation: TracedOperation): Span {
   return (operation.repair ??= beginLinked('read repair', SpanKind.INTERNAL, [operation.span], {}));
 }
 
-function settle(span: Span, as: Settled): void {
-  if (as === 'met') addEvent(span, 'quorum met');
-  else if (as === 'gaveWay') addEvent(span, 'answered with fewer');
+function settle(span: Span, result: ResultCode): void {
+  if (result === 'met') addEvent(span, 'quorum met');
+  else if (result === 'gaveWay') addEvent(span, 'answered with fewer');
   else {
-    span.attributes['circlet.outcome'] = as;
-    // Others are about what its client wanted, and enough replicas said so.
-    if (UNMET.has(as)) span.error = 'quorum not met';
+    span.attributes['circlet.outcome'] = result;
+    // The other failures are no errors: enough replicas replied, and the client's request was rejected.
+    if (UNMET.has(result)) span.error = 'quorum not met';
   }
 }
 
-const UNMET = new Set<Settled>(['quorum_unavailable', 'timeout', 'stale_replicas', 'overloaded', 'internal']);
+const UNMET = new Set<ResultCode>([
+  'quorum_unavailable',
+  'timeout',
+  'stale_replicas',
+  'overloaded',
+  'internal',
+]);
 
-function ofQuorum({ does, epoch, vnode, replicas, quorum, nodes }: OperationReport): Attributes {
+function quorumAttributes({ does, epoch, vnode, replicas, quorum, nodes }: OperationReport): Attributes {
   const isRead = does === 'read';
   const skipped = nodes
     .filter((node) => node.skipped !== undefined)
@@ -243,17 +252,17 @@ function ofQuorum({ does, epoch, vnode, replicas, quorum, nodes }: OperationRepo
   };
 }
 
-function ofCall({ account, isMet }: Operation, asked: Asked, attempt: number): Attributes {
-  const { node, question, deadlineMs, sentMs } = asked;
-  const isHint = (question.kind === 'lead' || question.kind === 'merge') && question.hintSlots !== 0;
+function callAttributes({ report, isMet }: TracedOperation, asked: SentRequest, attempt: number): Attributes {
+  const { node, request, deadlineMs, sentMs } = asked;
+  const isHint = (request.kind === 'lead' || request.kind === 'merge') && request.hintSlots !== 0;
   return {
     'rpc.system.name': 'circlet',
-    'rpc.method': question.kind,
+    'rpc.method': request.kind,
     'circlet.node': node,
-    'circlet.replica.role': account.nodes.find((each) => each.node === node)?.role ?? 'fallback',
+    'circlet.replica.role': report.nodes.find((each) => each.node === node)?.role ?? 'fallback',
     'circlet.attempt': attempt,
     'circlet.deadline': Math.round(deadlineMs - sentMs) / 1000,
-    'circlet.wanted': question.kind === 'read' ? question.want : undefined,
+    'circlet.wanted': request.kind === 'read' ? request.want : undefined,
     'circlet.hint': isHint || undefined,
     'circlet.late': isMet || undefined,
   };

@@ -2,7 +2,7 @@ import { setImmediate } from 'node:timers/promises';
 import { clusterView } from '@circlet/coordinator/service/cluster-view.ts';
 import { createApp } from '@circlet/coordinator/http/app.ts';
 import type { App } from '@circlet/coordinator/http/mount.ts';
-import type { ClientAnswer } from '@circlet/coordinator/core/client.ts';
+import type { ClientResponse } from '@circlet/coordinator/core/client.ts';
 import type { CoordinatorPort } from '@circlet/coordinator/service/port.ts';
 import { must } from '@circlet/shared/assert.ts';
 import { sipKey } from '@circlet/shared/hash/siphash.ts';
@@ -49,7 +49,7 @@ function portOf(world: World, coordinator: string): CoordinatorPort {
     submit: async (request) =>
       await new Promise((resolve) => {
         world.submit(coordinator, request, ({ response }) =>
-          resolve(must(response, 'a finished call has a response') as ClientAnswer),
+          resolve(must(response, 'a finished call has a response') as ClientResponse),
         );
       }),
     list: async (request) => await new Promise((resolve) => world.list(coordinator, request, resolve)),

@@ -1,17 +1,17 @@
 import { crc32 } from 'node:zlib';
 import { decodeBody, encodeBody } from '@circlet/coordinator/core/request/body.ts';
 import type {
-  Answer,
-  ClientAnswer,
+  CoordinatorResponse,
+  ClientResponse,
   Condition,
   Failure,
   NewWrite,
   Quorum,
-  Reading,
+  ReadResult,
 } from '@circlet/coordinator/core/client.ts';
-import type { Untold } from '@circlet/coordinator/core/admin/changes.ts';
+import type { NoResponse } from '@circlet/coordinator/core/admin/changes.ts';
 import { WriteNumbers } from '@circlet/coordinator/core/write/write-numbers.ts';
-import type { ListAnswer, ListRequest } from '@circlet/coordinator/core/list/listing.ts';
+import type { ListResponse, ListRequest } from '@circlet/coordinator/core/list/listing.ts';
 import { must } from '@circlet/shared/assert.ts';
 import type { Context } from '@circlet/shared/causality/context.ts';
 import { asOf } from '@circlet/shared/causality/expiry.ts';
@@ -138,7 +138,7 @@ export class Story {
   }
 
   /** Lists one page of the bucket's keys, from the start or from `options.from`. */
-  list(via: string, options: Partial<Omit<ListRequest, 'id'>> = {}): ListAnswer {
+  list(via: string, options: Partial<Omit<ListRequest, 'id'>> = {}): ListResponse {
     const from = fullKey(Buffer.from('bucket'), new Uint8Array(0));
     const request = {
       from,
@@ -148,7 +148,7 @@ export class Story {
       timeoutMs: TIMEOUT_MS_DEFAULT,
       ...options,
     };
-    let response: ListAnswer | Untold | undefined;
+    let response: ListResponse | NoResponse | undefined;
     this.world.list(via, { atMs: this.wallMs, ...request }, (received) => (response = received));
     this.world.until(() => response !== undefined, request.timeoutMs + 1_000);
     if (response?.kind !== 'listed') throw new Error(`the listing failed: ${response?.why ?? 'no response'}`);
@@ -156,7 +156,7 @@ export class Story {
   }
 
   /** Runs until the call has a response, and returns it. */
-  response(call: ClientCall): Answer {
+  response(call: ClientCall): CoordinatorResponse {
     const waitMs = call.request.quorum.timeoutMs + 1_000;
     if (this.world.until(() => call.isDone, waitMs) === undefined) throw new Error('no response');
     return must(call.response, 'the call is done');
@@ -174,7 +174,7 @@ export class Story {
   found(call: ClientCall): Found {
     const response = this.response(call);
     if (response.kind !== 'read') throw new Error(`expected a successful read, got ${describe(response)}`);
-    return foundIn(response.reading);
+    return foundIn(response.read);
   }
 
   /** Runs until the request completes and returns its failure. Throws if the request succeeded. */
@@ -291,7 +291,7 @@ export class Story {
       via,
       { kind: 'write', key, quorum, write, context, condition, returnValue },
       (call) => {
-        ticket?.complete(call.response as ClientAnswer);
+        ticket?.complete(call.response as ClientResponse);
         options.onResponse?.(call);
       },
     );
@@ -341,7 +341,7 @@ export function keyNamed(name: string): FullKey {
   return fullKey(text.encode('bucket'), text.encode(name));
 }
 
-export function foundIn({ state: stored, context, atMs }: Reading): Found {
+export function foundIn({ state: stored, context, atMs }: ReadResult): Found {
   const state = asOf(stored, atMs);
   const tombstones = state.siblings.filter((sibling) => sibling.deleted).length;
   return { values: valuesOf(state), tombstones, context };
@@ -361,7 +361,7 @@ export function valueOf({ body, check }: Sibling, bytesMax = 40): string {
   return new TextDecoder().decode(value.subarray(0, bytesMax));
 }
 
-function describe(response: Answer): string {
+function describe(response: CoordinatorResponse): string {
   return response.kind === 'failed' ? JSON.stringify(response.failure) : response.kind;
 }
 

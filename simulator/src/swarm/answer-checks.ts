@@ -1,4 +1,4 @@
-import type { Failure, Reading } from '@circlet/coordinator/core/client.ts';
+import type { Failure, ReadResult } from '@circlet/coordinator/core/client.ts';
 import { must } from '@circlet/shared/assert.ts';
 import { asOf } from '@circlet/shared/causality/expiry.ts';
 import { liveSiblings, type Sibling } from '@circlet/shared/causality/key-state.ts';
@@ -44,7 +44,7 @@ export class AnswerChecks {
   }
 
   /** What a read showed, as its client may use it. */
-  reading({ ledger, name }: PlanKey, reading: Reading, claims: Claims, who: string): HeldContext {
+  reading({ ledger, name }: PlanKey, reading: ReadResult, claims: Claims, who: string): HeldContext {
     const { context } = reading;
     const state = asOf(reading.state, reading.atMs);
     const claim = state.siblings.some(({ deleted }) => !deleted) ? claims.shown : claims.absent;
@@ -87,7 +87,7 @@ export class AnswerChecks {
   ): void {
     const { sloppy } = step.quorum;
     const { watch, tellings } = this.options;
-    const reading = response?.kind === 'read' ? response.reading : undefined;
+    const reading = response?.kind === 'read' ? response.read : undefined;
     const isThere = reading !== undefined && liveSiblings(asOf(reading.state, reading.atMs)).length > 0;
     const { r, pr } = request.quorum;
     const givesWay = isThere && sloppy && step.quorum.r === undefined;

@@ -126,12 +126,7 @@ export class Clients {
     this.read(operation, atLeast, 'get', (call, claims) => {
       if (call.response?.kind === 'read') {
         this.tally.success(step);
-        const held = this.checks.reading(
-          key,
-          call.response.reading,
-          claims,
-          `${client.name}'s get ${step.id}`,
-        );
+        const held = this.checks.reading(key, call.response.read, claims, `${client.name}'s get ${step.id}`);
         this.checks.vouchers(operation, call);
         client.held.set(key, held);
       } else if (call.response?.kind === 'failed' && call.response.failure.code === 'stale_replicas') {
@@ -150,10 +145,10 @@ export class Clients {
         operation.ended();
         return;
       }
-      const { reading } = call.response;
+      const { read } = call.response;
       this.checks.vouchers(operation, call);
-      const held = this.checks.reading(key, reading, claims, `${client.name}'s get ${step.id}`);
-      const sets = reading.state.siblings
+      const held = this.checks.reading(key, read, claims, `${client.name}'s get ${step.id}`);
+      const sets = read.state.siblings
         .filter(({ deleted }) => !deleted)
         .map((s) => elementsOf(valueOf(s, SET_BYTES_MAX)));
       this.writes.begin(operation, held, withElement(sets, step.id));

@@ -346,7 +346,7 @@ export class Finale {
     const there = () => idsOf(watch.copies.merged(of.key)?.siblings ?? []);
     if (answer.kind !== 'read')
       blame('liveness', `${of.name}: the last read failed: ${JSON.stringify(answer)}`);
-    else if (idsOf(answer.reading.state.siblings).join('') !== there().join(''))
+    else if (idsOf(answer.read.state.siblings).join('') !== there().join(''))
       blame('I3', `${of.name}: the last read shows other siblings than the disks hold`);
   }
 

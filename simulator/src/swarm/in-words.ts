@@ -1,4 +1,4 @@
-import type { Answer } from '@circlet/coordinator/core/client.ts';
+import type { CoordinatorResponse } from '@circlet/coordinator/core/client.ts';
 import type { RequestOptions } from '../scenarios/story.ts';
 
 /** What a story says of how something is asked: all but its key, its context, its value and how long its client waits. */
@@ -16,7 +16,7 @@ export function howAsked(asking: RequestOptions): string {
 const size = (name: string, n: RequestOptions['r']) => (n === undefined ? '' : ` ${name}=${n}`);
 
 /** What it says of an answer, and under which name it is counted. */
-export function nameOf(answer: Answer | undefined): string {
+export function nameOf(answer: CoordinatorResponse | undefined): string {
   if (answer === undefined) return 'no answer';
   if (answer.kind !== 'failed') return answer.kind;
   const { failure } = answer;

@@ -1,5 +1,5 @@
-import type { Untold } from '@circlet/coordinator/core/admin/changes.ts';
-import type { ListAnswer } from '@circlet/coordinator/core/list/listing.ts';
+import type { NoResponse } from '@circlet/coordinator/core/admin/changes.ts';
+import type { ListResponse } from '@circlet/coordinator/core/list/listing.ts';
 import { must } from '@circlet/shared/assert.ts';
 import { latin1 } from '@circlet/shared/codec/bytes.ts';
 import { behind, behindAll } from '@circlet/shared/protocol/listing.ts';
@@ -39,7 +39,7 @@ export class Listings {
       this.checks.claimsFor({ ...operation, key, step: { ...step, quorum } }, undefined),
     );
     let isOver = false;
-    const over = (answer: ListAnswer | Untold | undefined) => {
+    const over = (answer: ListResponse | NoResponse | undefined) => {
       if (isOver) return;
       isOver = true;
       this.tally.answer(answer?.kind ?? 'no answer');
@@ -68,7 +68,7 @@ export class Listings {
 
   private check(
     who: string,
-    { names, next, missing }: ListAnswer,
+    { names, next, missing }: ListResponse,
     from: Uint8Array,
     claims: readonly Claims[],
   ): void {

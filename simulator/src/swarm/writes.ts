@@ -1,4 +1,4 @@
-import type { Answer, Failure, Reading } from '@circlet/coordinator/core/client.ts';
+import type { CoordinatorResponse, Failure, ReadResult } from '@circlet/coordinator/core/client.ts';
 import { must } from '@circlet/shared/assert.ts';
 import type { Message } from '@circlet/shared/protocol/message.ts';
 import type { Ring } from '@circlet/shared/ring/topology.ts';
@@ -182,7 +182,7 @@ export class Writes {
   private succeeded(
     write: WriteUnderWay,
     call: ClientCall,
-    answer: Extract<Answer, { readonly kind: 'written' | 'read' }>,
+    answer: Extract<CoordinatorResponse, { readonly kind: 'written' | 'read' }>,
     atMs: number,
   ): void {
     const { key, client, record, sent, step, attempt } = write;
@@ -192,7 +192,7 @@ export class Writes {
     const held =
       answer.kind === 'written'
         ? key.ledger.afterPut(record, answer.context, sent)
-        : this.readBack(write, answer.reading);
+        : this.readBack(write, answer.read);
     if (isRepeat) return;
     client.held.set(key, held);
     const { idempotencyKey = '', sequence } = write.asking;
@@ -202,7 +202,7 @@ export class Writes {
     write.ended();
   }
 
-  private readBack({ key, client, claims, record, step }: WriteUnderWay, reading: Reading): HeldContext {
+  private readBack({ key, client, claims, record, step }: WriteUnderWay, reading: ReadResult): HeldContext {
     const held = this.checks.reading(key, reading, claims, `${client.name}'s put ${step.id}`);
     if (!held.seen.has(record.index)) this.options.blame('I5', `${record.name} is not in what it returned`);
     return held;
@@ -233,14 +233,14 @@ function repeatable(step: ClientStep, sent: HeldContext | undefined): ClientStep
 }
 
 /** Any 4xx to a write means that it did not happen. */
-function outcomeOf(answer: Answer): 'none' | 'unknown' {
+function outcomeOf(answer: CoordinatorResponse): 'none' | 'unknown' {
   if (answer.kind === 'nothing') return 'none';
   if (answer.kind !== 'failed') return 'unknown';
   return 'outcome' in answer.failure ? (answer.failure.outcome ?? 'unknown') : 'none';
 }
 
 /** A repeat of the same would be answered the same. */
-function isFinal(answer: Answer): boolean {
+function isFinal(answer: CoordinatorResponse): boolean {
   const codes: readonly Failure['code'][] = [
     'precondition_failed',
     'too_many_siblings',

@@ -1,4 +1,4 @@
-import type { Answer, ClientRequest } from '@circlet/coordinator/core/client.ts';
+import type { CoordinatorResponse, ClientRequest } from '@circlet/coordinator/core/client.ts';
 import type { Ring } from '@circlet/shared/ring/topology.ts';
 
 /** A client request to a simulated coordinator, and its response once there is one. */
@@ -6,7 +6,7 @@ export class ClientCall {
   readonly coordinator: string;
   readonly request: ClientRequest;
   readonly sentMs: number;
-  response: Answer | undefined;
+  response: CoordinatorResponse | undefined;
   respondedMs: number | undefined;
   /**
    * The coordinator's ring at the time of the response. Saved because the coordinator may crash right
@@ -27,7 +27,7 @@ export class ClientCall {
     this.sentMs = sentMs;
   }
 
-  end(response: Answer, atMs: number, ring: Ring | undefined): void {
+  end(response: CoordinatorResponse, atMs: number, ring: Ring | undefined): void {
     this.ring = ring;
     this.response = response;
     this.respondedMs = atMs;

@@ -1,7 +1,7 @@
-import type { Untold } from '@circlet/coordinator/core/admin/changes.ts';
-import type { Answer, GetRequest, WriteRequest } from '@circlet/coordinator/core/client.ts';
-import type { ListAnswer, ListRequest } from '@circlet/coordinator/core/list/listing.ts';
-import type { Membership } from '@circlet/coordinator/core/cluster/cluster-state.ts';
+import type { NoResponse } from '@circlet/coordinator/core/admin/changes.ts';
+import type { CoordinatorResponse, GetRequest, WriteRequest } from '@circlet/coordinator/core/client.ts';
+import type { ListResponse, ListRequest } from '@circlet/coordinator/core/list/listing.ts';
+import type { ClusterState } from '@circlet/coordinator/core/cluster/cluster-state.ts';
 import { must } from '@circlet/shared/assert.ts';
 import { sipKey } from '@circlet/shared/hash/siphash.ts';
 import type { LogEvent } from '@circlet/shared/host/machine.ts';
@@ -53,7 +53,7 @@ export class World {
   private readonly newDisk: NewDisk;
   private readonly pods = new Map<string, StoragePod | CoordinatorPod>();
   private readonly calls = new Map<number, ClientCall>();
-  private readonly listings = new Map<number, (response: ListAnswer | Untold) => void>();
+  private readonly listings = new Map<number, (response: ListResponse | NoResponse) => void>();
   private lastCall = 0;
 
   constructor(options: WorldOptions) {
@@ -128,7 +128,7 @@ export class World {
   list(
     coordinator: string,
     request: Omit<ListRequest, 'id'>,
-    onResponse: (response: ListAnswer | Untold) => void,
+    onResponse: (response: ListResponse | NoResponse) => void,
   ): void {
     const id = ++this.lastCall;
     this.listings.set(id, onResponse);
@@ -137,7 +137,7 @@ export class World {
     pod.process?.run(() => pod.host?.deliver({ kind: 'list', request: { ...request, id } }));
   }
 
-  private onResponse(id: number, response: Answer): void {
+  private onResponse(id: number, response: CoordinatorResponse): void {
     if (response.kind === 'listed' || response.kind === 'untold') {
       this.trace.add(this.nowMs, `answer ${id} ${response.kind}`);
       this.listings.get(id)?.(response);
@@ -394,8 +394,8 @@ export class World {
   }
 
   /** Returns a coordinator's view of the cluster. */
-  coordinator(id: string): Membership {
-    return must(this.coordinatorPod(id).machine, `${id} is not running`).membership;
+  coordinator(id: string): ClusterState {
+    return must(this.coordinatorPod(id).machine, `${id} is not running`).clusterState;
   }
 
   isRunning(id: string): boolean {

@@ -4,12 +4,12 @@ import type { ChangeAsk, ChangeTold } from '@circlet/shared/protocol/change.ts';
 import type { Message } from '@circlet/shared/protocol/message.ts';
 import { encodeTopology } from '@circlet/shared/ring/topology.ts';
 import { describe, expect, it } from 'vitest';
-import { type Change, Changes } from './changes.ts';
-import type { Answer } from '../client.ts';
+import { type TopologyChange, TopologyChanges } from './changes.ts';
+import type { CoordinatorResponse } from '../client.ts';
 import { TOPOLOGY } from '../../../testing/scripted-env.ts';
 import { type CoordinatorTimer, Step } from '../step.ts';
 
-const JOIN: Change = { verb: 'join', names: ['f'], weight: 0 };
+const JOIN: TopologyChange = { verb: 'join', names: ['f'], weight: 0 };
 const DIGEST = 'd'.repeat(16);
 
 /** The test is the members, the clock and the operators. */
@@ -17,8 +17,8 @@ class OperationEnv extends Step {
   readonly cluster = 'test';
   proposers: string[] | undefined = ['a', 'b', 'c'];
   readonly sent: { readonly to: string; readonly ask: ChangeAsk }[] = [];
-  readonly answers = new Map<number, Answer>();
-  readonly changes = new Changes(this, this);
+  readonly answers = new Map<number, CoordinatorResponse>();
+  readonly changes = new TopologyChanges(this, this);
   private timers: { readonly atMs: number; readonly step: number }[] = [];
 
   override send({ name: to }: Address, ask: Message): void {
@@ -29,7 +29,7 @@ class OperationEnv extends Step {
     if (timer.kind === 'change') this.timers.push({ atMs: this.nowMs + afterMs, step: timer.step });
   }
 
-  override respond(id: number, answer: Answer): void {
+  override respond(id: number, answer: CoordinatorResponse): void {
     this.answers.set(id, answer);
   }
 
@@ -44,7 +44,7 @@ class OperationEnv extends Step {
       if (due === undefined) break;
       this.timers = this.timers.filter((timer) => timer !== due);
       this.at(due.atMs);
-      this.changes.check(due.step);
+      this.changes.onTimer(due.step);
     }
     this.at(untilMs);
   }
@@ -59,7 +59,7 @@ class OperationEnv extends Step {
 
   tell(from: string, parts: Partial<ChangeTold>): boolean {
     const told = { status: 'refused', digest: DIGEST, document: new Uint8Array(0), reason: '' } as const;
-    return this.changes.told(from, 1, { ...told, id: this.messageId, ...parts });
+    return this.changes.onResponse(from, 1, { ...told, id: this.messageId, ...parts });
   }
 }
 
@@ -103,19 +103,19 @@ describe('a plan', () => {
 
   it('is asked of another member at once when one is gone', () => {
     const env = asking();
-    env.changes.undelivered('a', [99, env.messageId]);
+    env.changes.onUndelivered('a', [99, env.messageId]);
     expect(env.asked).toEqual(['a', 'b']);
-    env.changes.undelivered('b', [98]);
+    env.changes.onUndelivered('b', [98]);
     expect(env.asked).toEqual(['a', 'b']);
     // The timer of the first question is none of the second one.
     env.at(1_000);
-    env.changes.check(1);
+    env.changes.onTimer(1);
     expect(env.asked).toEqual(['a', 'b']);
   });
 
   it('fails when all are gone, when nobody is there, and after 10 s of silence', () => {
     const gone = asking();
-    for (const name of ['a', 'b', 'c']) gone.changes.undelivered(name, [gone.messageId]);
+    for (const name of ['a', 'b', 'c']) gone.changes.onUndelivered(name, [gone.messageId]);
     expect(gone.answers.get(7)).toEqual({ kind: 'untold', why: 'unreachable' });
 
     const alone = new OperationEnv();
@@ -161,7 +161,7 @@ describe('one at a time', () => {
 
   it('whoever answered before is asked again, so that no two members propose one change', () => {
     const env = asking();
-    env.changes.undelivered('a', [env.messageId]);
+    env.changes.onUndelivered('a', [env.messageId]);
     env.tell('b', planned);
     env.changes.begin({ id: 8, change: JOIN, commits: DIGEST });
     expect(env.asked).toEqual(['a', 'b', 'b']);

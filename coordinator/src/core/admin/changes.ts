@@ -1,137 +1,143 @@
 import type { ChangeAsk, ChangeTold } from '@circlet/shared/protocol/change.ts';
 import { decodeTopology, type Topology, type TopologyDigest } from '@circlet/shared/ring/topology.ts';
-import type { Membership } from '../cluster/cluster-state.ts';
+import type { ClusterState } from '../cluster/cluster-state.ts';
 import type { Step } from '../step.ts';
 
-/**
- * What an operator asks of the members (protocol.md, rule 10). The members plan and choose; the coordinator only carries the
- * question to one of them, and to another when that one is silent or gone:
- *
- *     idle --request--> asking a --told--> idle
- *                         | silent for 2 s, or gone
- *                         v
- *                       asking a, b --told by either, or nobody within 10 s--> idle
- */
-export type Change = Pick<ChangeAsk, 'verb' | 'names' | 'weight'>;
+/** A change of the member set, as an operator requests it. */
+export type TopologyChange = Pick<ChangeAsk, 'verb' | 'names' | 'weight'>;
 
-export interface ChangeRequest {
+export interface TopologyChangeRequest {
   readonly id: number;
-  readonly change: Change;
-  /** The digest of the document that was shown; undefined to be shown it. */
+  readonly change: TopologyChange;
+  /** The digest of the planned topology to commit. Undefined requests a plan. */
   readonly commits: TopologyDigest | undefined;
 }
 
-export type ChangeAnswer =
+export type TopologyChangeResponse =
   | {
       readonly kind: 'told';
       readonly status: ChangeTold['status'];
       readonly digest: TopologyDigest;
-      /** Of a plan. */
+      /** The planned topology, if the status is `planned`. */
       readonly document: Topology | undefined;
       readonly reason: string;
-      /** In which the member was when it answered. */
+      /** The member's epoch when it responded. */
       readonly epoch: number;
     }
-  | Untold;
+  | NoResponse;
 
 /**
- * `overloaded`: another request is under way. `unreachable`: no member has taken the question. `silent`: one may have, and
- * did not answer.
+ * Why a request got no response from the storage nodes. `overloaded`: too many such requests are in flight.
+ * `unreachable`: no member received it. `silent`: a member may have received it, but did not respond.
  */
-export interface Untold {
+export interface NoResponse {
   readonly kind: 'untold';
   readonly why: 'not_ready' | 'overloaded' | 'unreachable' | 'silent' | 'internal';
 }
 
-interface Asking {
-  readonly request: ChangeRequest;
-  /** Of the message, the same to whomever it is sent. */
+interface PendingChange {
+  readonly request: TopologyChangeRequest;
+  /** The same id is used for every member that is tried. */
   readonly messageId: number;
   readonly deadlineMs: number;
-  readonly asked: Set<string>;
-  /** Those of the asked who may answer yet. */
-  readonly waitedFor: Set<string>;
+  readonly tried: Set<string>;
+  /** The members tried that can still respond. */
+  readonly awaited: Set<string>;
 }
 
-const SILENT_MS = 2_000;
-const WITHIN_MS = 10_000;
+const MEMBER_TIMEOUT_MS = 2_000;
+const TIMEOUT_MS = 10_000;
 
-export class Changes {
+/**
+ * Forwards an operator's topology change to a member (rule 10). The members plan the change and agree on it;
+ * the coordinator only tries another member when the first one times out or is gone:
+ *
+ *    idle --request--> waiting for a --response--> idle
+ *                        | no response for 2 s, or gone
+ *                        v
+ *                      waiting for a, b --response from either, or none within 10 s--> idle
+ */
+export class TopologyChanges {
   private readonly step: Step;
-  private readonly members: Pick<Membership, 'cluster' | 'proposers'>;
-  private asking: Asking | undefined;
-  /** Two members that propose one document compete: whoever answered before is asked again. */
-  private lastTold: string | undefined;
-  /** Of the last timer: earlier ones mean nothing. */
+  private readonly clusterState: Pick<ClusterState, 'cluster' | 'proposers'>;
+  private pending: PendingChange | undefined;
+  /**
+   * The member that responded last. It is tried first, because two members that propose one topology compete.
+   */
+  private lastResponder: string | undefined;
+  /** The number of the latest timer. Earlier timers are ignored. */
   private timer = 0;
 
-  constructor(step: Step, members: Pick<Membership, 'cluster' | 'proposers'>) {
+  constructor(step: Step, clusterState: Pick<ClusterState, 'cluster' | 'proposers'>) {
     this.step = step;
-    this.members = members;
+    this.clusterState = clusterState;
   }
 
-  begin(request: ChangeRequest): void {
+  begin(request: TopologyChangeRequest): void {
     const { step } = this;
-    if (this.asking !== undefined) {
+    if (this.pending !== undefined) {
       step.respond(request.id, { kind: 'untold', why: 'overloaded' });
-    } else if (this.members.proposers === undefined) {
+    } else if (this.clusterState.proposers === undefined) {
       step.respond(request.id, { kind: 'untold', why: 'not_ready' });
     } else {
-      const deadlineMs = step.nowMs + WITHIN_MS;
-      const nobody = { asked: new Set<string>(), waitedFor: new Set<string>() };
-      this.asking = { request, messageId: step.nextId(), deadlineMs, ...nobody };
-      this.advance(this.asking);
+      const deadlineMs = step.nowMs + TIMEOUT_MS;
+      const noMembers = { asked: new Set<string>(), waitedFor: new Set<string>() };
+      this.pending = { request, messageId: step.nextId(), deadlineMs, ...noMembers };
+      this.advance(this.pending);
     }
   }
 
-  /** False when it is no answer to what was asked. Throws {@link DecodeError} before anything is changed. */
-  told(from: string, epoch: number, { id, status, digest, document, reason }: ChangeTold): boolean {
-    const { asking } = this;
-    if (asking?.messageId !== id || !asking.asked.has(from)) return true;
-    const isPlan = asking.request.commits === undefined;
+  /**
+   * Handles a member's response, and returns false if it does not fit the request. Throws {@link DecodeError}
+   * before changing any state.
+   */
+  onResponse(from: string, epoch: number, { id, status, digest, document, reason }: ChangeTold): boolean {
+    const { pending } = this;
+    if (pending?.messageId !== id || !pending.tried.has(from)) return true;
+    const isPlan = pending.request.commits === undefined;
     if (status !== 'refused' && isPlan !== (status === 'planned')) return false;
     const planned = status === 'planned' ? decodeTopology(document) : undefined;
-    if (planned !== undefined && planned.cluster !== this.members.cluster) return false;
-    this.lastTold = from;
-    this.end(asking, { kind: 'told', status, digest, document: planned, reason, epoch });
+    if (planned !== undefined && planned.cluster !== this.clusterState.cluster) return false;
+    this.lastResponder = from;
+    this.end(pending, { kind: 'told', status, digest, document: planned, reason, epoch });
     return true;
   }
 
-  undelivered(node: string, ids: readonly number[]): void {
-    const { asking } = this;
-    if (asking === undefined || !ids.includes(asking.messageId)) return;
-    asking.waitedFor.delete(node);
-    this.advance(asking);
+  onUndelivered(node: string, ids: readonly number[]): void {
+    const { pending } = this;
+    if (pending === undefined || !ids.includes(pending.messageId)) return;
+    pending.awaited.delete(node);
+    this.advance(pending);
   }
 
-  check(timer: number): void {
-    if (this.asking !== undefined && timer === this.timer) this.advance(this.asking);
+  onTimer(timer: number): void {
+    if (this.pending !== undefined && timer === this.timer) this.advance(this.pending);
   }
 
-  /** Asks one more, if there is one. */
-  private advance(asking: Asking): void {
+  /** Tries one more member, or gives up if time or members have run out. */
+  private advance(pending: PendingChange): void {
     const { step } = this;
-    const leftMs = asking.deadlineMs - step.nowMs;
-    const usable = this.members.proposers?.filter((name) => !asking.asked.has(name)) ?? [];
-    const next = usable.find((name) => name === this.lastTold) ?? usable[0];
-    if (leftMs <= 0 || (next === undefined && asking.waitedFor.size === 0)) {
-      this.end(asking, { kind: 'untold', why: asking.waitedFor.size === 0 ? 'unreachable' : 'silent' });
+    const leftMs = pending.deadlineMs - step.nowMs;
+    const usable = this.clusterState.proposers?.filter((name) => !pending.tried.has(name)) ?? [];
+    const next = usable.find((name) => name === this.lastResponder) ?? usable[0];
+    if (leftMs <= 0 || (next === undefined && pending.awaited.size === 0)) {
+      this.end(pending, { kind: 'untold', why: pending.awaited.size === 0 ? 'unreachable' : 'silent' });
       return;
     }
     if (next !== undefined) {
-      asking.asked.add(next);
-      asking.waitedFor.add(next);
-      const { change, commits } = asking.request;
+      pending.tried.add(next);
+      pending.awaited.add(next);
+      const { change, commits } = pending.request;
       step.send(
         { role: 'storage', name: next },
-        { kind: 'changeRequest', id: asking.messageId, ...change, commits },
+        { kind: 'changeRequest', id: pending.messageId, ...change, commits },
       );
     }
-    step.wake(Math.min(SILENT_MS, leftMs), { kind: 'change', step: ++this.timer });
+    step.wake(Math.min(MEMBER_TIMEOUT_MS, leftMs), { kind: 'change', step: ++this.timer });
   }
 
-  private end({ request }: Asking, answer: ChangeAnswer): void {
-    this.asking = undefined;
-    this.step.respond(request.id, answer);
+  private end({ request }: PendingChange, response: TopologyChangeResponse): void {
+    this.pending = undefined;
+    this.step.respond(request.id, response);
   }
 }

@@ -4,7 +4,7 @@ import { encodeTopology, Ring, type Topology } from '@circlet/shared/ring/topolo
 import { beforeEach, expect, it } from 'vitest';
 import { Coordinator, type CoordinatorEvent } from '../coordinator.ts';
 import type { CoordinatorEffect } from '../step.ts';
-import { pulse } from '../../../testing/node-report.ts';
+import { nodeReport } from '../../../testing/node-report.ts';
 import { DIGEST_KEY, TOPOLOGY } from '../../../testing/scripted-env.ts';
 
 /** a, b and c are active, d is on its way out. */
@@ -47,7 +47,7 @@ function hear(name: string, message: Message): void {
 }
 
 function beat(name: string, writable = true): void {
-  hear(name, { kind: 'heartbeatAck', ...pulse({ sentMs: nowMs, monoMs: 5_000, writable }) });
+  hear(name, { kind: 'heartbeatAck', ...nodeReport({ sentMs: nowMs, monoMs: 5_000, writable }) });
 }
 
 function ask(): void {

@@ -3,8 +3,8 @@ import type { LossTold } from '@circlet/shared/protocol/hint-discard.ts';
 import type { Message } from '@circlet/shared/protocol/message.ts';
 import { Ring } from '@circlet/shared/ring/topology.ts';
 import { beforeEach, expect, it } from 'vitest';
-import type { Answer } from '../client.ts';
-import { Losses } from './hint-discards.ts';
+import type { CoordinatorResponse } from '../client.ts';
+import { HintDiscards } from './hint-discards.ts';
 import { DIGEST_KEY, TOPOLOGY } from '../../../testing/scripted-env.ts';
 import { type CoordinatorTimer, Step } from '../step.ts';
 
@@ -14,7 +14,7 @@ class OperationEnv extends Step {
   readonly gone = new Set<string>();
   readonly sent: { readonly to: string; readonly ask: Message }[] = [];
   readonly woken: number[] = [];
-  readonly answers: [number, Answer][] = [];
+  readonly answers: [number, CoordinatorResponse][] = [];
 
   isUsable(name: string): boolean {
     return !this.gone.has(name);
@@ -28,16 +28,16 @@ class OperationEnv extends Step {
     if (timer.kind === 'loss') this.woken.push(timer.messageId);
   }
 
-  override respond(id: number, answer: Answer): void {
+  override respond(id: number, answer: CoordinatorResponse): void {
     this.answers.push([id, answer]);
   }
 }
 
 let env: OperationEnv;
-let losses: Losses;
+let losses: HintDiscards;
 beforeEach(() => {
   env = new OperationEnv();
-  losses = new Losses(env, env);
+  losses = new HintDiscards(env, env);
 });
 
 const TOLD: LossTold = { id: 1, status: 'shown', look: 5, keys: 3, bytes: 30, oldestAgeMs: 300 };
@@ -46,11 +46,11 @@ const ask = (id = 1, look?: number) => losses.begin({ id, holder: 'd', target: '
 it('asks the holder alone, and its answer is the answer', () => {
   ask(1, 5);
   expect(env.sent).toEqual([{ to: 'd', ask: { kind: 'discardRequest', id: 1, target: 'a', look: 5 } }]);
-  losses.told('e', TOLD);
-  losses.told('d', { ...TOLD, id: 0 });
+  losses.onResponse('e', TOLD);
+  losses.onResponse('d', { ...TOLD, id: 0 });
   expect(env.answers).toEqual([]);
-  losses.told('d', TOLD);
-  losses.told('d', TOLD);
+  losses.onResponse('d', TOLD);
+  losses.onResponse('d', TOLD);
   losses.expire(1);
   const { id: _, ...told } = TOLD;
   expect(env.answers).toEqual([[1, { kind: 'loss', ...told }]]);
@@ -66,8 +66,8 @@ it('says why there is no answer', () => {
   env.gone.clear();
   expect(env.sent).toEqual([]);
   ask(3);
-  losses.undelivered('e', [1]);
-  losses.undelivered('d', [0, 1]);
+  losses.onUndelivered('e', [1]);
+  losses.onUndelivered('d', [0, 1]);
   ask(4);
   expect(env.woken).toEqual([1, 2]);
   losses.expire(2);
@@ -79,7 +79,7 @@ it('says why there is no answer', () => {
 it('has so many questions under way and no more', () => {
   for (let id = 0; id < 17; id++) ask(id);
   expect(env.answers).toEqual([[16, { kind: 'untold', why: 'overloaded' }]]);
-  losses.told('d', TOLD);
+  losses.onResponse('d', TOLD);
   ask(17);
   expect(env.sent).toHaveLength(17);
 });

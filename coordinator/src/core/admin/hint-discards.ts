@@ -1,75 +1,81 @@
 import type { LossTold } from '@circlet/shared/protocol/hint-discard.ts';
-import type { Untold } from './changes.ts';
-import type { Membership } from '../cluster/cluster-state.ts';
+import type { NoResponse } from './changes.ts';
+import type { ClusterState } from '../cluster/cluster-state.ts';
 import type { Step } from '../step.ts';
 
-/** What an operator asks of one holder of hints: to be shown them, and to discard what was shown (protocol.md, rule 6). */
-export interface LossRequest {
+/**
+ * An operator's request to a hint holder: preview its hints for `target`, or discard the previewed ones (rule
+ * 6).
+ */
+export interface HintDiscardRequest {
   readonly id: number;
   readonly holder: string;
   readonly target: string;
-  /** Undefined to be shown what would be lost. */
+  /** The preview to discard. Undefined requests a preview. */
   readonly look: number | undefined;
 }
 
-export type LossAnswer = ({ readonly kind: 'loss' } & Omit<LossTold, 'id'>) | Untold;
+export type HintDiscardResponse = ({ readonly kind: 'loss' } & Omit<LossTold, 'id'>) | NoResponse;
 
-interface Asked {
+interface PendingDiscard {
   readonly requestId: number;
   readonly holder: string;
 }
 
-const ASKED_MAX = 16;
-const WITHIN_MS = 5_000;
+const PENDING_MAX = 16;
+const TIMEOUT_MS = 5_000;
 
-/** Carries questions to holders and back. Each may be asked again: it discards nothing but what was shown. */
-export class Losses {
+/**
+ * Forwards hint discard requests to their holders. Retrying one is safe, because a holder discards only
+ * previewed hints.
+ */
+export class HintDiscards {
   private readonly step: Step;
-  private readonly members: Pick<Membership, 'ring' | 'isUsable'>;
-  private readonly asked = new Map<number, Asked>();
+  private readonly clusterState: Pick<ClusterState, 'ring' | 'isUsable'>;
+  private readonly pending = new Map<number, PendingDiscard>();
 
-  constructor(step: Step, members: Pick<Membership, 'ring' | 'isUsable'>) {
+  constructor(step: Step, clusterState: Pick<ClusterState, 'ring' | 'isUsable'>) {
     this.step = step;
-    this.members = members;
+    this.clusterState = clusterState;
   }
 
-  begin({ id, holder, target, look }: LossRequest): void {
+  begin({ id, holder, target, look }: HintDiscardRequest): void {
     const { step } = this;
-    const why = this.obstacle(holder);
+    const why = this.refusalReason(holder);
     if (why !== undefined) {
       step.respond(id, { kind: 'untold', why });
       return;
     }
     const messageId = step.nextId();
-    this.asked.set(messageId, { requestId: id, holder });
+    this.pending.set(messageId, { requestId: id, holder });
     step.send({ role: 'storage', name: holder }, { kind: 'discardRequest', id: messageId, target, look });
-    step.wake(WITHIN_MS, { kind: 'loss', messageId });
+    step.wake(TIMEOUT_MS, { kind: 'loss', messageId });
   }
 
-  told(from: string, { id, status, look, keys, bytes, oldestAgeMs }: LossTold): void {
-    if (this.asked.get(id)?.holder === from)
+  onResponse(from: string, { id, status, look, keys, bytes, oldestAgeMs }: LossTold): void {
+    if (this.pending.get(id)?.holder === from)
       this.end(id, { kind: 'loss', status, look, keys, bytes, oldestAgeMs });
   }
 
-  undelivered(node: string, ids: readonly number[]): void {
+  onUndelivered(node: string, ids: readonly number[]): void {
     for (const id of ids)
-      if (this.asked.get(id)?.holder === node) this.end(id, { kind: 'untold', why: 'unreachable' });
+      if (this.pending.get(id)?.holder === node) this.end(id, { kind: 'untold', why: 'unreachable' });
   }
 
   expire(messageId: number): void {
     this.end(messageId, { kind: 'untold', why: 'silent' });
   }
 
-  private obstacle(holder: string): Untold['why'] | undefined {
-    if (this.members.ring === undefined) return 'not_ready';
-    if (this.asked.size >= ASKED_MAX) return 'overloaded';
-    return this.members.isUsable(holder) ? undefined : 'unreachable';
+  private refusalReason(holder: string): NoResponse['why'] | undefined {
+    if (this.clusterState.ring === undefined) return 'not_ready';
+    if (this.pending.size >= PENDING_MAX) return 'overloaded';
+    return this.clusterState.isUsable(holder) ? undefined : 'unreachable';
   }
 
-  private end(messageId: number, answer: LossAnswer): void {
-    const asked = this.asked.get(messageId);
-    if (asked === undefined) return;
-    this.asked.delete(messageId);
-    this.step.respond(asked.requestId, answer);
+  private end(messageId: number, response: HintDiscardResponse): void {
+    const pending = this.pending.get(messageId);
+    if (pending === undefined) return;
+    this.pending.delete(messageId);
+    this.step.respond(pending.requestId, response);
   }
 }

@@ -8,7 +8,7 @@ describe('the offset of another clock', () => {
     expect(clock.best).toBeUndefined();
     clock.add(0, 5_000, 2);
     expect(clock.best).toBeDefined();
-    clock.forget();
+    clock.reset();
     expect(clock.best).toBeUndefined();
   });
 

@@ -1,30 +1,34 @@
-/**
- * The difference between another pod's monotonic clock and ours, as Cristian's algorithm (1989) measures it: a reading
- * that came back within `rtt` is right to half of it, so the shortest round trip of the recent ones is the best.
- *
- * Deadlines travel in the receiver's clock (protocol.md, rule 15). No law of safety rests on them.
- */
+/** The difference between a node's monotonic clock and the coordinator's. */
 export interface Offset {
-  /** Their clock minus ours, milliseconds. */
+  /** The node's clock minus the coordinator's. */
   readonly offsetMs: number;
   readonly errorMs: number;
 }
 
+/**
+ * Estimates a node's clock offset with Cristian's algorithm (1989). A clock reading is accurate to half its
+ * round trip, so the recent sample with the shortest round trip is the best.
+ * The offset translates deadlines into the receiver's clock (rule 15).
+ */
 export class ClockOffset {
-  /** Asked for with every request. */
+  /** Cached, because every request needs it. */
   best: Offset | undefined;
   private samples: Offset[] = [];
 
-  /** True when the clock jumped: it disagrees with all we knew by more than a second beyond the errors. */
-  add(sentMs: number, theirMs: number, receivedMs: number): boolean {
+  /**
+   * Adds a sample. Returns true if the clock jumped: the sample is off the best estimate by over a second
+   * beyond both errors.
+   */
+  add(sentMs: number, nodeMs: number, receivedMs: number): boolean {
     const errorMs = Math.max(0, receivedMs - sentMs) / 2;
-    // Their clock is read in whole milliseconds, rounded down.
-    const sample = { offsetMs: theirMs + 0.5 - (sentMs + receivedMs) / 2, errorMs: errorMs + 0.5 };
+    // The node rounds its clock down to whole milliseconds.
+    const sample = { offsetMs: nodeMs + 0.5 - (sentMs + receivedMs) / 2, errorMs: errorMs + 0.5 };
     const best = this.best;
     const jumped =
       best !== undefined &&
       Math.abs(sample.offsetMs - best.offsetMs) > JUMP_MS + sample.errorMs + best.errorMs;
-    // A sample that the newest contradicts is from before a jump, or from so long ago that the clocks have drifted.
+    // Drop samples that contradict the new one: they predate a jump, or are so old that the clocks have
+    // drifted.
     this.samples = jumped
       ? []
       : this.samples.filter(
@@ -36,12 +40,15 @@ export class ClockOffset {
     return jumped;
   }
 
-  forget(): void {
+  reset(): void {
     this.samples = [];
     this.best = undefined;
   }
 }
 
 const JUMP_MS = 1_000;
-/** Ten echoes are ten seconds: long enough to have met a quiet moment, short enough for drift not to matter. */
+/**
+ * Ten heartbeats span ten seconds: long enough to include a quiet moment, and short enough that drift is
+ * negligible.
+ */
 const SAMPLES = 10;

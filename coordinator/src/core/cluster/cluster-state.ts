@@ -12,11 +12,11 @@ import { Settling } from './settling.ts';
 import type { Step } from '../step.ts';
 
 /**
- * What this coordinator knows of the cluster: the topology, which it learns from storage pods and never decides, and each
- * of them by its pulse.
+ * The coordinator's view of the cluster: the topology, which it learns from storage nodes and never decides,
+ * and the health of each node, which it tracks with heartbeats.
  */
-export class Membership {
-  /** Once a topology was learnt. */
+export class ClusterState {
+  /** Undefined until a topology has been learned. */
   ring: Ring | undefined;
   isConnected = false;
   readonly cluster: string;
@@ -25,15 +25,15 @@ export class Membership {
   private readonly clusterKey: SipKey;
   private readonly nodes = new Map<string, NodeView>();
   private lists: PreferenceLists | undefined;
-  /** When any member was last heard. */
+  /** When the last message from any member arrived. */
   private readonly bus = { heardMs: Number.NEGATIVE_INFINITY };
   private settling = new Settling();
   private connectedMs = Number.NEGATIVE_INFINITY;
-  private readonly census = new TopologySightings();
-  /** When all storage pods were last asked for their topology. */
-  private askedAllMs = Number.NEGATIVE_INFINITY;
+  private readonly sightings = new TopologySightings();
+  /** When a topology request was last broadcast to all storage nodes. */
+  private broadcastMs = Number.NEGATIVE_INFINITY;
   private adoptedMs = Number.NEGATIVE_INFINITY;
-  /** Members that the topology before did not have. */
+  /** Members whose name or disk was not in the previous topology. */
   private newcomers: readonly string[] = [];
 
   constructor(step: Step, cluster: string, clusterKey: SipKey, smallBytesMax = SMALL_BYTES_MAX) {
@@ -52,21 +52,23 @@ export class Membership {
     return view;
   }
 
-  /** For operators, who may ask of anybody. */
-  seen(name: string): Pick<NodeView, 'pulse' | 'wallClock'> & { readonly reachable: boolean } {
+  /**
+   * Returns a node's status for operators. Unlike `node`, it creates no entry, so any name is safe to pass.
+   */
+  statusOf(name: string): Pick<NodeView, 'lastReport' | 'wallClock'> & { readonly reachable: boolean } {
     const view = this.nodes.get(name);
     return {
       reachable: view?.isReachable(this.step.nowMs) ?? false,
-      pulse: view?.pulse,
+      lastReport: view?.lastReport,
       wallClock: view?.wallClock,
     };
   }
 
   preferences(vnode: number): PreferenceList {
-    return must(this.lists, 'operations begin when there is a topology').of(vnode);
+    return must(this.lists, 'operations start only once a topology is known').of(vnode);
   }
 
-  /** A member that came with this topology is not ready, and may be in a moment. */
+  /** Whether a member added by this topology is not ready yet, but may be in a moment. */
   get awaitsMembers(): boolean {
     const { nowMs } = this.step;
     if (nowMs - this.adoptedMs > NEWCOMERS_MS) return false;
@@ -77,7 +79,7 @@ export class Membership {
     return this.isConnected && this.node(name).isUsable(this.step.nowMs);
   }
 
-  /** Active members that can propose a change, in name order: one whose disk is full can propose nothing. */
+  /** The active members that can propose a change, in name order. A member whose disk is full cannot. */
   get proposers(): readonly string[] | undefined {
     const canPropose = ({ name, state }: Member) =>
       this.isConnected && state === 'active' && this.node(name).isWritable(this.step.nowMs);
@@ -89,46 +91,49 @@ export class Membership {
     return this.settling.isSettled;
   }
 
-  // ---- pulse ----
+  // ---- heartbeats ----
 
-  connected(isUp: boolean): void {
+  onBusChange(isUp: boolean): void {
     this.isConnected = isUp;
     this.connectedMs = this.step.nowMs;
     this.settling = new Settling();
-    if (isUp) this.echoAll();
+    if (isUp) this.sendHeartbeats();
   }
 
-  /** Of every message from a storage pod. Undefined when that is no member. */
-  heard({ name, boot }: FrameHeader, isEcho: boolean): NodeView | undefined {
+  /**
+   * Records a message from a storage node, and returns the node's view. Returns undefined if the sender is
+   * not a member.
+   */
+  onMessage({ name, boot }: FrameHeader, isHeartbeatAck: boolean): NodeView | undefined {
     if (this.ring?.member(name) === undefined) return undefined;
     const view = this.node(name);
     const isRestarted = view.boot !== undefined && view.boot !== boot;
     this.bus.heardMs = this.step.nowMs;
-    view.heard(boot, this.step.nowMs);
-    // It is of no use until its new process has answered an echo.
-    if (isRestarted && !isEcho) this.heartbeat(view);
+    view.recordMessage(boot, this.step.nowMs);
+    // A restarted node is unusable until it has acknowledged a heartbeat, so send one now.
+    if (isRestarted && !isHeartbeatAck) this.sendHeartbeat(view);
     return view;
   }
 
-  echoAll(): void {
+  sendHeartbeats(): void {
     const { step, ring } = this;
-    if (ring === undefined || this.isForsaken(ring)) {
-      this.askedAllMs = step.nowMs;
+    if (ring === undefined || this.isAbandoned(ring)) {
+      this.broadcastMs = step.nowMs;
       step.send(EVERY_STORAGE, { kind: 'topologyRequest' });
     }
     if (ring === undefined) return;
     const views = ring.topology.members.map(({ name }) => this.node(name));
-    // The answer of any other pod ends the doubt.
+    // If the bus may have stalled, probe every node: a reply from any of them shows that it has not.
     const isInDoubt = views.some((view) => view.isInDoubt);
-    for (const view of views) if (isInDoubt || view.echoDue(step.nowMs)) this.heartbeat(view);
+    for (const view of views) if (isInDoubt || view.isHeartbeatDue(step.nowMs)) this.sendHeartbeat(view);
     this.settle();
   }
 
-  private heartbeat(view: NodeView): void {
+  private sendHeartbeat(view: NodeView): void {
     const { step } = this;
     const { name } = view;
-    view.echoSentMs = step.nowMs;
-    // A pod is asked to read only after it has answered an echo, so it knows the allowance by then.
+    view.heartbeatSentMs = step.nowMs;
+    // A node gets reads only after it has acknowledged a heartbeat, so it knows the allowance by then.
     step.send({ role: 'storage', name }, { kind: 'allowance', readId: undefined, bytes: this.smallBytesMax });
     step.send({ role: 'storage', name }, { kind: 'heartbeat', id: 0, sentMs: Math.floor(step.nowMs) });
   }
@@ -136,23 +141,24 @@ export class Membership {
   private settle(): void {
     if (this.isSettled || this.ring === undefined) return;
     const { members, replicas } = this.ring.topology;
-    const met = members.filter(
+    const reached = members.filter(
       ({ name }) => this.isUsable(name) && this.node(name).heardMs >= this.connectedMs,
     );
-    this.settling.observe(met.length, members.length, replicas, this.step.nowMs);
+    this.settling.observe(reached.length, members.length, replicas, this.step.nowMs);
   }
 
-  heartbeatAck(from: FrameHeader, view: NodeView, message: MessageOf<'heartbeatAck'>): void {
-    const { ring: ours, step } = this;
+  onHeartbeatAck(from: FrameHeader, view: NodeView, message: MessageOf<'heartbeatAck'>): void {
+    const { ring: current, step } = this;
     if (message.sentMs > step.nowMs) return;
-    if (view.heartbeatAck(message, step.nowMs)) step.log('alarm', 'clock_jump', { node: from.name });
+    if (view.recordHeartbeatAck(message, step.nowMs)) step.log('alarm', 'clock_jump', { node: from.name });
     this.settle();
-    if (from.topology === ours?.digest) {
-      // Only a disk that its topology names is ready.
-      if (message.ready) this.census.record(from.name, ours.topology.generation, ours.digest, step.nowMs);
+    if (from.topology === current?.digest) {
+      // A node reports ready only if its topology names its disk.
+      if (message.ready)
+        this.sightings.record(from.name, current.topology.generation, current.digest, step.nowMs);
     } else if (
       from.epoch > 0 &&
-      this.census.generationOf(from.name, from.topology, step.nowMs - TOLD_AGAIN_MS) === undefined
+      this.sightings.generationOf(from.name, from.topology, step.nowMs - TOPOLOGY_REFETCH_MS) === undefined
     ) {
       step.send(addressOf(from), { kind: 'topologyRequest' });
     }
@@ -160,18 +166,18 @@ export class Membership {
 
   // ---- topology ----
 
-  tell(to: FrameHeader): void {
+  sendTopology(to: FrameHeader): void {
     if (this.ring !== undefined)
       this.step.send(addressOf(to), { kind: 'topologyResponse', document: this.ring.bytes });
   }
 
-  /** True when it is the one to follow from now on. */
-  told(from: FrameHeader, document: Uint8Array): boolean {
+  /** Handles a topology from a storage node, and returns true if the coordinator adopted it. */
+  onTopologyResponse(from: FrameHeader, document: Uint8Array): boolean {
     const topology = decodeTopology(document);
     if (topology.cluster !== this.cluster) return false;
-    this.census.record(from.name, topology.generation, from.topology, this.step.nowMs);
+    this.sightings.record(from.name, topology.generation, from.topology, this.step.nowMs);
     const before = this.ring;
-    if (before !== undefined && !this.isToFollow(before.topology, topology)) return false;
+    if (before !== undefined && !this.shouldAdopt(before.topology, topology)) return false;
     this.adopt(new Ring(topology, this.clusterKey), before);
     return true;
   }
@@ -192,26 +198,36 @@ export class Membership {
   }
 
   /**
-   * Epochs never go back, though pods that have not heard of ours tell of the one before. They say nothing of another
-   * incarnation: a cluster of our name was wiped then, and one was founded since. We are with the one on which more pods act,
-   * a majority of its own, so that neither an old disk nor a cut drives us to and fro. Either way a quorum is one of pods that
-   * act on one document: each refuses what is asked under another, and an operation that starts again counts nobody twice.
+   * Decides whether to adopt another topology. Within one cluster generation the epoch only rises, although
+   * lagging nodes report older ones. Across generations (the cluster was wiped and founded again) epochs are
+   * not comparable.
+   * The coordinator then follows the generation that more nodes use, provided they are a majority of its
+   * members, so neither an old disk nor a partition makes it flap. Either way a quorum is within one
+   * topology: nodes refuse requests sent under another, and a restarted operation counts no node twice.
    */
-  private isToFollow(ours: Topology, other: Topology): boolean {
-    if (other.generation === ours.generation) return other.epoch > ours.epoch;
-    return this.census.isOutnumbered(ours, other, this.step.nowMs - LATELY_MS);
+  private shouldAdopt(current: Topology, other: Topology): boolean {
+    if (other.generation === current.generation) return other.epoch > current.epoch;
+    return this.sightings.isOutnumbered(current, other, this.step.nowMs - RECENT_MS);
   }
 
-  /** No majority acts on our topology: there may be another cluster, whose pods have names that we do not know. */
-  private isForsaken({ topology }: Ring): boolean {
-    const sinceMs = this.step.nowMs - LATELY_MS;
-    return this.askedAllMs < sinceMs && this.adoptedMs < sinceMs && !this.census.isAlive(topology, sinceMs);
+  /**
+   * Whether no majority uses the current topology. Another cluster generation may then exist, with node names
+   * that the coordinator does not know.
+   */
+  private isAbandoned({ topology }: Ring): boolean {
+    const sinceMs = this.step.nowMs - RECENT_MS;
+    return (
+      this.broadcastMs < sinceMs && this.adoptedMs < sinceMs && !this.sightings.isAlive(topology, sinceMs)
+    );
   }
 }
 
-/** Pods answer echoes each second. */
-const LATELY_MS = 5_000;
-/** What a pod told is known for so long, if it still acts on that. */
-const TOLD_AGAIN_MS = 2_000;
-/** Within a second a pod has learnt that it is a member, and been reached by another. */
+/** The window in which a node counts as using a topology. Nodes acknowledge a heartbeat every second. */
+const RECENT_MS = 5_000;
+/** How long a topology that a node sent is remembered before it is requested again. */
+const TOPOLOGY_REFETCH_MS = 2_000;
+/**
+ * How long writes wait for new members. One normally learns of its membership and is reached by a peer within
+ * a second.
+ */
 const NEWCOMERS_MS = 3_000;

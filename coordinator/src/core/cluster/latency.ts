@@ -1,8 +1,11 @@
 import { DURATIONS, Histogram } from '@circlet/shared/histogram.ts';
 
-/** The last latencies of one node, and the quantiles by which it is judged slow. Milliseconds throughout. */
+/**
+ * A sliding window of one node's latencies, in milliseconds. Its quantiles decide when the node counts as
+ * slow.
+ */
 export class Latencies {
-  /** Of all there ever were, in seconds, for operators. */
+  /** All samples since the start, in seconds, for metrics. */
   readonly histogram = new Histogram(DURATIONS);
   private readonly samples: number[] = [];
   private next = 0;
@@ -16,15 +19,15 @@ export class Latencies {
     this.histogram.add(ms / 1000);
   }
 
-  /** The q-quantile of the last samples, or `unknown` before there are enough to tell. */
-  quantile(q: number, unknown: number): number {
-    if (this.samples.length < SAMPLES_MIN) return unknown;
-    // Sorting for each question would cost more than a request; the answer moves slowly.
+  /** Returns the q-quantile of the recent samples, or `assumedMs` while there are too few. */
+  quantile(q: number, assumedMs: number): number {
+    if (this.samples.length < SAMPLES_MIN) return assumedMs;
+    // Sorting on every call would cost more than a request does, and quantiles change slowly.
     if (this.sorted.length === 0 || this.fresh >= RESORT_AFTER) {
       this.sorted = new Float64Array(this.samples).toSorted();
       this.fresh = 0;
     }
-    return this.sorted[Math.min(this.sorted.length - 1, Math.floor(q * this.sorted.length))] ?? unknown;
+    return this.sorted[Math.min(this.sorted.length - 1, Math.floor(q * this.sorted.length))] ?? assumedMs;
   }
 }
 

@@ -5,29 +5,34 @@ import { ClockOffset, type Offset } from './clock-offset.ts';
 import { Latencies } from './latency.ts';
 
 /**
- * What this coordinator knows of one storage pod, from its own exchanges with it: reachability is judged by who must
- * reach it. Signals, fastest first: the bus finds no subscriber (milliseconds), a request goes unanswered, echoes stop.
- * None of them means "dead": each means "use another one now", until the pod is heard again.
+ * The coordinator's failure detector for one storage node. It uses the coordinator's own exchanges with the
+ * node rather than gossip, because what matters is whether this coordinator can reach it.
+ * The signals, fastest first: the bus finds no subscriber (milliseconds), a request times out, heartbeats
+ * stop. None means that the node is dead, only that the coordinator should use other nodes until this one
+ * responds again.
  */
 export class NodeView {
   readonly name: string;
   readonly reads = new Latencies();
   readonly writes = new Latencies();
   readonly clock = new ClockOffset();
-  /** The process we talk to; undefined until it was heard, or after it was replaced. */
+  /** The node's current boot id. Undefined until its first message. */
   boot: string | undefined;
-  pulse: HeartbeatAck | undefined;
+  lastReport: HeartbeatAck | undefined;
   heardMs = Number.NEGATIVE_INFINITY;
-  echoSentMs = Number.NEGATIVE_INFINITY;
-  /** The bus said that nobody listens there: true within milliseconds of a crash, wrong just after a start. */
+  heartbeatSentMs = Number.NEGATIVE_INFINITY;
+  /**
+   * The bus found no subscriber. This detects a crash within milliseconds, but is a false alarm just after a
+   * start.
+   */
   private missing = false;
-  /** A request went unanswered, with nothing heard since. */
+  /** A request timed out, and the node has sent nothing since. */
   private silent = false;
-  /** When the first of the requests was sent that were given up since it was heard. */
+  /** The send time of the oldest request that has timed out since the node's last message. */
   private unansweredMs = Number.POSITIVE_INFINITY;
   private readonly bus: { readonly heardMs: number };
 
-  /** `bus`: when any storage pod was last heard. */
+  /** `bus` holds the time of the last message from any storage node. */
   constructor(name: string, bus = { heardMs: Number.POSITIVE_INFINITY }) {
     this.name = name;
     this.bus = bus;
@@ -37,9 +42,9 @@ export class NodeView {
     return { role: 'storage', name: this.name, boot: this.boot };
   }
 
-  /** Whether to send it work: known, in step with our clock, ready, heard lately, and not just found missing. */
+  /** Whether to send the node requests: it is reachable and reports that it is ready. */
   isUsable(nowMs: number): boolean {
-    return this.isReachable(nowMs) && this.pulse?.ready === true;
+    return this.isReachable(nowMs) && this.lastReport?.ready === true;
   }
 
   isReachable(nowMs: number): boolean {
@@ -52,106 +57,132 @@ export class NodeView {
     );
   }
 
-  /** It left a request unanswered, and no other pod was heard since: the bus may have paused, and then no pod is a better choice. */
+  /**
+   * Whether a request timed out while no other node sent anything either. The bus may have stalled, and then
+   * no other node is a better choice.
+   */
   get isInDoubt(): boolean {
     return Number.isFinite(this.unansweredMs) && this.bus.heardMs < this.unansweredMs + UNANSWERED_MS / 2;
   }
 
   isWritable(nowMs: number): boolean {
-    return this.isUsable(nowMs) && this.pulse?.writable === true;
+    return this.isUsable(nowMs) && this.lastReport?.writable === true;
   }
 
-  /** Whether a last resort may ask it: a pod that was only reported missing answers, or is missing again, at once. */
-  isWorthAsking(nowMs: number): boolean {
+  /**
+   * Whether to query the node as a last resort. A node that is marked missing qualifies, because it either
+   * replies or fails at once.
+   */
+  isWorthTrying(nowMs: number): boolean {
     return (
       this.boot !== undefined && this.clock.best !== undefined && (this.missing || this.isReachable(nowMs))
     );
   }
 
-  /** Why it is sent no work, in the order in which one finds out; undefined when it is. */
-  whyNot(nowMs: number, isWrite: boolean): WhyNot | undefined {
+  /** Returns the first reason why the node gets no requests, or undefined if it is usable. */
+  skipReason(nowMs: number, isWrite: boolean): SkipReason | undefined {
     if (this.missing) return 'missing';
     if (!this.isReachable(nowMs)) return 'silent';
-    if (this.pulse?.ready !== true) return 'not_ready';
-    return isWrite && !this.pulse.writable ? 'read_only' : undefined;
+    if (this.lastReport?.ready !== true) return 'not_ready';
+    return isWrite && !this.lastReport.writable ? 'read_only' : undefined;
   }
 
   get isMissing(): boolean {
     return this.missing;
   }
 
-  /** Skip it until an echo comes back. */
-  undelivered(): void {
+  /** Skips the node until it acknowledges a heartbeat. */
+  markMissing(): void {
     this.missing = true;
   }
 
   /**
-   * A request sent at `sentMs` was given up. That a client with a short timeout does not wait says nothing to the others: a
-   * pod that is only slower than that must not look dead to them. One that has left requests unanswered for longer does,
-   * however short each was waited for.
+   * Records that a request sent at `sentMs` timed out. One client's short timeout must not make a slow node
+   * look dead to other clients. The node is marked silent only once its requests have gone without a reply
+   * for `UNANSWERED_MS`, however short each wait was.
    */
-  unanswered(sentMs: number, nowMs: number): void {
+  recordTimeout(sentMs: number, nowMs: number): void {
     if (this.heardMs >= sentMs) return;
     this.unansweredMs = Math.min(this.unansweredMs, sentMs);
     if (nowMs - this.unansweredMs >= UNANSWERED_MS) this.silent = true;
   }
 
-  heard(boot: string, nowMs: number): void {
+  recordMessage(boot: string, nowMs: number): void {
     this.heardMs = nowMs;
     this.silent = false;
     this.unansweredMs = Number.POSITIVE_INFINITY;
     if (boot === this.boot) return;
-    // A new process has a new clock, and nothing that was sent to the old one will be done.
+    // A restarted node has a new monotonic clock, and will execute nothing that was addressed to its earlier
+    // boot.
     this.boot = boot;
-    this.clock.forget();
-    this.pulse = undefined;
+    this.clock.reset();
+    this.lastReport = undefined;
   }
 
-  /** True when its clock jumped. */
-  heartbeatAck(pulse: HeartbeatAck, nowMs: number): boolean {
-    this.pulse = pulse;
+  /** Records a heartbeat ack, and returns true if the node's clock jumped. */
+  recordHeartbeatAck(lastReport: HeartbeatAck, nowMs: number): boolean {
+    this.lastReport = lastReport;
     this.missing = false;
     this.silent = false;
-    return this.clock.add(pulse.sentMs, pulse.monoMs, nowMs);
+    return this.clock.add(lastReport.sentMs, lastReport.monoMs, nowMs);
   }
 
-  /** A moment of ours in its clock, late by the error rather than early: in doubt the work is done. */
-  inItsClock(ms: number): number {
+  /**
+   * Converts a local time to the node's clock. It errs on the late side, so that in doubt the node executes
+   * the request.
+   */
+  toNodeClock(ms: number): number {
     const best = this.clock.best;
     if (best === undefined) return 0;
     return Math.max(0, Math.ceil(ms + best.offsetMs + best.errorMs));
   }
 
   /**
-   * Its wall clock minus our monotonic clock. The last echo gives the distance between its two clocks, which no delay can
-   * falsify, and the quickest of the last echoes gives that between its monotonic clock and ours.
+   * The node's wall clock minus the coordinator's monotonic clock. The last heartbeat ack gives the
+   * difference between the node's two clocks, which network delay cannot distort, and the fastest recent one
+   * gives the offset between the monotonic clocks.
    */
   get wallClock(): Offset | undefined {
-    const { pulse, clock } = this;
-    if (pulse === undefined || clock.best === undefined) return undefined;
-    // Both of its readings are whole milliseconds.
-    return { offsetMs: pulse.wallMs - pulse.monoMs + clock.best.offsetMs, errorMs: clock.best.errorMs + 1 };
+    const { lastReport, clock } = this;
+    if (lastReport === undefined || clock.best === undefined) return undefined;
+    // Both of the node's clock readings are whole milliseconds.
+    return {
+      offsetMs: lastReport.wallMs - lastReport.monoMs + clock.best.offsetMs,
+      errorMs: clock.best.errorMs + 1,
+    };
   }
 
-  /** Whether deadlines reach it late by less than what receivers allow for. */
-  get isInStep(): boolean {
+  /** Whether the error in translated deadlines is within the margin that storage nodes allow for. */
+  get isClockAccurate(): boolean {
     const best = this.clock.best;
     return best !== undefined && 2 * best.errorMs < CLOCK_ERROR_MS;
   }
 
-  echoDue(nowMs: number): boolean {
-    const every = this.isUsable(nowMs) && this.heardMs >= this.echoSentMs ? ECHO_MS : ECHO_RETRY_MS;
-    return nowMs - this.echoSentMs >= every - 1;
+  isHeartbeatDue(nowMs: number): boolean {
+    const intervalMs =
+      this.isUsable(nowMs) && this.heardMs >= this.heartbeatSentMs ? HEARTBEAT_MS : HEARTBEAT_RETRY_MS;
+    return nowMs - this.heartbeatSentMs >= intervalMs - 1;
   }
 }
 
-/** `missing`: the bus knows nobody of that name. `silent`: not heard lately, or never. */
-export type WhyNot = 'missing' | 'silent' | 'not_ready' | 'read_only';
+/**
+ * `missing`: the bus has no subscriber for the node. `silent`: the node has sent nothing recently, or ever.
+ */
+export type SkipReason = 'missing' | 'silent' | 'not_ready' | 'read_only';
 
-/** The pulse of the cluster: cheap enough to be idle, quick enough that a hung pod is noticed within three. */
-const ECHO_MS = 1_000;
-/** A pod that is missing, or has not answered the last echo, is asked more often, so that it serves again soon after it is back. */
-export const ECHO_RETRY_MS = 200;
+/**
+ * The heartbeat interval: cheap enough for an idle cluster, and short enough to detect a hung node within
+ * three.
+ */
+const HEARTBEAT_MS = 1_000;
+/**
+ * The interval for a node that is unusable or missed the last heartbeat, so that it serves again soon after
+ * it recovers.
+ */
+export const HEARTBEAT_RETRY_MS = 200;
 const SILENCE_MS = 2_500;
-/** A quarter of the shortest timeout that programs use; round trips in one region take a few milliseconds. */
+/**
+ * A quarter of the shortest timeout that applications use in practice. Round trips within a region take a few
+ * milliseconds.
+ */
 const UNANSWERED_MS = 250;

@@ -1,13 +1,20 @@
 import { majorityOf } from '@circlet/shared/ring/too-few-members.ts';
 
-/** With a quorum of the members in reach, the others get this long: a pod that has just connected is ready within it. */
+/**
+ * How long to wait for the other members once a quorum is reachable. A node that has just connected is ready
+ * within this time.
+ */
 const QUORUM_WAIT_MS = 2_000;
-/** Without one, default writes would fail, so the wait is longer. It ends all the same, as reads can be served. */
+/**
+ * The wait without a quorum. It is longer because default writes would fail, but bounded because reads can be
+ * served.
+ */
 const MINORITY_WAIT_MS = 10_000;
 
 /**
- * Whether a coordinator that has just connected to the bus has met the storage pods. Until then it is not ready: it would refuse
- * requests for want of replicas that are there. Once settled it stays so, whatever becomes of the pods, until it connects anew.
+ * Tracks whether a coordinator has reached the storage nodes since it connected to the bus. Until then it is
+ * not ready, because it would fail requests for lack of replicas that are in fact up. It stays settled until
+ * it reconnects, whatever happens to the nodes.
  */
 export class Settling {
   isSettled = false;

@@ -1,22 +1,22 @@
 import type { OperationEnv } from '../rpc/operation.ts';
 
 /**
- * Who is asked first of several that could answer alike (Cassandra's dynamic snitch): the vnode's lead, unless another has
- * been clearly quicker. If a little were enough, all load would chase the noise.
+ * Picks the replica to try first, like Cassandra's dynamic snitch: the vnode's preferred lead, unless another
+ * node has been clearly faster. With a small margin, all load would chase noise.
  */
-export function quickest(
+export function pickFastest(
   env: OperationEnv,
   names: readonly string[],
   lead: string,
-  sort: 'reads' | 'writes',
+  kind: 'reads' | 'writes',
 ): string | undefined {
-  const unknownMs = UNKNOWN_MS[sort];
+  const assumedMs = ASSUMED_MS[kind];
   let best = names.includes(lead) ? lead : names[0];
   if (best === undefined) return undefined;
-  let bestMs = env.node(best)[sort].quantile(0.5, unknownMs);
+  let bestMs = env.node(best)[kind].quantile(0.5, assumedMs);
   for (const name of names) {
-    const ms = env.node(name)[sort].quantile(0.5, unknownMs);
-    if (ms * 2 + unknownMs < bestMs) {
+    const ms = env.node(name)[kind].quantile(0.5, assumedMs);
+    if (ms * 2 + assumedMs < bestMs) {
       best = name;
       bestMs = ms;
     }
@@ -24,5 +24,7 @@ export function quickest(
   return best;
 }
 
-/** Before there are samples: a local replica answers within a millisecond, and commits within two. */
-const UNKNOWN_MS = { reads: 1, writes: 2 };
+/**
+ * The latencies assumed until there are samples: a nearby replica reads within 1 ms and commits within 2 ms.
+ */
+const ASSUMED_MS = { reads: 1, writes: 2 };

@@ -2,7 +2,15 @@ import type { Context } from '@circlet/shared/causality/context.ts';
 import { historyOf } from '@circlet/shared/causality/history.ts';
 import { describe, expect, it } from 'vitest';
 import type { Quorum } from '../client.ts';
-import { answers, begin, failures, type Reading, repaired, X, Y } from '../../../testing/scripted-read.ts';
+import {
+  answers,
+  begin,
+  failures,
+  type ScriptedRead,
+  repaired,
+  X,
+  Y,
+} from '../../../testing/scripted-read.ts';
 import { dotOf, FALLBACKS, OWNERS, ScriptedEnv, sibling } from '../../../testing/scripted-env.ts';
 
 const ALL = [...OWNERS, ...FALLBACKS];
@@ -10,10 +18,10 @@ const TIMEOUT_MS = 4_000;
 const SILENT_MS = 1_000;
 
 /** Everybody was asked and given up by now, and nobody has said a word. */
-function silentSoFar(quorum: Partial<Quorum> = {}, atLeast?: Context): Reading {
+function silentSoFar(quorum: Partial<Quorum> = {}, atLeast?: Context): ScriptedRead {
   const reading = begin(quorum, new ScriptedEnv(), atLeast);
-  reading.env.pass(reading.operation, 2.5 * SILENT_MS);
-  expect(reading.env.questions().filter((question) => question.endsWith('state'))).toHaveLength(4);
+  reading.env.advance(reading.operation, 2.5 * SILENT_MS);
+  expect(reading.env.requests().filter((question) => question.endsWith('state'))).toHaveLength(4);
   expect(reading.env.counted.filter((event) => event === 'read_unanswered')).toHaveLength(5);
   expect(answers(reading)).toEqual([]);
   return reading;
@@ -24,10 +32,10 @@ describe('a read whose replicas are all slow', () => {
     for (const rIsExplicit of [false, true]) {
       const reading = silentSoFar({ rIsExplicit });
       const { env, operation } = reading;
-      env.pass(operation, 1_400);
-      env.found(operation, 'a', X);
+      env.advance(operation, 1_400);
+      env.replyToRead(operation, 'a', X);
       expect(answers(reading)).toEqual([]);
-      env.found(operation, 'c', X);
+      env.replyToRead(operation, 'c', X);
       expect(answers(reading)).toEqual(['X']);
     }
   });
@@ -35,10 +43,10 @@ describe('a read whose replicas are all slow', () => {
   it('takes those who stood in for them as well, if they hold the key', () => {
     const reading = silentSoFar({ rIsExplicit: true });
     const { env, operation } = reading;
-    env.found(operation, 'd', undefined);
-    env.found(operation, 'e', X);
+    env.replyToRead(operation, 'd', undefined);
+    env.replyToRead(operation, 'e', X);
     expect(answers(reading)).toEqual([]);
-    env.found(operation, 'c', X);
+    env.replyToRead(operation, 'c', X);
     expect(answers(reading)).toEqual(['X']);
   });
 
@@ -46,11 +54,11 @@ describe('a read whose replicas are all slow', () => {
     const reading = begin({ sloppy: false });
     const { env, operation } = reading;
     env.hedges = 0;
-    env.pass(operation, 2 * SILENT_MS);
-    env.found(operation, 'c', Y);
-    expect(env.questions(3)).toEqual(['c state']);
-    env.found(operation, 'c', Y);
-    env.found(operation, 'a', X);
+    env.advance(operation, 2 * SILENT_MS);
+    env.replyToRead(operation, 'c', Y);
+    expect(env.requests(3)).toEqual(['c state']);
+    env.replyToRead(operation, 'c', Y);
+    env.replyToRead(operation, 'a', X);
     expect(answers(reading)).toEqual(['XY']);
   });
 
@@ -59,9 +67,9 @@ describe('a read whose replicas are all slow', () => {
     const { env, operation } = reading;
     env.hedges = 0;
     env.refuse(operation, 'b', 'read', 'unreachable');
-    env.pass(operation, 2 * SILENT_MS);
-    env.found(operation, 'c', Y);
-    env.pass(operation, SILENT_MS);
+    env.advance(operation, 2 * SILENT_MS);
+    env.replyToRead(operation, 'c', Y);
+    env.advance(operation, SILENT_MS);
     expect(env.counted.filter((event) => event === 'read_unanswered')).toHaveLength(3);
     operation.onNodeGone(env, 'a');
     expect(answers(reading)).toEqual(['quorum_unavailable']);
@@ -70,24 +78,24 @@ describe('a read whose replicas are all slow', () => {
   it('gives up each a quarter of the timeout after it was asked, whoever was asked before', () => {
     const reading = begin({ r: 3 });
     const { env, operation } = reading;
-    for (const node of ['a', 'b']) env.found(operation, node, X);
-    env.pass(operation, 600);
+    for (const node of ['a', 'b']) env.replyToRead(operation, node, X);
+    env.advance(operation, 600);
     env.refuse(operation, 'c', 'read', 'busy');
-    expect(env.questions(3)).toEqual(['d state']);
-    env.pass(operation, SILENT_MS - 1);
-    expect(env.questions(4)).toEqual([]);
-    env.pass(operation, 1);
-    expect(env.questions(4)).toEqual(['e state']);
+    expect(env.requests(3)).toEqual(['d state']);
+    env.advance(operation, SILENT_MS - 1);
+    expect(env.requests(4)).toEqual([]);
+    env.advance(operation, 1);
+    expect(env.requests(4)).toEqual(['e state']);
   });
 
   it('repairs the owner that comes after the answer', () => {
     const reading = silentSoFar();
     const { env, operation } = reading;
     // One of them was asked twice.
-    for (const node of ['a', 'b', 'b']) env.found(operation, node, X);
+    for (const node of ['a', 'b', 'b']) env.replyToRead(operation, node, X);
     expect(answers(reading)).toEqual(['X']);
     expect(env.finishedAtMs).toBeUndefined();
-    env.found(operation, 'c', undefined);
+    env.replyToRead(operation, 'c', undefined);
     expect(repaired(reading)).toEqual(['c X']);
     expect(env.finishedAtMs).toBe(env.nowMs);
   });
@@ -95,10 +103,10 @@ describe('a read whose replicas are all slow', () => {
   it('begins anew with the topology, and owes nothing to what came before', () => {
     const reading = silentSoFar();
     const { env, operation } = reading;
-    env.found(operation, 'a', X);
+    env.replyToRead(operation, 'a', X);
     operation.restart(env);
     for (const node of ['b', 'c', 'd', 'e']) env.refuse(operation, node, 'read', 'unreachable');
-    env.found(operation, 'a', X);
+    env.replyToRead(operation, 'a', X);
     expect(answers(reading)).toEqual(['X']);
   });
 });
@@ -118,10 +126,10 @@ describe('a read of which too few come', () => {
     ] as const) {
       const reading = begin(quorum);
       const { env, operation } = reading;
-      for (const node of ['a', 'b'].slice(0, short.got)) env.found(operation, node, X);
-      env.pass(operation, TIMEOUT_MS - 1);
+      for (const node of ['a', 'b'].slice(0, short.got)) env.replyToRead(operation, node, X);
+      env.advance(operation, TIMEOUT_MS - 1);
       expect(answers(reading)).toEqual([]);
-      env.pass(operation, 1);
+      env.advance(operation, 1);
       expect(failures(reading)).toEqual([{ code: 'timeout', ...short, outcome: undefined }]);
       expect(env.finishedAtMs).toBe(TIMEOUT_MS);
     }
@@ -141,8 +149,8 @@ describe('a read of which too few come', () => {
   it('fails as soon as nobody is left who could answer: the last refuses late', () => {
     const reading = silentSoFar({ r: 5, rIsExplicit: true });
     const { env, operation } = reading;
-    for (const node of ['a', 'b', 'c', 'd']) env.found(operation, node, X);
-    for (const _ of [1, 2]) env.found(operation, 'b', X);
+    for (const node of ['a', 'b', 'c', 'd']) env.replyToRead(operation, node, X);
+    for (const _ of [1, 2]) env.replyToRead(operation, 'b', X);
     expect(answers(reading)).toEqual([]);
     env.refuse(operation, 'e', 'read', 'not_ready');
     expect(failures(reading)).toMatchObject([{ code: 'quorum_unavailable', need: 5, got: 4 }]);
@@ -162,22 +170,22 @@ describe('a read of which too few come', () => {
     ] as const) {
       const reading = begin({ ...quorum, rIsExplicit: true });
       const { env, operation } = reading;
-      env.found(operation, 'a', X);
+      env.replyToRead(operation, 'a', X);
       env.refuse(operation, 'b', 'read', 'unreachable');
-      env.pass(operation, 2 * SILENT_MS);
+      env.advance(operation, 2 * SILENT_MS);
       expect(failures(reading)).toMatchObject([{ code: 'quorum_unavailable', ...short }]);
     }
   });
 });
 
 describe('a read that asked a silent one again, because it was heard since', () => {
-  function askedAgain(): Reading {
+  function askedAgain(): ScriptedRead {
     const reading = begin({ r: 3, rIsExplicit: true, sloppy: false });
     const { env, operation } = reading;
-    for (const node of ['a', 'b']) env.found(operation, node, X);
+    for (const node of ['a', 'b']) env.replyToRead(operation, node, X);
     env.node('c').heardMs = 1;
-    env.pass(operation, SILENT_MS);
-    expect(env.questions(3)).toEqual(['c digest']);
+    env.advance(operation, SILENT_MS);
+    expect(env.requests(3)).toEqual(['c digest']);
     expect(answers(reading)).toEqual([]);
     return reading;
   }
@@ -192,7 +200,7 @@ describe('a read that asked a silent one again, because it was heard since', () 
   it('repairs it when it answers one of the two requests, and does not wait for the other', () => {
     const reading = askedAgain();
     const { env, operation } = reading;
-    env.found(operation, 'c', undefined);
+    env.replyToRead(operation, 'c', undefined);
     expect(answers(reading)).toEqual(['X']);
     expect(repaired(reading)).toEqual(['c X']);
     expect(env.finishedAtMs).toBe(env.nowMs);
@@ -203,9 +211,9 @@ describe('a default R', () => {
   it('gives way at once to what there is when the others are given up', () => {
     const reading = begin();
     const { env, operation } = reading;
-    env.found(operation, 'a', X);
-    env.pass(operation, SILENT_MS + 100);
-    for (const node of FALLBACKS) env.found(operation, node, undefined);
+    env.replyToRead(operation, 'a', X);
+    env.advance(operation, SILENT_MS + 100);
+    for (const node of FALLBACKS) env.replyToRead(operation, node, undefined);
     expect(answers(reading)).toEqual(['X']);
   });
 
@@ -213,10 +221,10 @@ describe('a default R', () => {
     const reading = begin();
     const { env, operation } = reading;
     for (const node of ['a', 'b']) env.refuse(operation, node, 'read', 'unreachable');
-    for (const node of FALLBACKS) env.found(operation, node, undefined);
-    env.pass(operation, 3 * SILENT_MS);
+    for (const node of FALLBACKS) env.replyToRead(operation, node, undefined);
+    env.advance(operation, 3 * SILENT_MS);
     expect(answers(reading)).toEqual([]);
-    env.found(operation, 'c', X);
+    env.replyToRead(operation, 'c', X);
     expect(answers(reading)).toEqual(['X']);
   });
 
@@ -224,10 +232,10 @@ describe('a default R', () => {
   it('does not give way to the first that comes back: the others have as long again', () => {
     const reading = silentSoFar();
     const { env, operation } = reading;
-    env.found(operation, 'a', X);
-    env.pass(operation, SILENT_MS - 1);
+    env.replyToRead(operation, 'a', X);
+    env.advance(operation, SILENT_MS - 1);
     expect(answers(reading)).toEqual([]);
-    env.found(operation, 'b', Y);
+    env.replyToRead(operation, 'b', Y);
     expect(answers(reading)).toEqual(['XY']);
   });
 
@@ -238,11 +246,11 @@ describe('a default R', () => {
     ] as const) {
       const reading = silentSoFar();
       const { env, operation } = reading;
-      env.pass(operation, cameMs - env.nowMs);
-      env.found(operation, 'a', X);
-      env.pass(operation, answeredMs - env.nowMs - 1);
+      env.advance(operation, cameMs - env.nowMs);
+      env.replyToRead(operation, 'a', X);
+      env.advance(operation, answeredMs - env.nowMs - 1);
       expect(answers(reading)).toEqual([]);
-      env.pass(operation, 1);
+      env.advance(operation, 1);
       expect(answers(reading)).toEqual(['X']);
     }
   });
@@ -254,22 +262,22 @@ describe('a read that cannot take what it has', () => {
   it('waits for the owner that may have what the client has seen', () => {
     const reading = begin({ r: 1 }, new ScriptedEnv(), seen);
     const { env, operation } = reading;
-    for (const node of ['a', 'c']) env.found(operation, node, X);
-    for (const node of FALLBACKS) env.found(operation, node, undefined);
-    env.pass(operation, 3 * SILENT_MS);
+    for (const node of ['a', 'c']) env.replyToRead(operation, node, X);
+    for (const node of FALLBACKS) env.replyToRead(operation, node, undefined);
+    env.advance(operation, 3 * SILENT_MS);
     expect(answers(reading)).toEqual([]);
-    env.found(operation, 'b', Y);
-    if (env.questions().at(-1) === 'b state') env.found(operation, 'b', Y);
+    env.replyToRead(operation, 'b', Y);
+    if (env.requests().at(-1) === 'b state') env.replyToRead(operation, 'b', Y);
     expect(answers(reading)).toEqual(['XY']);
   });
 
   it('says at the deadline that the replicas are stale: enough of them have answered', () => {
     const reading = begin({ r: 1 }, new ScriptedEnv(), seen);
     const { env, operation } = reading;
-    env.found(operation, 'a', X);
-    env.pass(operation, TIMEOUT_MS - 1);
+    env.replyToRead(operation, 'a', X);
+    env.advance(operation, TIMEOUT_MS - 1);
     expect(answers(reading)).toEqual([]);
-    env.pass(operation, 1);
+    env.advance(operation, 1);
     expect(answers(reading)).toEqual(['stale_replicas']);
   });
 
@@ -279,17 +287,17 @@ describe('a read that cannot take what it has', () => {
     const readings = [1, 2].map(() => {
       const reading = begin();
       const { env, operation } = reading;
-      env.found(operation, 'a', dead);
-      env.pass(operation, 1.1 * SILENT_MS);
-      for (const node of FALLBACKS) env.found(operation, node, dead);
-      env.pass(operation, SILENT_MS);
+      env.replyToRead(operation, 'a', dead);
+      env.advance(operation, 1.1 * SILENT_MS);
+      for (const node of FALLBACKS) env.replyToRead(operation, node, dead);
+      env.advance(operation, SILENT_MS);
       expect(answers(reading)).toEqual([]);
       return reading;
     });
-    const [late, never] = readings as [Reading, Reading];
-    late.env.found(late.operation, 'c', undefined);
+    const [late, never] = readings as [ScriptedRead, ScriptedRead];
+    late.env.replyToRead(late.operation, 'c', undefined);
     expect(answers(late)).toEqual(['T']);
-    never.env.pass(never.operation, TIMEOUT_MS);
+    never.env.advance(never.operation, TIMEOUT_MS);
     expect(failures(never)).toMatchObject([{ code: 'timeout', need: 2, got: 1, from: 'owners' }]);
   });
 });

@@ -68,7 +68,7 @@ export function planRepair(
     if (!isOwner || reply === undefined) return [];
     const isSuspect = reply.content === 'suspect';
     // The state is as old as the read, and the receiver judges that age by the deadline.
-    const inTime = env.nowMs < deadlineMs && env.node(node).isInStep;
+    const inTime = env.nowMs < deadlineMs && env.node(node).isClockAccurate;
     const clearsSuspect = isSuspect && inTime && !isMoving && replies.haveOtherOwnersSentState(node);
     const isBehind = reply.digest !== digest && (isSuspect || !isVacant);
     return clearsSuspect || isBehind ? [{ node, clearsSuspect }] : [];

@@ -5,13 +5,13 @@ import { partsOf } from '@circlet/shared/causality/parts.ts';
 import { encodeState } from '@circlet/shared/causality/state-codec.ts';
 import { NO_DIGEST, NO_STATE } from '@circlet/shared/protocol/replica.ts';
 import { describe, expect, it } from 'vitest';
-import { hintsFor, pulse } from '../../../testing/node-report.ts';
+import { hintsFor, nodeReport } from '../../../testing/node-report.ts';
 import {
   answers,
   begin,
   failures,
   merges,
-  type Reading,
+  type ScriptedRead,
   repaired,
   X,
   XY,
@@ -25,25 +25,25 @@ describe('a read', () => {
   it('asks one owner for the state and the others for digests, and answers when R agree', () => {
     const reading = begin();
     const { env, operation } = reading;
-    expect(env.questions()).toEqual(['a state', 'b digest', 'c digest']);
-    env.found(operation, 'a', X);
+    expect(env.requests()).toEqual(['a state', 'b digest', 'c digest']);
+    env.replyToRead(operation, 'a', X);
     expect(answers(reading)).toEqual([]);
-    env.found(operation, 'c', X);
+    env.replyToRead(operation, 'c', X);
     expect(answers(reading)).toEqual(['X']);
-    env.found(operation, 'b', X);
+    env.replyToRead(operation, 'b', X);
     expect(env.finishedAtMs).toBe(0);
-    expect(env.questions()).toHaveLength(3);
+    expect(env.requests()).toHaveLength(3);
   });
 
   it('waits for the state when the digests are there first, and asks nobody else meanwhile', () => {
     const reading = begin();
     const { env, operation } = reading;
-    env.found(operation, 'b', X);
-    env.found(operation, 'c', X);
-    expect(env.questions()).toHaveLength(3);
-    env.found(operation, 'a', X);
+    env.replyToRead(operation, 'b', X);
+    env.replyToRead(operation, 'c', X);
+    expect(env.requests()).toHaveLength(3);
+    env.replyToRead(operation, 'a', X);
     expect(answers(reading)).toEqual(['X']);
-    expect(env.questions()).toHaveLength(3);
+    expect(env.requests()).toHaveLength(3);
   });
 
   it('asks the owner that answers soonest for the state, unless the difference is noise', () => {
@@ -53,15 +53,15 @@ describe('a read', () => {
       env.node('b').reads.add(3);
       env.node('c').reads.add(2);
     }
-    expect(begin({}, env).env.questions()).toEqual(['a digest', 'b state', 'c digest']);
+    expect(begin({}, env).env.requests()).toEqual(['a digest', 'b state', 'c digest']);
   });
 
   it('answers with the history of what it returns, and no more', () => {
     const reading = begin();
     const { env, operation } = reading;
-    env.found(operation, 'a', X);
-    env.found(operation, 'b', Y);
-    env.found(operation, 'b', Y);
+    env.replyToRead(operation, 'a', X);
+    env.replyToRead(operation, 'b', Y);
+    env.replyToRead(operation, 'b', Y);
     expect(reading.results).toMatchObject([
       {
         reading: {
@@ -79,31 +79,31 @@ describe('a read of replicas that differ', () => {
   it('fetches the state behind each digest that it does not know, once', () => {
     const reading = begin({ r: 3 });
     const { env, operation } = reading;
-    env.found(operation, 'a', X);
-    env.found(operation, 'b', Y);
-    env.found(operation, 'c', Y);
-    expect(env.questions(3)).toEqual(['b state']);
-    env.found(operation, 'b', Y);
+    env.replyToRead(operation, 'a', X);
+    env.replyToRead(operation, 'b', Y);
+    env.replyToRead(operation, 'c', Y);
+    expect(env.requests(3)).toEqual(['b state']);
+    env.replyToRead(operation, 'b', Y);
     expect(answers(reading)).toEqual(['XY']);
   });
 
   it('asks another with the same digest when the first does not deliver', () => {
     const reading = begin({ r: 3, sloppy: false });
     const { env, operation } = reading;
-    env.found(operation, 'a', X);
-    env.found(operation, 'b', Y);
-    env.found(operation, 'c', Y);
+    env.replyToRead(operation, 'a', X);
+    env.replyToRead(operation, 'b', Y);
+    env.replyToRead(operation, 'c', Y);
     env.refuse(operation, 'b', 'read', 'unreachable');
-    expect(env.questions(3)).toEqual(['b state', 'c state']);
-    env.found(operation, 'c', Y);
+    expect(env.requests(3)).toEqual(['b state', 'c state']);
+    env.replyToRead(operation, 'c', Y);
     expect(answers(reading)).toEqual(['XY']);
   });
 
   it('does not answer from a digest that nothing explains', () => {
     const reading = begin({ r: 2, rIsExplicit: true, sloppy: false });
     const { env, operation } = reading;
-    env.found(operation, 'a', X);
-    env.found(operation, 'b', Y);
+    env.replyToRead(operation, 'a', X);
+    env.replyToRead(operation, 'b', Y);
     env.refuse(operation, 'b', 'read', 'unreachable');
     env.refuse(operation, 'c', 'read', 'unreachable');
     expect(failures(reading)).toEqual([
@@ -114,12 +114,12 @@ describe('a read of replicas that differ', () => {
   it('repairs every owner that lacks something, the first that answered too', () => {
     const reading = begin({ r: 1 });
     const { env, operation } = reading;
-    env.found(operation, 'a', X);
+    env.replyToRead(operation, 'a', X);
     expect(answers(reading)).toEqual(['X']);
-    env.found(operation, 'b', Y);
-    env.found(operation, 'c', undefined);
+    env.replyToRead(operation, 'b', Y);
+    env.replyToRead(operation, 'c', undefined);
     expect(merges(reading)).toEqual([]);
-    env.found(operation, 'b', Y);
+    env.replyToRead(operation, 'b', Y);
     expect(repaired(reading)).toEqual(['a XY', 'b XY', 'c XY']);
     expect(env.finishedAtMs).toBe(0);
   });
@@ -127,24 +127,24 @@ describe('a read of replicas that differ', () => {
   it('leaves alone who has everything', () => {
     const reading = begin();
     const { env, operation } = reading;
-    env.found(operation, 'a', X);
-    env.found(operation, 'b', XY);
-    env.found(operation, 'b', XY);
-    env.found(operation, 'c', XY);
+    env.replyToRead(operation, 'a', X);
+    env.replyToRead(operation, 'b', XY);
+    env.replyToRead(operation, 'b', XY);
+    env.replyToRead(operation, 'c', XY);
     expect(repaired(reading)).toEqual(['a XY']);
   });
 
   it('waits a second for those who have not answered, and no longer', () => {
     const reading = begin();
     const { env, operation } = reading;
-    env.found(operation, 'a', X);
-    env.found(operation, 'b', undefined);
-    env.pass(operation, 999);
+    env.replyToRead(operation, 'a', X);
+    env.replyToRead(operation, 'b', undefined);
+    env.advance(operation, 999);
     expect(merges(reading)).toEqual([]);
-    env.pass(operation, 2);
+    env.advance(operation, 2);
     expect(repaired(reading)).toEqual(['b X']);
     expect(env.finishedAtMs).toBe(1_000);
-    env.found(operation, 'c', undefined);
+    env.replyToRead(operation, 'c', undefined);
     expect(repaired(reading)).toEqual(['b X']);
   });
 });
@@ -156,13 +156,13 @@ describe('a read that hangs', () => {
       for (let i = 0; i < 40; i++) env.node(node).reads.add(i === 39 ? 50 : 8);
     const reading = begin({}, env);
     const { operation } = reading;
-    env.found(operation, 'b', X);
-    env.pass(operation, 7);
-    expect(env.questions()).toHaveLength(3);
-    env.pass(operation, 2);
-    expect(env.questions(3)).toEqual(['b state']);
-    env.found(operation, 'b', X);
-    env.found(operation, 'c', X);
+    env.replyToRead(operation, 'b', X);
+    env.advance(operation, 7);
+    expect(env.requests()).toHaveLength(3);
+    env.advance(operation, 2);
+    expect(env.requests(3)).toEqual(['b state']);
+    env.replyToRead(operation, 'b', X);
+    env.replyToRead(operation, 'c', X);
     expect(answers(reading)).toEqual(['X']);
     expect(env.counted).toContain('read_hedged');
   });
@@ -171,22 +171,22 @@ describe('a read that hangs', () => {
     const reading = begin();
     const { env, operation } = reading;
     env.hedges = 0;
-    env.found(operation, 'b', X);
-    env.found(operation, 'c', X);
-    env.pass(operation, 1_100);
-    expect(env.questions(3)).toEqual(['d state', 'b state']);
-    env.found(operation, 'b', X);
+    env.replyToRead(operation, 'b', X);
+    env.replyToRead(operation, 'c', X);
+    env.advance(operation, 1_100);
+    expect(env.requests(3)).toEqual(['d state', 'b state']);
+    env.replyToRead(operation, 'b', X);
     expect(answers(reading)).toEqual(['X']);
   });
 
   it('takes the answer of one that was given up, if it comes', () => {
     const reading = begin({ r: 3 });
     const { env, operation } = reading;
-    env.found(operation, 'a', X);
-    env.found(operation, 'b', X);
-    env.pass(operation, 1_500);
+    env.replyToRead(operation, 'a', X);
+    env.replyToRead(operation, 'b', X);
+    env.advance(operation, 1_500);
     expect(answers(reading)).toEqual([]);
-    env.found(operation, 'c', X);
+    env.replyToRead(operation, 'c', X);
     expect(answers(reading)).toEqual(['X']);
   });
 });
@@ -196,28 +196,28 @@ describe('a read with owners missing', () => {
   it('asks a fallback for each, which counts when it holds the key and not when it does not', () => {
     const reading = begin({}, new ScriptedEnv(['a', 'd', 'e']));
     const { env, operation } = reading;
-    expect(env.questions()).toEqual(['a state', 'd state', 'e state']);
-    env.found(operation, 'a', undefined);
-    env.found(operation, 'd', undefined);
+    expect(env.requests()).toEqual(['a state', 'd state', 'e state']);
+    env.replyToRead(operation, 'a', undefined);
+    env.replyToRead(operation, 'd', undefined);
     expect(answers(reading)).toEqual([]);
-    env.found(operation, 'e', Y);
+    env.replyToRead(operation, 'e', Y);
     expect(answers(reading)).toEqual(['Y']);
     expect(repaired(reading)).toEqual(['a Y']);
   });
 
   it('never asks one where only owners count', () => {
     const { env } = begin({ sloppy: false }, new ScriptedEnv(['a', 'd', 'e']));
-    expect(env.questions()).toEqual(['a state', 'b state', 'c state']);
+    expect(env.requests()).toEqual(['a state', 'b state', 'c state']);
   });
 
   it('asks the second node of a slot that moves only when it holds hints: it may lack what its owner has', () => {
     const env = new ScriptedEnv(['b', 'e', 'f', 'g']);
     env.transitionReplicas = ['f', undefined, 'g'];
     const reading = begin({ timeoutMs: 1_000 }, env);
-    env.found(reading.operation, 'b', undefined, { hintHolders: ['f'] });
-    env.found(reading.operation, 'e', undefined);
-    env.pass(reading.operation, 1_000);
-    expect(env.questions()).toEqual(['b state', 'e state', 'a state', 'c state', 'f state', 'd state']);
+    env.replyToRead(reading.operation, 'b', undefined, { hintHolders: ['f'] });
+    env.replyToRead(reading.operation, 'e', undefined);
+    env.advance(reading.operation, 1_000);
+    expect(env.requests()).toEqual(['b state', 'e state', 'a state', 'c state', 'f state', 'd state']);
   });
 
   it('answers with what there is when R is the default, and not when the client named it', () => {
@@ -227,9 +227,9 @@ describe('a read with owners missing', () => {
     ] as const) {
       const reading = begin({ rIsExplicit }, new ScriptedEnv(['a', 'd', 'e']));
       const { env, operation } = reading;
-      env.found(operation, 'a', X);
-      env.found(operation, 'd', undefined);
-      env.found(operation, 'e', undefined);
+      env.replyToRead(operation, 'a', X);
+      env.replyToRead(operation, 'd', undefined);
+      env.replyToRead(operation, 'e', undefined);
       for (const node of ['b', 'c']) env.refuse(operation, node, 'read', 'unreachable');
       expect(answers(reading)).toEqual([expected]);
     }
@@ -238,7 +238,7 @@ describe('a read with owners missing', () => {
   it('does not answer with what there is when that is nothing', () => {
     const reading = begin({}, new ScriptedEnv(['a', 'd', 'e']));
     const { env, operation } = reading;
-    for (const node of ['a', 'd', 'e']) env.found(operation, node, undefined);
+    for (const node of ['a', 'd', 'e']) env.replyToRead(operation, node, undefined);
     for (const node of ['b', 'c']) env.refuse(operation, node, 'read', 'unreachable');
     expect(failures(reading)).toMatchObject([{ code: 'quorum_unavailable', need: 2, got: 1 }]);
   });
@@ -248,45 +248,45 @@ describe('"not found"', () => {
   it('is said when R owners say so', () => {
     const reading = begin();
     const { env, operation } = reading;
-    env.found(operation, 'a', undefined);
-    env.found(operation, 'b', undefined);
+    env.replyToRead(operation, 'a', undefined);
+    env.replyToRead(operation, 'b', undefined);
     expect(answers(reading)).toEqual(['']);
   });
 
   it('is not said before a holder of hints for them was asked', () => {
     const reading = begin();
     const { env, operation } = reading;
-    env.found(operation, 'a', undefined, { hintHolders: ['e'] });
-    env.found(operation, 'b', undefined);
+    env.replyToRead(operation, 'a', undefined, { hintHolders: ['e'] });
+    env.replyToRead(operation, 'b', undefined);
     expect(answers(reading)).toEqual([]);
-    expect(env.questions(3)).toContain('e state');
-    env.found(operation, 'e', Y);
+    expect(env.requests(3)).toContain('e state');
+    env.replyToRead(operation, 'e', Y);
     expect(answers(reading)).toEqual(['Y']);
   });
 
   it('is not held up by a holder for more than a tenth of a second', () => {
     const reading = begin();
     const { env, operation } = reading;
-    env.found(operation, 'c', undefined);
-    env.found(operation, 'a', undefined, { hintHolders: ['e'] });
-    env.found(operation, 'b', undefined);
-    env.pass(operation, 99);
+    env.replyToRead(operation, 'c', undefined);
+    env.replyToRead(operation, 'a', undefined, { hintHolders: ['e'] });
+    env.replyToRead(operation, 'b', undefined);
+    env.advance(operation, 99);
     expect(answers(reading)).toEqual([]);
-    env.pass(operation, 102);
+    env.advance(operation, 102);
     expect(answers(reading)).toEqual(['']);
   });
 
   it('waits for an owner that holds hints for another, and no longer than that, nor past the deadline', () => {
     for (const timeoutMs of [4_000, 80]) {
       const env = new ScriptedEnv();
-      env.node('c').heartbeatAck(pulse({ hintsHeld: [hintsFor('a')] }), 0);
+      env.node('c').recordHeartbeatAck(nodeReport({ hintsHeld: [hintsFor('a')] }), 0);
       const reading = begin({ timeoutMs }, env);
-      env.found(reading.operation, 'a', undefined);
-      env.found(reading.operation, 'b', undefined);
+      env.replyToRead(reading.operation, 'a', undefined);
+      env.replyToRead(reading.operation, 'b', undefined);
       expect(answers(reading)).toEqual([]);
-      env.pass(reading.operation, 79);
+      env.advance(reading.operation, 79);
       expect(answers(reading)).toEqual([]);
-      env.pass(reading.operation, 102);
+      env.advance(reading.operation, 102);
       expect(answers(reading)).toEqual(['']);
     }
   });
@@ -300,8 +300,8 @@ describe('"not found"', () => {
     };
     const reading = begin();
     const { env, operation } = reading;
-    env.found(operation, 'a', dead);
-    env.found(operation, 'b', dead);
+    env.replyToRead(operation, 'a', dead);
+    env.replyToRead(operation, 'b', dead);
     expect(reading.results).toMatchObject([{ reading: { context: { history: dead.history } } }]);
   });
 });
@@ -312,28 +312,28 @@ describe('a session read', () => {
   it('asks everybody who might know before it says that the replicas are stale', () => {
     const reading = begin({ r: 1 }, new ScriptedEnv(), seen);
     const { env, operation } = reading;
-    env.found(operation, 'a', X);
+    env.replyToRead(operation, 'a', X);
     expect(answers(reading)).toEqual([]);
-    expect(env.questions(3)).toEqual(['d state', 'e state']);
-    env.found(operation, 'b', X);
-    env.found(operation, 'c', X);
-    env.found(operation, 'd', undefined);
-    env.found(operation, 'e', undefined);
+    expect(env.requests(3)).toEqual(['d state', 'e state']);
+    env.replyToRead(operation, 'b', X);
+    env.replyToRead(operation, 'c', X);
+    env.replyToRead(operation, 'd', undefined);
+    env.replyToRead(operation, 'e', undefined);
     expect(answers(reading)).toEqual(['stale_replicas']);
   });
 
   it('takes what one of them holds', () => {
     const reading = begin({ r: 1 }, new ScriptedEnv(), seen);
     const { env, operation } = reading;
-    env.found(operation, 'a', X);
-    env.found(operation, 'e', Y);
+    env.replyToRead(operation, 'a', X);
+    env.replyToRead(operation, 'e', Y);
     expect(answers(reading)).toEqual(['XY']);
   });
 
   it('gives way to what there is only if that is new enough', () => {
     const reading = begin({}, new ScriptedEnv(['a']), seen);
     const { env, operation } = reading;
-    env.found(operation, 'a', X);
+    env.replyToRead(operation, 'a', X);
     for (const node of ['b', 'c', 'd', 'e']) env.refuse(operation, node, 'read', 'unreachable');
     expect(answers(reading)).toEqual(['quorum_unavailable']);
   });
@@ -343,9 +343,9 @@ describe('a state in parts', () => {
   const large = stateWith(...['A', 'B', 'C'].map((letter, i) => sibling(letter, 'a', i + 1, 400_000)));
   const parts = partsOf(large, 500_000).map((part) => encodeState(part.state));
 
-  const deliver = (reading: Reading, order: readonly number[]) => {
+  const deliver = (reading: ScriptedRead, order: readonly number[]) => {
     for (const part of order) {
-      reading.env.found(reading.operation, 'a', large, {
+      reading.env.replyToRead(reading.operation, 'a', large, {
         part,
         parts: parts.length,
         state: parts[part] ?? NO_STATE,
@@ -376,11 +376,11 @@ describe('a suspect row', () => {
   it('counts for nothing and is made whole from all the others', () => {
     const reading = begin({ r: 3, rIsExplicit: true, sloppy: false });
     const { env, operation } = reading;
-    env.found(operation, 'a', undefined, SUSPECT);
-    env.found(operation, 'b', X);
-    env.found(operation, 'c', X);
-    expect(env.questions(3)).toEqual(['b state']);
-    env.found(operation, 'b', X);
+    env.replyToRead(operation, 'a', undefined, SUSPECT);
+    env.replyToRead(operation, 'b', X);
+    env.replyToRead(operation, 'c', X);
+    expect(env.requests(3)).toEqual(['b state']);
+    env.replyToRead(operation, 'b', X);
     expect(answers(reading)).toEqual(['quorum_unavailable']);
     expect(merges(reading).map(({ node, clearsSuspect }) => [node, clearsSuspect])).toEqual([['a', true]]);
     expect(repaired(reading)).toEqual(['a X']);
@@ -396,38 +396,38 @@ describe('a suspect row', () => {
       const reading = begin({ r: 3, rIsExplicit: true, sloppy: false });
       const { env, operation } = reading;
       const view = env.node('a');
-      view.clock.forget();
+      view.clock.reset();
       view.clock.add(0, 0, rttMs);
-      for (const node of ['b', 'c']) env.found(operation, node, X);
+      for (const node of ['b', 'c']) env.replyToRead(operation, node, X);
       env.nowMs = passMs;
-      env.found(operation, 'a', undefined, SUSPECT);
-      if (env.questions().includes('c state')) env.found(operation, 'c', X);
-      if (env.questions().includes('b state')) env.found(operation, 'b', X);
+      env.replyToRead(operation, 'a', undefined, SUSPECT);
+      if (env.requests().includes('c state')) env.replyToRead(operation, 'c', X);
+      if (env.requests().includes('b state')) env.replyToRead(operation, 'b', X);
       expect(merges(reading).map((merge) => [merge.node, merge.clearsSuspect])).toEqual([
         ['a', clearsSuspect],
       ]);
-      expect(env.to('a', 'merge').deadlineMs).toBe(clearsSuspect ? 4_000 : passMs + 4_000);
+      expect(env.lastRequest('a', 'merge').deadlineMs).toBe(clearsSuspect ? 4_000 : passMs + 4_000);
     }
   });
 
   it('gets what is there, and stays suspect, while another owner has not spoken', () => {
     const reading = begin({}, new ScriptedEnv(['a', 'b', 'd', 'e']));
     const { env, operation } = reading;
-    env.found(operation, 'a', undefined, SUSPECT);
-    env.found(operation, 'b', X);
-    env.found(operation, 'b', X);
-    env.found(operation, 'd', X);
+    env.replyToRead(operation, 'a', undefined, SUSPECT);
+    env.replyToRead(operation, 'b', X);
+    env.replyToRead(operation, 'b', X);
+    env.replyToRead(operation, 'd', X);
     expect(answers(reading)).toEqual(['X']);
-    env.pass(operation, 1_100);
+    env.advance(operation, 1_100);
     expect(merges(reading).map(({ node, clearsSuspect }) => [node, clearsSuspect])).toEqual([['a', false]]);
   });
 
   it('is made whole also when the others have nothing', () => {
     const reading = begin();
     const { env, operation } = reading;
-    env.found(operation, 'b', undefined);
-    env.found(operation, 'c', undefined);
-    env.found(operation, 'a', undefined, SUSPECT);
+    env.replyToRead(operation, 'b', undefined);
+    env.replyToRead(operation, 'c', undefined);
+    env.replyToRead(operation, 'a', undefined, SUSPECT);
     expect(answers(reading)).toEqual(['']);
     expect(merges(reading).map(({ node, clearsSuspect, state }) => [node, clearsSuspect, state])).toEqual([
       ['a', true, emptyState],
@@ -437,16 +437,16 @@ describe('a suspect row', () => {
   it('at a fallback counts for nothing either', () => {
     const reading = begin({ rIsExplicit: true }, new ScriptedEnv(['a', 'd']));
     const { env, operation } = reading;
-    env.found(operation, 'a', X);
-    env.found(operation, 'd', undefined, { ...SUSPECT, role: 'holder' });
+    env.replyToRead(operation, 'a', X);
+    env.replyToRead(operation, 'd', undefined, { ...SUSPECT, role: 'holder' });
     for (const node of ['b', 'c', 'e']) {
-      if (env.questions().includes(`${node} state`)) env.refuse(operation, node, 'read', 'unreachable');
+      if (env.requests().includes(`${node} state`)) env.refuse(operation, node, 'read', 'unreachable');
     }
     expect(answers(reading)).toEqual(['quorum_unavailable']);
   });
 });
 
-const singleAttempt = ({ results }: Reading) =>
+const singleAttempt = ({ results }: ScriptedRead) =>
   results.flatMap((result) =>
     result.kind === 'read' ? result.reading.context.writes.map((seen) => seen.singleAttempt) : [],
   );
@@ -455,17 +455,17 @@ describe('sole marks', () => {
   it('are learnt from any replica that knows of them, also from one that sent only a digest', () => {
     const reading = begin();
     const { env, operation } = reading;
-    env.found(operation, 'a', XY, { singleAttempt: '\x01' });
-    env.found(operation, 'b', XY, { singleAttempt: '\x02' });
+    env.replyToRead(operation, 'a', XY, { singleAttempt: '\x01' });
+    env.replyToRead(operation, 'b', XY, { singleAttempt: '\x02' });
     expect(singleAttempt(reading)).toEqual([true, true]);
   });
 
   it('of another state say nothing about this one', () => {
     const reading = begin();
     const { env, operation } = reading;
-    env.found(operation, 'a', XY);
-    env.found(operation, 'b', Y, { singleAttempt: '\x01' });
-    env.found(operation, 'b', Y, { singleAttempt: '' });
+    env.replyToRead(operation, 'a', XY);
+    env.replyToRead(operation, 'b', Y, { singleAttempt: '\x01' });
+    env.replyToRead(operation, 'b', Y, { singleAttempt: '' });
     expect(singleAttempt(reading)).toEqual([false, false]);
   });
 });
@@ -474,11 +474,11 @@ describe('a read under which the topology changes', () => {
   it('begins anew, and is over when it was answered before', () => {
     const reading = begin();
     const { env, operation } = reading;
-    env.found(operation, 'a', X);
+    env.replyToRead(operation, 'a', X);
     operation.restart(env);
-    expect(env.questions(3)).toEqual(['a state', 'b digest', 'c digest']);
-    env.found(operation, 'a', X);
-    env.found(operation, 'b', X);
+    expect(env.requests(3)).toEqual(['a state', 'b digest', 'c digest']);
+    env.replyToRead(operation, 'a', X);
+    env.replyToRead(operation, 'b', X);
     expect(answers(reading)).toEqual(['X']);
     operation.restart(env);
     expect(env.finishedAtMs).toBe(0);
@@ -509,7 +509,7 @@ describe('what nobody asked for', () => {
     operation.onFailure(env, 'e', 99, 'busy');
     operation.onReply(env, 'a', 99, { kind: 'mergeReply', id: 99 });
     operation.markPossiblyDone(1);
-    expect(env.questions()).toHaveLength(3);
+    expect(env.requests()).toHaveLength(3);
     expect(reading.results).toEqual([]);
   });
 });

@@ -3,19 +3,19 @@ import { asOf } from '@circlet/shared/causality/expiry.ts';
 import { type KeyState, liveSiblings } from '@circlet/shared/causality/key-state.ts';
 import type { FullKey } from '@circlet/shared/ring/key.ts';
 import { positionOf, vnodeOf } from '@circlet/shared/ring/position.ts';
-import { type Failure, overloaded, type Quorum, type Reading } from '../client.ts';
+import { type Failure, overloaded, type Quorum, type ReadResult } from '../client.ts';
 import type { OperationEnv, Operation, Reply, RequestFailure } from '../rpc/operation.ts';
 import { readVerdict, type Shortfall } from '../request/quorum.ts';
 import { readRepair, planRepair } from './read-repair.ts';
 import { type Contact, Replies, settle } from './replies.ts';
-import { quickest } from '../cluster/snitch.ts';
+import { pickFastest } from '../cluster/snitch.ts';
 
 export type ReadOperationResult =
   | {
       readonly kind: 'read';
-      readonly reading: Reading;
+      readonly reading: ReadResult;
       /** The read fell back from the default R to fewer replies. */
-      readonly gaveWay: boolean;
+      readonly isDegraded: boolean;
     }
   | { readonly kind: 'failed'; readonly failure: Failure };
 
@@ -101,7 +101,7 @@ export class ReadOperation implements Operation {
     this.fallbacks = fallbacks;
     this.transitionReplicas = transitionReplicas;
     const usable = owners.filter((name) => env.node(name).isUsable(env.nowMs));
-    const best = quickest(env, usable, lead, 'reads');
+    const best = pickFastest(env, usable, lead, 'reads');
     for (const name of usable) this.query(env, name, name === best ? 'state' : 'digest');
     for (let missing = owners.length - usable.length; missing > 0; missing--) this.useFallback(env);
     const hedgeMs =
@@ -239,7 +239,7 @@ export class ReadOperation implements Operation {
     contact.failed = true;
     contact.late += contact.open;
     contact.open = 0;
-    if (this.options.isInternal !== true) env.node(contact.node).unanswered(contact.sentMs, env.nowMs);
+    if (this.options.isInternal !== true) env.node(contact.node).recordTimeout(contact.sentMs, env.nowMs);
     env.count('read_unanswered');
     this.useFallback(env);
     this.retry(env, contact);
@@ -271,7 +271,7 @@ export class ReadOperation implements Operation {
     const likely = this.fallbacks.slice(0, this.replies.owners.length);
     const wanted = sloppy ? [...this.replies.owners, ...this.holders(env), ...likely] : this.replies.owners;
     for (const name of wanted) {
-      if (this.replies.contactOf(name) === undefined && env.node(name).isWorthAsking(env.nowMs))
+      if (this.replies.contactOf(name) === undefined && env.node(name).isWorthTrying(env.nowMs))
         this.query(env, name, 'state');
     }
     env.wake(this, Math.min(this.options.deadlineMs, env.nowMs + HOLDER_WAIT_MS));
@@ -283,7 +283,7 @@ export class ReadOperation implements Operation {
    */
   private holders(env: OperationEnv): readonly string[] {
     const holdsHints = (name: string) =>
-      env.node(name).pulse?.hintsHeld.some(({ target }) => this.replies.owners.includes(target));
+      env.node(name).lastReport?.hintsHeld.some(({ target }) => this.replies.owners.includes(target));
     return [...this.replies.owners, ...this.fallbacks, ...this.transitionReplicas].filter(
       (name): name is string =>
         name !== undefined && (this.hintHolders.has(name) || holdsHints(name) === true),
@@ -450,7 +450,7 @@ export class ReadOperation implements Operation {
 
   // ---- completion ----
 
-  private answer(env: OperationEnv, state: KeyState, gaveWay = false): void {
+  private answer(env: OperationEnv, state: KeyState, isDegraded = false): void {
     this.answeredMs = env.nowMs;
     this.replies.collectSingleAttemptFlags();
     const epoch = this.replies.shownIn() ?? env.ring.topology.epoch;
@@ -459,7 +459,7 @@ export class ReadOperation implements Operation {
     this.options.done(env, {
       kind: 'read',
       reading: { state, context, atMs: this.options.atMs },
-      gaveWay,
+      isDegraded,
     });
     this.repairSoon(env);
   }

@@ -1,11 +1,11 @@
 import { DecodeError, Reader, Writer } from '@circlet/shared/codec/bytes.ts';
 
 /**
- * What a client stored, as the bytes that replicas keep without looking inside:
+ * A client's value with its content type and metadata. Replicas store it as opaque bytes in this layout:
  *
- *     version  content type  n (name value)*  value
+ *    version  content type  n (name value)*  value
  *
- * Text is Latin-1, the alphabet of HTTP headers; names are lower-case.
+ * Text is Latin-1, as in HTTP headers, and names are lower-case.
  */
 export interface Body {
   readonly contentType: string;
@@ -25,11 +25,14 @@ export function encodeBody({ contentType, meta, value }: Body): Uint8Array {
     writeText(writer, text);
   }
   writer.bytes(value);
-  // The writer is this body's own: no copy is needed to keep what it holds.
+  // The writer is not reused, so its buffer needs no copy.
   return writer.view();
 }
 
-/** The value is a view into `bytes`. Throws DecodeError: the body was damaged, or written by a newer version. */
+/**
+ * Decodes a body whose value is a view into `bytes`. Throws DecodeError if the body is corrupt or from a
+ * newer version.
+ */
 export function decodeBody(bytes: Uint8Array): Body {
   const reader = new Reader(bytes);
   const version = reader.u8();

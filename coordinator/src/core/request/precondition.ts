@@ -1,14 +1,17 @@
 import { asOf } from '@circlet/shared/causality/expiry.ts';
 import { liveSiblings } from '@circlet/shared/causality/key-state.ts';
 import type { SipKey } from '@circlet/shared/hash/siphash.ts';
-import type { Condition, Failure, Reading } from '../client.ts';
+import type { Condition, Failure, ReadResult } from '../client.ts';
 import { etagOf } from './etag.ts';
 
-/** What speaks against a write: the tag of what was read is not the one that it is to replace (protocol.md, rule 17). */
-export function brokenCondition(
+/**
+ * Checks a write's condition against the state that was read, and returns the failure if it does not hold
+ * (rule 17).
+ */
+export function checkCondition(
   key: SipKey,
   condition: Condition | undefined,
-  { state, atMs }: Reading,
+  { state, atMs }: ReadResult,
 ): Failure | undefined {
   if (condition === undefined) return undefined;
   const ids = state.siblings.map(({ writeId }) => writeId);

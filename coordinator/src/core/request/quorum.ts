@@ -1,21 +1,19 @@
 import type { Quorum } from '../client.ts';
 
-/**
- * "Is it enough?", apart from "what do we answer?". Pure counting over distinct nodes.
- */
+/** Whether a quorum is met. This file only counts; the read and write operations decide what to respond. */
 export type Verdict =
   | { readonly kind: 'met' }
   | { readonly kind: 'pending' }
   | ({ readonly kind: 'impossible' } & Shortfall);
 
-/** For the answer to a client. */
+/** How far a quorum fell short, as reported to the client. */
 export interface Shortfall {
   readonly need: number;
   readonly got: number;
   readonly from: 'any' | 'owners';
 }
 
-/** Distinct nodes so far, and how many more could still count. */
+/** The distinct owners and other replicas that count so far, and (`Open`) how many more still can. */
 export interface Tally {
   readonly owners: number;
   readonly others: number;
@@ -46,7 +44,10 @@ function verdict(any: number, owners: number, sloppy: boolean, tally: Tally): Ve
   return got >= any && tally.owners >= owners ? MET : PENDING;
 }
 
-/** Of a write that too few can take, or have taken once it `isSent`. */
+/**
+ * Returns the shortfall of a failed write. It counts acknowledged copies once the write `isSent`, and
+ * available replicas before.
+ */
 export function shortfall(
   { w, pw, sloppy }: Quorum,
   tally: Tally,

@@ -2,86 +2,95 @@ import { type Context, emptyContext, isTruncated, withoutPruned } from '@circlet
 import { knowsWrite, type WriteId } from '@circlet/shared/causality/key-state.ts';
 import { SMALL_BYTES_MAX } from '@circlet/shared/protocol/limits.ts';
 import type { FullKey } from '@circlet/shared/ring/key.ts';
-import type { OperationReport, Settled, Subject } from '../rpc/report.ts';
+import type { OperationReport, ResultCode, OperationSubject } from '../rpc/report.ts';
 import { Admission } from '../rpc/admission.ts';
 import {
-  type ClientAnswer,
+  type ClientResponse,
   type ClientRequest,
   type Failure,
   type GetRequest,
   type Outcome,
   overloaded,
-  type Reading,
+  type ReadResult,
   type WriteRequest,
 } from '../client.ts';
 import type { Operation } from '../rpc/operation.ts';
-import type { Membership } from '../cluster/cluster-state.ts';
+import type { ClusterState } from '../cluster/cluster-state.ts';
 import type { Operations } from '../rpc/operations.ts';
-import { brokenCondition } from './precondition.ts';
+import { checkCondition } from './precondition.ts';
 import { ReadOperation, type ReadOperationResult } from '../read/read.ts';
 import type { Step } from '../step.ts';
 import { WriteOperation, type WriteOperationResult } from '../write/write.ts';
 
 export interface RequestLimits {
-  /** Requests under way before further ones are refused with 429. */
+  /** The limit on requests in flight. Further ones get 429. */
   readonly requestsMax: number;
-  /** Bytes of values held for requests under way, answered or not, before further large reads and writes are refused. */
+  /**
+   * The limit on value bytes held by operations, including those that continue after the response. Further
+   * large reads and writes are refused.
+   */
   readonly bytesMax: number;
-  /** Bytes of responses that clients have not taken yet. They count against `bytesMax` for reads. */
+  /** The bytes of responses that clients have not received yet. For reads, they count against `bytesMax`. */
   readonly responses?: { readonly bytes: number };
-  /** Default `SMALL_BYTES_MAX`. The simulator lowers it, so that its short values take the path of large ones. */
+  /**
+   * Defaults to `SMALL_BYTES_MAX`. The simulator lowers it, so that its short values take the path of large
+   * ones.
+   */
   readonly smallBytesMax?: number | undefined;
 }
 
-/** The coordinator's own requests that are admitted beyond every limit. Clients cause some too, by `/v1/buckets`. */
-const OWN_RESERVE = 8;
+/**
+ * How many internal requests bypass all limits. The number is bounded because clients can cause them through
+ * `/v1/buckets`.
+ */
+const INTERNAL_RESERVE = 8;
 
-/** One read of a request, which may take several operations when its row turns out to be larger than was thought. */
-interface Read {
+/** One read for a request. It takes several operations if the row turns out to be larger than expected. */
+interface PendingRead {
   readonly request: ClientRequest;
   readonly atLeast: Context | undefined;
   readonly deadlineMs: number;
-  /** Undefined when the request is answered, and the read goes on only to repair. */
+  /** Undefined if the client already has its response, and the read continues only for read repair. */
   readonly done: ((result: ReadOperationResult) => void) | undefined;
 }
 
 /**
- * What clients ask for, as reads and writes:
+ * Admits client requests, and runs each as a sequence of read and write operations:
  *
- *     get                                       read
- *     put, delete                               write
- *     with a condition; delete without context  read, then write what replaces that
- *     returning the value                       ..., then read what is as new as the write
+ *    get                                          read
+ *    put, delete                                  write
+ *    conditional write, delete without context    read, then write over the result
+ *    write that returns the value                 ..., then read a state at least as new as the write
  */
 export class Requests {
   readonly admission: Admission;
   private readonly step: Step;
-  private readonly membership: Membership;
+  private readonly clusterState: ClusterState;
   private readonly operations: Operations;
   private readonly limits: RequestLimits;
   private readonly smallBytesMax: number;
-  /** Of the writes under way that did not go through `admission`. */
+  /** The bytes of the writes in flight that bypassed `admission`. */
   private smallBytes = 0;
-  private readonly answering = new Set<number>();
-  /** Those of them that are in the reserve of the coordinator's own. */
+  private readonly unanswered = new Set<number>();
+  /** The unanswered requests that use the internal reserve. */
   private readonly reserved = new Set<number>();
-  /** Those of them whose write may have a second dot. */
-  private readonly twinned = new Set<number>();
-  /** What has been told so far of those that are explained, by request. */
-  private readonly accounts = new Map<number, readonly OperationReport[]>();
+  /** The unanswered requests whose write may have a second dot. */
+  private readonly withDuplicateAttempt = new Set<number>();
+  /** The operation reports collected so far, by request id. */
+  private readonly reports = new Map<number, readonly OperationReport[]>();
 
-  constructor(step: Step, membership: Membership, operations: Operations, limits: RequestLimits) {
+  constructor(step: Step, clusterState: ClusterState, operations: Operations, limits: RequestLimits) {
     this.step = step;
-    this.membership = membership;
+    this.clusterState = clusterState;
     this.operations = operations;
     this.limits = limits;
     this.smallBytesMax = limits.smallBytesMax ?? SMALL_BYTES_MAX;
     this.admission = new Admission(step, limits.bytesMax);
   }
 
-  /** Requests that wait for their answer. */
+  /** The number of requests that await their response. */
   get active(): number {
-    return this.answering.size;
+    return this.unanswered.size;
   }
 
   get bytesHeld(): number {
@@ -89,41 +98,47 @@ export class Requests {
   }
 
   begin(request: ClientRequest): void {
-    if (request.isOwn === true && this.reserved.size < OWN_RESERVE) this.reserved.add(request.id);
+    if (request.isInternal === true && this.reserved.size < INTERNAL_RESERVE) this.reserved.add(request.id);
     const refusal = this.refusal(request);
     if (refusal !== undefined) {
       this.fail(request, refusal);
       return;
     }
-    this.answering.add(request.id);
+    this.unanswered.add(request.id);
     const deadlineMs = this.step.nowMs + request.quorum.timeoutMs;
     if (request.kind === 'get') {
-      this.get({ ...request, atLeast: this.ofThisCluster(request.atLeast) }, deadlineMs);
+      this.get({ ...request, atLeast: this.withoutForeignEpoch(request.atLeast) }, deadlineMs);
       return;
     }
-    const write = { ...request, context: this.ofThisCluster(request.context) };
+    const write = { ...request, context: this.withoutForeignEpoch(request.context) };
     if (readsFirst(write)) this.readThenWrite(write, deadlineMs);
     else this.write(write, write.context ?? emptyContext, deadlineMs);
   }
 
-  /** What a cluster before this one had shown, no reap round of this one knows of: its epochs say nothing here. */
-  private ofThisCluster(context: Context | undefined): Context | undefined {
-    const isOurs = context?.generation === this.membership.ring?.topology.generation;
-    return context === undefined || isOurs ? context : { ...context, epoch: undefined };
+  /**
+   * Removes the epoch from a context that another cluster generation issued: it cannot be compared with this
+   * generation's reap rounds.
+   */
+  private withoutForeignEpoch(context: Context | undefined): Context | undefined {
+    const isSameGeneration = context?.generation === this.clusterState.ring?.topology.generation;
+    return context === undefined || isSameGeneration ? context : { ...context, epoch: undefined };
   }
 
-  /** Why a request is not even begun. Nothing was sent, so a write refused here never appears. */
+  /**
+   * Returns the reason to refuse a request before it starts, if any. Nothing was sent, so a refused write
+   * never takes effect.
+   */
   private refusal(request: ClientRequest): Failure | undefined {
     const outcome = request.kind === 'write' ? ('none' as const) : undefined;
-    if (this.membership.ring === undefined || !this.membership.isConnected) {
+    if (this.clusterState.ring === undefined || !this.clusterState.isConnected) {
       const need = request.kind === 'write' ? request.quorum.w : request.quorum.r;
       const from = request.quorum.sloppy ? 'any' : 'owners';
       return { code: 'quorum_unavailable', need, got: 0, from, outcome };
     }
     const { requestsMax, bytesMax } = this.limits;
-    // Large transfers do not count here: they must not crowd out small ones.
+    // Large transfers are not counted here, so that they cannot crowd out small ones.
     const bytes = request.kind === 'write' ? bytesOf(request) : 0;
-    const isFull = this.answering.size >= requestsMax || this.smallBytes + bytes > bytesMax;
+    const isFull = this.unanswered.size >= requestsMax || this.smallBytes + bytes > bytesMax;
     return isFull && !this.reserved.has(request.id) ? this.overloaded(outcome) : undefined;
   }
 
@@ -136,18 +151,20 @@ export class Requests {
     this.read(request, request.atLeast, deadlineMs, (result) => this.respond(request, result));
   }
 
-  /** A condition is checked, and a delete without context decided, on what the coordinator reads: at the first attempt. */
+  /** Reads the key first, to check a condition or to find what a delete without context must replace. */
   private readThenWrite(request: WriteRequest, deadlineMs: number): void {
     const { quorum } = request;
-    // A delete that names nothing replaces what R owners know, or it would be acknowledged and spare what it was meant for.
-    const firm = isBlindDelete(request)
+    // A delete without context must replace what R owners hold. Otherwise it could be acknowledged and leave
+    // the value in place.
+    const readQuorum = isBlindDelete(request)
       ? { ...quorum, rIsExplicit: true, pr: Math.max(quorum.pr, quorum.r) }
       : quorum;
-    this.read({ ...request, quorum: firm }, undefined, deadlineMs, (result) => {
+    this.read({ ...request, quorum: readQuorum }, undefined, deadlineMs, (result) => {
       if (result.kind === 'failed') {
-        this.fail(request, unwritten(result.failure));
+        this.fail(request, asWriteFailure(result.failure));
       } else if (this.step.nowMs >= deadlineMs) {
-        // A write that is begun at its deadline may be born past it: its lead's clock is known to some milliseconds.
+        // A write started at its deadline could be minted after it, because the lead's clock is known only to
+        // a few milliseconds.
         const need = quorum.w;
         this.fail(request, { code: 'quorum_unavailable', need, got: 0, from: 'any', outcome: 'none' });
       } else {
@@ -156,29 +173,29 @@ export class Requests {
     });
   }
 
-  private writeOver(reading: Reading, request: WriteRequest, deadlineMs: number): void {
-    // It was done before, and the reply to it was lost: whatever its condition meets now, it has been met.
-    if (knowsWrite(reading.state, request.write.writeId)) {
+  private writeOver(read: ReadResult, request: WriteRequest, deadlineMs: number): void {
+    // This is a retry of a write whose response was lost. Its condition held at the time, so it is not
+    // checked again.
+    if (knowsWrite(read.state, request.write.writeId)) {
       const { context: sent } = request;
       const context =
-        sent === undefined
-          ? contextAgain(reading, request.write.writeId)
-          : withoutPruned(sent, reading.state);
-      this.write(request, context, deadlineMs, reading);
+        sent === undefined ? contextForRetry(read, request.write.writeId) : withoutPruned(sent, read.state);
+      this.write(request, context, deadlineMs, read);
       return;
     }
-    const broken = brokenCondition(this.operations.digestKey, request.condition, reading);
-    if (broken !== undefined) {
-      this.fail(request, broken);
-    } else if (isBlindDelete(request) && isBlank(reading)) {
-      this.respond(request, { kind: 'nothing', context: reading.context });
+    const failure = checkCondition(this.operations.digestKey, request.condition, read);
+    if (failure !== undefined) {
+      this.fail(request, failure);
+    } else if (isBlindDelete(request) && hasNoSiblings(read)) {
+      this.respond(request, { kind: 'nothing', context: read.context });
     } else {
-      // The write replaces what the check saw, or it would only add a sibling to it (protocol.md, rule 17).
-      this.write(request, request.context ?? reading.context, deadlineMs);
+      // Without a context of its own, the write replaces what was read. Otherwise it would only add a sibling
+      // (rule 17).
+      this.write(request, request.context ?? read.context, deadlineMs);
     }
   }
 
-  private write(request: WriteRequest, context: Context, deadlineMs: number, found?: Reading): void {
+  private write(request: WriteRequest, context: Context, deadlineMs: number, found?: ReadResult): void {
     const { key, quorum, write, returnValue } = request;
     const operation = new WriteOperation({
       id: this.step.nextId(),
@@ -190,15 +207,16 @@ export class Requests {
       deadlineMs,
       tracedFor: tracedFor(request),
       done: (_, result) => {
-        this.settled(request, operation, { does: 'write', key, quorum }, settledAs(result));
-        if (operation.mayHaveTwin && !write.keyed) this.twinned.add(request.id);
+        this.recordResult(request, operation, { does: 'write', key, quorum }, resultCodeOf(result));
+        if (operation.mayHaveDuplicateAttempt && !write.keyed) this.withDuplicateAttempt.add(request.id);
         if (result.kind === 'failed') this.fail(request, result.failure);
         else if (returnValue) this.readBack(request, result.context, deadlineMs);
         else this.respond(request, { kind: 'written', context: result.context, writeId: write.writeId });
       },
     });
-    const start = (finished: () => void) => this.start(operation, { does: 'write', key, quorum }, finished);
-    // Replicas rewrite a heavy row for any write, and the lead replies to a context that was cut short with the whole row.
+    const start = (onFinish: () => void) => this.start(operation, { does: 'write', key, quorum }, onFinish);
+    // Admit by row size where that is the real cost: any write rewrites a heavy row, and a lead answers a
+    // truncated context with the whole row.
     const { largeKeys } = this.operations;
     const rowBytes = largeKeys.isHeavy(key) || isTruncated(context) ? (largeKeys.bytesOf(key) ?? 0) : 0;
     const bytes = Math.max(bytesOf(request), rowBytes);
@@ -213,7 +231,7 @@ export class Requests {
 
   private readBack(request: WriteRequest, atLeast: Context, deadlineMs: number): void {
     this.read(request, atLeast, deadlineMs, (result) => {
-      // The write itself succeeded; if its read-back did not, say what is known of the write.
+      // The write succeeded, so report it as written even if reading it back failed.
       if (result.kind === 'read') this.respond(request, result);
       else this.respond(request, { kind: 'written', context: atLeast, writeId: request.write.writeId });
     });
@@ -232,9 +250,9 @@ export class Requests {
     else this.admitRead(read, bytes);
   }
 
-  private admitRead(read: Read, bytes: number): void {
+  private admitRead(read: PendingRead, bytes: number): void {
     const { request, deadlineMs, done } = read;
-    const start = (finished: (() => void) | undefined) => this.startRead(read, bytes, finished);
+    const start = (onFinish: (() => void) | undefined) => this.startRead(read, bytes, onFinish);
     const refuse = () => done?.({ kind: 'failed', failure: this.overloaded(undefined) });
     if (this.reserved.has(request.id) && this.step.nowMs < deadlineMs) start(undefined);
     else
@@ -244,8 +262,8 @@ export class Requests {
       );
   }
 
-  /** `bytes`: what is reserved for a large row. */
-  private startRead(read: Read, bytes: number | undefined, finished: (() => void) | undefined): void {
+  /** Starts a read operation. `bytes` is the memory reserved for a large row. */
+  private startRead(read: PendingRead, bytes: number | undefined, onFinish: (() => void) | undefined): void {
     const { request, atLeast, deadlineMs, done } = read;
     const { key, quorum } = request;
     const subject = { does: 'read' as const, key, quorum };
@@ -257,67 +275,82 @@ export class Requests {
       atMs: request.kind === 'get' ? request.atMs : request.write.writtenAtMs,
       atLeast,
       deadlineMs,
-      isInternal: request.isOwn,
+      isInternal: request.isInternal,
       tracedFor: isAnswered ? undefined : tracedFor(request),
-      // With room to grow, or a read of a key that is being written might never catch up with it.
+      // Leave room for growth, or a read of a key that is being written might never catch up with its size.
       allowance: bytes === undefined ? undefined : 2 * bytes,
       done: (_, result) => {
         if (done === undefined) return;
         isAnswered = true;
-        if (bytes !== undefined && result.kind === 'read') this.correct(key, bytes, operation.stateBytes);
-        this.settled(request, operation, subject, settledAs(result));
+        if (bytes !== undefined && result.kind === 'read')
+          this.correctSizeEstimate(key, bytes, operation.stateBytes);
+        this.recordResult(request, operation, subject, resultCodeOf(result));
         done(result);
       },
       onOversize: (larger) => {
         this.operations.largeKeys.learn(key, larger);
-        if (!isAnswered) this.settled(request, operation, subject, 'oversize');
+        if (!isAnswered) this.recordResult(request, operation, subject, 'oversize');
         this.admitRead(isAnswered ? { ...read, done: undefined } : read, larger);
       },
     });
-    this.start(operation, subject, finished);
+    this.start(operation, subject, onFinish);
   }
 
-  /** A row is a little larger than the state in it, so only a clear difference counts. */
-  private correct(key: FullKey, expected: number, stateBytes: number): void {
+  /**
+   * Corrects the size estimate for a key. A row is slightly larger than its state, so only a clear difference
+   * counts.
+   */
+  private correctSizeEstimate(key: FullKey, expected: number, stateBytes: number): void {
     if (stateBytes > expected) this.operations.largeKeys.learn(key, stateBytes);
     else if (stateBytes < expected / 2) this.operations.largeKeys.forget(key);
   }
 
-  private start(operation: Operation, subject: Subject, finished: (() => void) | undefined): void {
+  private start(operation: Operation, subject: OperationSubject, onFinish: (() => void) | undefined): void {
     if (operation.tracedFor !== undefined) {
-      const account = this.operations.account(operation, subject);
-      this.operations.tell(operation, { step: 'begun', operation: operation.id, account });
+      const report = this.operations.report(operation, subject);
+      this.operations.emit(operation, { type: 'begun', operation: operation.id, report });
     }
-    this.operations.begin(operation, finished);
+    this.operations.begin(operation, onFinish);
   }
 
-  /** Before the client hears of it: how it came about, if anybody is to know. */
-  private settled(request: ClientRequest, operation: Operation, subject: Subject, as: Settled): void {
+  /**
+   * Records an operation's result before the client is answered, for traces and for explained or failed
+   * requests.
+   */
+  private recordResult(
+    request: ClientRequest,
+    operation: Operation,
+    subject: OperationSubject,
+    result: ResultCode,
+  ): void {
     if (operation.tracedFor !== undefined)
-      this.operations.tell(operation, { step: 'settled', operation: operation.id, as });
-    const isFailed = as !== 'met' && as !== 'gaveWay' && as !== 'oversize';
+      this.operations.emit(operation, { type: 'settled', operation: operation.id, result });
+    const isFailed = result !== 'met' && result !== 'gaveWay' && result !== 'oversize';
     if (!isFailed && request.isExplained !== true) return;
-    const before = this.accounts.get(request.id) ?? [];
-    this.accounts.set(request.id, [...before, this.operations.account(operation, subject)]);
+    const before = this.reports.get(request.id) ?? [];
+    this.reports.set(request.id, [...before, this.operations.report(operation, subject)]);
   }
 
   private fail(request: ClientRequest, failure: Failure): void {
     this.respond(request, { kind: 'failed', failure });
   }
 
-  private respond({ id }: ClientRequest, answer: ClientAnswer): void {
-    this.answering.delete(id);
+  private respond({ id }: ClientRequest, response: ClientResponse): void {
+    this.unanswered.delete(id);
     this.reserved.delete(id);
-    const accounts = this.accounts.get(id);
-    this.accounts.delete(id);
-    const whole = accounts === undefined ? answer : { ...answer, accounts };
-    this.step.respond(id, this.twinned.delete(id) ? { ...whole, mayHaveTwin: true } : whole);
+    const reports = this.reports.get(id);
+    this.reports.delete(id);
+    const reported = reports === undefined ? response : { ...response, reports };
+    this.step.respond(
+      id,
+      this.withDuplicateAttempt.delete(id) ? { ...reported, mayHaveDuplicateAttempt: true } : reported,
+    );
   }
 }
 
-function settledAs(result: ReadOperationResult | WriteOperationResult): Settled {
+function resultCodeOf(result: ReadOperationResult | WriteOperationResult): ResultCode {
   if (result.kind === 'failed') return result.failure.code;
-  return result.kind === 'read' && result.gaveWay ? 'gaveWay' : 'met';
+  return result.kind === 'read' && result.isDegraded ? 'gaveWay' : 'met';
 }
 
 function bytesOf({ write, key }: WriteRequest): number {
@@ -328,7 +361,7 @@ function tracedFor({ id, isTraced }: ClientRequest): number | undefined {
   return isTraced === true ? id : undefined;
 }
 
-/** One that names nothing of what it deletes. */
+/** Whether the request is a delete without a context. */
 function isBlindDelete({ context, write }: WriteRequest): boolean {
   return write.deleted && context === undefined;
 }
@@ -338,23 +371,27 @@ function readsFirst(request: WriteRequest): boolean {
 }
 
 /**
- * A tombstone may be on one owner alone, from an attempt that failed: whoever deletes the key is promised W copies of its
- * own.
+ * Whether the key has no siblings, not even a tombstone. A tombstone may be on a single owner, left by a
+ * failed attempt, and a successful delete promises W copies.
  */
-function isBlank({ state }: Reading): boolean {
+function hasNoSiblings({ state }: ReadResult): boolean {
   return state.siblings.length === 0;
 }
 
 /**
- * What the first attempt replaced is not known any more. Where its write is alone, it replaced all else that was read;
- * beside others it names nothing: what it read now includes what was written since, and must survive.
+ * Returns the context for a retried write that the read has found. What the first attempt replaced is no
+ * longer known. If the write is the only sibling, it replaced everything else that was read. Otherwise the
+ * context is empty, because the other siblings may be newer and must survive.
  */
-function contextAgain({ state, context }: Reading, writeId: WriteId): Context {
+function contextForRetry({ state, context }: ReadResult, writeId: WriteId): Context {
   return state.siblings.every((sibling) => sibling.writeId === writeId) ? context : emptyContext;
 }
 
-/** The read before a write failed: nothing was sent that could appear. A timeout would say that something might. */
-function unwritten(failure: Failure): Failure {
+/**
+ * Converts the failure of the read before a write. No write was sent, so the outcome is `none`; `timeout`
+ * would imply `unknown`.
+ */
+function asWriteFailure(failure: Failure): Failure {
   if (failure.code === 'timeout') return { ...failure, code: 'quorum_unavailable', outcome: 'none' };
   return 'outcome' in failure ? { ...failure, outcome: 'none' } : failure;
 }

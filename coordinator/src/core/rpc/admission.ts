@@ -7,8 +7,10 @@ import type { Step } from '../step.ts';
 export interface Transfer {
   readonly bytes: number;
   readonly deadlineMs: number;
-  /** `finished` has to be called once, when the operation asks and holds nothing any more. */
-  readonly start: (finished: () => void) => void;
+  /**
+   * The operation must call `onFinish` exactly once, when it has no requests in flight and holds no value.
+   */
+  readonly start: (onFinish: () => void) => void;
   /** Called instead of `start`. */
   readonly refuse: () => void;
 }
@@ -19,17 +21,17 @@ interface Queued {
 }
 
 /**
- * Admits large reads and writes by their bytes. Small ones never come here: their number bounds their memory.
+ * Admits large reads and writes by size. Small ones bypass it, because the request limit bounds their memory.
  *
- *     beyond the budget --> refused at once
- *     within it         --> queue --> window --> finished
- *                             \--half of its time is gone--> refused
+ *    over the budget --> refused at once
+ *    within it       --> queue --> window --> finished
+ *                          \--half of its time has passed--> refused
  *
- * The budget bounds the memory of the coordinator. The window bounds what NATS and the storage pods have queued from it, and so
- * how long small requests, echoes and gossip wait behind large ones.
+ * The budget bounds the coordinator's memory. The window bounds how much of its traffic is queued in NATS and
+ * on storage nodes, and so how long small requests, heartbeats and gossip wait behind large transfers.
  */
 export class Admission {
-  /** Of the transfers in the queue and in the window. */
+  /** The bytes of all transfers in the queue and in the window. */
   bytes = 0;
   private windowBytes = 0;
   private readonly step: Step;
@@ -43,15 +45,18 @@ export class Admission {
     this.bytesMax = bytesMax;
   }
 
-  /** `otherBytes` count against the budget too. A transfer that is larger than the whole budget is admitted when it is alone. */
+  /**
+   * Queues or refuses a transfer. `otherBytes` also count against the budget. A transfer larger than the
+   * whole budget is admitted if nothing else is held.
+   */
   enter(transfer: Transfer, otherBytes: number): void {
     const { nowMs } = this.step;
-    const patienceMs = (transfer.deadlineMs - nowMs) / 2;
+    const maxWaitMs = (transfer.deadlineMs - nowMs) / 2;
     const held = this.bytes + otherBytes;
     const hasRoom = held === 0 || held + transfer.bytes <= this.bytesMax;
-    // Behind one that has waited nearly that long already, it would only be refused later.
-    const isSlow = nowMs - (this.queue.values().next().value?.sinceMs ?? nowMs) > 0.8 * patienceMs;
-    if (!hasRoom || isSlow || patienceMs <= 0) {
+    // If the head of the queue has waited nearly that long, this transfer would only be refused later.
+    const isSlow = nowMs - (this.queue.values().next().value?.sinceMs ?? nowMs) > 0.8 * maxWaitMs;
+    if (!hasRoom || isSlow || maxWaitMs <= 0) {
       transfer.refuse();
       return;
     }
@@ -59,10 +64,10 @@ export class Admission {
     this.bytes += transfer.bytes;
     this.queue.set(id, { transfer, sinceMs: nowMs });
     this.startNext();
-    if (this.queue.has(id)) this.step.wake(patienceMs, { kind: 'admission', id });
+    if (this.queue.has(id)) this.step.wake(maxWaitMs, { kind: 'admission', id });
   }
 
-  /** The timer of a queued transfer. */
+  /** Refuses a transfer that is still queued when its timer fires. */
   expire(id: number): void {
     const transfer = this.queue.get(id)?.transfer;
     if (transfer === undefined) return;
@@ -73,7 +78,8 @@ export class Admission {
   }
 
   private startNext(): void {
-    // An operation can finish while it starts. The loop goes on then; recursion would be as deep as the queue is long.
+    // An operation can finish synchronously. The running loop then continues; recursion would be as deep as
+    // the queue is long.
     if (this.isStarting) return;
     this.isStarting = true;
     for (const [id, { transfer }] of this.queue) {
@@ -95,15 +101,16 @@ export class Admission {
   }
 }
 
-/** Eight values of the largest size. The transfer that reaches it may exceed it. */
+/** Eight values of the maximum size. The last transfer admitted may exceed it. */
 export const WINDOW_BYTES = 4 * 1024 * 1024;
 
 /**
- * The sizes of the large keys that were used lately. A read of such a key is admitted or refused without asking a storage pod
- * first. An entry is only an estimate: storage pods hold each read to its allowance, and each read corrects the entry.
+ * Caches the sizes of recently used large keys, so that a read can be admitted or refused without a round
+ * trip. An entry is only an estimate: storage nodes limit each read to its allowance, and each read corrects
+ * the entry.
  */
 export class LargeKeys {
-  /** The one that was learnt first is first. */
+  /** In insertion order, so that the oldest entry is evicted first. */
   private readonly sizes = new Map<string, number>();
 
   bytesOf(key: FullKey): number | undefined {
@@ -127,5 +134,5 @@ export class LargeKeys {
   }
 }
 
-/** 5 MiB with keys of the greatest length. */
+/** 5 MiB with keys of the maximum length. */
 const KEYS_MAX = 4_096;

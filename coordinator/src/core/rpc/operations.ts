@@ -4,133 +4,144 @@ import type { FrameHeader } from '@circlet/shared/protocol/frame.ts';
 import type { MessageOf } from '@circlet/shared/protocol/message.ts';
 import type { PreferenceList } from '@circlet/shared/ring/preference-list.ts';
 import type { Ring } from '@circlet/shared/ring/topology.ts';
-import { type OperationReport, accountOf, type Asked, type OperationEvent, type Subject } from './report.ts';
+import {
+  type OperationReport,
+  buildReport,
+  type SentRequest,
+  type OperationEvent,
+  type OperationSubject,
+} from './report.ts';
 import { LargeKeys } from './admission.ts';
 import type { OperationEnv, Operation, OutgoingRequest, Reply, RequestFailure } from './operation.ts';
 import { HedgeBudget } from '../read/hedge-budget.ts';
 import { InFlight } from './in-flight.ts';
-import type { Membership } from '../cluster/cluster-state.ts';
+import type { ClusterState } from '../cluster/cluster-state.ts';
 import type { NodeView } from '../cluster/node-view.ts';
 import type { Step } from '../step.ts';
 
-/** A question that was asked and not answered. */
-interface Outstanding extends Asked {
+/** A request to a replica that has no reply yet. */
+interface OutstandingRequest extends SentRequest {
   readonly operation: Operation;
-  /** The id that its operation knows it by: its own, or that of the lost question whose place it takes. */
+  /** The id that the operation knows: this request's own, or that of the lost request that it replaces. */
   readonly knownAs: number;
-  /** It was refused for a clock or boot that we had wrong, and asked again with the right one. */
-  readonly again: boolean;
-  /** Whose first part of an answer has come. */
-  life: string | undefined;
-  /** The lead has said that the row is heavy (`protocol/allowance.ts`). */
+  /** This is the one retry after a refusal for a wrong boot, clock or epoch. */
+  readonly isRetry: boolean;
+  /** The boot that sent the first part of the reply. */
+  replyBoot: string | undefined;
+  /** The lead has reported that the row is heavy (`protocol/allowance.ts`). */
   isHeavy: boolean;
 }
 
-interface UnderWay {
+interface ActiveOperation {
   readonly id: number;
   readonly operation: Operation;
-  readonly finished: (() => void) | undefined;
+  readonly onFinish: (() => void) | undefined;
   readonly beganMs: number;
-  /** All that it has asked so far. */
-  readonly asked: Asked[];
-  /** When it wants to be looked at. */
+  /** All requests that the operation has sent. */
+  readonly sent: SentRequest[];
+  /** When its `onTimer` is due. */
   wakeMs: number;
 }
 
-/** The reads and writes under way, and what they have asked of storage pods: each answer finds its way back. */
+/**
+ * Runs the active operations: sends their requests to storage nodes, routes each reply back, and drives their
+ * timers.
+ */
 export class Operations implements OperationEnv {
   readonly digestKey: SipKey;
   readonly siblingsMax: number;
   readonly hedges = new HedgeBudget();
   readonly largeKeys = new LargeKeys();
   private readonly step: Step;
-  private readonly membership: Membership;
-  private readonly underWay = new InFlight<UnderWay>();
-  private readonly outstanding = new InFlight<Outstanding>();
-  /** When the host will wake us for an operation. */
-  private alarmMs = Number.POSITIVE_INFINITY;
+  private readonly clusterState: ClusterState;
+  private readonly active = new InFlight<ActiveOperation>();
+  private readonly outstanding = new InFlight<OutstandingRequest>();
+  /** When the shared timer fires next. */
+  private timerMs = Number.POSITIVE_INFINITY;
 
-  constructor(step: Step, membership: Membership, digestKey: SipKey, siblingsMax: number) {
+  constructor(step: Step, clusterState: ClusterState, digestKey: SipKey, siblingsMax: number) {
     this.step = step;
-    this.membership = membership;
+    this.clusterState = clusterState;
     this.digestKey = digestKey;
     this.siblingsMax = siblingsMax;
   }
 
-  /** `finished` is called when it is over, which may be long after its client was answered. */
-  begin(operation: Operation, finished?: () => void): void {
-    this.underWay.set({
+  /**
+   * Starts an operation. `onFinish` is called when it ends, which may be long after the client was answered.
+   */
+  begin(operation: Operation, onFinish?: () => void): void {
+    this.active.set({
       id: operation.id,
       operation,
-      finished,
+      onFinish,
       beganMs: this.nowMs,
-      asked: [],
+      sent: [],
       wakeMs: Number.POSITIVE_INFINITY,
     });
     operation.begin(this);
   }
 
-  /** Under a new topology: what was asked under the one before is over. */
+  /** Restarts all operations after a topology change, and ignores replies to their earlier requests. */
   restart(): void {
     this.outstanding.clear();
-    // One that begins because another ended has the new topology already.
-    for (const { operation } of this.underWay.values()) {
+    // `values` is a snapshot: an operation that starts because another one ends already has the new topology.
+    for (const { operation } of this.active.values()) {
       if (operation.tracedFor !== undefined)
-        this.tell(operation, { step: 'restarted', operation: operation.id, epoch: this.ring.topology.epoch });
+        this.emit(operation, { type: 'restarted', operation: operation.id, epoch: this.ring.topology.epoch });
       operation.restart(this);
     }
   }
 
-  /** How it came about so far. */
-  account(operation: Operation, subject: Subject): OperationReport {
-    const { beganMs = this.nowMs, asked = [] } = this.underWay.get(operation.id) ?? {};
-    return accountOf(this, subject, beganMs, asked, operation.repairTargets?.(this) ?? []);
+  /** Returns a report of what the operation has done so far. */
+  report(operation: Operation, subject: OperationSubject): OperationReport {
+    const { beganMs = this.nowMs, sent = [] } = this.active.get(operation.id) ?? {};
+    return buildReport(this, subject, beganMs, sent, operation.repairTargets?.(this) ?? []);
   }
 
-  /** A step of an operation that is traced. */
-  tell({ tracedFor }: Operation, step: Told): void {
-    if (tracedFor !== undefined) this.step.respond(tracedFor, { kind: 'step', ...step });
+  /** Emits a trace event if the operation is traced. */
+  emit({ tracedFor }: Operation, event: TraceEvent): void {
+    if (tracedFor !== undefined) this.step.respond(tracedFor, { kind: 'step', ...event });
   }
 
-  // ---- the desk ----
+  // ---- OperationEnv ----
 
   get nowMs(): number {
     return this.step.nowMs;
   }
 
   get ring(): Ring {
-    return must(this.membership.ring, 'operations begin when there is a topology');
+    return must(this.clusterState.ring, 'operations start only once a topology is known');
   }
 
   get awaitsMembers(): boolean {
-    return this.membership.awaitsMembers;
+    return this.clusterState.awaitsMembers;
   }
 
   preferences(vnode: number): PreferenceList {
-    return this.membership.preferences(vnode);
+    return this.clusterState.preferences(vnode);
   }
 
   node(name: string): NodeView {
-    return this.membership.node(name);
+    return this.clusterState.node(name);
   }
 
-  sendRequest(operation: Operation, node: string, question: OutgoingRequest, deadlineMs: number): number {
-    return this.send(operation, node, question, deadlineMs, false);
+  sendRequest(operation: Operation, node: string, request: OutgoingRequest, deadlineMs: number): number {
+    return this.send(operation, node, request, deadlineMs, false);
   }
 
   wake(operation: Operation, atMs: number): void {
-    const entry = this.underWay.get(operation.id);
+    const entry = this.active.get(operation.id);
     if (entry === undefined) return;
     entry.wakeMs = atMs;
-    this.alarm(atMs);
+    this.scheduleTimer(atMs);
   }
 
   finish(operation: Operation): void {
-    const entry = this.underWay.get(operation.id);
+    const entry = this.active.get(operation.id);
     if (entry === undefined) return;
-    this.underWay.delete(operation.id);
-    if (operation.tracedFor !== undefined) this.tell(operation, { step: 'over', operation: operation.id });
-    entry.finished?.();
+    this.active.delete(operation.id);
+    if (operation.tracedFor !== undefined) this.emit(operation, { type: 'over', operation: operation.id });
+    entry.onFinish?.();
   }
 
   mayHedge(): boolean {
@@ -141,180 +152,186 @@ export class Operations implements OperationEnv {
     this.step.log('debug', event);
   }
 
-  // ---- questions and answers ----
+  // ---- requests and replies ----
 
-  /** With the id given, the question is asked once more under the same one: the operation need not know. */
+  /** Sends a request. A retry passes the original `id` or `knownAs`, so it is invisible to the operation. */
   private send(
     operation: Operation,
     node: string,
-    question: OutgoingRequest,
+    request: OutgoingRequest,
     deadlineMs: number,
-    again: boolean,
+    isRetry: boolean,
     id = this.step.nextId(),
     knownAs = id,
   ): number {
     const view = this.node(node);
     const sentMs = this.nowMs;
-    const asked = {
+    const sent = {
       id,
       operation,
       node,
-      question,
+      question: request,
       deadlineMs,
       sentMs,
-      again,
+      again: isRetry,
       knownAs,
       life: undefined,
       isHeavy: false,
       heardMs: undefined,
       outcome: undefined,
     };
-    this.outstanding.set(asked);
-    this.underWay.get(operation.id)?.asked.push(asked);
+    this.outstanding.set(sent);
+    this.active.get(operation.id)?.sent.push(sent);
     if (operation.tracedFor !== undefined)
-      this.tell(operation, { step: 'asked', operation: operation.id, asked });
-    if (question.kind === 'read' && operation.allowance !== undefined)
+      this.emit(operation, { type: 'asked', operation: operation.id, sent });
+    if (request.kind === 'read' && operation.allowance !== undefined)
       this.step.send(view.address, { kind: 'allowance', readId: id, bytes: operation.allowance });
-    this.step.send(view.address, { ...question, id, deadlineMs: view.inItsClock(deadlineMs) });
+    this.step.send(view.address, { ...request, id, deadlineMs: view.toNodeClock(deadlineMs) });
     return id;
   }
 
-  replied(from: FrameHeader, message: Reply): void {
-    const asked = this.outstanding.get(message.id);
-    // Only the node that was asked can answer: two pods with one request id must not count as two replicas.
-    if (asked === undefined || asked.node !== from.name) return;
-    if (asked.question.kind === 'lead') {
-      const { key } = asked.question;
+  onReply(from: FrameHeader, message: Reply): void {
+    const sent = this.outstanding.get(message.id);
+    // Accept a reply only from the node that was sent the request, or one request could count as two
+    // replicas.
+    if (sent === undefined || sent.node !== from.name) return;
+    if (sent.request.kind === 'lead') {
+      const { key } = sent.request;
       if (message.kind === 'oversize') {
-        asked.isHeavy = true;
+        sent.isHeavy = true;
         this.largeKeys.learn(key, message.bytes);
         return;
       }
-      if (!asked.isHeavy && this.largeKeys.isHeavy(key)) this.largeKeys.forget(key);
+      if (!sent.isHeavy && this.largeKeys.isHeavy(key)) this.largeKeys.forget(key);
     }
     const hasParts = message.kind === 'leadReply' || message.kind === 'readReply';
     if (hasParts && message.parts > 1) {
-      // A copy of the request may have met two lives of the node: their parts are parts of two states.
-      if (message.part === 0) asked.life = from.boot;
-      else if (asked.life !== from.boot) return;
+      // A duplicated request may reach two boots of the node, whose parts belong to two different states.
+      if (message.part === 0) sent.replyBoot = from.boot;
+      else if (sent.replyBoot !== from.boot) return;
     }
     const isLast = !hasParts || message.part === message.parts - 1;
-    if (isLast) this.over(asked, message);
+    if (isLast) this.complete(sent, message);
     const view = this.node(from.name);
-    const { kind } = asked.question;
-    if (kind !== 'list') (kind === 'read' ? view.reads : view.writes).add(this.nowMs - asked.sentMs);
-    asked.operation.onReply(this, from.name, asked.knownAs, message);
+    const { kind } = sent.request;
+    if (kind !== 'list') (kind === 'read' ? view.reads : view.writes).add(this.nowMs - sent.sentMs);
+    sent.operation.onReply(this, from.name, sent.knownAs, message);
   }
 
-  refused(from: FrameHeader, { id, reason, monoMs }: MessageOf<'refused'>): void {
-    const asked = this.outstanding.get(id);
-    if (asked === undefined || asked.node !== from.name) return;
-    this.over(asked, reason);
+  onRefused(from: FrameHeader, { id, reason, monoMs }: MessageOf<'refused'>): void {
+    const sent = this.outstanding.get(id);
+    if (sent === undefined || sent.node !== from.name) return;
+    this.complete(sent, reason);
     this.step.log('debug', 'request_refused', { reason, from: from.name });
-    // Whatever comes of asking again: the life that was meant may have done it before it ended.
-    if (reason === 'wrong_boot') asked.operation.markPossiblyDone(asked.knownAs);
-    const isOurView = reason === 'wrong_boot' || reason === 'expired';
-    if (isOurView && !asked.again && this.nowMs < asked.deadlineMs) {
-      // Its clock or its life is not what we thought; its answer says what they are (protocol.md, rule 15).
-      if (this.node(from.name).clock.add(asked.sentMs, monoMs, this.nowMs))
+    // Whatever the retry brings, the boot that was addressed may have executed the request before it stopped.
+    if (reason === 'wrong_boot') sent.operation.markPossiblyDone(sent.knownAs);
+    const isViewStale = reason === 'wrong_boot' || reason === 'expired';
+    if (isViewStale && !sent.isRetry && this.nowMs < sent.deadlineMs) {
+      // The coordinator had the node's clock or boot wrong, and the refusal carries the right ones (rule 15).
+      if (this.node(from.name).clock.add(sent.sentMs, monoMs, this.nowMs))
         this.step.log('alarm', 'clock_jump', { node: from.name });
-      this.send(asked.operation, asked.node, asked.question, asked.deadlineMs, true, id, asked.knownAs);
+      this.send(sent.operation, sent.node, sent.request, sent.deadlineMs, true, id, sent.knownAs);
       return;
     }
-    if (reason === 'wrong_epoch' && from.epoch < this.ring.topology.epoch && !asked.again) {
-      // Epochs follow each other without anybody's doing, and some hear of one later: it does now, and then of this.
-      this.membership.tell(from);
-      this.send(asked.operation, asked.node, asked.question, asked.deadlineMs, true, id, asked.knownAs);
+    if (reason === 'wrong_epoch' && from.epoch < this.ring.topology.epoch && !sent.isRetry) {
+      // Epochs also advance automatically, and this node is behind. Send it the topology, then the request
+      // again.
+      this.clusterState.sendTopology(from);
+      this.send(sent.operation, sent.node, sent.request, sent.deadlineMs, true, id, sent.knownAs);
       return;
     }
-    asked.operation.onFailure(this, from.name, asked.knownAs, reason);
+    sent.operation.onFailure(this, from.name, sent.knownAs, reason);
   }
 
-  /** A lead knows a higher sequence number of the writer. */
-  passed(from: FrameHeader, id: number): void {
-    const asked = this.outstanding.get(id);
-    if (asked === undefined || asked.node !== from.name) return;
-    this.over(asked, 'sequence_passed');
-    asked.operation.onFailure(this, from.name, id, 'sequence_passed');
+  /** Handles a lead's refusal of a write whose writer has already used a higher sequence number. */
+  onSequencePassed(from: FrameHeader, id: number): void {
+    const sent = this.outstanding.get(id);
+    if (sent === undefined || sent.node !== from.name) return;
+    this.complete(sent, 'sequence_passed');
+    sent.operation.onFailure(this, from.name, id, 'sequence_passed');
   }
 
-  /** The bus knows nobody who would take what was sent to this node. */
-  undelivered(node: string, ids: readonly number[]): void {
+  /** Handles the bus reporting that the node has no subscriber. */
+  onUndelivered(node: string, ids: readonly number[]): void {
     const view = this.node(node);
     const isNews = !view.isMissing;
-    view.undelivered();
+    view.markMissing();
     for (const id of ids) {
-      const asked = this.outstanding.get(id);
-      if (asked === undefined) continue;
-      this.over(asked, 'unreachable');
-      asked.operation.onFailure(this, node, asked.knownAs, 'unreachable');
+      const sent = this.outstanding.get(id);
+      if (sent === undefined) continue;
+      this.complete(sent, 'unreachable');
+      sent.operation.onFailure(this, node, sent.knownAs, 'unreachable');
     }
-    if (isNews) this.gone(node);
+    if (isNews) this.onNodeGone(node);
   }
 
   /**
-   * Frames to and from this pod, or all pods, were lost with a stalled NATS server. Reads and merges can be done twice, so those
-   * that are still open are sent again. A lead cannot (rule 14): its write goes on to the next one when it has waited long enough.
+   * Resends the pending reads and merges for one node, or for all, after a stalled NATS server has lost
+   * frames. Both are idempotent. A lead request is not resent (rule 14): its write tries the next lead after
+   * the usual timeout.
    */
-  askAgain(name: string | undefined): void {
-    for (const { id, knownAs, operation, node, question, deadlineMs } of this.outstanding.values()) {
-      if (node !== (name ?? node) || (question.kind !== 'read' && question.kind !== 'merge')) continue;
-      if (this.nowMs >= deadlineMs || this.underWay.get(operation.id) === undefined) continue;
+  resend(name: string | undefined): void {
+    for (const { id, knownAs, operation, node, request, deadlineMs } of this.outstanding.values()) {
+      if (node !== (name ?? node) || (request.kind !== 'read' && request.kind !== 'merge')) continue;
+      if (this.nowMs >= deadlineMs || this.active.get(operation.id) === undefined) continue;
       this.count('request_repeated');
-      // Under a new id: if the first answer comes after all, its parts must not mix with those of the second (rule 3).
+      // Use a new id, so that the parts of a late first reply cannot mix with those of the second (rule 3).
       this.outstanding.delete(id);
-      this.send(operation, node, question, deadlineMs, false, this.step.nextId(), knownAs);
+      this.send(operation, node, request, deadlineMs, false, this.step.nextId(), knownAs);
     }
   }
 
-  private over(asked: Outstanding, outcome: Reply | RequestFailure): void {
-    this.outstanding.delete(asked.id);
-    asked.heardMs = this.nowMs;
-    asked.outcome = outcome;
-    const { operation } = asked;
+  private complete(sent: OutstandingRequest, outcome: Reply | RequestFailure): void {
+    this.outstanding.delete(sent.id);
+    sent.repliedMs = this.nowMs;
+    sent.outcome = outcome;
+    const { operation } = sent;
     if (operation.tracedFor !== undefined)
-      this.tell(operation, { step: 'heard', operation: operation.id, asked });
+      this.emit(operation, { type: 'heard', operation: operation.id, sent });
   }
 
-  /** What was sent while it lived must not wait for its silence to become long: that is a second and more. */
-  private gone(node: string): void {
+  /**
+   * Notifies the operations that wait for a node that has left the bus. They would otherwise wait a second or
+   * more for a timeout.
+   */
+  private onNodeGone(node: string): void {
     const waiting = new Set<Operation>();
-    for (const asked of this.outstanding.values()) if (asked.node === node) waiting.add(asked.operation);
+    for (const sent of this.outstanding.values()) if (sent.node === node) waiting.add(sent.operation);
     for (const operation of waiting) operation.onNodeGone(this, node);
   }
 
-  /** Questions that nobody will answer any more: their operation is over and their deadline has passed. */
-  forgetUnanswered(): void {
+  /** Drops the requests whose deadline passed long ago and that will get no reply. */
+  dropExpiredRequests(): void {
     for (const { id, deadlineMs, operation } of this.outstanding.values()) {
       const keptMs = operation.tracedFor === undefined ? FORGET_AFTER_MS : TRACED_LATE_MS;
       if (deadlineMs + keptMs < this.nowMs) this.outstanding.delete(id);
     }
   }
 
-  // ---- time ----
+  // ---- timers ----
 
   /**
-   * One timer stands for all operations. Most are answered long before they would be woken; with a timer each, thousands
-   * that nobody needs any more would be kept, and each would wake the pod.
+   * Moves the shared timer forward if needed. Most operations finish long before their wake time, so a timer
+   * for each would keep thousands of useless timers, each of which wakes the process.
    */
-  private alarm(atMs: number): void {
-    if (atMs >= this.alarmMs) return;
-    this.alarmMs = atMs;
+  private scheduleTimer(atMs: number): void {
+    if (atMs >= this.timerMs) return;
+    this.timerMs = atMs;
     this.step.wake(Math.max(0, atMs - this.nowMs), { kind: 'operations', atMs });
   }
 
-  /** The alarm for this moment. */
-  check(atMs: number): void {
-    // An earlier one was set after it.
-    if (atMs !== this.alarmMs) return;
-    this.alarmMs = Number.POSITIVE_INFINITY;
-    const due: UnderWay[] = [];
+  /** Handles the shared timer that was set for `atMs`. */
+  onTimer(atMs: number): void {
+    // This timer was superseded by an earlier one.
+    if (atMs !== this.timerMs) return;
+    this.timerMs = Number.POSITIVE_INFINITY;
+    const due: ActiveOperation[] = [];
     let nextMs = Number.POSITIVE_INFINITY;
-    for (const entry of this.underWay.values()) {
+    for (const entry of this.active.values()) {
       if (entry.wakeMs <= atMs) due.push(entry);
       else nextMs = Math.min(nextMs, entry.wakeMs);
     }
-    this.alarm(nextMs);
+    this.scheduleTimer(nextMs);
     for (const entry of due) {
       entry.wakeMs = Number.POSITIVE_INFINITY;
       entry.operation.onTimer(this);
@@ -323,8 +340,8 @@ export class Operations implements OperationEnv {
 }
 
 const FORGET_AFTER_MS = 1_000;
-/** A trace waits so long for an answer: it tells who is slow from who is gone. */
+/** How long a trace waits for a late reply, which distinguishes a slow node from a lost one. */
 export const TRACED_LATE_MS = 10_000;
 
 type WithoutKind<S> = S extends OperationEvent ? Omit<S, 'kind'> : never;
-type Told = WithoutKind<OperationEvent>;
+type TraceEvent = WithoutKind<OperationEvent>;

@@ -3,69 +3,78 @@ import type { FullKey } from '@circlet/shared/ring/key.ts';
 import { positionOf, vnodeOf } from '@circlet/shared/ring/position.ts';
 import type { Failure, Quorum } from '../client.ts';
 import type { OperationEnv, OutgoingRequest, Reply, RequestFailure } from './operation.ts';
-import type { WhyNot } from '../cluster/node-view.ts';
+import type { SkipReason } from '../cluster/node-view.ts';
 
-/** A question to a storage pod, and what has become of it. The books are kept for every request: nobody knows which will fail. */
-export interface Asked {
+/**
+ * A request to a storage node, and its result. Every request is recorded, because any operation may fail and
+ * need a report.
+ */
+export interface SentRequest {
   readonly id: number;
   readonly node: string;
-  readonly question: OutgoingRequest;
+  readonly request: OutgoingRequest;
   readonly deadlineMs: number;
   readonly sentMs: number;
-  /** Both undefined until it is answered, refused, or known to have reached nobody. */
-  heardMs: number | undefined;
+  /** Both are undefined until the request is replied to, refused or found undeliverable. */
+  repliedMs: number | undefined;
   outcome: Reply | RequestFailure | undefined;
 }
 
-/** How a read or a write came about, for people: no key and no value is in it. Times are milliseconds since it began. */
+/**
+ * A diagnostic record of one read or write. It contains no key and no value. Times are milliseconds since the
+ * operation began.
+ */
 export interface OperationReport {
-  readonly does: Subject['does'];
+  readonly does: OperationSubject['does'];
   readonly epoch: number;
   readonly vnode: number;
   readonly replicas: number;
   readonly quorum: Quorum;
-  /** Who could be asked, in the order of preference: all who keep the key, then those who stand in. */
+  /** The candidate nodes in preference order: the write replicas, then the fallbacks. */
   readonly nodes: readonly Candidate[];
-  readonly calls: readonly Call[];
-  /** Of a read: owners that are sent what they lack. Others may turn out to be behind when they answer. */
+  readonly calls: readonly ReplicaCall[];
+  /** For a read: the owners that get read repair. Later replies may reveal more. */
   readonly repairs: readonly string[];
 }
 
 export interface Candidate {
   readonly node: string;
   readonly role: NodeRole;
-  readonly skipped: WhyNot | undefined;
+  readonly skipped: SkipReason | undefined;
 }
 
-/** `second`: takes a slot over, and gets its writes meanwhile. */
+/**
+ * `second` is the public name of a transition replica, which receives a slot's writes while it takes the slot
+ * over.
+ */
 export type NodeRole = 'owner' | 'second' | 'fallback';
 
-export interface Call {
+export interface ReplicaCall {
   readonly node: string;
   readonly role: NodeRole;
   readonly asked: 'lead' | 'merge' | 'digest' | 'state';
-  /** The write is kept for an owner that could not take it. */
+  /** The node stores the write as a hint for an unavailable owner. */
   readonly isHint: boolean;
   readonly afterMs: number;
-  /** Undefined: no answer yet, or none at all. */
+  /** Undefined while there is no reply. */
   readonly tookMs: number | undefined;
   readonly outcome: string | undefined;
-  /** Of what the node has: equal for equal histories. */
+  /** A prefix of the node's state digest, equal for equal states. */
   readonly digest: string | undefined;
 }
 
-/** What an operation is about. */
-export interface Subject {
+/** What an operation does, to which key, and with which quorum. */
+export interface OperationSubject {
   readonly does: 'read' | 'write';
   readonly key: FullKey;
   readonly quorum: Quorum;
 }
 
-export function accountOf(
+export function buildReport(
   env: OperationEnv,
-  { does, key, quorum }: Subject,
+  { does, key, quorum }: OperationSubject,
   beganMs: number,
-  asked: readonly Asked[],
+  asked: readonly SentRequest[],
   repairs: readonly string[],
 ): OperationReport {
   const vnode = vnodeOf(positionOf(key), env.ring.vnodes);
@@ -85,7 +94,7 @@ export function accountOf(
     nodes: [...new Set(candidates)].map((node) => ({
       node,
       role: roleOf(node),
-      skipped: env.node(node).whyNot(env.nowMs, isWrite),
+      skipped: env.node(node).skipReason(env.nowMs, isWrite),
     })),
     calls: asked.flatMap((each) => callOf(each, roleOf(each.node), beganMs) ?? []),
     repairs,
@@ -93,26 +102,26 @@ export function accountOf(
 }
 
 function callOf(
-  { node, question, sentMs, heardMs, outcome }: Asked,
+  { node, request, sentMs, repliedMs, outcome }: SentRequest,
   role: NodeRole,
   beganMs: number,
-): Call | undefined {
-  if (question.kind === 'list') return undefined;
-  const isRead = question.kind === 'read';
+): ReplicaCall | undefined {
+  if (request.kind === 'list') return undefined;
+  const isRead = request.kind === 'read';
   return {
     node,
     role,
-    asked: isRead ? question.want : question.kind,
-    isHint: !isRead && question.hintSlots !== 0,
+    asked: isRead ? request.want : request.kind,
+    isHint: !isRead && request.hintSlots !== 0,
     afterMs: sentMs - beganMs,
-    tookMs: heardMs === undefined ? undefined : heardMs - sentMs,
-    outcome: outcome === undefined ? undefined : inWord(outcome),
+    tookMs: repliedMs === undefined ? undefined : repliedMs - sentMs,
+    outcome: outcome === undefined ? undefined : outcomeName(outcome),
     digest: digestIn(outcome),
   };
 }
 
-/** What was answered, in a word. */
-export function inWord(outcome: Reply | RequestFailure): string {
+/** Summarises a reply or a failure in one word. */
+export function outcomeName(outcome: Reply | RequestFailure): string {
   if (typeof outcome === 'string') return outcome;
   switch (outcome.kind) {
     case 'leadReply':
@@ -128,37 +137,40 @@ export function inWord(outcome: Reply | RequestFailure): string {
   }
 }
 
-/** Enough of it to see who differs. */
+/** Returns a prefix of the digest, long enough to show which replicas differ. */
 function digestIn(outcome: Reply | RequestFailure | undefined): string | undefined {
   if (typeof outcome !== 'object' || outcome.kind !== 'readReply' || outcome.content === 'absent')
     return undefined;
   return toHex(Uint8Array.from(outcome.digest.slice(0, 4), (byte) => byte.charCodeAt(0)));
 }
 
-/** `gaveWay`: a default R was not met, and what there was is shown. `oversize`: the read begins again when there is room for its row. */
-export type Settled = 'met' | 'gaveWay' | 'oversize' | Failure['code'];
+/**
+ * `degraded`: the read returned a value although a default R was not met. `oversize`: the read restarts once
+ * memory for its row is reserved.
+ */
+export type ResultCode = 'met' | 'gaveWay' | 'oversize' | Failure['code'];
 
-/** What is told of a request while it is under way, for whoever traces it. */
+/** A trace event of an operation in progress. */
 export type OperationEvent =
   | {
       readonly kind: 'step';
-      readonly step: 'begun';
+      readonly type: 'begun';
       readonly operation: number;
-      readonly account: OperationReport;
+      readonly report: OperationReport;
     }
   | {
       readonly kind: 'step';
-      readonly step: 'asked' | 'heard';
+      readonly type: 'asked' | 'heard';
       readonly operation: number;
-      readonly asked: Asked;
+      readonly sent: SentRequest;
     }
-  /** Its client can be answered; why not with what it wanted, if so. `over`: nothing more comes of it. */
+  /** `settled`: the client can be answered, with this result. `over`: the operation has ended. */
   | {
       readonly kind: 'step';
-      readonly step: 'settled';
+      readonly type: 'settled';
       readonly operation: number;
-      readonly as: Settled;
+      readonly result: ResultCode;
     }
-  | { readonly kind: 'step'; readonly step: 'over'; readonly operation: number }
-  /** Another topology has come, and it began anew. */
-  | { readonly kind: 'step'; readonly step: 'restarted'; readonly operation: number; readonly epoch: number };
+  | { readonly kind: 'step'; readonly type: 'over'; readonly operation: number }
+  /** The operation restarted under a new topology. */
+  | { readonly kind: 'step'; readonly type: 'restarted'; readonly operation: number; readonly epoch: number };

@@ -15,7 +15,7 @@ import {
 } from '@circlet/shared/causality/key-state.ts';
 import { assemble } from '@circlet/shared/causality/parts.ts';
 import type { MessageOf } from '@circlet/shared/protocol/message.ts';
-import type { NewWrite, Reading } from '../client.ts';
+import type { NewWrite, ReadResult } from '../client.ts';
 
 /**
  * Accumulates the leads' replies to one write: its dots, and the state that the other replicas must merge.
@@ -30,7 +30,7 @@ export class MintedWrite {
   /** No other lead can have minted a dot for the write. */
   isSingleAttempt = false;
   private readonly write: NewWrite;
-  private readonly found: Reading | undefined;
+  private readonly found: ReadResult | undefined;
   private dots: readonly Dot[];
   /**
    * The highest epoch reported with any of the state. It becomes the epoch of the context returned to the
@@ -38,7 +38,7 @@ export class MintedWrite {
    */
   private shownIn: number;
 
-  constructor(write: NewWrite, sent: Context, found: Reading | undefined) {
+  constructor(write: NewWrite, sent: Context, found: ReadResult | undefined) {
     this.write = write;
     this.context = sent;
     this.found = found;

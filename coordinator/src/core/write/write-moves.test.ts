@@ -10,12 +10,12 @@ import {
   OWNERS,
   QUORUM,
   ScriptedEnv,
-  SECONDS,
+  TRANSITION_REPLICAS,
   sibling,
   stateWith,
   TOPOLOGY,
 } from '../../../testing/scripted-env.ts';
-import { begin, contexts, failure, merges, type Writing } from '../../../testing/scripted-write.ts';
+import { begin, contexts, failure, merges, type ScriptedWrite } from '../../../testing/scripted-write.ts';
 
 type Seconds = ScriptedEnv['transitionReplicas'];
 
@@ -30,12 +30,12 @@ function deskWith(seconds: Seconds, up?: readonly string[]): ScriptedEnv {
   return env;
 }
 
-const owed = (writing: Writing) => merges(writing).map(({ node, hintSlots }) => [node, hintSlots]);
+const owed = (writing: ScriptedWrite) => merges(writing).map(({ node, hintSlots }) => [node, hintSlots]);
 
 describe('a write while a slot moves', () => {
   it('goes to its second node too, as a copy of its own', () => {
     const writing = begin({}, deskWith(['g', 'f', undefined]));
-    writing.env.led(writing.operation, 'a');
+    writing.env.replyToLead(writing.operation, 'a');
     expect(owed(writing)).toEqual([
       ['b', 0],
       ['c', 0],
@@ -51,45 +51,45 @@ describe('a write while a slot moves', () => {
   ])('counts it once, when %s has it and %s too', (first, then) => {
     const writing = begin({}, deskWith(B_TO_F));
     const { env, operation } = writing;
-    env.led(operation, 'a');
-    env.merged(operation, first);
+    env.replyToLead(operation, 'a');
+    env.replyToMerges(operation, first);
     expect(writing.results).toEqual([]);
-    env.merged(operation, then);
+    env.replyToMerges(operation, then);
     expect(contexts(writing)).toHaveLength(1);
     // Its owner and its second are one copy of three.
     const all = begin({ w: 3 }, deskWith(B_TO_F));
-    all.env.led(all.operation, 'a');
-    for (const node of ['b', 'f']) all.env.merged(all.operation, node);
+    all.env.replyToLead(all.operation, 'a');
+    for (const node of ['b', 'f']) all.env.replyToMerges(all.operation, node);
     expect(all.results).toEqual([]);
   });
 
   // @rule 10
   it('does not count a lead whose second has not got it', () => {
     const writing = begin({ w: 1 }, deskWith(['f', undefined, undefined]));
-    writing.env.led(writing.operation, 'a');
+    writing.env.replyToLead(writing.operation, 'a');
     expect(writing.results).toEqual([]);
-    writing.env.merged(writing.operation, 'f');
+    writing.env.replyToMerges(writing.operation, 'f');
     expect(contexts(writing)).toHaveLength(1);
   });
 
   it('waits for the second that is late, and counts it when it comes', () => {
     const writing = begin({ w: 3, sloppy: false }, deskWith(B_TO_F));
     const { env, operation } = writing;
-    env.led(operation, 'a');
-    for (const node of ['b', 'c']) env.merged(operation, node);
-    env.pass(operation, 1_600);
-    expect(env.questions(4)).toEqual(['d merge']);
-    env.merged(operation, 'f');
+    env.replyToLead(operation, 'a');
+    for (const node of ['b', 'c']) env.replyToMerges(operation, node);
+    env.advance(operation, 1_600);
+    expect(env.requests(4)).toEqual(['d merge']);
+    env.replyToMerges(operation, 'f');
     expect(contexts(writing)).toHaveLength(1);
   });
 
   it('asks for both nodes of an owner that must have it', () => {
     const writing = begin({ w: 1, pw: 2 }, deskWith(B_TO_F));
     const { env, operation } = writing;
-    env.led(operation, 'a');
-    env.merged(operation, 'b');
+    env.replyToLead(operation, 'a');
+    env.replyToMerges(operation, 'b');
     expect(writing.results).toEqual([]);
-    env.merged(operation, 'f');
+    env.replyToMerges(operation, 'f');
     expect(contexts(writing)).toHaveLength(1);
   });
 });
@@ -101,11 +101,11 @@ describe('a node of a slot that moves and cannot be reached', () => {
   ])('has a fallback like any other: %s', (_, up) => {
     const writing = begin({ w: 3 }, deskWith(B_TO_F, up));
     const { env, operation } = writing;
-    env.led(operation, 'a');
+    env.replyToLead(operation, 'a');
     expect(owed(writing)).toContainEqual(['d', 0b010]);
-    for (const node of ['b', 'c', 'f']) if (up.includes(node)) env.merged(operation, node);
+    for (const node of ['b', 'c', 'f']) if (up.includes(node)) env.replyToMerges(operation, node);
     expect(writing.results).toEqual([]);
-    env.merged(operation, 'd');
+    env.replyToMerges(operation, 'd');
     expect(contexts(writing)).toHaveLength(1);
   });
 
@@ -124,7 +124,7 @@ describe('a node of a slot that moves and cannot be reached', () => {
     for (const [quorum, expected] of cases) {
       const writing = begin(quorum, deskWith(B_TO_F, up));
       expect(failure(writing)).toMatchObject([{ ...expected, outcome: 'none' }]);
-      expect(writing.env.asked).toEqual([]);
+      expect(writing.env.sent).toEqual([]);
     }
   });
 
@@ -132,15 +132,15 @@ describe('a node of a slot that moves and cannot be reached', () => {
     const refused = (quorum: Partial<Quorum>) => {
       const writing = begin({ w: 3, ...quorum }, deskWith(B_TO_F));
       const { env, operation } = writing;
-      env.led(operation, 'a');
-      for (const node of ['b', 'c']) env.merged(operation, node);
+      env.replyToLead(operation, 'a');
+      for (const node of ['b', 'c']) env.replyToMerges(operation, node);
       env.refuse(operation, 'f', 'merge', 'busy');
       expect(owed(writing).at(-1)).toEqual(['d', 0b010]);
       return writing;
     };
     const any = refused({});
     expect(any.results).toEqual([]);
-    any.env.merged(any.operation, 'd');
+    any.env.replyToMerges(any.operation, 'd');
     expect(contexts(any)).toHaveLength(1);
     const owners = { need: 3, got: 2, from: 'owners', outcome: 'unknown' };
     expect(failure(refused({ pw: 3 }))).toMatchObject([owners]);
@@ -150,15 +150,15 @@ describe('a node of a slot that moves and cannot be reached', () => {
   it('has one of its own when the other cannot be reached either', () => {
     const writing = begin({ w: 3 }, deskWith(B_TO_F, ['a', 'c', 'd', 'e']));
     const { env, operation } = writing;
-    env.led(operation, 'a');
+    env.replyToLead(operation, 'a');
     expect(owed(writing)).toEqual([
       ['d', 0b010],
       ['c', 0],
       ['e', 0b010],
     ]);
-    for (const node of ['c', 'd']) env.merged(operation, node);
+    for (const node of ['c', 'd']) env.replyToMerges(operation, node);
     expect(writing.results).toEqual([]);
-    env.merged(operation, 'e');
+    env.replyToMerges(operation, 'e');
     expect(contexts(writing)).toHaveLength(1);
   });
 
@@ -167,10 +167,10 @@ describe('a node of a slot that moves and cannot be reached', () => {
     expect(failure(early)).toMatchObject([{ need: 3, got: 2, outcome: 'none' }]);
     const late = begin({ w: 3 }, deskWith(B_TO_F, ['a', 'b', 'c', 'd', 'f']));
     const { env, operation } = late;
-    env.led(operation, 'a');
-    for (const node of ['b', 'c']) env.merged(operation, node);
+    env.replyToLead(operation, 'a');
+    for (const node of ['b', 'c']) env.replyToMerges(operation, node);
     env.refuse(operation, 'f', 'merge', 'not_ready');
-    expect(env.questions(4)).toEqual(['d merge']);
+    expect(env.requests(4)).toEqual(['d merge']);
     env.refuse(operation, 'd', 'merge', 'busy');
     expect(failure(late)).toMatchObject([{ need: 3, got: 2, outcome: 'unknown' }]);
   });
@@ -180,39 +180,39 @@ describe('a slot that is being added', () => {
   it('gets its copy, and neither counts nor keeps anybody waiting', () => {
     const writing = begin({ w: 3 }, deskWith(FOURTH));
     const { env, operation } = writing;
-    env.led(operation, 'a');
+    env.replyToLead(operation, 'a');
     expect(owed(writing)).toContainEqual(['f', 0]);
-    for (const node of ['f', 'b']) env.merged(operation, node);
+    for (const node of ['f', 'b']) env.replyToMerges(operation, node);
     expect(writing.results).toEqual([]);
-    env.merged(operation, 'c');
+    env.replyToMerges(operation, 'c');
     expect(contexts(writing)).toHaveLength(1);
     const without = begin({ w: 3 }, deskWith(FOURTH));
-    without.env.led(without.operation, 'a');
-    for (const node of ['b', 'c']) without.env.merged(without.operation, node);
+    without.env.replyToLead(without.operation, 'a');
+    for (const node of ['b', 'c']) without.env.replyToMerges(without.operation, node);
     expect(contexts(without)).toHaveLength(1);
     expect(without.env.finishedAtMs).toBe(0);
   });
 
   it('has nobody to stand in for it', () => {
     const away = begin({}, deskWith(FOURTH, ['a', 'b', 'c', 'd', 'e']));
-    away.env.led(away.operation, 'a');
+    away.env.replyToLead(away.operation, 'a');
     const refused = begin({}, deskWith(FOURTH));
-    refused.env.led(refused.operation, 'a');
+    refused.env.replyToLead(refused.operation, 'a');
     refused.env.refuse(refused.operation, 'f', 'merge', 'busy');
     const silent = begin({ w: 3 }, deskWith(FOURTH));
-    silent.env.led(silent.operation, 'a');
-    silent.env.merged(silent.operation, 'b');
+    silent.env.replyToLead(silent.operation, 'a');
+    silent.env.replyToMerges(silent.operation, 'b');
     silent.operation.onNodeGone(silent.env, 'f');
     for (const { env } of [away, refused, silent])
-      for (const node of FALLBACKS) expect(env.asked.map((each) => each.node)).not.toContain(node);
+      for (const node of FALLBACKS) expect(env.sent.map((each) => each.node)).not.toContain(node);
   });
 
   it('is not waited for when it is silent and W cannot be met', () => {
     const writing = begin({ w: 3, sloppy: false }, deskWith(FOURTH));
     const { env, operation } = writing;
-    env.led(operation, 'a');
+    env.replyToLead(operation, 'a');
     operation.onNodeGone(env, 'f');
-    env.merged(operation, 'b');
+    env.replyToMerges(operation, 'b');
     env.refuse(operation, 'c', 'merge', 'not_ready');
     expect(failure(writing)).toMatchObject([{ need: 3, got: 2, from: 'owners', outcome: 'unknown' }]);
   });
@@ -225,11 +225,11 @@ describe('the second node of a slot', () => {
       for (const node of OWNERS) fast.node(node).writes.add(40);
       fast.node('f').writes.add(1);
     }
-    expect(begin({}, fast).env.questions()).toEqual(['a lead']);
+    expect(begin({}, fast).env.requests()).toEqual(['a lead']);
     const alone = begin({ w: 1 }, deskWith(['f', 'g', undefined], ['f', 'g', 'd', 'e']));
-    expect(alone.env.questions()).toEqual(['d lead']);
+    expect(alone.env.requests()).toEqual(['d lead']);
     const none = begin({ w: 1 }, deskWith(['f', undefined, undefined], ['f']));
-    expect(none.env.questions()).toEqual([]);
+    expect(none.env.requests()).toEqual([]);
     expect(failure(none)).toMatchObject([{ code: 'quorum_unavailable', outcome: 'none' }]);
   });
 
@@ -237,11 +237,11 @@ describe('the second node of a slot', () => {
     const sloppy = begin({ w: 1 }, deskWith(['f', undefined, undefined]));
     for (const node of [...OWNERS, ...FALLBACKS])
       sloppy.env.refuse(sloppy.operation, node, 'lead', 'not_ready');
-    expect(sloppy.env.questions()).toEqual(['a lead', 'b lead', 'c lead', 'd lead', 'e lead']);
+    expect(sloppy.env.requests()).toEqual(['a lead', 'b lead', 'c lead', 'd lead', 'e lead']);
     expect(failure(sloppy)).toMatchObject([{ code: 'quorum_unavailable', outcome: 'none' }]);
     const strict = begin({ w: 1, sloppy: false }, deskWith(['f', undefined, undefined]));
     for (const node of OWNERS) strict.env.refuse(strict.operation, node, 'lead', 'not_ready');
-    expect(strict.env.questions()).toEqual(['a lead', 'b lead', 'c lead']);
+    expect(strict.env.requests()).toEqual(['a lead', 'b lead', 'c lead']);
     expect(failure(strict)).toMatchObject([{ code: 'quorum_unavailable', outcome: 'none' }]);
   });
 });
@@ -250,32 +250,32 @@ describe('a write under which a move begins', () => {
   it('is sent to everybody again, the second nodes among them, and counts by the new rule', () => {
     const writing = begin({ w: 3 });
     const { env, operation } = writing;
-    env.led(operation, 'a');
-    env.merged(operation, 'b');
+    env.replyToLead(operation, 'a');
+    env.replyToMerges(operation, 'b');
     env.transitionReplicas = B_TO_F;
     operation.restart(env);
-    expect(env.questions(3)).toEqual(['a merge', 'b merge', 'c merge', 'f merge']);
-    for (const node of OWNERS) env.merged(operation, node);
+    expect(env.requests(3)).toEqual(['a merge', 'b merge', 'c merge', 'f merge']);
+    for (const node of OWNERS) env.replyToMerges(operation, node);
     expect(writing.results).toEqual([]);
-    env.merged(operation, 'f');
+    env.replyToMerges(operation, 'f');
     expect(contexts(writing)).toHaveLength(1);
   });
 
   it('counts by the old rule again when it ends', () => {
     const writing = begin({ w: 3 }, deskWith(B_TO_F));
     const { env, operation } = writing;
-    env.led(operation, 'a');
+    env.replyToLead(operation, 'a');
     env.transitionReplicas = [];
     operation.restart(env);
-    expect(env.questions(4)).toEqual(['a merge', 'b merge', 'c merge']);
-    for (const node of OWNERS) env.merged(operation, node);
+    expect(env.requests(4)).toEqual(['a merge', 'b merge', 'c merge']);
+    for (const node of OWNERS) env.replyToMerges(operation, node);
     expect(contexts(writing)).toHaveLength(1);
     expect(env.finishedAtMs).toBe(0);
   });
 });
 
 describe('whoever is there, answers and refuses, in any order', () => {
-  const node = fc.constantFrom(undefined, ...SECONDS);
+  const node = fc.constantFrom(undefined, ...TRANSITION_REPLICAS);
   const seconds = fc
     .array(node, { maxLength: 4 })
     .filter((its) => new Set(its.filter(Boolean)).size === its.filter(Boolean).length);
@@ -284,16 +284,16 @@ describe('whoever is there, answers and refuses, in any order', () => {
     pw: fc.nat({ max: 3 }),
     sloppy: fc.boolean(),
   });
-  const up = fc.subarray([...OWNERS, ...FALLBACKS, ...SECONDS], { minLength: 1 });
+  const up = fc.subarray([...OWNERS, ...FALLBACKS, ...TRANSITION_REPLICAS], { minLength: 1 });
   const steps = fc.array(fc.record({ pick: fc.nat(), isRefused: fc.boolean() }), { maxLength: 30 });
 
   /** Every node of the slot has it, or a fallback does in its stead: as many copies as the slot has nodes. */
   function isMet(env: ScriptedEnv, acked: ReadonlySet<string>, { w, pw, sloppy }: Quorum): boolean {
     const slots = OWNERS.map((owner, slot) => {
       const its = [owner, env.transitionReplicas[slot]].filter((name) => name !== undefined);
-      const hints = env.asked.filter(
-        ({ question }) =>
-          (question.kind === 'lead' || question.kind === 'merge') && question.hintSlots === 1 << slot,
+      const hints = env.sent.filter(
+        ({ request }) =>
+          (request.kind === 'lead' || request.kind === 'merge') && request.hintSlots === 1 << slot,
       );
       const own = its.filter((name) => acked.has(name)).length;
       const stoodIn = FALLBACKS.filter(
@@ -314,24 +314,24 @@ describe('whoever is there, answers and refuses, in any order', () => {
         const acked = new Set<string>();
         const refused = new Set<string>();
         for (let i = 0; ; i++) {
-          const open = env.asked.filter(({ node: name }) => !acked.has(name) && !refused.has(name));
+          const open = env.sent.filter(({ node: name }) => !acked.has(name) && !refused.has(name));
           // When the script is over, whoever is still asked has it.
           const { pick, isRefused } = script[i] ?? { pick: 0, isRefused: false };
           const next = open[pick % Math.max(1, open.length)];
           if (next === undefined) break;
           (isRefused ? refused : acked).add(next.node);
-          const { kind } = next.question;
+          const { kind } = next.request;
           if (isRefused) env.refuse(operation, next.node, kind, 'busy');
-          else if (kind === 'lead') env.led(operation, next.node);
-          else env.merged(operation, next.node);
+          else if (kind === 'lead') env.replyToLead(operation, next.node);
+          else env.replyToMerges(operation, next.node);
           const isWritten = results.some((result) => result.kind === 'written');
           expect(isWritten).toBe(isMet(env, acked, { ...QUORUM, ...quorum }));
         }
         expect(results).toHaveLength(1);
-        env.pass(operation, 1_000);
+        env.advance(operation, 1_000);
         expect(env.finishedAtMs).toBeDefined();
-        const leads = env.questions().filter((each) => each.endsWith('lead'));
-        for (const second of SECONDS) expect(leads).not.toContain(`${second} lead`);
+        const leads = env.requests().filter((each) => each.endsWith('lead'));
+        for (const second of TRANSITION_REPLICAS) expect(leads).not.toContain(`${second} lead`);
       }),
       { numRuns: 2_000 },
     );
@@ -348,12 +348,12 @@ describe('a write when a topology has just brought members that are not ready ye
   it('waits for them, and is done when they are', () => {
     const writing = upTo(['a', 'b', 'c']);
     const { env, operation } = writing;
-    expect([env.asked, writing.results]).toEqual([[], []]);
-    for (const node of ['f', 'g']) env.comes(node);
+    expect([env.sent, writing.results]).toEqual([[], []]);
+    for (const node of ['f', 'g']) env.bringUp(node);
     env.awaitsMembers = false;
-    env.pass(operation, 20);
-    env.led(operation, 'a');
-    for (const node of ['b', 'c', 'f', 'g']) env.merged(operation, node);
+    env.advance(operation, 20);
+    env.replyToLead(operation, 'a');
+    for (const node of ['b', 'c', 'f', 'g']) env.replyToMerges(operation, node);
     expect(contexts(writing)).toHaveLength(1);
   });
 
@@ -371,27 +371,27 @@ describe('a write when a topology has just brought members that are not ready ye
       epoch: 3,
     };
     const writing = begin({ sloppy: false }, env, {}, emptyContext, { state, context, atMs: 0 });
-    for (const node of ['f', 'g']) env.comes(node);
-    env.pass(writing.operation, 20);
-    for (const node of [...OWNERS, 'f', 'g']) env.merged(writing.operation, node);
+    for (const node of ['f', 'g']) env.bringUp(node);
+    env.advance(writing.operation, 20);
+    for (const node of [...OWNERS, 'f', 'g']) env.replyToMerges(writing.operation, node);
     expect(contexts(writing)).toMatchObject([{ epoch: 3 }]);
   });
 
   it('is refused when nobody waits for them any more, and nothing of it has been sent', () => {
     const writing = upTo(['a', 'b', 'c']);
     const { env, operation } = writing;
-    env.pass(operation, 20);
+    env.advance(operation, 20);
     expect(writing.results).toEqual([]);
     env.awaitsMembers = false;
-    env.pass(operation, 20);
+    env.advance(operation, 20);
     expect(failure(writing)).toMatchObject([{ code: 'quorum_unavailable', outcome: 'none' }]);
-    expect(env.asked).toEqual([]);
+    expect(env.sent).toEqual([]);
   });
 
   it('is refused at its deadline', () => {
     const writing = upTo(['a', 'b', 'c']);
-    writing.env.pass(writing.operation, QUORUM.timeoutMs);
+    writing.env.advance(writing.operation, QUORUM.timeoutMs);
     expect(failure(writing)).toMatchObject([{ outcome: 'none' }]);
-    expect(writing.env.asked).toEqual([]);
+    expect(writing.env.sent).toEqual([]);
   });
 });

@@ -3,10 +3,10 @@ import { numberOf, settledBelowOf, sourceOf } from '@circlet/shared/causality/wr
 import { Prng } from '@circlet/shared/prng.ts';
 import { fullKey } from '@circlet/shared/ring/key.ts';
 import { describe, expect, it } from 'vitest';
-import type { ClientAnswer } from '../client.ts';
+import type { ClientResponse } from '../client.ts';
 import { WriteNumbers } from './write-numbers.ts';
 
-const SOLE: ClientAnswer = { kind: 'written', context: emptyContext, writeId: '' };
+const SOLE: ClientResponse = { kind: 'written', context: emptyContext, writeId: '' };
 const KEY = fullKey(Buffer.from('b'), Buffer.from('k'));
 
 function numbers() {
@@ -31,8 +31,8 @@ describe('the id of a write without an Idempotency-Key', () => {
     ]);
   });
 
-  it.each<[string, ClientAnswer]>([
-    ['may have a second dot', { ...SOLE, mayHaveTwin: true }],
+  it.each<[string, ClientResponse]>([
+    ['may have a second dot', { ...SOLE, mayHaveDuplicateAttempt: true }],
     ['ended in an internal error', { kind: 'failed', failure: { code: 'internal', outcome: 'unknown' } }],
   ])('is of a new issuer after a write that %s, which is therefore never settled', (_, answer) => {
     const ids = numbers();

@@ -1,7 +1,7 @@
 import { ISSUER_BYTES, NUMBER_MAX, numberedId, type WriteId } from '@circlet/shared/causality/write-id.ts';
 import type { FullKey } from '@circlet/shared/ring/key.ts';
 import { positionOf, vnodeOf } from '@circlet/shared/ring/position.ts';
-import type { ClientAnswer } from '../client.ts';
+import type { ClientResponse } from '../client.ts';
 
 /**
  * Issues the ids of writes that have no Idempotency-Key.
@@ -34,7 +34,7 @@ export class WriteNumbers {
 export interface WriteTicket {
   readonly writeId: WriteId;
   /** Reports the write's result to the issuer. Call it exactly once. */
-  readonly complete: (answer: ClientAnswer) => void;
+  readonly complete: (answer: ClientResponse) => void;
 }
 
 class Issuer {
@@ -64,9 +64,12 @@ class Issuer {
     };
   }
 
-  private complete(number: number, answer: ClientAnswer): void {
+  private complete(number: number, answer: ClientResponse): void {
     // After an internal error the number of attempts is unknown.
-    if (answer.mayHaveTwin === true || (answer.kind === 'failed' && answer.failure.code === 'internal'))
+    if (
+      answer.mayHaveDuplicateAttempt === true ||
+      (answer.kind === 'failed' && answer.failure.code === 'internal')
+    )
       this.hasDuplicateAttempt = true;
     else if (number > this.watermark) this.completedAhead.add(number);
     else for (this.watermark++; this.completedAhead.delete(this.watermark); ) this.watermark++;

@@ -21,17 +21,17 @@ describe('a write', () => {
   it('is led by the first owner, copied to the others, and answered when W have it', () => {
     const writing = begin();
     const { env, operation } = writing;
-    expect(env.questions()).toEqual(['a lead']);
-    env.led(operation, 'a');
-    expect(env.questions()).toEqual(['a lead', 'b merge', 'c merge']);
+    expect(env.requests()).toEqual(['a lead']);
+    env.replyToLead(operation, 'a');
+    expect(env.requests()).toEqual(['a lead', 'b merge', 'c merge']);
     expect(writing.results).toEqual([]);
-    env.merged(operation, 'b');
+    env.replyToMerges(operation, 'b');
     expect(contexts(writing)).toEqual([
       { ...GIVEN, history: historyOf([dotOf('a')]), writes: [{ writeId: idOf('X'), singleAttempt: true }] },
     ]);
     // The last copy is still worth waiting for.
     expect(env.finishedAtMs).toBeUndefined();
-    env.merged(operation, 'c');
+    env.replyToMerges(operation, 'c');
     expect(env.finishedAtMs).toBe(0);
   });
 
@@ -44,7 +44,7 @@ describe('a write', () => {
       ],
     };
     const writing = begin({}, new ScriptedEnv(), {}, context);
-    writing.env.led(writing.operation, 'a');
+    writing.env.replyToLead(writing.operation, 'a');
     for (const { hintSlots, clearsSuspect, singleAttempt, state } of merges(writing)) {
       expect([hintSlots, clearsSuspect]).toEqual([0, false]);
       expect(singleAttempt).toEqual([idOf('S'), idOf('X')]);
@@ -61,14 +61,14 @@ describe('a write', () => {
       env.node('b').writes.add(2);
       env.node('c').writes.add(1.5);
     }
-    expect(begin({}, env).env.questions()).toEqual(['a lead']);
+    expect(begin({}, env).env.requests()).toEqual(['a lead']);
     const hurt = new ScriptedEnv();
     for (let i = 0; i < 20; i++) {
       hurt.node('a').writes.add(40);
       hurt.node('b').writes.add(2);
       hurt.node('c').writes.add(1.5);
     }
-    expect(begin({}, hurt).env.questions()).toEqual(['b lead']);
+    expect(begin({}, hurt).env.requests()).toEqual(['b lead']);
   });
 });
 
@@ -76,8 +76,8 @@ describe('a write with owners missing', () => {
   it('has a fallback for each, which owes the slot of the one it stands in for', () => {
     const writing = begin({}, new ScriptedEnv(['b', 'd', 'e']));
     const { env, operation } = writing;
-    expect(env.questions()).toEqual(['b lead']);
-    env.led(operation, 'b');
+    expect(env.requests()).toEqual(['b lead']);
+    env.replyToLead(operation, 'b');
     expect(merges(writing).map(({ node, hintSlots }) => [node, hintSlots])).toEqual([
       ['d', 0b001],
       ['e', 0b100],
@@ -86,11 +86,11 @@ describe('a write with owners missing', () => {
 
   it('is led by a fallback when there is no owner, and only in sloppy mode', () => {
     const { env } = begin({}, new ScriptedEnv(['d', 'e']));
-    expect(env.questions()).toEqual(['d lead']);
-    const { question } = env.to('d', 'lead');
-    expect(question.kind === 'lead' && question.hintSlots).toBe(0b001);
+    expect(env.requests()).toEqual(['d lead']);
+    const { request } = env.lastRequest('d', 'lead');
+    expect(request.kind === 'lead' && request.hintSlots).toBe(0b001);
     const strict = begin({ sloppy: false, w: 1 }, new ScriptedEnv(['d', 'e']));
-    expect(strict.env.questions()).toEqual([]);
+    expect(strict.env.requests()).toEqual([]);
     expect(failure(strict)).toMatchObject([{ need: 1, got: 0, from: 'owners', outcome: 'none' }]);
     expect(strict.env.finishedAtMs).toBe(0);
   });
@@ -98,14 +98,14 @@ describe('a write with owners missing', () => {
   it('passes the slots of a fallback that fails on to the next, and then to nobody', () => {
     const writing = begin({ w: 3 }, new ScriptedEnv(['a', 'b', 'd', 'e']));
     const { env, operation } = writing;
-    env.led(operation, 'a');
+    env.replyToLead(operation, 'a');
     env.refuse(operation, 'd', 'merge', 'busy');
     expect(merges(writing).map(({ node, hintSlots }) => [node, hintSlots])).toEqual([
       ['b', 0],
       ['d', 0b100],
       ['e', 0b100],
     ]);
-    env.merged(operation, 'b');
+    env.replyToMerges(operation, 'b');
     env.refuse(operation, 'e', 'merge', 'unreachable');
     expect(failure(writing)).toMatchObject([
       { code: 'quorum_unavailable', need: 3, got: 2, outcome: 'unknown' },
@@ -115,13 +115,13 @@ describe('a write with owners missing', () => {
   it('goes on placing copies after it was answered, also as a failure', () => {
     const writing = begin({ w: 3, sloppy: false });
     const { env, operation } = writing;
-    env.led(operation, 'a');
+    env.replyToLead(operation, 'a');
     env.refuse(operation, 'c', 'merge', 'not_ready');
     expect(failure(writing)).toMatchObject([{ need: 3, got: 1, outcome: 'unknown' }]);
-    expect(env.questions(3)).toEqual(['d merge']);
-    env.merged(operation, 'd');
-    env.merged(operation, 'b');
-    env.pass(operation, 600);
+    expect(env.requests(3)).toEqual(['d merge']);
+    env.replyToMerges(operation, 'd');
+    env.replyToMerges(operation, 'b');
+    env.advance(operation, 600);
     expect(env.finishedAtMs).toBeDefined();
     expect(writing.results).toHaveLength(1);
   });
@@ -141,7 +141,7 @@ describe('a write with owners missing', () => {
     for (const [quorum, expected] of cases) {
       const writing = begin(quorum, new ScriptedEnv(['b', 'd']));
       expect(failure(writing)).toEqual([{ code: 'quorum_unavailable', outcome: 'none', ...expected }]);
-      expect(writing.env.asked).toEqual([]);
+      expect(writing.env.sent).toEqual([]);
     }
   });
 });
@@ -152,10 +152,10 @@ describe('a lead that refuses', () => {
     const writing = begin();
     const { env, operation } = writing;
     env.refuse(operation, 'a', 'lead', 'expired');
-    expect(env.questions()).toEqual(['a lead', 'b lead']);
-    env.led(operation, 'b');
-    expect(env.questions(2)).toEqual(['c merge', 'd merge']);
-    env.merged(operation, 'c');
+    expect(env.requests()).toEqual(['a lead', 'b lead']);
+    env.replyToLead(operation, 'b');
+    expect(env.requests(2)).toEqual(['c merge', 'd merge']);
+    env.replyToMerges(operation, 'c');
     // Two were asked, so there may be a twin.
     expect(contexts(writing)).toMatchObject([{ writes: [{ singleAttempt: false }] }]);
   });
@@ -180,7 +180,7 @@ describe('a lead that refuses', () => {
       const writing = begin();
       writing.env.refuse(writing.operation, 'a', 'lead', code);
       expect(failure(writing)).toEqual([{ code }]);
-      expect(writing.env.questions()).toEqual(['a lead']);
+      expect(writing.env.requests()).toEqual(['a lead']);
     }
   });
 
@@ -188,8 +188,8 @@ describe('a lead that refuses', () => {
   it('but not when an attempt before was silent: that one may have been done', () => {
     const writing = begin();
     const { env, operation } = writing;
-    env.pass(operation, 1_100);
-    expect(env.questions()).toEqual(['a lead', 'b lead']);
+    env.advance(operation, 1_100);
+    expect(env.requests()).toEqual(['a lead', 'b lead']);
     env.refuse(operation, 'b', 'lead', 'too_many_siblings');
     expect(failure(writing)).toMatchObject([{ code: 'quorum_unavailable', outcome: 'unknown' }]);
   });
@@ -208,7 +208,7 @@ describe('a lead that refuses', () => {
     const { env, operation } = writing;
     env.refuse(operation, 'a', 'lead', 'internal');
     env.refuse(operation, 'b', 'lead', 'internal');
-    expect(env.questions()).toEqual(['a lead', 'b lead']);
+    expect(env.requests()).toEqual(['a lead', 'b lead']);
     expect(failure(writing)).toEqual([{ code: 'internal', outcome: 'unknown' }]);
   });
 
@@ -216,17 +216,17 @@ describe('a lead that refuses', () => {
   it('in a later life than it was asked in may have done it before', () => {
     const writing = begin({ sloppy: false, w: 1 }, new ScriptedEnv(['a']));
     const { env, operation } = writing;
-    operation.markPossiblyDone(env.to('a', 'lead').id);
+    operation.markPossiblyDone(env.lastRequest('a', 'lead').id);
     env.refuse(operation, 'a', 'lead', 'not_ready');
     expect(failure(writing)).toMatchObject([{ outcome: 'unknown' }]);
     // Nor does a later life that is only busy undo what the one before may have committed.
     const busy = begin({ sloppy: false, w: 1 }, new ScriptedEnv(['a']));
-    busy.operation.markPossiblyDone(busy.env.to('a', 'lead').id);
+    busy.operation.markPossiblyDone(busy.env.lastRequest('a', 'lead').id);
     busy.env.refuse(busy.operation, 'a', 'lead', 'busy');
     expect(failure(busy)).toMatchObject([{ code: 'quorum_unavailable', outcome: 'unknown' }]);
     const minted = begin({ w: 1 });
-    minted.operation.markPossiblyDone(minted.env.to('a', 'lead').id);
-    minted.env.led(minted.operation, 'a');
+    minted.operation.markPossiblyDone(minted.env.lastRequest('a', 'lead').id);
+    minted.env.replyToLead(minted.operation, 'a');
     expect(contexts(minted)).toMatchObject([{ writes: [{ singleAttempt: false }] }]);
   });
 });
@@ -236,9 +236,9 @@ describe('every attempt at a write', () => {
   it('says the same of it, for all of that was fixed before the first (rule 1)', () => {
     const { env, operation } = begin({}, new ScriptedEnv(), { writtenAtMs: 1_234 });
     env.refuse(operation, 'a', 'lead', 'busy');
-    env.pass(operation, 1_100);
-    expect(env.questions()).toEqual(['a lead', 'b lead', 'c lead']);
-    const [first, ...others] = env.asked.map(({ question }) => question);
+    env.advance(operation, 1_100);
+    expect(env.requests()).toEqual(['a lead', 'b lead', 'c lead']);
+    const [first, ...others] = env.sent.map(({ request }) => request);
     expect(others).toEqual([first, first]);
   });
 });
@@ -254,17 +254,17 @@ describe('a lead that is silent', () => {
       const env = new ScriptedEnv();
       for (const node of ['a', 'b', 'c']) for (let i = 0; i < 20; i++) env.node(node).writes.add(worstMs);
       const { operation } = begin({}, env);
-      env.pass(operation, expectedMs - 1);
-      expect(env.asked).toHaveLength(1);
-      env.pass(operation, 501);
-      expect(env.questions()).toEqual(['a lead', 'b lead']);
+      env.advance(operation, expectedMs - 1);
+      expect(env.sent).toHaveLength(1);
+      env.advance(operation, 501);
+      expect(env.requests()).toEqual(['a lead', 'b lead']);
     }
   });
 
   it('is followed by one other, and then nobody: the write itself may be what breaks them', () => {
     const writing = begin();
-    writing.env.pass(writing.operation, 4_000);
-    expect(writing.env.questions()).toEqual(['a lead', 'b lead']);
+    writing.env.advance(writing.operation, 4_000);
+    expect(writing.env.requests()).toEqual(['a lead', 'b lead']);
     expect(failure(writing)).toEqual([{ code: 'timeout', need: 2, got: 0, from: 'any', outcome: 'unknown' }]);
     expect(writing.env.finishedAtMs).toBe(4_000);
   });
@@ -273,11 +273,11 @@ describe('a lead that is silent', () => {
   it('may still answer: both dots are in the context, and each node counts once', () => {
     const writing = begin({ w: 3, sloppy: false });
     const { env, operation } = writing;
-    env.pass(operation, 1_100);
-    env.led(operation, 'b');
-    env.merged(operation, 'c');
+    env.advance(operation, 1_100);
+    env.replyToLead(operation, 'b');
+    env.replyToMerges(operation, 'c');
     expect(writing.results).toEqual([]);
-    env.led(operation, 'a');
+    env.replyToLead(operation, 'a');
     expect(contexts(writing)).toMatchObject([
       { history: historyOf([dotOf('a'), dotOf('b')]), writes: [{ singleAttempt: false }] },
     ]);
@@ -285,29 +285,29 @@ describe('a lead that is silent', () => {
 
   it('and then refuses does not set another one off while its successor is at work', () => {
     const { env, operation } = begin();
-    env.pass(operation, 1_100);
+    env.advance(operation, 1_100);
     env.refuse(operation, 'a', 'lead', 'wrong_boot');
-    expect(env.questions()).toEqual(['a lead', 'b lead']);
+    expect(env.requests()).toEqual(['a lead', 'b lead']);
     env.refuse(operation, 'b', 'lead', 'not_ready');
-    expect(env.questions()).toEqual(['a lead', 'b lead', 'c lead']);
+    expect(env.requests()).toEqual(['a lead', 'b lead', 'c lead']);
   });
 
   it('and whose successor does not want to lead any more has that one sent its copy', () => {
     const { env, operation } = begin({ w: 3, sloppy: false });
-    env.pass(operation, 1_100);
-    expect(env.questions()).toEqual(['a lead', 'b lead']);
-    env.led(operation, 'a');
-    const asked = env.questions().length;
+    env.advance(operation, 1_100);
+    expect(env.requests()).toEqual(['a lead', 'b lead']);
+    env.replyToLead(operation, 'a');
+    const asked = env.requests().length;
     env.refuse(operation, 'b', 'lead', 'too_many_siblings');
-    expect(env.questions().slice(asked)).toEqual(['b merge']);
+    expect(env.requests().slice(asked)).toEqual(['b merge']);
   });
 
   // @rule 14
   it('makes the outcome unknown for good, also when it refuses in the end (rule 14)', () => {
     const writing = begin({ sloppy: false, w: 1 }, new ScriptedEnv(['a', 'b']));
     const { env, operation } = writing;
-    env.pass(operation, 1_100);
-    expect(env.questions()).toEqual(['a lead', 'b lead']);
+    env.advance(operation, 1_100);
+    expect(env.requests()).toEqual(['a lead', 'b lead']);
     env.refuse(operation, 'a', 'lead', 'busy');
     env.refuse(operation, 'b', 'lead', 'busy');
     expect(failure(writing)).toMatchObject([{ outcome: 'unknown' }]);
@@ -317,7 +317,7 @@ describe('a lead that is silent', () => {
     const env = new ScriptedEnv();
     env.nowMs = 10;
     const { operation } = begin({}, env);
-    env.pass(operation, 1_100);
+    env.advance(operation, 1_100);
     expect(env.node('a').isUsable(env.nowMs)).toBe(false);
     expect(env.node('c').isUsable(env.nowMs)).toBe(true);
   });
@@ -325,11 +325,11 @@ describe('a lead that is silent', () => {
   it('that answers when all is over changes nothing', () => {
     const writing = begin();
     const { env, operation } = writing;
-    env.pass(operation, 4_000);
-    env.led(operation, 'a');
-    env.merged(operation, 'b');
+    env.advance(operation, 4_000);
+    env.replyToLead(operation, 'a');
+    env.replyToMerges(operation, 'b');
     expect(writing.results).toHaveLength(1);
-    expect(env.questions()).toEqual(['a lead', 'b lead']);
+    expect(env.requests()).toEqual(['a lead', 'b lead']);
   });
 });
 
@@ -337,12 +337,12 @@ describe('a lead that holds the write already', () => {
   it('tells its dots and its time, which the others get', () => {
     const writing = begin({}, new ScriptedEnv(), { keyed: true });
     const { env, operation } = writing;
-    env.led(operation, 'a', { outcome: 'held', dots: [dotOf('a'), dotOf('c', 5)], writtenAtMs: 3 });
+    env.replyToLead(operation, 'a', { outcome: 'held', dots: [dotOf('a'), dotOf('c', 5)], writtenAtMs: 3 });
     for (const { state, singleAttempt } of merges(writing)) {
       expect(state.siblings).toMatchObject([{ dots: [dotOf('a'), dotOf('c', 5)], writtenAtMs: 3 }]);
       expect(singleAttempt).toEqual([]);
     }
-    env.merged(operation, 'c');
+    env.replyToMerges(operation, 'c');
     expect(contexts(writing)).toMatchObject([{ history: historyOf([dotOf('a'), dotOf('c', 5)]) }]);
   });
 
@@ -350,9 +350,9 @@ describe('a lead that holds the write already', () => {
   it('is one copy of it: the write is answered when W have what that lead holds (rule 1)', () => {
     const writing = begin();
     const { env, operation } = writing;
-    env.led(operation, 'a', { outcome: 'held' });
+    env.replyToLead(operation, 'a', { outcome: 'held' });
     expect(writing.results).toEqual([]);
-    env.merged(operation, 'b');
+    env.replyToMerges(operation, 'b');
     // Held there before it was asked: another attempt was made, so there may be a twin.
     expect(contexts(writing)).toMatchObject([{ writes: [{ writeId: idOf('X'), singleAttempt: false }] }]);
   });
@@ -370,13 +370,15 @@ describe('a lead that holds the write already', () => {
     const parts = [stateOfOnly([sibling('Y', 'a', 2)]), { ...superseder, siblings: [sibling('Z', 'b')] }];
     const closed = { outcome: 'closed' as const, dots: [], parts: 2 };
     // A part that comes out of order is not taken; in order they make the whole.
-    env.led(operation, 'a', { ...closed, part: 1, state: encodeState(parts[1] ?? superseder) });
-    expect(env.asked).toHaveLength(1);
-    parts.forEach((part, i) => env.led(operation, 'a', { ...closed, part: i, state: encodeState(part) }));
-    expect(env.questions(1)).toEqual(['b merge', 'c merge']);
+    env.replyToLead(operation, 'a', { ...closed, part: 1, state: encodeState(parts[1] ?? superseder) });
+    expect(env.sent).toHaveLength(1);
+    parts.forEach((part, i) =>
+      env.replyToLead(operation, 'a', { ...closed, part: i, state: encodeState(part) }),
+    );
+    expect(env.requests(1)).toEqual(['b merge', 'c merge']);
     for (const { state } of merges(writing)) expect(state).toEqual(superseder);
     expect(writing.results).toEqual([]);
-    env.merged(operation, 'c');
+    env.replyToMerges(operation, 'c');
     // It names the write, and covers nothing that the client was not shown: neither what superseded it nor what died with it.
     expect(contexts(writing)).toEqual([
       {
@@ -397,7 +399,7 @@ describe('a copy in several parts', () => {
     const state = { ...stateWith(...large), supersededIds: [idOf('X')] };
     const parts = [...large.map((each) => stateOfOnly([each])), { ...state, siblings: [] }];
     parts.forEach((part, i) =>
-      env.led(operation, 'a', {
+      env.replyToLead(operation, 'a', {
         outcome: 'closed',
         dots: [],
         part: i,
@@ -405,7 +407,7 @@ describe('a copy in several parts', () => {
         state: encodeState(part),
       }),
     );
-    const sent = env.asked.filter(({ node }) => node === 'b');
+    const sent = env.sent.filter(({ node }) => node === 'b');
     expect(sent.length).toBeGreaterThan(1);
     for (const { id } of sent.slice(1)) operation.onReply(env, 'b', id, { kind: 'mergeReply', id });
     expect(writing.results).toEqual([]);
@@ -419,30 +421,30 @@ describe('a copy', () => {
   it('counts once, however often it is acknowledged', () => {
     const writing = begin({ w: 3 });
     const { env, operation } = writing;
-    env.led(operation, 'a');
-    for (let i = 0; i < 5; i++) env.merged(operation, 'b');
-    env.led(operation, 'a');
+    env.replyToLead(operation, 'a');
+    for (let i = 0; i < 5; i++) env.replyToMerges(operation, 'b');
+    env.replyToLead(operation, 'a');
     expect(writing.results).toEqual([]);
   });
 
   it('that is silent is given to a fallback, and counts if it comes after all', () => {
     const writing = begin({ w: 3, sloppy: false });
     const { env, operation } = writing;
-    env.led(operation, 'a');
-    env.merged(operation, 'b');
-    env.pass(operation, 1_600);
-    expect(env.questions(3)).toEqual(['d merge']);
+    env.replyToLead(operation, 'a');
+    env.replyToMerges(operation, 'b');
+    env.advance(operation, 1_600);
+    expect(env.requests(3)).toEqual(['d merge']);
     expect(writing.results).toEqual([]);
-    env.merged(operation, 'c');
+    env.replyToMerges(operation, 'c');
     expect(contexts(writing)).toHaveLength(1);
   });
 
   it('that is missing at the deadline makes it a timeout, of which nothing is known', () => {
     const writing = begin({ w: 3, sloppy: false });
     const { env, operation } = writing;
-    env.led(operation, 'a');
-    env.merged(operation, 'b');
-    env.pass(operation, 4_000);
+    env.replyToLead(operation, 'a');
+    env.replyToMerges(operation, 'b');
+    env.advance(operation, 4_000);
     expect(failure(writing)).toEqual([
       { code: 'timeout', need: 3, got: 2, from: 'owners', outcome: 'unknown' },
     ]);
@@ -453,9 +455,9 @@ describe('a copy', () => {
   it('that is handled past the deadline is not counted, though it came in time', () => {
     const writing = begin({ sloppy: false });
     const { env, operation } = writing;
-    env.led(operation, 'a');
+    env.replyToLead(operation, 'a');
     env.nowMs = 4_001;
-    env.merged(operation, 'b');
+    env.replyToMerges(operation, 'b');
     expect(failure(writing)).toMatchObject([{ code: 'timeout', outcome: 'unknown' }]);
   });
 });
@@ -466,36 +468,36 @@ describe('a write under which the topology changes', () => {
     const { env, operation } = writing;
     operation.restart(env);
     operation.restart(env);
-    expect(env.questions()).toEqual(['a lead', 'a lead', 'a lead']);
-    env.led(operation, 'a');
-    env.merged(operation, 'c');
+    expect(env.requests()).toEqual(['a lead', 'a lead', 'a lead']);
+    env.replyToLead(operation, 'a');
+    env.replyToMerges(operation, 'c');
     expect(contexts(writing)).toMatchObject([{ writes: [{ singleAttempt: false }] }]);
   });
 
   it('sends its state to everybody again once it has a dot', () => {
     const writing = begin({ w: 3 });
     const { env, operation } = writing;
-    env.led(operation, 'a');
-    env.merged(operation, 'b');
+    env.replyToLead(operation, 'a');
+    env.replyToMerges(operation, 'b');
     operation.restart(env);
-    expect(env.questions(3)).toEqual(['a merge', 'b merge', 'c merge']);
-    for (const node of ['a', 'b', 'c']) env.merged(operation, node);
+    expect(env.requests(3)).toEqual(['a merge', 'b merge', 'c merge']);
+    for (const node of ['a', 'b', 'c']) env.replyToMerges(operation, node);
     expect(writing.results).toHaveLength(1);
   });
 
   it('sends its state once to whoever stands in', () => {
     const writing = begin({ w: 3 });
     const { env, operation } = writing;
-    env.led(operation, 'a');
-    env.node('c').undelivered();
+    env.replyToLead(operation, 'a');
+    env.node('c').markMissing();
     operation.restart(env);
-    expect(env.questions(3).toSorted()).toEqual(['a merge', 'b merge', 'd merge']);
+    expect(env.requests(3).toSorted()).toEqual(['a merge', 'b merge', 'd merge']);
   });
 
   it('is over when it was answered before', () => {
     const writing = begin({ w: 1 });
     const { env, operation } = writing;
-    env.led(operation, 'a');
+    env.replyToLead(operation, 'a');
     operation.restart(env);
     expect(env.finishedAtMs).toBe(0);
     expect(writing.results).toHaveLength(1);

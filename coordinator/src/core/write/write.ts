@@ -11,7 +11,7 @@ import {
   newAttempt,
   addPart,
 } from './attempts.ts';
-import type { Failure, FinalRefusal, NewWrite, Outcome, Quorum, Reading } from '../client.ts';
+import type { Failure, FinalRefusal, NewWrite, Outcome, Quorum, ReadResult } from '../client.ts';
 import type { Copy } from './copies.ts';
 import {
   type OperationEnv,
@@ -23,7 +23,7 @@ import {
 import { MintedWrite } from './minted.ts';
 import { Placement, hintSlotsOf, type Target } from './placement.ts';
 import { type Shortfall, shortfall, writeVerdict } from '../request/quorum.ts';
-import { quickest } from '../cluster/snitch.ts';
+import { pickFastest } from '../cluster/snitch.ts';
 
 export type WriteOperationResult =
   | { readonly kind: 'written'; readonly context: Context }
@@ -41,7 +41,7 @@ export interface WriteOptions {
    * own dot. A lead that lacks the write would mint a second dot, and on merging the write would supersede
    * itself.
    */
-  readonly found?: Reading | undefined;
+  readonly found?: ReadResult | undefined;
   readonly deadlineMs: number;
   readonly tracedFor?: number | undefined;
   readonly done: (env: OperationEnv, result: WriteOperationResult) => void;
@@ -107,7 +107,7 @@ export class WriteOperation implements Operation {
   /**
    * Whether the write has, or may still get, a second dot. The value is final once the client is answered.
    */
-  get mayHaveTwin(): boolean {
+  get mayHaveDuplicateAttempt(): boolean {
     return this.originalLead !== undefined || (!this.minted.isSingleAttempt && this.outcome() !== 'none');
   }
 
@@ -289,7 +289,7 @@ export class WriteOperation implements Operation {
       this.attempts.some(({ node, status }) => node === name && status !== 'past');
     const open = this.placement.targets.filter(({ node, status }) => status !== 'failed' && !isTried(node));
     const owners = open.flatMap(({ node, role, isHint }) => (role === 'owner' && !isHint ? [node] : []));
-    const best = quickest(env, owners, this.placement.preferences.lead, 'writes');
+    const best = pickFastest(env, owners, this.placement.preferences.lead, 'writes');
     if (best !== undefined) return this.placement.targetOf(best);
     return this.options.quorum.sloppy ? open.find(({ isHint }) => isHint) : undefined;
   }
@@ -419,7 +419,7 @@ export class WriteOperation implements Operation {
     for (const attempt of this.attempts) {
       if (attempt.status !== 'open' || !isLost(attempt.node, attempt.sentMs)) continue;
       markNoReply(attempt, 'silent');
-      env.node(attempt.node).unanswered(attempt.sentMs, env.nowMs);
+      env.node(attempt.node).recordTimeout(attempt.sentMs, env.nowMs);
       this.failTarget(env, attempt.node);
       this.leadNext(env);
     }
@@ -427,7 +427,7 @@ export class WriteOperation implements Operation {
     for (const target of this.placement.targets.slice()) {
       if (target.status !== 'open' || this.isLeading(target.node)) continue;
       if (!isLost(target.node, target.sentMs)) continue;
-      env.node(target.node).unanswered(target.sentMs, env.nowMs);
+      env.node(target.node).recordTimeout(target.sentMs, env.nowMs);
       this.failTarget(env, target.node);
     }
   }

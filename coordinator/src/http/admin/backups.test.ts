@@ -16,9 +16,9 @@ const ACTIVE: Topology = {
 function withBackups(): AdminTest {
   const test = new AdminTest();
   test.act(ACTIVE);
-  test.cluster.status.set('node-1', { reachable: true, pulse: pulse({ backup: RUNNING }) });
-  test.cluster.status.set('node-2', { reachable: true, pulse: pulse({}) });
-  test.cluster.status.set('node-3', { reachable: false, pulse: pulse({ backup: RUNNING }) });
+  test.cluster.status.set('node-1', { reachable: true, lastReport: pulse({ backup: RUNNING }) });
+  test.cluster.status.set('node-2', { reachable: true, lastReport: pulse({}) });
+  test.cluster.status.set('node-3', { reachable: false, lastReport: pulse({ backup: RUNNING }) });
   return test;
 }
 
@@ -65,7 +65,7 @@ describe('POST /v1/backups/{node}', () => {
     const test = withBackups();
     const by = { name: 'node-9', disk: 'f'.repeat(32), zone: 'z', weight: 1 };
     test.act(beginChange(ACTIVE, { kind: 'replace', name: 'node-1', by, isDead: true }));
-    test.cluster.status.set('node-9', { reachable: true, pulse: pulse({ backup: RUNNING }) });
+    test.cluster.status.set('node-9', { reachable: true, lastReport: pulse({ backup: RUNNING }) });
     const problem = await problemOfResponse(await test.send('POST', '/v1/backups/node-9'));
     expect(problem.detail).toContain('is refilling');
   });

@@ -48,9 +48,9 @@ export class BackupRequests {
   }
 
   private stateOf(name: string): Backup {
-    const { reachable, pulse } = this.port.cluster.node(name);
+    const { reachable, lastReport } = this.port.cluster.node(name);
     // What it said last says nothing of what has become of it.
-    const backup = reachable ? pulse?.backup : undefined;
+    const backup = reachable ? lastReport?.backup : undefined;
     return {
       name,
       status: backup?.status ?? 'unknown',

@@ -27,7 +27,7 @@ const JOINING = beginChange(OWNED, { kind: 'join', members: [candidate] });
 describe('POST /v1/changes', () => {
   it('shows what would move, with a digest to commit it by', async () => {
     const test = new AdminTest();
-    test.cluster.status.set('node-1', { reachable: true, pulse: pulse({ bytes: 6_000 }) });
+    test.cluster.status.set('node-1', { reachable: true, lastReport: pulse({ bytes: 6_000 }) });
     test.answers.push(told('planned', { digest: DIGEST, document: JOINING }));
     const answer = await test.send('POST', '/v1/changes', JOIN);
     expect(answer.status).toBe(200);
@@ -50,13 +50,13 @@ describe('POST /v1/changes', () => {
       hintsFor('node-2', { keys: 3, bytes: 300 }),
       hintsFor('node-3', { keys: 1, bytes: 50 }),
     ];
-    test.cluster.status.set('node-1', { reachable: false, pulse: pulse({ hintsHeld }) });
+    test.cluster.status.set('node-1', { reachable: false, lastReport: pulse({ hintsHeld }) });
     const document = beginChange(OWNED, { kind: 'replace', name: 'node-1', by: candidate, isDead: true });
     test.answers.push(told('planned', { digest: DIGEST, document }));
     const answer = await test.send('POST', '/v1/changes', { verb: 'replace', names: ['node-1', 'node-5'] });
     expect(await answer.json()).toMatchObject({ givenUp: [{ node: 'node-1', keys: 4, bytes: 350 }] });
     // One that was dead before this coordinator began may hold anything.
-    test.cluster.status.set('node-1', { reachable: false, pulse: undefined });
+    test.cluster.status.set('node-1', { reachable: false, lastReport: undefined });
     test.answers.push(told('planned', { digest: DIGEST, document }));
     const unheard = await test.send('POST', '/v1/changes', { verb: 'replace', names: ['node-1', 'node-5'] });
     expect(await unheard.json()).toMatchObject({
@@ -190,7 +190,7 @@ describe('a replacement that takes hints along', () => {
   ])('(%s) is refused until that is said', async (keys, why) => {
     const test = new AdminTest();
     const hintsHeld = keys === undefined ? undefined : [hintsFor('node-2', { keys, bytes: 300 })];
-    test.cluster.status.set('node-1', { reachable: false, pulse: hintsHeld && pulse({ hintsHeld }) });
+    test.cluster.status.set('node-1', { reachable: false, lastReport: hintsHeld && pulse({ hintsHeld }) });
     test.answers.push(planned);
     const refused = await problemOfResponse(await commit(test, REPLACE));
     expect([refused.status, refused.code]).toEqual([409, 'change_refused']);
@@ -203,7 +203,7 @@ describe('a replacement that takes hints along', () => {
 
   it('is one without loss when it holds none, or when it was committed before', async () => {
     const test = new AdminTest();
-    test.cluster.status.set('node-1', { reachable: false, pulse: pulse({ hintsHeld: [] }) });
+    test.cluster.status.set('node-1', { reachable: false, lastReport: pulse({ hintsHeld: [] }) });
     test.answers.push(planned, told('proposed', {}));
     expect((await commit(test, REPLACE)).status).toBe(202);
     test.answers.push(
@@ -263,7 +263,7 @@ describe('GET /v1/changes', () => {
   it('names who is not there for a change also while nothing moves', async () => {
     const test = new AdminTest();
     test.act(OWNED);
-    test.cluster.status.set('node-1', { reachable: true, pulse: pulse({ ready: false }) });
+    test.cluster.status.set('node-1', { reachable: true, lastReport: pulse({ ready: false }) });
     expect(await show(test)).toMatchObject({ phase: null, waitsFor: ['node-1'] });
   });
 
@@ -278,7 +278,7 @@ describe('GET /v1/changes', () => {
     });
     test.cluster.status.set('node-5', {
       reachable: true,
-      pulse: pulse({ filling: { left: 3, of: 9, bytes: 77 } }),
+      lastReport: pulse({ filling: { left: 3, of: 9, bytes: 77 } }),
     });
     const filling = await show(test);
     expect(filling.nodes).toEqual([{ name: 'node-5', status: 'alive', left: 3, of: 9, bytes: 77 }]);
@@ -291,7 +291,7 @@ describe('GET /v1/changes', () => {
     const test = new AdminTest();
     test.act(JOINING);
     for (const name of ['node-1', 'node-5'])
-      test.cluster.status.set(name, { reachable: true, pulse: pulse({ writable: false }) });
+      test.cluster.status.set(name, { reachable: true, lastReport: pulse({ writable: false }) });
     expect((await show(test)).full).toEqual(['node-5']);
   });
 

@@ -7,7 +7,7 @@ import {
 import { assert, unreachable } from '@circlet/shared/assert.ts';
 import { latin1 } from '@circlet/shared/codec/bytes.ts';
 import { NO_NODE, type Topology, type TopologyDigest } from '@circlet/shared/ring/topology.ts';
-import type { Change, ChangeAnswer } from '../../core/admin/changes.ts';
+import type { TopologyChange, TopologyChangeResponse } from '../../core/admin/changes.ts';
 import type { Call } from '../request.ts';
 import { ringOf } from '../cluster/cluster.ts';
 import { jsonBody } from '../parse/json-body.ts';
@@ -24,7 +24,7 @@ import { transferFigures } from './transfer-stats.ts';
  */
 export const CHANGE_BYTES_MAX = 64 * 1024;
 const DIGEST_PREFIX = '/v1/changes/';
-const CANCEL: Change = { verb: 'cancel', names: [], weight: 0 };
+const CANCEL: TopologyChange = { verb: 'cancel', names: [], weight: 0 };
 
 export class ChangeRequests {
   private readonly port: AdminPort;
@@ -71,11 +71,11 @@ export class ChangeRequests {
       epoch,
       phase,
       waitsFor: this.away(members),
-      full: receivers.filter((name) => cluster.node(name).pulse?.writable === false),
+      full: receivers.filter((name) => cluster.node(name).lastReport?.writable === false),
       transfers,
       later: moveSchema?.later.flat().filter((index) => index !== NO_NODE).length ?? 0,
       nodes: receivers.map((name) => {
-        const filling = cluster.node(name).pulse?.filling;
+        const filling = cluster.node(name).lastReport?.filling;
         return {
           name,
           status: livenessOf(cluster, ring, name),
@@ -87,7 +87,8 @@ export class ChangeRequests {
     } satisfies ChangeStatus);
   }
 
-  private readonly bytesOf = (name: string): number | undefined => this.port.cluster.node(name).pulse?.bytes;
+  private readonly bytesOf = (name: string): number | undefined =>
+    this.port.cluster.node(name).lastReport?.bytes;
 
   /** Members that no change ends without. */
   private away(members: Topology['members']): string[] {
@@ -102,14 +103,14 @@ export class ChangeRequests {
     return ringOf(cluster)
       .topology.members.filter(({ name }) => members.every((of) => of.name !== name))
       .map(({ name }) => {
-        const held = cluster.node(name).pulse?.hintsHeld;
+        const held = cluster.node(name).lastReport?.hintsHeld;
         const sum = (of: 'keys' | 'bytes') => held?.reduce((all, each) => all + each[of], 0) ?? null;
         return { node: name, keys: sum('keys'), bytes: sum('bytes') };
       })
       .filter(({ keys }) => keys !== 0);
   }
 
-  private answerOf(answer: ChangeAnswer, commits: TopologyDigest | undefined): Handled {
+  private answerOf(answer: TopologyChangeResponse, commits: TopologyDigest | undefined): Handled {
     if (answer.kind === 'untold') return { problem: untold(answer.why, commits !== undefined), headers: {} };
     const { status, document, epoch, reason } = answer;
     switch (status) {
@@ -141,7 +142,9 @@ export class ChangeRequests {
   }
 }
 
-async function changeIn(call: Call): Promise<{ readonly change: Change; readonly losesData: boolean }> {
+async function changeIn(
+  call: Call,
+): Promise<{ readonly change: TopologyChange; readonly losesData: boolean }> {
   checkOrigin(call);
   const parsed = changeSchema.safeParse(await jsonBody(call, CHANGE_BYTES_MAX));
   if (parsed.success) {
@@ -188,7 +191,7 @@ function refused(reason: string): Problem {
   return { code: 'change_refused', detail: `The cluster refuses this change: ${why}.` };
 }
 
-type Untold = Extract<ChangeAnswer, { readonly kind: 'untold' }>['why'];
+type Untold = Extract<TopologyChangeResponse, { readonly kind: 'untold' }>['why'];
 
 function untold(why: Untold, isCommit: boolean): Problem {
   const none = isCommit ? { outcome: 'none' as const } : {};

@@ -1,6 +1,6 @@
 import { hintsSchema, lossSchema } from '@circlet/api/hints.ts';
 import { beforeEach, describe, expect, it } from 'vitest';
-import type { LossAnswer } from '../../core/admin/hint-discards.ts';
+import type { HintDiscardResponse } from '../../core/admin/hint-discards.ts';
 import { hintsFor } from '../../../testing/node-report.ts';
 import { AdminTest } from '../../../testing/admin-app.ts';
 import { problemOfResponse } from '../../../testing/app.ts';
@@ -21,12 +21,12 @@ describe('GET /v1/hints', () => {
       hintsFor('node-2', { keys: 5, bytes: 50 }),
       hintsFor('node-3', { oldestAgeMs: 9, setback }),
     ];
-    status.set('node-1', { reachable: true, pulse: pulse({ hintsHeld: [young, old] }) });
-    status.set('node-2', { reachable: true, pulse: pulse({}) });
-    status.set('node-3', { reachable: false, pulse: undefined });
+    status.set('node-1', { reachable: true, lastReport: pulse({ hintsHeld: [young, old] }) });
+    status.set('node-2', { reachable: true, lastReport: pulse({}) });
+    status.set('node-3', { reachable: false, lastReport: undefined });
     status.set('node-4', {
       reachable: false,
-      pulse: pulse({ hintsHeld: [hintsFor('node-3', { oldestAgeMs: 5 })] }),
+      lastReport: pulse({ hintsHeld: [hintsFor('node-3', { oldestAgeMs: 5 })] }),
     });
     const { hints, omitted, unheard } = await list();
     expect(hints).toEqual([
@@ -68,7 +68,7 @@ describe('GET /v1/hints', () => {
 
   it('is bounded, however much is held', async () => {
     const held = Array.from({ length: 1_500 }, (_, i) => hintsFor('node-2', { oldestAgeMs: i }));
-    test.cluster.status.set('node-1', { reachable: true, pulse: pulse({ hintsHeld: held }) });
+    test.cluster.status.set('node-1', { reachable: true, lastReport: pulse({ hintsHeld: held }) });
     const { hints, omitted } = await list();
     expect([hints.length, omitted, hints.at(-1)?.oldestAgeMs]).toEqual([1_000, 500, 500]);
   });
@@ -99,7 +99,7 @@ describe('POST /v1/hints/losses', () => {
     expect(test.lost).toEqual([undefined, 5, 5].map((look) => ({ ...PAIR, look })));
   });
 
-  it.each<[LossAnswer, number, string, string | undefined]>([
+  it.each<[HintDiscardResponse, number, string, string | undefined]>([
     [{ ...TOLD, status: 'outdated' }, 409, 'change_refused', 'outdated'],
     [{ ...TOLD, status: 'read_only' }, 409, 'change_refused', 'read_only'],
     [{ kind: 'untold', why: 'not_ready' }, 503, 'not_ready', undefined],

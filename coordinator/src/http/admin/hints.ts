@@ -1,8 +1,8 @@
 import { type HintList, type HintLoss, pairSchema } from '@circlet/api/hints.ts';
 import { unreachable } from '@circlet/shared/assert.ts';
 import type { Ring } from '@circlet/shared/ring/topology.ts';
-import type { Untold } from '../../core/admin/changes.ts';
-import type { LossAnswer, LossRequest } from '../../core/admin/hint-discards.ts';
+import type { NoResponse } from '../../core/admin/changes.ts';
+import type { HintDiscardResponse, HintDiscardRequest } from '../../core/admin/hint-discards.ts';
 import type { Call } from '../request.ts';
 import { CHANGE_BYTES_MAX, checkOrigin } from './changes.ts';
 import { ringOf } from '../cluster/cluster.ts';
@@ -32,7 +32,7 @@ export class HintRequests {
   list(): Reply {
     const { cluster } = this.port;
     const ring = ringOf(cluster);
-    const members = ring.topology.members.map(({ name }) => ({ name, pulse: cluster.node(name).pulse }));
+    const members = ring.topology.members.map(({ name }) => ({ name, pulse: cluster.node(name).lastReport }));
     const all = members
       .flatMap(({ name, pulse }) => {
         const holderStatus = livenessOf(cluster, ring, name);
@@ -62,7 +62,7 @@ export class HintRequests {
     return answerOf(await this.port.discardHints({ ...(await this.pairIn(call)), look }));
   }
 
-  private async pairIn(call: Call): Promise<Pick<LossRequest, 'holder' | 'target'>> {
+  private async pairIn(call: Call): Promise<Pick<HintDiscardRequest, 'holder' | 'target'>> {
     checkOrigin(call);
     const parsed = pairSchema.safeParse(await jsonBody(call, CHANGE_BYTES_MAX));
     if (!parsed.success)
@@ -86,7 +86,7 @@ function lookIn(path: string): number {
   return Number(text);
 }
 
-function answerOf(answer: LossAnswer): Handled {
+function answerOf(answer: HintDiscardResponse): Handled {
   if (answer.kind === 'untold') return { problem: untold(answer.why), headers: {} };
   const { status, look, keys, bytes, oldestAgeMs } = answer;
   switch (status) {
@@ -111,7 +111,7 @@ function refused(reason: string, detail: string): Handled {
   return { problem: { code: 'change_refused', reason, detail }, headers: {} };
 }
 
-function untold(why: Untold['why']): Problem {
+function untold(why: NoResponse['why']): Problem {
   switch (why) {
     case 'not_ready':
       return NOT_READY;

@@ -68,7 +68,7 @@ describe('GET /v1/cluster', () => {
   it('does not count a pod as up that answers and can serve nothing', async () => {
     const test = testApp();
     for (const name of ['node-1', 'node-2'])
-      test.port.cluster.status.set(name, { reachable: true, pulse: pulse({ ready: false }) });
+      test.port.cluster.status.set(name, { reachable: true, lastReport: pulse({ ready: false }) });
     expect(await ask(test, '/v1/cluster')).toMatchObject({ nodes: { up: 2, down: 2 } });
   });
 
@@ -99,9 +99,9 @@ describe('GET /v1/cluster/nodes', () => {
     const said = { keys: 9, bytes: 99, reaping: { dead: 4, waitsFor: 'hints' }, version: '9' } as const;
     status.set('node-1', {
       reachable: true,
-      pulse: pulse({ ...said, hintsHeld: held }),
+      lastReport: pulse({ ...said, hintsHeld: held }),
     });
-    status.set('node-4', { reachable: true, pulse: pulse({ hintsHeld: [hintsFor('node-2')] }) });
+    status.set('node-4', { reachable: true, lastReport: pulse({ hintsHeld: [hintsFor('node-2')] }) });
     const figures = await nodes(test);
     expect(figures['node-1']).toEqual({
       name: 'node-1',
@@ -126,7 +126,7 @@ describe('GET /v1/cluster/nodes', () => {
   it('says null of what it does not know, and the last known of a node that is gone', async () => {
     const test = testApp();
     test.port.cluster.status.set('node-2', down);
-    test.port.cluster.status.set('node-3', { reachable: false, pulse: pulse({ keys: 42 }) });
+    test.port.cluster.status.set('node-3', { reachable: false, lastReport: pulse({ keys: 42 }) });
     const figures = await nodes(test);
     expect(figures['node-2']).toMatchObject({
       status: 'down',
@@ -157,27 +157,27 @@ describe('GET /v1/cluster/nodes', () => {
     test.port.cluster.status.set('node-2', down);
     test.port.cluster.status.set('node-1', {
       reachable: true,
-      pulse: pulse({ members: [...(gossip[0] ?? [])] }),
+      lastReport: pulse({ members: [...(gossip[0] ?? [])] }),
     });
     test.port.cluster.status.set('node-3', {
       reachable: true,
-      pulse: pulse({ members: [...(gossip[1] ?? [])] }),
+      lastReport: pulse({ members: [...(gossip[1] ?? [])] }),
     });
     // What a node said that is not reached any more is not heard.
     test.port.cluster.status.set('node-4', {
       reachable: false,
-      pulse: pulse({ members: [says('node-2', 'alive', 99)] }),
+      lastReport: pulse({ members: [says('node-2', 'alive', 99)] }),
     });
     expect((await nodes(test))['node-2']?.status).toBe(status);
   });
 
   it('a node that answers and is not ready, as one on a disk that the topology does not name, is not alive', async () => {
     const test = testApp();
-    test.port.cluster.status.set('node-2', { reachable: true, pulse: pulse({ ready: false }) });
+    test.port.cluster.status.set('node-2', { reachable: true, lastReport: pulse({ ready: false }) });
     // To the others it is alive: they gossip with whoever has its name.
     test.port.cluster.status.set('node-1', {
       reachable: true,
-      pulse: pulse({ members: [says('node-2', 'alive', 9)] }),
+      lastReport: pulse({ members: [says('node-2', 'alive', 9)] }),
     });
     expect(await nodes(test)).toMatchObject({
       'node-1': { status: 'alive' },
@@ -189,7 +189,7 @@ describe('GET /v1/cluster/nodes', () => {
     const test = testApp();
     test.port.cluster.status.set('node-1', {
       reachable: true,
-      pulse: pulse({ members: [says('node-2', 'down', 9)] }),
+      lastReport: pulse({ members: [says('node-2', 'down', 9)] }),
     });
     expect((await nodes(test))['node-2']?.status).toBe('alive');
   });

@@ -38,7 +38,7 @@ describe('ready', () => {
       'no storage pod that is reached is ready itself',
       ({ port }) => {
         for (const name of NODES)
-          port.cluster.status.set(name, { reachable: true, pulse: pulse({ ready: false }) });
+          port.cluster.status.set(name, { reachable: true, lastReport: pulse({ ready: false }) });
       },
       'storage',
     ],
@@ -54,7 +54,7 @@ describe('ready', () => {
   it('needs one storage pod, not all', async () => {
     const test = testApp();
     for (const name of NODES.slice(1))
-      test.port.cluster.status.set(name, { reachable: false, pulse: undefined });
+      test.port.cluster.status.set(name, { reachable: false, lastReport: undefined });
     expect(await check(test, 'ready')).toMatchObject({ code: 200 });
   });
 });

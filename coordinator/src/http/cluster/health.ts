@@ -50,8 +50,8 @@ export class Health implements PodHealth {
   }
 
   private isUsable(name: string): boolean {
-    const { reachable, pulse } = this.view.node(name);
-    return reachable && pulse?.ready === true;
+    const { reachable, lastReport } = this.view.node(name);
+    return reachable && lastReport?.ready === true;
   }
 }
 

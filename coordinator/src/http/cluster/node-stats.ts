@@ -11,7 +11,7 @@ export function nodeFigures(view: ClusterView, ring: Ring): NodeFigures[] {
   const vnodes = members.map(() => 0);
   for (const of of owners) for (const index of of) vnodes[index] = (vnodes[index] ?? 0) + 1;
   return members.map(({ name, disk, zone, weight, state }, index) => {
-    const { reachable, pulse } = view.node(name);
+    const { reachable, lastReport } = view.node(name);
     return {
       name,
       id: disk,
@@ -19,20 +19,22 @@ export function nodeFigures(view: ClusterView, ring: Ring): NodeFigures[] {
       state,
       status: livenessOf(view, ring, name),
       // What it said before it was gone is over.
-      ready: reachable ? (pulse?.ready ?? null) : null,
-      ...(reachable && pulse?.writable === false && { diskFull: true as const }),
+      ready: reachable ? (lastReport?.ready ?? null) : null,
+      ...(reachable && lastReport?.writable === false && { diskFull: true as const }),
       weight,
       vnodes: vnodes[index] ?? 0,
-      keys: pulse?.keys ?? null,
-      bytes: pulse?.bytes ?? null,
+      keys: lastReport?.keys ?? null,
+      bytes: lastReport?.bytes ?? null,
       hints: {
-        held: pulse === undefined ? null : sum(pulse.hintsHeld.map(({ keys }) => keys)),
+        held: lastReport === undefined ? null : sum(lastReport.hintsHeld.map(({ keys }) => keys)),
         owed: owedTo(view, ring, name),
         oldestAgeMs:
-          pulse === undefined ? null : Math.max(0, ...pulse.hintsHeld.map(({ oldestAgeMs }) => oldestAgeMs)),
+          lastReport === undefined
+            ? null
+            : Math.max(0, ...lastReport.hintsHeld.map(({ oldestAgeMs }) => oldestAgeMs)),
       },
-      reaping: { rows: pulse?.reaping.dead ?? null, waitsFor: pulse?.reaping.waitsFor ?? null },
-      version: pulse?.version ?? null,
+      reaping: { rows: lastReport?.reaping.dead ?? null, waitsFor: lastReport?.reaping.waitsFor ?? null },
+      version: lastReport?.version ?? null,
     };
   });
 }
@@ -43,11 +45,11 @@ export function nodeFigures(view: ClusterView, ring: Ring): NodeFigures[] {
  */
 export function livenessOf(view: ClusterView, ring: Ring, name: string): Liveness {
   const own = view.node(name);
-  if (own.reachable) return own.pulse?.ready === true ? 'alive' : 'suspect';
+  if (own.reachable) return own.lastReport?.ready === true ? 'alive' : 'suspect';
   let verdict: HeartbeatAck['members'][number] | undefined;
   for (const { name: witness } of ring.topology.members) {
-    const { reachable, pulse } = view.node(witness);
-    const heard = reachable ? pulse?.members.find((member) => member.name === name) : undefined;
+    const { reachable, lastReport } = view.node(witness);
+    const heard = reachable ? lastReport?.members.find((member) => member.name === name) : undefined;
     if (heard !== undefined && (verdict === undefined || isNewer(heard, verdict))) verdict = heard;
   }
   return verdict === undefined || verdict.status === 'down' ? 'down' : 'suspect';
@@ -65,7 +67,7 @@ function isNewer(a: Verdict, b: Verdict): boolean {
 const SEVERITY: Record<Verdict['status'], number> = { alive: 0, suspect: 1, down: 2 };
 
 function owedTo(view: ClusterView, ring: Ring, name: string): number | null {
-  const pulses = ring.topology.members.flatMap((member) => view.node(member.name).pulse ?? []);
+  const pulses = ring.topology.members.flatMap((member) => view.node(member.name).lastReport ?? []);
   if (pulses.length === 0) return null;
   return sum(
     pulses.flatMap(({ hintsHeld }) =>

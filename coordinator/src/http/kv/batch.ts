@@ -247,9 +247,9 @@ class BatchRun {
 
   /** How it came about is for those who may ask for that, and is said once: a thousand operations fail for one reason. */
   private shown({ key }: Task, problem: Problem): Problem {
-    if (problem.accounts === undefined) return problem;
+    if (problem.reports === undefined) return problem;
     if (this.isExplained || !this.principal.may('admin', bucketOf(key)))
-      return { ...problem, accounts: undefined };
+      return { ...problem, reports: undefined };
     this.isExplained = true;
     return problem;
   }

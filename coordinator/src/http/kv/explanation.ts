@@ -1,11 +1,11 @@
 import type { ExplainedCall, ExplainedOperation, Explanation } from '@circlet/api/explanation.ts';
-import type { OperationReport, Call, Candidate } from '../../core/rpc/report.ts';
+import type { OperationReport, ReplicaCall, Candidate } from '../../core/rpc/report.ts';
 
 export const EXPLAIN_HEADER = 'Circlet-Explain';
 
-export function explanationOf(traceId: string, accounts: readonly OperationReport[]): Explanation {
-  const callsMax = Math.floor(CALLS_MAX / Math.max(3, accounts.length));
-  return { traceId, operations: accounts.map((account) => operationOf(account, callsMax)) };
+export function explanationOf(traceId: string, reports: readonly OperationReport[]): Explanation {
+  const callsMax = Math.floor(CALLS_MAX / Math.max(3, reports.length));
+  return { traceId, operations: reports.map((account) => operationOf(account, callsMax)) };
 }
 
 /** All of them fit a header of the 16 KiB that clients take at most: a request has up to five operations, and each some ten nodes. */
@@ -35,7 +35,7 @@ function operationOf(account: OperationReport, callsMax: number): ExplainedOpera
   };
 }
 
-function callOf({ node, asked, isHint, afterMs, tookMs, outcome, digest }: Call): ExplainedCall {
+function callOf({ node, asked, isHint, afterMs, tookMs, outcome, digest }: ReplicaCall): ExplainedCall {
   return {
     node,
     asked,

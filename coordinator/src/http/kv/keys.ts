@@ -10,7 +10,7 @@ import { type FullKey, fullKey, splitKey } from '@circlet/shared/ring/key.ts';
 import { positionOf, vnodeOf } from '@circlet/shared/ring/position.ts';
 import type { Buckets } from '../../service/buckets/buckets.ts';
 import type { Quorum } from '../../core/client.ts';
-import type { Name } from '../../core/list/listing.ts';
+import type { ListedKey } from '../../core/list/listing.ts';
 import { isUtf8 } from '../../node/builtins.ts';
 import { valueJson } from './batch.ts';
 import { type ByteBudget, BudgetShare } from '../../service/byte-budget.ts';
@@ -187,7 +187,7 @@ class Page {
     for (const vnode of told.missing) this.missing.add(vnode);
     this.next = told.next;
     const toRead = told.names.filter(({ isUnsure }) => isUnsure || values);
-    const read = new Map<Name, Found>();
+    const read = new Map<ListedKey, Found>();
     for (const name of told.names) {
       const isToRead = name === toRead[read.size];
       // The rest is for the next page: what could not be read in time would be missing from this one.

@@ -160,7 +160,7 @@ describe('a put', () => {
     const { state } = { state: test.port.stateOf(KEY) };
     test.port.submit = async () => ({
       kind: 'read',
-      reading: { state, context: { history: state.history, writes: [] }, atMs: 0 },
+      read: { state, context: { history: state.history, writes: [] }, atMs: 0 },
     });
     expect((await put(test, 'y', {}, `${PATH}?returnvalue=1`)).status).toBe(204);
   });

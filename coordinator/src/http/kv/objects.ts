@@ -61,7 +61,7 @@ export class Objects {
     const { quorumDefaults, reconcile } = await this.options.buckets.rulesFor(key);
     const { quorum, isExplained } = this.params(call, quorumDefaults);
     if (isExplained) demand(call, 'admin', key);
-    const accounts = isExplained ? [] : undefined;
+    const reports = isExplained ? [] : undefined;
     const conditions = readConditions(call);
     const clientContext = this.options.requests.verifyContext(key, call.header('circlet-context'));
     const bytesMax = SIBLINGS_RESPONSE_BYTES_MAX;
@@ -71,9 +71,9 @@ export class Objects {
       clientContext,
       bytesMax,
       reconcile,
-      accounts,
+      reports,
     });
-    return explained(call, accounts, this.shortcut(conditions, result) ?? this.answer(call, result));
+    return explained(call, reports, this.shortcut(conditions, result) ?? this.answer(call, result));
   }
 
   async put(call: Call): Promise<Handled> {
@@ -98,7 +98,7 @@ export class Objects {
       reconcile,
       mayOverwrite,
     });
-    return warned(metaWarning(meta), explained(call, head.accounts, this.answer(call, result)));
+    return warned(metaWarning(meta), explained(call, head.reports, this.answer(call, result)));
   }
 
   async delete(call: Call): Promise<Handled> {
@@ -115,7 +115,7 @@ export class Objects {
       body: undefined,
       ttlSeconds: undefined,
     });
-    return explained(call, head.accounts, this.answer(call, result));
+    return explained(call, head.reports, this.answer(call, result));
   }
 
   /** What the head of a write says, checked before a byte of its body is taken. */
@@ -129,7 +129,7 @@ export class Objects {
     // Whether a condition holds says what is there.
     if (returnValue || condition !== undefined) demand(call, 'read', key);
     if (isExplained) demand(call, 'admin', key);
-    const accounts = isExplained ? [] : undefined;
+    const reports = isExplained ? [] : undefined;
     const clientContext = this.options.requests.verifyContext(key, call.header('circlet-context'));
     const idempotency = checkedIdempotency(call.header('idempotency-key'), call.header('circlet-sequence'));
     if (isLastWriteWins) this.options.clock.check();
@@ -144,7 +144,7 @@ export class Objects {
       returnValue,
       bytesMax,
       reconcile,
-      accounts,
+      reports,
       principal,
     };
   }
@@ -190,9 +190,9 @@ export class Objects {
   }
 }
 
-function explained(call: Call, accounts: readonly OperationReport[] | undefined, handled: Handled): Handled {
-  if (accounts === undefined) return handled;
-  const text = JSON.stringify(explanationOf(call.traceId, accounts));
+function explained(call: Call, reports: readonly OperationReport[] | undefined, handled: Handled): Handled {
+  if (reports === undefined) return handled;
+  const text = JSON.stringify(explanationOf(call.traceId, reports));
   return { ...handled, headers: { ...handled.headers, [EXPLAIN_HEADER]: text } };
 }
 
@@ -207,9 +207,9 @@ function demand({ principal }: Call, right: Right, key: FullKey): void {
 
 /** How it came about is for those who may ask for that. */
 function seenBy({ path, principal }: Call, problem: Problem): Problem {
-  if (problem.accounts === undefined) return problem;
+  if (problem.reports === undefined) return problem;
   const isSeen = principal.may('admin', bucketOf(keyInPath(path, OBJECTS_PREFIX)));
-  return isSeen ? problem : { ...problem, accounts: undefined };
+  return isSeen ? problem : { ...problem, reports: undefined };
 }
 
 const NOT_MATCHED: Problem = {

@@ -117,7 +117,7 @@ describe('a value with a Circlet-TTL', () => {
     for (const name of NODES)
       test.port.cluster.status.set(name, {
         reachable: true,
-        pulse: pulse({}),
+        lastReport: pulse({}),
         wallClock: { offsetMs: aheadMs, errorMs: 1 },
       });
     test.clock.ms += 1_000;

@@ -2,7 +2,7 @@ import { type Context, contextOfSome } from '@circlet/shared/causality/context.t
 import { hasDot } from '@circlet/shared/causality/history.ts';
 import { knowsWrite, type Sibling } from '@circlet/shared/causality/key-state.ts';
 import type { SipKey } from '@circlet/shared/hash/siphash.ts';
-import type { NewWrite, Reading } from '../../core/client.ts';
+import type { NewWrite, ReadResult } from '../../core/client.ts';
 import { etagOf } from '../../core/request/etag.ts';
 
 /**
@@ -21,7 +21,7 @@ export function lastWritten(etagKey: SipKey, siblings: readonly Sibling[]): Sibl
  * replace, so that it wins whatever the clocks say. The TTL shrinks by as much as the timestamp moves, to no
  * less than one second.
  */
-export function laterThan({ state }: Reading, write: NewWrite, context: Context | undefined): NewWrite {
+export function laterThan({ state }: ReadResult, write: NewWrite, context: Context | undefined): NewWrite {
   const survives = ({ writeId, dots }: Sibling): boolean =>
     writeId !== write.writeId && (context === undefined || !dots.some((dot) => hasDot(context.history, dot)));
   const aheadMs = latestOf(state.siblings.filter(survives)) + 1 - write.writtenAtMs;
@@ -38,7 +38,7 @@ export function laterThan({ state }: Reading, write: NewWrite, context: Context 
  * leave nothing.
  */
 export function contextOfLosers(
-  { state, context }: Reading,
+  { state, context }: ReadResult,
   { keyed, writeId }: NewWrite,
 ): Context | undefined {
   if (!keyed) return context;

@@ -108,7 +108,7 @@ export class StoredRegistry {
  * Strips the operation reports: a client that may read bucket properties need not have the right to see them.
  */
 function refusalWithoutReports(problem: Problem): Refused {
-  return new Refused({ ...problem, accounts: undefined });
+  return new Refused({ ...problem, reports: undefined });
 }
 
 const TOO_MANY: Problem = {

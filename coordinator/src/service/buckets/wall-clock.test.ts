@@ -19,8 +19,8 @@ function coordinator(aheadMs: number) {
     const sent = { sentMs: time.ms, monoMs: 77_000 + time.ms + thereMs, wallMs: TRUE_MS + time.ms + thereMs };
     time.ms += thereMs + backMs;
     for (const node of nodes) {
-      node.heartbeatAck(pulse(sent), time.ms);
-      view.status.set(node.name, { reachable: true, pulse: node.pulse, wallClock: node.wallClock });
+      node.recordHeartbeatAck(pulse(sent), time.ms);
+      view.status.set(node.name, { reachable: true, lastReport: node.lastReport, wallClock: node.wallClock });
     }
   };
   return { time, view, clock, heartbeat, errorMs: () => clock.nowMs - TRUE_MS - time.ms };
@@ -76,7 +76,7 @@ describe('the wall clock of a coordinator', () => {
     for (const [i, offsetMs] of [TRUE_MS, TRUE_MS - 60_000].entries())
       view.status.set(NODES[i] ?? '', {
         reachable: true,
-        pulse: undefined,
+        lastReport: undefined,
         wallClock: { offsetMs, errorMs: 1 },
       });
     expect(() => clock.check()).not.toThrow();

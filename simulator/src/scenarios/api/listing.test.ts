@@ -1,4 +1,4 @@
-import type { ListAnswer } from '@circlet/coordinator/core/list/listing.ts';
+import type { ListResponse } from '@circlet/coordinator/core/list/listing.ts';
 import { splitKey } from '@circlet/shared/ring/key.ts';
 import { describe, expect, it } from 'vitest';
 import * as z from 'zod';
@@ -15,7 +15,7 @@ function filled(seed: number, storage = 5): Story {
   return story;
 }
 
-const keysOf = ({ names: found }: ListAnswer) =>
+const keysOf = ({ names: found }: ListResponse) =>
   found.map(({ key }) => Buffer.from(splitKey(key).key).toString());
 
 /** Page by page, and what happens between them. */
@@ -115,7 +115,7 @@ describe('the keys of a bucket', () => {
     world.run(3_000);
     const [one, three] = [1, 3].map((r) => story.list('p', { r }));
     expect([one?.missing.length, three?.missing.length]).toEqual([0, 64]);
-    expect(keysOf(one as ListAnswer)).toHaveLength(500);
+    expect(keysOf(one as ListResponse)).toHaveLength(500);
   });
 
   // Seed 202811: both owners that knew of the delete were gone, and the third one's word was taken.

@@ -117,7 +117,7 @@ describe('an answer that omits siblings', () => {
     const tokens = new ContextTokens({ clusterId: 'sim', contextKeys: new Map([['k', key]]), signWith: 'k' });
     const presenter = { tokens, etagKey: story.world.clusterKey };
     // What a get in a batch answers.
-    const shown = represent(presenter, story.key, answer.reading, BATCH_SIBLINGS_BYTES_MAX);
+    const shown = represent(presenter, story.key, answer.read, BATCH_SIBLINGS_BYTES_MAX);
     expect(shown.omitted).toBeGreaterThan(0);
     expect(shown.etag).toBeUndefined();
   });

@@ -402,5 +402,5 @@ function afterOverwrites(seed: number): readonly string[] {
   const answer = story.response(story.get('q', { r: 1, sloppy: false }));
   late.stop();
   if (answer.kind !== 'read') throw new Error(JSON.stringify(answer));
-  return foundIn(answer.reading).values;
+  return foundIn(answer.read).values;
 }

@@ -101,7 +101,7 @@ describe('under load', () => {
     for (const { request } of written) {
       const value = request.kind === 'write' ? request.write.writeId : '';
       const answer = story.response(story.get('q', { key: request.key }));
-      const ids = answer.kind === 'read' ? answer.reading.state.siblings.map(({ writeId }) => writeId) : [];
+      const ids = answer.kind === 'read' ? answer.read.state.siblings.map(({ writeId }) => writeId) : [];
       expect(ids).toContain(value);
     }
   });

@@ -257,6 +257,6 @@ describe('returnvalue=1', () => {
     const story = new Story({ seed: 40 });
     story.written(story.put('p', 'X'));
     const answer = story.response(story.put('q', 'Y', { returnValue: true }));
-    expect(answer.kind === 'read' && answer.reading.state.siblings).toHaveLength(2);
+    expect(answer.kind === 'read' && answer.read.state.siblings).toHaveLength(2);
   });
 });

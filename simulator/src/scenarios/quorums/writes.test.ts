@@ -8,7 +8,7 @@ const etag = (story: Story) => {
   if (answer.kind !== 'read') throw new Error('not read');
   return etagOf(
     story.world.clusterKey,
-    answer.reading.state.siblings.map(({ writeId }) => writeId),
+    answer.read.state.siblings.map(({ writeId }) => writeId),
   );
 };
 

@@ -140,9 +140,9 @@ class Forgetful {
     }
     for (const { response } of this.reads.filter((call) => call.isDone)) {
       if (response?.kind !== 'read') continue;
-      const ids = response.reading.state.siblings.map(({ writeId }) => writeId);
+      const ids = response.read.state.siblings.map(({ writeId }) => writeId);
       const older = ids.flatMap((id) => [...(this.puts.find((put) => put.id === id)?.supersedes ?? [])]);
-      this.held.push({ context: response.reading.context, seen: new Set([...ids, ...older]) });
+      this.held.push({ context: response.read.context, seen: new Set([...ids, ...older]) });
     }
     this.reads = this.reads.filter((call) => !call.isDone);
   }

@@ -22,7 +22,7 @@ function expectReadable(story: Story, calls: readonly ClientCall[]): void {
   for (const key of keys) {
     const answer = story.response(story.get(story.world.random.next() < 0.5 ? 'p' : 'q', { key }));
     const ids = new Set(
-      answer.kind === 'read' ? answer.reading.state.siblings.map(({ writeId }) => writeId) : [],
+      answer.kind === 'read' ? answer.read.state.siblings.map(({ writeId }) => writeId) : [],
     );
     const lost = calls.filter(
       ({ request }) => request.kind === 'write' && request.key === key && !ids.has(request.write.writeId),

@@ -1,5 +1,5 @@
 import { setImmediate } from 'node:timers/promises';
-import type { ClientAnswer } from '@circlet/coordinator/core/client.ts';
+import type { ClientResponse } from '@circlet/coordinator/core/client.ts';
 import { createApp } from '@circlet/coordinator/http/app.ts';
 import { clusterView } from '@circlet/coordinator/service/cluster-view.ts';
 import type { App } from '@circlet/coordinator/http/mount.ts';
@@ -117,7 +117,7 @@ export class Gateways {
     return gateway;
   }
 
-  private submit(via: string, gateway: Gateway, request: Submission): Promise<ClientAnswer> {
+  private submit(via: string, gateway: Gateway, request: Submission): Promise<ClientResponse> {
     const { world } = this;
     const hinted = world.logCount('write_hinted');
     const hadHints = this.story.hints() > 0;
@@ -125,11 +125,11 @@ export class Gateways {
       // What a dead process was about to do never happens.
       if (world.deathsOf(via) !== gateway.deaths) return;
       world.submit(via, request, (call) => {
-        const answer = call.response as ClientAnswer;
+        const answer = call.response as ClientResponse;
         const isClear = !hadHints && this.story.hints() === 0 && world.logCount('write_hinted') === hinted;
         const key = latin1(splitKey(request.key).key);
-        const hasRead = request.kind === 'write' || (answer.kind === 'read' && answer.gaveWay !== true);
-        if (request.isOwn === true)
+        const hasRead = request.kind === 'write' || (answer.kind === 'read' && answer.isDegraded !== true);
+        if (request.isInternal === true)
           gateway.knowsBuckets ||= answer.kind === 'read' && request.quorum.rIsExplicit;
         else if (!hasRead || !isClear) gateway.poorReads.set(key, (gateway.poorReads.get(key) ?? 0) + 1);
         this.isStirred = true;

@@ -1,4 +1,4 @@
-import type { Answer } from '@circlet/coordinator/core/client.ts';
+import type { CoordinatorResponse } from '@circlet/coordinator/core/client.ts';
 import { Coordinator, type CoordinatorEvent } from '@circlet/coordinator/core/coordinator.ts';
 import type { CoordinatorTimer } from '@circlet/coordinator/core/step.ts';
 import { Host } from '@circlet/shared/host/host.ts';
@@ -10,21 +10,23 @@ import { CLUSTER } from './pod-env.ts';
 /** A simulated coordinator. */
 export class CoordinatorPod extends Pod {
   readonly role = 'coordinator';
-  host: Host<CoordinatorEvent, CoordinatorTimer, Answer> | undefined;
+  host: Host<CoordinatorEvent, CoordinatorTimer, CoordinatorResponse> | undefined;
   machine: Coordinator | undefined;
 
   /** The storage nodes to which this coordinator would send requests now. */
   get usable(): readonly string[] {
     const { process, machine } = this;
     const monoMs = process?.clock.now().monoMs ?? 0;
-    const members = machine?.membership.ring?.topology.members ?? [];
-    return members.map(({ name }) => name).filter((name) => machine?.membership.node(name).isUsable(monoMs));
+    const members = machine?.clusterState.ring?.topology.members ?? [];
+    return members
+      .map(({ name }) => name)
+      .filter((name) => machine?.clusterState.node(name).isUsable(monoMs));
   }
 
   protected override boot(process: Process): void {
     const { options, clusterKey, random, onResponse } = this.env;
     const identity = identityOf('coordinator', this.name, random);
-    this.host = new Host<CoordinatorEvent, CoordinatorTimer, Answer>({
+    this.host = new Host<CoordinatorEvent, CoordinatorTimer, CoordinatorResponse>({
       ...this.hostOptions(process, identity),
       build: () => {
         this.machine = new Coordinator({

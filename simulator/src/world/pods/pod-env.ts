@@ -1,4 +1,4 @@
-import type { Answer } from '@circlet/coordinator/core/client.ts';
+import type { CoordinatorResponse } from '@circlet/coordinator/core/client.ts';
 import type { SipKey } from '@circlet/shared/hash/siphash.ts';
 import type { LogEvent } from '@circlet/shared/host/machine.ts';
 import type { Prng } from '@circlet/shared/prng.ts';
@@ -18,7 +18,7 @@ export interface PodEnv {
   readonly founding: FoundingConfig;
   readonly options: WorldOptions;
   readonly onLog: (pod: string, event: LogEvent) => void;
-  readonly onResponse: (call: number, response: Answer) => void;
+  readonly onResponse: (call: number, response: CoordinatorResponse) => void;
 }
 
 export const CLUSTER = 'sim';
