@@ -9,15 +9,15 @@ import { ProblemReporter } from './problem-reporter.ts';
 import { BodyReader } from './parse/request-body.ts';
 import { ADMIN_ROUTES } from './routes.ts';
 
-/** What operators change, on a listener of its own: nobody who may only read and write values can reach it. */
 export interface AdminAppOptions {
   readonly port: AdminPort;
   readonly draining: () => boolean;
   readonly log: (notice: LogEvent) => void;
-  /** Undefined: anybody may do anything. */
+  /** If undefined, requests need no credentials and have all rights. */
   readonly gate?: Pick<Gate, 'admit'> | undefined;
 }
 
+/** Builds the admin API. It has its own listener, so that it can be kept out of reach of ordinary clients. */
 export function createAdminApp(options: AdminAppOptions): App {
   const changes = new ChangeRequests(options.port);
   const hints = new HintRequests(options.port);
@@ -25,26 +25,26 @@ export function createAdminApp(options: AdminAppOptions): App {
   return mount({
     routes: ADMIN_ROUTES,
     handlers: {
-      plan: (call) => changes.plan(call),
-      commit: (call) => changes.commit(call),
-      cancel: (call) => changes.cancel(call),
+      plan: (request) => changes.plan(request),
+      commit: (request) => changes.commit(request),
+      cancel: (request) => changes.cancel(request),
       move: () => changes.move(),
       hints: () => hints.list(),
-      showLoss: (call) => hints.show(call),
-      lose: (call) => hints.lose(call),
+      showLoss: (request) => hints.preview(request),
+      lose: (request) => hints.discard(request),
       backups: () => backups.list(),
-      backUp: (call) => backups.begin(call),
+      backUp: (request) => backups.begin(request),
     },
-    intake: new BodyReader(BODIES_UNDER_WAY * CHANGE_BYTES_MAX),
+    bodyReader: new BodyReader(BODIES_IN_FLIGHT_MAX * CHANGE_BYTES_MAX),
     reporter: new ProblemReporter(options),
     draining: options.draining,
-    // Operators are few, and what they ask of the cluster is in its log.
+    // Admin requests are rare, and their effects appear in the cluster's logs.
     tracer: undefined,
     gate: options.gate && operatorsOnly(options.gate),
   });
 }
 
-const BODIES_UNDER_WAY = 16;
+const BODIES_IN_FLIGHT_MAX = 16;
 
 function operatorsOnly(gate: Pick<Gate, 'admit'>): Pick<Gate, 'admit'> {
   return {

@@ -10,18 +10,18 @@ import { NO_RECONCILERS, type Reconcilers } from '../service/buckets/reconcile.t
 import { WallClock } from '../service/buckets/wall-clock.ts';
 import { WriteNumbers } from '../core/write/write-numbers.ts';
 import type { OperationName, RequestMetrics } from '../telemetry/request-metrics.ts';
-import { Batch } from './kv/batch.ts';
-import { BucketProperties } from './kv/bucket-properties.ts';
+import { BatchHandler } from './kv/batch.ts';
+import { BucketPropertiesHandler } from './kv/bucket-properties.ts';
 import { ByteBudget } from '../service/byte-budget.ts';
-import { Cluster } from './cluster/cluster.ts';
+import { ClusterHandler } from './cluster/cluster.ts';
 import { ContextTokens } from '../service/context-token.ts';
 import { Cors } from './cors.ts';
 import { Health, healthReply } from './cluster/health.ts';
-import { isOfBucket, Keys } from './kv/keys.ts';
+import { isBucketPath, KeyListHandler } from './kv/keys.ts';
 import { DEFAULT_HTTP_LIMITS, type HttpLimits } from '../service/limits.ts';
-import { type App, type Handler, mount, type Watch } from './mount.ts';
+import { type App, type Handler, mount, type ResponseObserver } from './mount.ts';
 import { ObjectRequests, type ObjectRequestsOptions } from '../service/object-requests.ts';
-import { Objects } from './kv/objects.ts';
+import { ObjectHandler } from './kv/objects.ts';
 import type { OpenApi } from './openapi/openapi.ts';
 import type { CoordinatorPort } from '../service/port.ts';
 import { ProblemReporter } from './problem-reporter.ts';
@@ -30,35 +30,45 @@ import { type RouteId, ROUTES } from './routes.ts';
 import { UnsentResponses } from './unsent.ts';
 
 /**
- * The HTTP surface as one function from Request to Response. Everything that it needs from outside is handed in, so tests
- * call it without a socket and with a clock of their own.
+ * The dependencies of the public API. All are injected, so tests can call the app without a socket and with
+ * their own clock.
  */
 export interface AppOptions {
   readonly port: CoordinatorPort;
-  /** Keys the etags: the same on every coordinator of the cluster. */
+  /** The key of the ETag hash, the same on every coordinator of the cluster. */
   readonly clusterKey: SipKey;
   readonly contextKeys: ReadonlyMap<string, SipKey>;
   readonly signWith: string;
   readonly wallClockMs: () => number;
   readonly monotonicMs: () => number;
   readonly randomBytes: (n: number) => Uint8Array;
-  /** Whether the pod is shutting down: it is not ready, and asks clients to close their connections. */
+  /**
+   * Whether the pod is shutting down. It then reports not ready, and asks clients to close their connections.
+   */
   readonly draining: () => boolean;
   readonly log: (notice: LogEvent) => void;
   readonly limits?: Partial<HttpLimits>;
-  /** Of responses that are being built or sent. Default: no limit. */
+  /** The budget for responses that are being built or sent. Default: no limit. */
   readonly responses?: ByteBudget;
-  /** Modules that merge concurrent values, beside `siblings` and `lww`. Default none. */
+  /** Modules that merge siblings, in addition to the built-in `siblings` and `lww`. Default: none. */
   readonly reconcilers?: Reconcilers;
-  /** Undefined: anybody may do anything. */
+  /** If undefined, requests need no credentials and have all rights. */
   readonly gate?: Pick<Gate, 'admit'> | undefined;
-  /** Origins of web pages that may call the API. Default none. */
+  /** Origins of web pages that may call the API. Default: none. */
   readonly corsOrigins?: readonly string[] | undefined;
-  /** Undefined when this process traces nothing. */
+  /** Undefined if tracing is off. */
   readonly tracer?: Tracer | undefined;
   readonly figures?: RequestMetrics | undefined;
 }
 
+/**
+ * Builds the public HTTP API as a function from Request to Response. A PUT passes through:
+ *
+ *    mount.ts                     routing, tracing, authentication, error responses
+ *    kv/objects.ts                validation of the key, query, headers and body
+ *    service/object-requests.ts   write id, last-write-wins handling, context token
+ *    service/port.ts              the state machine, which contacts the replicas
+ */
 export function createApp(options: AppOptions): App {
   const reporter = new ProblemReporter(options);
   const limits = { ...DEFAULT_HTTP_LIMITS, ...options.limits };
@@ -69,13 +79,13 @@ export function createApp(options: AppOptions): App {
     routes: ROUTES,
     handlers: handlersOf({ ...options, responses }, limits, reporter),
     unsent: new UnsentResponses(responses),
-    intake: new BodyReader(limits.bodyBytesInFlight),
+    bodyReader: new BodyReader(limits.bodyBytesInFlight),
     reporter,
     draining: options.draining,
     tracer: options.tracer,
     gate: options.gate,
     cors: corsOrigins.length === 0 ? undefined : new Cors(corsOrigins),
-    watch: options.figures && servedInto(options.figures, options.monotonicMs),
+    observer: options.figures && metricsObserver(options.figures, options.monotonicMs),
   });
 }
 
@@ -98,11 +108,11 @@ function handlersOf(
   };
   const requests = new ObjectRequests(requestOptions);
   const reconcilers = options.reconcilers ?? NO_RECONCILERS;
-  const ownRequests = new ObjectRequests({ ...requestOptions, isOwn: true });
-  const buckets = new Buckets({ ...options, requests: ownRequests, replicas, reconcilers });
-  const properties = new BucketProperties({ buckets, reconcilers, limits, replicas });
-  const objects = new Objects({ requests, buckets, clock, limits, replicas, randomBytes });
-  const batch = new Batch({
+  const registryRequests = new ObjectRequests({ ...requestOptions, isOwn: true });
+  const buckets = new Buckets({ ...options, requests: registryRequests, replicas, reconcilers });
+  const properties = new BucketPropertiesHandler({ buckets, reconcilers, limits, replicas });
+  const objects = new ObjectHandler({ requests, buckets, clock, limits, replicas, randomBytes });
+  const batch = new BatchHandler({
     requests,
     buckets,
     clock,
@@ -110,29 +120,30 @@ function handlersOf(
     replicas,
     monotonicMs: options.monotonicMs,
     responses: options.responses,
-    problemBodies: (call, problems) => reporter.batch(call, problems),
+    problemBodies: (request, problems) => reporter.batch(request, problems),
   });
-  const cluster = new Cluster(port.cluster, limits.valueBytes);
+  const cluster = new ClusterHandler(port.cluster, limits.valueBytes);
   let openapi: OpenApi | undefined;
-  const keys = new Keys({ ...options, requests, buckets, replicas, nowMs: () => clock.nowMs });
-  // One pattern covers both: what stands behind the bucket tells them apart.
-  const get: Handler = (call) => (isOfBucket(call.path) ? keys.get(call) : objects.get(call));
+  const keys = new KeyListHandler({ ...options, requests, buckets, replicas, nowMs: () => clock.nowMs });
+  // One pattern matches both routes. A path with a key reads an object, and a path without one lists the
+  // bucket.
+  const get: Handler = (request) => (isBucketPath(request.path) ? keys.get(request) : objects.get(request));
   return {
     getObject: get,
     listKeys: get,
-    headObject: (call) => objects.get(call),
-    putObject: (call) => objects.put(call),
-    deleteObject: (call) => objects.delete(call),
-    batch: (call) => batch.post(call),
-    buckets: (call) => properties.all(call),
-    getBucket: (call) => properties.get(call),
-    putBucket: (call) => properties.put(call),
+    headObject: (request) => objects.get(request),
+    putObject: (request) => objects.put(request),
+    deleteObject: (request) => objects.delete(request),
+    batch: (request) => batch.post(request),
+    buckets: (request) => properties.list(request),
+    getBucket: (request) => properties.get(request),
+    putBucket: (request) => properties.put(request),
     cluster: () => cluster.summary(),
-    nodes: (call) => cluster.nodes(call),
-    ring: (call) => cluster.ring(call),
-    locate: (call) => cluster.locate(call),
+    nodes: (request) => cluster.nodes(request),
+    ring: (request) => cluster.ring(request),
+    locate: (request) => cluster.locate(request),
     ...healthHandlers(new Health(port.cluster, options.draining)),
-    // Loaded on first use: it builds the schemas of all responses, which serving them does not need.
+    // Loaded on first use, because it builds the schemas of all responses, which no other route needs.
     openapi: async () =>
       (openapi ??= new (await import('./openapi/openapi.ts')).OpenApi(port.cluster)).document(),
   };
@@ -154,7 +165,7 @@ const OPERATIONS: Partial<Record<RouteId, OperationName>> = {
   batch: 'batch',
 };
 
-function servedInto(figures: RequestMetrics, monotonicMs: () => number): Watch {
+function metricsObserver(figures: RequestMetrics, monotonicMs: () => number): ResponseObserver {
   return {
     nowMs: monotonicMs,
     served: (route, status, ms) =>

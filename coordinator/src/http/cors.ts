@@ -1,5 +1,5 @@
-import type { Call } from './request.ts';
-import type { Handled } from './problem-response.ts';
+import type { HttpRequest } from './request.ts';
+import type { HandlerResult } from './problem-response.ts';
 import type { HeaderFields } from './reply.ts';
 import { type AnyRoute, methodsOf } from './routes.ts';
 
@@ -11,43 +11,46 @@ export class Cors {
     this.origins = new Set(origins);
   }
 
-  /** The response to a preflight, which carries no credentials. Undefined for any other request, and for an unknown path. */
-  preflight(call: Call, routes: readonly AnyRoute[]): Handled | undefined {
-    if (call.method !== 'OPTIONS' || call.header('access-control-request-method') === undefined)
+  /**
+   * Responds to a preflight, which carries no credentials. Returns undefined for any other request, and for
+   * an unknown path.
+   */
+  preflight(request: HttpRequest, routes: readonly AnyRoute[]): HandlerResult | undefined {
+    if (request.method !== 'OPTIONS' || request.header('access-control-request-method') === undefined)
       return undefined;
-    const methods = methodsOf(call.path, routes);
+    const methods = methodsOf(request.path, routes);
     if (methods.length === 0) return undefined;
-    if (this.originOf(call) === undefined) return NOT_LISTED;
-    // Metadata headers have no fixed names, so a listed origin may send whatever it asks for.
-    const asked = call.header('access-control-request-headers');
+    if (this.originOf(request) === undefined) return NOT_LISTED;
+    // Metadata headers have no fixed names, so a listed origin may send any header that it requests.
+    const requested = request.header('access-control-request-headers');
     const headers = {
       'Access-Control-Allow-Methods': methods.join(', '),
-      ...(asked === undefined ? {} : { 'Access-Control-Allow-Headers': asked }),
+      ...(requested === undefined ? {} : { 'Access-Control-Allow-Headers': requested }),
       'Access-Control-Max-Age': `${PREFLIGHT_SECONDS}`,
     };
     return { status: 204, headers, body: null };
   }
 
-  /** A response's headers, with those that let a listed origin read all of them. */
-  share(call: Call, headers: HeaderFields): HeaderFields {
+  /** Adds the CORS headers that let a listed origin read every header of the response. */
+  addHeaders(request: HttpRequest, headers: HeaderFields): HeaderFields {
     const varied = {
       ...headers,
       Vary: headers['Vary'] === undefined ? 'Origin' : `${headers['Vary']}, Origin`,
     };
-    const origin = this.originOf(call);
+    const origin = this.originOf(request);
     if (origin === undefined) return varied;
     const exposed = Object.keys(headers).join(', ');
     return { ...varied, 'Access-Control-Allow-Origin': origin, 'Access-Control-Expose-Headers': exposed };
   }
 
-  private originOf(call: Call): string | undefined {
-    const origin = call.header('origin');
+  private originOf(request: HttpRequest): string | undefined {
+    const origin = request.header('origin');
     return origin !== undefined && this.origins.has(origin) ? origin : undefined;
   }
 }
 
 const PREFLIGHT_SECONDS = 600;
-const NOT_LISTED: Handled = {
+const NOT_LISTED: HandlerResult = {
   problem: {
     code: 'forbidden',
     reason: 'origin',

@@ -3,7 +3,7 @@ import { type ProblemCode, PROBLEMS } from '@circlet/api/codes.ts';
 import { describe, expect, it } from 'vitest';
 import { HEADERS } from './openapi/openapi-operations.ts';
 import { statusOf } from '../service/problems.ts';
-import { rulesOf } from './parse/quorum-params.ts';
+import { queryRulesFor } from './parse/quorum-params.ts';
 import { ADMIN_ROUTES, type AnyRoute, ROUTES } from './routes.ts';
 
 /** What people are told (docs/reference/http-api.md) is what programs get. */
@@ -47,7 +47,7 @@ describe('docs/reference/http-api.md', () => {
 
   it('lists every query parameter there is, and no other', () => {
     const names = rowsBelow('### Quorum parameters').map(([name]) => name);
-    expect(names.toSorted()).toEqual(Object.keys(rulesOf(3).object.shape).toSorted());
+    expect(names.toSorted()).toEqual(Object.keys(queryRulesFor(3).object.shape).toSorted());
   });
 
   it('names every header of ours', () => {

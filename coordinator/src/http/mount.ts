@@ -2,63 +2,67 @@ import { newTraceId } from '@circlet/otel/traces/span.ts';
 import { serving, type Tracer } from '@circlet/otel/traces/tracing.ts';
 import { type Context, Hono } from 'hono';
 import { NO_ROOM_FOR_RESPONSE } from '../service/byte-budget.ts';
-import { type Bindings, type Call, callOf, routedPath } from './request.ts';
+import { type Bindings, type HttpRequest, requestOf, routedPath } from './request.ts';
 import type { Gate } from '../auth/authenticator.ts';
 import type { Cors } from './cors.ts';
 import type { ProblemReporter } from './problem-reporter.ts';
 import { type Problem, problemOf, Refused } from '../service/problems.ts';
-import type { Handled } from './problem-response.ts';
+import type { HandlerResult } from './problem-response.ts';
 import { toResponse } from './reply.ts';
 import type { BodyReader } from './parse/request-body.ts';
-import { isOfBucket } from './kv/keys.ts';
+import { isBucketPath } from './kv/keys.ts';
 import { type AnyRoute, patternOf, ROUTES } from './routes.ts';
 import { ServerSpans } from './server-spans.ts';
 import { TRACE_HEADER, traceIdOf } from './parse/trace-id.ts';
 import type { UnsentResponses } from './unsent.ts';
 import { unrouted } from './unrouted.ts';
 
-/**
- * A route table as one function from Request to Response. Hono routes by the raw path and finds exactly one handler: no
- * middleware runs, so a request costs one match and one promise. What every answer has in common happens in `serve`.
- */
+/** A function from Request to Response, as Hono provides it. */
 export type App = Hono<{ Bindings: Bindings }>;
-export type Handler = (call: Call) => Handled | Promise<Handled>;
+export type Handler = (request: HttpRequest) => HandlerResult | Promise<HandlerResult>;
 
 export interface MountOptions<Id extends string> {
   readonly routes: readonly AnyRoute<Id>[];
   readonly handlers: Readonly<Record<Id, Handler>>;
-  readonly intake: BodyReader;
-  /** Undefined: responses are not counted. */
+  readonly bodyReader: BodyReader;
+  /** If undefined, unsent responses are not counted. */
   readonly unsent?: UnsentResponses;
   readonly reporter: ProblemReporter;
   readonly draining: () => boolean;
-  /** Undefined when this process traces nothing. */
+  /** Undefined if tracing is off. */
   readonly tracer: Tracer | undefined;
-  readonly watch?: Watch | undefined;
-  /** Undefined: anybody may do anything. */
+  readonly observer?: ResponseObserver | undefined;
+  /** If undefined, requests need no credentials and have all rights. */
   readonly gate?: Pick<Gate, 'admit'> | undefined;
-  /** Undefined: no web page of another origin may call. */
+  /** If undefined, cross-origin requests are not allowed. */
   readonly cors?: Cors | undefined;
 }
 
-/** Is told of each answer how long it took. */
-export interface Watch {
+/** Receives the route, status and duration of each response. */
+export interface ResponseObserver {
   nowMs(): number;
   served(route: string, status: number, ms: number): void;
 }
 
-/** Its pattern is that of a GET of an object, which comes first. */
+/** The listing route. It has the same pattern as `getObject`, which matches first. */
 const LISTING: AnyRoute | undefined = ROUTES.find(({ id }) => id === 'listKeys');
 
+/**
+ * Builds an app from a route table. Hono matches the raw path to exactly one handler and runs no middleware,
+ * so a request costs one match and one promise.
+ *
+ * `serve` does the work common to all requests: it starts the trace, authenticates the client, runs the
+ * handler, turns errors into problem responses, records metrics, and adds the trace and CORS headers.
+ */
 export function mount<Id extends string>({
   routes,
   handlers,
-  intake,
+  bodyReader,
   unsent,
   reporter,
   draining,
   tracer,
-  watch,
+  observer,
   gate,
   cors,
 }: MountOptions<Id>): App {
@@ -72,42 +76,42 @@ export function mount<Id extends string>({
     matched: AnyRoute | undefined,
     handler: Handler,
   ): Promise<Response> => {
-    const beganMs = watch?.nowMs() ?? 0;
-    const call = callOf(c, intake);
-    const route = matched?.id === 'getObject' && isOfBucket(call.path) ? LISTING : matched;
-    const parent = call.header('traceparent');
-    const named = traceIdOf(parent);
-    call.traceId = named ?? newTraceId();
-    const span = spans?.begin(call, route, named === undefined ? undefined : parent);
-    const isGuarded = gate !== undefined && route !== undefined && route.isOpen !== true;
-    const handle = isGuarded ? guarded(handler, gate) : handler;
-    let handled: Handled;
+    const beganMs = observer?.nowMs() ?? 0;
+    const request = requestOf(c, bodyReader);
+    const route = matched?.id === 'getObject' && isBucketPath(request.path) ? LISTING : matched;
+    const traceparent = request.header('traceparent');
+    const clientTraceId = traceIdOf(traceparent);
+    request.traceId = clientTraceId ?? newTraceId();
+    const span = spans?.begin(request, route, clientTraceId === undefined ? undefined : traceparent);
+    const needsCredentials = gate !== undefined && route !== undefined && route.isOpen !== true;
+    const handle = needsCredentials ? withAuthentication(handler, gate) : handler;
+    let result: HandlerResult;
     try {
-      handled = await (span === undefined ? handle(call) : serving.run(span, handle, call));
+      result = await (span === undefined ? handle(request) : serving.run(span, handle, request));
     } catch (error) {
-      handled = { problem: problemFrom(error, call, reporter), headers: {} };
+      result = { problem: problemFrom(error, request, reporter), headers: {} };
     }
-    call.release();
-    const outgoing = call.method === 'HEAD' ? undefined : (c.env as Bindings | undefined)?.outgoing;
-    // Only a GET can be refused after the fact.
+    request.release();
+    const outgoing = request.method === 'HEAD' ? undefined : (c.env as Bindings | undefined)?.outgoing;
+    // Only a GET can be rejected after its handler has run, because it changed nothing.
     if (
       outgoing !== undefined &&
-      call.method === 'GET' &&
-      'body' in handled &&
-      unsent?.isTooMuch(handled, outgoing)
+      request.method === 'GET' &&
+      'body' in result &&
+      unsent?.isOverBudget(result, outgoing)
     )
-      handled = { problem: NO_ROOM_FOR_RESPONSE, headers: {} };
-    const problem = 'problem' in handled ? handled.problem : undefined;
+      result = { problem: NO_ROOM_FOR_RESPONSE, headers: {} };
+    const problem = 'problem' in result ? result.problem : undefined;
     const reply =
-      'problem' in handled
-        ? reporter.reply(call, route?.id ?? 'none', handled.problem, handled.headers)
-        : handled;
+      'problem' in result
+        ? reporter.reply(request, route?.id ?? 'none', result.problem, result.headers)
+        : result;
     if (span !== undefined) spans?.end(span, reply.status, problem?.code);
-    watch?.served(route?.id ?? 'none', reply.status, watch.nowMs() - beganMs);
-    const own = { ...reply.headers, [TRACE_HEADER]: call.traceId };
-    const headers = cors?.share(call, own) ?? own;
-    const sent = outgoing === undefined || unsent === undefined ? reply : unsent.hold(reply, outgoing);
-    return toResponse({ ...sent, headers }, call.method === 'HEAD', draining());
+    observer?.served(route?.id ?? 'none', reply.status, observer.nowMs() - beganMs);
+    const tracedHeaders = { ...reply.headers, [TRACE_HEADER]: request.traceId };
+    const headers = cors?.addHeaders(request, tracedHeaders) ?? tracedHeaders;
+    const heldReply = outgoing === undefined || unsent === undefined ? reply : unsent.hold(reply, outgoing);
+    return toResponse({ ...heldReply, headers }, request.method === 'HEAD', draining());
   };
 
   for (const route of routes) {
@@ -117,26 +121,26 @@ export function mount<Id extends string>({
     app.on(method, patternOf(route), (c) => serve(c, route, handler));
   }
   app.notFound((c) =>
-    serve(c, undefined, (call) => cors?.preflight(call, routes) ?? unrouted(call.path, routes)),
+    serve(c, undefined, (request) => cors?.preflight(request, routes) ?? unrouted(request.path, routes)),
   );
   return app;
 }
 
-function problemFrom(error: unknown, { method, traceId }: Call, reporter: ProblemReporter): Problem {
+function problemFrom(error: unknown, { method, traceId }: HttpRequest, reporter: ProblemReporter): Problem {
   const isRead = method === 'GET' || method === 'HEAD';
   if (error instanceof Refused) {
     const { problem } = error;
-    // The gate does not know the method, and every 5xx to a write states its outcome.
+    // Every 5xx response to a write states an outcome, but the authenticator does not know the method.
     return problem.code === 'issuer_unavailable' && !isRead ? { ...problem, outcome: 'none' } : problem;
   }
   reporter.alarm('http_handler_failed', error, traceId);
   return problemOf({ code: 'internal', outcome: undefined }, isRead ? 'get' : 'write');
 }
 
-/** Before anything of the request is looked at. */
-function guarded(handler: Handler, gate: Pick<Gate, 'admit'>): Handler {
-  return async (call) => {
-    call.principal = await gate.admit(call.header('authorization'));
-    return await handler(call);
+/** Wraps a handler so that the client is authenticated before anything else is parsed. */
+function withAuthentication(handler: Handler, gate: Pick<Gate, 'admit'>): Handler {
+  return async (request) => {
+    request.principal = await gate.admit(request.header('authorization'));
+    return await handler(request);
   };
 }

@@ -1,22 +1,22 @@
 import type { ProblemBody } from '@circlet/api/problems.ts';
 import type { LogEvent } from '@circlet/shared/host/machine.ts';
-import type { Call } from './request.ts';
+import type { HttpRequest } from './request.ts';
 import { withCause } from '../service/outage.ts';
 import type { ClusterView } from '../service/port.ts';
 import { type Problem, statusOf } from '../service/problems.ts';
 import { problemBody, problemReply } from './problem-response.ts';
 import type { HeaderFields, Reply } from './reply.ts';
 
-/**
- * Where a problem leaves the pod: as an answer to the client and as one line for the operator, under one trace id. The
- * line says what kind of problem it was and never what was sent: no key, value, token or path.
- */
 export interface ProblemReporterOptions {
-  readonly log: (notice: LogEvent) => void;
-  /** Asked for the cause when replicas were missing. */
+  readonly log: (event: LogEvent) => void;
+  /** Used to find the cause when replicas were missing. */
   readonly port: { readonly cluster: ClusterView };
 }
 
+/**
+ * Turns a problem into a response for the client and a log line for the operator, under one trace id. The
+ * line gives the kind of problem and never request data: no key, value, token or path.
+ */
 export class ProblemReporter {
   private readonly options: ProblemReporterOptions;
 
@@ -24,11 +24,11 @@ export class ProblemReporter {
     this.options = options;
   }
 
-  reply(call: Call, route: string, met: Problem, headers?: HeaderFields): Reply {
-    const problem = withCause(met, this.options.port.cluster);
-    const { traceId } = call;
+  reply(request: HttpRequest, route: string, original: Problem, headers?: HeaderFields): Reply {
+    const problem = withCause(original, this.options.port.cluster);
+    const { traceId } = request;
     const { code, reason } = problem;
-    const fields = { code, status: statusOf(problem), route, method: call.method, traceId };
+    const fields = { code, status: statusOf(problem), route, method: request.method, traceId };
     this.options.log({
       level: levelOf(problem),
       event: 'http_problem',
@@ -37,10 +37,10 @@ export class ProblemReporter {
     return problemReply(problem, traceId, headers);
   }
 
-  /** One line for all that went wrong in a batch: how often each code. */
-  batch(call: Call, problems: readonly Problem[]): readonly ProblemBody[] {
+  /** Logs one line with the count of each problem code in a batch, and returns the problems' JSON bodies. */
+  batch(request: HttpRequest, problems: readonly Problem[]): readonly ProblemBody[] {
     if (problems.length === 0) return [];
-    const { traceId } = call;
+    const { traceId } = request;
     const counts: Record<string, number> = {};
     for (const { code } of problems) counts[code] = (counts[code] ?? 0) + 1;
     const level =
@@ -49,7 +49,7 @@ export class ProblemReporter {
     return problems.map((problem) => problemBody(withCause(problem, this.options.port.cluster), traceId));
   }
 
-  /** Something that must not happen did. The stack goes here, and nowhere else. */
+  /** Logs an unexpected error. The stack goes only to the log, never to a client. */
   alarm(event: string, error: unknown, traceId?: string): void {
     const stack = error instanceof Error ? (error.stack ?? error.name) : 'not an Error';
     this.options.log({ level: 'alarm', event, fields: { stack, ...(traceId && { traceId }) } });
@@ -61,6 +61,6 @@ const SEVERITY: readonly LogEvent['level'][] = ['debug', 'info', 'warn', 'alarm'
 function levelOf(problem: Problem): LogEvent['level'] {
   if (problem.code === 'internal') return 'alarm';
   if (statusOf(problem) >= 500) return 'warn';
-  // Ordinary answers of a store.
+  // These two are normal results in a key-value store.
   return problem.code === 'not_found' || problem.code === 'precondition_failed' ? 'debug' : 'info';
 }

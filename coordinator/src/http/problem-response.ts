@@ -9,8 +9,8 @@ export interface ProblemWithHeaders {
   readonly headers: HeaderFields;
 }
 
-/** What a handler answers: a reply, or what becomes one when it has been reported. */
-export type Handled = Reply | ProblemWithHeaders;
+/** A handler's result: a reply, or a problem that becomes a reply once it has been logged. */
+export type HandlerResult = Reply | ProblemWithHeaders;
 
 export function problemBody(problem: Problem, traceId: string): ProblemBody {
   const { code, detail, status: _status, retryAfterMs: _retryAfterMs, reports, ...rest } = problem;

@@ -1,4 +1,4 @@
-/** What a handler answers, before it is a Response: plain data, so that a batch and a test can read it too. */
+/** An HTTP response as plain data, before it becomes a `Response`. */
 export interface Reply {
   readonly status: number;
   readonly headers: HeaderFields;
@@ -11,21 +11,22 @@ export function jsonReply(status: number, value: unknown, headers: HeaderFields 
   return { status, headers: { 'Content-Type': 'application/json', ...headers }, body: JSON.stringify(value) };
 }
 
-/** What is true now, and may not be in a moment. */
-export function freshReply(status: number, value: unknown): Reply {
-  return jsonReply(status, value, FRESH);
+/** Returns a JSON reply that must not be cached. */
+export function uncachedReply(status: number, value: unknown): Reply {
+  return jsonReply(status, value, NO_STORE);
 }
 
-export const FRESH: HeaderFields = { 'Cache-Control': 'no-store' };
+export const NO_STORE: HeaderFields = { 'Cache-Control': 'no-store' };
 
 /**
- * A record of headers and a whole body keep `@hono/node-server` on its direct path: no Headers object, no stream, and a
- * Content-Length. A HEAD answer states the length of the body that it leaves out.
+ * Converts a reply to a `Response`. Plain headers and a complete body keep `@hono/node-server` on its fast
+ * path: no Headers object, no stream, and a Content-Length. A HEAD response states the length of the omitted
+ * body.
  */
-export function toResponse(reply: Reply, isHead: boolean, isLast: boolean): Response {
+export function toResponse(reply: Reply, isHead: boolean, closesConnection: boolean): Response {
   const { status, body } = reply;
   let { headers } = reply;
-  if (isLast) headers = { ...headers, Connection: 'close' };
+  if (closesConnection) headers = { ...headers, Connection: 'close' };
   if (!isHead || body === null)
     return new Response(body as string | Uint8Array<ArrayBuffer> | null, { status, headers });
   const length = typeof body === 'string' ? Buffer.byteLength(body) : body.length;

@@ -5,56 +5,64 @@ import type { IncomingMessage } from '../node/builtins.ts';
 import type { BudgetShare } from '../service/byte-budget.ts';
 import type { BodyReader } from './parse/request-body.ts';
 
-/** What Hono is handed by the server; a request made by `app.request()` comes without. */
+/** The Node objects that the server passes to Hono. A request made with `app.request()` has none. */
 export type Bindings = Partial<HttpBindings>;
 
 /**
- * One HTTP request as the handlers see it. On a socket it reads straight from Node's message: the path is the one the
- * client wrote, and neither a URL nor a Headers object is built for it.
+ * An HTTP request as the handlers see it. On a socket it reads directly from Node's message, so the path is
+ * exactly what the client sent, and no URL or Headers object is built.
  */
-export interface Call {
-  /** Names the request in its answer, in the log and in traces. Whoever serves it sets it first. */
+export interface HttpRequest {
+  /** Identifies the request in its response, the log and traces. `mount` sets it before the handler runs. */
   traceId: string;
-  /** Who makes it. As with the trace, whoever serves it sets it first. */
+  /** The authenticated client. `mount` sets it before the handler runs. */
   principal: Principal;
   readonly method: string;
   readonly scheme: string;
   /** The path with its escapes and dot segments untouched. */
   readonly path: string;
-  /** What follows the question mark. */
+  /** The query string, without the question mark. */
   readonly query: string;
-  /** Several fields of one name are joined by ", ". The name is lower-case. */
+  /** Returns a header by its lower-case name. Repeated headers are joined with ", ". */
   header(name: string): string | undefined;
-  /** The fields whose names begin with the prefix, without it. */
-  headersAfter(prefix: string): [name: string, value: string][];
-  /** Throws Refused when it is larger than that, or there is no room for it. `copies`: how often the handler will hold it. */
+  /** Returns the headers whose names start with the prefix, with the prefix removed. */
+  headersWithPrefix(prefix: string): [name: string, value: string][];
+  /**
+   * Reads the body, or throws Refused if it exceeds `bytesMax` or the budget. `copies` is how many copies the
+   * handler will hold.
+   */
   body(bytesMax: number, copies?: number): Promise<Uint8Array>;
-  /** Its handler is done, and its body no longer counts against the budget. */
+  /** Returns the body's bytes to the budget once the handler is done. */
   release(): void;
 }
 
-export function callOf(c: Context<{ Bindings: Bindings }>, intake: BodyReader): Call {
+export function requestOf(c: Context<{ Bindings: Bindings }>, bodyReader: BodyReader): HttpRequest {
   // `app.request()` leaves the bindings out altogether.
   const incoming = (c.env as Bindings | undefined)?.incoming;
-  return incoming === undefined ? new FetchCall(c.req.raw, intake) : new SocketCall(incoming, intake);
+  return incoming === undefined
+    ? new FetchRequest(c.req.raw, bodyReader)
+    : new SocketRequest(incoming, bodyReader);
 }
 
-/** The path by which Hono routes: ours, so that `/v1/kv/../admin` is a bad key and not another route. */
+/**
+ * Returns the raw path for Hono to route by, so that `/v1/kv/../admin` is an invalid key and not another
+ * route.
+ */
 export function routedPath(request: Request, bindings: Bindings | undefined): string {
   return pathOf(bindings?.incoming?.url ?? targetOf(request.url));
 }
 
-class SocketCall implements Call {
+class SocketRequest implements HttpRequest {
   traceId = '';
   principal = ANYBODY;
   readonly path: string;
   private readonly incoming: IncomingMessage;
-  private readonly intake: BodyReader;
+  private readonly bodyReader: BodyReader;
   private share: BudgetShare | undefined;
 
-  constructor(incoming: IncomingMessage, intake: BodyReader) {
+  constructor(incoming: IncomingMessage, bodyReader: BodyReader) {
     this.incoming = incoming;
-    this.intake = intake;
+    this.bodyReader = bodyReader;
     this.path = pathOf(incoming.url ?? '');
   }
 
@@ -75,7 +83,7 @@ class SocketCall implements Call {
     return typeof value === 'string' ? value : undefined;
   }
 
-  headersAfter(prefix: string): [string, string][] {
+  headersWithPrefix(prefix: string): [string, string][] {
     const found: [string, string][] = [];
     const { headers } = this.incoming;
     for (const name in headers) {
@@ -87,8 +95,8 @@ class SocketCall implements Call {
   }
 
   body(bytesMax: number, copies = 1): Promise<Uint8Array> {
-    this.share ??= this.intake.share();
-    return this.intake.fromSocket(this.incoming, bytesMax, this.share, copies);
+    this.share ??= this.bodyReader.share();
+    return this.bodyReader.fromSocket(this.incoming, bytesMax, this.share, copies);
   }
 
   release(): void {
@@ -96,17 +104,17 @@ class SocketCall implements Call {
   }
 }
 
-class FetchCall implements Call {
+class FetchRequest implements HttpRequest {
   traceId = '';
   principal = ANYBODY;
   readonly path: string;
   readonly query: string;
   private readonly request: Request;
-  private readonly intake: BodyReader;
+  private readonly bodyReader: BodyReader;
 
-  constructor(request: Request, intake: BodyReader) {
+  constructor(request: Request, bodyReader: BodyReader) {
     this.request = request;
-    this.intake = intake;
+    this.bodyReader = bodyReader;
     const target = targetOf(request.url);
     this.path = pathOf(target);
     this.query = queryOf(target);
@@ -124,32 +132,32 @@ class FetchCall implements Call {
     return this.request.headers.get(name) ?? undefined;
   }
 
-  headersAfter(prefix: string): [string, string][] {
+  headersWithPrefix(prefix: string): [string, string][] {
     return [...this.request.headers]
       .filter(([name]) => name.startsWith(prefix))
       .map(([name, value]) => [name.slice(prefix.length), value]);
   }
 
   body(bytesMax: number): Promise<Uint8Array> {
-    return this.intake.fromStream(this.request.body, bytesMax);
+    return this.bodyReader.fromStream(this.request.body, bytesMax);
   }
 
   /** Only bodies from sockets are counted. */
   release(): void {}
 }
 
-/** The request target of an absolute URL. */
+/** Returns the path and query of an absolute URL. */
 function targetOf(url: string): string {
   const slash = url.indexOf('/', url.indexOf('://') + 3);
   return slash < 0 ? '/' : url.slice(slash);
 }
 
 function pathOf(target: string): string {
-  const question = target.indexOf('?');
-  return question < 0 ? target : target.slice(0, question);
+  const queryAt = target.indexOf('?');
+  return queryAt < 0 ? target : target.slice(0, queryAt);
 }
 
 function queryOf(target: string): string {
-  const question = target.indexOf('?');
-  return question < 0 ? '' : target.slice(question + 1);
+  const queryAt = target.indexOf('?');
+  return queryAt < 0 ? '' : target.slice(queryAt + 1);
 }

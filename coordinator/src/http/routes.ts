@@ -1,6 +1,6 @@
 /**
- * Every route there is. The application mounts this table and `/openapi.json` describes it; the compiler refuses one
- * without the other. HEAD is served by the handler of GET.
+ * All public routes. The app mounts this table and `/openapi.json` describes it; the compiler rejects a route
+ * that lacks a handler or a description. HEAD is served by the GET handler.
  */
 export const ROUTES = [
   { id: 'getObject', method: 'GET', path: '/v1/kv/{bucket}/{key}' },
@@ -22,7 +22,7 @@ export const ROUTES = [
   { id: 'openapi', method: 'GET', path: '/openapi.json', isOpen: true },
 ] as const;
 
-/** Of the admin listener alone. */
+/** The routes of the admin listener. */
 export const ADMIN_ROUTES = [
   { id: 'move', method: 'GET', path: '/v1/changes' },
   { id: 'plan', method: 'POST', path: '/v1/changes' },
@@ -39,20 +39,23 @@ export interface AnyRoute<Id extends string = string> {
   readonly id: Id;
   readonly method: 'GET' | 'HEAD' | 'PUT' | 'DELETE' | 'POST';
   readonly path: string;
-  /** To those as well who have no credentials. */
+  /** The route needs no credentials. */
   readonly isOpen?: true;
 }
 
 export type Route = (typeof ROUTES)[number];
 export type RouteId = Route['id'];
 
-/** As Hono matches it. What stands in braces is taken from the raw path by the handler, so all of it is one wildcard. */
+/**
+ * Returns the Hono pattern of a route. Handlers parse parameters from the raw path, so all of them form one
+ * wildcard.
+ */
 export function patternOf({ path }: AnyRoute): string {
   const brace = path.indexOf('{');
   return brace < 0 ? path : `${path.slice(0, brace)}*`;
 }
 
-/** For a 405: what can be done with a path, if it is one of ours. */
+/** Returns the methods that a path accepts, for a 405 or a preflight. Empty for an unknown path. */
 export function methodsOf(path: string, routes: readonly AnyRoute[]): readonly string[] {
   const covering = routes.filter((route) => covers(patternOf(route), path));
   const methods: string[] = [...new Set(covering.map(({ method }) => method))];

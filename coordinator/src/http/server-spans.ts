@@ -1,11 +1,14 @@
 import { begin, nameOf, type Span } from '@circlet/otel/traces/span.ts';
 import type { Tracer } from '@circlet/otel/traces/tracing.ts';
 import { SpanKind } from '@opentelemetry/api';
-import type { Call } from './request.ts';
+import type { HttpRequest } from './request.ts';
 import type { AnyRoute } from './routes.ts';
 import { isSampled, parentIdOf } from './parse/trace-id.ts';
 
-/** The span of the HTTP server (OpenTelemetry's stable HTTP conventions), without the path and query: keys are in them. */
+/**
+ * Creates HTTP server spans by OpenTelemetry's stable HTTP conventions. They omit the path and query, which
+ * contain keys.
+ */
 export class ServerSpans {
   private readonly tracer: Tracer;
 
@@ -13,17 +16,23 @@ export class ServerSpans {
     this.tracer = tracer;
   }
 
-  /** Undefined unless the request is sampled. `traceparent`: the client's, if it is valid. */
-  begin(call: Call, route: AnyRoute | undefined, traceparent: string | undefined): Span | undefined {
-    const { traceId } = call;
+  /**
+   * Returns undefined unless the request is sampled. `traceparent` is the client's header, if it is valid.
+   */
+  begin(
+    request: HttpRequest,
+    route: AnyRoute | undefined,
+    traceparent: string | undefined,
+  ): Span | undefined {
+    const { traceId } = request;
     if (!this.tracer.sampler.takes(traceId, traceparent === undefined ? undefined : isSampled(traceparent)))
       return undefined;
-    const method = METHODS.has(call.method) ? call.method : '_OTHER';
+    const method = METHODS.has(request.method) ? request.method : '_OTHER';
     return begin(
       route === undefined ? method : nameOf(method, route.path),
       SpanKind.SERVER,
       traceparent === undefined ? { traceId } : { traceId, spanId: parentIdOf(traceparent), isRemote: true },
-      { 'http.request.method': method, 'url.scheme': call.scheme, 'http.route': route?.path },
+      { 'http.request.method': method, 'url.scheme': request.scheme, 'http.route': route?.path },
     );
   }
 

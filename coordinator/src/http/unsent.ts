@@ -3,7 +3,9 @@ import type { ServerResponse, Socket } from '../node/builtins.ts';
 import { type ByteBudget, BudgetShare } from '../service/byte-budget.ts';
 import type { Reply } from './reply.ts';
 
-/** Counts response bodies against a budget until the kernel has taken them, which a client that reads slowly can put off. */
+/**
+ * Counts response bodies against a budget until the kernel has accepted them, which a slow client can delay.
+ */
 export class UnsentResponses {
   private readonly budget: ByteBudget;
   private readonly bySocket = new WeakMap<Socket, Set<BudgetShare>>();
@@ -13,18 +15,19 @@ export class UnsentResponses {
   }
 
   /**
-   * Whether a response that is ready has to be dropped. Reads of values are refused before they begin, and at a lower mark; this
-   * catches what has no size until it is made, such as a page of keys, and small responses that pile up in a pipeline.
+   * Returns whether a finished response must be dropped. Value reads are rejected earlier, at a lower
+   * threshold. This check catches responses whose size is unknown until they are built, such as key listings,
+   * and small ones that pile up in a pipeline.
    */
-  isTooMuch({ body }: Reply, outgoing: ServerResponse): boolean {
+  isOverBudget({ body }: Reply, outgoing: ServerResponse): boolean {
     return this.budget.bytes > 1.5 * this.budget.bytesMax && isCounted(body, outgoing);
   }
 
-  /** Returns the reply to send. */
+  /** Counts the reply against the budget until it is sent, and returns the reply to send. */
   hold(reply: Reply, outgoing: ServerResponse): Reply {
     const { socket } = outgoing.req;
     if (!isCounted(reply.body, outgoing) || socket.destroyed) return reply;
-    // A socket keeps both a string and its encoding until it is written.
+    // Encode now: a socket would keep both the string and its encoding until they are written.
     const body = typeof reply.body === 'string' ? Buffer.from(reply.body) : reply.body;
     const share = new BudgetShare(this.budget);
     share.add(body.length);
@@ -36,7 +39,10 @@ export class UnsentResponses {
     return { ...reply, body };
   }
 
-  /** A pipelined response that still waits for its turn has no event of its own when the connection is closed. */
+  /**
+   * Tracks shares by socket, because a queued pipelined response gets no `close` event when its connection
+   * closes.
+   */
   private sharesOf(socket: Socket): Set<BudgetShare> {
     const known = this.bySocket.get(socket);
     if (known !== undefined) return known;
@@ -49,7 +55,9 @@ export class UnsentResponses {
   }
 }
 
-/** A response has no socket while it waits behind another on its connection. */
+/**
+ * Counts large bodies, and responses that wait behind another on their connection (these have no socket yet).
+ */
 function isCounted(body: Reply['body'], outgoing: ServerResponse): body is string | Uint8Array {
   return body !== null && (body.length > SMALL_BYTES_MAX || outgoing.socket === null);
 }

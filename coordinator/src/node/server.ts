@@ -18,7 +18,7 @@ import type { App } from '../http/mount.ts';
 import { problemOf } from '../service/problems.ts';
 import { problemReply, type ProblemWithHeaders } from '../http/problem-response.ts';
 import { type HeaderFields, type Reply, toResponse } from '../http/reply.ts';
-import { invitations } from '../http/parse/request-body.ts';
+import { continueSenders } from '../http/parse/request-body.ts';
 import { RequestCount } from '../service/request-count.ts';
 import { enforceBounds, IS_BUN, IS_NODE, joinRepeatedHeaders } from './other-runtimes.ts';
 import { RequestPacer } from './request-pacer.ts';
@@ -177,7 +177,7 @@ function listenTo(server: Server, app: App, options: ServeOptions, bounds: Serve
   });
   server.on('checkContinue', (incoming, outgoing) => {
     // Node ends a connection whose client was not invited: nobody knows whether the body will come.
-    invitations.set(incoming, () => outgoing.writeContinue());
+    continueSenders.set(incoming, () => outgoing.writeContinue());
     server.emit('request', incoming, outgoing);
   });
   // Whoever expects something that we do not know gets an answer all the same (RFC 9110, section 10.1.1).

@@ -269,9 +269,9 @@ export class ObjectRequests {
     const timeoutMs = Math.max(TIMEOUT_MS_MIN, Math.floor(quorum.timeoutMs / 2));
     // Read a majority even if the bucket's R is lower, but degrade to the reachable replicas.
     const r = Math.max(quorum.r, Math.floor(this.options.port.cluster.replicas / 2) + 1);
-    const reading = { ...quorum, timeoutMs, r, rIsExplicit: false, pr: 0, sloppy: true };
+    const readQuorum = { ...quorum, timeoutMs, r, rIsExplicit: false, pr: 0, sloppy: true };
     const read = await this.submit(
-      { kind: 'get', key, quorum: reading, atMs: write.writtenAtMs, atLeast: undefined },
+      { kind: 'get', key, quorum: readQuorum, atMs: write.writtenAtMs, atLeast: undefined },
       objectWrite,
     );
     if (read.kind === 'failed' && read.failure.code === 'overloaded')

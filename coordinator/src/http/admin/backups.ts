@@ -1,18 +1,21 @@
 import type { Backup, BackupList } from '@circlet/api/backups.ts';
 import type { Ring } from '@circlet/shared/ring/topology.ts';
-import type { Call } from '../request.ts';
+import type { HttpRequest } from '../request.ts';
 import { ringOf } from '../cluster/cluster.ts';
-import { timeOf } from '../parse/http-date.ts';
+import { isoTimeOf } from '../parse/http-date.ts';
 import { livenessOf } from '../cluster/node-stats.ts';
 import { checkOrigin } from './changes.ts';
 import type { AdminPort } from '../../service/port.ts';
-import type { Handled } from '../problem-response.ts';
+import type { HandlerResult } from '../problem-response.ts';
 import { invalidParameter } from '../../service/problems.ts';
-import { freshReply, type Reply } from '../reply.ts';
+import { uncachedReply, type Reply } from '../reply.ts';
 
-/** `/v1/backups` of the admin listener. Each storage pod backs itself up; here it is asked to, and what it says is shown. */
 const PREFIX = '/v1/backups/';
 
+/**
+ * Handles `/v1/backups`. Each storage pod makes its own backup; this class only triggers it and shows the
+ * reported status.
+ */
 export class BackupRequests {
   private readonly port: AdminPort;
 
@@ -23,42 +26,45 @@ export class BackupRequests {
   list(): Reply {
     const { topology } = ringOf(this.port.cluster);
     const nodes = topology.members.map(({ name }) => this.stateOf(name));
-    return freshReply(200, { nodes } satisfies BackupList);
+    return uncachedReply(200, { nodes } satisfies BackupList);
   }
 
-  begin(call: Call): Handled {
-    checkOrigin(call);
-    const name = call.path.slice(PREFIX.length);
-    const why = this.whyNot(ringOf(this.port.cluster), name);
-    if (why !== undefined)
-      return { problem: { code: 'backup_refused', detail: `${name} ${why}.`, outcome: 'none' }, headers: {} };
+  begin(request: HttpRequest): HandlerResult {
+    checkOrigin(request);
+    const name = request.path.slice(PREFIX.length);
+    const reason = this.refusalReason(ringOf(this.port.cluster), name);
+    if (reason !== undefined)
+      return {
+        problem: { code: 'backup_refused', detail: `${name} ${reason}.`, outcome: 'none' },
+        headers: {},
+      };
     this.port.backUp(name);
-    return freshReply(202, this.stateOf(name));
+    return uncachedReply(202, this.stateOf(name));
   }
 
-  private whyNot(ring: Ring, name: string): string | undefined {
+  private refusalReason(ring: Ring, name: string): string | undefined {
     const member = ring.member(name);
-    if (member === undefined) throw invalidParameter('node', 'There is no storage pod of that name.');
+    if (member === undefined) throw invalidParameter('node', 'No storage pod has this name.');
     if (livenessOf(this.port.cluster, ring, name) !== 'alive')
-      return 'is down, not ready or cannot be reached: ask again when it serves';
+      return 'is down, not ready or unreachable: retry when it is serving';
     if (member.state === 'refilling' || member.state === 'joining')
-      return `is ${member.state}, and has not got everything yet: ask again when it is active`;
-    if (this.stateOf(name).status === 'off') return 'has no place for backups: start it with --backup-dir';
+      return `is ${member.state} and does not have all its data yet: retry when it is active`;
+    if (this.stateOf(name).status === 'off') return 'has no backup directory: start it with --backup-dir';
     return undefined;
   }
 
   private stateOf(name: string): Backup {
     const { reachable, lastReport } = this.port.cluster.node(name);
-    // What it said last says nothing of what has become of it.
+    // The last report of an unreachable pod may be out of date.
     const backup = reachable ? lastReport?.backup : undefined;
     return {
       name,
       status: backup?.status ?? 'unknown',
-      begun: timeOf(backup?.begunMs),
+      begun: isoTimeOf(backup?.begunMs),
       copied: backup?.copied ?? 0,
       of: backup?.of ?? 0,
       reason: backup?.reason || null,
-      whole: timeOf(backup?.wholeMs),
+      whole: isoTimeOf(backup?.wholeMs),
     };
   }
 }

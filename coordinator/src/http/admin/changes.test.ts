@@ -10,7 +10,7 @@ import { problemOfResponse, testApp } from '../../../testing/app.ts';
 import { pulse, TOPOLOGY } from '../../../testing/memory-port.ts';
 import { ADMIN_ROUTES, patternOf } from '../routes.ts';
 import { serveHttp } from '../../node/server.ts';
-import { transferFigures } from './transfer-stats.ts';
+import { transferStats } from './transfer-stats.ts';
 
 const HEX = '0123456789abcdef0123456789abcdef';
 const DIGEST = latin1(Buffer.from(HEX, 'hex'));
@@ -335,10 +335,10 @@ describe('estimates', () => {
     const members = OWNED.members.slice(0, 2);
     const two: Topology = { ...OWNED, members, owners: OWNED.owners.map(() => [0, 1]) };
     const third = beginChange(two, { kind: 'join', members: [candidate] });
-    expect(transferFigures(third, (name) => (name === 'node-2' ? 800 : undefined))).toEqual([
+    expect(transferStats(third, (name) => (name === 'node-2' ? 800 : undefined))).toEqual([
       { from: null, to: 'node-5', vnodes: 8, bytes: 800 },
     ]);
-    expect(transferFigures(third, () => undefined)[0]?.bytes).toBeNull();
+    expect(transferStats(third, () => undefined)[0]?.bytes).toBeNull();
   });
 });
 

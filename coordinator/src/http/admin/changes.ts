@@ -8,24 +8,25 @@ import { assert, unreachable } from '@circlet/shared/assert.ts';
 import { latin1 } from '@circlet/shared/codec/bytes.ts';
 import { NO_NODE, type Topology, type TopologyDigest } from '@circlet/shared/ring/topology.ts';
 import type { TopologyChange, TopologyChangeResponse } from '../../core/admin/changes.ts';
-import type { Call } from '../request.ts';
+import type { HttpRequest } from '../request.ts';
 import { ringOf } from '../cluster/cluster.ts';
 import { jsonBody } from '../parse/json-body.ts';
 import { livenessOf } from '../cluster/node-stats.ts';
 import type { AdminPort } from '../../service/port.ts';
 import { NOT_READY, type Problem, invalidParameter } from '../../service/problems.ts';
-import type { Handled } from '../problem-response.ts';
-import { freshReply, type Reply } from '../reply.ts';
-import { transferFigures } from './transfer-stats.ts';
+import type { HandlerResult } from '../problem-response.ts';
+import { uncachedReply, type Reply } from '../reply.ts';
+import { transferStats } from './transfer-stats.ts';
 
-/**
- * `/v1/changes` of the admin listener: who is a member, and how much each has. A change is shown before it is made, and
- * made only if it is still what was shown: its digest names the document that would begin it.
- */
 export const CHANGE_BYTES_MAX = 64 * 1024;
 const DIGEST_PREFIX = '/v1/changes/';
 const CANCEL: TopologyChange = { verb: 'cancel', names: [], weight: 0 };
 
+/**
+ * Handles `/v1/changes`: changes of the members and their weights. An operator first plans a change, then
+ * commits the plan's digest. The digest identifies the topology that would start the change, so a plan that
+ * has become outdated is refused.
+ */
 export class ChangeRequests {
   private readonly port: AdminPort;
 
@@ -33,30 +34,31 @@ export class ChangeRequests {
     this.port = port;
   }
 
-  async plan(call: Call): Promise<Handled> {
-    const { change } = await changeIn(call);
-    return this.answerOf(await this.port.change(change, undefined), undefined);
+  async plan(request: HttpRequest): Promise<HandlerResult> {
+    const { change } = await parseChange(request);
+    return this.respond(await this.port.change(change, undefined), undefined);
   }
 
-  async commit(call: Call): Promise<Handled> {
-    const digest = digestIn(call.path);
-    const { change, losesData } = await changeIn(call);
+  async commit(request: HttpRequest): Promise<HandlerResult> {
+    const digest = parseDigest(request.path);
+    const { change, losesData } = await parseChange(request);
     if (change.verb === 'replace' && !losesData) {
       const planned = await this.port.change(change, undefined);
-      if (planned.kind === 'untold') return this.answerOf(planned, digest);
-      // What is under way by now cannot be planned any more: then it has been committed before.
+      if (planned.kind === 'untold') return this.respond(planned, digest);
+      // No document means that the change can no longer be planned, for example because it was already
+      // committed.
       const lost = planned.document === undefined ? [] : this.givenUp(planned.document);
-      if (lost.length > 0) return { problem: wouldLose(lost), headers: {} };
+      if (lost.length > 0) return { problem: hintLossProblem(lost), headers: {} };
     }
-    return this.answerOf(await this.port.change(change, digest), digest);
+    return this.respond(await this.port.change(change, digest), digest);
   }
 
-  /** What is under way is known, so there is nothing to be shown first. */
-  async cancel(call: Call): Promise<Handled> {
-    checkOrigin(call);
+  /** Plans and commits in one request, because a cancellation needs no preview. */
+  async cancel(request: HttpRequest): Promise<HandlerResult> {
+    checkOrigin(request);
     const planned = await this.port.change(CANCEL, undefined);
-    if (planned.kind !== 'told' || planned.status !== 'planned') return this.answerOf(planned, undefined);
-    return this.answerOf(await this.port.change(CANCEL, planned.digest), planned.digest);
+    if (planned.kind !== 'told' || planned.status !== 'planned') return this.respond(planned, undefined);
+    return this.respond(await this.port.change(CANCEL, planned.digest), planned.digest);
   }
 
   move(): Reply {
@@ -65,12 +67,12 @@ export class ChangeRequests {
     const { epoch, moveSchema, members } = ring.topology;
     const isRefilling = members.some(({ state }) => state === 'refilling');
     const phase = moveSchema?.phase ?? (isRefilling ? 'refilling' : null);
-    const transfers = transferFigures(ring.topology, this.bytesOf);
+    const transfers = transferStats(ring.topology, this.bytesOf);
     const receivers = [...new Set(transfers.map(({ to }) => to))];
-    return freshReply(200, {
+    return uncachedReply(200, {
       epoch,
       phase,
-      waitsFor: this.away(members),
+      waitsFor: this.membersNotAlive(members),
       full: receivers.filter((name) => cluster.node(name).lastReport?.writable === false),
       transfers,
       later: moveSchema?.later.flat().filter((index) => index !== NO_NODE).length ?? 0,
@@ -90,28 +92,32 @@ export class ChangeRequests {
   private readonly bytesOf = (name: string): number | undefined =>
     this.port.cluster.node(name).lastReport?.bytes;
 
-  /** Members that no change ends without. */
-  private away(members: Topology['members']): string[] {
+  /** Returns the members that are not alive. No change can finish without them. */
+  private membersNotAlive(members: Topology['members']): string[] {
     const { cluster } = this.port;
     const ring = ringOf(cluster);
     return members.map(({ name }) => name).filter((name) => livenessOf(cluster, ring, name) !== 'alive');
   }
 
-  /** One that is alive hands over its hints before it goes; one that is dead is out with the first epoch of the change. */
+  /**
+   * Returns the hints that a change would lose. A live member delivers its hints before it leaves, but a dead
+   * one is removed in the first epoch.
+   */
   private givenUp({ members }: Topology): ChangePlan['givenUp'] {
     const { cluster } = this.port;
     return ringOf(cluster)
-      .topology.members.filter(({ name }) => members.every((of) => of.name !== name))
+      .topology.members.filter(({ name }) => members.every((member) => member.name !== name))
       .map(({ name }) => {
         const held = cluster.node(name).lastReport?.hintsHeld;
-        const sum = (of: 'keys' | 'bytes') => held?.reduce((all, each) => all + each[of], 0) ?? null;
+        const sum = (member: 'keys' | 'bytes') => held?.reduce((all, each) => all + each[member], 0) ?? null;
         return { node: name, keys: sum('keys'), bytes: sum('bytes') };
       })
       .filter(({ keys }) => keys !== 0);
   }
 
-  private answerOf(answer: TopologyChangeResponse, commits: TopologyDigest | undefined): Handled {
-    if (answer.kind === 'untold') return { problem: untold(answer.why, commits !== undefined), headers: {} };
+  private respond(answer: TopologyChangeResponse, planDigest: TopologyDigest | undefined): HandlerResult {
+    if (answer.kind === 'untold')
+      return { problem: noResponseProblem(answer.why, planDigest !== undefined), headers: {} };
     const { status, document, epoch, reason } = answer;
     switch (status) {
       case 'refused':
@@ -119,21 +125,27 @@ export class ChangeRequests {
       case 'planned':
         assert(document !== undefined, 'a plan has a document');
         const ring = ringOf(this.port.cluster);
-        return freshReply(200, {
+        return uncachedReply(200, {
           status,
           digest: hexOf(answer.digest),
           epoch: document.epoch,
-          transfers: transferFigures(document, this.bytesOf),
+          transfers: transferStats(document, this.bytesOf),
           givenUp: this.givenUp(document),
-          // Newcomers are no members yet, so we hear nothing of them; the members do, or there would be no plan.
-          waitsFor: this.away(document.members.filter(({ name }) => ring.member(name) !== undefined)),
+          // This coordinator has no status for joining nodes yet. The members can reach them, or there would
+          // be no plan.
+          waitsFor: this.membersNotAlive(
+            document.members.filter(({ name }) => ring.member(name) !== undefined),
+          ),
         } satisfies ChangePlan);
       case 'proposed':
-        return freshReply(202, { status, digest: hexOf(commits ?? answer.digest) } satisfies ChangeProgress);
-      case 'chosen':
-        return freshReply(200, {
+        return uncachedReply(202, {
           status,
-          digest: hexOf(commits ?? answer.digest),
+          digest: hexOf(planDigest ?? answer.digest),
+        } satisfies ChangeProgress);
+      case 'chosen':
+        return uncachedReply(200, {
+          status,
+          digest: hexOf(planDigest ?? answer.digest),
           epoch,
         } satisfies ChangeProgress);
       default:
@@ -142,11 +154,11 @@ export class ChangeRequests {
   }
 }
 
-async function changeIn(
-  call: Call,
+async function parseChange(
+  request: HttpRequest,
 ): Promise<{ readonly change: TopologyChange; readonly losesData: boolean }> {
-  checkOrigin(call);
-  const parsed = changeSchema.safeParse(await jsonBody(call, CHANGE_BYTES_MAX));
+  checkOrigin(request);
+  const parsed = changeSchema.safeParse(await jsonBody(request, CHANGE_BYTES_MAX));
   if (parsed.success) {
     const { loseData = false, ...change } = { loseData: undefined, ...parsed.data };
     return { change: { names: [], weight: 0, ...change }, losesData: loseData };
@@ -154,20 +166,26 @@ async function changeIn(
   const [field] = parsed.error.issues[0]?.path ?? [];
   throw invalidParameter(
     field === 'names' || field === 'weight' || field === 'verb' ? field : 'body',
-    'A change is {"verb": "join" | "leave", "names": [1 to 32 different names]}, {"verb": "replace", "names": [old, new], "loseData": true?}, {"verb": "weight", "names": [name], "weight": 1 to 64} or {"verb": "cancel"}; other fields are not known.',
+    'A change is {"verb": "join" | "leave", "names": [1 to 32 different names]}, {"verb": "replace", "names": [old, new], "loseData": true?}, {"verb": "weight", "names": [name], "weight": 1 to 64} or {"verb": "cancel"}. Other fields are not allowed.',
   );
 }
 
-/** Nobody has to show who they are yet, so what a web page sends from the operator's own browser is not theirs. */
-export function checkOrigin(call: Call): void {
-  if (call.header('origin') === undefined) return;
-  throw invalidParameter('origin', 'This listener takes no requests of web pages: send it without Origin.');
+/**
+ * Rejects requests from web pages. Without credentials (`--insecure-dev`), any page in the operator's browser
+ * could otherwise use this API.
+ */
+export function checkOrigin(request: HttpRequest): void {
+  if (request.header('origin') === undefined) return;
+  throw invalidParameter(
+    'origin',
+    'The admin listener does not accept requests from web pages. Send the request without an Origin header.',
+  );
 }
 
-function digestIn(path: string): TopologyDigest {
+function parseDigest(path: string): TopologyDigest {
   const hex = path.slice(DIGEST_PREFIX.length);
   if (!/^[0-9a-f]{32}$/.test(hex))
-    throw invalidParameter('digest', 'The digest of a plan is 32 hexadecimal digits in lower case.');
+    throw invalidParameter('digest', 'The digest of a plan must be 32 lower-case hexadecimal digits.');
   return latin1(Buffer.from(hex, 'hex'));
 }
 
@@ -175,25 +193,28 @@ function hexOf(digest: TopologyDigest): string {
   return Buffer.from(digest, 'latin1').toString('hex');
 }
 
-/** An acknowledged hint is discarded by nobody but an operator who says so (protocol.md, rule 6). */
-function wouldLose(givenUp: ChangePlan['givenUp']): Problem {
+/**
+ * Builds the refusal of a change that would lose hints. Only an operator's explicit consent discards an
+ * acknowledged hint (rule 6).
+ */
+function hintLossProblem(givenUp: ChangePlan['givenUp']): Problem {
   const held = givenUp.map(({ node, keys }) =>
-    keys === null ? `nobody has heard how many hints ${node} holds` : `${node} holds ${keys} hints`,
+    keys === null ? `${node} holds an unknown number of hints` : `${node} holds ${keys} hints`,
   );
   return {
     code: 'change_refused',
-    detail: `Hints would be lost, and each may be all that is left of a write: ${held.join(', ')}. Start it again first, or commit with "loseData": true (--lose-data).`,
+    detail: `Hints would be lost, and each may be the only copy of a write: ${held.join(', ')}. Restart that node first, or commit with "loseData": true (--lose-data).`,
   };
 }
 
 function refused(reason: string): Problem {
-  const why = reason === '' ? 'the member that was asked did not say why' : reason;
+  const why = reason === '' ? 'the contacted member gave no reason' : reason;
   return { code: 'change_refused', detail: `The cluster refuses this change: ${why}.` };
 }
 
-type Untold = Extract<TopologyChangeResponse, { readonly kind: 'untold' }>['why'];
+type NoResponseReason = Extract<TopologyChangeResponse, { readonly kind: 'untold' }>['why'];
 
-function untold(why: Untold, isCommit: boolean): Problem {
+function noResponseProblem(why: NoResponseReason, isCommit: boolean): Problem {
   const none = isCommit ? { outcome: 'none' as const } : {};
   const unknown = isCommit ? { outcome: 'unknown' as const } : {};
   switch (why) {
@@ -202,26 +223,27 @@ function untold(why: Untold, isCommit: boolean): Problem {
     case 'overloaded':
       return {
         code: 'overloaded',
-        detail: 'Another admin request is under way here; this one was not begun. Ask again shortly.',
+        detail:
+          'This coordinator is running another admin request, so this one was not started. Retry shortly.',
         retryAfterMs: 1_000,
         ...none,
       };
     case 'unreachable':
       return {
         code: 'quorum_unavailable',
-        detail: 'No active member can be reached, so nothing was asked. Ask again when one is up.',
+        detail: 'No active member can be reached, so the request was not sent. Retry when a member is up.',
         ...none,
       };
     case 'silent':
       return {
         code: 'timeout',
-        detail: `No member answered within 10 seconds.${isCommit ? ' The change may be chosen yet: commit the same digest again.' : ' Nothing was changed: ask again.'}`,
+        detail: `No member responded within 10 seconds.${isCommit ? ' The change may still be chosen: commit the same digest again.' : ' Nothing was changed, so it is safe to retry.'}`,
         ...unknown,
       };
     case 'internal':
       return {
         code: 'internal',
-        detail: `This coordinator failed in a way it should not. Please report it with the traceId.${isCommit ? ' The change may be chosen yet: commit the same digest again.' : ''}`,
+        detail: `This coordinator failed unexpectedly. Please report it with the traceId.${isCommit ? ' The change may still be chosen: commit the same digest again.' : ''}`,
         ...unknown,
       };
     default:

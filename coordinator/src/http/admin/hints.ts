@@ -3,7 +3,7 @@ import { unreachable } from '@circlet/shared/assert.ts';
 import type { Ring } from '@circlet/shared/ring/topology.ts';
 import type { NoResponse } from '../../core/admin/changes.ts';
 import type { HintDiscardResponse, HintDiscardRequest } from '../../core/admin/hint-discards.ts';
-import type { Call } from '../request.ts';
+import type { HttpRequest } from '../request.ts';
 import { CHANGE_BYTES_MAX, checkOrigin } from './changes.ts';
 import { ringOf } from '../cluster/cluster.ts';
 import { jsonBody } from '../parse/json-body.ts';
@@ -11,17 +11,17 @@ import { livenessOf } from '../cluster/node-stats.ts';
 import { busOutage } from '../../service/outage.ts';
 import type { AdminPort } from '../../service/port.ts';
 import { NOT_READY, type Problem, invalidParameter } from '../../service/problems.ts';
-import type { Handled } from '../problem-response.ts';
-import { freshReply, type Reply } from '../reply.ts';
+import type { HandlerResult } from '../problem-response.ts';
+import { uncachedReply, type Reply } from '../reply.ts';
 
-/**
- * `/v1/hints` of the admin listener: who holds what for whom, and how an operator gives it up. As with changes, it is shown
- * before it is done, and done to what was shown alone.
- */
-const LOOK_PREFIX = '/v1/hints/losses/';
-/** Of a cluster that is in deep trouble; the oldest say most. */
+const PREVIEW_PREFIX = '/v1/hints/losses/';
+/** Only a badly degraded cluster has more pairs than this, and the oldest matter most. */
 const HINTS_SHOWN_MAX = 1_000;
 
+/**
+ * Handles `/v1/hints`: lists the hints that each node holds for each target, and lets an operator discard
+ * them. A discard is previewed first, and removes only the previewed hints.
+ */
 export class HintRequests {
   private readonly port: AdminPort;
 
@@ -48,25 +48,28 @@ export class HintRequests {
       })
       .toSorted((a, b) => b.oldestAgeMs - a.oldestAgeMs);
     const hints = all.slice(0, HINTS_SHOWN_MAX);
-    const isCutOff = busOutage(cluster) !== undefined;
-    const unheard = members.filter(({ pulse }) => isCutOff || pulse === undefined).map(({ name }) => name);
-    return freshReply(200, { hints, omitted: all.length - hints.length, unheard } satisfies HintList);
+    const isBusDown = busOutage(cluster) !== undefined;
+    const unheard = members.filter(({ pulse }) => isBusDown || pulse === undefined).map(({ name }) => name);
+    return uncachedReply(200, { hints, omitted: all.length - hints.length, unheard } satisfies HintList);
   }
 
-  async show(call: Call): Promise<Handled> {
-    return answerOf(await this.port.discardHints({ ...(await this.pairIn(call)), look: undefined }));
+  async preview(request: HttpRequest): Promise<HandlerResult> {
+    return respond(await this.port.discardHints({ ...(await this.parsePair(request)), look: undefined }));
   }
 
-  async lose(call: Call): Promise<Handled> {
-    const look = lookIn(call.path);
-    return answerOf(await this.port.discardHints({ ...(await this.pairIn(call)), look }));
+  async discard(request: HttpRequest): Promise<HandlerResult> {
+    const look = parsePreviewId(request.path);
+    return respond(await this.port.discardHints({ ...(await this.parsePair(request)), look }));
   }
 
-  private async pairIn(call: Call): Promise<Pick<HintDiscardRequest, 'holder' | 'target'>> {
-    checkOrigin(call);
-    const parsed = pairSchema.safeParse(await jsonBody(call, CHANGE_BYTES_MAX));
+  private async parsePair(request: HttpRequest): Promise<Pick<HintDiscardRequest, 'holder' | 'target'>> {
+    checkOrigin(request);
+    const parsed = pairSchema.safeParse(await jsonBody(request, CHANGE_BYTES_MAX));
     if (!parsed.success)
-      throw invalidParameter('body', 'Say whose hints: {"holder": NAME, "target": NAME}, and nothing else.');
+      throw invalidParameter(
+        'body',
+        'The body must be {"holder": NAME, "target": NAME}, with no other fields.',
+      );
     const ring = ringOf(this.port.cluster);
     checkMember(ring, 'holder', parsed.data.holder);
     checkMember(ring, 'target', parsed.data.target);
@@ -76,66 +79,74 @@ export class HintRequests {
 
 function checkMember(ring: Ring, field: 'holder' | 'target', name: string): void {
   if (ring.member(name) === undefined)
-    throw invalidParameter(field, `The ${field} is not a member of the cluster: GET /v1/hints lists who is.`);
+    throw invalidParameter(
+      field,
+      `The ${field} is not a member of the cluster. GET /v1/hints lists the holders and targets.`,
+    );
 }
 
-function lookIn(path: string): number {
-  const text = path.slice(LOOK_PREFIX.length);
+function parsePreviewId(path: string): number {
+  const text = path.slice(PREVIEW_PREFIX.length);
   if (!/^\d{1,15}$/.test(text))
-    throw invalidParameter('look', 'What was shown has a number, "look" in its answer.');
+    throw invalidParameter('look', 'The path must end with the "look" number from the preview.');
   return Number(text);
 }
 
-function answerOf(answer: HintDiscardResponse): Handled {
-  if (answer.kind === 'untold') return { problem: untold(answer.why), headers: {} };
+function respond(answer: HintDiscardResponse): HandlerResult {
+  if (answer.kind === 'untold') return { problem: noResponseProblem(answer.why), headers: {} };
   const { status, look, keys, bytes, oldestAgeMs } = answer;
   switch (status) {
     case 'shown':
-      return freshReply(200, { status, look, keys, bytes, oldestAgeMs } satisfies HintLoss);
+      return uncachedReply(200, { status, look, keys, bytes, oldestAgeMs } satisfies HintLoss);
     case 'losing':
     case 'lost':
-      return freshReply(200, { status, look, keys, bytes } satisfies HintLoss);
+      return uncachedReply(200, { status, look, keys, bytes } satisfies HintLoss);
     case 'outdated':
       return refused(
         status,
-        'What was shown is not known any more: the holder has begun anew, the members have changed, or somebody else has looked since. Look again.',
+        'The preview is no longer valid: the holder restarted, the members changed, or another preview replaced it. Preview the discard again.',
       );
     case 'read_only':
-      return refused(status, 'The disk of the holder is full, and to discard is to write: make room first.');
+      return refused(
+        status,
+        'The disk of the holder is full, and discarding hints needs to write. Free some space first.',
+      );
     default:
       return unreachable(status);
   }
 }
 
-function refused(reason: string, detail: string): Handled {
+function refused(reason: string, detail: string): HandlerResult {
   return { problem: { code: 'change_refused', reason, detail }, headers: {} };
 }
 
-function untold(why: NoResponse['why']): Problem {
+function noResponseProblem(why: NoResponse['why']): Problem {
   switch (why) {
     case 'not_ready':
       return NOT_READY;
     case 'overloaded':
       return {
         code: 'overloaded',
-        detail: 'Too many such requests are under way here; this one was not begun. Ask again shortly.',
+        detail:
+          'This coordinator is running too many hint discards, so this one was not started. Retry shortly.',
         retryAfterMs: 1_000,
       };
     case 'unreachable':
       return {
         code: 'quorum_unavailable',
-        detail: 'The holder cannot be reached: only it can discard what it holds. Ask again when it is up.',
+        detail:
+          'The holder cannot be reached, and only the holder can discard its hints. Retry when it is up.',
       };
     case 'silent':
       return {
         code: 'timeout',
         detail:
-          'The holder did not answer within 5 seconds. Ask again: only what was shown is ever discarded.',
+          'The holder did not respond within 5 seconds. It is safe to retry: only previewed hints are ever discarded.',
       };
     case 'internal':
       return {
         code: 'internal',
-        detail: 'This coordinator failed in a way it should not. Please report it with the traceId.',
+        detail: 'This coordinator failed unexpectedly. Please report it with the traceId.',
       };
     default:
       return unreachable(why);

@@ -3,10 +3,10 @@ import { transfersOf } from '@circlet/shared/placement/change.ts';
 import { NO_NODE, type Topology } from '@circlet/shared/ring/topology.ts';
 
 /**
- * What goes from whom to whom, and about how much: a vnode is taken for as large as all the others of its source. Where
- * one more copy is made, or a lost one anew, every owner gives some of it.
+ * Estimates the transfers of a change for each pair of nodes, assuming that all vnodes of a source are
+ * equally large. A new or rebuilt copy has no single source, because every owner supplies part of it.
  */
-export function transferFigures(
+export function transferStats(
   topology: Topology,
   bytesOf: (name: string) => number | undefined,
 ): TransferFigures[] {
@@ -27,22 +27,24 @@ export function transferFigures(
     .map(([, { bytes, ...pair }]) => ({ ...pair, bytes: bytes === null ? null : Math.round(bytes) }));
 }
 
-interface Copy {
+interface VnodeCopy {
   readonly vnode: number;
   readonly from: string | undefined;
   readonly to: string;
 }
 
-function copiesOf(topology: Topology): readonly Copy[] {
+function copiesOf(topology: Topology): readonly VnodeCopy[] {
   const refills = namesOf(topology).flatMap((names, vnode) =>
     names
-      .filter((name) => topology.members.some((of) => of.name === name && of.state === 'refilling'))
+      .filter((name) =>
+        topology.members.some((member) => member.name === name && member.state === 'refilling'),
+      )
       .map((to) => ({ vnode, from: undefined, to })),
   );
   return [...refills, ...transfersOf(topology)];
 }
 
-/** Of each vnode. */
+/** Returns the owners of each vnode before the move. */
 function ownersBefore(topology: Topology): readonly (readonly string[])[] {
   const { moveSchema, members } = topology;
   const now = namesOf(topology);
@@ -53,7 +55,7 @@ function ownersBefore(topology: Topology): readonly (readonly string[])[] {
 }
 
 function namesOf({ members, owners }: Topology): readonly (readonly string[])[] {
-  return owners.map((of) => of.map((index) => members[index]?.name ?? ''));
+  return owners.map((indexes) => indexes.map((index) => members[index]?.name ?? ''));
 }
 
 function bytesOfVnodes(

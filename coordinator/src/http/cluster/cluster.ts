@@ -2,24 +2,24 @@ import type { ClusterSummary, KeyLocation, NodeList, RingLayout } from '@circlet
 import { BUCKET_BYTES_MAX, KEY_BYTES_MAX } from '@circlet/shared/protocol/limits.ts';
 import { positionHex, positionOf, vnodeOf } from '@circlet/shared/ring/position.ts';
 import type { Ring } from '@circlet/shared/ring/topology.ts';
-import type { Call } from '../request.ts';
-import { timeOf } from '../parse/http-date.ts';
+import type { HttpRequest } from '../request.ts';
+import { isoTimeOf } from '../parse/http-date.ts';
 import { bucketOf, keyInPath } from '../parse/key-path.ts';
-import { livenessOf, nodeFigures } from './node-stats.ts';
+import { livenessOf, nodeStats } from './node-stats.ts';
 import { writeOutage } from '../../service/outage.ts';
 import type { ClusterView } from '../../service/port.ts';
 import { NOT_READY, Refused } from '../../service/problems.ts';
-import { FRESH, freshReply, type Reply } from '../reply.ts';
+import { NO_STORE, uncachedReply, type Reply } from '../reply.ts';
 
 type Role = KeyLocation['preferenceList'][number]['role'];
 
-/** `/v1/cluster` and below: what operators ask, as this coordinator sees it. */
 const LOCATE_PREFIX = '/v1/cluster/locate/';
 
-export class Cluster {
+/** Handles `/v1/cluster` and the routes below it, from this coordinator's view of the cluster. */
+export class ClusterHandler {
   private readonly view: ClusterView;
   private readonly valueBytesMax: number;
-  private ringText: { readonly of: Ring; readonly json: string } | undefined;
+  private ringText: { readonly ring: Ring; readonly json: string } | undefined;
 
   constructor(view: ClusterView, valueBytesMax: number) {
     this.view = view;
@@ -31,7 +31,7 @@ export class Cluster {
     const ring = ringOf(view);
     const { cluster, epoch, replicas, members, reaped } = ring.topology;
     const up = members.filter(({ name }) => livenessOf(view, ring, name) === 'alive').length;
-    return freshReply(200, {
+    return uncachedReply(200, {
       clusterId: cluster,
       epoch,
       partitions: ring.vnodes,
@@ -43,33 +43,33 @@ export class Cluster {
         joining: members.filter(({ state }) => state === 'joining').length,
         leaving: members.filter(({ state }) => state === 'leaving').length,
       },
-      reaping: { lastAt: timeOf(reaped?.atMs), waitsFor: ring.isMoving ? 'change' : 'nothing' },
+      reaping: { lastAt: isoTimeOf(reaped?.atMs), waitsFor: ring.isMoving ? 'change' : 'nothing' },
       outage: writeOutage(view),
       version: view.version,
     } satisfies ClusterSummary);
   }
 
-  nodes({ principal }: Call): Reply {
+  nodes({ principal }: HttpRequest): Reply {
     principal.demandOperator();
-    return freshReply(200, { nodes: nodeFigures(this.view, ringOf(this.view)) } satisfies NodeList);
+    return uncachedReply(200, { nodes: nodeStats(this.view, ringOf(this.view)) } satisfies NodeList);
   }
 
-  /** Thousands of vnodes that change with the topology only: encoded once for each. */
-  ring({ principal }: Call): Reply {
+  /** Returns the ring, encoded once per topology because it has thousands of vnodes. */
+  ring({ principal }: HttpRequest): Reply {
     principal.demandOperator();
     const ring = ringOf(this.view);
-    if (this.ringText?.of !== ring) this.ringText = { of: ring, json: JSON.stringify(ringJson(ring)) };
+    if (this.ringText?.ring !== ring) this.ringText = { ring, json: JSON.stringify(ringJson(ring)) };
     return {
       status: 200,
-      headers: { 'Content-Type': 'application/json', ...FRESH },
+      headers: { 'Content-Type': 'application/json', ...NO_STORE },
       body: this.ringText.json,
     };
   }
 
-  locate(call: Call): Reply {
+  locate(request: HttpRequest): Reply {
     const { view } = this;
-    const key = keyInPath(call.path, LOCATE_PREFIX);
-    call.principal.demand('read', bucketOf(key));
+    const key = keyInPath(request.path, LOCATE_PREFIX);
+    request.principal.demand('read', bucketOf(key));
     const position = positionOf(key);
     const ring = ringOf(view);
     const vnode = vnodeOf(position, ring.vnodes);
@@ -81,7 +81,11 @@ export class Cluster {
       ...inRole('pending', pendingOf(ring, vnode)),
       ...inRole('fallback', fallbacks),
     ];
-    return freshReply(200, { vnode, position: positionHex(position), preferenceList } satisfies KeyLocation);
+    return uncachedReply(200, {
+      vnode,
+      position: positionHex(position),
+      preferenceList,
+    } satisfies KeyLocation);
   }
 }
 
@@ -96,7 +100,10 @@ function ringJson(ring: Ring): RingLayout {
   return { epoch: ring.topology.epoch, vnodes };
 }
 
-/** Owners to be. Later in a move the seconds are owners that were: still written, and on their way out. */
+/**
+ * Returns a vnode's future owners. Later in a move, the transition replicas are the former owners, which are
+ * not pending.
+ */
 function pendingOf(ring: Ring, vnode: number): string[] {
   if (ring.topology.moveSchema?.phase !== 'filling') return [];
   return ring.transitionReplicas(vnode).filter((name) => name !== undefined);

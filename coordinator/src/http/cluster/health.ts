@@ -1,11 +1,11 @@
 import type { HealthBody } from '@circlet/api/health.ts';
 import { type Health as PodHealth, type HealthReport, isHealthy, OK } from '@circlet/otel/health-server.ts';
 import type { ClusterView } from '../../service/port.ts';
-import { freshReply, type Reply } from '../reply.ts';
+import { uncachedReply, type Reply } from '../reply.ts';
 
 /**
- * Three questions of a supervisor, which it must not mix up: has it started, is it stuck, may it have traffic. Only the
- * last depends on others: were `live` to fail with the bus, a supervisor would restart every coordinator in turn.
+ * The startup, liveness and readiness probes. Liveness depends on no other process: if it failed with the
+ * bus, the supervisor would restart every coordinator.
  */
 export class Health implements PodHealth {
   private readonly view: ClusterView;
@@ -18,12 +18,12 @@ export class Health implements PodHealth {
   }
 
   startup(): HealthReport {
-    // Once started it stays so: a bus that goes away later is a matter of readiness.
+    // Startup never fails again once it has passed. Losing the bus later affects only readiness.
     this.started ||= this.view.ring !== undefined;
     return { checks: { topology: this.started ? OK : NO_TOPOLOGY } };
   }
 
-  /** That this runs at all is the check: the event loop turns. */
+  /** Always passes: being called proves that the event loop runs. */
   live(): HealthReport {
     return { checks: { eventLoop: OK } };
   }
@@ -57,12 +57,12 @@ export class Health implements PodHealth {
 
 const NO_TOPOLOGY = 'no topology learnt yet';
 
-/** The answer on the public port; the pod's own port gives the same. */
+/** Renders a probe for the public port. The pod's metrics port serves the same. */
 export function healthReply(report: HealthReport): Reply {
   const healthy = isHealthy(report);
   const body: HealthBody = {
     status: healthy ? OK : 'failing',
     checks: { ...report.checks },
   };
-  return freshReply(healthy ? 200 : 503, body);
+  return uncachedReply(healthy ? 200 : 503, body);
 }

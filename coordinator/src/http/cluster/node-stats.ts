@@ -3,13 +3,13 @@ import type { HeartbeatAck } from '@circlet/shared/protocol/heartbeat.ts';
 import type { Ring } from '@circlet/shared/ring/topology.ts';
 import type { ClusterView } from '../../service/port.ts';
 
-/** What is known of each storage node: from the topology, from its own pulse, and from what others say of it. */
-export type NodeFigures = NodeList['nodes'][number];
+/** The status of a storage node, from the topology, its own heartbeat acks and other nodes' reports. */
+export type NodeStats = NodeList['nodes'][number];
 
-export function nodeFigures(view: ClusterView, ring: Ring): NodeFigures[] {
+export function nodeStats(view: ClusterView, ring: Ring): NodeStats[] {
   const { members, owners } = ring.topology;
   const vnodes = members.map(() => 0);
-  for (const of of owners) for (const index of of) vnodes[index] = (vnodes[index] ?? 0) + 1;
+  for (const indexes of owners) for (const index of indexes) vnodes[index] = (vnodes[index] ?? 0) + 1;
   return members.map(({ name, disk, zone, weight, state }, index) => {
     const { reachable, lastReport } = view.node(name);
     return {
@@ -18,7 +18,7 @@ export function nodeFigures(view: ClusterView, ring: Ring): NodeFigures[] {
       zone,
       state,
       status: livenessOf(view, ring, name),
-      // What it said before it was gone is over.
+      // The last report of an unreachable node is out of date.
       ready: reachable ? (lastReport?.ready ?? null) : null,
       ...(reachable && lastReport?.writable === false && { diskFull: true as const }),
       weight,
@@ -27,7 +27,7 @@ export function nodeFigures(view: ClusterView, ring: Ring): NodeFigures[] {
       bytes: lastReport?.bytes ?? null,
       hints: {
         held: lastReport === undefined ? null : sum(lastReport.hintsHeld.map(({ keys }) => keys)),
-        owed: owedTo(view, ring, name),
+        owed: hintsHeldFor(view, ring, name),
         oldestAgeMs:
           lastReport === undefined
             ? null
@@ -40,33 +40,37 @@ export function nodeFigures(view: ClusterView, ring: Ring): NodeFigures[] {
 }
 
 /**
- * `alive` is what this coordinator reaches itself, because reachability is judged by who must reach, and could send work. Of a
- * node that it does not reach, the nodes that it does reach know more: they gossip. What they call alive is then only suspect.
+ * Returns a node's status. It is `alive` only if this coordinator reaches it and it is ready. For an
+ * unreachable node, the SWIM gossip of the reachable nodes decides, but what they consider alive is only
+ * `suspect` here.
  */
 export function livenessOf(view: ClusterView, ring: Ring, name: string): Liveness {
   const own = view.node(name);
   if (own.reachable) return own.lastReport?.ready === true ? 'alive' : 'suspect';
-  let verdict: HeartbeatAck['members'][number] | undefined;
+  let newest: HeartbeatAck['members'][number] | undefined;
   for (const { name: witness } of ring.topology.members) {
     const { reachable, lastReport } = view.node(witness);
     const heard = reachable ? lastReport?.members.find((member) => member.name === name) : undefined;
-    if (heard !== undefined && (verdict === undefined || isNewer(heard, verdict))) verdict = heard;
+    if (heard !== undefined && (newest === undefined || isNewer(heard, newest))) newest = heard;
   }
-  return verdict === undefined || verdict.status === 'down' ? 'down' : 'suspect';
+  return newest === undefined || newest.status === 'down' ? 'down' : 'suspect';
 }
 
-type Verdict = Pick<HeartbeatAck['members'][number], 'status' | 'incarnation'>;
+type GossipEntry = Pick<HeartbeatAck['members'][number], 'status' | 'incarnation'>;
 
-/** SWIM's precedence: the higher incarnation, which only the node itself can raise; within one, the worse news. */
-function isNewer(a: Verdict, b: Verdict): boolean {
+/**
+ * Applies SWIM's precedence: the higher incarnation wins, which only the node itself can raise, and then the
+ * worse status.
+ */
+function isNewer(a: GossipEntry, b: GossipEntry): boolean {
   return a.incarnation !== b.incarnation
     ? a.incarnation > b.incarnation
     : SEVERITY[a.status] > SEVERITY[b.status];
 }
 
-const SEVERITY: Record<Verdict['status'], number> = { alive: 0, suspect: 1, down: 2 };
+const SEVERITY: Record<GossipEntry['status'], number> = { alive: 0, suspect: 1, down: 2 };
 
-function owedTo(view: ClusterView, ring: Ring, name: string): number | null {
+function hintsHeldFor(view: ClusterView, ring: Ring, name: string): number | null {
   const pulses = ring.topology.members.flatMap((member) => view.node(member.name).lastReport ?? []);
   if (pulses.length === 0) return null;
   return sum(

@@ -13,11 +13,11 @@ import type { BucketRules, Buckets } from '../../service/buckets/buckets.ts';
 import type { WallClock } from '../../service/buckets/wall-clock.ts';
 import type { Quorum } from '../../core/client.ts';
 import { type ByteBudget, NO_ROOM_FOR_RESPONSE, BudgetShare } from '../../service/byte-budget.ts';
-import type { Call } from '../request.ts';
+import type { HttpRequest } from '../request.ts';
 import { conflictOf } from './conflict.ts';
 import { dateOf } from '../parse/http-date.ts';
 import { jsonBody } from '../parse/json-body.ts';
-import { Encoded, listReply } from './json-list.ts';
+import { EncodedItem, listReply } from './json-list.ts';
 import { bucketOf, keyOfText } from '../parse/key-path.ts';
 import {
   BATCH_RESPONSE_BYTES_MAX,
@@ -29,7 +29,7 @@ import {
 } from '../../service/limits.ts';
 import { checkedContentType, metaOfFields } from '../parse/object-headers.ts';
 import type { ObjectRequests, ObjectResult } from '../../service/object-requests.ts';
-import { checkCoding } from '../parse/preconditions.ts';
+import { checkBodyEncoding } from '../parse/preconditions.ts';
 import { NOTHING_STORED, type Problem, Refused, invalidParameter } from '../../service/problems.ts';
 import { batchQuorum } from '../parse/quorum-params.ts';
 import { NO_QUORUM_DEFAULTS, type QuorumDefaults } from '../../service/buckets/quorum-defaults.ts';
@@ -39,20 +39,20 @@ import { base64, siblingJson } from './sibling-json.ts';
 import { checkedIdempotency } from '../../service/write-id.ts';
 
 /**
- * POST /v1/batch: many operations, each as if it had been called alone (protocol.md, rule 19).
+ * `POST /v1/batch` runs many operations, each as if it were a request of its own (rule 19).
  *
- *     lane 1   put a -> get a -> delete a        operations on one key, in order
- *     lane 2   get b
- *     lane 3   put c -> put c                    different keys, at once
+ *    lane 1   put a -> get a -> delete a        operations on one key run in order
+ *    lane 2   get b
+ *    lane 3   put c -> put c                    different keys run concurrently
  *
- * Nothing is atomic: every operation has its own write-id and outcome. All of them share one deadline, so that the answer
- * comes within the timeout that was asked for.
+ * A batch is not atomic: each operation has its own write id and outcome. All share one deadline, so the
+ * response arrives within the requested timeout.
  */
 type OperationResult = Omit<BatchResult, 'problem' | 'status'> & {
   readonly status?: number;
   readonly problem?: Problem;
-  /** The whole result, where it has large values. */
-  readonly encoded?: Encoded;
+  /** The whole result as JSON bytes, used when its values are large. */
+  readonly encoded?: EncodedItem;
 };
 
 export interface BatchOptions {
@@ -63,29 +63,30 @@ export interface BatchOptions {
   readonly replicas: () => number;
   readonly monotonicMs: () => number;
   readonly responses: ByteBudget;
-  /** The problems of one batch as JSON, reported together. */
-  readonly problemBodies: (call: Call, problems: readonly Problem[]) => readonly ProblemBody[];
+  /** Logs the problems of one batch together and returns their JSON bodies. */
+  readonly problemBodies: (request: HttpRequest, problems: readonly Problem[]) => readonly ProblemBody[];
 }
 
-export class Batch {
+export class BatchHandler {
   private readonly options: BatchOptions;
 
   constructor(options: BatchOptions) {
     this.options = options;
   }
 
-  async post(call: Call): Promise<Reply> {
+  async post(request: HttpRequest): Promise<Reply> {
     const { limits, replicas, monotonicMs, problemBodies } = this.options;
-    const quorumIn = batchQuorum(call.query, replicas());
-    checkCoding(call);
-    // Judged by the length first: parsing is most of what a refusal would cost.
-    const length = Number(call.header('content-length') ?? 0);
+    const quorumFor = batchQuorum(request.query, replicas());
+    checkBodyEncoding(request);
+    // Check admission by length first, because parsing is most of the cost of a rejected batch.
+    const length = Number(request.header('content-length') ?? 0);
     if (length > UNPARSED_BYTES) this.admit(Math.min(limits.batchOperations, length / OPERATION_CHARS));
-    const parsed = envelopeSchema.safeParse(await jsonBody(call, limits.batchBytes));
-    if (!parsed.success) throw invalidParameter('body', 'A batch is {"operations": [...]} and nothing else.');
+    const parsed = envelopeSchema.safeParse(await jsonBody(request, limits.batchBytes));
+    if (!parsed.success)
+      throw invalidParameter('body', 'The body must be {"operations": [...]}, with no other fields.');
     const { operations } = parsed.data;
     if (operations.length > limits.batchOperations) {
-      throw invalidParameter('operations', `A batch may have ${limits.batchOperations} operations.`);
+      throw invalidParameter('operations', `A batch may have at most ${limits.batchOperations} operations.`);
     }
     this.admit(operations.length);
     const share = new BudgetShare(this.options.responses);
@@ -93,24 +94,27 @@ export class Batch {
     const run = new BatchRun(
       this.options,
       share,
-      call.principal,
-      quorumIn,
-      monotonicMs() + quorumIn(NO_QUORUM_DEFAULTS).timeoutMs,
+      request.principal,
+      quorumFor,
+      monotonicMs() + quorumFor(NO_QUORUM_DEFAULTS).timeoutMs,
     );
-    const results = await run.all(operations).finally(() => share.release());
+    const results = await run.runAll(operations).finally(() => share.release());
     const problems = results.flatMap(({ problem }) => problem ?? []);
-    const bodies = problemBodies(call, problems).values();
-    const answers = results.map(({ problem, encoded, ...rest }) => {
+    const bodies = problemBodies(request, problems).values();
+    const items = results.map(({ problem, encoded, ...rest }) => {
       if (encoded !== undefined) return encoded;
       const body = problem === undefined ? undefined : bodies.next().value;
       return body === undefined ? rest : { status: body.status, ...rest, problem: body };
     });
-    const reply = listReply('results', answers);
+    const reply = listReply('results', items);
     const isRefused = problems.some(({ code }) => code === 'overloaded');
     return isRefused ? { ...reply, headers: { ...reply.headers, 'Retry-After': '1' } } : reply;
   }
 
-  /** Half of the budget is kept for the values of the batches that were admitted. */
+  /**
+   * Throws Refused if the operations do not fit into half of the budget. The other half is reserved for
+   * admitted batches' values.
+   */
   private admit(operations: number): void {
     const { responses } = this.options;
     const bytes = operations * BATCH_OPERATION_BYTES;
@@ -120,7 +124,7 @@ export class Batch {
 }
 
 const UNPARSED_BYTES = 4 * 1024;
-/** About the JSON of a get with a short key. */
+/** The approximate JSON length of a get with a short key. */
 const OPERATION_CHARS = 40;
 
 interface Task {
@@ -129,37 +133,41 @@ interface Task {
   readonly operation: BatchOperation;
 }
 
+/** The state of one batch while its operations run. */
 class BatchRun {
   private readonly options: BatchOptions;
   private readonly share: BudgetShare;
   private readonly principal: Principal;
-  private readonly quorumIn: (preset: QuorumDefaults) => Quorum;
+  private readonly quorumFor: (bucketDefaults: QuorumDefaults) => Quorum;
   private readonly deadlineMs: number;
-  private answerBytes = 0;
-  private isExplained = false;
-  /** A get was refused though no other operation of this batch was under way: the rest are not tried. */
+  private responseBytes = 0;
+  private hasExplained = false;
+  /**
+   * Set when a get was rejected for overload even though it ran alone. The remaining gets then fail without
+   * being tried.
+   */
   private refusal: Problem | undefined;
 
   constructor(
     options: BatchOptions,
     share: BudgetShare,
     principal: Principal,
-    quorumIn: (preset: QuorumDefaults) => Quorum,
+    quorumFor: (bucketDefaults: QuorumDefaults) => Quorum,
     deadlineMs: number,
   ) {
     this.options = options;
     this.share = share;
     this.principal = principal;
-    this.quorumIn = quorumIn;
+    this.quorumFor = quorumFor;
     this.deadlineMs = deadlineMs;
   }
 
-  async all(operations: readonly unknown[]): Promise<readonly OperationResult[]> {
+  async runAll(operations: readonly unknown[]): Promise<readonly OperationResult[]> {
     const results: OperationResult[] = [];
     const byKey = new Map<string, Task[]>();
     operations.forEach((each, index) => {
       try {
-        const task = { index, ...checked(each) };
+        const task = { index, ...parseOperation(each) };
         this.principal.demand(task.operation.op === 'get' ? 'read' : 'write', bucketOf(task.key));
         const name = latin1(task.key);
         const queue = byKey.get(name);
@@ -169,38 +177,41 @@ class BatchRun {
         results[index] = { problem: problemIn(error) };
       }
     });
-    const waiting = byKey.values();
-    // A get may be refused only because the other lanes have taken the budget. It is tried again alone, with what follows it on its key.
-    const later: Task[] = [];
+    const queues = byKey.values();
+    // A get may be rejected only because other lanes hold the budget. Retry it alone, followed by the rest of
+    // its key's operations.
+    const deferred: Task[] = [];
     const lanes = Array.from({ length: Math.min(BATCH_LANES, byKey.size) }, async () => {
-      for (const tasks of waiting) {
+      for (const tasks of queues) {
         for (const [at, task] of tasks.entries()) {
-          const result = await this.one(task);
+          const result = await this.runTask(task);
           results[task.index] = result;
           if (byKey.size === 1 || !isRefusedGet(task, result)) continue;
-          later.push(...tasks.slice(at));
+          deferred.push(...tasks.slice(at));
           break;
         }
       }
     });
     await Promise.all(lanes);
-    for (const task of later) {
-      const result = await this.one(task);
+    for (const task of deferred) {
+      const result = await this.runTask(task);
       results[task.index] = result;
       if (isRefusedGet(task, result)) this.refusal = result.problem;
     }
     return results;
   }
 
-  private async one(task: Task): Promise<OperationResult> {
+  private async runTask(task: Task): Promise<OperationResult> {
     const rules = await this.options.buckets.rulesFor(task.key);
     const leftMs = Math.floor(this.deadlineMs - this.options.monotonicMs());
     if (leftMs < TIMEOUT_MS_MIN) return { problem: OUT_OF_TIME[task.operation.op] };
     try {
-      const quorum = this.quorumIn(rules.quorumDefaults);
-      const inTime = { ...quorum, timeoutMs: Math.min(leftMs, quorum.timeoutMs) };
-      const result = await this.run(task, inTime, rules);
-      return result.kind === 'failed' ? { problem: this.shown(task, result.problem) } : this.resultOf(result);
+      const quorum = this.quorumFor(rules.quorumDefaults);
+      const remaining = { ...quorum, timeoutMs: Math.min(leftMs, quorum.timeoutMs) };
+      const result = await this.run(task, remaining, rules);
+      return result.kind === 'failed'
+        ? { problem: this.filterReports(task, result.problem) }
+        : this.resultOf(result);
     } catch (error) {
       return { problem: problemIn(error) };
     }
@@ -208,20 +219,21 @@ class BatchRun {
 
   private async run({ key, operation }: Task, quorum: Quorum, rules: BucketRules): Promise<ObjectResult> {
     const { requests, limits, clock } = this.options;
-    const sent = requests.verifyContext(key, operation.context);
+    const clientContext = requests.verifyContext(key, operation.context);
     const { reconcile, isLastWriteWins, valueBytesMax } = rules;
-    // Of values of which one is shown, all have to be there to choose from.
+    // Resolving siblings to one value needs all of them, so use the larger limit.
     const bytesMax = reconcile === undefined ? BATCH_SIBLINGS_BYTES_MAX : SIBLINGS_RESPONSE_BYTES_MAX;
-    const head = { key, quorum, sent, bytesMax, reconcile };
+    const common = { key, quorum, sent: clientContext, bytesMax, reconcile };
     if (operation.op === 'get') {
-      if (this.answerBytes > BATCH_RESPONSE_BYTES_MAX) return { kind: 'failed', problem: ANSWER_TOO_LARGE };
+      if (this.responseBytes > BATCH_RESPONSE_BYTES_MAX)
+        return { kind: 'failed', problem: RESPONSE_TOO_LARGE };
       if (this.refusal !== undefined) return { kind: 'failed', problem: this.refusal };
-      if (this.answerBytes > SMALL_BYTES_MAX && !this.share.hasRoom(0))
+      if (this.responseBytes > SMALL_BYTES_MAX && !this.share.hasRoom(0))
         return { kind: 'failed', problem: NO_ROOM_FOR_RESPONSE };
-      return await requests.get(head);
+      return await requests.get(common);
     }
     const write = {
-      ...head,
+      ...common,
       principal: this.principal.name,
       ttlSeconds: undefined,
       idempotency: checkedIdempotency(operation.idempotencyKey, operation.sequence),
@@ -245,12 +257,15 @@ class BatchRun {
     });
   }
 
-  /** How it came about is for those who may ask for that, and is said once: a thousand operations fail for one reason. */
-  private shown({ key }: Task, problem: Problem): Problem {
+  /**
+   * Keeps the operation reports only for a client with the `admin` right, and only once per batch, because
+   * failures share a cause.
+   */
+  private filterReports({ key }: Task, problem: Problem): Problem {
     if (problem.reports === undefined) return problem;
-    if (this.isExplained || !this.principal.may('admin', bucketOf(key)))
+    if (this.hasExplained || !this.principal.may('admin', bucketOf(key)))
       return { ...problem, reports: undefined };
-    this.isExplained = true;
+    this.hasExplained = true;
     return problem;
   }
 
@@ -258,19 +273,19 @@ class BatchRun {
     if (result.kind === 'done')
       return {
         status: 204,
-        ...naming(result.token, result.etag),
+        ...contextAndEtag(result.token, result.etag),
         ...(result.isSuperseded && { superseded: true }),
       };
     const { representation } = result;
     const bytes = representation.parts.reduce((sum, { value }) => sum + value.length, 0);
-    this.answerBytes += bytes;
+    this.responseBytes += bytes;
     if (representation.status === 404)
-      return { ...naming(representation.token, undefined), problem: NOTHING_STORED };
+      return { ...contextAndEtag(representation.token, undefined), problem: NOTHING_STORED };
     if (bytes <= BATCH_OPERATION_BYTES / 4 && representation.status === 200) {
       this.share.add(bytes + (representation.token?.length ?? 0));
       return valueJson(representation);
     }
-    const encoded = new Encoded(valueJson(representation));
+    const encoded = new EncodedItem(valueJson(representation));
     this.share.add(encoded.json.length);
     return { encoded };
   }
@@ -280,7 +295,7 @@ function isRefusedGet({ operation }: Task, { problem }: OperationResult): boolea
   return operation.op === 'get' && problem?.code === 'overloaded';
 }
 
-/** One value or several as JSON. */
+/** Converts a representation to the JSON of a batch result or a listed object. */
 export function valueJson({
   status,
   token,
@@ -294,7 +309,7 @@ export function valueJson({
     const siblings = parts.map(siblingJson);
     return {
       status,
-      ...naming(token, etag),
+      ...contextAndEtag(token, etag),
       conflict: conflictOf(unmerged),
       siblings,
       ...(omitted > 0 ? { siblingsOmitted: omitted } : {}),
@@ -303,7 +318,7 @@ export function valueJson({
   const { contentType, meta, value, writtenAtMs, ttlSeconds } = part;
   return {
     status,
-    ...naming(token, etag),
+    ...contextAndEtag(token, etag),
     contentType,
     lastModified: dateOf(writtenAtMs).toISOString(),
     ...(meta.length > 0 ? { meta: Object.fromEntries(meta) } : {}),
@@ -312,23 +327,26 @@ export function valueJson({
   };
 }
 
-function naming(token: string | undefined, etag: string | undefined): { context?: string; etag?: string } {
+function contextAndEtag(
+  token: string | undefined,
+  etag: string | undefined,
+): { context?: string; etag?: string } {
   return { ...(token === undefined ? {} : { context: token }), ...(etag === undefined ? {} : { etag }) };
 }
 
-function checked(input: unknown): { readonly key: FullKey; readonly operation: BatchOperation } {
+function parseOperation(input: unknown): { readonly key: FullKey; readonly operation: BatchOperation } {
   const parsed = operationSchema.safeParse(input);
   if (!parsed.success) {
-    // A path holds names of the schema only: an unknown field has none.
+    // An issue's path contains only schema field names, so this never repeats client input.
     const field = parsed.error.issues[0]?.path[0];
-    const wrong = typeof field === 'string' ? `"${field}" is missing or not valid. ` : '';
+    const fieldError = typeof field === 'string' ? `"${field}" is missing or not valid. ` : '';
     throw invalidParameter(
       'operation',
-      `${wrong}An operation is {"op": "get" | "put" | "delete", "bucket", "key", "context"?}; a put has "valueBase64" and may have "contentType", "meta" and "ttlSeconds", a put or delete may have "idempotencyKey" and "sequence"; other fields are not known.`,
+      `${fieldError}An operation is {"op": "get" | "put" | "delete", "bucket", "key", "context"?}. A put needs "valueBase64" and may have "contentType", "meta" and "ttlSeconds". A put or delete may have "idempotencyKey" and "sequence". Other fields are not allowed.`,
     );
   }
   const operation = parsed.data;
-  // The parser's copy lacks a name __proto__, which metadata may have.
+  // Zod's copy drops the name `__proto__`, which is valid metadata.
   if (operation.op === 'put' && operation.meta !== undefined)
     operation.meta = (input as typeof operation).meta;
   return { key: keyOfText(operation.bucket, operation.key), operation };
@@ -336,9 +354,9 @@ function checked(input: unknown): { readonly key: FullKey; readonly operation: B
 
 function valueOf(text: string, bytesMax: number): Uint8Array {
   const value = Buffer.from(text, 'base64');
-  // The decoder skips what is not base64: only what encodes back to the same text is a value.
+  // Buffer's decoder skips invalid characters, so accept only text that encodes back to itself.
   if (value.toString('base64') !== text) {
-    throw invalidParameter('value', 'valueBase64 has to be base64 with its padding.');
+    throw invalidParameter('value', 'valueBase64 must be padded base64.');
   }
   if (value.length <= bytesMax) return value;
   throw new Refused({ code: 'value_too_large', detail: `The value is larger than ${bytesMax} bytes.` });
@@ -349,15 +367,15 @@ function problemIn(error: unknown): Problem {
   throw error;
 }
 
-const ANSWER_TOO_LARGE: Problem = {
+const RESPONSE_TOO_LARGE: Problem = {
   code: 'value_too_large',
   reason: 'answer',
-  detail: `The values of one batch may have ${BATCH_RESPONSE_BYTES_MAX} bytes in all, and those before this get had more. Get this key in another batch.`,
+  detail: `Earlier gets in this batch already returned more than ${BATCH_RESPONSE_BYTES_MAX} bytes of values. Get this key in another batch.`,
 };
 
-const NOT_ASKED = 'The timeout of the batch had passed before this operation was begun, so nothing was sent.';
+const NOT_STARTED = 'The batch timed out before this operation started, so nothing was sent.';
 const OUT_OF_TIME: Record<BatchOperation['op'], Problem> = {
-  get: { code: 'timeout', detail: NOT_ASKED },
-  put: { code: 'timeout', outcome: 'none', detail: NOT_ASKED },
-  delete: { code: 'timeout', outcome: 'none', detail: NOT_ASKED },
+  get: { code: 'timeout', detail: NOT_STARTED },
+  put: { code: 'timeout', outcome: 'none', detail: NOT_STARTED },
+  delete: { code: 'timeout', outcome: 'none', detail: NOT_STARTED },
 };

@@ -10,86 +10,87 @@ import { RIGHTS } from '../../auth/principal.ts';
 import type { Buckets } from '../../service/buckets/buckets.ts';
 import type { Reconcilers } from '../../service/buckets/reconcile.ts';
 import { type BucketEntry, propertiesOf } from '../../service/buckets/registry.ts';
-import type { Call } from '../request.ts';
-import { timeOf } from '../parse/http-date.ts';
+import type { HttpRequest } from '../request.ts';
+import { isoTimeOf } from '../parse/http-date.ts';
 import { jsonBody } from '../parse/json-body.ts';
 import { bucketInPath } from '../parse/key-path.ts';
 import type { HttpLimits } from '../../service/limits.ts';
 import { invalidParameter } from '../../service/problems.ts';
-import { freshReply, type Reply } from '../reply.ts';
+import { uncachedReply, type Reply } from '../reply.ts';
 
-/** `/v1/buckets` and below: read from the cluster each time, not from what this coordinator goes by. */
 export interface BucketPropertiesOptions {
   readonly buckets: Buckets;
   readonly reconcilers: Reconcilers;
   readonly limits: HttpLimits;
-  /** N, as it is now. */
+  /** Returns the current N. */
   readonly replicas: () => number;
 }
 
 const BUCKETS_PREFIX = '/v1/buckets/';
-/** Ten times what all properties take. */
+/** Ten times the size of a body with every property. */
 const BODY_BYTES_MAX = 4 * 1024;
 
-export class BucketProperties {
+/**
+ * Handles `/v1/buckets`. Each request reads the properties from the cluster, not from this coordinator's
+ * cache.
+ */
+export class BucketPropertiesHandler {
   private readonly options: BucketPropertiesOptions;
 
   constructor(options: BucketPropertiesOptions) {
     this.options = options;
   }
 
-  async all({ principal }: Call): Promise<Reply> {
-    const isSeen = ({ bucket }: BucketEntry) => RIGHTS.some((right) => principal.may(right, bucket));
-    const entries = (await this.options.buckets.readAll()).filter(isSeen);
-    return freshReply(200, { buckets: entries.map(documentOf) } satisfies BucketList);
+  async list({ principal }: HttpRequest): Promise<Reply> {
+    const isVisible = ({ bucket }: BucketEntry) => RIGHTS.some((right) => principal.may(right, bucket));
+    const entries = (await this.options.buckets.readAll()).filter(isVisible);
+    return uncachedReply(200, { buckets: entries.map(documentOf) } satisfies BucketList);
   }
 
-  async get(call: Call): Promise<Reply> {
-    const bucket = bucketInPath(call.path, BUCKETS_PREFIX);
-    if (!RIGHTS.some((right) => call.principal.may(right, bucket))) call.principal.demand('read', bucket);
+  async get(request: HttpRequest): Promise<Reply> {
+    const bucket = bucketInPath(request.path, BUCKETS_PREFIX);
+    if (!RIGHTS.some((right) => request.principal.may(right, bucket)))
+      request.principal.demand('read', bucket);
     const entry = await this.options.buckets.readOne(bucket);
-    return freshReply(200, documentOf(entry ?? { bucket, version: 0, changedAtMs: 0, properties: {} }));
+    return uncachedReply(200, documentOf(entry ?? { bucket, version: 0, changedAtMs: 0, properties: {} }));
   }
 
-  async put(call: Call): Promise<Reply> {
-    const bucket = bucketInPath(call.path, BUCKETS_PREFIX);
-    call.principal.demand('admin', bucket);
-    if (call.header('if-match') !== undefined || call.header('if-none-match') !== undefined)
+  async put(request: HttpRequest): Promise<Reply> {
+    const bucket = bucketInPath(request.path, BUCKETS_PREFIX);
+    request.principal.demand('admin', bucket);
+    if (request.header('if-match') !== undefined || request.header('if-none-match') !== undefined)
       throw invalidParameter(
         'condition',
-        'Properties are changed without conditions: leave out If-Match and If-None-Match.',
+        'Bucket properties cannot be changed conditionally. Remove If-Match and If-None-Match.',
       );
-    const properties = this.checked(await jsonBody(call, BODY_BYTES_MAX));
-    return freshReply(200, documentOf(await this.options.buckets.set(bucket, properties)));
+    const properties = this.validate(await jsonBody(request, BODY_BYTES_MAX));
+    return uncachedReply(200, documentOf(await this.options.buckets.set(bucket, properties)));
   }
 
-  private checked(body: unknown): Properties {
+  private validate(body: unknown): Properties {
     const parsed = propertiesSchema.safeParse(body);
     if (!parsed.success) throw refusalOf(parsed.error.issues[0]);
     const { r, w, pr, pw, reconcile = SIBLINGS, valueBytes = 1 } = parsed.data;
     const replicas = this.options.replicas();
     for (const [name, count] of Object.entries({ r, w, pr, pw }))
       if (typeof count === 'number' && count > replicas)
-        throw invalidParameter(
-          name,
-          `${name} can be ${replicas} at most: there are so many copies of a key.`,
-        );
+        throw invalidParameter(name, `${name} must be at most ${replicas}, the number of replicas of a key.`);
     const known = [SIBLINGS, LAST_WRITE_WINS, ...this.options.reconcilers.names];
     if (!known.includes(reconcile))
-      throw invalidParameter('reconcile', `reconcile has to be one of ${known.join(', ')}.`);
+      throw invalidParameter('reconcile', `reconcile must be one of ${known.join(', ')}.`);
     const { valueBytes: valueBytesMax } = this.options.limits;
     if (valueBytes > valueBytesMax)
-      throw invalidParameter('valueBytes', `valueBytes can be ${valueBytesMax} at most.`);
+      throw invalidParameter('valueBytes', `valueBytes must be at most ${valueBytesMax}.`);
     return parsed.data;
   }
 }
 
 function documentOf(entry: BucketEntry): BucketDocument {
   const { bucket, version, changedAtMs } = entry;
-  return { bucket, version, changedAt: timeOf(changedAtMs), properties: propertiesOf(entry) };
+  return { bucket, version, changedAt: isoTimeOf(changedAtMs), properties: propertiesOf(entry) };
 }
 
-/** Names the property when it is one of ours, and never repeats what was sent. */
+/** Builds the error for an invalid body. It names only known properties, and never repeats client input. */
 function refusalOf(issue: z.core.$ZodIssue | undefined) {
   const name = issue?.path[0];
   const description =
@@ -99,5 +100,5 @@ function refusalOf(issue: z.core.$ZodIssue | undefined) {
   if (typeof name === 'string' && description !== undefined)
     return invalidParameter(name, `${name} is not valid. ${description}`);
   const known = Object.keys(propertiesSchema.shape).join(', ');
-  return invalidParameter('body', `Properties are a JSON object of ${known}, and nothing else.`);
+  return invalidParameter('body', `The body must be a JSON object with no fields other than ${known}.`);
 }

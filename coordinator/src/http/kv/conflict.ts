@@ -1,24 +1,26 @@
 import type { Conflict } from '@circlet/api/objects.ts';
 import type { Unmerged } from '../../service/buckets/reconcile.ts';
 
-/** What a 300 says about itself: why the key has several values, and what to do. No text quotes the request. */
+/**
+ * The header in which a 300 says why the key has several values and what to do. No text repeats client input.
+ */
 export const CONFLICT_HEADER = 'Circlet-Conflict';
 
-const WRITE_BACK = 'Merge the values and PUT the result with the Circlet-Context of this response';
+const HOW_TO_RESOLVE = 'Merge the values and PUT the result with the Circlet-Context of this response';
 
 const CONCURRENT_WRITES: Conflict = {
   reason: 'concurrent_writes',
-  detail: `Each write was made without the context of the others, so all were kept. ${WRITE_BACK}, or give the bucket reconcile=lww (the last write wins) or a reconciler.`,
+  detail: `Each write was made without the context of the others, so all were kept. ${HOW_TO_RESOLVE}, or give the bucket reconcile=lww (the last write wins) or a reconciler.`,
 };
 
 const RECONCILER_MISSING: Conflict = {
   reason: 'reconciler_missing',
-  detail: `The bucket names a reconciler that this coordinator has not loaded: check its --reconcilers and its log. ${WRITE_BACK}.`,
+  detail: `The bucket names a reconciler that this coordinator has not loaded: check its --reconcilers and its log. ${HOW_TO_RESOLVE}.`,
 };
 
 const failed = (cause: string): Conflict => ({
   reason: 'reconciler_failed',
-  detail: `The bucket's reconciler did not merge these concurrent values: ${cause}. ${WRITE_BACK}.`,
+  detail: `The bucket's reconciler did not merge these concurrent values: ${cause}. ${HOW_TO_RESOLVE}.`,
 });
 
 const UNMERGED: Record<Unmerged, Conflict> = {

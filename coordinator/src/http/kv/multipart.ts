@@ -3,8 +3,8 @@ import { META_HEADER, TTL_HEADER } from '../parse/object-headers.ts';
 import type { Part } from '../../service/part.ts';
 
 /**
- * Several siblings as `multipart/mixed` (RFC 2046, section 5.1), each part with the headers that a get of it alone would
- * have. Values are any bytes, so the boundary is drawn at random and then looked for in every part: it occurs in none.
+ * Siblings as `multipart/mixed` (RFC 2046, section 5.1). Each part has the headers that a get of that value
+ * alone would have. Values are arbitrary bytes, so the boundary is random and is checked against every part.
  */
 export interface Multipart {
   readonly contentType: string;
@@ -12,8 +12,8 @@ export interface Multipart {
 }
 
 /**
- * `advice` is for a person who sees the body alone, as with `curl`. It goes into a header of the first part and not into a
- * preamble, which some parsers take for a malformed part.
+ * Encodes siblings as a multipart body. `advice` is for a person who sees only the body, as with `curl`. It
+ * goes into a header of the first part, because some parsers mistake a preamble for a malformed part.
  */
 export function multipart(
   parts: readonly Part[],
@@ -43,7 +43,7 @@ function headOf({ contentType, meta, etag, writtenAtMs, ttlSeconds, deleted }: P
 function boundaryFor(parts: readonly Part[], randomBytes: (n: number) => Uint8Array): string {
   for (;;) {
     const boundary = `circlet-${Buffer.from(randomBytes(16)).toString('hex')}`;
-    // Each part is sent as it is, so a boundary that is in none of them cannot be mistaken.
+    // Values are sent unencoded, so a boundary that occurs in none of them is unambiguous.
     const occurs = parts.some(({ value }) =>
       Buffer.from(value.buffer, value.byteOffset, value.length).includes(boundary),
     );

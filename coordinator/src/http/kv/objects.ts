@@ -4,7 +4,7 @@ import type { Right } from '../../auth/principal.ts';
 import type { BucketRules, Buckets } from '../../service/buckets/buckets.ts';
 import type { WallClock } from '../../service/buckets/wall-clock.ts';
 import { prefersJson } from '../parse/accept.ts';
-import type { Call } from '../request.ts';
+import type { HttpRequest } from '../request.ts';
 import type { OperationReport } from '../../core/rpc/report.ts';
 import { CONFLICT_HEADER, conflictOf } from './conflict.ts';
 import { EXPLAIN_HEADER, explanationOf } from './explanation.ts';
@@ -15,7 +15,7 @@ import { multipart } from './multipart.ts';
 import { checkedContentType, META_HEADER, metaOf, TTL_HEADER, ttlOf } from '../parse/object-headers.ts';
 import type { ObjectRequests, ObjectResult, ObjectWrite } from '../../service/object-requests.ts';
 import {
-  checkCoding,
+  checkBodyEncoding,
   isMatch,
   isUnmodified,
   type ReadConditions,
@@ -23,7 +23,7 @@ import {
   writeCondition,
 } from '../parse/preconditions.ts';
 import { NOTHING_STORED, type Problem } from '../../service/problems.ts';
-import type { Handled } from '../problem-response.ts';
+import type { HandlerResult } from '../problem-response.ts';
 import { type ObjectParams, objectParams } from '../parse/quorum-params.ts';
 import type { QuorumDefaults } from '../../service/buckets/quorum-defaults.ts';
 import type { HeaderFields, Reply } from '../reply.ts';
@@ -33,13 +33,12 @@ import { siblingJson } from './sibling-json.ts';
 import { metaWarning, WARNING_HEADER } from './warnings.ts';
 import { checkedIdempotency } from '../../service/write-id.ts';
 
-/** `/v1/kv/{bucket}/{key}`: the checks in the order in which they cost, then one request, then its answer as HTTP. */
-export interface ObjectsOptions {
+export interface ObjectHandlerOptions {
   readonly requests: ObjectRequests;
   readonly buckets: Buckets;
   readonly clock: WallClock;
   readonly limits: HttpLimits;
-  /** N, as it is now. */
+  /** Returns the current N. */
   readonly replicas: () => number;
   readonly randomBytes: (n: number) => Uint8Array;
 }
@@ -48,22 +47,26 @@ const OBJECTS_PREFIX = '/v1/kv/';
 
 type WriteHead = Omit<ObjectWrite, 'method' | 'body' | 'ttlSeconds'>;
 
-export class Objects {
-  private readonly options: ObjectsOptions;
+/**
+ * Handles `/v1/kv/{bucket}/{key}`. Each method validates the request, cheapest checks first, passes it to
+ * `ObjectRequests`, and renders the result as HTTP.
+ */
+export class ObjectHandler {
+  private readonly options: ObjectHandlerOptions;
 
-  constructor(options: ObjectsOptions) {
+  constructor(options: ObjectHandlerOptions) {
     this.options = options;
   }
 
-  async get(call: Call): Promise<Handled> {
-    const key = keyInPath(call.path, OBJECTS_PREFIX);
-    demand(call, 'read', key);
+  async get(request: HttpRequest): Promise<HandlerResult> {
+    const key = keyInPath(request.path, OBJECTS_PREFIX);
+    authorize(request, 'read', key);
     const { quorumDefaults, reconcile } = await this.options.buckets.rulesFor(key);
-    const { quorum, isExplained } = this.params(call, quorumDefaults);
-    if (isExplained) demand(call, 'admin', key);
+    const { quorum, isExplained } = this.params(request, quorumDefaults);
+    if (isExplained) authorize(request, 'admin', key);
     const reports = isExplained ? [] : undefined;
-    const conditions = readConditions(call);
-    const clientContext = this.options.requests.verifyContext(key, call.header('circlet-context'));
+    const conditions = readConditions(request);
+    const clientContext = this.options.requests.verifyContext(key, request.header('circlet-context'));
     const bytesMax = SIBLINGS_RESPONSE_BYTES_MAX;
     const result = await this.options.requests.get({
       key,
@@ -73,40 +76,48 @@ export class Objects {
       reconcile,
       reports,
     });
-    return explained(call, reports, this.shortcut(conditions, result) ?? this.answer(call, result));
+    return withExplanation(
+      request,
+      reports,
+      this.conditionalResponse(conditions, result) ?? this.respond(request, result),
+    );
   }
 
-  async put(call: Call): Promise<Handled> {
-    const key = keyInPath(call.path, OBJECTS_PREFIX);
-    demand(call, 'write', key);
+  async put(request: HttpRequest): Promise<HandlerResult> {
+    const key = keyInPath(request.path, OBJECTS_PREFIX);
+    authorize(request, 'write', key);
     const rules = await this.options.buckets.rulesFor(key);
-    const head = this.writeHead(call, key, rules);
-    checkCoding(call);
-    const contentType = checkedContentType(call.header('content-type'));
-    const meta = metaOf(call);
-    const lives = { ttlSeconds: ttlOf(call), presetTtlSeconds: rules.ttlSeconds };
-    const value = await call.body(Math.min(this.options.limits.valueBytes, rules.valueBytesMax));
+    const head = this.parseWriteHead(request, key, rules);
+    checkBodyEncoding(request);
+    const contentType = checkedContentType(request.header('content-type'));
+    const meta = metaOf(request);
+    const ttl = { ttlSeconds: ttlOf(request), defaultTtlSeconds: rules.ttlSeconds };
+    const value = await request.body(Math.min(this.options.limits.valueBytes, rules.valueBytesMax));
     const body = { contentType, meta, value };
-    // A slow body takes longer than it takes a bucket to change.
+    // Look the bucket up again: its properties may have changed while a slow body arrived.
     const { mayOverwrite, isLastWriteWins, reconcile } = await this.options.buckets.rulesFor(key);
     if (isLastWriteWins) this.options.clock.check();
     const result = await this.options.requests.write({
       ...head,
       method: 'PUT',
       body,
-      ...lives,
+      ...ttl,
       reconcile,
       mayOverwrite,
     });
-    return warned(metaWarning(meta), explained(call, head.reports, this.answer(call, result)));
+    return withWarning(
+      metaWarning(meta),
+      withExplanation(request, head.reports, this.respond(request, result)),
+    );
   }
 
-  async delete(call: Call): Promise<Handled> {
-    // A value that was deleted is not there to be returned, and a 404 would say that nothing was done.
-    const key = keyInPath(call.path, OBJECTS_PREFIX);
-    demand(call, 'write', key);
+  async delete(request: HttpRequest): Promise<HandlerResult> {
+    // `returnvalue` is ignored: a delete leaves no value to return, and a 404 would suggest that nothing
+    // happened.
+    const key = keyInPath(request.path, OBJECTS_PREFIX);
+    authorize(request, 'write', key);
     const head = {
-      ...this.writeHead(call, key, await this.options.buckets.rulesFor(key)),
+      ...this.parseWriteHead(request, key, await this.options.buckets.rulesFor(key)),
       returnValue: false,
     };
     const result = await this.options.requests.write({
@@ -115,26 +126,29 @@ export class Objects {
       body: undefined,
       ttlSeconds: undefined,
     });
-    return explained(call, head.reports, this.answer(call, result));
+    return withExplanation(request, head.reports, this.respond(request, result));
   }
 
-  /** What the head of a write says, checked before a byte of its body is taken. */
-  private writeHead(
-    call: Call,
+  /** Validates the query and headers that puts and deletes share, before any of the body is read. */
+  private parseWriteHead(
+    request: HttpRequest,
     key: FullKey,
     { quorumDefaults, reconcile, isLastWriteWins }: BucketRules,
   ): WriteHead {
-    const { quorum, returnValue, isExplained } = this.params(call, quorumDefaults);
-    const condition = writeCondition(call);
-    // Whether a condition holds says what is there.
-    if (returnValue || condition !== undefined) demand(call, 'read', key);
-    if (isExplained) demand(call, 'admin', key);
+    const { quorum, returnValue, isExplained } = this.params(request, quorumDefaults);
+    const condition = writeCondition(request);
+    // A condition reveals what is stored, so it needs the `read` right too.
+    if (returnValue || condition !== undefined) authorize(request, 'read', key);
+    if (isExplained) authorize(request, 'admin', key);
     const reports = isExplained ? [] : undefined;
-    const clientContext = this.options.requests.verifyContext(key, call.header('circlet-context'));
-    const idempotency = checkedIdempotency(call.header('idempotency-key'), call.header('circlet-sequence'));
+    const clientContext = this.options.requests.verifyContext(key, request.header('circlet-context'));
+    const idempotency = checkedIdempotency(
+      request.header('idempotency-key'),
+      request.header('circlet-sequence'),
+    );
     if (isLastWriteWins) this.options.clock.check();
     const bytesMax = SIBLINGS_RESPONSE_BYTES_MAX;
-    const principal = call.principal.name;
+    const principal = request.principal.name;
     return {
       key,
       quorum,
@@ -149,36 +163,41 @@ export class Objects {
     };
   }
 
-  private params(call: Call, preset: QuorumDefaults): ObjectParams {
-    return objectParams(call.query, this.options.replicas(), preset);
+  private params(request: HttpRequest, quorumDefaults: QuorumDefaults): ObjectParams {
+    return objectParams(request.query, this.options.replicas(), quorumDefaults);
   }
 
-  /** What a get is answered instead of what was found, if anything. */
-  private shortcut(conditions: ReadConditions | undefined, result: ObjectResult): Handled | undefined {
-    if (conditions === undefined || result.kind !== 'shown') return undefined;
-    const { status, etag, token, isOfNow = false } = result.representation;
+  /** Returns the 412 or 304 that replaces the response to a conditional get, if any. */
+  private conditionalResponse(
+    conditions: ReadConditions | undefined,
+    result: ObjectResult,
+  ): HandlerResult | undefined {
+    if (conditions === undefined || result.kind !== 'representation') return undefined;
+    const { status, etag, token, isOfNow: mayDifferUnderEtag = false } = result.representation;
     if (status === 404) return undefined;
-    const headers = withToken({ ...tagged(etag), 'Cache-Control': 'no-cache' }, token);
+    const headers = withToken({ ...etagHeader(etag), 'Cache-Control': 'no-cache' }, token);
     if (!isMatch(conditions, etag)) return { problem: NOT_MATCHED, headers };
-    return isUnmodified(conditions, etag) && !isOfNow ? { status: 304, headers, body: null } : undefined;
+    return isUnmodified(conditions, etag) && !mayDifferUnderEtag
+      ? { status: 304, headers, body: null }
+      : undefined;
   }
 
-  private answer(call: Call, result: ObjectResult): Handled {
-    if (result.kind === 'failed') return { problem: seenBy(call, result.problem), headers: {} };
-    if (result.kind === 'shown') return this.show(call, result.representation);
-    const headers = withToken(tagged(result.etag), result.token);
+  private respond(request: HttpRequest, result: ObjectResult): HandlerResult {
+    if (result.kind === 'failed') return { problem: filterReports(request, result.problem), headers: {} };
+    if (result.kind === 'representation') return this.respondWithValues(request, result.representation);
+    const headers = withToken(etagHeader(result.etag), result.token);
     if (result.isSuperseded === true) headers['Circlet-Superseded'] = 'true';
     return { status: 204, headers, body: null };
   }
 
-  private show(call: Call, representation: Representation): Handled {
+  private respondWithValues(request: HttpRequest, representation: Representation): HandlerResult {
     const { status, token, parts } = representation;
     if (status === 404) return { problem: NOTHING_STORED, headers: withToken({}, token) };
     const [part] = parts;
     if (status === 200 && part !== undefined) {
       return { status, headers: valueHeaders(part, token), body: part.value };
     }
-    return prefersJson(call.header('accept'))
+    return prefersJson(request.header('accept'))
       ? siblingsAsJson(representation)
       : this.siblingsAsParts(representation);
   }
@@ -190,38 +209,42 @@ export class Objects {
   }
 }
 
-function explained(call: Call, reports: readonly OperationReport[] | undefined, handled: Handled): Handled {
-  if (reports === undefined) return handled;
-  const text = JSON.stringify(explanationOf(call.traceId, reports));
-  return { ...handled, headers: { ...handled.headers, [EXPLAIN_HEADER]: text } };
+function withExplanation(
+  request: HttpRequest,
+  reports: readonly OperationReport[] | undefined,
+  response: HandlerResult,
+): HandlerResult {
+  if (reports === undefined) return response;
+  const text = JSON.stringify(explanationOf(request.traceId, reports));
+  return { ...response, headers: { ...response.headers, [EXPLAIN_HEADER]: text } };
 }
 
-function warned(warning: string | undefined, handled: Handled): Handled {
-  if (warning === undefined) return handled;
-  return { ...handled, headers: { ...handled.headers, [WARNING_HEADER]: warning } };
+function withWarning(warning: string | undefined, response: HandlerResult): HandlerResult {
+  if (warning === undefined) return response;
+  return { ...response, headers: { ...response.headers, [WARNING_HEADER]: warning } };
 }
 
-function demand({ principal }: Call, right: Right, key: FullKey): void {
+function authorize({ principal }: HttpRequest, right: Right, key: FullKey): void {
   principal.demand(right, bucketOf(key));
 }
 
-/** How it came about is for those who may ask for that. */
-function seenBy({ path, principal }: Call, problem: Problem): Problem {
+/** Strips the operation reports from a problem unless the client has the `admin` right on the bucket. */
+function filterReports({ path, principal }: HttpRequest, problem: Problem): Problem {
   if (problem.reports === undefined) return problem;
-  const isSeen = principal.may('admin', bucketOf(keyInPath(path, OBJECTS_PREFIX)));
-  return isSeen ? problem : { ...problem, reports: undefined };
+  const isAdmin = principal.may('admin', bucketOf(keyInPath(path, OBJECTS_PREFIX)));
+  return isAdmin ? problem : { ...problem, reports: undefined };
 }
 
 const NOT_MATCHED: Problem = {
   code: 'precondition_failed',
-  detail: 'What is stored is not what If-Match names.',
+  detail: 'The current ETag is not listed in If-Match.',
 };
 
 /**
- * Values are whatever clients stored, under whatever type they named. A browser must not guess another type, nor run one
- * as a page of this origin; a cache has to ask before it answers in our place, or a client would not read its own writes.
+ * Values and their content types come from clients, so a browser must neither sniff the type nor run a value
+ * as a page of this origin. Caches must revalidate, or a client would not read its own writes.
  */
-const VALUE_GUARDS: HeaderFields = {
+const VALUE_SAFETY_HEADERS: HeaderFields = {
   'Cache-Control': 'no-cache',
   'X-Content-Type-Options': 'nosniff',
   'Content-Security-Policy': 'sandbox',
@@ -232,7 +255,7 @@ function valueHeaders(part: Part, token: string | undefined): HeaderFields {
     'Content-Type': part.contentType,
     ETag: part.etag,
     'Last-Modified': httpDate(part.writtenAtMs),
-    ...VALUE_GUARDS,
+    ...VALUE_SAFETY_HEADERS,
   };
   if (part.ttlSeconds !== undefined) headers[TTL_HEADER] = `${part.ttlSeconds}`;
   for (const [name, value] of part.meta) headers[META_HEADER + name] = value;
@@ -247,9 +270,9 @@ function siblingsHeaders(
   const headers: HeaderFields = {
     'Content-Type': contentType,
     [CONFLICT_HEADER]: `${reason}: ${detail}`,
-    ...tagged(etag),
+    ...etagHeader(etag),
     Vary: 'Accept',
-    ...VALUE_GUARDS,
+    ...VALUE_SAFETY_HEADERS,
   };
   if (omitted > 0) headers['Circlet-Siblings-Omitted'] = `${omitted}`;
   return withToken(headers, token);
@@ -265,7 +288,7 @@ function siblingsAsJson(representation: Representation): Reply {
   return { status: 300, headers: siblingsHeaders('application/json', representation), body };
 }
 
-function tagged(etag: string | undefined): HeaderFields {
+function etagHeader(etag: string | undefined): HeaderFields {
   return etag === undefined ? {} : { ETag: etag };
 }
 

@@ -2,14 +2,14 @@ import type { Sibling } from '@circlet/api/objects.ts';
 import { dateOf } from '../parse/http-date.ts';
 import type { Part } from '../../service/part.ts';
 
-/** One of several values as JSON, in a 300 and in the result of a batch. */
+/** Converts a sibling to JSON, for a 300 or a batch result. */
 export function siblingJson(part: Part): Sibling {
   const { etag, contentType, meta, deleted, value, writtenAtMs, ttlSeconds } = part;
   return {
     etag,
     contentType,
     lastModified: dateOf(writtenAtMs).toISOString(),
-    // `fromEntries` defines where an assignment would set: metadata may be called __proto__.
+    // Metadata may be named `__proto__`, which `fromEntries` handles and an assignment would not.
     meta: Object.fromEntries(meta),
     deleted,
     ...(ttlSeconds === undefined ? {} : { ttlSeconds }),

@@ -1,6 +1,6 @@
 import type { Body } from '../../core/request/body.ts';
 
-/** Requests that are valid and are served, but that common proxies and clients get wrong. No warning quotes the request. */
+/** Warns of a valid request that common proxies and clients mishandle. No warning repeats client input. */
 export const WARNING_HEADER = 'Circlet-Warning';
 
 /** Python's `http.client` reads at most 100 headers, and a response has others beside its metadata. */

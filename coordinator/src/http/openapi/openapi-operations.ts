@@ -17,62 +17,65 @@ import { problemSchema } from '@circlet/api/problems.ts';
 import * as z from 'zod';
 import type { RouteId } from '../routes.ts';
 
-/** What `/openapi.json` says of each route beside its path: the words here, the shapes from the schemas that validate. */
+/**
+ * The OpenAPI description of one route. The prose is here, and the shapes come from the validating schemas.
+ */
 export interface OperationDoc {
   readonly tag: 'objects' | 'buckets' | 'cluster' | 'health';
   readonly summary: string;
   readonly description?: string;
-  /** Which of the query schemas checks it. */
+  /** The query schema that validates the request. */
   readonly query?: 'object' | 'batch' | 'list';
   readonly requestHeaders?: readonly HeaderName[];
   readonly requestBody?: Content;
-  readonly answers: Readonly<Record<number, AnswerDoc>>;
+  readonly responses: Readonly<Record<number, ResponseDoc>>;
   readonly problems: readonly ProblemCode[];
 }
 
-export interface AnswerDoc {
+export interface ResponseDoc {
   readonly description: string;
   readonly headers?: readonly HeaderName[];
   readonly content?: Content;
 }
 
-/** `bytes`: any. Otherwise JSON by this schema. */
+/** A body: arbitrary bytes, siblings (multipart or JSON), or JSON with the given schema. */
 export type Content = 'bytes' | 'siblings' | z.ZodType;
 
 export const HEADERS = {
   'Circlet-Context':
-    'The causal context: opaque, and good for this key only. Send back what you were given with what you write.',
+    'The causal context: an opaque token, valid for this key only. Send the context that you read with your next write.',
   'Circlet-Conflict':
     'Why there are several values and what to do: the `reason` of a `Conflict`, a colon, and its `detail`.',
-  'Circlet-Explain': 'With `explain=1`: how the answer came about, an `Explanation` in JSON.',
-  'Circlet-Trace-Id': 'Names the request in logs and traces. On every answer.',
-  'Circlet-Warning': 'The metadata of this put may not pass common proxies or clients. It says why.',
+  'Circlet-Explain': 'With `explain=1`: the replica calls behind the response, as an `Explanation` in JSON.',
+  'Circlet-Trace-Id': 'Identifies the request in logs and traces. Sent with every response.',
+  'Circlet-Warning': 'Explains why the metadata of this put may not pass through common proxies or clients.',
   'Circlet-Siblings-Omitted':
-    'How many concurrent values did not fit. The context does not cover them, so they survive a write that names it.',
+    'The number of concurrent values that did not fit. The context does not cover them, so they survive a write with that context.',
   'Circlet-Superseded':
-    '`true` when the write repeated an earlier one that a later write has replaced or deleted. It changed nothing.',
+    '`true` if the request retried a write that has since been replaced or deleted. The retry changed nothing.',
   'Circlet-TTL':
-    'Seconds: on a put how long the value is to live, and 0 for ever; on an answer how much longer it lives.',
+    'In seconds. On a put, the lifetime of the value, or 0 for no expiry. On a response, the remaining lifetime.',
   'Circlet-Sequence':
-    'A whole number up to 2^48 - 1. With it, `Idempotency-Key` names a writer that has one write of this key under way at a time. A higher number is a new write, the same one a retry, and a lower one is refused.',
+    'A whole number up to 2^48 - 1. With it, `Idempotency-Key` identifies a writer, which must have only one write of this key in flight. A higher number is a new write, the same number is a retry, and a lower number is rejected.',
   'Idempotency-Key':
-    '1 to 128 visible ASCII characters that make retries one write. A delete without conditions, or a put with `If-Match: *`, needs a `Circlet-Context` beside it.',
+    '1 to 128 visible ASCII characters. Retries with the same value count as one write. An unconditional delete, or a put with `If-Match: *`, then also needs `Circlet-Context`.',
   'If-Match':
-    'Write only if what is stored has one of these tags. A check of what the coordinator reads, not compare-and-set.',
+    'Proceed only if the current ETag is one of these. On a write, this checks what the coordinator reads and is not a compare-and-set.',
   'If-None-Match':
-    'On a get, `304` if nothing changed. On a write only `*`: write if no live value is there.',
-  'Content-Type': 'Kept with the value. Default `application/octet-stream`.',
-  ETag: 'Names the set of siblings, deletions included.',
-  'Last-Modified': 'By the clock of the coordinator that took the write. Decides nothing.',
-  Allow: 'The methods that this path takes.',
-  'Retry-After': 'Seconds.',
-  Accept: '`application/json` for several values as JSON.',
-  traceparent: 'W3C trace context: problems name its trace id.',
+    'On a get, respond `304` if the current ETag is one of these. On a write, only `*` is allowed: write if the key has no live value.',
+  'Content-Type': 'Stored with the value. Default `application/octet-stream`.',
+  ETag: 'Identifies the set of siblings, including deletes.',
+  'Last-Modified':
+    'The time of the write, by the clock of the coordinator that accepted it. It orders writes only in `lww` buckets.',
+  Allow: 'The methods that this path accepts.',
+  'Retry-After': 'Seconds to wait before a retry.',
+  Accept: 'Send `application/json` to get concurrent values as JSON.',
+  traceparent: 'W3C trace context. The response and any problem carry its trace id.',
 } as const;
 
 export type HeaderName = keyof typeof HEADERS;
 
-/** The schemas that have names in the document. */
+/** The schemas that appear by name under `components`. */
 export const NAMED_SCHEMAS = [
   problemSchema,
   explanationSchema,
@@ -120,14 +123,15 @@ const BUCKET_PROBLEMS = [
 
 const getDoc: OperationDoc = {
   tag: 'objects',
-  summary: 'Get a value, or all concurrent ones',
-  description: 'With `Circlet-Context`: an answer at least as new as it, or `503 stale_replicas`.',
+  summary: 'Get a value, or all concurrent values',
+  description:
+    'With `Circlet-Context`, the response is at least as new as that context, or is `503 stale_replicas`.',
   query: 'object',
   requestHeaders: ['Circlet-Context', 'If-None-Match', 'If-Match', 'Accept', 'traceparent'],
-  answers: {
+  responses: {
     200: {
       description:
-        'The one live value, under the type it was stored with. Its metadata is in headers named `Circlet-Meta-NAME`.',
+        'The single live value, with its stored content type. Its metadata is in `Circlet-Meta-NAME` headers.',
       headers: ['Circlet-Context', 'Circlet-TTL', 'ETag', 'Last-Modified'],
       content: 'bytes',
     },
@@ -137,7 +141,10 @@ const getDoc: OperationDoc = {
       headers: ['Circlet-Conflict', 'Circlet-Context', 'Circlet-Siblings-Omitted', 'ETag'],
       content: 'siblings',
     },
-    304: { description: 'Unchanged since the tag in If-None-Match.', headers: ['Circlet-Context', 'ETag'] },
+    304: {
+      description: 'The current ETag is listed in If-None-Match.',
+      headers: ['Circlet-Context', 'ETag'],
+    },
   },
   problems: [...KEY_PROBLEMS, 'not_found', 'precondition_failed', ...READ_PROBLEMS],
 };
@@ -145,9 +152,9 @@ const getDoc: OperationDoc = {
 const healthDoc = (summary: string): OperationDoc => ({
   tag: 'health',
   summary,
-  answers: {
-    200: { description: 'Yes.', content: healthSchema },
-    503: { description: 'No; the checks say why.', content: healthSchema },
+  responses: {
+    200: { description: 'The probe passed.', content: healthSchema },
+    503: { description: 'The probe failed. `checks` gives the reasons.', content: healthSchema },
   },
   problems: [],
 });
@@ -159,18 +166,18 @@ const clusterDoc = (
 ): OperationDoc => ({
   tag: 'cluster',
   summary,
-  answers: { 200: { description: 'As this coordinator sees it.', content: schema } },
+  responses: { 200: { description: 'The view of this coordinator.', content: schema } },
   problems: [...problems, 'not_ready', 'internal'],
 });
 
 export const OPERATION_DOCS: Record<RouteId, OperationDoc> = {
   getObject: getDoc,
-  headObject: { ...getDoc, summary: 'The same without the body' },
+  headObject: { ...getDoc, summary: 'Get the headers of a value, without the body' },
   putObject: {
     tag: 'objects',
     summary: 'Put a value',
     description:
-      'Without a context it adds a value beside those that are there; with one it replaces what that context covers. Headers named `Circlet-Meta-NAME` are kept with the value as its metadata, 4 KiB in all.',
+      'With a context, replaces the values that the context covers. Without one, adds a sibling beside any existing values, unless the last write wins in the bucket. `Circlet-Meta-NAME` headers are stored with the value as metadata, up to 4 KiB in total.',
     query: 'object',
     requestHeaders: [
       'Content-Type',
@@ -183,18 +190,18 @@ export const OPERATION_DOCS: Record<RouteId, OperationDoc> = {
       'traceparent',
     ],
     requestBody: 'bytes',
-    answers: {
+    responses: {
       204: {
-        description: 'Written. The context is the one sent and this write.',
+        description: 'Written. The returned context covers this write and the context that was sent.',
         headers: ['Circlet-Context', 'Circlet-Superseded', 'Circlet-Warning', 'ETag'],
       },
       200: {
-        description: 'With `returnvalue=1`: as a get.',
+        description: 'With `returnvalue=1`: the same response as a get.',
         headers: ['Circlet-Context', 'ETag'],
         content: 'bytes',
       },
       300: {
-        description: 'With `returnvalue=1`: as a get.',
+        description: 'With `returnvalue=1`: the same response as a get.',
         headers: ['Circlet-Conflict', 'Circlet-Context', 'ETag'],
         content: 'siblings',
       },
@@ -209,8 +216,9 @@ export const OPERATION_DOCS: Record<RouteId, OperationDoc> = {
   },
   deleteObject: {
     tag: 'objects',
-    summary: 'Delete what was seen',
-    description: 'Without a context it deletes what the coordinator reads. Concurrent writes survive.',
+    summary: 'Delete a value',
+    description:
+      'Deletes the values that the context covers or, without a context, those that the coordinator reads. Concurrent writes survive.',
     query: 'object',
     requestHeaders: [
       'Circlet-Context',
@@ -220,9 +228,9 @@ export const OPERATION_DOCS: Record<RouteId, OperationDoc> = {
       'If-None-Match',
       'traceparent',
     ],
-    answers: {
+    responses: {
       204: {
-        description: 'Deleted, or nothing was there.',
+        description: 'Deleted, or the key had no value.',
         headers: ['Circlet-Context', 'Circlet-Superseded'],
       },
     },
@@ -230,22 +238,27 @@ export const OPERATION_DOCS: Record<RouteId, OperationDoc> = {
   },
   listKeys: {
     tag: 'objects',
-    summary: 'The keys of a bucket',
+    summary: 'List the keys of a bucket',
     description:
-      'Pages in the order of the bytes of the keys. No key comes twice, and none that is there all the time is left out, unless the page says what is missing.',
+      'Returns pages of keys in byte order. No key appears twice. A key that exists throughout the listing is returned if a contacted owner has it; `missing` lists the vnodes with too few owners.',
     query: 'list',
     requestHeaders: ['traceparent'],
-    answers: { 200: { description: 'A page, also of a bucket that has no keys.', content: keysSchema } },
+    responses: {
+      200: { description: 'A page of keys, which is empty for an unused bucket.', content: keysSchema },
+    },
     problems: ['invalid_key', 'invalid_parameter', 'not_ready', 'overloaded', 'timeout', 'internal'],
   },
   batch: {
     tag: 'objects',
-    summary: 'Many operations in one request',
-    description: 'Operations on one key run in order, others at once. Not atomic: each has its own result.',
+    summary: 'Run many operations in one request',
+    description:
+      'Operations on the same key run in order, and others run concurrently. A batch is not atomic: each operation has its own result.',
     query: 'batch',
     requestHeaders: ['traceparent'],
     requestBody: batchSchema,
-    answers: { 200: { description: 'One result for each operation, in order.', content: batchAnswerSchema } },
+    responses: {
+      200: { description: 'One result for each operation, in order.', content: batchAnswerSchema },
+    },
     problems: [
       'invalid_parameter',
       'request_timeout',
@@ -257,24 +270,24 @@ export const OPERATION_DOCS: Record<RouteId, OperationDoc> = {
   },
   buckets: {
     tag: 'buckets',
-    summary: 'The buckets that have properties',
-    answers: { 200: { description: 'In the order of their names.', content: bucketsSchema } },
+    summary: 'List the buckets that have properties',
+    responses: { 200: { description: 'The buckets, ordered by name.', content: bucketsSchema } },
     problems: BUCKET_PROBLEMS,
   },
   getBucket: {
     tag: 'buckets',
-    summary: 'The properties of a bucket',
-    description: 'Every bucket there could be has an answer: buckets need not be created.',
-    answers: { 200: { description: 'What was said of it.', content: bucketSchema } },
+    summary: 'Get the properties of a bucket',
+    description: 'Buckets need not be created, so this succeeds for any valid name.',
+    responses: { 200: { description: 'The properties that are set.', content: bucketSchema } },
     problems: ['invalid_key', ...BUCKET_PROBLEMS],
   },
   putBucket: {
     tag: 'buckets',
-    summary: 'Say how a bucket is read, written and reconciled',
+    summary: 'Set the properties of a bucket',
     description:
-      'Replaces all its properties; `{}` takes them back. In force on every coordinator within five seconds.',
+      'Replaces all properties of the bucket; `{}` resets them to the defaults. The change applies on every coordinator within five seconds.',
     requestBody: propertiesSchema,
-    answers: { 200: { description: 'What is in force now.', content: bucketSchema } },
+    responses: { 200: { description: 'The new properties.', content: bucketSchema } },
     problems: [
       'invalid_key',
       'invalid_parameter',
@@ -284,17 +297,17 @@ export const OPERATION_DOCS: Record<RouteId, OperationDoc> = {
       ...BUCKET_PROBLEMS,
     ],
   },
-  cluster: clusterDoc('The cluster at a glance', clusterSchema),
-  nodes: clusterDoc('Every storage node', nodesSchema),
-  ring: clusterDoc('Who owns which vnode', ringSchema),
-  locate: clusterDoc('Where a key lives', locationSchema, ['invalid_key']),
-  startup: healthDoc('Has it started?'),
-  live: healthDoc('Is it alive?'),
-  ready: healthDoc('May it have traffic?'),
+  cluster: clusterDoc('Get a summary of the cluster', clusterSchema),
+  nodes: clusterDoc('List the storage nodes', nodesSchema),
+  ring: clusterDoc('List the owners of each vnode', ringSchema),
+  locate: clusterDoc('Get the preference list of a key', locationSchema, ['invalid_key']),
+  startup: healthDoc('Startup probe'),
+  live: healthDoc('Liveness probe'),
+  ready: healthDoc('Readiness probe'),
   openapi: {
     tag: 'cluster',
     summary: 'This document',
-    answers: { 200: { description: 'OpenAPI 3.1.', content: z.looseObject({ openapi: z.string() }) } },
+    responses: { 200: { description: 'OpenAPI 3.1.', content: z.looseObject({ openapi: z.string() }) } },
     problems: [],
   },
 };

@@ -4,7 +4,7 @@ import * as z from 'zod';
 import { testApp } from '../../../testing/app.ts';
 import { OPERATION_DOCS } from './openapi-operations.ts';
 import { openApiDocument } from './openapi.ts';
-import { objectParams, rulesOf } from '../parse/quorum-params.ts';
+import { objectParams, queryRulesFor } from '../parse/quorum-params.ts';
 import { patternOf, type RouteId, ROUTES } from '../routes.ts';
 
 const parameterSchema = z.object({
@@ -134,7 +134,7 @@ describe('every query parameter in it', () => {
     for (const { operation } of operations) {
       const { query } = docOf(operation.operationId);
       const names = operation.parameters.filter((each) => each.in === 'query').map(({ name }) => name);
-      expect(names).toEqual(query === undefined ? [] : Object.keys(rulesOf(3)[query].shape));
+      expect(names).toEqual(query === undefined ? [] : Object.keys(queryRulesFor(3)[query].shape));
     }
   });
 

@@ -3,7 +3,7 @@ import { problemSchema } from '@circlet/api/problems.ts';
 import { BUCKET_BYTES_MAX, KEY_BYTES_MAX } from '@circlet/shared/protocol/limits.ts';
 import * as z from 'zod';
 import {
-  type AnswerDoc,
+  type ResponseDoc,
   type Content,
   HEADERS,
   type HeaderName,
@@ -12,25 +12,28 @@ import {
   type OperationDoc,
 } from './openapi-operations.ts';
 import type { ClusterView } from '../../service/port.ts';
-import { rulesOf } from '../parse/quorum-params.ts';
+import { queryRulesFor } from '../parse/quorum-params.ts';
 import { jsonReply, type Reply } from '../reply.ts';
 import { type Route, ROUTES } from '../routes.ts';
 
-/** `GET /openapi.json`: OpenAPI 3.1, made from the route table and the schemas that validate, so it cannot lag behind. */
+/**
+ * Serves `GET /openapi.json`. The document is generated from the route table and the validating schemas, so
+ * it stays current.
+ */
 export class OpenApi {
   private readonly view: ClusterView;
-  private made: { readonly replicas: number; readonly reply: Reply } | undefined;
+  private cached: { readonly replicas: number; readonly reply: Reply } | undefined;
 
   constructor(view: ClusterView) {
     this.view = view;
   }
 
-  /** Which quorum values are valid depends on N. */
+  /** Returns the document, rebuilt when N changes, because the valid quorum values depend on N. */
   document(): Reply {
     const { replicas, version } = this.view;
-    if (this.made?.replicas !== replicas)
-      this.made = { replicas, reply: jsonReply(200, openApiDocument(replicas, version)) };
-    return this.made.reply;
+    if (this.cached?.replicas !== replicas)
+      this.cached = { replicas, reply: jsonReply(200, openApiDocument(replicas, version)) };
+    return this.cached.reply;
   }
 }
 
@@ -41,8 +44,8 @@ const BEARER = {
   scheme: 'bearer',
   description: 'A token from `circlet token`, or a JWT of the configured OpenID Connect provider.',
 };
-/** What the check of credentials can answer. A token's rate limit is `overloaded`. */
-const GATE_PROBLEMS: readonly ProblemCode[] = [
+/** The problems that authentication can return. `overloaded` is a token's rate limit. */
+const AUTH_PROBLEMS: readonly ProblemCode[] = [
   'unauthorized',
   'forbidden',
   'overloaded',
@@ -74,7 +77,7 @@ export function openApiDocument(replicas: number, version: string): Json {
 function operation(route: Route, doc: OperationDoc, replicas: number): Json {
   const { tag, summary, description, requestBody } = doc;
   const isOpen = 'isOpen' in route;
-  const problems = [...new Set([...doc.problems, ...(isOpen ? [] : GATE_PROBLEMS)])];
+  const problems = [...new Set([...doc.problems, ...(isOpen ? [] : AUTH_PROBLEMS)])];
   return {
     operationId: route.id,
     tags: [tag],
@@ -106,7 +109,7 @@ function keyParameters({ path }: Route): readonly Json[] {
 
 function queryParameters({ query }: OperationDoc, replicas: number): readonly Json[] {
   if (query === undefined) return [];
-  const { shape } = rulesOf(replicas)[query];
+  const { shape } = queryRulesFor(replicas)[query];
   return Object.entries(shape).map(([name, type]) => {
     const { description, ...schema } = jsonSchema(type);
     return { name, in: 'query', required: false, description, schema };
@@ -128,15 +131,15 @@ function headerParameters(names: readonly HeaderName[]): readonly Json[] {
   );
 }
 
-function responsesOf({ answers, problems }: OperationDoc): Json {
+function responsesOf({ responses: documented, problems }: OperationDoc): Json {
   const responses: Json = {};
-  for (const [status, answer] of Object.entries(answers)) responses[status] = response(answer);
+  for (const [status, doc] of Object.entries(documented)) responses[status] = response(doc);
   for (const [status, codes] of Object.entries(byStatus(problems)))
     responses[status] = problemResponse(codes);
   return responses;
 }
 
-function response({ description, headers = [], content }: AnswerDoc): Json {
+function response({ description, headers = [], content }: ResponseDoc): Json {
   return {
     description,
     headers: headerObjects([...headers, 'Circlet-Trace-Id']),
@@ -148,7 +151,7 @@ function byStatus(codes: readonly ProblemCode[]): Record<string, ProblemCode[]> 
   const statuses: Record<string, ProblemCode[]> = {};
   for (const code of codes) {
     (statuses[PROBLEMS[code].status] ??= []).push(code);
-    // 429 promises that nothing happened; where that is not known it is a 503.
+    // A 429 guarantees that nothing was written. If the outcome is unknown, the status is 503.
     if (code === 'overloaded') (statuses[503] ??= []).push(code);
   }
   return statuses;
@@ -171,7 +174,7 @@ function headerObjects(names: readonly HeaderName[]): Json {
   );
 }
 
-/** Generators need a schema to give a body a type. */
+/** Client generators need a schema to give a body a type. */
 const BYTES = { schema: { type: 'string', format: 'binary' } };
 
 function contentOf(content: Content): Json {
@@ -182,18 +185,18 @@ function contentOf(content: Content): Json {
   return { 'application/json': { schema: jsonSchema(content) } };
 }
 
-/** A reference where the schema has a name; otherwise the schema. */
+/** Returns a reference for a named schema, and the schema itself otherwise. */
 function jsonSchema(type: z.ZodType): Json {
   const name = NAMED_SCHEMAS.find((named) => named === type)?.meta()?.id;
   if (name !== undefined) return { $ref: refOf(name) };
-  const { $schema: _, ...schema } = z.toJSONSchema(type, { override: plainly }) as Json;
+  const { $schema: _, ...schema } = z.toJSONSchema(type, { override: simplifySchema }) as Json;
   return schema;
 }
 
 function namedSchemas(): Json {
   const registry = z.registry<{ id: string }>();
   for (const type of NAMED_SCHEMAS) registry.add(type, { id: type.meta()?.id ?? '' });
-  const { schemas } = z.toJSONSchema(registry, { uri: refOf, override: plainly });
+  const { schemas } = z.toJSONSchema(registry, { uri: refOf, override: simplifySchema });
   return Object.fromEntries(
     Object.entries(schemas).map(([name, schema]) => {
       const { $schema: _schema, $id: _id, ...rest } = schema as Json;
@@ -202,18 +205,18 @@ function namedSchemas(): Json {
   );
 }
 
-/** Answers may gain fields, so only what validates requests is closed; and the bounds of every integer go without saying. */
-function plainly({
+/** Leaves response objects open, because they may gain fields, and drops the implicit safe-integer bounds. */
+function simplifySchema({
   zodSchema,
-  jsonSchema: made,
+  jsonSchema: schema,
 }: {
   zodSchema: z.core.$ZodTypes;
   jsonSchema: z.core.JSONSchema.BaseSchema;
 }): void {
   const { def } = zodSchema._zod;
-  if (def.type === 'object' && def.catchall === undefined) delete made.additionalProperties;
-  if (made.minimum === Number.MIN_SAFE_INTEGER) delete made.minimum;
-  if (made.maximum === Number.MAX_SAFE_INTEGER) delete made.maximum;
+  if (def.type === 'object' && def.catchall === undefined) delete schema.additionalProperties;
+  if (schema.minimum === Number.MIN_SAFE_INTEGER) delete schema.minimum;
+  if (schema.maximum === Number.MAX_SAFE_INTEGER) delete schema.maximum;
 }
 
 function refOf(name: string): string {

@@ -1,4 +1,7 @@
-/** Whether several values are wanted as JSON: it is named, and `multipart/mixed` is not named with more weight. */
+/**
+ * Returns whether the client wants siblings as JSON: `Accept` lists JSON, and does not weight
+ * `multipart/mixed` higher.
+ */
 export function prefersJson(accept: string | undefined): boolean {
   if (accept === undefined) return false;
   const json = weightOf(accept, 'application/json');

@@ -1,31 +1,31 @@
 /**
- * Bytes that arrive in pieces, as one. A piece of a single byte costs a hundred as an object of its own, and a client may
- * send half a million of them; so pieces are copied together as they come, into a buffer at most twice their size. The
- * first is kept as it is: most bodies arrive in one.
+ * Collects the chunks of a body into one buffer. A one-byte chunk costs about a hundred bytes as an object,
+ * and a client may send half a million of them, so chunks are copied on arrival into a buffer at most twice
+ * their total size. The first chunk is not copied, because most bodies have only one.
  */
 export class ByteAccumulator {
   length = 0;
-  private bytes: Buffer = NOTHING;
+  private bytes: Buffer = EMPTY;
 
   private readonly expected: number;
 
-  /** Where the whole length is known, the buffer is made once. */
+  /** If the total length is known, the buffer is allocated only once. */
   constructor(expected = 0) {
     this.expected = expected;
   }
 
-  add(piece: Uint8Array): void {
-    const needed = this.length + piece.length;
+  add(chunk: Uint8Array): void {
+    const needed = this.length + chunk.length;
     if (this.length === 0) {
-      this.bytes = Buffer.from(piece.buffer, piece.byteOffset, piece.length);
+      this.bytes = Buffer.from(chunk.buffer, chunk.byteOffset, chunk.length);
     } else {
       if (needed > this.bytes.length) this.grow(needed);
-      this.bytes.set(piece, this.length);
+      this.bytes.set(chunk, this.length);
     }
     this.length = needed;
   }
 
-  whole(): Uint8Array {
+  toBytes(): Uint8Array {
     return this.bytes.subarray(0, this.length);
   }
 
@@ -38,4 +38,4 @@ export class ByteAccumulator {
   }
 }
 
-const NOTHING = Buffer.alloc(0);
+const EMPTY = Buffer.alloc(0);

@@ -1,4 +1,7 @@
-/** A time that no date can express, from a coordinator whose clock was absurd, becomes the earliest one. */
+/**
+ * Converts a write's timestamp. One outside the range of `Date`, from a badly wrong clock, becomes the Unix
+ * epoch.
+ */
 export function dateOf(writtenAtMs: number): Date {
   const date = new Date(writtenAtMs);
   return Number.isNaN(date.getTime()) ? new Date(0) : date;
@@ -8,7 +11,10 @@ export function httpDate(writtenAtMs: number): string {
   return dateOf(writtenAtMs).toUTCString();
 }
 
-/** Null for 0, which is no time. No clock shows one beyond what a date can be, but a frame may. */
-export function timeOf(ms = 0): string | null {
+/**
+ * Returns an ISO 8601 time, or null for 0 (never) and for a value beyond the range of `Date`, which only a
+ * bad frame can carry.
+ */
+export function isoTimeOf(ms = 0): string | null {
   return ms === 0 || ms > 8.64e15 ? null : new Date(ms).toISOString();
 }

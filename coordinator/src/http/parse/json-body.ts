@@ -1,39 +1,45 @@
-import type { Call } from '../request.ts';
+import type { HttpRequest } from '../request.ts';
 import { Refused, invalidParameter } from '../../service/problems.ts';
 
-/** A JSON request body as untrusted data; its shape is for a schema to check. Throws Refused. */
-export async function jsonBody(call: Call, bytesMax: number): Promise<unknown> {
-  checkMediaType(call);
-  // As parsed text, and as what is decoded from that.
-  const bytes = await call.body(bytesMax, 2);
-  if (isDeeperThan(bytes, DEPTH_MAX)) throw invalidParameter('body', `JSON may be nested ${DEPTH_MAX} deep.`);
+/** Reads and parses a JSON body, or throws Refused. The caller must validate the result. */
+export async function jsonBody(request: HttpRequest, bytesMax: number): Promise<unknown> {
+  checkMediaType(request);
+  // Budget for two copies: the parsed text, and the values decoded from it.
+  const bytes = await request.body(bytesMax, 2);
+  if (isDeeperThan(bytes, DEPTH_MAX))
+    throw invalidParameter('body', `JSON may be nested at most ${DEPTH_MAX} levels deep.`);
   try {
     return JSON.parse(utf8.decode(bytes));
   } catch {
-    // The error would repeat a piece of the body.
-    throw invalidParameter('body', 'The body is not JSON in UTF-8.');
+    // The parser's error would quote part of the body.
+    throw invalidParameter('body', 'The body is not valid JSON in UTF-8.');
   }
 }
 
-/** Twice what any request of ours has. */
+/** Twice the depth of any valid request. */
 const DEPTH_MAX = 8;
 const utf8 = new TextDecoder('utf-8', { fatal: true });
 
 /**
- * `application/json`, or what command line tools call a body when nobody tells them. From a browser only the former: a
- * page may send the others to any host without asking, one listening on the reader's own machine included.
+ * Accepts `application/json`, and the default types of command line tools. From a browser it accepts only
+ * JSON, because a web page can send the other types to any host without a preflight, even to a server on the
+ * user's own machine.
  */
-function checkMediaType(call: Call): void {
-  const type = (call.header('content-type') ?? '').split(';', 1)[0]?.trim().toLowerCase() ?? '';
+function checkMediaType(request: HttpRequest): void {
+  const type = (request.header('content-type') ?? '').split(';', 1)[0]?.trim().toLowerCase() ?? '';
   if (type === 'application/json') return;
-  if (UNSAID.has(type) && call.header('origin') === undefined) return;
+  if (TOOL_DEFAULT_TYPES.has(type) && request.header('origin') === undefined) return;
   throw new Refused({
     code: 'unsupported_media_type',
-    detail: 'The body has to be sent as Content-Type: application/json.',
+    detail: 'Send the body with Content-Type: application/json.',
   });
 }
 
-const UNSAID: ReadonlySet<string> = new Set(['', 'text/plain', 'application/x-www-form-urlencoded']);
+const TOOL_DEFAULT_TYPES: ReadonlySet<string> = new Set([
+  '',
+  'text/plain',
+  'application/x-www-form-urlencoded',
+]);
 
 const QUOTE = 0x22;
 const BACKSLASH = 0x5c;
@@ -42,7 +48,9 @@ const CLOSE_BRACKET = 0x5d;
 const OPEN_BRACE = 0x7b;
 const CLOSE_BRACE = 0x7d;
 
-/** Looked at before parsing: what is built from 200,000 brackets costs far more than the brackets. */
+/**
+ * Checks the depth before parsing, because 200,000 nested arrays take far more memory than their brackets.
+ */
 export function isDeeperThan(bytes: Uint8Array, depthMax: number): boolean {
   const buffer = Buffer.from(bytes.buffer, bytes.byteOffset, bytes.length);
   let depth = 0;
@@ -55,7 +63,10 @@ export function isDeeperThan(bytes: Uint8Array, depthMax: number): boolean {
   return false;
 }
 
-/** Where the string that begins at `start` ends. Strings are nearly all of a batch, so they are skipped and not read. */
+/**
+ * Returns the end of the string that starts at `start`. Strings make up most of a batch, so they are skipped
+ * quickly.
+ */
 function endOfString(buffer: Buffer, start: number): number {
   let end = start;
   do {

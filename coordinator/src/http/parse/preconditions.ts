@@ -1,25 +1,26 @@
 import type { Condition } from '../../core/client.ts';
-import type { Call } from '../request.ts';
+import type { HttpRequest } from '../request.ts';
 import { Refused, invalidParameter } from '../../service/problems.ts';
 
 /**
- * Conditional requests (RFC 9110, section 13). On a write they are checks against what the coordinator reads, not
- * compare-and-set: two writers that pass at the same moment both write, as siblings. A condition that cannot be checked
- * is refused, because a write must not happen whose sender thinks it was guarded.
+ * Parses the condition of a write (RFC 9110, section 13). The condition is checked against what the
+ * coordinator reads and is not a compare-and-set: two writers that pass at the same moment both write, as
+ * siblings. An unsupported condition is rejected, so that a client never mistakes an unguarded write for a
+ * guarded one.
  */
-export function writeCondition(call: Call): Condition | undefined {
-  const ifMatch = call.header('if-match');
-  const ifNoneMatch = call.header('if-none-match');
-  refuseUnguarded(call);
+export function writeCondition(request: HttpRequest): Condition | undefined {
+  const ifMatch = request.header('if-match');
+  const ifNoneMatch = request.header('if-none-match');
+  rejectUnsupportedHeaders(request);
   if (ifMatch === undefined && ifNoneMatch === undefined) return undefined;
   if (ifMatch !== undefined && ifNoneMatch !== undefined) {
-    throw invalidParameter('if_match', 'If-Match and If-None-Match exclude each other.');
+    throw invalidParameter('if_match', 'Send either If-Match or If-None-Match, not both.');
   }
   if (ifMatch !== undefined) return { kind: 'matches', etags: strong(entityTags(ifMatch, 'if_match')) };
   if (ifNoneMatch?.trim() === '*') return { kind: 'absent' };
   throw invalidParameter(
     'if_none_match',
-    'On a write, If-None-Match takes "*" only: write if nothing is there.',
+    'On a write, If-None-Match must be "*", which writes only if the key has no live value.',
   );
 }
 
@@ -28,10 +29,10 @@ export interface ReadConditions {
   readonly ifNoneMatch: readonly string[] | undefined;
 }
 
-/** Read before anything is asked of a replica: garbage is refused, not discovered later. */
-export function readConditions(call: Call): ReadConditions | undefined {
-  const ifMatch = call.header('if-match');
-  const ifNoneMatch = call.header('if-none-match');
+/** Parses the conditions of a read, so that a malformed one is rejected before any replica is contacted. */
+export function readConditions(request: HttpRequest): ReadConditions | undefined {
+  const ifMatch = request.header('if-match');
+  const ifNoneMatch = request.header('if-none-match');
   if (ifMatch === undefined && ifNoneMatch === undefined) return undefined;
   return {
     ifMatch: ifMatch === undefined ? undefined : strong(entityTags(ifMatch, 'if_match')),
@@ -57,17 +58,17 @@ function includes(tags: readonly string[], etag: string | undefined): boolean {
   return tags.includes('*') || (etag !== undefined && tags.includes(etag));
 }
 
-/** A weak tag never matches where strong comparison is asked for. */
+/** Drops weak tags, which never match in a strong comparison. */
 function strong(tags: readonly string[]): readonly string[] {
   return tags.filter((tag) => !WEAK.test(tag));
 }
 
 const WEAK = /^W\//;
-/** The next tag; empty elements of a list are allowed (RFC 9110, section 5.6.1). */
+/** Matches the next tag. A list may have empty elements (RFC 9110, section 5.6.1). */
 const TAG = /[\t ,]*((?:W\/)?"[\x21\x23-\x7e\x80-\xff]*")[\t ]*(?=,|$)/y;
 const REST = /^[\t ,]*$/;
 
-/** The tags of a list, or `*` alone. */
+/** Parses a list of entity tags, or a lone `*`. */
 function entityTags(text: string, name: 'if_match' | 'if_none_match'): readonly string[] {
   if (text.trim() === '*') return ['*'];
   const tags: string[] = [];
@@ -84,22 +85,22 @@ function entityTags(text: string, name: 'if_match' | 'if_none_match'): readonly 
   );
 }
 
-/** Headers that would make a write conditional or partial in ways that there are not. */
-function refuseUnguarded(call: Call): void {
-  if (call.header('if-unmodified-since') !== undefined) {
+/** Rejects headers that ask for a kind of conditional or partial write that Circlet does not support. */
+function rejectUnsupportedHeaders(request: HttpRequest): void {
+  if (request.header('if-unmodified-since') !== undefined) {
     throw invalidParameter(
       'if_unmodified_since',
-      'Clocks decide nothing here: use If-Match in place of If-Unmodified-Since.',
+      'If-Unmodified-Since is not supported. Use If-Match instead.',
     );
   }
-  if (call.header('content-range') !== undefined) {
-    throw invalidParameter('content_range', 'A value is written whole: Content-Range is not supported.');
+  if (request.header('content-range') !== undefined) {
+    throw invalidParameter('content_range', 'Content-Range is not supported. Send the whole value.');
   }
 }
 
-export function checkCoding(call: Call): void {
-  const encoding = call.header('content-encoding') ?? '';
-  const transfer = call.header('transfer-encoding') ?? '';
+export function checkBodyEncoding(request: HttpRequest): void {
+  const encoding = request.header('content-encoding') ?? '';
+  const transfer = request.header('transfer-encoding') ?? '';
   const isPlain =
     (encoding === '' || encoding.toLowerCase() === 'identity') &&
     (transfer === '' || transfer.toLowerCase() === 'chunked');
@@ -107,6 +108,6 @@ export function checkCoding(call: Call): void {
   throw new Refused({
     code: 'unsupported_media_type',
     detail:
-      'Bodies are taken as they are: send them without Content-Encoding and without compressed Transfer-Encoding.',
+      'Encoded bodies are not supported. Send the body without Content-Encoding and without a compressing Transfer-Encoding.',
   });
 }

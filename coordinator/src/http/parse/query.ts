@@ -2,8 +2,8 @@ import { escapedByte } from './percent.ts';
 import { invalidParameter } from '../../service/problems.ts';
 
 /**
- * A query string as a record. `URLSearchParams` would let the first or the last of two values win and replace bad
- * escapes with U+FFFD; a parameter that does not mean what its sender meant is refused instead.
+ * Parses a query string, rejecting repeated names and bad escapes. `URLSearchParams` would silently pick one
+ * of two values and replace a bad escape with U+FFFD.
  */
 export function parseQuery(query: string): Record<string, string> {
   const parameters: Record<string, string> = Object.create(null);
@@ -11,13 +11,13 @@ export function parseQuery(query: string): Record<string, string> {
     if (pair === '') continue;
     const equals = pair.indexOf('=');
     const name = decode(equals < 0 ? pair : pair.slice(0, equals));
-    if (name in parameters) throw invalidParameter('repeated', 'A query parameter is given twice.');
+    if (name in parameters) throw invalidParameter('repeated', 'A query parameter appears more than once.');
     parameters[name] = decode(equals < 0 ? '' : pair.slice(equals + 1));
   }
   return parameters;
 }
 
-/** No parameter has a value outside ASCII, so a byte is a character here. */
+/** Percent-decodes to one character per byte. A caller that expects UTF-8 decodes these bytes itself. */
 function decode(text: string): string {
   if (!text.includes('%')) return text;
   let decoded = '';
@@ -28,10 +28,7 @@ function decode(text: string): string {
     }
     const byte = escapedByte(text, i);
     if (byte < 0)
-      throw invalidParameter(
-        'bad_escape',
-        'A "%" in the query has to be followed by two hexadecimal digits.',
-      );
+      throw invalidParameter('bad_escape', 'A "%" in the query must be followed by two hexadecimal digits.');
     decoded += String.fromCharCode(byte);
     i += 2;
   }

@@ -12,58 +12,67 @@ import { invalidParameter } from '../../service/problems.ts';
 import { type QuorumDefaults, NO_QUORUM_DEFAULTS } from '../../service/buckets/quorum-defaults.ts';
 
 /**
- * `r w pr pw timeout sloppy explain returnvalue` of an object call. The schema of a cluster with N replicas is the one
- * that validates and the one that `/openapi.json` shows; a call without a query string meets neither.
+ * The query parameters of an object request: `r w pr pw timeout sloppy explain returnvalue`. The schema that
+ * validates them depends on N, and `/openapi.json` publishes the same schema.
  */
 export interface ObjectParams {
   readonly quorum: Quorum;
-  /** A put answers like a get that is at least as new as it. */
+  /** A put responds like a get that is at least as new as the write. */
   readonly returnValue: boolean;
-  /** The answer says how it came about. */
+  /** The response reports the replica calls behind it. */
   readonly isExplained: boolean;
 }
 
-export function objectParams(query: string, replicas: number, preset = NO_QUORUM_DEFAULTS): ObjectParams {
-  const rules = rulesOf(replicas);
-  if (query === '' && preset === NO_QUORUM_DEFAULTS) return rules.defaults;
+export function objectParams(
+  query: string,
+  replicas: number,
+  bucketDefaults = NO_QUORUM_DEFAULTS,
+): ObjectParams {
+  const rules = queryRulesFor(replicas);
+  if (query === '' && bucketDefaults === NO_QUORUM_DEFAULTS) return rules.defaults;
   const parsed = rules.object.safeParse(parseQuery(query));
   if (!parsed.success) throw refusalOf(parsed.error.issues[0], rules.object);
-  const quorum = quorumOf({ ...preset, ...parsed.data }, replicas);
+  const quorum = quorumOf({ ...bucketDefaults, ...parsed.data }, replicas);
   const { returnvalue, explain } = parsed.data;
   return { quorum, returnValue: returnvalue === '1', isExplained: explain === '1' };
 }
 
-/** Of a batch: what holds for each operation in it, beside what its bucket says. */
-export function batchQuorum(query: string, replicas: number): (preset: QuorumDefaults) => Quorum {
-  const rules = rulesOf(replicas);
+/** Parses a batch's query. Returns a function that combines it with the defaults of an operation's bucket. */
+export function batchQuorum(query: string, replicas: number): (bucketDefaults: QuorumDefaults) => Quorum {
+  const rules = queryRulesFor(replicas);
   const parsed = rules.batch.safeParse(parseQuery(query));
   if (!parsed.success) throw refusalOf(parsed.error.issues[0], rules.batch);
   const quorum = quorumOf(parsed.data, replicas);
-  return (preset) =>
-    preset === NO_QUORUM_DEFAULTS ? quorum : quorumOf({ ...preset, ...parsed.data }, replicas);
+  return (bucketDefaults) =>
+    bucketDefaults === NO_QUORUM_DEFAULTS
+      ? quorum
+      : quorumOf({ ...bucketDefaults, ...parsed.data }, replicas);
 }
 
 export interface ListParams {
   readonly quorum: Quorum;
-  /** Of the reads of single keys: one owner that has missed a write must not deny what another has told. */
-  readonly ofReads: Quorum;
-  /** Bytes, one for each character. */
+  /**
+   * The quorum for reading single keys. At least a majority, so that one stale owner cannot hide a key that
+   * another listed.
+   */
+  readonly readQuorum: Quorum;
+  /** One character per byte. */
   readonly prefix: string;
   readonly cursor: string | undefined;
   readonly limit: number;
   readonly values: boolean;
 }
 
-/** Of a listing: one owner of each key is asked unless it says otherwise. */
+/** Parses a listing's query. By default, a listing contacts one owner of each key. */
 export function listParams(query: string, replicas: number): ListParams {
-  const rules = rulesOf(replicas);
+  const rules = queryRulesFor(replicas);
   const parsed = rules.list.safeParse(parseQuery(query));
   if (!parsed.success) throw refusalOf(parsed.error.issues[0], rules.list);
   const { prefix = '', cursor, limit, values, r = 'one', timeout } = parsed.data;
   const quorum = quorumOf({ r, timeout }, replicas);
-  const usual = quorumOf({ timeout }, replicas);
-  const ofReads = quorum.r < usual.r ? usual : quorum;
-  return { quorum, ofReads, prefix, cursor, limit: limit ?? KEYS_DEFAULT, values: values === '1' };
+  const majority = quorumOf({ timeout }, replicas);
+  const readQuorum = quorum.r < majority.r ? majority : quorum;
+  return { quorum, readQuorum, prefix, cursor, limit: limit ?? KEYS_DEFAULT, values: values === '1' };
 }
 
 type Parsed = QuorumDefaults & { readonly timeout?: number | undefined };
@@ -93,12 +102,12 @@ function countOf(text: string, replicas: number): number {
   }
 }
 
-type Rules = ReturnType<typeof querySchemas> & { readonly defaults: ObjectParams };
+type QueryRules = ReturnType<typeof querySchemas> & { readonly defaults: ObjectParams };
 
-const rules: Rules[] = [];
+const rules: QueryRules[] = [];
 
-/** N changes with the topology only, and there are few: each has its schemas and defaults made once. */
-export function rulesOf(replicas: number): Rules {
+/** Returns the schemas and defaults for N replicas, built once for each N. */
+export function queryRulesFor(replicas: number): QueryRules {
   const n = Math.min(replicas, REPLICAS_MAX);
   return (rules[n] ??= {
     ...querySchemas(n),
@@ -106,20 +115,22 @@ export function rulesOf(replicas: number): Rules {
   });
 }
 
-/** Names the parameter, which is one of ours, but never repeats the value or a name that is not. */
+/**
+ * Builds the error for an invalid query. It names only known parameters, and never repeats a value or an
+ * unknown name.
+ */
 function refusalOf(issue: z.core.$ZodIssue | undefined, schema: z.ZodObject) {
   const name = issue?.path[0];
   if (issue === undefined || typeof name !== 'string') {
     const known = Object.keys(schema.shape).join(', ');
-    return invalidParameter('unknown', `A query parameter is not known here; known are ${known}.`);
+    return invalidParameter('unknown', `Unknown query parameter. This request accepts ${known}.`);
   }
   if (issue.code === 'invalid_value') {
-    return invalidParameter(name, `${name} has to be one of ${issue.values.join(', ')}.`);
+    return invalidParameter(name, `${name} must be one of ${issue.values.join(', ')}.`);
   }
-  if (name === 'limit')
-    return invalidParameter(name, `limit has to be a whole number from 1 to ${KEYS_MAX}.`);
+  if (name === 'limit') return invalidParameter(name, `limit must be a whole number from 1 to ${KEYS_MAX}.`);
   return invalidParameter(
     name,
-    `${name} has to be a whole number of milliseconds from ${TIMEOUT_MS_MIN} to ${TIMEOUT_MS_MAX}.`,
+    `${name} must be a whole number of milliseconds from ${TIMEOUT_MS_MIN} to ${TIMEOUT_MS_MAX}.`,
   );
 }

@@ -5,30 +5,34 @@ import { ByteAccumulator } from './byte-accumulator.ts';
 import { Refused } from '../../service/problems.ts';
 
 /**
- * Requests whose client waits to be told to send the body (`Expect: 100-continue`), with the way to tell it. It is told
- * once the head has passed every check, so a refused value is never sent at all.
+ * For each request with `Expect: 100-continue`, a function that sends the 100 response. It is called only
+ * after the headers have passed every check, so a rejected body is never sent.
  */
-export const invitations = new WeakMap<IncomingMessage, () => void>();
+export const continueSenders = new WeakMap<IncomingMessage, () => void>();
 
 /**
- * Receives request bodies: each up to its own limit, all large ones together up to another. Past either, what has arrived is let
- * go and what still arrives is thrown away unread, so the connection stays usable and the memory free.
+ * Reads request bodies, with a limit for each body and a budget for all large bodies together. Beyond either,
+ * it drops the bytes received so far and discards the rest, so the connection stays usable and the memory is
+ * freed.
  */
 export class BodyReader {
   private readonly budget: ByteBudget;
-  /** When all bodies that were refused so far may have come back. */
-  private returnedMs = 0;
+  /** The time by which all bodies rejected so far should have been retried. */
+  private retriesDueMs = 0;
 
   constructor(bytesMax: number) {
     this.budget = new ByteBudget(bytesMax);
   }
 
-  /** For one request, which releases it when it is answered: it holds its body until then. */
+  /** Returns a budget share for one request, which holds it until the response is ready. */
   share(): BudgetShare {
     return new BudgetShare(this.budget);
   }
 
-  /** A body of known length is admitted whole or refused unread: many that arrive side by side would else all stop halfway. */
+  /**
+   * Reads a body from a socket. One of known length is admitted whole or rejected unread, or concurrent
+   * uploads could all fail halfway.
+   */
   fromSocket(
     incoming: IncomingMessage,
     bytesMax: number,
@@ -37,8 +41,8 @@ export class BodyReader {
   ): Promise<Uint8Array> {
     const announced = Number(incoming.headers['content-length'] ?? 0);
     if (announced > bytesMax) return Promise.reject(tooLarge(bytesMax));
-    // It was closed while the request waited, and would never say so again.
-    if (incoming.destroyed) return Promise.reject(gone());
+    // The connection closed while the request was queued, so no `close` event will follow.
+    if (incoming.destroyed) return Promise.reject(connectionClosed());
     const reserve = (bytes: number): boolean => {
       const more = copies * bytes - share.bytes;
       if (bytes <= SMALL_BYTES_MAX || more <= 0) return true;
@@ -47,75 +51,77 @@ export class BodyReader {
       return true;
     };
     if (!reserve(announced)) return Promise.reject(this.overloaded(announced));
-    invitations.get(incoming)?.();
+    continueSenders.get(incoming)?.();
     return new Promise((resolve, reject) => {
-      let gathered: ByteAccumulator | undefined = new ByteAccumulator(announced);
-      const settle = (refused: (() => Refused) | undefined) => {
-        // Every message closes in the end, and an Error costs more than all the rest: made only where one is due.
-        if (gathered === undefined) return;
-        if (refused === undefined) resolve(gathered.whole());
-        else reject(refused());
-        gathered = undefined;
+      let body: ByteAccumulator | undefined = new ByteAccumulator(announced);
+      const settle = (makeError: (() => Refused) | undefined) => {
+        // Every message eventually emits `close`, and an Error is costly, so create one only when it is
+        // needed.
+        if (body === undefined) return;
+        if (makeError === undefined) resolve(body.toBytes());
+        else reject(makeError());
+        body = undefined;
       };
-      incoming.on('data', (piece: Buffer) => {
-        if (gathered === undefined) return;
-        gathered.add(piece);
-        if (gathered.length > bytesMax) settle(() => tooLarge(bytesMax));
-        else if (!reserve(gathered.length)) settle(() => this.overloaded(bytesMax));
+      incoming.on('data', (chunk: Buffer) => {
+        if (body === undefined) return;
+        body.add(chunk);
+        if (body.length > bytesMax) settle(() => tooLarge(bytesMax));
+        else if (!reserve(body.length)) settle(() => this.overloaded(bytesMax));
       });
       incoming.on('end', () => settle(undefined));
-      incoming.on('error', () => settle(gone));
-      incoming.on('close', () => settle(gone));
+      incoming.on('error', () => settle(connectionClosed));
+      incoming.on('close', () => settle(connectionClosed));
     });
   }
 
   /**
-   * A refused body still has to be read off its connection. Retry-After spreads the retries, or a thousand clients would send
-   * half a gigabyte a second only to be refused, and leave no time for the writes that were admitted.
+   * Builds the 429 for a body that does not fit. A rejected body must still be drained from its connection,
+   * so Retry-After spreads out the retries. Otherwise a thousand clients would send half a gigabyte a second
+   * and starve the admitted writes.
    */
   private overloaded(bytes: number): Refused {
     const nowMs = performance.now();
-    const waitMs = Math.max(0, this.returnedMs - nowMs) + bytes / RETRIED_BYTES_PER_MS;
+    const waitMs = Math.max(0, this.retriesDueMs - nowMs) + bytes / RETRIED_BYTES_PER_MS;
     const retryAfterMs = Math.min(RETRY_AFTER_MS_MAX, waitMs);
-    this.returnedMs = nowMs + retryAfterMs;
+    this.retriesDueMs = nowMs + retryAfterMs;
     return new Refused({
       code: 'overloaded',
       detail:
-        'Too many bodies are being received; nothing was written. Ask again after the time in Retry-After.',
+        'This coordinator is receiving too many request bodies; nothing was written. Retry after the time in Retry-After.',
       outcome: 'none',
       retryAfterMs,
     });
   }
 
   async fromStream(stream: ReadableStream<Uint8Array> | null, bytesMax: number): Promise<Uint8Array> {
-    const gathered = new ByteAccumulator();
+    const body = new ByteAccumulator();
     const reader = stream?.getReader();
     for (let part = await reader?.read(); part?.value !== undefined; part = await reader?.read()) {
-      gathered.add(part.value);
-      if (gathered.length > bytesMax) {
+      body.add(part.value);
+      if (body.length > bytesMax) {
         await reader?.cancel();
         throw tooLarge(bytesMax);
       }
     }
-    return gathered.whole();
+    return body.toBytes();
   }
 }
 
 function tooLarge(bytesMax: number): Refused {
   return new Refused({
     code: 'value_too_large',
-    detail: `The body is larger than ${bytesMax} bytes. GET /v1/cluster tells the limits.`,
+    detail: `The body is larger than ${bytesMax} bytes. GET /v1/cluster lists the limits.`,
   });
 }
 
 const RETRIED_BYTES_PER_MS = (16 * 1024 * 1024) / 1_000;
 const RETRY_AFTER_MS_MAX = 10_000;
 
-/** Nobody will read it; it ends the handler. */
-function gone(): Refused {
+/** Ends the handler of a closed connection. No client receives this problem. */
+function connectionClosed(): Refused {
   return new Refused({
     code: 'bad_request',
     reason: 'aborted',
-    detail: 'The connection was closed before the body was whole.',
+    detail: 'The connection closed before the body was complete.',
   });
 }
