@@ -119,7 +119,7 @@ describe('backups from before a reap round', () => {
 
   it('are not dropped any further when the only owner dies that has what they have', () => {
     type Step = (this: ThrottledScan, ...of: Parameters<ThrottledScan['runSlice']>) => void;
-    const { step } = ThrottledScan.prototype as { readonly step: Step };
+    const { runSlice } = ThrottledScan.prototype as { readonly runSlice: Step };
     const story = new Story({ seed: 7, ...options });
     const { world, A, B, C } = story;
     const vnodeOfKey = (key: FullKey) => vnodeOf(positionOf(key), world.newest?.owners.length ?? 0);
@@ -132,8 +132,8 @@ describe('backups from before a reap round', () => {
     story.written(story.remove('p', { key: deleted, context, w: 3 }));
     untilReaped(story);
     // As if there were a thousand times as many.
-    vi.spyOn(ThrottledScan.prototype, 'step').mockImplementation(function (this: ThrottledScan, take) {
-      step.call(this, take, 1 / 1_000);
+    vi.spyOn(ThrottledScan.prototype, 'runSlice').mockImplementation(function (this: ThrottledScan, take) {
+      runSlice.call(this, take, 1 / 1_000);
     });
     const held = () => keys.filter((key) => story.holds(A, key).length > 0).length;
     world.crash(A);

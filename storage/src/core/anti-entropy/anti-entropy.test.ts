@@ -24,13 +24,13 @@ import {
   traffic,
 } from '../../../testing/rows.ts';
 
-/** Three owners of everything. */
+/** Three nodes that each own every key. */
 const ABC = topologyOf(['a', 'b', 'c']);
 const KEYS = keysOf(300);
-/** Everybody has compared with everybody, and what differed has been sent. */
+/** Long enough for every pair to compare and to send what differs. */
 const ALL_ROUNDS_MS = 25_000;
 
-/** Pods that have these rows from the beginning. */
+/** Starts nodes whose stores already hold these rows. */
 function pods(rows: Readonly<Record<string, readonly (readonly [number, number])[]>>, topology = ABC): Net {
   const net = readyNet(topology, { repair: REPAIR }, []);
   for (const { name } of topology.members) {
@@ -51,8 +51,8 @@ function areEqual(net: Net): boolean {
   return others.every((rows) => JSON.stringify(rows) === JSON.stringify(first));
 }
 
-describe('owners that are equal', () => {
-  it('send each other one message a round, and nothing else', () => {
+describe('equal owners', () => {
+  it('equal owners exchange only Merkle roots, one message a round', () => {
     const net = pods({ a: all(), b: all(), c: all() });
     net.sent.length = 0;
     net.run(60_000);
@@ -61,7 +61,7 @@ describe('owners that are equal', () => {
     expect(net.messages('treeRoots', 'a').every(({ roots }) => roots.length === 16)).toBe(true);
   });
 
-  it('and empty too', () => {
+  it('empty owners exchange only Merkle roots', () => {
     const net = pods({});
     net.run(60_000);
     expect(Object.keys(traffic(net))).toEqual(['treeRoots']);
@@ -69,14 +69,14 @@ describe('owners that are equal', () => {
 });
 
 describe('owners that differ', () => {
-  it('find the one row in 300 that is missing, and send no other', () => {
+  it('anti-entropy finds one missing row in 300 and sends no other', () => {
     const net = pods({ a: all(), b: all().filter(([key]) => key !== 77), c: all() });
     net.run(ALL_ROUNDS_MS);
     expect(areEqual(net)).toBe(true);
     expect(entriesTold(net)).toBe(1);
   });
 
-  it('merge what each has of a key, and both have all of it', () => {
+  it('anti-entropy merges concurrent states of a key on every owner', () => {
     const net = pods({ a: [[5, 1]], b: [[5, 2]], c: [[5, 3]] });
     net.run(ALL_ROUNDS_MS);
     expect(areEqual(net)).toBe(true);
@@ -84,21 +84,21 @@ describe('owners that differ', () => {
     expect(answer).toMatchObject({ kind: 'readReply', content: 'state' });
   });
 
-  it('and one of which has nothing at all: it gets every row once, from one of the others', () => {
+  it('an empty owner receives each row exactly once', () => {
     const net = pods({ a: all(), c: all() });
     net.run(ALL_ROUNDS_MS);
     expect(areEqual(net)).toBe(true);
     expect(entriesTold(net)).toBe(KEYS.length);
   });
 
-  it('are made equal whatever the differences are, with frames lost, doubled and reordered', () => {
+  it('owners converge from any differences while frames are lost and duplicated', () => {
     const row = fc.tuple(fc.nat({ max: KEYS.length - 1 }), fc.integer({ min: 1, max: 4 }));
     const rows = fc.uniqueArray(row, { selector: ([key]) => key, maxLength: 120 });
     fc.assert(
       fc.property(rows, rows, rows, fc.nat(), (a, b, c, seed) => {
         const net = pods({ a, b, c });
         const prng = new Prng(seed);
-        net.loses = (_, __, message) => isOurs(message) && prng.next() < 0.3;
+        net.loses = (_, __, message) => isAntiEntropy(message) && prng.next() < 0.3;
         net.doubles = true;
         net.run(20_000);
         net.loses = () => false;
@@ -110,7 +110,7 @@ describe('owners that differ', () => {
     );
   });
 
-  it('under one leaf with more rows than are listed, too', () => {
+  it('anti-entropy descends below a leaf that has too many rows to list', () => {
     const topology = { ...ABC, owners: ABC.owners.slice(0, 1) };
     const many = keysOf(12_000);
     const net = readyNet(topology, {}, []);
@@ -125,7 +125,7 @@ describe('owners that differ', () => {
     expect(net.messages('treeNodes').map(({ level }) => level)).toContain(2);
   });
 
-  it('in large rows are sent all of them, and no more is read at once than is sent', () => {
+  it('anti-entropy sends large rows without reading more than about a frame at once', () => {
     const topology = { ...ABC, owners: ABC.owners.slice(0, 1) };
     const net = readyNet(topology, {}, []);
     const reads = ['a', 'b', 'c'].map((name) => {
@@ -139,7 +139,7 @@ describe('owners that differ', () => {
     expect(areEqual(net)).toBe(true);
   });
 
-  it('in one of some large rows find it without reading the others', () => {
+  it('anti-entropy finds one missing large row without reading all the others', () => {
     const topology = { ...ABC, owners: ABC.owners.slice(0, 1) };
     const net = readyNet(topology, {}, []);
     const large = stateOfBytes(400_000);
@@ -155,7 +155,7 @@ describe('owners that differ', () => {
     expect(entriesTold(net)).toBe(1);
   });
 
-  it('are compared without rows that are written meanwhile being sent: they arrive by themselves', () => {
+  it('owners converge when rows are written during the comparison', () => {
     const net = pods({ a: all(), b: all(), c: all() });
     for (let i = 0; i < 200; i++) {
       const key = KEYS[i] as Uint8Array;
@@ -170,8 +170,8 @@ describe('owners that differ', () => {
   });
 });
 
-describe('a refill that outlasts many rounds', () => {
-  it.each([6_000, 12_000])('is not sent again for a round that has waited behind it (%i B/s)', (rate) => {
+describe('a transfer that outlasts many rounds', () => {
+  it.each([6_000, 12_000])('a round that waited behind a transfer does not repeat it (%i B/s)', (rate) => {
     const two = topologyOf(['a', 'b']);
     const many = keysOf(3_000);
     const net = readyNet(two, {}, []);
@@ -186,8 +186,8 @@ describe('a refill that outlasts many rounds', () => {
   });
 });
 
-describe('a refill that is interrupted', () => {
-  it.each(['a', 'b', 'c'])('by the death of %s goes on with what is missing', (dies) => {
+describe('an interrupted transfer', () => {
+  it.each(['a', 'b', 'c'])('a transfer resumes with the missing rows after %s restarts', (dies) => {
     const many = keysOf(3_000);
     const slow = { ...REPAIR, bytesPerSecond: 100_000 };
     const net = readyNet(ABC, {}, []);
@@ -206,29 +206,29 @@ describe('a refill that is interrupted', () => {
     net.run(60_000);
     expect(areEqual(net)).toBe(true);
     expect(before).toBeLessThan(many.length + (dies === 'b' ? 0 : 1));
-    // What was on its way when it died is sent again, and no more than that.
+    // Only the rows that were in flight at the crash are sent twice.
     expect(entriesTold(net)).toBeLessThan(many.length * 1.2);
   });
 });
 
-describe('rounds in a cluster of many', () => {
+describe('rounds in a large cluster', () => {
   const many = topologyOf(Array.from({ length: 12 }, (_, i) => String.fromCharCode(97 + i)));
   const owners = many.owners.map((_, i) => [i % 4, 4 + (i % 4), 8 + (i % 4)]);
-  /** Each of them owns what two others do, and nothing that the other nine have. */
+  /** Each node shares its vnodes with two others, and none with the other nine. */
   const topology = { ...many, owners };
-  const toldTo = (net: Net, name: string) =>
+  const roundsWith = (net: Net, name: string) =>
     net.sent.flatMap(({ from, to, message }) =>
       message.kind === 'treeRoots' && to.name === name ? [from] : [],
     );
 
-  it('are all with owners of the same keys', () => {
+  it('a node starts rounds only with peers that share a vnode', () => {
     const net = readyNet(topology, { repair: REPAIR });
     net.run(20_000);
-    expect(toldTo(net, 'a').toSorted()).toEqual(['e', 'e', 'i', 'i']);
+    expect(roundsWith(net, 'a').toSorted()).toEqual(['e', 'e', 'i', 'i']);
   });
 
-  it('begin with one that was away, and may have missed something', () => {
-    // Everybody has keys in common with everybody.
+  it('peers start their next round with a node that was down', () => {
+    // Every pair of nodes shares a vnode.
     const pairs = many.members.flatMap((_, i) => many.members.slice(i + 1).map((__, j) => [i, i + 1 + j]));
     const net = readyNet({ ...many, replicas: 2, owners: pairs.slice(0, 64) }, { repair: REPAIR });
     const { store } = net.pod('c');
@@ -237,12 +237,12 @@ describe('rounds in a cluster of many', () => {
     net.sent.length = 0;
     net.start('c', { store, repair: REPAIR });
     net.run(7_000);
-    expect(new Set(toldTo(net, 'c')).size).toBe(11);
+    expect(new Set(roundsWith(net, 'c')).size).toBe(11);
   });
 });
 
 describe('an owner whose disk is full', () => {
-  /** b lacks a hundred rows, has twenty as they were before they were overwritten, and one that nobody else has. */
+  /** b lacks a hundred rows, has twenty outdated ones, and has the only copy of one. */
   function withFullDisk(): Net {
     const net = readyNet(ABC, {}, []);
     for (const name of ['a', 'b', 'c']) {
@@ -264,19 +264,19 @@ describe('an owner whose disk is full', () => {
   put(replica, copyOf(2), seen(replica));
   const OVERWRITTEN = replica.state;
 
-  it('is sent no row that it could not keep, and the others get what only it has', () => {
+  it('an owner with a full disk receives no rows, and its peers fetch the row that only it has', () => {
     const net = withFullDisk();
     net.run(60_000);
     const sentToB = net.sent.filter(({ to }) => to.name === 'b').map(({ message }) => message.kind);
     expect(sentToB).not.toContain('rowsResponse');
     for (const name of ['a', 'c'])
-      expect(net.pod(name).store.get('rows', locate(ONLY_AT_B))).toMatchObject({ kind: 'readReply' });
+      expect(net.pod(name).store.get('rows', locate(ONLY_AT_B))).toMatchObject({ kind: 'found' });
     Object.assign(net.pod('b').store, { readOnly: false });
     net.run(ALL_ROUNDS_MS);
     expect(areEqual(net)).toBe(true);
   });
 
-  it('tells them its outdated rows once, not in every round', () => {
+  it('an owner with a full disk sends its outdated rows once, not in every round', () => {
     const net = withFullDisk();
     net.run(ALL_ROUNDS_MS);
     expect(entriesTold(net, 'b')).toBeGreaterThan(20);
@@ -286,8 +286,8 @@ describe('an owner whose disk is full', () => {
   });
 });
 
-describe('what repair may cost', () => {
-  it('is so many bytes a second', () => {
+describe('the repair budget', () => {
+  it('anti-entropy keeps to its configured bytes per second', () => {
     const many = keysOf(2_000);
     const net = readyNet(ABC, {}, []);
     for (const name of ['a', 'b']) {
@@ -307,8 +307,8 @@ describe('what repair may cost', () => {
 });
 
 describe('repair beside requests', () => {
-  /** Handles a step of it so late, as if requests had kept the pod from it. */
-  const stepsTold = (lateMs: number, steps: number): number => {
+  /** Runs slices `lateMs` late, as if requests had delayed them, and returns the number of rows sent. */
+  const rowsSentWhenLate = (lateMs: number, steps: number): number => {
     const net = pods({ a: all(), c: all() });
     const a = net.pod('a');
     net.stop('b');
@@ -325,15 +325,15 @@ describe('repair beside requests', () => {
     return entriesTold(net, 'a');
   };
 
-  it('gives way while it is late itself, and goes on a little when that does not end', () => {
-    expect(stepsTold(0, 1)).toBeGreaterThan(0);
-    expect(stepsTold(100, 40)).toBe(0);
-    expect(stepsTold(1_000, 1)).toBeGreaterThan(0);
+  it('anti-entropy pauses while its slices run late, but is not starved indefinitely', () => {
+    expect(rowsSentWhenLate(0, 1)).toBeGreaterThan(0);
+    expect(rowsSentWhenLate(100, 40)).toBe(0);
+    expect(rowsSentWhenLate(1_000, 1)).toBeGreaterThan(0);
   });
 });
 
-describe('a node that goes over to a cluster with another number of vnodes', () => {
-  it('compares by trees that are cut for that one', () => {
+describe('a change of cluster generation', () => {
+  it('the trees are kept across epochs and rebuilt when the number of vnodes changes', () => {
     const store = storeWith('a', ABC);
     fill(store, KEYS);
     const options = { name: 'a', store, repair: REPAIR };
@@ -345,60 +345,60 @@ describe('a node that goes over to a cluster with another number of vnodes', () 
   });
 });
 
-describe('a row that went bad', () => {
+describe('a corrupt row', () => {
   const key = KEYS[9] as Uint8Array;
   const at = locate(key);
   const isCorrupt = (pod: Pod) => pod.store.get('rows', at).kind === 'corrupt';
 
-  it('is found by the scrub, never sent, and repaired from the others before anybody reads it', () => {
+  it('the scrub finds a corrupt row and repairs it from peers, without a read and without sending it', () => {
     const net = pods({ a: all(), b: all(), c: all() });
     damage(net.pod('b'), 'rows', at);
     net.run(70_000);
     expect(isCorrupt(net.pod('b'))).toBe(false);
     expect(rowsOf(net.pod('b'))).toEqual(rowsOf(net.pod('a')));
-    const toldByB = net.messages('rowsResponse', 'b').flatMap(({ entries }) => entries);
-    expect(toldByB).toEqual([]);
+    const sentByB = net.messages('rowsResponse', 'b').flatMap(({ entries }) => entries);
+    expect(sentByB).toEqual([]);
   });
 
-  it('vouches again when the others were asked once more, long enough after', () => {
+  it('a repaired row becomes authoritative after a second round of requests', () => {
     const net = pods({ a: all(), b: all(), c: all() });
     damage(net.pod('b'), 'rows', at);
-    const what = () => net.ask(net.pod('b'), read(net, { key, want: 'digest' }))[0];
+    const readDigest = () => net.ask(net.pod('b'), read(net, { key, want: 'digest' }))[0];
     while (isCorrupt(net.pod('b'))) net.run(1_000);
-    expect(what()).toMatchObject({ kind: 'readReply', content: 'suspect' });
+    expect(readDigest()).toMatchObject({ kind: 'readReply', content: 'suspect' });
     net.run(IN_FLIGHT_MS_MAX - 5_000);
-    expect(what()).toMatchObject({ kind: 'readReply', content: 'suspect' });
+    expect(readDigest()).toMatchObject({ kind: 'readReply', content: 'suspect' });
     net.run(10_000);
-    expect(what()).toMatchObject({ kind: 'readReply', content: 'digest' });
+    expect(readDigest()).toMatchObject({ kind: 'readReply', content: 'digest' });
     expect(net.events('b')).toContain('row_healed');
   });
 
-  it('does not vouch while one of the others cannot be asked', () => {
+  it('a repaired row stays suspect while another owner is down', () => {
     const net = pods({ a: all(), b: all(), c: all() });
     net.stop('c');
     damage(net.pod('b'), 'rows', at);
     net.run(3 * IN_FLIGHT_MS_MAX);
-    const what = () => net.ask(net.pod('b'), read(net, { key, want: 'digest' }))[0];
-    expect(what()).toMatchObject({ content: 'suspect' });
+    const readDigest = () => net.ask(net.pod('b'), read(net, { key, want: 'digest' }))[0];
+    expect(readDigest()).toMatchObject({ content: 'suspect' });
     net.start('c', { store: storeWith('c', ABC), repair: REPAIR });
     net.run(IN_FLIGHT_MS_MAX);
-    expect(what()).toMatchObject({ content: 'digest' });
+    expect(readDigest()).toMatchObject({ content: 'digest' });
   });
 
-  it('and that nobody else has is gone in the end, with an alarm: until then it is no "not found"', () => {
+  it('a corrupt row that no peer has stays suspect, and is finally dropped with an alarm', () => {
     const net = pods({ b: [[9, 1]] });
-    // Before the others hear of it.
+    // Corrupt it before the peers can fetch it.
     damage(net.pod('b'), 'rows', at);
-    const what = () => net.ask(net.pod('b'), read(net, { key, want: 'digest' }))[0];
+    const readDigest = () => net.ask(net.pod('b'), read(net, { key, want: 'digest' }))[0];
     net.run(IN_FLIGHT_MS_MAX - 1_000);
-    expect(what()).toMatchObject({ content: 'suspect' });
+    expect(readDigest()).toMatchObject({ content: 'suspect' });
     net.run(2 * IN_FLIGHT_MS_MAX);
-    expect(what()).toMatchObject({ content: 'absent' });
+    expect(readDigest()).toMatchObject({ content: 'absent' });
     expect(net.events('b')).toContain('row_lost');
     expect(areEqual(net)).toBe(true);
   });
 
-  it('and is the only copy is gone in the end as well: there is nobody to ask', () => {
+  it('a corrupt row is dropped with an alarm in a cluster of one node', () => {
     const ALONE = topologyOf(['a']);
     const net = pods({ a: [[9, 1]] }, ALONE);
     damage(net.pod('a'), 'rows', at);
@@ -407,7 +407,7 @@ describe('a row that went bad', () => {
     expect(net.ask(net.pod('a'), read(net, { key, want: 'digest' }))[0]).toMatchObject({ content: 'absent' });
   });
 
-  it('without a trace of it is missed, and brought back', () => {
+  it('a row that vanished from the store is detected and fetched again', () => {
     const net = pods({ a: all(), b: all(), c: all() });
     const { store } = net.pod('b');
     store.begin();
@@ -419,22 +419,22 @@ describe('a row that went bad', () => {
   });
 });
 
-it('a row that listings would leave out is given back its name', () => {
+it('the scrub restores a row that is missing from the key index', () => {
   const net = readyNet(ABC, { repair: REPAIR }, []);
   const store = storeWith('a', ABC);
-  let isWhole = false;
-  store.isIndexed = () => isWhole;
-  store.reindex = () => void (isWhole = true);
+  let isIndexed = false;
+  store.isIndexed = () => isIndexed;
+  store.reindex = () => void (isIndexed = true);
   store.begin();
   putRow(store, KEYS[0] as Uint8Array, stateWith(1));
   store.commit();
   net.start('a', { store, repair: REPAIR, seed: seedOf('a') });
   net.run(70_000);
-  expect(isWhole).toBe(true);
+  expect(isIndexed).toBe(true);
   expect(net.events('a').filter((event) => event === 'names_damaged')).toHaveLength(1);
 });
 
-describe('messages that nobody should send', () => {
+describe('invalid and excessive messages', () => {
   const range = { vnode: 0, level: 0, index: 0, full: false };
   const hashes = Array.from({ length: 16 }, () => '12345678');
   const bad: readonly Message[] = [
@@ -454,18 +454,21 @@ describe('messages that nobody should send', () => {
     { kind: 'rowsResponse', answers: 1, page: 0, pages: 2 ** 40, more: false, entries: [] },
   ];
 
-  it.each(bad.map((message) => [message.kind, message] as const))('%s: %j', (_, message) => {
-    const net = pods({ a: all() });
-    const a = net.pod('a');
-    net.notices.length = 0;
-    net.sent.length = 0;
-    net.tell(a, { name: 'b', epoch: a.epoch, topology: a.topology }, message);
-    net.run(500);
-    expect(net.events('a')).toContain('bad_message');
-    expect([...net.messages('rowsResponse', 'a'), ...net.messages('treeNodes', 'a')]).toEqual([]);
-  });
+  it.each(bad.map((message) => [message.kind, message] as const))(
+    'an invalid %s message is logged and gets no response: %j',
+    (_, message) => {
+      const net = pods({ a: all() });
+      const a = net.pod('a');
+      net.notices.length = 0;
+      net.sent.length = 0;
+      net.tell(a, { name: 'b', epoch: a.epoch, topology: a.topology }, message);
+      net.run(500);
+      expect(net.events('a')).toContain('bad_message');
+      expect([...net.messages('rowsResponse', 'a'), ...net.messages('treeNodes', 'a')]).toEqual([]);
+    },
+  );
 
-  it('for the whole keyspace, ten thousand times, are answered within the budget and the memory of a few', () => {
+  it('ten thousand requests for all rows are served within the budget', () => {
     const net = pods({ a: all() });
     const a = net.pod('a');
     net.sent.length = 0;
@@ -478,12 +481,12 @@ describe('messages that nobody should send', () => {
     net.run(1_000);
     const bytes = entriesTold(net, 'a') * 100;
     expect(bytes).toBeLessThan(2 * REPAIR.bytesPerSecond);
-    // The pod still does what it is there for.
+    // The node still serves writes.
     const [led] = net.ask(a, lead(net, copyOf(5), { key: KEYS[0] as Uint8Array }));
     expect(led).toMatchObject({ kind: 'leadReply' });
   });
 
-  it('from a node that owns nothing of it are not answered', () => {
+  it('a node ignores Merkle roots of a vnode that it does not own', () => {
     const topology = topologyOf(['a', 'b', 'c', 'd', 'e']);
     const net = readyNet(topology, { repair: REPAIR });
     const a = net.pod('a');
@@ -499,7 +502,7 @@ describe('messages that nobody should send', () => {
   });
 });
 
-/** Rounds at different times, as in pods that draw their seeds. */
+/** Gives each node its own seed, so that rounds start at different times. */
 const seedOf = (name: string) => name.charCodeAt(0);
 
 function sizeOf(message: Message): number {
@@ -508,6 +511,6 @@ function sizeOf(message: Message): number {
   return writer.size;
 }
 
-function isOurs({ kind }: Message): boolean {
+function isAntiEntropy({ kind }: Message): boolean {
   return kind.startsWith('tree') || kind.startsWith('rows');
 }

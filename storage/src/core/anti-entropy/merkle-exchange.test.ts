@@ -13,12 +13,12 @@ import { MerkleExchange } from './merkle-exchange.ts';
 const RING = ringOf(['a', 'b', 'c']);
 const KEYS = keysOf(300);
 
-describe('what a peer says', () => {
+describe('Merkle exchange tasks', () => {
   let store: MemoryStore;
   let trees: Trees;
   let budget: Budget;
-  let walk: MerkleExchange;
-  let turn: Step;
+  let exchange: MerkleExchange;
+  let step: Step;
 
   beforeEach(() => {
     store = new MemoryStore();
@@ -26,22 +26,22 @@ describe('what a peer says', () => {
     trees = new Trees(store, RING.vnodes);
     trees.build(1_000);
     budget = new Budget(1024 * 1024);
-    walk = new MerkleExchange('a', store, budget, RING, trees, () => undefined);
-    turn = { now: { monoMs: 1_000, wallMs: 1_000 }, effects: [] };
+    exchange = new MerkleExchange('a', store, budget, RING, trees, () => undefined);
+    step = { now: { monoMs: 1_000, wallMs: 1_000 }, effects: [] };
   });
 
-  /** One step; how many tasks were worked on. */
-  function step(): number {
+  /** Runs one slice and returns the number of tasks that it ran. */
+  function runSlice(): number {
     budget.begin(0, 0);
     let tasks = 0;
-    for (; walk.isBusy && !budget.isSpent; tasks++) walk.runTask(turn);
+    for (; exchange.isBusy && !budget.isSpent; tasks++) exchange.runTask(step);
     return tasks;
   }
 
   const round = (peer: string, hashOf: (vnode: number) => string) => ({
     kind: 'round' as const,
     peer,
-    sinceMs: turn.now.monoMs,
+    sinceMs: step.now.monoMs,
     roots: Array.from({ length: RING.vnodes }, (_, vnode) => ({ vnode, hash: hashOf(vnode) })),
   });
   const ours = (vnode: number) => wholeHash(trees.hash(wholeVnode(vnode)));
@@ -49,74 +49,77 @@ describe('what a peer says', () => {
   it.each([
     { brings: 'new rows', isNew: true, compared: [false, false, false] },
     { brings: 'the old rows of a full disk', isNew: false, compared: [false, true, false] },
-  ])('keeps another peer waiting only while it is of use: $brings', ({ isNew, compared }) => {
-    const turns = [0, 10_000, 20_000].map((nowMs) => {
-      walk.onRow(0, nowMs, isNew);
-      return walk.rootsFor('c', nowMs + 1_000)?.roots.some(({ vnode }) => vnode === 0);
-    });
-    expect(turns).toEqual(compared);
+  ])(
+    "an exchange defers another peer's round only while it is useful: it brings $brings",
+    ({ isNew, compared }) => {
+      const turns = [0, 10_000, 20_000].map((nowMs) => {
+        exchange.onRow(0, nowMs, isNew);
+        return exchange.rootsFor('c', nowMs + 1_000)?.roots.some(({ vnode }) => vnode === 0);
+      });
+      expect(turns).toEqual(compared);
+    },
+  );
+
+  it('no round starts with a peer whose tasks are still queued', () => {
+    exchange.add(round('b', ours));
+    expect(exchange.rootsFor('b', 0)).toBeUndefined();
+    expect(exchange.rootsFor('c', 0)).toBeDefined();
+    while (exchange.isBusy) runSlice();
+    expect(exchange.rootsFor('b', 0)).toBeDefined();
   });
 
-  it('is worked off before the next round with that peer begins', () => {
-    walk.add(round('b', ours));
-    expect(walk.rootsFor('b', 0)).toBeUndefined();
-    expect(walk.rootsFor('c', 0)).toBeDefined();
-    while (walk.isBusy) step();
-    expect(walk.rootsFor('b', 0)).toBeDefined();
-  });
-
-  it('of its roots waits once, however often it is said', () => {
-    for (let i = 0; i < 100; i++) for (const peer of ['b', 'c']) walk.add(round(peer, ours));
+  it('repeated roots from one peer are queued once', () => {
+    for (let i = 0; i < 100; i++) for (const peer of ['b', 'c']) exchange.add(round(peer, ours));
     let tasks = 0;
-    while (walk.isBusy) tasks += step();
+    while (exchange.isBusy) tasks += runSlice();
     expect(tasks).toBe(2);
   });
 
-  it('of its roots costs what they are many', () => {
-    for (let i = 0; i < 100; i++) walk.add(round(`peer${i}`, ours));
-    expect(step()).toBeLessThanOrEqual(512 / RING.vnodes);
+  it('comparing roots is charged to the budget per vnode', () => {
+    for (let i = 0; i < 100; i++) exchange.add(round(`peer${i}`, ours));
+    expect(runSlice()).toBeLessThanOrEqual(512 / RING.vnodes);
   });
 
-  it('of its roots is gone through in parts when a step has no room for all, and none of it is lost', () => {
+  it("roots that exceed one slice's budget are all compared over several slices", () => {
     const task = round('b', () => 'of another state');
-    walk.add(task);
+    exchange.add(task);
     let parts = 0;
-    for (; walk.isBusy; parts++) {
+    for (; exchange.isBusy; parts++) {
       budget.begin(0, 0);
       budget.rows = 30;
-      walk.runTask(turn);
+      exchange.runTask(step);
     }
     expect(parts).toBeGreaterThan(2);
-    const described = turn.effects.map((effect) => (effect.kind === 'send' ? effect.message : undefined));
+    const described = step.effects.map((effect) => (effect.kind === 'send' ? effect.message : undefined));
     expect(described.map((each) => each?.kind === 'treeRows' || each?.kind === 'treeNodes')).toEqual(
       task.roots.map(() => true),
     );
   });
 
-  it('that it lacks is told about a frame at a time when the rows are large', () => {
+  it('large requested rows are sent about a frame at a time', () => {
     fill(store, KEYS.slice(0, 60), stateOfBytes(100_000));
     const prefixes = KEYS.slice(0, 60).map((key) => prefixOf(positionOf(key)));
-    walk.add({ kind: 'send', peer: 'b', id: 0, prefixes, more: false });
-    const told: number[] = [];
-    for (; walk.isBusy; turn.effects.length = 0) {
-      walk.runTask(turn);
-      const messages = turn.effects.map((effect) => (effect.kind === 'send' ? effect.message : undefined));
-      told.push(
+    exchange.add({ kind: 'send', peer: 'b', id: 0, prefixes, more: false });
+    const sent: number[] = [];
+    for (; exchange.isBusy; step.effects.length = 0) {
+      exchange.runTask(step);
+      const messages = step.effects.map((effect) => (effect.kind === 'send' ? effect.message : undefined));
+      sent.push(
         messages.reduce((sum, each) => sum + (each?.kind === 'rowsResponse' ? each.entries.length : 0), 0),
       );
     }
-    expect(told.reduce((sum, count) => sum + count, 0)).toBe(60);
-    expect(Math.max(...told)).toBeLessThan(12);
+    expect(sent.reduce((sum, count) => sum + count, 0)).toBe(60);
+    expect(Math.max(...sent)).toBeLessThan(12);
   });
 
-  it('waits in so much memory, however large the messages are', () => {
+  it('the task queue of a peer is bounded however large its requests are', () => {
     const prefixes = Array.from({ length: 4_000 }, (_, i) =>
       prefixOf(positionOf(KEYS[i % 300] as Uint8Array)),
     );
-    for (let id = 1; id <= 100; id++) walk.add({ kind: 'send', peer: 'b', id, prefixes, more: false });
-    let asked = 0;
-    for (; walk.isBusy; asked += 64) walk.runTask(turn);
-    expect(asked).toBeGreaterThan(50_000);
-    expect(asked).toBeLessThan(70_000);
+    for (let id = 1; id <= 100; id++) exchange.add({ kind: 'send', peer: 'b', id, prefixes, more: false });
+    let queued = 0;
+    for (; exchange.isBusy; queued += 64) exchange.runTask(step);
+    expect(queued).toBeGreaterThan(50_000);
+    expect(queued).toBeLessThan(70_000);
   });
 });

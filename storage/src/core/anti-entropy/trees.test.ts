@@ -66,8 +66,8 @@ const write = fc.record({
   n: fc.option(fc.nat({ max: 5 }), { nil: undefined }),
 });
 
-describe('the trees of a pod', () => {
-  it('are what their rows come to after any writes', () => {
+describe('Merkle trees', () => {
+  it('the trees match the rows after any sequence of writes', () => {
     fc.assert(
       fc.property(fc.array(write, { maxLength: 80 }), (writes) => {
         const rows = new Rows();
@@ -78,7 +78,7 @@ describe('the trees of a pod', () => {
     );
   });
 
-  it('are that also when they are built while rows are written, wherever the pass has got to', () => {
+  it('the trees match the rows when writes interleave with the build', () => {
     const step = fc.oneof(write, fc.record({ build: fc.integer({ min: 1, max: 9 }) }));
     fc.assert(
       fc.property(fc.array(step, { maxLength: 80 }), (steps) => {
@@ -95,22 +95,22 @@ describe('the trees of a pod', () => {
     );
   });
 
-  it('say of a vnode that it is built when all of its rows are counted, and no sooner', () => {
+  it('a vnode counts as built only once all its rows are included', () => {
     const rows = new Rows();
     fill(rows.store, KEYS);
     const counted = new Set<number>();
     while (!rows.trees.isComplete) {
       for (const { at } of rows.trees.build(7)) counted.add(at.prefix);
       for (let vnode = 0; vnode < VNODES; vnode++) {
-        const of = KEYS.filter((key) => vnodeOf(positionOf(key), VNODES) === vnode);
-        const isAll = of.every((key) => counted.has(locate(key).prefix));
+        const keys = KEYS.filter((key) => vnodeOf(positionOf(key), VNODES) === vnode);
+        const isAll = keys.every((key) => counted.has(locate(key).prefix));
         if (rows.trees.isBuilt(vnode)) expect(isAll).toBe(true);
       }
     }
     expect([0, 1, 2, 3].every((vnode) => rows.trees.isBuilt(vnode))).toBe(true);
   });
 
-  it('of large rows are built some at a time, and are complete when all are counted', () => {
+  it('trees of large rows are built in bounded reads', () => {
     const store = new MemoryStore();
     fill(store, KEYS, stateOfBytes(100_000));
     const reads = readsOf(store);
@@ -122,7 +122,7 @@ describe('the trees of a pod', () => {
     expect(firstWrongLeaf(store, trees, VNODES)).toBeUndefined();
   });
 
-  it('count a row that cannot be read as none, and the one that replaces it once', () => {
+  it('overwriting a corrupt row leaves its leaf correct', () => {
     const store = new MemoryStore();
     fill(store, KEYS.slice(0, 3));
     const at = locate(KEYS[1] as Uint8Array);
@@ -136,7 +136,7 @@ describe('the trees of a pod', () => {
     expect(firstWrongLeaf(store, rows.trees, VNODES)).toBeUndefined();
   });
 
-  it('of equal rows have equal roots, and of rows that differ other ones', () => {
+  it('two stores have equal roots exactly when they have equal rows', () => {
     fc.assert(
       fc.property(fc.array(write, { maxLength: 30 }), fc.nat(), write, (writes, seed, one) => {
         const prng = new Prng(seed);
@@ -169,13 +169,13 @@ describe('saved trees', () => {
     return rows;
   }
 
-  it('are there at once in the next life', () => {
+  it('saved trees are complete immediately after a restart', () => {
     const next = new Rows(saved().store);
     expect(next.trees.isComplete).toBe(true);
     expect(firstWrongLeaf(next.store, next.trees, VNODES)).toBeUndefined();
   });
 
-  it('are gone with the first row that is written, and not with a turn that is taken back', () => {
+  it('the first committed row write invalidates saved trees, and a rollback does not', () => {
     const next = new Rows(saved().store);
     next.store.begin();
     next.trees.changed(locate(KEYS[0] as Uint8Array), undefined, undefined);
@@ -189,7 +189,7 @@ describe('saved trees', () => {
     expect(firstWrongLeaf(crashed.store, crashed.trees, VNODES)).toBeUndefined();
   });
 
-  it('are not made of trees that are not complete', () => {
+  it('incomplete trees are not saved', () => {
     const rows = new Rows();
     fill(rows.store, KEYS);
     rows.trees.build(10);
@@ -199,18 +199,18 @@ describe('saved trees', () => {
     expect(new Trees(rows.store, VNODES).isComplete).toBe(false);
   });
 
-  it('of another number of vnodes are of no use', () => {
+  it('saved trees for another number of vnodes are ignored', () => {
     expect(new Trees(saved().store, 2 * VNODES).isComplete).toBe(false);
   });
 
   const leaf = (at: number) => Uint8Array.of(...varintOf(at), ...new Uint8Array(16).fill(7));
   it.each([
-    ['are not even that', Uint8Array.of(1)],
+    ['are garbage', Uint8Array.of(1)],
     ['end too early', Uint8Array.of(VNODES, 2, ...leaf(0))],
-    ['go on behind their end', Uint8Array.of(VNODES, 1, ...leaf(0), 0)],
+    ['have trailing bytes', Uint8Array.of(VNODES, 1, ...leaf(0), 0)],
     ['have a leaf outside the ring', Uint8Array.of(VNODES, 1, ...leaf(VNODES * LEAVES))],
     ['have one leaf twice', Uint8Array.of(VNODES, 2, ...leaf(3), ...leaf(3))],
-  ])('that %s are summed from the rows again, and gone with the first row that is written', (_, record) => {
+  ])('saved trees that %s are rebuilt, and erased by the first row write', (_, record) => {
     const store = new MemoryStore();
     fill(store, KEYS);
     store.begin();
@@ -221,11 +221,11 @@ describe('saved trees', () => {
     rows.build();
     expect(firstWrongLeaf(store, rows.trees, VNODES)).toBeUndefined();
     rows.write(0, 4);
-    // Another version of this program may know what it meant, and must not find it.
+    // Another release may be able to read the record, and must not find it.
     expect(store.readDerived('trees')).toEqual(new Uint8Array(0));
   });
 
-  it('that cannot be read are made again by the next clean stop', () => {
+  it('a clean stop replaces unreadable saved trees', () => {
     const { store } = saved();
     store.begin();
     store.writeMeta('trees', Uint8Array.of(1));

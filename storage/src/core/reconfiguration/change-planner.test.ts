@@ -7,21 +7,21 @@ import { ChangePlanner } from './change-planner.ts';
 
 const LEAVE = { id: 1, verb: 'leave', names: ['d'], weight: 0 } as const;
 
-/** A member of four that has shown what comes of a change, and has adopted what began it. */
-function begunLeave() {
+/** Returns the planner of a member of four that has planned a leave and adopted its first topology. */
+function leaveInProgress() {
   const changes = new ChangePlanner(DIGEST_KEY);
   const adopt = (topology: Topology) => changes.adopt(new Ring(topology, DIGEST_KEY));
-  const ask = (commits?: string) =>
+  const request = (commits?: string) =>
     changes.planRequested({ ...LEAVE, commits }, 0, () => 'alive', false).response;
   adopt(topologyOf(['a', 'b', 'c', 'd']));
-  const { digest, document } = ask();
+  const { digest, document } = request();
   const begun = decodeTopology(document);
   adopt(begun);
-  return { adopt, begun, commit: () => ask(digest) };
+  return { adopt, begun, commit: () => request(digest) };
 }
 
-it('a change that was chosen is chosen however often it is committed, also when it is done', () => {
-  const { adopt, begun, commit } = begunLeave();
+it('committing a chosen change again reports it as chosen, even after it has finished', () => {
+  const { adopt, begun, commit } = leaveInProgress();
   expect(commit().status).toBe('chosen');
   adopt(switchReads(begun));
   adopt(finishChange(switchReads(begun)));
@@ -32,7 +32,7 @@ it.each([
   ['suspect', /does not answer/],
   ['down', /is down/],
 ] as const)(
-  'nobody is asked to leave who is %s: the change would wait for that member for ever',
+  'a leave is refused for a member that is %s, because the move would wait for it forever',
   (status, reason) => {
     const changes = new ChangePlanner(DIGEST_KEY);
     changes.adopt(new Ring(topologyOf(['a', 'b', 'c', 'd']), DIGEST_KEY));
@@ -41,8 +41,8 @@ it.each([
   },
 );
 
-it('a change that was cancelled is refused when it is committed again: it is not what the cluster does', () => {
-  const { adopt, begun, commit } = begunLeave();
+it('committing a cancelled change again is refused', () => {
+  const { adopt, begun, commit } = leaveInProgress();
   adopt(cancelChange(begun));
   expect(commit()).toMatchObject({ status: 'refused', reason: expect.stringMatching(/cancelled/) });
 });

@@ -7,8 +7,8 @@ import { ownersOf, ringOf, topologyOf } from '../../../testing/ring.ts';
 const NAMES = ['a', 'b', 'c', 'd'];
 const KEYS = keysOf(240);
 
-describe('rows that a member keeps no more', () => {
-  it('are dropped, and no others, some megabytes a turn however large they are: requests wait for that long', () => {
+describe('range cleanup', () => {
+  it('a member drops exactly the rows that it no longer replicates, a few megabytes at a time', () => {
     const net = readyNet(topologyOf(NAMES), {}, []);
     const store = storeWith('a', topologyOf(NAMES));
     fill(store, KEYS, stateOfBytes(400_000));

@@ -20,11 +20,11 @@ import { Trees } from '../anti-entropy/trees.ts';
 
 /** One vnode, and about twelve rows under each of its leaves. */
 const KEYS = keysOf(3_000).toSorted((a, b) => locate(a).prefix - locate(b).prefix);
-const ROWS_PER_STEP = 5;
+const ROWS_PER_SLICE = 5;
 const LEAF = 77;
 const IN_LEAF = KEYS.map(locate).filter(({ prefix }) => rangeOf(prefix, TREE_DEPTH, 1).index === LEAF);
 
-describe('a leaf with more rows than a step reads', () => {
+describe('scrubbing a leaf over several slices', () => {
   let store: MemoryStore;
   let trees: Trees;
   let scrub: Scrub;
@@ -39,13 +39,13 @@ describe('a leaf with more rows than a step reads', () => {
     nowMs = 0;
   });
 
-  /** What a pass finds; `meanwhile` happens before each of its steps. */
+  /** Runs one pass and returns its findings. `meanwhile` runs before each slice. */
   function pass(meanwhile = (_step: number) => {}) {
     const suspects = new Set<number>();
     let vanished = 0;
-    for (let step = 0; step <= KEYS.length / ROWS_PER_STEP; step++) {
+    for (let step = 0; step <= KEYS.length / ROWS_PER_SLICE; step++) {
       meanwhile(step);
-      const found = scrub.runSlice(ROWS_PER_STEP, { monoMs: nowMs, wallMs: 0 });
+      const found = scrub.runSlice(ROWS_PER_SLICE, { monoMs: nowMs, wallMs: 0 });
       for (const prefix of found.suspects) suspects.add(prefix);
       vanished += found.vanished;
       nowMs += 1_000;
@@ -59,14 +59,14 @@ describe('a leaf with more rows than a step reads', () => {
     store.commit();
   }
 
-  it('has its damaged rows found, wherever in it they lie', () => {
-    expect(IN_LEAF.length).toBeGreaterThan(2 * ROWS_PER_STEP);
+  it('the scrub finds corrupt rows anywhere in a leaf', () => {
+    expect(IN_LEAF.length).toBeGreaterThan(2 * ROWS_PER_SLICE);
     for (const at of IN_LEAF) store.damage('rows', at);
     expect(pass().suspects).toEqual(new Set(IN_LEAF.map(({ prefix }) => prefix)));
   });
 
   it.each(IN_LEAF.map((_, i) => i))(
-    'misses its row %i when that has vanished, and takes it out of the tree',
+    'the scrub detects that row %i of a leaf vanished, and corrects the tree',
     (i) => {
       vanish(IN_LEAF[i] as Locator);
       expect(pass().vanished).toBe(1);
@@ -75,29 +75,29 @@ describe('a leaf with more rows than a step reads', () => {
     },
   );
 
-  it('is read once in a pass', () => {
+  it('a pass reads each row once', () => {
     const scan = vi.spyOn(store, 'scanWithin');
     pass();
     const read = scan.mock.results.flatMap(({ value }) => (value as ScanResult).entries);
     expect(read).toHaveLength(KEYS.length);
   });
 
-  it('is read once in a pass of one step, too, and in the next', () => {
+  it('a pass that fits one slice scans once', () => {
     const scan = vi.spyOn(store, 'scanWithin');
     scrub.runSlice(2 * KEYS.length, { monoMs: 0, wallMs: 0 });
     scrub.runSlice(2 * KEYS.length, { monoMs: 100_000, wallMs: 0 });
     expect(scan).toHaveBeenCalledTimes(2);
   });
 
-  it('is not missing anything because rows are written while a part of it is read', () => {
+  it('writes during a pass are not mistaken for vanished rows', () => {
     for (const seed of [1, 2, 3, 4, 5]) {
       const prng = new Prng(seed);
       const pick = (below: number) => Math.floor(prng.next() * below);
       const { vanished } = pass((step) => {
         const n = pick(4);
         write(pick(KEYS.length), n === 0 ? undefined : 1 + n);
-        // Near the scrub, so that it meets writes behind and ahead of it in the leaf that it has begun.
-        const near = step * ROWS_PER_STEP - 10 + pick(20);
+        // Write near the cursor, so that the current leaf changes both behind and ahead of it.
+        const near = step * ROWS_PER_SLICE - 10 + pick(20);
         write(Math.min(KEYS.length - 1, Math.max(0, near)), n === 0 ? undefined : 1 + n);
       });
       expect(vanished).toBe(0);
@@ -105,11 +105,11 @@ describe('a leaf with more rows than a step reads', () => {
     }
   });
 
-  // Seed 216 of a campaign: the sum of what was read had it, the tree had it, and a write had the leaf summed again.
-  it('is not missing a row that was read and goes bad before the rest is', () => {
+  // The partial sum and the tree both include the row, and the write forces the leaf to be recomputed.
+  it('a row that becomes corrupt after it was read is not reported as vanished', () => {
     const [first] = IN_LEAF;
     const at = KEYS.findIndex((key) => locate(key).prefix === first?.prefix);
-    const behind = Math.floor(at / ROWS_PER_STEP) + 1;
+    const behind = Math.floor(at / ROWS_PER_SLICE) + 1;
     const { vanished } = pass((step) => {
       if (step !== behind || first === undefined) return;
       store.damage('rows', first);
@@ -118,7 +118,7 @@ describe('a leaf with more rows than a step reads', () => {
     expect(vanished).toBe(0);
   });
 
-  it('is read in more steps when its rows are large, and all of it', () => {
+  it('the scrub reads large rows in bounded slices and still checks them all', () => {
     const large = keysOf(60).toSorted((a, b) => locate(a).prefix - locate(b).prefix);
     store = new MemoryStore();
     fill(store, large, stateOfBytes(100_000));

@@ -4,7 +4,7 @@ import { MemoryStore } from '../store/memory-store.ts';
 import { rowsAt } from './positions.ts';
 import { keysOf, putRow } from '../../../testing/rows.ts';
 
-it('a place has all its rows, however many keys somebody has found for it', () => {
+it('rowsAt returns every row at a position, however many keys collide', () => {
   const store = new MemoryStore('d'.repeat(32));
   store.begin();
   for (const key of keysOf(100)) putRow(store, key, emptyState, { prefix: 7, key });

@@ -5,7 +5,7 @@ import { keyOf } from '../../../testing/ring.ts';
 import { stateFields } from '../store/row.ts';
 import { partsOfRow } from './state-parts.ts';
 
-it('a row goes to others in parts that say of their own siblings whether they are sole, and of no others', () => {
+it('each part of a large row lists only its own single-attempt writes', () => {
   const replica = new Replica('z');
   const body = new Uint8Array(100_000).fill(1);
   for (let n = 1; n <= 12; n++) put(replica, copyOf(n, { body }));

@@ -18,7 +18,7 @@ const KEYS = keysOf(400);
 const NEW_DISK = 'f'.repeat(32);
 const KEY = KEYS[3] as Uint8Array;
 
-/** Three owners of everything, and then A is gone for so long that the others have noticed. */
+/** Starts three owners of every key, and stops a for long enough that the others mark it down. */
 function withoutA(options: { readonly rows?: number; readonly repair?: RepairOptions } = {}): Net {
   const net = readyNet(ABC, {}, []);
   for (const name of ['a', 'b', 'c']) {
@@ -37,65 +37,65 @@ function withoutA(options: { readonly rows?: number; readonly repair?: RepairOpt
 const startNew = (net: Net, store: Store = new MemoryStore(NEW_DISK), repair?: RepairOptions): Pod =>
   net.start('a', { store, seed: 77, ...(repair && { repair }) });
 
-/** Trees are built, and nobody begins a round. */
+/** Trees are built, but no anti-entropy round starts. */
 const NO_ROUNDS = { ...REPAIR, everyMs: 2 ** 40 };
 
-function document({ store }: Pod): Topology {
+function storedTopology({ store }: Pod): Topology {
   return decodeTopology(store.readMeta('topology') ?? new Uint8Array(0));
 }
 
-const stateOfA = (pod: Pod) => document(pod).members.find(({ name }) => name === 'a');
-const isLedger = ({ kind }: Message) => kind === 'refillResponse' || kind === 'rowsResponse';
-const answer = (net: Net, pod: Pod) => net.ask(pod, read(net, { key: KEY, want: 'digest' }))[0];
+const stateOfA = (pod: Pod) => storedTopology(pod).members.find(({ name }) => name === 'a');
+const carriesRows = ({ kind }: Message) => kind === 'refillResponse' || kind === 'rowsResponse';
+const readDigest = (net: Net, pod: Pod) => net.ask(pod, read(net, { key: KEY, want: 'digest' }))[0];
 
-/** How many rows the scans of a store have returned so far. */
+/** Returns a counter of the rows that the store's scans have returned. */
 function rowsReadOf(store: Store): () => number {
   let rows = 0;
   const scanWithin = store.scanWithin.bind(store);
-  store.scanWithin = (...asked) => {
-    const part = scanWithin(...asked);
+  store.scanWithin = (...args) => {
+    const part = scanWithin(...args);
     rows += part.entries.length;
     return part;
   };
   return () => rows;
 }
 
-describe('a member that comes back with an empty disk (rule 13)', () => {
+describe('replacing a lost disk (rule 13)', () => {
   // @rule 13
-  it('is named by an epoch, refilled from all others, and active by the next', () => {
+  it('an empty disk joins in one epoch, is refilled, and becomes active in the next', () => {
     const net = withoutA();
     const a = startNew(net);
     net.run(60_000);
     for (const name of ['a', 'b', 'c'])
       expect(stateOfA(net.pod(name))).toMatchObject({ disk: NEW_DISK, state: 'active' });
-    expect(document(a).epoch).toBe(3);
+    expect(storedTopology(a).epoch).toBe(3);
     expect(rowsOf(a)).toEqual(rowsOf(net.pod('b')));
     expect(net.events('a')).toContain('refilled');
-    expect(answer(net, a)).toMatchObject({ kind: 'readReply', role: 'owner', content: 'digest' });
+    expect(readDigest(net, a)).toMatchObject({ kind: 'readReply', role: 'owner', content: 'digest' });
   });
 
   // @rule 13
-  it('takes writes at once and vouches for nothing until it has everything', () => {
+  it('a refilling member accepts writes at once, but is not authoritative until the refill ends', () => {
     const net = withoutA();
-    net.loses = (_, to, message) => to === 'a' && isLedger(message);
+    net.loses = (_, to, message) => to === 'a' && carriesRows(message);
     const a = startNew(net);
     net.run(20_000);
     expect(stateOfA(a)).toMatchObject({ disk: NEW_DISK, state: 'refilling' });
     expect(a.node.readiness.ready).toBe(true);
-    expect(answer(net, a)).toMatchObject({ kind: 'readReply', role: 'owner', content: 'suspect' });
+    expect(readDigest(net, a)).toMatchObject({ kind: 'readReply', role: 'owner', content: 'suspect' });
     expect(net.ask(a, lead(net, copyOf(9), { key: KEY }))).toMatchObject([
       { kind: 'leadReply', outcome: 'minted' },
     ]);
-    expect(answer(net, a)).toMatchObject({ content: 'suspect' });
+    expect(readDigest(net, a)).toMatchObject({ content: 'suspect' });
     expect(net.events('a')).not.toContain('row_suspect');
     net.loses = () => false;
     net.run(60_000);
-    expect(answer(net, a)).toMatchObject({ content: 'digest' });
+    expect(readDigest(net, a)).toMatchObject({ content: 'digest' });
   });
 
-  it('is not backed up before it has everything: that would push out an older backup that has it', () => {
+  it('a refilling member is not backed up, because that would displace a complete backup', () => {
     const net = withoutA();
-    net.loses = (_, to, message) => to === 'a' && isLedger(message);
+    net.loses = (_, to, message) => to === 'a' && carriesRows(message);
     const begun: number[] = [];
     const backups = { state: NO_BACKUPS, isDue: true, begin: (epoch: number) => void begun.push(epoch) };
     const a = net.start('a', { store: new MemoryStore(NEW_DISK), seed: 77, backups });
@@ -106,9 +106,9 @@ describe('a member that comes back with an empty disk (rule 13)', () => {
     expect(begun[0]).toBe(3);
   });
 
-  it('nor is a restored one, whose backup would pass old rows off as of today (seed 1017448)', () => {
+  it('a restored member is not backed up while it may hold outdated rows', () => {
     const net = withoutA();
-    net.loses = (_, to, message) => to === 'a' && isLedger(message);
+    net.loses = (_, to, message) => to === 'a' && carriesRows(message);
     const begun: string[] = [];
     const store = new MemoryStore(RESTORED_DISK.padEnd(32, 'f'));
     fill(store, KEYS);
@@ -120,7 +120,7 @@ describe('a member that comes back with an empty disk (rule 13)', () => {
     expect(new Set(begun)).toEqual(new Set(['sorted']));
   });
 
-  it('waits for every other owner: one of them may be the only one that has a write', () => {
+  it('a refill waits for every other owner, since one may have the only copy of a write', () => {
     const net = withoutA();
     net.loses = (from, _, message) => from === 'c' && message.kind === 'refillResponse';
     const a = startNew(net);
@@ -132,28 +132,28 @@ describe('a member that comes back with an empty disk (rule 13)', () => {
     expect(stateOfA(a)).toMatchObject({ state: 'active' });
   });
 
-  it('and for a majority that can choose the epoch', () => {
+  it('a disk is not replaced until a majority can choose the epoch', () => {
     const net = withoutA();
     const { store } = net.pod('c');
     net.stop('c');
     const a = startNew(net);
     net.run(30_000);
-    expect([document(net.pod('b')).epoch, a.node.readiness.ready]).toEqual([1, false]);
+    expect([storedTopology(net.pod('b')).epoch, a.node.readiness.ready]).toEqual([1, false]);
     net.start('c', { store });
     net.run(60_000);
     expect(stateOfA(a)).toMatchObject({ disk: NEW_DISK, state: 'active' });
   });
 
-  it('compares hashes of vnodes with an owner that has only what another has told already, and no rows', () => {
+  it('a refill compares only hashes with a source that has nothing new', () => {
     const net = withoutA({ repair: NO_ROUNDS });
     startNew(net, undefined, NO_ROUNDS);
     net.run(60_000);
     expect(net.messages('refillRequest').reduce((sum, { rows }) => sum + rows.length, 0)).toBe(0);
-    const entries = net.messages('refillResponse').reduce((sum, { entries: of }) => sum + of.length, 0);
+    const entries = net.messages('refillResponse').reduce((sum, { entries: page }) => sum + page.length, 0);
     expect(entries).toBe(KEYS.length);
   });
 
-  it('has others read for a tenth of their time: so many rows a second', () => {
+  it('a refill reads a bounded number of rows per second from each source', () => {
     const topology = { ...ABC, owners: ABC.owners.slice(0, 1) };
     const net = readyNet(topology, {}, []);
     const many = keysOf(12_000);
@@ -174,11 +174,11 @@ describe('a member that comes back with an empty disk (rule 13)', () => {
     expect(a.store.count('rows')).toBe(many.length);
   });
 
-  it.each(['a', 'b', 'c'])('goes on where it was when %s dies in the middle', (dies) => {
+  it.each(['a', 'b', 'c'])('a refill resumes where it was after %s restarts', (dies) => {
     const net = withoutA();
     const a = startNew(net);
-    const told = () => net.messages('refillResponse').length;
-    while (told() < 12) net.run(10);
+    const responses = () => net.messages('refillResponse').length;
+    while (responses() < 12) net.run(10);
     const { store } = net.pod(dies);
     net.stop(dies);
     net.run(8_000);
@@ -187,13 +187,14 @@ describe('a member that comes back with an empty disk (rule 13)', () => {
     const now = dies === 'a' ? net.pod('a') : a;
     expect(stateOfA(now)).toMatchObject({ disk: NEW_DISK, state: 'active' });
     expect(rowsOf(now)).toEqual(rowsOf(net.pod('b')));
-    const entries = net.messages('refillResponse').reduce((sum, { entries: of }) => sum + of.length, 0);
+    const entries = net.messages('refillResponse').reduce((sum, { entries: page }) => sum + page.length, 0);
     expect(entries).toBeLessThan(KEYS.length * 1.3);
   });
 
-  it('with frames lost and doubled, too', () => {
+  it('a refill completes while frames are lost and duplicated', () => {
     const net = withoutA();
-    // Not every seventh: the frames of a pod at rest have a period too, and the same question could be lost for ever.
+    // Drop frames at random: an idle node's frames are periodic, so dropping every seventh could always hit
+    // the same request.
     const { next } = new Prng(1);
     net.loses = () => next() < 1 / 7;
     net.doubles = true;
@@ -206,29 +207,29 @@ describe('a member that comes back with an empty disk (rule 13)', () => {
     ]);
   });
 
-  it('twice', () => {
+  it("the same member's disk can be replaced twice", () => {
     const net = withoutA();
     startNew(net);
     net.run(60_000);
     net.stop('a');
     net.run(15_000);
-    // Each life draws a seed of its own (`pod.ts`), and with it the ids of its questions: none is answered twice.
+    // Each boot draws its own seed, and so its own request ids. Reused ids would get no response.
     const a = net.start('a', { store: new MemoryStore('e'.repeat(32)), seed: 78 });
     net.run(60_000);
     expect(stateOfA(a)).toMatchObject({ disk: 'e'.repeat(32), state: 'active' });
-    expect(document(a).epoch).toBe(5);
+    expect(storedTopology(a).epoch).toBe(5);
   });
 });
 
-it('an owner answers none of the last 256 questions of a refill again, and remembers no more', () => {
+it("a refill source responds once to each of a peer's last 256 requests, and remembers no more", () => {
   const net = readyNet(ABC, {});
   const b = net.pod('b');
   const { epoch, topology } = b;
   const isAnswered = (id: number) => {
     net.run(100);
-    const ask = { kind: 'refillRequest', id, vnode: 0, first: 0, end: 1, rows: [], parts: [] } as const;
+    const request = { kind: 'refillRequest', id, vnode: 0, first: 0, end: 1, rows: [], parts: [] } as const;
     net.sent.length = 0;
-    net.tell(b, { name: 'a', epoch, topology }, ask);
+    net.tell(b, { name: 'a', epoch, topology }, request);
     net.run(100);
     return net.messages('refillResponse').length > 0;
   };
@@ -236,8 +237,8 @@ it('an owner answers none of the last 256 questions of a refill again, and remem
   expect([isAnswered(2), isAnswered(1)]).toEqual([false, true]);
 });
 
-describe('nobody else takes the place of a member', () => {
-  it('not while it lives: a second pod under its name gets nothing', () => {
+describe('what may replace a member', () => {
+  it('a live member is not replaced by a second node with its name', () => {
     const net = readyNet(ABC, { repair: REPAIR });
     const b = net.pod('b');
     const { epoch, topology } = b;
@@ -245,31 +246,31 @@ describe('nobody else takes the place of a member', () => {
       net.tell(b, { name: 'a', epoch, topology }, { kind: 'replace', disk: NEW_DISK });
       net.run(1_000);
     }
-    expect(document(b).epoch).toBe(1);
+    expect(storedTopology(b).epoch).toBe(1);
   });
 
-  it('not a name that is no member', () => {
+  it('a replacement request for a name that is not a member is ignored', () => {
     const net = withoutA();
     const b = net.pod('b');
     const { epoch, topology } = b;
     net.tell(b, { name: 'x', epoch, topology }, { kind: 'replace', disk: NEW_DISK });
     net.run(10_000);
-    expect(document(b).epoch).toBe(1);
+    expect(storedTopology(b).epoch).toBe(1);
   });
 
   // @rule 13
-  it('not a pod that has rows: what an old disk has may be superseded, and reaped', () => {
+  it('a disk with rows does not replace a member, because its rows may have been reaped', () => {
     const net = withoutA();
     const store = storeWith('z', ABC, new MemoryStore(NEW_DISK));
     fill(store, KEYS.slice(0, 1));
     const a = startNew(net, store);
     net.run(60_000);
-    expect(document(a).epoch).toBe(1);
+    expect(storedTopology(a).epoch).toBe(1);
     expect(net.messages('replace', 'a')).toEqual([]);
     expect(net.events('a')).toContain('disk_not_in_topology');
   });
 
-  it('not the old disk, when it comes back after all: it is fenced for good', () => {
+  it('a replaced disk that comes back stays fenced', () => {
     const net = withoutA();
     const old = storeWith('a', ABC);
     fill(old, KEYS.slice(0, 5));
