@@ -25,7 +25,7 @@ const reached = async (url: string) => (await nodes(url)).filter(({ status }) =>
 /** Does the two at once on both sides of a partition, of which neither can see the other. */
 async function onBothSides(writes: readonly [() => Promise<unknown>, () => Promise<unknown>]): Promise<void> {
   await until('both see all', async () => (await reached(left)) === 4 && (await reached(right)) === 4);
-  cluster.supervisor.part();
+  cluster.supervisor.partition();
   await until('neither sees more than its side', async () =>
     (await Promise.all([left, right].map(reached))).every((n) => n === 2),
   );

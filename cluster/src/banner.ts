@@ -1,4 +1,7 @@
-/** What a development cluster prints when it is ready. Every command in it works when pasted. `dataDir` is undefined with `--memory`. */
+/**
+ * Returns the text that a development cluster prints when it is ready. Every command in it works when pasted.
+ * `dataDir` is undefined with `--memory`.
+ */
 export function banner(
   { url, adminUrl }: { readonly url: string; readonly adminUrl: string },
   dataDir: string | undefined,

@@ -1,7 +1,7 @@
 import { type ChildProcess, spawn } from 'node:child_process';
 import { closeSync, openSync } from 'node:fs';
 
-/** One pod or server as an operating system process, its output in a log file. */
+/** How to run a pod or a NATS server as an operating system process. */
 export interface ChildSpec {
   readonly name: string;
   readonly command: string;
@@ -10,17 +10,19 @@ export interface ChildSpec {
   readonly logFile: string;
 }
 
+/** A child process whose output goes to a log file. */
 export class Child {
   readonly spec: ChildSpec;
   private readonly process: ChildProcess;
-  /** Settles when the process is gone. */
+  /** Resolves when the process has exited. */
   readonly exited: Promise<void>;
   hasExited = false;
 
   constructor(spec: ChildSpec, onExit: () => void) {
     this.spec = spec;
     const log = openSync(spec.logFile, 'a');
-    // A process group of its own: Ctrl-C in the terminal reaches the supervisor alone, which stops pods in order.
+    // The child gets its own process group, so Ctrl-C in the terminal reaches only the supervisor, which
+    // stops the pods in order.
     this.process = spawn(spec.command, spec.args, {
       env: { ...process.env, ...spec.env },
       stdio: ['ignore', log, log],
@@ -28,14 +30,14 @@ export class Child {
     });
     closeSync(log);
     this.exited = new Promise((resolve) => {
-      const gone = () => {
+      const onGone = () => {
         if (this.hasExited) return;
         this.hasExited = true;
         resolve();
         onExit();
       };
-      this.process.once('exit', gone);
-      this.process.once('error', gone);
+      this.process.once('exit', onGone);
+      this.process.once('error', onGone);
     });
   }
 
@@ -43,7 +45,7 @@ export class Child {
     return this.process.pid;
   }
 
-  /** Null while it runs, and of one that was killed. */
+  /** Null while the process runs, and if a signal killed it. */
   get exitCode(): number | null {
     return this.process.exitCode;
   }
@@ -52,7 +54,10 @@ export class Child {
     if (!this.hasExited) this.process.kill(signal);
   }
 
-  /** SIGTERM, and SIGKILL if that was not enough after `withinMs`. A frozen process is woken first. */
+  /**
+   * Sends SIGTERM, then SIGKILL if the process still runs after `withinMs`. SIGCONT lets a frozen process
+   * handle the SIGTERM.
+   */
   async stop(withinMs: number): Promise<void> {
     if (this.hasExited) return;
     this.signal('SIGTERM');

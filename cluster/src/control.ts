@@ -3,8 +3,8 @@ import { rmSync } from 'node:fs';
 import { join } from 'node:path';
 
 /**
- * How `start`, `stop`, `kill`, `drain`, `restore` and `add-storage` reach the `up` that owns the processes: one line of words over a Unix socket in the
- * data directory, one line back (`ok`, or what is wrong).
+ * The commands that other invocations send to the `cluster up` process, which owns the pods. A command is one
+ * line on a Unix socket in the data directory, and the response is one line: `ok` or an error message.
  */
 export type Command = 'start' | 'stop' | 'kill' | 'drain' | 'restore' | 'add-storage';
 const COMMANDS: readonly string[] = [
@@ -28,7 +28,7 @@ export function serveControl(
     socket.on('data', (text: string) => {
       line += text;
       if (!line.includes('\n') && line.length < 256) return;
-      void answer(line.trim(), run).then((reply) => socket.end(`${reply}\n`));
+      void runCommand(line.trim(), run).then((reply) => socket.end(`${reply}\n`));
     });
     socket.on('error', () => socket.destroy());
   });
@@ -38,7 +38,10 @@ export function serveControl(
   });
 }
 
-async function answer(line: string, run: (command: Command, name: string) => Promise<void>): Promise<string> {
+async function runCommand(
+  line: string,
+  run: (command: Command, name: string) => Promise<void>,
+): Promise<string> {
   const [command = '', name = ''] = line.split(' ');
   if (!COMMANDS.includes(command)) return `unknown command "${command}"`;
   try {
@@ -49,7 +52,10 @@ async function answer(line: string, run: (command: Command, name: string) => Pro
   }
 }
 
-/** Whether an `up` owns the directory: it alone keeps its socket open. */
+/**
+ * Checks whether a `cluster up` process owns the directory. The socket file can outlive that process, so this
+ * connects to it.
+ */
 export function isUp(dataDir: string): Promise<boolean> {
   return new Promise((resolve) => {
     const socket = connect(socketPath(dataDir));
@@ -61,7 +67,7 @@ export function isUp(dataDir: string): Promise<boolean> {
   });
 }
 
-/** Settles when the command is done; rejects with what is wrong. */
+/** Resolves when the command has completed, or rejects with its error message. */
 export function sendControl(dataDir: string, command: Command, name: string): Promise<void> {
   return new Promise((resolve, reject) => {
     const socket = connect(socketPath(dataDir));

@@ -4,7 +4,8 @@ import { StoragePod, type StoragePodOptions } from '@circlet/storage/pod.ts';
 type Options = Omit<StoragePodOptions, keyof typeof SETTINGS | 'transport'>;
 
 const SETTINGS = {
-  // Hearing a peer proves that other NATS servers route to the pod, and takes up to a second. An in-process bus has no routes.
+  // Waiting for a peer's message proves that other NATS servers route to the pod, and takes up to a second.
+  // An in-process bus has no routes.
   peerWaitMs: 0,
   hintKeysMax: 1_000_000,
   hintBytesMax: 10 * 1024 ** 3,
@@ -32,7 +33,7 @@ export class EmbeddedReplica {
     return this.running?.pod.topology?.members.some(({ name }) => name === this.options.name) === true;
   }
 
-  /** A member is up when it is ready for requests, and a spare when it knows the cluster. */
+  /** A member is up when it is ready for requests. A spare is up when it has learned the topology. */
   get isUp(): boolean {
     const pod = this.running?.pod;
     return pod?.topology !== undefined && (pod.readiness.ready || !this.isMember);

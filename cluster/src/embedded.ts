@@ -17,9 +17,9 @@ import { EmbeddedReplica } from './embedded-replica.ts';
 export interface EmbeddedOptions {
   /** Each storage pod has a SQLite file below it. Without it, they use the memory engine and nothing is written to disk. */
   readonly dataDir?: string | undefined;
-  /** 0, the default, for any free one. */
+  /** The port of the HTTP API. 0, the default, picks a free one. */
   readonly port?: number;
-  /** Of membership changes; 0, the default, for any free one. */
+  /** The port of the admin API. 0, the default, picks a free one. */
   readonly adminPort?: number;
   /** Storage pods that found the cluster: 3 by default. Each key is stored on three of them, or on all if there are fewer. */
   readonly members?: number | undefined;
@@ -29,7 +29,7 @@ export interface EmbeddedOptions {
   /** Directory of the modules that merge concurrent values. */
   readonly reconcilers?: string | undefined;
   readonly corsOrigins?: ApiOptions['corsOrigins'];
-  /** Pages in HTML beside the API, by path. */
+  /** HTML pages to serve beside the API, by path. */
   readonly pages?: ApiOptions['pages'];
   /** For callers that want to listen and send on the cluster's bus. */
   readonly bus?: MemoryBus;
@@ -57,7 +57,7 @@ const WAIT_MS = 20_000;
 const POLL_MS = 5;
 const DRAIN_MS = 5_000;
 
-/** If it rejects, it leaves nothing running. */
+/** Starts the cluster and resolves when it serves requests. A failed start leaves nothing running. */
 export async function startEmbedded(options: EmbeddedOptions): Promise<EmbeddedCluster> {
   const cleanups: (() => void | Promise<void>)[] = [];
   let stopping: Promise<void> | undefined;
@@ -79,7 +79,7 @@ async function start(
 ): Promise<Omit<EmbeddedCluster, 'stop'>> {
   const { dataDir, port = 0, adminPort = 0, members = COPIES, spares = 0, version, fatal } = options;
   const { reconcilers = '', corsOrigins, pages, bus = new MemoryBus() } = options;
-  const notice = (noticed: LogEvent) => options.notice(COORDINATOR, noticed);
+  const notice = (event: LogEvent) => options.notice(COORDINATOR, event);
   const secrets = secretsIn(dataDir);
   const engineOf = await enginesIn(dataDir);
   const names = Array.from({ length: members + spares }, (_, i) => `storage-${i}`);
@@ -93,7 +93,7 @@ async function start(
       founding: founders.includes(name) ? founding : undefined,
       engine: engineOf(name),
       version,
-      notice: (noticed) => options.notice(name, noticed),
+      notice: (event) => options.notice(name, event),
       fatal,
     });
     replica.start();
@@ -102,7 +102,7 @@ async function start(
   });
   const modules = await loadModules(reconcilers, notice);
   onStop(() => modules.close());
-  // A coordinator that finds a pod not ready asks again only 200 ms later, so it starts last.
+  // The coordinator starts last, because it waits 200 ms before it probes a pod that was not ready again.
   await until('the storage pods to be ready', () => replicas.every(({ isUp }) => isUp));
   const pod = new CoordinatorPod({
     name: COORDINATOR,
@@ -134,7 +134,7 @@ async function start(
     return isHealthy(report) && report.unusable === undefined;
   });
 
-  const named = (name: string) => {
+  const replicaNamed = (name: string) => {
     const replica = replicas[names.indexOf(name)];
     if (replica === undefined)
       throw new Error(`there is no replica "${name}": the replicas are ${names.join(', ')}`);
@@ -145,13 +145,14 @@ async function start(
     adminUrl: `http://127.0.0.1:${admin.port}`,
     replicas: names,
     stopReplica: async (name) => {
-      named(name).stop();
-      // Any message that the bus cannot deliver tells the coordinator. Its next heartbeat would take up to a second.
+      replicaNamed(name).stop();
+      // Any undeliverable message shows the coordinator that the pod is down. Waiting for its next heartbeat
+      // would take up to a second.
       pod.backUp(name);
-      await until(`the coordinator to miss ${name}`, () => !pod.cluster.node(name).reachable);
+      await until(`the coordinator to find ${name} unreachable`, () => !pod.cluster.node(name).reachable);
     },
     startReplica: async (name) => {
-      const replica = named(name);
+      const replica = replicaNamed(name);
       replica.start();
       await until(`${name} to be ready`, () => {
         const { reachable, lastReport } = pod.cluster.node(name);
@@ -162,11 +163,11 @@ async function start(
   };
 }
 
-async function until(what: string, isDone: () => boolean): Promise<void> {
+async function until(condition: string, isDone: () => boolean): Promise<void> {
   const deadline = performance.now() + WAIT_MS;
   while (!isDone()) {
     if (performance.now() > deadline)
-      throw new Error(`timed out after ${WAIT_MS / 1000} s waiting for ${what}`);
+      throw new Error(`timed out after ${WAIT_MS / 1000} s waiting for ${condition}`);
     await sleep(POLL_MS);
   }
 }

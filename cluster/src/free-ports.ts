@@ -2,16 +2,20 @@ import { randomInt } from 'node:crypto';
 import { createServer } from 'node:net';
 
 /**
- * Below those that the kernel gives to outgoing connections (from 32768 on Linux, 49152 elsewhere): one of these could be taken by
- * the first pod that connects, before the pod listens for which it was meant, or while that one restarts.
+ * The range lies below the kernel's ephemeral ports (from 32768 on Linux, 49152 elsewhere). An outgoing
+ * connection could take an ephemeral port before the pod that it was allocated to starts listening, or while
+ * that pod restarts.
  */
 const FIRST = 12_000;
 const PORTS = 18_000;
 
-/** Each process goes on from a place of its own, so that a port which is promised and not listened on yet is not promised again. */
+/**
+ * Each process counts up from a random offset, so a port that is allocated but not yet in use is unlikely to
+ * be allocated again.
+ */
 let next = randomInt(PORTS);
 
-/** `count` loopback ports that nobody listens on now, consecutive where that is so. */
+/** Returns `count` loopback ports that are free now, consecutive if possible. */
 export async function freePorts(count: number): Promise<readonly number[]> {
   const ports: number[] = [];
   for (let tried = 0; ports.length < count; tried++) {

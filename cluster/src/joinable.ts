@@ -5,8 +5,9 @@ const WITHIN_MS = 5_000;
 const POLL_MS = 100;
 
 /**
- * Waits until the members have heard of a new pod, so that a `circlet cluster plan join` right after `add-storage` is not refused.
- * It gives up silently: if the plan fails for another reason, that command says why.
+ * Waits until the members have heard of a new pod, so that a `circlet cluster plan join` right after
+ * `add-storage` is not refused. It gives up silently: if the plan fails for another reason, that command
+ * reports why.
  */
 export async function untilJoinable(adminPort: number, name: string): Promise<void> {
   const signal = AbortSignal.timeout(WITHIN_MS);

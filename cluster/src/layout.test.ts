@@ -27,7 +27,7 @@ async function plan() {
   });
 }
 
-it('an admin listener is at the usual distance, or anywhere else where that is taken', async () => {
+it('the admin port is at the usual offset from the HTTP port, or any free port if that one is taken', async () => {
   const { coordinators } = await plan();
   const { port = 0, adminPort = 0 } = coordinators[0] ?? {};
   expect(adminPort).toBe(port + ADMIN_PORT_AFTER);
@@ -48,7 +48,7 @@ it('an admin listener is at the usual distance, or anywhere else where that is t
   await new Promise((resolve) => other.close(resolve));
 });
 
-it('pods that were added come up again, and found nothing', async () => {
+it('added pods are part of the next layout, but not of its initial members', async () => {
   expect((await plan()).added).toEqual([]);
   writeAdded(dataDir, [{ name: 'n4', zone: 'zone-1' }]);
   const layout = await plan();
@@ -57,7 +57,7 @@ it('pods that were added come up again, and found nothing', async () => {
   expect(initialMembers(layout)).toBe('storage-0=zone-0,storage-1=zone-1,storage-2=zone-2');
 });
 
-it('the port that a coordinator is to serve at is given to nobody else, though it is the next free one', async () => {
+it("a coordinator's HTTP port is not allocated to another listener, even if it is the next free port", async () => {
   const { shape } = await plan();
   const [last = 0] = await freePorts(1);
   let port = last + 5;

@@ -4,7 +4,10 @@ import type { Role } from '@circlet/shared/host/machine.ts';
 import { freePorts, isFree } from './free-ports.ts';
 import type { NatsPorts } from './nats-server.ts';
 
-/** What a local cluster consists of, decided once when it comes up: pods keep names, ports and directories. */
+/**
+ * The requested shape of a local cluster. `planLayout` turns it into names, ports and directories, which stay
+ * fixed while the cluster is up.
+ */
 export interface ClusterShape {
   readonly dataDir: string;
   readonly storage: number;
@@ -16,15 +19,18 @@ export interface ClusterShape {
   readonly vnodes: number;
   /** Where coordinators find the modules that merge concurrent values. */
   readonly reconcilers?: string | undefined;
-  /** Of the NATS servers' configuration: who may connect. */
+  /** The `authorization` block of the NATS servers' configuration. */
   readonly natsAuthorization?: string;
   /** The checkout that pods are started from, when it is not this one. */
   readonly root?: string;
-  /** For every pod, beside its own settings. */
+  /** Extra environment variables for every pod. */
   readonly env?: Readonly<Record<string, string>>;
-  /** For those of a role. */
+  /** Extra environment variables for the pods of each role. */
   readonly envOfRole?: Readonly<Record<Role, Readonly<Record<string, string>>>>;
-  /** Each pod knows one NATS server only, in turn, so that the cluster can be parted by parting these. */
+  /**
+   * Connects each pod to only one NATS server, round-robin, so that partitioning the servers partitions the
+   * cluster.
+   */
   readonly hasSides?: boolean;
 }
 
@@ -52,17 +58,20 @@ export interface Layout {
   readonly shape: ClusterShape;
   readonly secretsFile: string;
   readonly nats: readonly NatsPlan[];
-  /** They found the cluster. */
+  /** The storage pods that found the cluster. */
   readonly storage: readonly StoragePlan[];
-  /** They came later: with an empty disk such a pod serves when it is asked to join, and not before. */
+  /**
+   * Storage pods from `add-storage`. Such a pod starts with an empty disk and serves only after an operator
+   * joins it.
+   */
   readonly added: readonly StoragePlan[];
   readonly coordinators: readonly CoordinatorPlan[];
 }
 
-/** What the command line takes for its admin listener when a coordinator serves at its default port. */
+/** The offset of the admin port from the HTTP port. The CLI's default admin URL assumes it. */
 export const ADMIN_PORT_AFTER = 100;
 
-/** A port that is asked for is taken by something else. */
+/** A requested port is in use. */
 export class PortTaken extends Error {
   override name = 'PortTaken';
 }
@@ -113,7 +122,10 @@ export function storagePlan(dataDir: string, { name, zone }: Added, metricsPort:
   return { name, zone, dataDir: join(dataDir, name), metricsPort };
 }
 
-/** Members that joined later have to come up again with the cluster: without them it may miss owners. */
+/**
+ * Reads the pods that were added later. They must restart with the cluster, because they may own vnodes by
+ * now.
+ */
 function readAdded(dataDir: string): readonly Added[] {
   try {
     return JSON.parse(readFileSync(addedFile(dataDir), 'utf8')) as readonly Added[];
@@ -134,18 +146,18 @@ function addedFile(dataDir: string): string {
   return join(dataDir, 'added.json');
 }
 
-/** The list that every storage pod is told: `name=zone`. */
+/** Returns `CIRCLET_INITIAL_MEMBERS` for the founders: `name=zone,...`. */
 export function initialMembers(layout: Layout): string {
   return layout.storage.map(({ name, zone }) => `${name}=${zone}`).join(',');
 }
 
-/** Those that a pod is told of. */
+/** Returns the NATS servers that `pod` is configured with. */
 export function natsUrls({ shape, nats }: Layout, pod: string): readonly string[] {
   const urls = nats.map(({ ports }) => `nats://127.0.0.1:${ports.client}`);
   return shape.hasSides === true ? urls.filter((_, side) => side === sideOf(pod, urls.length)) : urls;
 }
 
-/** Pods are numbered, and dealt out by their numbers. */
+/** Assigns a pod to a side of a partition by the number that ends its name. */
 export function sideOf(pod: string, sides: number): number {
   return Number(/\d+$/.exec(pod)?.[0] ?? 0) % sides;
 }

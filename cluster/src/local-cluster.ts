@@ -7,14 +7,17 @@ import { type ClusterShape, type Layout, planLayout } from './layout.ts';
 import { findNatsServer, NATS_SERVER_MISSING } from './nats-server.ts';
 import { Supervisor } from './supervisor.ts';
 
-/** A cluster of real processes for a test, an example or a benchmark: it comes up, is used, and leaves nothing behind. */
+/**
+ * A temporary cluster of real processes for a test, an example or a benchmark. It leaves no process or file
+ * behind.
+ */
 export interface LocalCluster {
   readonly supervisor: Supervisor;
   readonly layout: Layout;
   /** Base URLs of the coordinators. */
   readonly urls: readonly string[];
   pid(name: string): number;
-  /** Server processes that are alive now. */
+  /** Returns the pids of the pods and NATS servers that are running. */
   pids(): readonly number[];
   /** Stops everything and removes the data. */
   down(): Promise<void>;
@@ -60,7 +63,7 @@ export async function startLocalCluster(
   };
 }
 
-/** The first of `count` consecutive free ports. */
+/** Returns the first of `count` consecutive free ports. */
 async function consecutivePorts(count: number): Promise<number> {
   for (let tries = 0; tries < 50; tries++) {
     const ports = await freePorts(count);

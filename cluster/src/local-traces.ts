@@ -3,18 +3,21 @@ import { TraceStore } from './trace-viewer/trace-store.ts';
 import { tracesPage } from './trace-viewer/traces-page.ts';
 import { startTraces } from '@circlet/otel/traces/start-traces.ts';
 
-/** `npm start -- --traces`: loaded only then. */
+/** Tracing for `npm start -- --traces`. This module is loaded only with that flag. */
 export interface LocalTraces {
-  /** Of the page; undefined when the traces go elsewhere. */
+  /** Renders the traces page. Undefined when the traces go to an external collector. */
   readonly page: (() => string) | undefined;
 }
 
-/** Every request is traced. Where the environment names no collector, the traces are kept in this process, for a page. */
+/**
+ * Traces every request. If the environment names no collector, this process keeps the traces and shows them
+ * on a page.
+ */
 export async function startLocalTraces(env: NodeJS.ProcessEnv = process.env): Promise<LocalTraces> {
-  const isTaken = ['OTEL_EXPORTER_OTLP_ENDPOINT', 'OTEL_EXPORTER_OTLP_TRACES_ENDPOINT'].some(
+  const hasCollector = ['OTEL_EXPORTER_OTLP_ENDPOINT', 'OTEL_EXPORTER_OTLP_TRACES_ENDPOINT'].some(
     (name) => (env[name] ?? '') !== '',
   );
-  const store = isTaken ? undefined : new TraceStore();
+  const store = hasCollector ? undefined : new TraceStore();
   if (store !== undefined) Object.assign(env, exportTo(await startReceiver(store)));
   await startTraces(env);
   return { page: store && (() => tracesPage(store)) };

@@ -10,7 +10,7 @@ import { environmentWarnings, shapeWarnings } from './up-warnings.ts';
 import { wholeNumber } from './whole-number.ts';
 
 /** `npm run cluster`: a cluster of real processes over real NATS servers on this machine. */
-const say = (text: string) => process.stdout.write(`${text}\n`);
+const print = (text: string) => process.stdout.write(`${text}\n`);
 const warn = (text: string) => process.stderr.write(`cluster: warning: ${text}\n`);
 
 interface UpOptions {
@@ -32,7 +32,7 @@ async function up(options: UpOptions, parsed: Command): Promise<void> {
   const dataDir = resolve(options.data);
   mkdirSync(dataDir, { recursive: true });
   if (await isUp(dataDir))
-    throw new Error(`a cluster is up in ${dataDir} already: end it first, or give another --data`);
+    throw new Error(`a cluster is already up in ${dataDir}: stop it first, or choose another --data`);
   rmSync(resolve(dataDir, 'cluster.json'), { force: true });
   const reconcilers = options.reconcilers === undefined ? undefined : resolve(options.reconcilers);
   const layout = await planLayout({ ...options, dataDir, reconcilers });
@@ -57,41 +57,43 @@ async function up(options: UpOptions, parsed: Command): Promise<void> {
     if (stopping === undefined) throw error;
   }
   if (stopping !== undefined) return;
-  const { founded } = supervisor;
+  const { actualShape } = supervisor;
   const isGiven = (flag: string) => parsed.getOptionValueSource(flag) === 'cli';
-  for (const warning of founded === undefined ? [] : shapeWarnings(layout, founded, isGiven)) warn(warning);
+  for (const warning of actualShape === undefined ? [] : shapeWarnings(layout, actualShape, isGiven))
+    warn(warning);
   const urls = layout.coordinators.map(({ port }) => `http://127.0.0.1:${port}`).join(' and ');
   // Scripts wait for "ready" on stdout, so the line for people goes to stderr.
   process.stderr.write(`Circlet is serving at ${urls}, with logs in ${dataDir}/logs. Ctrl-C stops it.\n`);
-  say('ready');
+  print('ready');
 }
 
 const program = new Command('cluster').description('Run a Circlet cluster of real processes on this machine');
 
 program
   .command('up')
-  .description('start a cluster and keep it until Ctrl-C; "ready" and DIR/cluster.json say that it serves')
+  .description(
+    'start a cluster and run until Ctrl-C; prints "ready" and writes DIR/cluster.json once it serves requests',
+  )
   .requiredOption('--data <dir>', 'directory for data, logs and cluster.json')
   .option('--storage <n>', 'storage pods', wholeNumber(1, 64), 3)
   .option('--coordinators <n>', 'coordinators, on consecutive ports', wholeNumber(1, 16), 1)
   .option('--nats <n>', 'NATS servers', wholeNumber(1, 5), 1)
-  .option('--zones <n>', 'zones the storage pods are dealt out to', wholeNumber(1, 16), 1)
+  .option('--zones <n>', 'zones to spread the storage pods over', wholeNumber(1, 16), 1)
   .option('--port <n>', 'port of the first coordinator', wholeNumber(1, 65_000), 8080)
   .option('--replicas <n>', 'copies of every key', wholeNumber(1, 7), 3)
-  .option('--vnodes <n>', 'parts of the ring, a power of two', wholeNumber(1, 4096), 256)
-  .option('--reconcilers <dir>', 'modules that merge concurrent values (docs/reconciliation.md)')
+  .option('--vnodes <n>', 'partitions of the ring, a power of two', wholeNumber(1, 4096), 256)
+  .option('--reconcilers <dir>', 'modules that merge concurrent values (docs/concepts/reconciliation.md)')
   .action(up);
 
 const verbs: Readonly<Record<ControlCommand, string>> = {
-  start: 'start a pod that is dead, on its old data; returns when it is ready',
-  stop: 'stop a pod with SIGTERM; returns when it is gone',
+  start: 'start a stopped pod on its existing data; returns when it is ready',
+  stop: 'stop a pod with SIGTERM; returns when it has exited',
   kill: 'kill a pod with SIGKILL',
   drain:
-    'have a storage pod leave the cluster and end; returns when it has, and logs/NAME.log says what it waits for',
-  restore:
-    'make a new disk for a dead pod whose directory was deleted, from its newest backup; then start it',
+    'make a storage pod leave the cluster and exit; returns when it has, and logs/NAME.log shows what it is waiting for',
+  restore: 'restore the newest backup of a stopped pod whose directory was deleted; run "start" afterwards',
   'add-storage':
-    'start one more storage pod, which serves when "circlet cluster" has it join; returns when the join can be planned',
+    'start another storage pod, which serves once you join it with "circlet cluster"; returns when the join can be planned',
 };
 for (const [verb, description] of Object.entries(verbs)) {
   program

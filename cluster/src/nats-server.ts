@@ -3,7 +3,10 @@ import { delimiter, join } from 'node:path';
 import type { Role } from '@circlet/shared/host/machine.ts';
 import { permissionsOf } from '@circlet/shared/protocol/permissions.ts';
 
-/** The nats-server binary: `CIRCLET_NATS_SERVER`, or the first one on the path. Debian puts it where users have no path. */
+/**
+ * Finds the nats-server binary: `CIRCLET_NATS_SERVER`, or the first one on the PATH. Debian installs it in
+ * /usr/sbin, which is not on a user's PATH.
+ */
 export function findNatsServer(env: NodeJS.ProcessEnv = process.env): string | undefined {
   const named = env['CIRCLET_NATS_SERVER'];
   if (named !== undefined) return isExecutable(named) ? named : undefined;
@@ -33,10 +36,11 @@ export interface NatsPorts {
 }
 
 /**
- * `isAlone`: it knows no other, and drops its routes when it reads that.
+ * Returns the configuration file of one server. With `isAlone` it lists no routes, and a running server drops
+ * its routes on reload.
  *
- * Core NATS only: no JetStream, nothing on disk. Short pings on both sides, because a frozen peer shows in nothing else.
- * Valid for 2.9, Debian's, which is for tests; run 2.14 or later in production.
+ * It is core NATS only: no JetStream, nothing on disk. The ping interval is short because only pings detect a
+ * frozen peer. The file is valid for Debian's 2.9, which the tests use; run 2.14 or later in production.
  */
 export function natsConfig(
   name: string,
@@ -62,7 +66,7 @@ lame_duck_duration: "30s"
 ${cluster}${authorization}`;
 }
 
-/** Lets in who has one of these nkeys, each to the subjects of its role. */
+/** Returns an `authorization` block that admits these nkeys, each to the subjects of its role. */
 export function natsAuthorization(cluster: string, nkeys: Readonly<Record<Role, string>>): string {
   const users = Object.entries(nkeys).map(([role, nkey]) => {
     const { publish, subscribe } = permissionsOf(cluster, role as Role);

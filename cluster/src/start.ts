@@ -23,7 +23,7 @@ const program = new Command('circlet dev')
   .option('--data <dir>', 'directory for the data', '.circlet')
   .addOption(new Option('--memory', 'keep the data in memory and write nothing to disk').conflicts('data'))
   .option('--port <n>', 'port of the HTTP API on 127.0.0.1', wholeNumber(0, 65_535), 8080)
-  .option('--reconcilers <dir>', 'modules that merge concurrent values (docs/reconciliation.md)')
+  .option('--reconcilers <dir>', 'modules that merge concurrent values (docs/concepts/reconciliation.md)')
   .option('--traces', 'trace every request, and show the last ones at /traces')
   .addOption(
     new Option('--cors-origins <origins>', 'origins of web pages that may call the API, separated by commas')
@@ -66,7 +66,7 @@ async function main(): Promise<void> {
   const why = 'a development cluster does not read it: see --help';
   for (const ignored of unknownVariables(process.env, ['logLevel', 'corsOrigins'], why))
     logNotice(logger, ignoredNotice(ignored));
-  // Before there are pods: they ask only once whether anybody traces.
+  // Tracing starts before the pods, which check only once whether it is enabled.
   const traced = traces && (await (await import('./local-traces.ts')).startLocalTraces());
   const starting = startEmbedded({
     dataDir,
@@ -82,7 +82,8 @@ async function main(): Promise<void> {
       process.exit(70);
     },
   });
-  // From the first moment on: a signal while it starts stops it as cleanly as any other.
+  // The handler is installed before the start completes, so a signal during startup also stops the cluster
+  // cleanly.
   stopOnSignal(async () => {
     await (await starting).stop();
     await sendLastSpans(LAST_SPANS_MS);
@@ -98,7 +99,10 @@ function origins(given: string): readonly string[] {
   }
 }
 
-/** Any free one where the usual is taken: whoever asked for a port did not ask for two. */
+/**
+ * Returns the usual admin port, or 0 (any free port) if that is taken: the user chose only the HTTP port, so
+ * a conflict here is no reason to fail.
+ */
 async function adminPortFor(port: number): Promise<number> {
   const usual = port + ADMIN_PORT_AFTER;
   return port !== 0 && usual <= 65_535 && (await isFree(usual)) ? usual : 0;

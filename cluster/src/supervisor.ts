@@ -8,7 +8,7 @@ import { newSecrets } from '@circlet/shared/adapters/secrets.ts';
 import { NODE_NAME } from '@circlet/shared/causality/dot.ts';
 import type { Role } from '@circlet/shared/host/machine.ts';
 import { Child, type ChildSpec } from './child.ts';
-import { type Founded, foundedAt, jsonAt } from './founded.ts';
+import { type ActualShape, fetchActualShape, fetchJson } from './actual-shape.ts';
 import { freePorts } from './free-ports.ts';
 import {
   type CoordinatorPlan,
@@ -21,26 +21,29 @@ import {
 } from './layout.ts';
 import { natsConfig } from './nats-server.ts';
 
-/**
- * Starts and stops the processes of a local cluster, and keeps `cluster.json` true. It restarts nothing: a pod that
- * dies stays dead until somebody says `start`, because what the tests want to see is the cluster without it.
- */
 const ROOT = resolve(dirname(fileURLToPath(import.meta.url)), '../..');
 const CLUSTER_ID = 'local';
 const STOP_WITHIN_MS = 15_000;
 const READY_WITHIN_MS = 60_000;
-/** Coordinators ask a missing pod five times a second. One that is frozen or cut off does not hold up a start for longer. */
+/**
+ * Coordinators probe a missing pod five times a second. A frozen or partitioned coordinator delays `start` by
+ * at most this long.
+ */
 const USABLE_WITHIN_MS = 2_000;
 const POLL_MS = 25;
 
-/** A command named a pod that is not there, or that is in the wrong state for it. */
+/** A command named a pod that does not exist, or that is in the wrong state for the command. */
 export class CommandRefused extends Error {
   override name = 'CommandRefused';
 }
 
+/**
+ * Starts and stops the processes of a local cluster, and keeps `cluster.json` up to date. It never restarts a
+ * pod by itself, because tests want to observe the cluster while that pod is down.
+ */
 export class Supervisor {
-  /** As it was when it came up. Undefined before, and where the coordinators want a token. */
-  founded: Founded | undefined;
+  /** The shape at the end of `up`. Undefined before that, and if the coordinators require a token. */
+  actualShape: ActualShape | undefined;
   private readonly layout: Layout;
   private readonly specs: Map<string, ChildSpec>;
   private readonly added: StoragePlan[];
@@ -56,56 +59,60 @@ export class Supervisor {
     return join(this.layout.shape.dataDir, 'cluster.json');
   }
 
-  /** Starts everything and waits until every pod is ready. Throws with the end of a log when one gives up. */
+  /**
+   * Starts every process and waits until every pod is ready. If one fails, the error includes the end of its
+   * log.
+   */
   async up(): Promise<void> {
     const { dataDir } = this.layout.shape;
     mkdirSync(join(dataDir, 'logs'), { recursive: true });
     writeIfMissing(this.layout.secretsFile, newSecrets());
     this.configureNats(false);
     for (const name of this.specs.keys()) this.launch(name);
-    await Promise.all([...this.specs.keys()].map((name) => this.ready(name)));
-    if (!(await this.usable(this.storageNames, READY_WITHIN_MS)))
+    await Promise.all([...this.specs.keys()].map((name) => this.untilReady(name)));
+    if (!(await this.untilUsable(this.storageNames, READY_WITHIN_MS)))
       throw new Error(`the coordinators did not reach every storage pod in ${READY_WITHIN_MS / 1000} s`);
-    this.founded = await this.askCoordinators();
+    this.actualShape = await this.fetchShape();
     this.writeClusterFile();
   }
 
-  /** Starts a pod that is dead on its old data; settles when it is ready again. */
+  /** Starts a stopped pod on its existing data, and resolves when it is ready. */
   async start(name: string): Promise<void> {
-    this.known(name);
-    if (this.isRunning(name)) throw new CommandRefused(`${name} is running already`);
+    this.specOf(name);
+    if (this.isRunning(name)) throw new CommandRefused(`${name} is already running`);
     this.launch(name);
-    await this.ready(name);
-    await this.usable(this.storageNames.includes(name) ? [name] : [], USABLE_WITHIN_MS);
+    await this.untilReady(name);
+    await this.untilUsable(this.storageNames.includes(name) ? [name] : [], USABLE_WITHIN_MS);
     this.writeClusterFile();
   }
 
   async stop(name: string): Promise<void> {
-    await this.running(name).stop(STOP_WITHIN_MS);
+    await this.runningChild(name).stop(STOP_WITHIN_MS);
   }
 
   async kill(name: string): Promise<void> {
-    const child = this.running(name);
+    const child = this.runningChild(name);
     child.signal('SIGKILL');
     await child.exited;
   }
 
-  /** The pod leaves the cluster and ends by itself. */
+  /** Makes a storage pod leave the cluster, and waits until it exits. */
   async drain(name: string): Promise<void> {
-    if (![...this.layout.storage, ...this.added].some((of) => of.name === name))
-      throw new CommandRefused(`${name} is no storage pod, and only those hold what others need`);
-    const child = this.running(name);
+    if (![...this.layout.storage, ...this.added].some((pod) => pod.name === name))
+      throw new CommandRefused(`${name} is not a storage pod, so it has no data to drain`);
+    const child = this.runningChild(name);
     child.signal('SIGUSR2');
     await child.exited;
-    if (child.exitCode !== 0) throw new CommandRefused(`${name} ended before it had left: start it again`);
+    if (child.exitCode !== 0)
+      throw new CommandRefused(`${name} exited before it had left the cluster: start it again`);
   }
 
-  /** The newest backup of a dead pod becomes its disk, where it has none. It is there when the pod is started. */
+  /** Restores the newest backup into the empty data directory of a stopped pod. It does not start the pod. */
   async restore(name: string): Promise<void> {
-    const { command, args, env } = this.known(name);
+    const { command, args, env } = this.specOf(name);
     if (this.isRunning(name))
-      throw new CommandRefused(`${name} is running: a backup is restored to a dead pod`);
-    if (env['CIRCLET_BACKUP_DIR'] === undefined) throw new CommandRefused(`${name} is no storage pod`);
+      throw new CommandRefused(`${name} is running: stop it before restoring a backup`);
+    if (env['CIRCLET_BACKUP_DIR'] === undefined) throw new CommandRefused(`${name} is not a storage pod`);
     const restored = promisify(execFile)(command, [...args, 'restore', env['CIRCLET_BACKUP_DIR']], {
       env: { ...process.env, ...env },
     });
@@ -115,14 +122,19 @@ export class Supervisor {
     });
   }
 
-  /** A pod with an empty disk, in the zone of the first one. Settles when it runs: it serves when it is asked to join. */
+  /**
+   * Starts a pod with an empty disk in the first pod's zone, and resolves when it runs. The pod serves only
+   * after an operator joins it.
+   */
   async addStorage(name: string): Promise<void> {
     if (!NODE_NAME.test(name))
-      throw new CommandRefused(`a name has lower-case letters, digits and dashes, 63 at most, not "${name}"`);
+      throw new CommandRefused(
+        `a name must be at most 63 lower-case letters, digits and dashes, not "${name}"`,
+      );
     const { shape, storage } = this.layout;
-    // A folder of that name is a disk that is not empty, or none of a pod.
+    // An existing directory of that name is either a used disk or not a pod's directory at all.
     if (this.specs.has(name) || existsSync(join(shape.dataDir, name)))
-      throw new CommandRefused(`there is a ${name} already`);
+      throw new CommandRefused(`${name} already exists`);
     const [metricsPort = 0] = await freePorts(1);
     const plan = storagePlan(shape.dataDir, { name, zone: storage[0]?.zone ?? 'zone-0' }, metricsPort);
     this.specs.set(name, addedSpec(this.layout, plan));
@@ -131,17 +143,17 @@ export class Supervisor {
     await this.start(name);
   }
 
-  /** A partition: NATS servers lose each other, and with them the pods of different sides. */
-  part(): void {
+  /** Disconnects the NATS servers from each other, which separates the pods of different sides. */
+  partition(): void {
     this.configureNats(true);
   }
 
-  /** The sides find each other again. */
+  /** Ends the partition. */
   heal(): void {
     this.configureNats(false);
   }
 
-  /** Coordinators first, so that no request loses its replicas; the bus last. */
+  /** Stops the coordinators first, so that no request loses its replicas, and the NATS servers last. */
   async down(): Promise<void> {
     const { coordinators, storage, nats } = this.layout;
     for (const group of [coordinators, [...storage, ...this.added], nats]) {
@@ -149,47 +161,51 @@ export class Supervisor {
     }
   }
 
-  /** For the last resort: nothing that we started survives us. */
+  /** Kills every child at once. This is the last resort when this process exits. */
   killAll(): void {
     for (const child of this.children.values()) child.signal('SIGKILL');
   }
 
-  /** Throws when it is not running. */
+  /** Throws if the pod is not running. */
   pidOf(name: string): number {
-    const { pid } = this.running(name);
+    const { pid } = this.runningChild(name);
     if (pid === undefined) throw new CommandRefused(`${name} did not start`);
     return pid;
   }
 
-  /** Of everything that is running. */
+  /** Returns the pids of all running children. */
   pids(): readonly number[] {
     return [...this.children.values()].flatMap(({ hasExited, pid }) =>
       hasExited || pid === undefined ? [] : [pid],
     );
   }
 
-  /** One that is running reads it at once. */
-  private configureNats(isParted: boolean): void {
+  /** Writes the NATS configuration files, and makes running servers reload them. */
+  private configureNats(isPartitioned: boolean): void {
     const { nats } = this.layout;
     const ports = nats.map((each) => each.ports);
     for (const { name, configFile, ports: own } of nats) {
-      writeFileSync(configFile, natsConfig(name, own, ports, isParted, this.layout.shape.natsAuthorization));
+      writeFileSync(
+        configFile,
+        natsConfig(name, own, ports, isPartitioned, this.layout.shape.natsAuthorization),
+      );
       this.children.get(name)?.signal('SIGHUP');
     }
   }
 
   private launch(name: string): void {
-    const child = new Child(this.known(name), () => {
+    const child = new Child(this.specOf(name), () => {
       if (this.children.get(name) === child) this.writeClusterFile();
     });
     this.children.set(name, child);
   }
 
-  private async ready(name: string): Promise<void> {
-    const child = this.running(name);
+  private async untilReady(name: string): Promise<void> {
+    const child = this.runningChild(name);
     const deadline = Date.now() + READY_WITHIN_MS;
-    while (!(await this.serves(name))) {
-      if (child.hasExited) throw new Error(`${name} ended before it was ready:\n${tail(child.spec.logFile)}`);
+    while (!(await this.isReady(name))) {
+      if (child.hasExited)
+        throw new Error(`${name} exited before it was ready:\n${tail(child.spec.logFile)}`);
       if (Date.now() > deadline)
         throw new Error(`${name} was not ready in ${READY_WITHIN_MS / 1000} s:\n${tail(child.spec.logFile)}`);
       await new Promise((wake) => setTimeout(wake, POLL_MS));
@@ -200,13 +216,16 @@ export class Supervisor {
     return [...this.layout.storage, ...this.added].map(({ name }) => name);
   }
 
-  /** A storage pod is ready a moment before the coordinators know. False when they do not all know of these in time. */
-  private async usable(names: readonly string[], withinMs: number): Promise<boolean> {
+  /**
+   * Waits until every coordinator can use these storage pods, which is a moment after they are ready. Returns
+   * false on timeout.
+   */
+  private async untilUsable(names: readonly string[], withinMs: number): Promise<boolean> {
     const deadline = Date.now() + withinMs;
     const uses = async ({ name, metricsPort }: CoordinatorPlan) => {
       if (!this.isRunning(name)) return true;
       const url = `http://127.0.0.1:${metricsPort}/healthz/ready`;
-      const report = await jsonAt<HealthReport>(url, 'any');
+      const report = await fetchJson<HealthReport>(url, 'any');
       return (
         report !== undefined && !names.some((pod) => this.isRunning(pod) && report.unusable?.includes(pod))
       );
@@ -218,41 +237,49 @@ export class Supervisor {
     return true;
   }
 
-  /** A storage pod that is no member is never ready, and need only be alive. */
-  private async serves(name: string): Promise<boolean> {
+  /**
+   * Checks whether a pod is ready. A storage pod that is not a member never becomes ready, so it only has to
+   * be live.
+   */
+  private async isReady(name: string): Promise<boolean> {
     const { storage, coordinators } = this.layout;
     const pod = [...storage, ...this.added, ...coordinators].find((each) => each.name === name);
     if (pod === undefined) return true;
     const health = `http://127.0.0.1:${pod.metricsPort}/healthz`;
-    if (await answersOk(`${health}/ready`)) return true;
-    const mayBeNone = this.added.some((each) => each.name === name) || (await this.hasLeft(name));
-    return mayBeNone && (await answersOk(`${health}/live`));
+    if (await respondsOk(`${health}/ready`)) return true;
+    const mayBeNonMember = this.added.some((each) => each.name === name) || (await this.hasLeft(name));
+    return mayBeNonMember && (await respondsOk(`${health}/live`));
   }
 
-  /** Whether the cluster has gone on without one of its founders. One whose disk is lost is named all the same. */
+  /**
+   * Checks whether `name` is a founder that is no longer a member. A founder that lost its disk is still a
+   * member.
+   */
   private async hasLeft(name: string): Promise<boolean> {
     if (!this.layout.storage.some((each) => each.name === name)) return false;
-    const founded = await this.askCoordinators();
-    return founded !== undefined && !founded.members.some((member) => member.name === name);
+    const actualShape = await this.fetchShape();
+    return actualShape !== undefined && !actualShape.members.some((member) => member.name === name);
   }
 
-  private async askCoordinators(): Promise<Founded | undefined> {
-    const told = await Promise.all(this.layout.coordinators.map(({ port }) => foundedAt(port)));
-    return told.find((each) => each !== undefined);
+  private async fetchShape(): Promise<ActualShape | undefined> {
+    const shapes = await Promise.all(this.layout.coordinators.map(({ port }) => fetchActualShape(port)));
+    return shapes.find((each) => each !== undefined);
   }
 
-  private known(name: string): ChildSpec {
+  private specOf(name: string): ChildSpec {
     const spec = this.specs.get(name);
     if (spec !== undefined) return spec;
-    throw new CommandRefused(`there is no ${name}; there are ${[...this.specs.keys()].join(', ')}`);
+    throw new CommandRefused(
+      `there is no pod named ${name}; the pods are ${[...this.specs.keys()].join(', ')}`,
+    );
   }
 
   private isRunning(name: string): boolean {
     return this.children.get(name)?.hasExited === false;
   }
 
-  private running(name: string): Child {
-    this.known(name);
+  private runningChild(name: string): Child {
+    this.specOf(name);
     const child = this.children.get(name);
     if (child === undefined || child.hasExited) throw new CommandRefused(`${name} is not running`);
     return child;
@@ -262,7 +289,10 @@ export class Supervisor {
     return this.isRunning(name) ? (this.children.get(name)?.pid ?? null) : null;
   }
 
-  /** Written whole and renamed: a reader never sees half of it. A dead pod's pid is null. */
+  /**
+   * Replaces `cluster.json` atomically, so that readers never see a partial file. A stopped pod's pid is
+   * null.
+   */
   private writeClusterFile(): void {
     const { shape, coordinators, storage, nats } = this.layout;
     const content = {
@@ -284,8 +314,8 @@ export class Supervisor {
         url: `nats://127.0.0.1:${ports.client}`,
         pid: this.pid(name),
       })),
-      replicas: (this.founded ?? shape).replicas,
-      partitions: (this.founded ?? shape).vnodes,
+      replicas: (this.actualShape ?? shape).replicas,
+      partitions: (this.actualShape ?? shape).vnodes,
     };
     const temporary = `${this.clusterFile}.new`;
     writeFileSync(temporary, `${JSON.stringify(content, null, 2)}\n`);
@@ -299,8 +329,8 @@ function specsOf(layout: Layout, natsServer: string): readonly ChildSpec[] {
       name,
       command: natsServer,
       args: ['-c', configFile],
-      // A core is more than this server needs. With several, the idle threads of Go's scheduler look for work that is not
-      // there: 37 µs of CPU for a put instead of 26 (npm run bench).
+      // The server needs less than one core. With more, Go's idle scheduler threads spin looking for work: 37
+      // µs of CPU per put instead of 26 (npm run bench).
       env: { GOMAXPROCS: '1' },
       logFile: logFileOf(layout, name),
     })),
@@ -321,7 +351,7 @@ function addedSpec(layout: Layout, plan: StoragePlan): ChildSpec {
   return storageSpec(layout, plan, '');
 }
 
-/** One that is told no initial members founds nothing. */
+/** With empty `members` the pod takes no part in founding. */
 function storageSpec(
   layout: Layout,
   { name, zone, dataDir, metricsPort }: StoragePlan,
@@ -332,7 +362,7 @@ function storageSpec(
     CIRCLET_ZONE: zone,
     CIRCLET_METRICS_PORT: String(metricsPort),
     CIRCLET_BACKUP_DIR: join(layout.shape.dataDir, 'backups'),
-    // When somebody asks: nobody needs yesterday's copy of a cluster to play with.
+    // Backups run only on request: a development cluster needs no scheduled ones.
     CIRCLET_BACKUP_EVERY_HOURS: '0',
     CIRCLET_INITIAL_MEMBERS: members,
     CIRCLET_VNODES: String(layout.shape.vnodes),
@@ -369,15 +399,18 @@ function writeIfMissing(path: string, content: string): void {
   }
 }
 
-async function answersOk(url: string): Promise<boolean> {
-  return (await jsonAt(url)) !== undefined;
+async function respondsOk(url: string): Promise<boolean> {
+  return (await fetchJson(url)) !== undefined;
 }
 
 function tail(file: string): string {
   return readFileSync(file, 'utf8').split('\n').slice(-15).join('\n');
 }
 
-/** What an entry's first line gives Node: `#!/usr/bin/env -S node --flag ...`. We start the same Node that we run on. */
+/**
+ * Returns the Node flags in an entry script's first line, `#!/usr/bin/env -S node --flag ...`. The shebang is
+ * not used, because pods run on this process's Node.
+ */
 function flagsOf(entry: string): readonly string[] {
   const [line = ''] = readFileSync(entry, 'utf8').split('\n', 1);
   return line.split(' ').filter((word) => word.startsWith('--'));

@@ -40,12 +40,12 @@ describe('a test cluster', () => {
     return ((await response.json()) as { nodes: { status: string }[] }).nodes.map(({ status }) => status);
   }
 
-  it('serves on all three replicas as soon as it has started', async () => {
+  it('a test cluster serves on all three replicas as soon as it has started', async () => {
     expect(cluster.replicas).toEqual(['storage-0', 'storage-1', 'storage-2']);
     expect((await put(`${cluster.url}/v1/kv/b/early?w=3&pw=3`, '1')).status).toBe(204);
   });
 
-  it('serves while a replica is stopped, and brings that replica back with its data', async () => {
+  it('a test cluster serves while a replica is stopped, and brings that replica back with its data', async () => {
     const [first, ...others] = cluster.replicas;
     const key = (name: string) => `${cluster.url}/v1/kv/b/${name}`;
     await put(`${key('before')}?w=3`, '"before"');
@@ -61,13 +61,13 @@ describe('a test cluster', () => {
     expect((await put(`${key('after')}?w=3&pw=3`, '1')).status).toBe(204);
   });
 
-  it('names its replicas when it is asked to stop an unknown one', async () => {
+  it('stopReplica with an unknown name rejects with the names of the replicas', async () => {
     await expect(cluster.stopReplica('nope')).rejects.toThrow(
       'there is no replica "nope": the replicas are storage-0, storage-1, storage-2',
     );
   });
 
-  it("runs beside another with other options, whatever the caller's timers and NODE_OPTIONS are", async () => {
+  it("two test clusters with different options run side by side, whatever the caller's timers and NODE_OPTIONS are", async () => {
     vi.stubEnv('NODE_OPTIONS', '--require=./no-such-loader.cjs');
     vi.useFakeTimers();
     const other = await startCluster({ replicaCount: 4, reconcilers: RECONCILERS, corsOrigins: [ORIGIN] });

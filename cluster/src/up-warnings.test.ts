@@ -5,7 +5,7 @@ import { environmentWarnings, shapeWarnings } from './up-warnings.ts';
 const pods = (count: number) =>
   Array.from({ length: count }, (_, i) => ({ name: `storage-${i}`, zone: 'zone-0' }));
 
-/** Of a cluster that was founded with four pods, N=3 and 256 vnodes. */
+/** Returns the warnings for a cluster that was founded with four pods, N=3 and 256 vnodes. */
 function warningsOf(flags: Readonly<Record<string, number>>) {
   const defaults = { storage: 3, coordinators: 1, nats: 1, zones: 1, port: 1, replicas: 3, vnodes: 256 };
   const shape = { dataDir: '/d', ...defaults, ...flags };

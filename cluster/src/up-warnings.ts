@@ -3,10 +3,10 @@ import { unknownVariables } from '@circlet/shared/config/ignored-settings.ts';
 import type { Environment } from '@circlet/shared/config/options.ts';
 import { tooFewMembers } from '@circlet/shared/ring/too-few-members.ts';
 import { storageOptions } from '@circlet/storage/options.ts';
-import type { Founded } from './founded.ts';
+import type { ActualShape } from './actual-shape.ts';
 import type { Layout } from './layout.ts';
 
-/** What `cluster up` was asked for and does not do. */
+/** Warnings about flags and variables that `cluster up` cannot honour. */
 
 /** The supervisor sets these for each pod. All other options reach the pods through its environment. */
 const OVERRIDDEN = new Set([
@@ -34,10 +34,13 @@ export function environmentWarnings(env: Environment): readonly string[] {
   return unknownVariables(env, passedOn, why).map(({ setting }) => `${setting} is ignored: ${why}.`);
 }
 
-/** `isGiven`: whether that flag was on the command line. */
+/**
+ * Compares the flags with the cluster that already exists on disk. `isGiven` returns whether a flag was on
+ * the command line.
+ */
 export function shapeWarnings(
   { shape, storage, added }: Pick<Layout, 'shape' | 'storage' | 'added'>,
-  { replicas, vnodes, members }: Founded,
+  { replicas, vnodes, members }: ActualShape,
   isGiven: (flag: string) => boolean,
 ): readonly string[] {
   const warnings: string[] = [];
@@ -56,7 +59,7 @@ export function shapeWarnings(
   const outside = storage.filter(({ name }) => !isIn(members, name)).map(({ name }) => name);
   if (outside.length > 0) {
     warnings.push(
-      `--storage ${shape.storage} starts pods that are not members, and serve when "circlet cluster" has them join: ${outside.join(', ')}.`,
+      `--storage ${shape.storage} starts pods that are not members, and serve only once you join them with "circlet cluster": ${outside.join(', ')}.`,
     );
   }
   const tooFew = tooFewMembers(members.length, replicas);

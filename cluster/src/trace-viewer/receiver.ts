@@ -3,7 +3,7 @@ import type { AddressInfo } from 'node:net';
 import { json } from 'node:stream/consumers';
 import type { TraceStore } from './trace-store.ts';
 
-/** Takes traces on loopback, as a collector would: OTLP over HTTP in JSON, and nothing else. */
+/** A minimal trace collector on loopback. It accepts only OTLP over HTTP in JSON. */
 export interface Receiver {
   /** For `OTEL_EXPORTER_OTLP_ENDPOINT`. */
   readonly endpoint: string;
@@ -12,18 +12,18 @@ export interface Receiver {
 
 export async function startReceiver(store: Pick<TraceStore, 'take'>): Promise<Receiver> {
   const server = createServer((request, response) => {
-    // A web page cannot send JSON to another origin without asking first.
+    // Requiring JSON keeps web pages out: a cross-origin JSON request needs a preflight.
     const isJson = request.headers['content-type']?.startsWith('application/json') === true;
     if (request.method !== 'POST' || request.url !== '/v1/traces' || !isJson) {
       response.writeHead(404).end();
       return;
     }
-    const answer = (status: number) =>
+    const respond = (status: number) =>
       response.writeHead(status, { 'content-type': 'application/json' }).end('{}');
     json(request)
       .then((body) => store.take(body))
-      .then(() => answer(200))
-      .catch(() => answer(400));
+      .then(() => respond(200))
+      .catch(() => respond(400));
   });
   await new Promise<void>((resolve, reject) => {
     server.once('error', reject);
@@ -39,7 +39,7 @@ export async function startReceiver(store: Pick<TraceStore, 'take'>): Promise<Re
   };
 }
 
-/** What a pod's environment has to say to send its traces there, every one of them and soon. */
+/** Returns the environment variables that make a pod export its traces to the receiver with little delay. */
 export function exportTo({ endpoint }: Pick<Receiver, 'endpoint'>): Readonly<Record<string, string>> {
   return {
     OTEL_EXPORTER_OTLP_ENDPOINT: endpoint,
