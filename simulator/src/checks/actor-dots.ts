@@ -1,11 +1,14 @@
 import type { History } from '@circlet/shared/causality/history.ts';
 import { Bits } from './bits.ts';
 
-/** Which write each dot of one key stands for, as the disks show it: the outside view of what a history covers. */
+/**
+ * Maps each dot of one key to its write, as seen on the disks. This gives an independent view of which writes
+ * a history covers.
+ */
 export class ActorDots {
-  private readonly actors = new Map<string, Issued>();
+  private readonly actors = new Map<string, IssuedDots>();
 
-  /** The write that the dot stood for already; undefined when it is new. */
+  /** Records a dot. Returns the write that it already identified, or undefined if the dot is new. */
   learn(actor: string, counter: number, write: number): number | undefined {
     let issued = this.actors.get(actor);
     if (issued === undefined) {
@@ -14,7 +17,7 @@ export class ActorDots {
     }
     const known = issued.writes[counter - 1];
     if (known !== undefined && known >= 0) return known;
-    // A gap: those dots have not been seen on any disk.
+    // Fill the gap with dots that have not been seen on any disk.
     while (issued.writes.length < counter) {
       issued.writes.push(-1);
       issued.covers.push(issued.covers.at(-1) ?? new Bits());
@@ -26,30 +29,33 @@ export class ActorDots {
     return undefined;
   }
 
-  /** All writes of which a dot is in the history, and how many of its dots nobody has issued. */
+  /** Returns the writes that have a dot in the history, and the number of its dots that were never issued. */
   coverOf({ actors, ranges }: History): { readonly writes: Bits; readonly unissued: number } {
     const writes = new Bits();
     let unissued = 0;
     for (const [i, actor] of actors.entries()) {
-      const of = ranges[i] ?? [];
+      const actorRanges = ranges[i] ?? [];
       const issued = this.actors.get(actor);
-      for (let at = 0; at < of.length; at += 2) {
-        unissued += collect(issued, of[at] ?? 0, of[at + 1] ?? 0, writes);
+      for (let at = 0; at < actorRanges.length; at += 2) {
+        unissued += collect(issued, actorRanges[at] ?? 0, actorRanges[at + 1] ?? 0, writes);
       }
     }
     return { writes, unissued };
   }
 }
 
-interface Issued {
-  /** By counter less one; -1 for a dot not seen. */
+interface IssuedDots {
+  /** The write of each dot, indexed by counter - 1; -1 for a dot that has not been seen. */
   readonly writes: number[];
-  /** The writes of the first so many dots together: a history is nearly always all dots up to one. */
+  /** `covers[n - 1]` is the set of writes of the first n dots. A history is nearly always such a prefix. */
   readonly covers: Bits[];
 }
 
-/** Adds what the dots from `first` to `last` stand for, and counts those that stand for nothing. */
-function collect(issued: Issued | undefined, first: number, last: number, writes: Bits): number {
+/**
+ * Adds the writes of dots `first` to `last` to `writes`. Returns how many of these dots lie beyond the last
+ * one issued.
+ */
+function collect(issued: IssuedDots | undefined, first: number, last: number, writes: Bits): number {
   if (issued === undefined) return last - first + 1;
   const known = Math.min(last, issued.writes.length);
   if (first === 1 && known > 0) {

@@ -1,6 +1,6 @@
 /**
- * A set of small numbers, one bit each: what a context stands for is a set of writes of one key, and with it every check
- * that compares two of them costs one word for 32 writes of that key.
+ * A bitset of small integers. The checks represent a set of one key's writes this way, so that comparing two
+ * sets costs one word per 32 writes.
  */
 export class Bits {
   private readonly words: number[];
@@ -25,7 +25,7 @@ export class Bits {
 
   add(member: number): this {
     const word = member >>> 5;
-    this.reach(word + 1);
+    this.growTo(word + 1);
     this.words[word] = (this.words[word] ?? 0) | (1 << (member & 31));
     return this;
   }
@@ -37,7 +37,7 @@ export class Bits {
 
   addAll(other: Bits): this {
     const { words } = other;
-    this.reach(words.length);
+    this.growTo(words.length);
     for (let i = 0; i < words.length; i++) this.words[i] = (this.words[i] ?? 0) | (words[i] ?? 0);
     return this;
   }
@@ -53,16 +53,16 @@ export class Bits {
     return this;
   }
 
-  /** The least member that `other` lacks; undefined when it lacks none. */
-  firstBeyond(other: Bits): number | undefined {
+  /** Returns the smallest member that is not in `other`, or undefined if there is none. */
+  firstNotIn(other: Bits): number | undefined {
     for (let i = 0; i < this.words.length; i++) {
-      const beyond = (this.words[i] ?? 0) & ~(other.words[i] ?? 0);
-      if (beyond !== 0) return 32 * i + 31 - Math.clz32(beyond & -beyond);
+      const missing = (this.words[i] ?? 0) & ~(other.words[i] ?? 0);
+      if (missing !== 0) return 32 * i + 31 - Math.clz32(missing & -missing);
     }
     return undefined;
   }
 
-  /** The least member that both have. */
+  /** Returns the smallest member of both sets. */
   firstCommon(other: Bits): number | undefined {
     for (let i = 0; i < this.words.length; i++) {
       const common = (this.words[i] ?? 0) & (other.words[i] ?? 0);
@@ -84,7 +84,7 @@ export class Bits {
     }
   }
 
-  private reach(words: number): void {
+  private growTo(words: number): void {
     while (this.words.length < words) this.words.push(0);
   }
 }

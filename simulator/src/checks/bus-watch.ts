@@ -4,46 +4,53 @@ import { PairMap } from '../world/pair-map.ts';
 import type { Frame } from '../world/tap.ts';
 import type { Invariant } from './violation.ts';
 
-/** What coordinators ask of storage pods and are answered, as the bus carries it. */
+/** Checks the requests from coordinators to storage nodes, and their replies, as they cross the bus. */
 export class BusWatch {
   private readonly blame: (invariant: Invariant, what: string) => void;
-  /** By life of the coordinator and request id: of whom something was asked and under which topology, until it is answered. */
-  private readonly asked = new PairMap<
+  /** The target boot and topology of each open request, by coordinator boot and request id. */
+  private readonly requests = new PairMap<
     string | undefined,
     number,
     { readonly boot: string | undefined; readonly topology: string }
   >();
-  /** By pod and write. */
+  /** The latest lead deadline, by node and write id. */
   private readonly deadlines = new PairMap<string, string, number>();
 
   constructor(blame: (invariant: Invariant, what: string) => void) {
     this.blame = blame;
   }
 
-  /** Until when, by its own clock, the pod was asked to lead the write; undefined when it never was. */
+  /**
+   * Returns the latest deadline, on the node's own clock, of the requests to lead this write. Undefined if
+   * there was none.
+   */
   leadsUntilMs(pod: string, writeId: string): number | undefined {
     return this.deadlines.get(pod, writeId);
   }
 
   fromCoordinator(message: Message, { to, header }: Frame): void {
     if (!isReplicaRequest(message)) return;
-    this.asked.set(header.boot, message.id, { boot: header.toBoot, topology: header.topology });
+    this.requests.set(header.boot, message.id, { boot: header.toBoot, topology: header.topology });
     if (message.kind !== 'lead') return;
     const { writeId, deadlineMs } = message;
     this.deadlines.set(to, writeId, Math.max(deadlineMs, this.deadlines.get(to, writeId) ?? 0));
   }
 
-  /** What is asked under one topology is not done under another (I10), nor by another life of the pod (rule 15). */
+  /**
+   * Checks that a request is served under the topology (invariant 10) and by the boot (rule 15) that it was
+   * sent for.
+   */
   toCoordinator(message: Message, { from, header }: Frame): void {
     if (message.kind !== 'readReply' && message.kind !== 'leadReply' && message.kind !== 'mergeReply') return;
-    const asked = this.asked.get(header.toBoot, message.id);
-    this.asked.delete(header.toBoot, message.id);
-    if (asked === undefined) return;
-    if (asked.boot !== header.boot) this.blame('I11', `${from} does what an earlier life of it was asked`);
-    if (asked.topology !== header.topology)
+    const requests = this.requests.get(header.toBoot, message.id);
+    this.requests.delete(header.toBoot, message.id);
+    if (requests === undefined) return;
+    if (requests.boot !== header.boot)
+      this.blame('I11', `${from} served a request that was sent to an earlier boot`);
+    if (requests.topology !== header.topology)
       this.blame(
         'I10',
-        `${from} does under one topology (epoch ${header.epoch}) what was asked under another`,
+        `${from} served a request under another topology (epoch ${header.epoch}) than it was sent under`,
       );
   }
 }

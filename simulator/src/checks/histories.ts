@@ -6,115 +6,132 @@ import { emptyState, type KeyState, type Sibling } from '@circlet/shared/causali
 import { latin1 } from '@circlet/shared/codec/bytes.ts';
 import { rangeOf } from '@circlet/shared/merkle/range.ts';
 import type { Locator } from '@circlet/storage/core/store/store.ts';
-import type { Copies, Held } from './copies.ts';
+import type { Copies, StoredEntry } from './copies.ts';
 import type { WriteRecord } from './key-ledger.ts';
 import type { WatchOptions } from './watch-options.ts';
 
-/** Law 6: what was seen stays seen, but for what a reap round takes away when nobody can bring it back (I8). */
+/**
+ * Checks that a replica's history only grows (design principle 6), except for what a reap round prunes once
+ * no node can bring it back (invariant 8).
+ */
 export class Histories {
   private readonly copies: Copies;
-  /** Whether a pod's disk was put back, and what it has is still to be sorted. */
-  private readonly isOfThePast: (pod: string) => boolean;
+  /** Whether a pod has an old or restored disk whose stale rows have not been removed yet. */
+  private readonly hasStaleDisk: (pod: string) => boolean;
   private readonly options: WatchOptions;
-  /** Closed ids that rounds were free to take from rows that were written while they ran. */
+  /** Superseded ids that a reap round may remove even from rows that were written during the round. */
   private readonly oldIds = new Set<string>();
 
-  constructor(copies: Copies, isOfThePast: (pod: string) => boolean, options: WatchOptions) {
+  constructor(copies: Copies, hasStaleDisk: (pod: string) => boolean, options: WatchOptions) {
     this.copies = copies;
-    this.isOfThePast = isOfThePast;
+    this.hasStaleDisk = hasStaleDisk;
     this.options = options;
   }
 
-  /** A write goes only when something that saw it has come. */
-  checkGrowth(pod: string, at: Locator, before: Held, after: KeyState): void {
+  /** Checks that a row's new state covers its old one, apart from what may be pruned. */
+  checkGrowth(pod: string, at: Locator, before: StoredEntry, after: KeyState): void {
     if (hasAll(before.state, after)) return;
-    const rest = this.folded(pod, at, before) ?? emptyState;
-    if (rest === before.state || !hasAll(rest, after)) this.options.blame('I8', `a history shrank at ${pod}`);
-    else this.checkForgotten(pod, at.key, before.state, rest);
-    if (!covers(rest.history, before.state.history)) this.forget(at.key, before.state, rest);
+    const rest = this.afterPruning(pod, at, before) ?? emptyState;
+    if (rest === before.state || !hasAll(rest, after)) this.options.blame('I8', `a history shrank on ${pod}`);
+    else this.checkNoSurvivor(pod, at.key, before.state, rest);
+    if (!covers(rest.history, before.state.history)) this.recordReaped(at.key, before.state, rest);
   }
 
-  /** A row is gone; whether a reap round left nothing of it. */
-  isReaped(pod: string, key: Uint8Array, at: Locator, before: Held): boolean {
-    if (this.folded(pod, at, before) !== undefined) return false;
-    this.checkForgotten(pod, key, before.state, emptyState);
-    this.forget(key, before.state, emptyState);
+  /** Returns whether a deleted row was one that a reap round prunes completely. */
+  isReaped(pod: string, key: Uint8Array, at: Locator, before: StoredEntry): boolean {
+    if (this.afterPruning(pod, at, before) !== undefined) return false;
+    this.checkNoSurvivor(pod, key, before.state, emptyState);
+    this.recordReaped(key, before.state, emptyState);
     return true;
   }
 
-  /** Deletions and expired values that a round took away, and what they had replaced. */
-  private forget(key: Uint8Array, before: KeyState, rest: KeyState): void {
+  /**
+   * Reports the tombstones and expired values that were reaped, and the writes they superseded, to the
+   * ledger.
+   */
+  private recordReaped(key: Uint8Array, before: KeyState, rest: KeyState): void {
     const ledger = this.options.ledgerOf(key);
     if (ledger === undefined) return;
     const left = new Set(rest.siblings.map(({ writeId }) => writeId));
     const dead = before.siblings.filter(({ writeId }) => !left.has(writeId));
     const records = (siblings: readonly Sibling[]): readonly WriteRecord[] =>
       siblings.flatMap(({ writeId }) => ledger.find(writeId) ?? []);
-    ledger.forget(records(dead), before.history, records(rest.siblings));
+    ledger.recordReaped(records(dead), before.history, records(rest.siblings));
   }
 
-  /** The epoch with which the last round began that the pod knows of; 0 when there was none. */
-  cutAt(pod: string, { prefix }: Locator): number {
+  /** Returns the reap epoch of the entry's vnode in the pod's topology, or 0 before the first round. */
+  reapEpochAt(pod: string, { prefix }: Locator): number {
     const ring = this.copies.topologies.of(pod);
     return ring?.reapEpochOf(rangeOf(prefix, 0, ring.vnodes).vnode) ?? 0;
   }
 
-  /** What the last round leaves of an entry that was not written since it began; the very state when there is nothing to fold. */
-  private folded(pod: string, at: Locator, { state, changedIn }: Held): KeyState | undefined {
-    const cut = this.cutAt(pod, at);
-    if (changedIn >= cut) return this.withoutOldIds(state, changedIn === cut);
+  /**
+   * Returns what the last reap round may leave of an entry: the same object if nothing can be pruned,
+   * undefined if nothing remains.
+   */
+  private afterPruning(pod: string, at: Locator, { state, changedIn }: StoredEntry): KeyState | undefined {
+    const reapEpoch = this.reapEpochAt(pod, at);
+    if (changedIn >= reapEpoch) return this.withoutOldIds(state, changedIn === reapEpoch);
     const { expiredMs = 0 } = this.copies.topologies.of(pod)?.topology.reaped ?? {};
-    const rest = prune(state, cut, expiredMs);
-    if (rest !== state) this.checkRest(pod, state, rest, expiredMs);
+    const rest = prune(state, reapEpoch, expiredMs);
+    if (rest !== state) this.checkPruned(pod, state, rest, expiredMs);
     return rest;
   }
 
-  /** All that a round may take from a row that was written while it ran: the ids that the round before had found closed, also when they come back. */
+  /**
+   * Prunes a row that was written during the round. It may lose only the ids that were already superseded in
+   * the previous round, even if a merge has brought them back.
+   */
   private withoutOldIds(state: KeyState, isFirst: boolean): KeyState {
     if (isFirst) for (const id of state.pruned?.agedIds ?? []) this.oldIds.add(id);
     const supersededIds = state.supersededIds.filter((id) => !this.oldIds.has(id));
     return supersededIds.length === state.supersededIds.length ? state : { ...state, supersededIds };
   }
 
-  /** Rule 8 in words of our own: nothing goes whole but deletions and what has expired, and that a write is closed is known for one more round. */
-  private checkRest(
+  /**
+   * Checks pruning against an independent statement of rule 8: only tombstones and expired values are
+   * removed, and a superseded id is kept for one more round.
+   */
+  private checkPruned(
     pod: string,
     { siblings, supersededIds, pruned }: KeyState,
     rest: KeyState | undefined,
     expiredMs: number,
   ): void {
-    const lives = ({ deleted, writtenAtMs, ttlSeconds = Number.POSITIVE_INFINITY }: Sibling) =>
+    const isLive = ({ deleted, writtenAtMs, ttlSeconds = Number.POSITIVE_INFINITY }: Sibling) =>
       !deleted && writtenAtMs + ttlSeconds * 1000 > expiredMs;
     const isLeft = ({ writeId }: Sibling) =>
       rest?.siblings.some((other) => other.writeId === writeId && !other.deleted) === true;
-    if (siblings.some((sibling) => lives(sibling) && !isLeft(sibling)))
-      this.options.blame('I8', `${pod} forgets a value that neither was deleted nor has expired`);
+    if (siblings.some((sibling) => isLive(sibling) && !isLeft(sibling)))
+      this.options.blame('I8', `${pod} reaped a value that was neither deleted nor expired`);
     const young = supersededIds.filter((id) => pruned?.agedIds.includes(id) !== true);
     if (!isWithin(young, rest?.supersededIds ?? []))
-      this.options.blame('I8', `${pod} forgets at the first round that a write was closed`);
+      this.options.blame('I8', `${pod} pruned a superseded id in the first round`);
   }
 
-  /** Nobody has a write any more of which a dead dot is forgotten here. */
-  private checkForgotten(pod: string, key: Uint8Array, before: KeyState, after: KeyState): void {
-    const isForgotten = (dot: Dot) => hasDot(before.history, dot) && !hasDot(after.history, dot);
+  /** Checks that no member still stores a superseded write whose dot this node has just pruned. */
+  private checkNoSurvivor(pod: string, key: Uint8Array, before: KeyState, after: KeyState): void {
+    const isPruned = (dot: Dot) => hasDot(before.history, dot) && !hasDot(after.history, dot);
     const alive = new Set(before.siblings.map(({ writeId }) => writeId));
-    for (const [other, shelves] of this.copies.ofMembers()) {
-      if (this.isOfThePast(other)) continue;
-      for (const held of [shelves.rows.get(latin1(key)), shelves.hints.get(latin1(key))]) {
-        const back = held?.state.siblings.find((of) => !alive.has(of.writeId) && of.dots.some(isForgotten));
-        if (back !== undefined)
-          this.options.blame('I8', `${pod} forgets that a write is dead which ${other} has`);
+    for (const [other, tables] of this.copies.memberDisks()) {
+      if (this.hasStaleDisk(other)) continue;
+      for (const entry of [tables.rows.get(latin1(key)), tables.hints.get(latin1(key))]) {
+        const survivor = entry?.state.siblings.find(
+          (sibling) => !alive.has(sibling.writeId) && sibling.dots.some(isPruned),
+        );
+        if (survivor !== undefined)
+          this.options.blame('I8', `${pod} pruned the dot of a superseded write that ${other} still stores`);
       }
     }
   }
 }
 
-/** Whether everything that was seen, and all closed writes, are still known. */
+/** Returns whether `after` has all the history and superseded ids of `before`. */
 function hasAll(before: KeyState, after: KeyState): boolean {
   return covers(after.history, before.history) && isWithin(before.supersededIds, after.supersededIds);
 }
 
-/** Whether the second list of closed ids says all that the first does, in whatever form. */
+/** Returns whether `large` includes every superseded id of `small`, in any compacted form. */
 function isWithin(small: readonly string[], large: readonly string[]): boolean {
   if (small.every((id) => isAmong(large, id))) return true;
   return compact(unionOfSorted(small, large)).join('') === large.join('');

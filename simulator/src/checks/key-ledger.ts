@@ -7,96 +7,121 @@ import { ActorDots } from './actor-dots.ts';
 import { Bits } from './bits.ts';
 import type { Invariant } from './violation.ts';
 
-/**
- * What clients did to one key and what they were told, kept apart from the system under test, and what must follow from
- * it (invariants.md, section 2). A write supersedes what its context had seen: the writes a get returned and all that
- * those had seen; for a put's context, the write and what it was sent with. Nothing else ever removes a write, and what
- * is removed stays so.
- */
 export type WriteOutcome = 'pending' | 'ok' | 'none' | 'unknown';
 
 export interface WriteRecord {
-  /** Its place among the key's writes. */
+  /** The write's position among the key's writes, and its bit in a `Bits`. */
   readonly index: number;
   readonly writeId: WriteId;
-  /** In stories: the operation of the plan that wrote it. */
+  /** The name of the plan step that made the write, for messages. */
   readonly name: string;
   readonly deleted: boolean;
-  /** Its value lives until then, by the clock of its first and of its last attempt: infinite for one that stays. */
+  /** The expiry time as computed by the first and by the last attempt; infinite without a TTL. */
   expiresMs: { readonly first: number; readonly last: number };
-  /** Its writer added one element to the set that it had read. */
+  /** Whether the client added one element to a set that it had read. */
   readonly isElement: boolean;
-  /** CRC-32 of its body. */
+  /** The CRC-32 of the body. */
   readonly check: number;
-  /** All writes that its context had seen. */
+  /** The writes that the context of any attempt had seen. */
   readonly supersedes: Bits;
-  /** Of those, what every attempt at it had seen: a coordinator that reads first may have read more at the second one. */
+  /**
+   * The writes that the context of every attempt had seen. A coordinator that reads first may read more on a
+   * retry.
+   */
   certain: Bits;
-  /** Dots that stand for it: more than one when it was led twice. */
+  /** The number of dots, which exceeds one if the write was led more than once. */
   dots: number;
-  /** It was sent without a context and takes the one of the coordinator's own read, which is not known yet. */
-  isOpen: boolean;
+  /**
+   * Whether the write takes its context from the coordinator's own read, and that context is not known yet.
+   */
+  awaitsContext: boolean;
   outcome: WriteOutcome;
-  /** When the client learnt of its success, and how many owners had it then at least. */
+  /** When the client got the acknowledgement, and the least number of owners that had the write then. */
   okMs: number;
   okOwners: number;
-  /** On how many slots it must be: what was promised less what lost disks have taken. */
+  /** The number of slots that must have the write: the promised copies, less those lost with disks. */
   copies: number;
-  /** On how many it was, when it was acknowledged. */
+  /** The number of copies that the acknowledgement promised. */
   promised: number;
-  /** Copies and owners that lost it since its last attempt was begun: what an answer to that one promises is less by these. */
+  /**
+   * Copies and owners lost since the last attempt began. They are deducted from what its acknowledgement
+   * promises.
+   */
   lostSince: { copies: number; owners: number };
-  /** Until when a lead may still begin it. */
+  /** The last time at which a lead may mint a dot for the write. */
   deadlineMs: number;
-  /** It is gone with the disks that had it; if it was acknowledged, no fewer were lost than copies promised. */
+  /**
+   * Whether the write was lost with its disks. For an acknowledged write, that takes as many disks as it had
+   * promised copies.
+   */
   isLost: boolean;
 }
 
-/** A context in a client's hands, with the writes it stands for. */
+/** A context that a client holds, with the writes that it has seen. */
 export interface HeldContext {
   readonly context: Context;
   readonly seen: Bits;
 }
 
-/** What a get may rely on, as of the moment when it was asked. */
+/** The guarantees that a get must meet, fixed when the request is sent. */
 export interface ReadClaim {
   readonly atLeast: HeldContext | undefined;
-  /** Writes that a strict read must show, or what superseded them, and those that it must not show any more. */
+  /** The writes that a strict read must return or supersede, and those that it must not return. */
   readonly required: Bits | undefined;
   readonly dead: Bits | undefined;
-  /** What reap rounds had taken away with what replaced it: no read shows it, strict or not. */
-  readonly forgotten?: Bits;
+  /** Writes that were reaped together with what superseded them. No read may return them, strict or not. */
+  readonly reaped?: Bits;
 }
 
+/** Reports a violation of an invariant. */
 export type Blame = (invariant: Invariant, what: string) => void;
 
+/**
+ * The model of one key, independent of the system under test: what clients sent, what they got back, and
+ * which invariants follow from that.
+ *
+ * A write supersedes the writes that its context has seen. The context of a get has seen the returned writes
+ * and everything that those had seen. The context of a put has seen that write and everything in the context
+ * it was sent with. Nothing else removes a write, and a removed write must not come back.
+ */
 export class KeyLedger {
   readonly writes: WriteRecord[] = [];
   readonly dots = new ActorDots();
-  /** At the end: acknowledged writes that only writes of unknown outcome have replaced. */
+  /**
+   * After the final check: the number of acknowledged writes that only writes of unknown outcome superseded.
+   */
   excusedByUnknown = 0;
   private readonly name: string;
   private readonly blame: Blame;
   private readonly byId = new Map<WriteId, WriteRecord>();
   private readonly everRead = new Bits();
-  /** Deletions that reap rounds took away whole, and all that they had seen. */
-  readonly forgotten = new Bits();
-  /** Values that had expired by the time of a write on some disk. Replicas may remove them, though no context has seen them. */
+  /** The tombstones that reap rounds removed completely, and the writes that those had seen. */
+  readonly reaped = new Bits();
+  /**
+   * Values that had expired by the timestamp of some stored write. Replicas may remove them although no
+   * context has seen them.
+   */
   private readonly purged = new Bits();
-  /** Values with a TTL that are not among those yet. */
+  /** Values with a TTL that are not in `purged` yet. */
   private expiring: WriteRecord[] = [];
   /** Writes that have a dot. */
-  private readonly born = new Bits();
-  /** Writes that were led a second time with another context: who has seen one has seen what that replaced. */
-  private readonly grown: WriteRecord[] = [];
-  /** By the number of owners that had them at least when they were acknowledged: what a strict read shows, and does not. */
-  private shown: Bits[] = [];
-  private gone: Bits[] = [];
-  /** Writes have been weakened since: `shown` and `gone` are made anew when they are looked at. */
+  private readonly minted = new Bits();
+  /**
+   * Writes that were led again with another context. A write that has seen one of them also supersedes what
+   * that one superseded.
+   */
+  private readonly ledAgain: WriteRecord[] = [];
+  /**
+   * The writes that a strict read must return and must not return, indexed by the least number of owners that
+   * acknowledged them.
+   */
+  private requiredByOwners: Bits[] = [];
+  private deadByOwners: Bits[] = [];
+  /** Whether the two indexes above must be rebuilt because a write has been weakened. */
   private isStale = false;
   private readonly lastReapEpoch: () => number;
 
-  /** `lastReapEpoch`: the epoch with which the last reap round began that has come to an end, 0 before the first. */
+  /** `lastReapEpoch` returns the starting epoch of the last completed reap round, or 0 before the first. */
   constructor(name: string, blame: Blame, lastReapEpoch: () => number) {
     this.name = name;
     this.lastReapEpoch = lastReapEpoch;
@@ -113,7 +138,7 @@ export class KeyLedger {
 
   // ---- writes ----
 
-  /** A write begins, or is tried again under its id. */
+  /** Records the first attempt at a write, or a retry with the same write id. */
   attempt(write: {
     readonly writeId: WriteId;
     readonly name: string;
@@ -128,11 +153,12 @@ export class KeyLedger {
     const { writeId, deadlineMs, expiresMs = Number.POSITIVE_INFINITY } = write;
     const known = this.byId.get(writeId);
     if (known !== undefined) {
-      // What the last attempt came to no longer decides.
+      // The outcome of the previous attempt is no longer final.
       if (known.outcome === 'none') known.outcome = 'pending';
       known.deadlineMs = Math.max(known.deadlineMs, deadlineMs);
       known.expiresMs = { ...known.expiresMs, last: expiresMs };
-      // Whoever acknowledges this one has the write then, be it from an earlier attempt; nobody waits for that one any more.
+      // A node that acknowledges this attempt has the write at that time, and no client waits for the earlier
+      // attempt.
       known.lostSince = { copies: 0, owners: 0 };
       return known;
     }
@@ -147,7 +173,7 @@ export class KeyLedger {
       supersedes: write.sent?.seen.copy() ?? new Bits(),
       certain: write.sent?.seen ?? new Bits(),
       dots: 0,
-      isOpen: write.readsFirst,
+      awaitsContext: write.readsFirst,
       outcome: 'pending',
       okMs: 0,
       okOwners: 0,
@@ -160,39 +186,42 @@ export class KeyLedger {
     this.writes.push(record);
     if (mayExpire(record)) this.expiring.push(record);
     this.byId.set(writeId, record);
-    for (const other of this.grown) inherit(record, other);
+    for (const other of this.ledAgain) inherit(record, other);
     return record;
   }
 
-  /** The context that a coordinator took from its own read for a write sent without one. */
+  /** Records the context that a coordinator took from its own read, for a write that was sent without one. */
   resolve(record: WriteRecord, context: Context): void {
-    // Of what those had seen, a reap round may have left no dots.
+    // Take the closure, because a reap round may have pruned the dots of the writes that those had seen.
     const seen = this.closure(this.newestOf(this.dots.coverOf(context.history).writes));
     seen.delete(record.index);
     record.supersedes.addAll(seen);
-    if (record.isOpen) {
+    if (record.awaitsContext) {
       record.certain = seen;
-      record.isOpen = false;
+      record.awaitsContext = false;
       return;
     }
     record.certain = record.certain.copy().keepAll(seen);
-    this.grown.push(record);
+    this.ledAgain.push(record);
     for (const other of this.writes) inherit(other, record);
   }
 
-  /** Without those that a later one of them had seen: a context names all writes that there ever were, and a few stand for the rest. */
+  /**
+   * Drops the writes that a later one in the set had seen. A context covers every write so far, and a few
+   * imply the rest.
+   */
   private newestOf(named: Bits): readonly WriteRecord[] {
     const left = named.copy();
     const newest: WriteRecord[] = [];
     for (let index = left.last(); index !== undefined; index = left.last()) {
-      const write = must(this.writes[index], 'dots stand for writes of this key');
+      const write = must(this.writes[index], 'a dot identifies a write of this key');
       newest.push(write);
       left.removeAll(write.supersedes).delete(index);
     }
     return newest;
   }
 
-  /** One attempt has ended. A write happened if any attempt did. */
+  /** Records the outcome of one attempt. A write took effect if any attempt did. */
   conclude(
     record: WriteRecord,
     outcome: 'ok' | 'none' | 'unknown',
@@ -201,10 +230,10 @@ export class KeyLedger {
     copies = 0,
   ): void {
     const { lostSince } = record;
-    const owed = copies - lostSince.copies;
+    const remaining = copies - lostSince.copies;
     if (outcome === 'ok' && record.outcome !== 'ok') {
-      // Every copy that was promised may have gone with its disk before the client heard of it.
-      record.isLost = owed <= 0;
+      // Every promised copy may have been lost with its disk before the client got the acknowledgement.
+      record.isLost = remaining <= 0;
       if (record.isLost) {
         record.outcome = 'unknown';
         return;
@@ -213,19 +242,19 @@ export class KeyLedger {
       record.okOwners = record.copies = record.promised = 0;
     }
     if (outcome === 'ok') {
-      // A repeat promises anew what disks have lost since the answer before it.
-      record.copies = Math.max(record.copies, owed);
-      record.promised = Math.max(record.promised, owed);
+      // An acknowledged retry promises again the copies that were lost since the previous acknowledgement.
+      record.copies = Math.max(record.copies, remaining);
+      record.promised = Math.max(record.promised, remaining);
       record.okOwners = Math.max(record.okOwners, owners - lostSince.owners);
       this.require(record);
     }
     if (ORDER.indexOf(outcome) > ORDER.indexOf(record.outcome)) record.outcome = outcome;
-    if (outcome === 'none' && record.outcome === 'none' && this.isBorn(record)) {
-      this.blame('I12', `${record.name} was answered "none", and is on a disk`);
+    if (outcome === 'none' && record.outcome === 'none' && this.hasDot(record)) {
+      this.blame('I12', `${record.name} got outcome "none", but is on a disk`);
     }
   }
 
-  /** An acknowledged write is gone with its disks, or has fewer owners than it had. */
+  /** Lowers the guarantees of an acknowledged write after a disk lost its copy. */
   weaken(record: WriteRecord, { copies, owners, lost }: Weakened): void {
     record.copies = copies;
     record.okOwners = owners;
@@ -238,24 +267,24 @@ export class KeyLedger {
 
   afterPut(record: WriteRecord, context: Context, sent: HeldContext | undefined): HeldContext {
     const seen = record.supersedes.copy().add(record.index);
-    this.checkContext(context, seen, sent, `the answer to ${record.name}`);
+    this.checkContext(context, seen, sent, `the response to ${record.name}`);
     return { context, seen };
   }
 
-  // ---- dots, as the disks show them ----
+  // ---- dots on the disks ----
 
-  /** A dot of the write is on a disk; whether it is the first time that one sees it. */
-  learn(record: WriteRecord, actor: string, counter: number, nowMs: number): boolean {
-    const isFirst = !this.isBorn(record);
+  /** Records that a dot of the write is on a disk. Returns whether the dot is new. */
+  recordDot(record: WriteRecord, actor: string, counter: number, nowMs: number): boolean {
+    const isFirst = !this.hasDot(record);
     const before = this.dots.learn(actor, counter, record.index);
     if (before !== undefined && before !== record.index) {
-      this.blame('I9', `dot ${actor}@${counter} of ${record.name} is one of ${this.nameOf(before)} too`);
+      this.blame('I9', `dot ${actor}@${counter} identifies both ${record.name} and ${this.nameOf(before)}`);
     }
     if (before !== undefined) return false;
     record.dots++;
-    this.born.add(record.index);
+    this.minted.add(record.index);
     if (isFirst && record.outcome === 'none') {
-      this.blame('I12', `${record.name} was answered "none", and came to be`);
+      this.blame('I12', `${record.name} got outcome "none", but was stored later`);
     }
     if (nowMs > record.deadlineMs) {
       const lateMs = Math.round(nowMs - record.deadlineMs);
@@ -264,87 +293,103 @@ export class KeyLedger {
     return true;
   }
 
-  /** A write with this time is on a disk. */
-  writtenAt(ms: number): void {
+  /**
+   * Records that a write with this timestamp is on a disk, which lets replicas purge the values that had
+   * expired by then.
+   */
+  recordTimestamp(ms: number): void {
     if (!this.expiring.some(({ expiresMs }) => expiresMs.first <= ms)) return;
     for (const { index, expiresMs } of this.expiring) if (expiresMs.first <= ms) this.purged.add(index);
     this.expiring = this.expiring.filter(({ index }) => !this.purged.has(index));
   }
 
-  private isBorn({ index }: WriteRecord): boolean {
-    return this.born.has(index);
+  private hasDot({ index }: WriteRecord): boolean {
+    return this.minted.has(index);
   }
 
   // ---- reads ----
 
-  /** What a get that is asked now, and must hear R owners, may rely on. */
+  /** Returns the guarantees for a get that is sent now and must reach this many owners. */
   claim(atLeast: HeldContext | undefined, owners: number | undefined, replicas: number): ReadClaim {
-    const forgotten = this.forgotten.copy();
-    if (owners === undefined) return { atLeast, required: undefined, dead: undefined, forgotten };
+    const reaped = this.reaped.copy();
+    if (owners === undefined) return { atLeast, required: undefined, dead: undefined, reaped };
     if (this.isStale) this.rebuild();
     const required = new Bits();
     const dead = new Bits();
-    for (let had = replicas - owners + 1; had < this.shown.length; had++) {
-      required.addAll(this.shown[had] ?? new Bits());
-      dead.addAll(this.gone[had] ?? new Bits());
+    for (let ownerCount = replicas - owners + 1; ownerCount < this.requiredByOwners.length; ownerCount++) {
+      required.addAll(this.requiredByOwners[ownerCount] ?? new Bits());
+      dead.addAll(this.deadByOwners[ownerCount] ?? new Bits());
     }
-    return { atLeast, required, dead, forgotten };
+    return { atLeast, required, dead, reaped };
   }
 
-  /** A value that every read under this claim shows: nothing that was ever tried has seen it. Its name. */
-  certainlyLive({ required, dead }: ReadClaim, asker: WriteRecord | undefined): string | undefined {
+  /**
+   * Returns the name of a value that every read under this claim must return, because no attempted write has
+   * seen it.
+   */
+  certainlyLive({ required, dead }: ReadClaim, requester: WriteRecord | undefined): string | undefined {
     if (required === undefined || dead === undefined) return undefined;
     for (const index of required.copy().removeAll(dead).members()) {
       const write = this.writes[index];
-      if (write === undefined || write.deleted || index === asker?.index || mayExpire(write)) continue;
-      if (!this.writes.some((other) => other !== asker && (other.isOpen || other.supersedes.has(index))))
+      if (write === undefined || write.deleted || index === requester?.index || mayExpire(write)) continue;
+      if (
+        !this.writes.some(
+          (other) => other !== requester && (other.awaitsContext || other.supersedes.has(index)),
+        )
+      )
         return write.name;
     }
     return undefined;
   }
 
-  /** No read under this claim can show a value: all that were ever tried had been superseded. */
-  isCertainlyGone({ dead }: ReadClaim, asker: WriteRecord | undefined): boolean {
+  /**
+   * Returns whether no read under this claim may return a value, because every attempted value has been
+   * superseded.
+   */
+  isCertainlyGone({ dead }: ReadClaim, requester: WriteRecord | undefined): boolean {
     return this.writes.every(
       ({ index, deleted, outcome }) =>
-        index === asker?.index || deleted || outcome === 'none' || dead?.has(index) === true,
+        index === requester?.index || deleted || outcome === 'none' || dead?.has(index) === true,
     );
   }
 
-  /** Checks the siblings that a get returned; the context it gave, as the client may use it. */
+  /** Checks the siblings and the context that a get returned. Returns the context for the client to hold. */
   afterGet(
     returned: readonly WriteId[],
     context: Context,
     claim: ReadClaim,
-    who: string,
+    source: string,
     history = context.history,
   ): HeldContext {
-    const records = this.recordsOf(returned, who);
+    const records = this.recordsOf(returned, source);
     const seen = this.closure(records, history);
     for (const record of records) {
       const { index, name, outcome, deleted } = record;
-      // Whoever has not heard of the round's end may still show the deletion itself, or that it has expired.
-      if (!deleted && !mayExpire(record) && claim.forgotten?.has(index))
-        this.blame('I2', `${who} returned ${name}, whose deletion is forgotten`);
+      // A node that has not learned that the round ended may still return the tombstone or the expired value.
+      if (!deleted && !mayExpire(record) && claim.reaped?.has(index))
+        this.blame('I2', `${source} returned ${name}, whose tombstone has been reaped`);
       this.everRead.add(index);
-      if (outcome === 'none') this.blame('I12', `${who} returned ${name}, which was answered "none"`);
-      if (claim.dead?.has(index)) this.blame('I2', `${who} returned ${name}, which had been superseded`);
+      if (outcome === 'none') this.blame('I12', `${source} returned ${name}, which got outcome "none"`);
+      if (claim.dead?.has(index)) this.blame('I2', `${source} returned ${name}, which had been superseded`);
     }
-    this.checkSiblings(records, who);
-    this.checkContext(context, seen, claim.atLeast, who);
+    this.checkSiblings(records, source);
+    this.checkContext(context, seen, claim.atLeast, source);
     const missed = (wanted: Bits | undefined) => {
-      const missing = wanted?.firstBeyond(seen);
+      const missing = wanted?.firstNotIn(seen);
       return missing === undefined ? undefined : this.nameOf(missing);
     };
     const unseen = missed(this.claimed(claim, context));
-    if (unseen !== undefined) this.blame('I5', `${who} lacks ${unseen}, which its session had seen`);
+    if (unseen !== undefined) this.blame('I5', `${source} lacks ${unseen}, which its session had seen`);
     const lost = missed(claim.required);
     if (lost !== undefined)
-      this.blame('I6', `${who}, a strict read, lacks ${lost}, which was acknowledged before`);
+      this.blame('I6', `${source}, a strict read, lacks ${lost}, which was acknowledged earlier`);
     return { context, seen };
   }
 
-  /** What a session may rely on. Behind a reap round, what is lost with all its disks cannot be told from what was forgotten. */
+  /**
+   * Returns the writes that a session must see. After a reap round, a write lost with all its disks is
+   * indistinguishable from a reaped one, and is exempt.
+   */
   private claimed({ atLeast }: ReadClaim, { epoch }: Context): Bits | undefined {
     if (atLeast === undefined) return undefined;
     const givenIn = atLeast.context.epoch;
@@ -353,9 +398,12 @@ export class KeyLedger {
     return lost.length === 0 ? atLeast.seen : atLeast.seen.copy().removeAll(this.closure(lost));
   }
 
-  /** The writes of these siblings and all that they had seen; and the expired values that `history` knows to be removed. */
+  /**
+   * Returns these writes and everything they supersede, plus all reaped writes and the purged values that
+   * `history` covers.
+   */
   closure(records: readonly WriteRecord[], history: History = emptyHistory): Bits {
-    const seen = this.forgotten.copy();
+    const seen = this.reaped.copy();
     for (const { index, supersedes } of records) seen.add(index).addAll(supersedes);
     if (this.purged.last() === undefined) return seen;
     for (const index of this.dots.coverOf(history).writes.keepAll(this.purged).members())
@@ -363,47 +411,54 @@ export class KeyLedger {
     return seen;
   }
 
-  /** A reap round took `dead` out of a row with this history, and left the siblings `kept`, expired or not. */
-  forget(dead: readonly WriteRecord[], history: History, kept: readonly WriteRecord[]): void {
-    const gone = this.closure(dead, history).removeAll(Bits.of(...kept.map(({ index }) => index)));
-    this.forgotten.addAll(gone).addAll(this.closure(dead));
+  /**
+   * Records that a reap round removed `dead` from a row with this history, and left the siblings `kept`,
+   * expired or not.
+   */
+  recordReaped(dead: readonly WriteRecord[], history: History, kept: readonly WriteRecord[]): void {
+    const deadByOwners = this.closure(dead, history).removeAll(Bits.of(...kept.map(({ index }) => index)));
+    this.reaped.addAll(deadByOwners).addAll(this.closure(dead));
   }
 
-  recordsOf(ids: readonly WriteId[], who: string): readonly WriteRecord[] {
+  recordsOf(ids: readonly WriteId[], source: string): readonly WriteRecord[] {
     return ids.flatMap((id) => {
       const record = this.byId.get(id);
-      if (record === undefined) this.blame('I14', `${who} has ${shortId(id)}, which nobody wrote`);
+      if (record === undefined) this.blame('I14', `${source} has ${shortId(id)}, which no client wrote`);
       return record ?? [];
     });
   }
 
-  // ---- the end ----
+  // ---- the final state ----
 
-  /** What is on all disks when all faults are over. */
-  conclusion(siblings: readonly WriteId[], history: History = emptyHistory): void {
-    const records = this.recordsOf(siblings, 'the end');
+  /** Checks the merged state of all disks after all faults have ended. */
+  checkFinalState(siblings: readonly WriteId[], history: History = emptyHistory): void {
+    const records = this.recordsOf(siblings, 'the final state');
     const covered = this.closure(records, history);
-    this.checkSiblings(records, 'the end');
+    this.checkSiblings(records, 'the final state');
     this.checkDead(records);
     this.excusedByUnknown = this.countExcused(records, covered);
-    for (const { index, name, outcome, isOpen } of this.writes) {
-      if (isOpen && outcome === 'ok') this.blame('sound', `nobody saw what ${name} was led with`);
+    for (const { index, name, outcome, awaitsContext } of this.writes) {
+      if (awaitsContext && outcome === 'ok')
+        this.blame('sound', `the context that ${name} was led with was never observed`);
       if (outcome === 'ok' && !covered.has(index)) this.blame('I1', `${name} was acknowledged and is lost`);
       if (
         outcome === 'none' &&
         (this.everRead.has(index) || records.some((record) => record.index === index))
       ) {
-        this.blame('I12', `${name} was answered "none", and is there`);
+        this.blame('I12', `${name} got outcome "none", but was read or stored`);
       }
     }
   }
 
-  /** What replaced it may be forgotten since, so that nothing is beside it that saw it (I2). */
+  /**
+   * Checks that no superseded write remains (invariant 2). The write that superseded it may have been reaped,
+   * so comparing siblings is not enough.
+   */
   private checkDead(records: readonly WriteRecord[]): void {
     const dead = new Bits();
     for (const { outcome, certain } of this.writes) if (outcome === 'ok') dead.addAll(certain);
     for (const { index, name } of records) {
-      if (dead.has(index)) this.blame('I2', `${name} is there at the end, and had been superseded`);
+      if (dead.has(index)) this.blame('I2', `${name} is in the final state, but had been superseded`);
     }
   }
 
@@ -411,42 +466,47 @@ export class KeyLedger {
     const acknowledged = this.writes.filter(({ index, outcome }) => outcome === 'ok' && covered.has(index));
     const explained = Bits.of(...records.map(({ index }) => index));
     for (const { supersedes } of acknowledged) explained.addAll(supersedes);
-    // Nothing has to replace a deletion or what has expired: a reap round takes it away.
+    // A tombstone or an expired value needs no successor, because a reap round removes it.
     const isReaped = (write: WriteRecord) =>
-      this.purged.has(write.index) ||
-      (this.forgotten.has(write.index) && (write.deleted || mayExpire(write)));
+      this.purged.has(write.index) || (this.reaped.has(write.index) && (write.deleted || mayExpire(write)));
     return acknowledged.filter((write) => !explained.has(write.index) && !isReaped(write)).length;
   }
 
-  private checkSiblings(records: readonly WriteRecord[], who: string): void {
-    if (new Set(records).size < records.length) this.blame('I4', `${who} has one write as two siblings`);
+  private checkSiblings(records: readonly WriteRecord[], source: string): void {
+    if (new Set(records).size < records.length) this.blame('I4', `${source} has one write as two siblings`);
     for (const { certain, name } of records) {
       for (const other of records) {
-        if (certain.has(other.index)) this.blame('I4', `${who}: ${other.name} beside ${name}, which saw it`);
+        if (certain.has(other.index))
+          this.blame('I4', `${source} has ${other.name} beside ${name}, which supersedes it`);
       }
     }
   }
 
-  /** Law 4: what a context covers and its holder was not shown would be gone with the next put, unread. */
-  private checkContext(context: Context, seen: Bits, sent: HeldContext | undefined, who: string): void {
+  /**
+   * Checks that a context covers only writes that its client has seen (design principle 4). The next put
+   * would destroy any other write unread.
+   */
+  private checkContext(context: Context, seen: Bits, sent: HeldContext | undefined, source: string): void {
     const { writes, unissued } = this.dots.coverOf(context.history);
-    const beyond = writes.firstBeyond(seen);
-    if (beyond !== undefined) this.blame('I4', `${who} covers ${this.nameOf(beyond)}, which was not shown`);
-    const unshown = context.writes.find(({ writeId }) => !this.isShown(writeId, seen))?.writeId;
-    if (unshown !== undefined)
+    const unseen = writes.firstNotIn(seen);
+    if (unseen !== undefined)
+      this.blame('I4', `${source} covers ${this.nameOf(unseen)}, which the client has not seen`);
+    const unseenId = context.writes.find(({ writeId }) => !this.isSeen(writeId, seen))?.writeId;
+    if (unseenId !== undefined)
       this.blame(
         'I4',
-        `${who} closes ${this.byId.get(unshown)?.name ?? shortId(unshown)}, which was not shown`,
+        `${source} supersedes ${this.byId.get(unseenId)?.name ?? shortId(unseenId)}, which the client has not seen`,
       );
-    if (unissued > 0) this.blame('I4', `${who} covers ${unissued} dots that nobody issued`);
-    // What is forgotten since is not named any more, and a cut context may name the dots of live writes only.
-    const namesAll = sent?.context.epoch === context.epoch && context.truncated !== true;
-    if (sent !== undefined && namesAll && !covers(context.history, sent.context.history)) {
-      this.blame('I5', `${who} covers less than the context it was sent with`);
+    if (unissued > 0) this.blame('I4', `${source} covers ${unissued} dots that were never issued`);
+    // A context from a later epoch omits pruned dots, and a truncated one may have only the dots of live
+    // writes.
+    const isComplete = sent?.context.epoch === context.epoch && context.truncated !== true;
+    if (sent !== undefined && isComplete && !covers(context.history, sent.context.history)) {
+      this.blame('I5', `${source} covers less than the context it was sent with`);
     }
   }
 
-  private isShown(id: WriteId, seen: Bits): boolean {
+  private isSeen(id: WriteId, seen: Bits): boolean {
     const record = this.byId.get(id);
     if (record !== undefined || !isRun(id)) return record !== undefined && seen.has(record.index);
     const { first, last } = runOf(id);
@@ -458,18 +518,18 @@ export class KeyLedger {
 
   private rebuild(): void {
     this.isStale = false;
-    this.shown = [];
-    this.gone = [];
+    this.requiredByOwners = [];
+    this.deadByOwners = [];
     for (const write of this.writes) if (write.outcome === 'ok') this.require(write);
   }
 
   private require({ index, okOwners, certain }: WriteRecord): void {
-    while (this.shown.length <= okOwners) {
-      this.shown.push(new Bits());
-      this.gone.push(new Bits());
+    while (this.requiredByOwners.length <= okOwners) {
+      this.requiredByOwners.push(new Bits());
+      this.deadByOwners.push(new Bits());
     }
-    this.shown[okOwners]?.add(index);
-    this.gone[okOwners]?.addAll(certain);
+    this.requiredByOwners[okOwners]?.add(index);
+    this.deadByOwners[okOwners]?.addAll(certain);
   }
 }
 
@@ -479,7 +539,7 @@ export interface Weakened {
   readonly lost: boolean;
 }
 
-/** What is forgotten of it, or not there, may have expired. */
+/** Returns whether the write has a TTL, so that its absence may be due to expiry. */
 export function mayExpire({ expiresMs }: WriteRecord): boolean {
   return Number.isFinite(expiresMs.first);
 }

@@ -7,18 +7,21 @@ import { foundTopology } from '@circlet/shared/ring/founding.ts';
 import { encodeTopology } from '@circlet/shared/ring/topology.ts';
 import { describe, expect, it } from 'vitest';
 import { keyNamed } from '../scenarios/story.ts';
-import { Copies, type Held } from './copies.ts';
+import { Copies, type StoredEntry } from './copies.ts';
 import { KeyLedger } from './key-ledger.ts';
 import { Losses } from './losses.ts';
 import { Placement } from './placement.ts';
 import { Refills } from './refills.ts';
-import { Tellings } from './tellings.ts';
+import { StateTransfers } from './state-transfers.ts';
 
 const KEY = keyNamed('k');
 const NAME = latin1(KEY);
 const WRITE = 'w'.repeat(16);
 
-/** Owners a, b and c of one key, and one write, acknowledged with two copies, that `holders` have. */
+/**
+ * Sets up owners a, b and c of one key, and one write that was acknowledged with two copies and is stored on
+ * `holders`.
+ */
 function written(...holders: readonly string[]) {
   const blamed: string[] = [];
   const clock = { ms: 0 };
@@ -36,7 +39,7 @@ function written(...holders: readonly string[]) {
     lifeOf: (pod: string) => pod,
     leadsUntilMs: () => 0,
     monoMs: () => 0,
-    tellings: new Tellings(new Map([[0, KEY]])),
+    transfers: new StateTransfers(new Map([[0, KEY]])),
     coordinators: () => [],
     gaveUpDisk: () => undefined,
   };
@@ -44,8 +47,8 @@ function written(...holders: readonly string[]) {
   const losses = new Losses(copies, options);
   const members = ['a', 'b', 'c'].map((name) => ({ name, zone: 'z', weight: 1 }));
   const disks = [1, 2, 3].map((n) => n.toString(16).padStart(32, '0'));
-  const whole = { cluster: 'sim', vnodes: 2, replicas: 3, members };
-  const founded = foundTopology(sipKey(new Uint8Array(16)), whole, disks);
+  const founding = { cluster: 'sim', vnodes: 2, replicas: 3, members };
+  const founded = foundTopology(sipKey(new Uint8Array(16)), founding, disks);
   copies.topologies.recorded('a', encodeTopology(founded));
   const by = { name: 'd', zone: 'z', weight: 1, disk: '9'.repeat(32) };
   const filling = beginChange(founded, { kind: 'replace', name: 'c', isDead: false, by });
@@ -66,24 +69,27 @@ function written(...holders: readonly string[]) {
     record,
     blamed,
     take,
-    /** The slot of c, to d. */
+    /** Moves the slot of c to d. */
     move: (phase: 'filling' | 'switching') =>
       copies.topologies.recorded('a', encodeTopology(phase === 'filling' ? filling : switchReads(filling))),
-    hint: (pod: string, owed: number) => copies.diskOf(pod).hints.set(NAME, { ...HELD, owed }),
+    hint: (pod: string, hintSlots: number) => copies.diskOf(pod).hints.set(NAME, { ...HELD, hintSlots }),
     placement: new Placement(copies, losses, options),
     refills: new Refills(copies, losses, options),
     losses,
     clock,
-    /** By no fault that anybody knows of. */
+    /** Removes a row without any fault that would explain it. */
     vanish: (pod: string) => copies.diskOf(pod).rows.delete(NAME),
-    putBack: (pod: string) => losses.ofDisk(pod, () => void copies.diskOf(pod).rows.delete(NAME), true),
-    /** Of a coordinator that knows only of the founding, when c knows that d has its slot for good, or does not. */
+    putBack: (pod: string) => losses.loseDisk(pod, () => void copies.diskOf(pod).rows.delete(NAME), true),
+    /**
+     * Acknowledges the write at a coordinator that still has the founding topology. `isKnownToC`: c knows
+     * that its slot has moved to d.
+     */
     acknowledge: (isKnownToC: boolean) => {
-      const ring = must(copies.topologies.newest, 'it is founded');
+      const ring = must(copies.topologies.newest, 'the cluster is founded');
       if (isKnownToC) copies.topologies.recorded('c', encodeTopology(finishChange(switchReads(filling))));
-      new Placement(copies, losses, options).acknowledged(KEY, record, { any: 2, owners: 0 }, 0, [ring]);
+      new Placement(copies, losses, options).checkAcknowledged(KEY, record, { any: 2, owners: 0 }, 0, [ring]);
     },
-    lose: (pod: string) => losses.ofDisk(pod, () => void copies.diskOf(pod).rows.delete(NAME), false),
+    lose: (pod: string) => losses.loseDisk(pod, () => void copies.diskOf(pod).rows.delete(NAME), false),
   };
 }
 
@@ -95,18 +101,18 @@ const SIBLING = {
   check: 0,
   body: new Uint8Array(),
 };
-const HELD: Held = {
+const HELD: StoredEntry = {
   state: { ...emptyState, siblings: [SIBLING] },
   changedIn: 0,
   digest: '',
-  owed: 0,
+  hintSlots: 0,
   covered: [],
   isSuspect: false,
   bytes: new Uint8Array(),
 };
 
-describe('a disk that is lost', () => {
-  it('takes its own copy of a write, and excuses nobody who has another', () => {
+describe('lost disks', () => {
+  it('losing a disk lowers the required copies only when too few remain', () => {
     const { record, lose } = written('a', 'b', 'c');
     lose('a');
     expect(record).toMatchObject({ copies: 2, isLost: false });
@@ -116,7 +122,7 @@ describe('a disk that is lost', () => {
     expect(record).toMatchObject({ copies: 0, isLost: true });
   });
 
-  it('takes no more than there was when another had been repaired before', () => {
+  it('a repaired copy counts again when another disk is lost', () => {
     const { record, lose, take } = written('a', 'b');
     lose('a');
     take('a');
@@ -124,20 +130,20 @@ describe('a disk that is lost', () => {
     expect(record).toMatchObject({ copies: 1, isLost: false });
   });
 
-  it('leaves one copy where one hint is left, for however many owners that is (seed 906705)', () => {
+  it('one remaining hint counts as one copy, however many slots it is for', () => {
     const { record, hint, lose, placement, blamed } = written('a');
     hint('b', 0b111);
     lose('a');
-    placement.changedOwners();
+    placement.checkOwnerChange();
     expect([record.copies, blamed]).toEqual([1, []]);
   });
 
-  it('excuses nobody who had made one copy of two, when it had none itself', () => {
+  it('losing a disk that had no copy does not excuse two copies on one disk', () => {
     const { hint, lose, placement, blamed } = written();
     hint('b', 0b111);
     lose('a');
-    placement.changedOwners();
-    expect(blamed).toEqual(['I10 w is on 1 disks now, and 2 acknowledged it']);
+    placement.checkOwnerChange();
+    expect(blamed).toEqual(['I10 w is now on 1 disks, but 2 copies were acknowledged']);
   });
 
   it.each([
@@ -147,7 +153,7 @@ describe('a disk that is lost', () => {
     { phase: 'switching', with: ['d'], lost: ['a'], copies: 2 },
     { phase: 'switching', with: ['d'], lost: ['a', 'b'], copies: 1 },
   ] as const)(
-    'leaves $copies owed when $lost go, and of a pair that is $phase $with have it (seed 928394)',
+    '$copies copies stay required when $lost are lost and $with of a $phase slot have the write',
     (each) => {
       const { record, move, lose } = written('a', 'b', ...each.with);
       move(each.phase);
@@ -156,54 +162,69 @@ describe('a disk that is lost', () => {
     },
   );
 
-  it('leaves others to blame for what they have no more when owners change, or who drops the last copy (I10)', () => {
+  it('after a disk loss, other missing copies and dropping the last copy are still violations (I10)', () => {
     const { lose, vanish, placement, blamed } = written('a', 'b', 'c');
     lose('a');
-    placement.changedOwners();
-    placement.dropped('d', KEY, HELD);
+    placement.checkOwnerChange();
+    placement.checkDropped('d', KEY, HELD);
     expect(blamed).toEqual([]);
     vanish('b');
-    placement.changedOwners();
-    expect(blamed).toEqual(['I10 w is read from 1 slots now, and 2 acknowledged it']);
+    placement.checkOwnerChange();
+    expect(blamed).toEqual(['I10 w is now on 1 slots, but 2 copies were acknowledged']);
     vanish('c');
-    placement.dropped('d', KEY, HELD);
-    expect(blamed.slice(1)).toEqual(['I10 d drops w, which no owner has']);
+    placement.checkDropped('d', KEY, HELD);
+    expect(blamed.slice(1)).toEqual(['I10 d dropped w, which no owner has']);
   });
 });
 
-describe('a disk that is put back to before a write', () => {
-  it('is one owner less that shows it, though a hint for it has the write (seed 1016119)', () => {
-    const { record, hint, putBack } = written('a', 'b');
+describe('rolled-back disks', () => {
+  it('a rolled-back disk counts as one owner fewer, even if a hint for it has the write', () => {
+    const { record, hint, putBack: rollBack } = written('a', 'b');
     hint('c', 0b111);
-    putBack('a');
+    rollBack('a');
     expect(record).toMatchObject({ okOwners: 1, copies: 2 });
   });
 
   it.each([
     { with: ['a', 'b'], owners: 1 },
     { with: ['a', 'b', 'c'], owners: 2 },
-  ])('leaves $owners that have to show it when $with had it, however often that happens', (each) => {
-    const { record, putBack } = written(...each.with);
-    putBack('a');
-    putBack('a');
+  ])('$owners owners must return a write that $with had, however often one disk is rolled back', (each) => {
+    const { record, putBack: rollBack } = written(...each.with);
+    rollBack('a');
+    rollBack('a');
     expect(record.okOwners).toBe(each.owners);
   });
 
-  it('excuses no strict read when it never had it, is no owner, or is found out', () => {
-    const { record, lose, putBack } = written('a', 'b', 'd');
-    putBack('c');
-    putBack('d');
+  it('a fault excuses no strict read if the node never had the write, is not an owner, or detects the loss', () => {
+    const { record, lose, putBack: rollBack } = written('a', 'b', 'd');
+    rollBack('c');
+    rollBack('d');
     lose('a');
     expect(record.okOwners).toBe(2);
   });
 });
 
-describe('a write that two owners are to have when it is acknowledged (seed 1006577)', () => {
-  const short = ['I6 w is acknowledged with 1 copies of 2'];
+describe('acknowledgements during a move', () => {
+  const short = ['I6 w was acknowledged with 1 of 2 copies'];
   it.each([
-    { how: 'may be with the heir of one that has dropped it', with: ['a', 'd'], isKnown: true, blames: [] },
-    { how: 'has to be with that heir', with: ['a'], isKnown: true, blames: short },
-    { how: 'has to be with one that knows of no heir', with: ['a', 'd'], isKnown: false, blames: short },
+    {
+      how: 'the new owner counts when the old owner has dropped the write',
+      with: ['a', 'd'],
+      isKnown: true,
+      blames: [],
+    },
+    {
+      how: 'the new owner must have the write that the old owner dropped',
+      with: ['a'],
+      isKnown: true,
+      blames: short,
+    },
+    {
+      how: 'the new owner does not count while the old owner is unaware of the move',
+      with: ['a', 'd'],
+      isKnown: false,
+      blames: short,
+    },
   ])('$how', (each) => {
     const { acknowledge, blamed } = written(...each.with);
     acknowledge(each.isKnown);
@@ -211,20 +232,20 @@ describe('a write that two owners are to have when it is acknowledged (seed 1006
   });
 });
 
-describe('a pod that is refilled without what others had', () => {
+describe('incomplete refills', () => {
   it.each([
     { what: 'that key', key: KEY, blames: [] },
     {
       what: 'another key',
       key: keyNamed('other'),
-      blames: ['I14 a is refilled without w, which others had'],
+      blames: ['I14 a was refilled without w, which other owners had'],
     },
-  ])('is excused only by a later loss of the same key: $what', ({ key, blames }) => {
+  ])('an incomplete refill is excused only by a later loss of the same key: $what', ({ key, blames }) => {
     const { blamed, clock, losses, refills } = written('b', 'c');
-    refills.isWiped('a');
+    refills.onWiped('a');
     clock.ms++;
-    losses.ofRow('b', key, () => undefined);
-    refills.refilled('a');
+    losses.loseRow('b', key, () => undefined);
+    refills.onRefilled('a');
     expect(blamed).toEqual(blames);
   });
 });

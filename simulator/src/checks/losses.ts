@@ -8,82 +8,94 @@ import type { KeyLedger, WriteRecord } from './key-ledger.ts';
 import { slotsOf } from './topologies.ts';
 import type { WatchOptions } from './watch-options.ts';
 
-/** What faults took from disks: acknowledged writes are owed so many copies less, and no more than that. */
+/**
+ * Accounts for the data that injected faults destroy. It lowers the copies required of each acknowledged
+ * write by what was lost, and by no more.
+ */
 export class Losses {
   private readonly copies: Copies;
   private readonly options: WatchOptions;
-  /** Pods whose disks are being damaged: what is gone from them is not their fault. */
-  private readonly damaged = new Set<string>();
-  /** When each node's whole disk last lost something, and when rows did, by pod and key: what was acknowledged may be gone. */
-  private readonly forgetfulMs = new Map<string, number>();
-  private readonly forgottenMs = new Map<string, number>();
-  /** What was in rows when they were lost, by pod and key. */
+  /** Pods whose disks a fault is changing right now. Data missing from them is not a violation. */
+  private readonly faulting = new Set<string>();
+  /** When each pod last lost data across its disk, and when it lost single rows (by pod and key). */
+  private readonly diskLossMs = new Map<string, number>();
+  private readonly rowLossMs = new Map<string, number>();
+  /** The contents of lost rows, by pod and key. */
   private readonly lostRows = new Map<string, KeyState>();
-  /** When something of each key was last lost, wherever it was. */
-  private readonly lastOfKeyMs = new Map<string, number>();
+  /** When any pod last lost data of each key. */
+  private readonly keyLossMs = new Map<string, number>();
 
   constructor(copies: Copies, options: WatchOptions) {
     this.copies = copies;
     this.options = options;
   }
 
-  /** Some disk has lost something: what a session has seen may be gone. */
-  get haveBeen(): boolean {
-    return this.forgetfulMs.size + this.forgottenMs.size > 0;
+  /** Whether any disk has lost data, so that a write which a session has seen may be gone. */
+  get hasAny(): boolean {
+    return this.diskLossMs.size + this.rowLossMs.size > 0;
   }
 
-  /** Something of the key was lost since: whoever acknowledged a write of it may not have it any more. */
-  isSince(key: Uint8Array, sinceMs: number): boolean {
-    return this.lastMsOf(key) >= sinceMs;
+  /**
+   * Returns whether data of the key was lost since `sinceMs`, so that a node that acknowledged a write may no
+   * longer have it.
+   */
+  hasLossSince(key: Uint8Array, sinceMs: number): boolean {
+    return this.lastLossMs(key) >= sinceMs;
   }
 
-  lastMsOf(key: Uint8Array): number {
-    return this.lastOfKeyMs.get(latin1(key)) ?? Number.NEGATIVE_INFINITY;
+  lastLossMs(key: Uint8Array): number {
+    return this.keyLossMs.get(latin1(key)) ?? Number.NEGATIVE_INFINITY;
   }
 
-  isUnderWay(pod: string): boolean {
-    return this.damaged.has(pod);
+  isFaulting(pod: string): boolean {
+    return this.faulting.has(pod);
   }
 
-  /** Whether the pod's whole disk ever lost something. */
-  isForgetful(pod: string): boolean {
-    return this.forgetfulMs.has(pod);
+  /** Returns whether a fault ever affected the pod's whole disk. */
+  hasDiskLoss(pod: string): boolean {
+    return this.diskLossMs.has(pod);
   }
 
-  /** Something of it since what may arrive only now was sent. */
-  isRecent(owner: string, key: Uint8Array): boolean {
-    const lossesMs = [this.forgetfulMs.get(owner), this.forgottenMs.get(`${owner}/${latin1(key)}`)];
+  /**
+   * Returns whether the owner lost data of the key so recently that its earlier messages may still be in
+   * flight.
+   */
+  hasRecentLoss(owner: string, key: Uint8Array): boolean {
+    const lossesMs = [this.diskLossMs.get(owner), this.rowLossMs.get(`${owner}/${latin1(key)}`)];
     return lossesMs.some((ms) => ms !== undefined && ms > this.options.nowMs() - LATE_MS);
   }
 
-  /** Whether the pod has all of this, or had what it lacks when it lost its row of the key: it may have said so before. */
-  had(pod: string, key: Uint8Array, state: KeyState): boolean {
+  /**
+   * Returns whether the pod's lost row and current row together cover `state`. If so, the pod may have
+   * acknowledged it before the loss.
+   */
+  hadState(pod: string, key: Uint8Array, state: KeyState): boolean {
     const lost = this.lostRows.get(`${pod}/${latin1(key)}`);
     if (lost === undefined) return false;
     const row = this.copies.rowOf(pod, key);
     return isCovered(state, row === undefined ? lost : merge(lost, row.state, NO_NODE).state);
   }
 
-  /** Whatever `damage` does to the pod's disk, it may. */
-  ofDisk(pod: string, damage: () => void, isVoterStill: boolean): void {
-    this.forgetfulMs.set(pod, this.options.nowMs());
-    this.lose(pod, this.options.keys(), damage, isVoterStill);
+  /** Runs `damage`, which may destroy anything on the pod's disk, and accounts for the loss. */
+  loseDisk(pod: string, damage: () => void, staysAuthoritative: boolean): void {
+    this.diskLossMs.set(pod, this.options.nowMs());
+    this.lose(pod, this.options.keys(), damage, staysAuthoritative);
   }
 
-  ofRow(pod: string, key: Uint8Array, damage: () => void): void {
-    this.forgottenMs.set(`${pod}/${latin1(key)}`, this.options.nowMs());
+  loseRow(pod: string, key: Uint8Array, damage: () => void): void {
+    this.rowLossMs.set(`${pod}/${latin1(key)}`, this.options.nowMs());
     this.lose(pod, [key], damage, false);
   }
 
-  ofHint(pod: string, key: Uint8Array, damage: () => void): void {
+  loseHint(pod: string, key: Uint8Array, damage: () => void): void {
     this.lose(pod, [key], damage, false);
   }
 
   /**
-   * What a disk had lost is missed only now: the hint is gone that its owner had taken before, or a row of the backup that came
-   * in the disk's place.
+   * Accounts for a loss that takes effect late: a hint is deleted because its target acknowledged it before
+   * losing its disk, or a row restored from a backup is removed.
    */
-  ofGone(key: Uint8Array, copy: KeyState): void {
+  loseCopy(key: Uint8Array, copy: KeyState): void {
     const ledger = this.options.ledgerOf(key);
     if (ledger === undefined) return;
     const spread = this.copies.spreadOf(key);
@@ -97,77 +109,92 @@ export class Losses {
     }
   }
 
-  /** Whoever takes the place of a dead member begins with an empty disk, and the other's is as good as lost (rule 13). */
-  ofReplaced(last: Ring, next: Ring, before: readonly Spread[]): void {
+  /**
+   * Treats the disk of a dead member as lost when it is replaced, because the replacement starts empty (rule
+   * 13).
+   */
+  loseReplaced(last: Ring, next: Ring, before: readonly Spread[]): void {
     for (const { name, state } of last.topology.members) {
       if (state === 'leaving' || state === 'joining' || next.member(name) !== undefined) continue;
       const nowMs = this.options.nowMs();
-      this.forgetfulMs.set(name, nowMs);
+      this.diskLossMs.set(name, nowMs);
       this.options.keys().forEach((key, i) => {
-        this.lastOfKeyMs.set(latin1(key), nowMs);
+        this.keyLossMs.set(latin1(key), nowMs);
         const ledger = this.options.ledgerOf(key);
         if (ledger !== undefined) this.weaken(ledger, must(before[i], 'each key'), key, name, false);
       });
     }
   }
 
-  private lose(pod: string, keys: readonly Uint8Array[], damage: () => void, isVoterStill: boolean): void {
+  private lose(
+    pod: string,
+    keys: readonly Uint8Array[],
+    damage: () => void,
+    staysAuthoritative: boolean,
+  ): void {
     const before = keys.map((key) => this.copies.spreadOf(key));
     for (const key of keys) {
       const row = this.copies.rowOf(pod, key);
       if (row === undefined) continue;
-      const place = `${pod}/${latin1(key)}`;
-      const lost = this.lostRows.get(place);
-      this.lostRows.set(place, lost === undefined ? row.state : merge(lost, row.state, NO_NODE).state);
+      const id = `${pod}/${latin1(key)}`;
+      const lost = this.lostRows.get(id);
+      this.lostRows.set(id, lost === undefined ? row.state : merge(lost, row.state, NO_NODE).state);
     }
-    this.damaged.add(pod);
+    this.faulting.add(pod);
     const nowMs = this.options.nowMs();
     damage();
-    this.damaged.delete(pod);
+    this.faulting.delete(pod);
     keys.forEach((key, i) => {
-      this.lastOfKeyMs.set(latin1(key), nowMs);
+      this.keyLossMs.set(latin1(key), nowMs);
       const ledger = this.options.ledgerOf(key);
-      if (ledger !== undefined) this.weaken(ledger, must(before[i], 'each key'), key, pod, isVoterStill);
+      if (ledger !== undefined)
+        this.weaken(ledger, must(before[i], 'each key'), key, pod, staysAuthoritative);
     });
   }
 
-  /** Counts the copies of a write. A slot that moves, and whose second node `isAsked`, is one only if that node has it too. */
-  private paired(
+  /**
+   * Returns a function that counts a write's copies. If a moving slot's transition replica `isAsked`, the
+   * slot counts only when that node has the write too.
+   */
+  private copyCounter(
     ledger: KeyLedger,
     key: Uint8Array,
     spread: Spread,
     isAsked: (second: string) => boolean,
   ): (record: WriteRecord) => number {
     const { newest } = this.copies.topologies;
-    const seconds = (newest === undefined ? [] : slotsOf(newest, key)).map(({ second }) => {
-      if (second === undefined || !isAsked(second)) return undefined;
-      const row = this.copies.rowOf(second, key);
-      return row === undefined ? new Bits() : closureOf(ledger, row.state);
-    });
+    const transitionWrites = (newest === undefined ? [] : slotsOf(newest, key)).map(
+      ({ transitionReplica }) => {
+        if (transitionReplica === undefined || !isAsked(transitionReplica)) return undefined;
+        const row = this.copies.rowOf(transitionReplica, key);
+        return row === undefined ? new Bits() : closureOf(ledger, row.state);
+      },
+    );
     return (record) => {
-      const slots = spread.slots.filter((_, i) => seconds[i]?.has(record.index) !== false);
+      const slots = spread.slots.filter((_, i) => transitionWrites[i]?.has(record.index) !== false);
       return copiesOf({ ...spread, slots }, record);
     };
   }
 
   /**
-   * The writes that the pod votes against though it had them, and those that each owner shows. A disk that went back to what it was
-   * votes as if nothing had been, and by its row alone, whatever hints wait for it. One that knows of its damage does not vote.
+   * Returns the writes that the pod had but now omits from read quorums, and the writes that each owner
+   * returns. A rolled-back disk is unaware of its loss and replies from its row alone, whatever hints wait
+   * for it. A node that knows of its loss does not count towards quorums.
    */
-  private votes(
+  private readResults(
     ledger: KeyLedger,
     key: Uint8Array,
     pod: string,
-    isVoterStill: boolean,
-  ): { forgotten: Bits; shownBy: Bits[] } {
+    staysAuthoritative: boolean,
+  ): { omitted: Bits; returnedBy: Bits[] } {
     const owners = this.copies.ownersOf(key);
-    const shown = (owner: string) => closureOf(ledger, this.copies.rowOf(owner, key)?.state ?? emptyState);
+    const returned = (owner: string) => closureOf(ledger, this.copies.rowOf(owner, key)?.state ?? emptyState);
     const lost = this.lostRows.get(`${pod}/${latin1(key)}`) ?? emptyState;
-    const isVoter = isVoterStill && owners.includes(pod);
+    const isAuthoritative = staysAuthoritative && owners.includes(pod);
     return {
-      forgotten: isVoter ? closureOf(ledger, lost).removeAll(shown(pod)) : new Bits(),
-      // While slots move, who has it now is not who will be read.
-      shownBy: this.copies.topologies.newest?.isMoving ? [] : owners.map(shown),
+      omitted: isAuthoritative ? closureOf(ledger, lost).removeAll(returned(pod)) : new Bits(),
+      // During a move, the current owners are not the ones that will be read.
+      returnedBy: this.copies.topologies.newest?.isMoving ? [] : owners.map(returned),
     };
   }
 
@@ -176,46 +203,46 @@ export class Losses {
     before: Spread,
     key: Uint8Array,
     pod: string,
-    isVoterStill: boolean,
+    staysAuthoritative: boolean,
   ): void {
     const after = this.copies.spreadOf(key);
-    // Others may go by what a new owner said before its disk lost something, and read it as it is.
-    const left = this.paired(ledger, key, after, (second) => this.isRecent(second, key));
+    // Other nodes may rely on what a new owner reported before it lost data, and read from it as it is.
+    const remainingCopies = this.copyCounter(ledger, key, after, (second) => this.hasRecentLoss(second, key));
     const isFilling = this.copies.topologies.newest?.topology.moveSchema?.phase === 'filling';
-    const whole = this.paired(ledger, key, after, () => isFilling);
-    const { forgotten, shownBy } = this.votes(ledger, key, pod, isVoterStill);
+    const completeCopies = this.copyCounter(ledger, key, after, () => isFilling);
+    const { omitted, returnedBy } = this.readResults(ledger, key, pod, staysAuthoritative);
     for (const record of ledger.writes) {
       const had = copiesOf(before, record);
-      const has = left(record);
+      const has = remainingCopies(record);
       const slots = countOf(before.slots, record);
       if (record.outcome === 'ok' && slots < record.copies) {
         this.options.blame(
           'I1',
-          `${record.name} has ${slots} copies, and ${record.copies} were acknowledged`,
+          `${record.name} has ${slots} copies, but ${record.copies} were acknowledged`,
         );
       }
-      const isForgotten = forgotten.has(record.index);
-      if (has === had && !isForgotten) continue;
+      const isOmitted = omitted.has(record.index);
+      if (has === had && !isOmitted) continue;
       record.lostSince.copies += had - has;
-      record.lostSince.owners += isForgotten ? 1 : 0;
+      record.lostSince.owners += isOmitted ? 1 : 0;
       if (record.outcome !== 'ok') {
-        // A read may have shown it, though its writer was never told.
+        // A read may have returned the write although it was never acknowledged.
         record.isLost ||= had > 0 && copiesOf(after, record) === 0;
         continue;
       }
-      // Copies that nobody waited for, or that were repaired, take the place of the lost one, up to as many as were promised.
-      // The old half of a pair that fills does so only as the last copy: it acknowledges nothing (I10), and the new half may have been
-      // filled before the write came.
-      const owed = Math.max(record.copies - (had - has), whole(record), 1);
-      const copies = Math.min(record.promised, has, owed);
+      // Extra or repaired copies replace the lost one, up to the number promised. The old owner of a filling
+      // slot does so only as the last copy: its acknowledgement alone does not count (invariant 10), and the
+      // transition replica may have been filled before the write arrived.
+      const required = Math.max(record.copies - (had - has), completeCopies(record), 1);
+      const copies = Math.min(record.promised, has, required);
       const owners = Math.min(
         record.okOwners,
-        Math.max(record.okOwners - (isForgotten ? 1 : 0), countOf(shownBy, record)),
+        Math.max(record.okOwners - (isOmitted ? 1 : 0), countOf(returnedBy, record)),
       );
       ledger.weaken(record, { copies, owners, lost: copies === 0 });
     }
   }
 }
 
-/** An acknowledgement may wait so long in links that are clogged and processes that hang. */
+/** The longest time that an acknowledgement can spend in clogged links and frozen processes. */
 const LATE_MS = 300_000;

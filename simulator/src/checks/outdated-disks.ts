@@ -1,49 +1,53 @@
 import type { Copies } from './copies.ts';
 
 /**
- * Rule 8: disks that were put back from before a reap round. Each has what all others were free to forget, so its pod has to find out
- * and give it up: the next process begins with an empty one, and is refilled. No other disk is given up.
+ * Tracks old disks that were reattached after a reap round (rule 8). Such a disk holds writes whose
+ * tombstones other nodes may have reaped, so its node must detect that and abandon it. The next boot starts
+ * empty and is refilled. No other disk may be abandoned.
  */
 export class OutdatedDisks {
   private readonly copies: Copies;
-  /** By pod: the disk, and the epoch to which it went back. */
-  private readonly putBackTo = new Map<string, { readonly disk: string; readonly epoch: number }>();
+  /** The reattached disk of each pod, and the epoch to which it went back. */
+  private readonly reattached = new Map<string, { readonly disk: string; readonly epoch: number }>();
 
   constructor(copies: Copies) {
     this.copies = copies;
   }
 
-  /** Whether it has what others may have forgotten by now. Of a round that has only begun, nobody has. */
-  has(pod: string): boolean {
+  /**
+   * Returns whether the pod's disk predates a completed reap round. A round that has only begun has pruned
+   * nothing.
+   */
+  isOutdated(pod: string): boolean {
     const { lastReapEpoch = 0 } = this.copies.topologies.newest ?? {};
-    return lastReapEpoch > (this.putBackTo.get(pod)?.epoch ?? Number.POSITIVE_INFINITY);
+    return lastReapEpoch > (this.reattached.get(pod)?.epoch ?? Number.POSITIVE_INFINITY);
   }
 
-  /** A fault changed what is on the disk. */
-  changed(pod: string, disk: string): void {
-    this.putBackTo.delete(pod);
+  /** Records that a fault changed the disk's contents. */
+  onDiskChanged(pod: string, disk: string): void {
+    this.reattached.delete(pod);
     const { newest } = this.copies.topologies;
     const ring = this.copies.topologies.of(pod);
-    // Whoever was no member then had nothing of the cluster.
+    // A node that was not a member then had none of the cluster's data.
     if (newest === undefined || ring?.member(pod)?.disk !== disk) return;
     const { epoch } = ring.topology;
-    if (epoch < newest.fence) this.putBackTo.set(pod, { disk, epoch });
+    if (epoch < newest.fence) this.reattached.set(pod, { disk, epoch });
   }
 
-  /** There is a newer topology: of a round that had only begun, it shows whether anything came. */
-  moved(): void {
+  /** Forgets the disks that, according to the newest topology, predate no completed round. */
+  onNewTopology(): void {
     const lastReapEpoch = this.copies.topologies.newest?.lastReapEpoch ?? 0;
-    for (const [pod, { epoch }] of this.putBackTo) if (lastReapEpoch <= epoch) this.putBackTo.delete(pod);
+    for (const [pod, { epoch }] of this.reattached) if (lastReapEpoch <= epoch) this.reattached.delete(pod);
   }
 
-  /** Or will have, if the round comes to something. */
-  mayHave(pod: string): boolean {
-    return this.putBackTo.has(pod);
+  /** Returns whether the pod's disk is outdated, or will be if the current round completes. */
+  mayBeOutdated(pod: string): boolean {
+    return this.reattached.has(pod);
   }
 
-  /** The pod's next process finds this disk; whether the one before was given up, and rightly. */
-  isGivenUp(pod: string, disk: string): boolean {
-    const before = this.putBackTo.get(pod);
+  /** Returns whether a pod that boots with `disk` has rightly abandoned an outdated one. */
+  hasAbandoned(pod: string, disk: string): boolean {
+    const before = this.reattached.get(pod);
     return before !== undefined && before.disk !== disk;
   }
 }

@@ -1,13 +1,16 @@
 import { latin1 } from '@circlet/shared/codec/bytes.ts';
 import type { Ring } from '@circlet/shared/ring/topology.ts';
 import type { Bits } from './bits.ts';
-import { closureOf, type Copies, countOf, type Held } from './copies.ts';
+import { closureOf, type Copies, countOf, type StoredEntry } from './copies.ts';
 import type { WriteRecord } from './key-ledger.ts';
 import type { Losses } from './losses.ts';
-import { keeps, type SlotNodes, slotsOf } from './topologies.ts';
+import { isReplicaOf, type SlotNodes, slotsOf } from './topologies.ts';
 import type { WatchOptions } from './watch-options.ts';
 
-/** An acknowledged write is on as many slots as was promised when that is said (I6), and wherever the slots go (I10). */
+/**
+ * Checks that a write is on the promised number of slots when it is acknowledged (invariant 6), and stays so
+ * when slots move (invariant 10).
+ */
 export class Placement {
   private readonly copies: Copies;
   private readonly losses: Losses;
@@ -20,18 +23,20 @@ export class Placement {
   }
 
   /**
-   * A write that was begun at `askedMs` is acknowledged: W distinct disks have it, each for a slot of its own, and PW owners. A slot
-   * that moves has it when both its nodes do (rule 10). `rings`: the coordinator's when it was asked and when it answered. The value
-   * may have been read behind the write, and a move may have begun between the two.
+   * Checks an acknowledged write that was sent at `sentMs`: W distinct disks have it, each for a different
+   * slot, and PW of them are owners. A moving slot counts when both of its nodes have the write (rule 10).
+   *
+   * `rings` are the coordinator's rings at the request and at the response. They can differ because a move
+   * may begin between the write and the read that returns its value.
    */
-  acknowledged(
+  checkAcknowledged(
     key: Uint8Array,
     record: WriteRecord,
     need: { readonly any: number; readonly owners: number },
-    askedMs: number,
+    sentMs: number,
     rings: readonly Ring[],
   ): void {
-    if (this.losses.isSince(key, askedMs)) return;
+    if (this.losses.hasLossSince(key, sentMs)) return;
     const ledger = this.options.ledgerOf(key);
     if (ledger === undefined) return;
     const has = (node: string) => {
@@ -43,70 +48,83 @@ export class Placement {
       [...this.copies.disks].flatMap(([pod, { hints }]) => {
         if (ring.member(pod) === undefined) return [];
         const hint = hints.get(name);
-        const isHeld = hint !== undefined && (hint.owed & (1 << slot)) !== 0;
+        const isHeld = hint !== undefined && (hint.hintSlots & (1 << slot)) !== 0;
         return isHeld && closureOf(ledger, hint.state).has(record.index) ? [pod] : [];
       });
     const counts = [...rings, ...this.afterMove(key, rings)].map((ring) => {
       const slots = slotsOf(ring, key)
-        .map((of, slot) => ({ ...of, slot }))
+        .map((each, slot) => ({ ...each, slot }))
         .filter(({ owner }) => owner !== undefined);
-      const byOwners = slots.filter((of) => nodesOf(of).every(has));
-      const others = slots.filter((of) => !byOwners.includes(of)).map(({ slot }) => holdersFor(ring, slot));
+      const byOwners = slots.filter((each) => nodesOf(each).every(has));
+      const others = slots
+        .filter((each) => !byOwners.includes(each))
+        .map(({ slot }) => holdersFor(ring, slot));
       return { owners: byOwners.length, any: byOwners.length + distinct(others, byOwners.flatMap(nodesOf)) };
     });
     const { blame } = this.options;
-    const any = Math.max(...counts.map((of) => of.any));
-    const owners = Math.max(...counts.map((of) => of.owners));
-    if (any < need.any) blame('I6', `${record.name} is acknowledged with ${any} copies of ${need.any}`);
+    const any = Math.max(...counts.map((each) => each.any));
+    const owners = Math.max(...counts.map((each) => each.owners));
+    if (any < need.any) blame('I6', `${record.name} was acknowledged with ${any} of ${need.any} copies`);
     if (owners < need.owners)
-      blame('I6', `${record.name} is acknowledged by ${owners} owners of ${need.owners}`);
+      blame('I6', `${record.name} was acknowledged by ${owners} of ${need.owners} owners`);
   }
 
-  /** A node that has answered may have dropped its row since, in a topology that the coordinator has not heard of: that one counts then. */
+  /**
+   * Returns the later rings, unknown to the coordinator, under which a node has dropped its row since it
+   * replied. The write may be counted under those.
+   */
   private afterMove(key: Uint8Array, rings: readonly Ring[]): readonly Ring[] {
     return rings.flatMap((ring) =>
       slotsOf(ring, key)
         .flatMap(nodesOf)
         .flatMap((node) => {
-          const its = this.copies.topologies.of(node);
-          const isLater = its !== undefined && its.topology.epoch > ring.topology.epoch;
-          return isLater && !keeps(its, key, node) && this.copies.rowOf(node, key) === undefined ? [its] : [];
+          const nodeRing = this.copies.topologies.of(node);
+          const isLater = nodeRing !== undefined && nodeRing.topology.epoch > ring.topology.epoch;
+          return isLater && !isReplicaOf(nodeRing, key, node) && this.copies.rowOf(node, key) === undefined
+            ? [nodeRing]
+            : [];
         }),
     );
   }
 
-  /** Rule 10: with those who are read from now on, what was acknowledged is on as many slots and disks as before. */
-  changedOwners(): void {
+  /**
+   * Checks that after a change of owners every acknowledged write is on as many slots and disks as before
+   * (rule 10).
+   */
+  checkOwnerChange(): void {
     for (const key of this.options.keys()) {
       const writes = this.options.ledgerOf(key)?.writes.filter(({ outcome }) => outcome === 'ok') ?? [];
       const { slots, disks } = this.copies.spreadOf(key);
-      const few = (of: readonly Bits[]) => writes.find((record) => countOf(of, record) < record.copies);
-      const [unread, huddled] = [few(slots), few(disks)];
+      const firstShortOn = (each: readonly Bits[]) =>
+        writes.find((record) => countOf(each, record) < record.copies);
+      const [shortOfSlots, shortOfDisks] = [firstShortOn(slots), firstShortOn(disks)];
       const blame = ({ name, copies }: WriteRecord, where: string) =>
-        this.options.blame('I10', `${name} is ${where} now, and ${copies} acknowledged it`);
-      if (unread !== undefined) blame(unread, `read from ${countOf(slots, unread)} slots`);
-      else if (huddled !== undefined) blame(huddled, `on ${countOf(disks, huddled)} disks`);
+        this.options.blame('I10', `${name} is now ${where}, but ${copies} copies were acknowledged`);
+      if (shortOfSlots !== undefined) blame(shortOfSlots, `on ${countOf(slots, shortOfSlots)} slots`);
+      else if (shortOfDisks !== undefined) blame(shortOfDisks, `on ${countOf(disks, shortOfDisks)} disks`);
     }
   }
 
-  /** Who keeps a row no more lets it go when all that was acknowledged in it is with those who do. */
-  dropped(pod: string, key: Uint8Array, before: Held | undefined): void {
+  /** Checks that a former owner drops a row only when the current owners have its acknowledged writes. */
+  checkDropped(pod: string, key: Uint8Array, before: StoredEntry | undefined): void {
     const ledger = this.options.ledgerOf(key);
     if (ledger === undefined || before === undefined) return;
     const slots = this.copies.slots(key);
     for (const index of closureOf(ledger, before.state).members()) {
       const write = ledger.writes[index];
       if (write?.outcome === 'ok' && !slots.some((slot) => slot.has(index)))
-        this.options.blame('I10', `${pod} drops ${write.name}, which no owner has`);
+        this.options.blame('I10', `${pod} dropped ${write.name}, which no owner has`);
     }
   }
 }
 
-function nodesOf({ owner, second }: SlotNodes): readonly string[] {
-  return [owner, second].filter((node) => node !== undefined);
+function nodesOf({ owner, transitionReplica }: SlotNodes): readonly string[] {
+  return [owner, transitionReplica].filter((node) => node !== undefined);
 }
 
-/** For how many slots there is a holder who counts for no other: whoever stands in for two owners is one copy. */
+/**
+ * Counts the slots that can each be given a different holder. One fallback for two owners is a single copy.
+ */
 function distinct(holders: readonly (readonly string[])[], taken: readonly string[]): number {
   const [first, ...others] = holders;
   if (first === undefined) return 0;

@@ -3,14 +3,14 @@ import { closureOf, type Copies, copiesOf } from './copies.ts';
 import type { Losses } from './losses.ts';
 import type { WatchOptions } from './watch-options.ts';
 
-/** Rule 13: who was refilled has all that the others had when its disk was lost. */
+/** Checks that a refilled node has everything that the other owners had when its disk was lost (rule 13). */
 export class Refills {
-  /** When the last pod was refilled. */
+  /** When the last refill completed. */
   lastMs = Number.NEGATIVE_INFINITY;
   private readonly copies: Copies;
   private readonly losses: Losses;
   private readonly options: WatchOptions;
-  /** Pods on empty disks, since when, and what the other owners of each key had then. */
+  /** For each pod with an empty disk: when it was wiped, and what the other owners of each key had then. */
   private readonly wiped = new Map<
     string,
     { readonly atMs: number; readonly others: readonly { readonly key: Uint8Array; readonly held: Bits }[] }
@@ -22,12 +22,15 @@ export class Refills {
     this.options = options;
   }
 
-  isAwaited(pod: string): boolean {
+  isRefilling(pod: string): boolean {
     return this.wiped.has(pod);
   }
 
-  /** The pod's disk is empty from now on: whatever the others have is to come back to it before it vouches again. */
-  isWiped(pod: string): void {
+  /**
+   * Records that the pod's disk is empty. It must get back what the other owners have now before it is
+   * authoritative again.
+   */
+  onWiped(pod: string): void {
     const others = this.options.keys().flatMap((key) => {
       const owners = this.copies.ownersOf(key);
       const ledger = this.options.ledgerOf(key);
@@ -42,8 +45,8 @@ export class Refills {
     this.wiped.set(pod, { atMs: this.options.nowMs(), others });
   }
 
-  /** What was acknowledged has its copies again. */
-  refilled(pod: string): void {
+  /** Checks a completed refill, and again requires the promised copies of acknowledged writes. */
+  onRefilled(pod: string): void {
     const wiped = this.wiped.get(pod);
     if (wiped === undefined) return;
     this.wiped.delete(pod);
@@ -52,14 +55,16 @@ export class Refills {
       const ledger = this.options.ledgerOf(key);
       if (ledger === undefined || !this.copies.ownersOf(key).includes(pod)) continue;
       const row = this.copies.rowOf(pod, key);
-      // A round may have ended just before the disk was lost, and the others have dropped their rows since.
-      const missing = held
-        .copy()
-        .removeAll(row === undefined ? ledger.forgotten : closureOf(ledger, row.state));
+      // A reap round may have ended just before the disk was lost, and the other owners may have dropped
+      // their rows since.
+      const missing = held.copy().removeAll(row === undefined ? ledger.reaped : closureOf(ledger, row.state));
       const first = [...missing.members()][0];
-      // What another disk has lost since, nobody could tell it.
-      if (first !== undefined && this.losses.lastMsOf(key) <= wiped.atMs)
-        this.options.blame('I14', `${pod} is refilled without ${ledger.nameOf(first)}, which others had`);
+      // A write that another disk has lost in the meantime could not be refilled.
+      if (first !== undefined && this.losses.lastLossMs(key) <= wiped.atMs)
+        this.options.blame(
+          'I14',
+          `${pod} was refilled without ${ledger.nameOf(first)}, which other owners had`,
+        );
       const spread = this.copies.spreadOf(key);
       for (const record of ledger.writes) {
         if (record.outcome !== 'ok') continue;
@@ -68,7 +73,7 @@ export class Refills {
     }
   }
 
-  vouchedEarly(pod: string): void {
-    this.options.blame('I10', `${pod} vouches for what it has before it has all`);
+  onEarlyReply(pod: string): void {
+    this.options.blame('I10', `${pod} sent an authoritative reply while its data was incomplete`);
   }
 }

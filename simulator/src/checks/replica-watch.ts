@@ -6,11 +6,11 @@ import { originOf } from '@circlet/storage/core/backup/pieces.ts';
 import { locate } from '@circlet/storage/core/hints/hint-ledger.ts';
 import type { Locator, Store, Table } from '@circlet/storage/core/store/store.ts';
 import type { WorldWatch } from '../world/world-options.ts';
-import { Births } from './births.ts';
-import { Copies, type Held, heldIn, isCovered, type Shelf } from './copies.ts';
-import { DamagedRows } from './damaged-rows.ts';
+import { Provenance } from './provenance.ts';
+import { Copies, type StoredEntry, decodeEntry, isCovered, type TableMirror } from './copies.ts';
+import { CorruptRows } from './corrupt-rows.ts';
 import { Epochs } from './epochs.ts';
-import { Fillings } from './fillings.ts';
+import { NewOwners } from './new-owners.ts';
 import { Hints } from './hints.ts';
 import { Histories } from './histories.ts';
 import { Losses } from './losses.ts';
@@ -18,30 +18,31 @@ import { OutdatedDisks } from './outdated-disks.ts';
 import { Placement } from './placement.ts';
 import { ReapRounds } from './reap-rounds.ts';
 import { Refills } from './refills.ts';
-import { keeps, type Topologies } from './topologies.ts';
+import { isReplicaOf, type Topologies } from './topologies.ts';
 import type { WatchOptions } from './watch-options.ts';
 
 /**
- * The white box: every entry of every disk as it became durable, and what may never happen to one. It hears what disks do, keeps
- * their copies, and asks each check what it concerns. What a killed process had committed is there when the next one starts.
+ * The white-box checker. It observes every durable change on every disk, mirrors the entries in `copies`, and
+ * passes each event to the checks that it concerns. It also checks that whatever a killed process had
+ * committed is there at the next boot.
  */
 export class ReplicaWatch implements WorldWatch {
   readonly copies: Copies;
   readonly topologies: Topologies;
   readonly losses: Losses;
-  readonly damagedRows: DamagedRows;
+  readonly corruptRows: CorruptRows;
   readonly refills: Refills;
   readonly hints: Hints;
   readonly outdated: OutdatedDisks;
   readonly placement: Placement;
-  /** When a topology was last adopted. */
-  lastMovedMs = Number.NEGATIVE_INFINITY;
+  /** When a pod last recorded a topology. */
+  lastTopologyMs = Number.NEGATIVE_INFINITY;
   private readonly options: WatchOptions;
-  /** By pod: the epoch of the backup that its disk was restored from. */
+  /** The epoch of the backup from which each pod's disk was restored. */
   private readonly backupEpochs = new Map<string, number | undefined>();
-  private readonly births: Births;
+  private readonly provenance: Provenance;
   private readonly epochs: Epochs;
-  private readonly fillings: Fillings;
+  private readonly newOwners: NewOwners;
   private readonly histories: Histories;
   private readonly reapRounds: ReapRounds;
 
@@ -50,156 +51,166 @@ export class ReplicaWatch implements WorldWatch {
     this.copies = new Copies(options);
     this.topologies = this.copies.topologies;
     this.losses = new Losses(this.copies, options);
-    this.damagedRows = new DamagedRows(this.copies, options);
+    this.corruptRows = new CorruptRows(this.copies, options);
     this.refills = new Refills(this.copies, this.losses, options);
     this.outdated = new OutdatedDisks(this.copies);
     this.hints = new Hints(this.copies, this.losses, options);
     this.placement = new Placement(this.copies, this.losses, options);
     this.histories = new Histories(
       this.copies,
-      (pod) => this.outdated.mayHave(pod) || this.refills.isAwaited(pod),
+      (pod) => this.outdated.mayBeOutdated(pod) || this.refills.isRefilling(pod),
       options,
     );
-    this.reapRounds = new ReapRounds(this.copies, this.damagedRows, this.losses, options);
-    this.births = new Births(options);
+    this.reapRounds = new ReapRounds(this.copies, this.corruptRows, this.losses, options);
+    this.provenance = new Provenance(options);
     this.epochs = new Epochs(options);
-    this.fillings = new Fillings({ ...options, blame: (what) => options.blame('I10', what) });
+    this.newOwners = new NewOwners({ ...options, blame: (what) => options.blame('I10', what) });
   }
 
-  /** Somebody is told what the others have: of a damaged row, or of what it is to own. */
+  /** Whether some node is fetching state from others, to repair a corrupt row or to fill a new slot. */
   get isAnyoneFilling(): boolean {
-    return this.damagedRows.areThere || this.topologies.isAnyoneFilling;
+    return this.corruptRows.hasSuspects || this.topologies.isAnyoneFilling;
   }
 
   // ---- entries ----
 
   changed(pod: string, table: Table, at: Locator, value: Uint8Array | undefined): void {
-    const shelf = this.copies.diskOf(pod)[table];
+    const mirror = this.copies.diskOf(pod)[table];
     const name = latin1(at.key);
-    const before = shelf.get(name);
+    const before = mirror.get(name);
     if (value === undefined) {
-      shelf.delete(name);
-      if (table === 'rows') this.vacated(pod, at, before);
-      else if (!this.damagedRows.replaced(pod, table, at.prefix)) this.hints.gone(pod, at.key, before);
+      mirror.delete(name);
+      if (table === 'rows') this.onRowDeleted(pod, at, before);
+      else if (!this.corruptRows.onReplaced(pod, table, at.prefix)) this.hints.onDeleted(pod, at.key, before);
       return;
     }
-    const held = heldIn(value);
-    shelf.set(name, held);
-    if (this.damagedRows.replaced(pod, table, at.prefix) && !held.isSuspect)
-      this.options.blame('I14', `${pod} takes what replaced a damaged entry for whole`);
+    const held = decodeEntry(value);
+    mirror.set(name, held);
+    if (this.corruptRows.onReplaced(pod, table, at.prefix) && !held.isSuspect)
+      this.options.blame('I14', `${pod} did not mark the replacement of a corrupt entry as suspect`);
     if (table === 'rows' && !held.isSuspect) {
-      if (before?.isSuspect === true) this.damagedRows.checkWaited(pod, name);
-      this.damagedRows.isSure(pod, name);
+      if (before?.isSuspect === true) this.corruptRows.checkWaited(pod, name);
+      this.corruptRows.clearSuspect(pod, name);
     }
-    this.births.learn(at.key, before?.state, held.state, pod);
-    if (table === 'rows') this.damagedRows.changed(pod, at.key, before?.state, held.state);
+    this.provenance.check(at.key, before?.state, held.state, pod);
+    if (table === 'rows') this.corruptRows.onRowChanged(pod, at.key, before?.state, held.state);
     const ring = this.topologies.of(pod);
-    const isKeeper = ring !== undefined && keeps(ring, at.key, pod);
-    // A hint that was held for a slot before it came to this node is still there for a moment.
-    if (isKeeper ? table === 'hints' && before === undefined : table === 'rows')
-      this.options.blame('I3', `${pod} keeps in ${table} what belongs elsewhere`);
+    const isWriteReplica = ring !== undefined && isReplicaOf(ring, at.key, pod);
+    // A hint that the node held before it became a replica of the key may remain for a moment.
+    if (isWriteReplica ? table === 'hints' && before === undefined : table === 'rows')
+      this.options.blame('I3', `${pod} stores an entry in ${table} that belongs elsewhere`);
     if (before !== undefined) {
       this.histories.checkGrowth(pod, at, before, held.state);
-      if (before.isSuspect && !held.isSuspect) this.damagedRows.checkHealed(pod, at.key, held.state);
+      if (before.isSuspect && !held.isSuspect) this.corruptRows.checkRepaired(pod, at.key, held.state);
     }
-    if (table === 'hints') this.hints.changed(pod, at.key, before, held);
+    if (table === 'hints') this.hints.onChanged(pod, at.key, before, held);
   }
 
-  /** Only what stood for a damaged row may go, when it was healed and there is nothing that it could hold (law 6). */
-  private vacated(pod: string, at: Locator, before: Held | undefined): void {
+  /**
+   * Checks the deletion of a row. It is legal if the node no longer replicates the key, the row was reaped or
+   * came from an outdated backup, or it stood for a corrupt row and the repair found no data (design
+   * principle 6).
+   */
+  private onRowDeleted(pod: string, at: Locator, before: StoredEntry | undefined): void {
     const key = this.options.keyAt(at.prefix) ?? at.key;
     const name = latin1(key);
     const ring = this.topologies.of(pod);
-    const isDropped = ring !== undefined && !keeps(ring, key, pod);
-    const isGivenUp = before === undefined && this.damagedRows.replaced(pod, 'rows', at.prefix);
-    // A backup from before a reap round: all that it has of the vnode, the others have, and its pod vouches for nothing yet.
+    const isDropped = ring !== undefined && !isReplicaOf(ring, key, pod);
+    const wasCorrupt = before === undefined && this.corruptRows.onReplaced(pod, 'rows', at.prefix);
+    // A backup from before a reap round: the other owners have all of its data, and its node is not
+    // authoritative yet.
     const isRestored = ring?.member(pod)?.disk.startsWith(RESTORED_DISK) === true;
-    const isOlder = (this.backupEpochs.get(pod) ?? Number.POSITIVE_INFINITY) < this.histories.cutAt(pod, at);
-    const isOutdated = isRestored && this.refills.isAwaited(pod) && isOlder;
-    if (isGivenUp && !isDropped) {
-      if (!isOutdated) this.damagedRows.checkWaited(pod, name);
-      this.damagedRows.isSure(pod, name);
+    const isOlder =
+      (this.backupEpochs.get(pod) ?? Number.POSITIVE_INFINITY) < this.histories.reapEpochAt(pod, at);
+    const isOutdated = isRestored && this.refills.isRefilling(pod) && isOlder;
+    if (wasCorrupt && !isDropped) {
+      if (!isOutdated) this.corruptRows.checkWaited(pod, name);
+      this.corruptRows.clearSuspect(pod, name);
       return;
     }
     if (isDropped) {
-      this.damagedRows.replaced(pod, 'rows', locate(key).prefix);
-      this.damagedRows.isSure(pod, name);
-      this.placement.dropped(pod, key, before);
+      this.corruptRows.onReplaced(pod, 'rows', locate(key).prefix);
+      this.corruptRows.clearSuspect(pod, name);
+      this.placement.checkDropped(pod, key, before);
       return;
     }
     if (before !== undefined && this.histories.isReaped(pod, key, at, before)) return;
     if (isOutdated) {
-      this.damagedRows.isSure(pod, name);
-      if (before !== undefined) this.losses.ofGone(key, before.state);
+      this.corruptRows.clearSuspect(pod, name);
+      if (before !== undefined) this.losses.loseCopy(key, before.state);
       return;
     }
     if (before?.isSuspect !== true || !isEmptyState(before.state)) {
       this.options.blame('I8', `${pod} removed a row`);
       return;
     }
-    this.damagedRows.checkWaited(pod, name);
-    this.damagedRows.checkHealed(pod, key, before.state);
-    this.damagedRows.isSure(pod, name);
+    this.corruptRows.checkWaited(pod, name);
+    this.corruptRows.checkRepaired(pod, key, before.state);
+    this.corruptRows.clearSuspect(pod, name);
   }
 
   // ---- disks ----
 
   /**
-   * A log that ended at a flipped bit can go on where it did: when what is written again is the same to the byte, the
-   * frames behind it fit once more, and the next recovery brings back what they hold. More than was known is no loss.
+   * Compares a reopened store with the mirror. Extra data is legal on a disk that has lost some: if the
+   * frames written after a WAL truncation are identical to the old ones, the frames behind them become valid
+   * again, and the next recovery restores them.
    */
   opened(pod: string, store: Store, isTorn: boolean): void {
-    if (!this.losses.isUnderWay(pod) && this.outdated.isGivenUp(pod, store.disk)) {
-      this.lossy(pod, () => this.opened(pod, store, false), false);
-      this.refills.isWiped(pod);
-      this.options.gaveUpDisk(pod);
+    if (!this.losses.isFaulting(pod) && this.outdated.hasAbandoned(pod, store.disk)) {
+      this.withDataLoss(pod, () => this.opened(pod, store, false), false);
+      this.refills.onWiped(pod);
+      this.options.onDiskAbandoned(pod);
       return;
     }
     this.backupEpochs.set(pod, originOf(store)?.epoch);
     this.topologies.opened(pod, store.readMeta('topology'));
-    const shelves = this.copies.disks.get(pod);
-    const mayDiffer = this.losses.isUnderWay(pod) || shelves === undefined;
+    const tables = this.copies.disks.get(pod);
+    const mayDiffer = this.losses.isFaulting(pod) || tables === undefined;
     if (mayDiffer) {
       this.epochs.forget(pod);
-      this.outdated.changed(pod, store.disk);
+      this.outdated.onDiskChanged(pod, store.disk);
     }
     for (const table of TABLES) {
-      const found = new Map<string, Found>();
+      const found = new Map<string, FoundEntry>();
       for (const entry of store.scan(table, undefined, ENTRIES_MAX)) {
         if (entry.kind === 'found') found.set(latin1(entry.at.key), entry);
-        else this.damagedRows.found(pod, table, entry.at.prefix);
+        else this.corruptRows.onFoundCorrupt(pod, table, entry.at.prefix);
       }
-      if (mayDiffer) this.copies.diskOf(pod)[table] = this.shelfOf(pod, table, found);
-      else this.compare(pod, table, shelves[table], found, isTorn);
+      if (mayDiffer) this.copies.diskOf(pod)[table] = this.mirrorOf(pod, table, found);
+      else this.compare(pod, table, tables[table], found, isTorn);
     }
   }
 
-  private shelfOf(pod: string, table: Table, found: ReadonlyMap<string, Found>): Shelf {
-    const shelf: Shelf = new Map();
+  private mirrorOf(pod: string, table: Table, found: ReadonlyMap<string, FoundEntry>): TableMirror {
+    const mirror: TableMirror = new Map();
     for (const [name, { value }] of found) {
-      const held = heldIn(value);
-      shelf.set(name, held);
-      if (table === 'rows' && held.isSuspect) this.damagedRows.doubt(pod, name);
+      const held = decodeEntry(value);
+      mirror.set(name, held);
+      if (table === 'rows' && held.isSuspect) this.corruptRows.markSuspect(pod, name);
     }
-    return shelf;
+    return mirror;
   }
 
-  /** I1: it has what it had. */
+  /** Checks that a reopened table has what was committed (invariant 1). */
   private compare(
     pod: string,
     table: Table,
-    old: Shelf,
-    found: ReadonlyMap<string, Found>,
+    old: TableMirror,
+    found: ReadonlyMap<string, FoundEntry>,
     isTorn: boolean,
   ): void {
     for (const [name, { at, value }] of found) {
-      const was = old.get(name);
-      const is = heldIn(value);
-      if (was?.digest === is.digest && was.owed === is.owed) continue;
+      const committed = old.get(name);
+      const reopened = decodeEntry(value);
+      if (committed?.digest === reopened.digest && committed.hintSlots === reopened.hintSlots) continue;
       if (isTorn) this.changed(pod, table, at, value.slice());
-      else if (this.losses.isForgetful(pod) && (was === undefined || isCovered(was.state, is.state)))
-        old.set(name, is);
-      else this.options.blame('I1', `${pod} finds another entry in ${table} than was committed`);
+      else if (
+        this.losses.hasDiskLoss(pod) &&
+        (committed === undefined || isCovered(committed.state, reopened.state))
+      )
+        old.set(name, reopened);
+      else this.options.blame('I1', `${pod} has an entry in ${table} that differs from the committed one`);
     }
     for (const name of old.keys()) {
       if (found.has(name)) continue;
@@ -208,25 +219,28 @@ export class ReplicaWatch implements WorldWatch {
     }
   }
 
-  /** Whatever `damage` does to the pod's disk, it may; acknowledged writes are owed so many copies less. */
-  lossy(pod: string, damage: () => void, isVoterStill: boolean): void {
-    this.damagedRows.forget(pod);
-    this.losses.ofDisk(pod, damage, isVoterStill);
+  /**
+   * Runs `damage`, which may destroy anything on the pod's disk, and lowers the required copies of the
+   * affected writes.
+   */
+  withDataLoss(pod: string, damage: () => void, staysAuthoritative: boolean): void {
+    this.corruptRows.forget(pod);
+    this.losses.loseDisk(pod, damage, staysAuthoritative);
   }
 
-  /** An entry that a running pod holds can no longer be read. */
-  rotted(pod: string, table: Table, at: Locator): void {
+  /** Records that an entry of a running pod became corrupt. */
+  onCorrupted(pod: string, table: Table, at: Locator): void {
     const lose = () => this.copies.diskOf(pod)[table].delete(latin1(at.key));
-    this.damagedRows.rotted(pod, table, at);
-    if (table === 'rows') this.losses.ofRow(pod, at.key, lose);
-    else this.losses.ofHint(pod, at.key, lose);
+    this.corruptRows.onCorrupted(pod, table, at);
+    if (table === 'rows') this.losses.loseRow(pod, at.key, lose);
+    else this.losses.loseHint(pod, at.key, lose);
   }
 
   // ---- topologies ----
 
   logged(pod: string, { event, fields }: LogEvent): void {
-    if (event === 'topology_adopted') this.epochs.adopted(pod, Number(fields?.['epoch']));
-    if (event === 'refilled') this.refills.refilled(pod);
+    if (event === 'topology_adopted') this.epochs.onAdopted(pod, Number(fields?.['epoch']));
+    if (event === 'refilled') this.refills.onRefilled(pod);
   }
 
   recorded(pod: string, name: string, value: Uint8Array): void {
@@ -234,28 +248,28 @@ export class ReplicaWatch implements WorldWatch {
     const last = this.topologies.newest;
     const copies = this.options.keys().map((key) => this.copies.spreadOf(key));
     const { topology } = this.topologies.recorded(pod, value);
-    this.lastMovedMs = this.options.nowMs();
+    this.lastTopologyMs = this.options.nowMs();
     const { newest } = this.topologies;
     if (last !== undefined && newest?.topology.epoch === last.topology.epoch + 1) {
-      this.losses.ofReplaced(last, newest, copies);
+      this.losses.loseReplaced(last, newest, copies);
       this.awaitRefills(last, newest);
-      this.fillings.follows(last, newest);
-      this.reapRounds.follows(last, newest);
+      this.newOwners.onNextTopology(last, newest);
+      this.reapRounds.onNextTopology(last, newest);
     }
     if (newest !== last) {
-      this.outdated.moved();
-      this.placement.changedOwners();
+      this.outdated.onNewTopology();
+      this.placement.checkOwnerChange();
     }
-    this.epochs.recorded(pod, value, topology);
+    this.epochs.onRecorded(pod, value, topology);
   }
 
   private awaitRefills(last: Ring, next: Ring): void {
     for (const { name, state } of next.topology.members)
-      if (state === 'refilling' && last.member(name) === undefined) this.refills.isWiped(name);
+      if (state === 'refilling' && last.member(name) === undefined) this.refills.onWiped(name);
   }
 }
 
-interface Found {
+interface FoundEntry {
   readonly at: Locator;
   readonly value: Uint8Array;
 }

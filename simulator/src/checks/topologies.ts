@@ -3,29 +3,32 @@ import { sipKey } from '@circlet/shared/hash/siphash.ts';
 import { positionOf, vnodeOf } from '@circlet/shared/ring/position.ts';
 import { decodeTopology, type Member, Ring } from '@circlet/shared/ring/topology.ts';
 
-/** Of a key's slot: who is read, and who takes its writes too while it moves. */
+/**
+ * The nodes of one slot: the owner, which serves reads, and the transition replica, which also takes writes
+ * during a move.
+ */
 export interface SlotNodes {
   readonly owner: string | undefined;
-  readonly second: string | undefined;
+  readonly transitionReplica: string | undefined;
 }
 
-/** The topology that each disk has recorded, and the newest of them all: what was chosen. */
+/** Tracks the topology that each disk has recorded. The newest one is the last that was chosen. */
 export class Topologies {
   newest: Ring | undefined;
-  /** The epoch with which the last reap round began that has come to an end. */
+  /** The starting epoch of the last completed reap round. */
   lastReapEpoch = 0;
   private readonly rings = new Map<string, Ring>();
-  private readonly ofPods = new Map<string, Ring>();
+  private readonly byPod = new Map<string, Ring>();
 
-  /** What a pod finds on its disk; undefined when there is none. */
+  /** Records the topology that a pod finds on its disk, or that it finds none. */
   opened(pod: string, document: Uint8Array | undefined): void {
-    if (document === undefined) this.ofPods.delete(pod);
-    else this.ofPods.set(pod, this.ringOf(document));
+    if (document === undefined) this.byPod.delete(pod);
+    else this.byPod.set(pod, this.ringOf(document));
   }
 
   recorded(pod: string, document: Uint8Array): Ring {
     const ring = this.ringOf(document);
-    this.ofPods.set(pod, ring);
+    this.byPod.set(pod, ring);
     this.lastReapEpoch = Math.max(this.lastReapEpoch, ring.lastReapEpoch);
     const { newest } = this;
     if (newest === undefined || isAfter(ring, newest)) this.newest = ring;
@@ -33,18 +36,18 @@ export class Topologies {
   }
 
   of(pod: string): Ring | undefined {
-    return this.ofPods.get(pod);
+    return this.byPod.get(pod);
   }
 
-  /** Whether vnodes move, or somebody has not heard yet that they do no more. */
+  /** Whether a move is in progress, or some member does not have the newest topology yet. */
   get isMoving(): boolean {
     const { newest } = this;
     if (newest === undefined) return false;
     if (newest.isMoving) return true;
-    return newest.topology.members.some(({ name }) => this.ofPods.get(name)?.digest !== newest.digest);
+    return newest.topology.members.some(({ name }) => this.byPod.get(name)?.digest !== newest.digest);
   }
 
-  /** Somebody is to be read who is not yet. */
+  /** Whether a move or a refill is in progress. */
   get isAnyoneFilling(): boolean {
     const { newest } = this;
     return newest?.isMoving === true || newest?.topology.members.some(isRefilling) === true;
@@ -70,17 +73,20 @@ export function ownersIn(ring: Ring, key: Uint8Array): readonly string[] {
 export function slotsOf(ring: Ring, key: Uint8Array): readonly SlotNodes[] {
   const vnode = vnodeOf(positionOf(key), ring.vnodes);
   const owners = ring.owners(vnode);
-  const seconds = ring.transitionReplicas(vnode);
+  const transitionReplicas = ring.transitionReplicas(vnode);
   const slots: SlotNodes[] = [];
-  for (let slot = 0; slot < ring.slots; slot++) slots.push({ owner: owners[slot], second: seconds[slot] });
+  for (let slot = 0; slot < ring.slots; slot++)
+    slots.push({ owner: owners[slot], transitionReplica: transitionReplicas[slot] });
   return slots;
 }
 
-export function keeps(ring: Ring, key: Uint8Array, pod: string): boolean {
+export function isReplicaOf(ring: Ring, key: Uint8Array, pod: string): boolean {
   return ring.slotOf(vnodeOf(positionOf(key), ring.vnodes), pod) >= 0;
 }
 
-/** Later, or of another cluster that was founded since. */
+/**
+ * Returns whether the first ring has a higher epoch, or belongs to a newly founded generation of the cluster.
+ */
 function isAfter({ topology: a }: Ring, { topology: b }: Ring): boolean {
   return a.epoch > b.epoch || a.generation !== b.generation;
 }

@@ -1,4 +1,6 @@
-/** What was broken: an invariant of invariants.md, or what any system owes its users beside them. */
+/**
+ * The property that a run violated: `I1` to `I14` are the numbered invariants of docs/internals/protocol.md.
+ */
 export type Invariant =
   | 'I1'
   | 'I2'
@@ -14,18 +16,18 @@ export type Invariant =
   | 'I12'
   | 'I13'
   | 'I14'
-  /** A promise of a bucket's properties: `lww`, a TTL, or that a change is in force in time. */
+  /** A guarantee of the bucket properties: `lww`, a TTL, or that a change takes effect in time. */
   | 'bucket'
-  /** A client that was never answered, a cluster that did not come back. */
+  /** A request got no response or failed without cause, or the cluster did not recover. */
   | 'liveness'
-  /** A machine met its own bug, or raised an alarm without a cause. */
+  /** A state machine hit an internal error, or raised an alarm without cause. */
   | 'sound'
-  /** The run showed nothing: too few operations succeeded, or nothing went wrong. */
+  /** The run proved nothing: too few operations succeeded, or no fault took effect. */
   | 'vacuous';
 
 export interface Violation {
   readonly invariant: Invariant;
   readonly atMs: number;
-  /** One line for a person. */
+  /** A one-line description. */
   readonly what: string;
 }

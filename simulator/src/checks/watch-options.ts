@@ -1,23 +1,26 @@
 import type { FullKey } from '@circlet/shared/ring/key.ts';
 import type { Blame, KeyLedger } from './key-ledger.ts';
-import type { Tellings } from './tellings.ts';
+import type { StateTransfers } from './state-transfers.ts';
 
-/** What the white box (`replica-watch.ts`) is told of a run from elsewhere than the disks. */
+/** What the white-box checks (`replica-watch.ts`) need to know about a run, besides the disks. */
 export interface WatchOptions {
   readonly ledgerOf: (key: Uint8Array) => KeyLedger | undefined;
   readonly keys: () => readonly FullKey[];
-  /** Of an entry that cannot be read, only its place in the ring is known. */
+  /** Returns the key at a ring position, which is all that is known of a corrupt entry. */
   readonly keyAt: (prefix: number) => Uint8Array | undefined;
   readonly blame: Blame;
   readonly nowMs: () => number;
-  /** Names the process that the pod has now. */
-  readonly lifeOf: (pod: string) => string;
-  /** Until when, by its own clock, the pod was asked to lead the write. */
+  /** Returns an id for the pod's current boot. */
+  readonly bootOf: (pod: string) => string;
+  /** Returns the latest deadline, on the pod's own clock, of the requests to lead this write. */
   readonly leadsUntilMs: (pod: string, writeId: string) => number | undefined;
-  /** What the pod's own clock shows. */
+  /** Reads the pod's monotonic clock. */
   readonly monoMs: (pod: string) => number;
-  readonly tellings: Tellings;
+  readonly transfers: StateTransfers;
   readonly coordinators: () => readonly string[];
-  /** The pod's disk was from before a reap round: its process has ended, and the next one finds an empty disk. */
-  readonly gaveUpDisk: (pod: string) => void;
+  /**
+   * Reports that a pod abandoned a disk from before a reap round. Its process has exited, and the next boot
+   * finds an empty disk.
+   */
+  readonly onDiskAbandoned: (pod: string) => void;
 }

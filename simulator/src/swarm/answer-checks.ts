@@ -86,15 +86,15 @@ export class AnswerChecks {
     { sentMs, coordinator, request, response, ring }: ClientCall,
   ): void {
     const { sloppy } = step.quorum;
-    const { watch, tellings } = this.options;
+    const { watch, transfers } = this.options;
     const reading = response?.kind === 'read' ? response.read : undefined;
     const isThere = reading !== undefined && liveSiblings(asOf(reading.state, reading.atMs)).length > 0;
     const { r, pr } = request.quorum;
     const givesWay = isThere && sloppy && step.quorum.r === undefined;
     if (givesWay && pr === 0) return;
     const hasVouched = (owner: string) =>
-      tellings.hasVouched(owner, coordinator, key.key, sentMs) &&
-      !watch.damagedRows.isDoubtfulSince(owner, key.key, sentMs);
+      transfers.hasSentAuthoritative(owner, coordinator, key.key, sentMs) &&
+      !watch.corruptRows.isSuspectSince(owner, key.key, sentMs);
     // Those of the coordinator's topology: it may not have heard of the newest.
     const vouching = ownersIn(must(ring, 'it knows the cluster'), key.key).filter(hasVouched).length;
     if (vouching < pr)
@@ -103,7 +103,7 @@ export class AnswerChecks {
         `${key.name}: ${step.verb} ${step.id} with pr=${pr} was answered by ${vouching}`,
       );
     if (givesWay) return;
-    const holders = isThere && sloppy ? tellings.holdersFor(coordinator, key.key, sentMs) : 0;
+    const holders = isThere && sloppy ? transfers.holdersFor(coordinator, key.key, sentMs) : 0;
     if (vouching + holders < r)
       this.options.blame(
         'I6',
@@ -146,12 +146,12 @@ export class AnswerChecks {
     const isDelete = step.verb === 'blindDelete' || step.verb === 'delete';
     if (
       sent !== undefined ||
-      record.isOpen ||
+      record.awaitsContext ||
       step.quorum.sloppy ||
       (step.condition === undefined && !isDelete)
     )
       return;
-    const spared = claims.shown.required?.firstBeyond(record.supersedes.copy().add(record.index));
+    const spared = claims.shown.required?.firstNotIn(record.supersedes.copy().add(record.index));
     if (spared !== undefined)
       blame('I6', `${name}: ${record.name} does not replace ${ledger.nameOf(spared)}, which it had to find`);
   }

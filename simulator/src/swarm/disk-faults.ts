@@ -44,7 +44,7 @@ export class DiskFaults {
       if (step.fault === 'restore')
         before(step.ageMs, () => {
           const epoch = this.watch.topologies.of(step.pod)?.topology.epoch ?? 0;
-          this.older.set(step, { disk: world.backup(step.pod), epoch });
+          this.older.set(step, { disk: world.cloneDisk(step.pod), epoch });
         });
       if (step.fault === 'wipe' && step.backupAgeMs !== undefined)
         before(step.backupAgeMs, () => {
@@ -92,7 +92,7 @@ export class DiskFaults {
         state !== 'refilling' &&
         this.world.store(name).disk === disk &&
         !this.world.store(name).mayHaveLostCommits &&
-        !this.watch.outdated.mayHave(name),
+        !this.watch.outdated.mayBeOutdated(name),
     );
   }
 
@@ -114,13 +114,13 @@ export class DiskFaults {
           isDone = (fault === 'flipRow' ? disk.flipRowBit?.(random) : disk.flipWalBit?.(random)) === true;
         });
     };
-    watch.lossy(pod, change, fault === 'restore');
+    watch.withDataLoss(pod, change, fault === 'restore');
     if (fault === 'flipLog' && isDone) this.mayHaveCutLog(pod);
     if (step.fault === 'wipe') {
       const deaf = world.tap({ to: pod, kind: 'refillResponse' }, 'drop');
       world.time.after(step.refillMs, () => deaf.stop());
       this.isWiped(pod);
-      watch.refills.isWiped(pod);
+      watch.refills.onWiped(pod);
     }
     if (fault === 'flipRow' && isDone) this.hasDamage = true;
     return isDone;
@@ -144,7 +144,7 @@ export class DiskFaults {
     const where = (message: Message, { header }: Frame) => {
       // What a process said before it died can still be on its way.
       if (!isEarly(message) || header.boot !== this.world.bootOf(pod)) return false;
-      this.watch.refills.vouchedEarly(pod);
+      this.watch.refills.onEarlyReply(pod);
       return true;
     };
     this.world.tap({ from: pod, kind: 'readReply', where }, 'watch');
@@ -162,7 +162,7 @@ export class DiskFaults {
       ? step.pod
       : holders[Number(step.pod.slice(1)) % Math.max(1, holders.length)];
     if (pod === undefined || !world.corrupt(pod, step.of, at)) return false;
-    watch.rotted(pod, step.of, at);
+    watch.onCorrupted(pod, step.of, at);
     if (step.of === 'rows') this.hasDamage = true;
     else this.hasHintDamage = true;
     return true;
@@ -175,7 +175,7 @@ export class DiskFaults {
     for (const owner of isEverywhere ? owners : owners.slice(0, 1)) {
       if (!this.world.corrupt(owner, 'rows', at)) continue;
       this.tell(`a row of ${owner} goes bad, and nobody reads it`);
-      this.watch.rotted(owner, 'rows', at);
+      this.watch.onCorrupted(owner, 'rows', at);
       this.hasDamage = true;
     }
   }

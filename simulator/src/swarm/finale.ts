@@ -206,7 +206,7 @@ export class Finale {
   /** Whoever lost its disk has been named on the new one, refilled, and is as good as the others. */
   private refills(): void {
     const { story, faults, watch, blame } = this.options;
-    const outdated = () => this.members.find((pod) => watch.outdated.has(pod));
+    const outdated = () => this.members.find((pod) => watch.outdated.isOutdated(pod));
     if (!this.poll(() => outdated() === undefined, SERVING_MS_MAX))
       blame('I8', `${outdated()} goes on with a disk from before a reap round`);
     const waiting = () =>
@@ -303,7 +303,7 @@ export class Finale {
   /** Owners whose row may be counted. */
   private readable(key: PlanKey['key']): readonly string[] {
     const { watch, story } = this.options;
-    const isInDoubt = (owner: string) => watch.damagedRows.isDoubtfulSince(owner, key, story.world.nowMs);
+    const isInDoubt = (owner: string) => watch.corruptRows.isSuspectSince(owner, key, story.world.nowMs);
     return this.healthy(key).filter((owner) => !isInDoubt(owner));
   }
 
@@ -318,7 +318,7 @@ export class Finale {
     }
     const whole = watch.copies.merged(key);
     const siblings = whole?.siblings ?? [];
-    ledger.conclusion(idsOf(siblings), whole?.history);
+    ledger.checkFinalState(idsOf(siblings), whole?.history);
     this.keepsElements(
       ledger,
       siblings.flatMap((s) => (s.deleted ? [] : [valueOf(s, SET_BYTES_MAX)])),

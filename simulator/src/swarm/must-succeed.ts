@@ -30,9 +30,9 @@ export function mustSucceed(of: {
     return false;
   if (!faults.disks.areWhole || watch.refills.lastMs >= call.sentMs - SETTLED_MS) return false;
   // While vnodes move, two nodes of a slot have to be there.
-  if (watch.topologies.isMoving || watch.lastMovedMs >= call.sentMs - SETTLED_MS) return false;
+  if (watch.topologies.isMoving || watch.lastTopologyMs >= call.sentMs - SETTLED_MS) return false;
   if (!faults.isCalmSince(call.sentMs)) return false;
-  if (watch.damagedRows.isInDoubtSince(key.key, call.sentMs)) return false;
+  if (watch.corruptRows.wasAnySuspectSince(key.key, call.sentMs)) return false;
   const isUp = (pod: string) =>
     story.world.isRunning(pod) && !faults.isDisturbedSince(pod, call.sentMs - SETTLED_MS);
   if (!isUp(call.coordinator)) return false;
@@ -58,7 +58,7 @@ export function mustSucceed(of: {
 function isQuiet({ story, faults, watch, call }: Parameters<typeof mustSucceed>[0]): boolean {
   const sinceMs = call.sentMs - DRAINED_MS;
   return (
-    !watch.losses.haveBeen &&
+    !watch.losses.hasAny &&
     faults.isCalmSince(sinceMs) &&
     !story.world.storage.some((pod) => faults.isDisturbedSince(pod, sinceMs))
   );

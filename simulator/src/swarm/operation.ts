@@ -1,7 +1,7 @@
 import type { FullKey } from '@circlet/shared/ring/key.ts';
 import type { HeldContext, KeyLedger } from '../checks/key-ledger.ts';
 import type { ReplicaWatch } from '../checks/replica-watch.ts';
-import type { Tellings } from '../checks/tellings.ts';
+import type { StateTransfers } from '../checks/state-transfers.ts';
 import type { Invariant } from '../checks/violation.ts';
 import type { Story } from '../scenarios/story.ts';
 import type { Faults } from './faults.ts';
@@ -39,7 +39,7 @@ export interface ClientsOptions {
   readonly story: Story;
   readonly keys: readonly PlanKey[];
   readonly watch: ReplicaWatch;
-  readonly tellings: Tellings;
+  readonly transfers: StateTransfers;
   readonly faults: Faults;
   readonly blame: (invariant: Invariant, what: string) => void;
   readonly tell: (line: string) => void;

@@ -6,7 +6,7 @@ import { locate } from '@circlet/storage/core/hints/hint-ledger.ts';
 import { BusWatch } from '../checks/bus-watch.ts';
 import { KeyLedger } from '../checks/key-ledger.ts';
 import { ReplicaWatch } from '../checks/replica-watch.ts';
-import { TELLING, Tellings } from '../checks/tellings.ts';
+import { TRANSFER_KINDS, StateTransfers } from '../checks/state-transfers.ts';
 import type { Invariant, Violation } from '../checks/violation.ts';
 import { SqliteDisk } from '../world/disks/sqlite-disk.ts';
 import type { Disk } from '../world/disk.ts';
@@ -97,7 +97,7 @@ class Run {
     const places = new Map<number, FullKey>();
     const ledgers = new Map<string, KeyLedger>();
     const bus = new BusWatch((invariant, what) => this.blame(invariant, what));
-    const tellings = new Tellings(places);
+    const transfers = new StateTransfers(places);
     const watch = new ReplicaWatch({
       ledgerOf: (key) => ledgers.get(latin1(key)),
       keys: () => [...places.values()],
@@ -106,10 +106,10 @@ class Run {
       nowMs: this.nowMs,
       leadsUntilMs: (pod, writeId) => bus.leadsUntilMs(pod, writeId),
       monoMs: (pod) => story?.world.monoMs(pod) ?? 0,
-      lifeOf: (pod) => `${pod}/${story?.world.deathsOf(pod)}`,
-      tellings,
+      bootOf: (pod) => `${pod}/${story?.world.deathsOf(pod)}`,
+      transfers,
       coordinators: () => story?.world.coordinators ?? [],
-      gaveUpDisk: (pod) => this.faults?.gaveUpDisk(pod),
+      onDiskAbandoned: (pod) => this.faults?.gaveUpDisk(pod),
     });
     const { shape } = plan;
     try {
@@ -141,7 +141,7 @@ class Run {
     told({ to: world.coordinators, kind: ['leadReply', 'mergeReply', 'readReply'] }, (message, frame) =>
       bus.toCoordinator(message, frame),
     );
-    this.listen(world, watch, tellings);
+    this.listen(world, watch, transfers);
     this.keys = Array.from({ length: shape.keys }, (_, i) => {
       const name = `key-${i}`;
       const key = keyNamed(name);
@@ -168,7 +168,7 @@ class Run {
       story,
       keys: this.keys,
       watch,
-      tellings,
+      transfers,
       faults,
       blame: (invariant, what) => this.blame(invariant, what),
       tell,
@@ -177,11 +177,11 @@ class Run {
   }
 
   /** To what storage pods tell, and say of themselves; what they say to each other is decoded when it matters. */
-  private listen(world: World, watch: ReplicaWatch, tellings: Tellings): void {
+  private listen(world: World, watch: ReplicaWatch, transfers: StateTransfers): void {
     const lagMs = SAID_MS + frozenMs(this.plan);
     const saysReady = (message: Message, { from, header }: Frame) => {
       if (message.kind === 'moved' && message.isDone)
-        watch.hints.saidReady(from, header.epoch, world.nowMs - lagMs);
+        watch.hints.checkReadyReport(from, header.epoch, world.nowMs - lagMs);
       return false;
     };
     const isIdle = () => watch.topologies.newest?.isMoving !== true;
@@ -190,8 +190,8 @@ class Run {
     const nodes = new Set(world.storage);
     world.bus.onDelivery = (frame) => {
       const isBetweenNodes = nodes.has(frame.from) && nodes.has(frame.to);
-      if ((!isBetweenNodes || watch.isAnyoneFilling) && frame.carries(TELLING))
-        tellings.delivered(frame, world.nowMs);
+      if ((!isBetweenNodes || watch.isAnyoneFilling) && frame.carries(TRANSFER_KINDS))
+        transfers.onDelivery(frame, world.nowMs);
       onDelivery(frame);
     };
   }
@@ -234,7 +234,7 @@ class Run {
       world.time.at(startMs + this.plan.busyMs, () => this.tell('all faults are over'));
       world.run(Math.max(this.plan.busyMs, this.plan.steps.at(-1)?.atMs ?? 0) + 1);
       // What the finale damages comes when all that counts has succeeded or not.
-      this.isAllDamaged = this.keys.every(({ key }) => watch.damagedRows.wasEverInDoubt(key));
+      this.isAllDamaged = this.keys.every(({ key }) => watch.corruptRows.wasEverSuspect(key));
       const finale = new Finale({
         story,
         watch,

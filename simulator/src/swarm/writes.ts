@@ -218,7 +218,7 @@ export class Writes {
     key.ledger.conclude(record, 'ok', atMs, owners, any);
     const now = must(call.ring, 'it knows the cluster');
     const rings = write.ring === undefined || write.ring === now ? [now] : [write.ring, now];
-    watch.placement.acknowledged(key.key, record, { any, owners }, call.sentMs, rings);
+    watch.placement.checkAcknowledged(key.key, record, { any, owners }, call.sentMs, rings);
   }
 }
 

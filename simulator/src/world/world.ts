@@ -78,7 +78,7 @@ export class World {
         members: founders.map((name, i) => ({ name, zone: zoneOf(i, options.zones ?? 1), weight: 1 })),
       },
       options,
-      onLog: (pod, notice) => this.notice(pod, notice),
+      onLog: (pod, notice) => this.onLog(pod, notice),
       onResponse: (call, response) => this.onResponse(call, response),
     };
     for (const name of this.storage) this.addStorage(name, name);
@@ -246,13 +246,13 @@ export class World {
   }
 
   /** Replaces the pod's disk with a new one, restored from a backup. */
-  restore(id: string, backup: readonly Uint8Array[]): void {
+  restore(id: string, cloneDisk: readonly Uint8Array[]): void {
     const disk = this.newDisk(restoredId(this.newDiskId()));
-    this.replaceDisk(id, restoreOnto(disk, backup, this.clusterKey));
+    this.replaceDisk(id, restoreOnto(disk, cloneDisk, this.clusterKey));
   }
 
   /** Returns a copy of the pod's disk with the same disk id. */
-  backup(id: string): Disk {
+  cloneDisk(id: string): Disk {
     const { disk, store } = this.storagePod(id);
     return disk.snapshot?.() ?? copyOf(store, this.newDisk);
   }
@@ -432,7 +432,7 @@ export class World {
   }
 
   /** Counts a log event. Throws if the event reports a bug in the pod, which fails the test. */
-  private notice(pod: string, notice: LogEvent): void {
+  private onLog(pod: string, notice: LogEvent): void {
     this.logCounts.set(notice.event, this.logCount(notice.event) + 1);
     this.options.watch?.logged(pod, notice);
     if (notice.event === 'drained') this.time.after(0, () => this.stop(pod));

@@ -35,7 +35,7 @@ describe('no dot is ever issued twice (law 3, rule 4)', () => {
     const put = (value: string) => story.written(story.put('p', value));
     const values = ['1', '2', '3', '4', '5', '6', '7', '8'];
     values.slice(0, 4).forEach(put);
-    const yesterday = world.backup(A);
+    const yesterday = world.cloneDisk(A);
     values.slice(4, 6).forEach(put);
     story.settle();
     world.crash(A);

@@ -35,7 +35,7 @@ describe('W copies are on W different replicas', () => {
     const { world, A, B, C, D, E } = story;
     story.written(story.put('p', 'X'));
     story.settle();
-    world.addStorage('twin', B, world.backup(B));
+    world.addStorage('twin', B, world.cloneDisk(B));
     world.start('twin');
     world.run(3_000);
     for (const node of [C, D, E]) world.crash(node);
@@ -53,7 +53,7 @@ describe('W copies are on W different replicas', () => {
     const { world, A } = story;
     story.written(story.put('p', 'before'));
     story.settle();
-    world.addStorage('twin', A, world.backup(A));
+    world.addStorage('twin', A, world.cloneDisk(A));
     world.start('twin');
     world.run(3_000);
     const acked = ['before'];

@@ -28,7 +28,7 @@ describe('a write that only its lead has when a reap round begins', () => {
       world.run(62_000 - world.nowMs);
       const others = world.storage.filter((name) => name !== lead);
       const copies = others.map((to) => world.tap({ from: 'p', to, kind: 'merge' }, 'drop'));
-      const older = world.backup(lead);
+      const older = world.cloneDisk(lead);
       const put = story.put('p', 'X', { timeoutMs: 60_000 });
       expect(world.until(() => story.holds(lead).includes('X'), 1_000)).toBeDefined();
       world.run(100);

@@ -43,7 +43,7 @@ describe('reap rounds (rule 8)', () => {
     const { world, A } = story;
     const everything = world.tap({}, { copyAfterMs: 2 * ROUND_MS + 1_000 });
     const context = story.written(story.put('p', 'X', { w: 3 }));
-    const old = world.backup(A);
+    const old = world.cloneDisk(A);
     everything.stop();
     story.written(story.remove('q', { context, w: 3 }));
     world.run(2 * ROUND_MS);

@@ -37,7 +37,7 @@ describe('a value with a TTL (rule 21)', () => {
     const story = expiring(2);
     const { world, A } = story;
     story.written(story.put('p', 'X', { w: 3, ttlSeconds: 30 }));
-    const old = world.backup(A);
+    const old = world.cloneDisk(A);
     world.run(2 * ROUND_MS);
     expect(rows(story)).toEqual([0, 0, 0, 0]);
     world.crash(A);

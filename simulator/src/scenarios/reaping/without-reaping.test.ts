@@ -22,7 +22,7 @@ describe('nothing leaves a key state, as long as there are no reap rounds (law 6
     const { world, A, owners } = story;
     story.written(story.put('p', 'X', { w: 3 }));
     story.settle();
-    const yesterday = world.backup(A);
+    const yesterday = world.cloneDisk(A);
     deleted(story);
     world.crash(A);
     world.replaceDisk(A, yesterday);
@@ -39,7 +39,7 @@ describe('nothing leaves a key state, as long as there are no reap rounds (law 6
     world.crash(A);
     story.written(story.put('p', 'X', { w: 3 }));
     expect(story.holds(D)).toEqual(['X']);
-    const disk = world.backup(D);
+    const disk = world.cloneDisk(D);
     world.restart(A);
     world.run(3_000);
     story.untilDrained();
@@ -58,7 +58,7 @@ describe('nothing leaves a key state, as long as there are no reap rounds (law 6
     const { world, B } = story;
     story.written(story.put('p', 'X', { w: 3 }));
     story.settle();
-    const yesterday = world.backup(B);
+    const yesterday = world.cloneDisk(B);
     deleted(story);
     aYearPasses(story);
     story.written(story.put('p', 'Y', { w: 3 }));

@@ -21,7 +21,7 @@ function wiped(
   const epoch = epochsOf(story)['p'] ?? 0;
   expect(epoch).toBeGreaterThanOrEqual(3);
   for (const id of [...world.storage, 'q']) world.crash(id);
-  const old = world.backup(A);
+  const old = world.cloneDisk(A);
   for (const id of world.storage) world.wipe(id);
   return { story, old, epoch };
 }

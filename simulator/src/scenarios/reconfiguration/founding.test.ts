@@ -103,7 +103,7 @@ describe('a cluster is founded once, by all of its initial members (rule 12)', (
   it('and a pod whose disk is not in the topology takes no hints off those who hold them', () => {
     const story = new Story({ seed: 6 });
     const { world, A } = story;
-    const disk = world.backup(A);
+    const disk = world.cloneDisk(A);
     world.crash(A);
     world.run(3_000);
     story.written(story.put('p', 'X', { w: 3 }));

@@ -20,7 +20,10 @@ function stoppedIn(phase: 'filling' | 'switching') {
   const ring = must(world.coordinator('p').ring, 'p knows the cluster');
   const key = must(
     keys.find((each) =>
-      slotsOf(ring, each).some(({ owner, second }) => [owner, second].includes('n1') && second !== undefined),
+      slotsOf(ring, each).some(
+        ({ owner, transitionReplica }) =>
+          [owner, transitionReplica].includes('n1') && transitionReplica !== undefined,
+      ),
     ),
     'n4 takes a slot from n1',
   );

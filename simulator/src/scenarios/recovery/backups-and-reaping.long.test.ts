@@ -160,7 +160,7 @@ describe('backups from before a reap round', () => {
     const isHalfSorted = () => world.store(A).readMeta('sorted')?.[0] === 2;
     expect(world.until(isHalfSorted, 60_000)).toBeDefined();
     world.crash(A);
-    const half = world.backup(A);
+    const half = world.cloneDisk(A);
     world.wipe(A);
     world.start(A);
     world.run(30_000);
@@ -275,7 +275,7 @@ it.each(['was put back', 'had its log cut'])(
     story.written(story.remove('p', { key: deleted, context: other, w: 3 }));
     const context = story.written(story.put('p', 'gone', { w: 3 }));
     world.run(2_000);
-    const older = how === 'was put back' ? world.backup('n2') : undefined;
+    const older = how === 'was put back' ? world.cloneDisk('n2') : undefined;
     const called = world.tap({ kind: 'reapRequest' }, 'watch');
     expect(world.until(() => called.seen > 0, 400_000)).toBeDefined();
     world.run(100);

@@ -77,7 +77,7 @@ describe('a pod that comes back with an empty disk (rule 13)', () => {
     const { world, A, B } = story;
     const context = story.written(story.put('p', 'V', { w: 3 }));
     story.settle();
-    const old = world.backup(A);
+    const old = world.cloneDisk(A);
     world.crash(A);
     world.wipe(A);
     world.start(A);

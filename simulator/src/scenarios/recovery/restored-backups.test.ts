@@ -51,7 +51,7 @@ describe('a backup that is restored to a new disk', () => {
     world.restore(A, backup);
     world.start(A);
     expect(world.until(() => isWhole(story), 60_000)).toBeDefined();
-    const restored = world.backup(A);
+    const restored = world.cloneDisk(A);
     world.crash(A);
     world.wipe(A);
     world.start(A);

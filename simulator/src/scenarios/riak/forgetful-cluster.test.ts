@@ -50,7 +50,7 @@ class Forgetful {
     this.story = new Story({ seed, storage: 4, coordinators: 3, vnodes: 8 });
     const { world } = this.story;
     world.tap({ where: (message) => this.note(...statesIn(message)) }, 'watch');
-    for (const node of world.storage) this.backups.push({ node, disk: world.backup(node) });
+    for (const node of world.storage) this.backups.push({ node, disk: world.cloneDisk(node) });
   }
 
   step(): void {
@@ -62,7 +62,7 @@ class Forgetful {
     else if (dice < 58) this.reads.push(this.story.get(this.pick(world.coordinators), { timeoutMs: 300 }));
     else if (dice < 66) world.partition(this.pick(world.coordinators), [node, this.pick([A, node])]);
     else if (dice < 74) world.heal();
-    else if (dice < 80) this.backups.push({ node, disk: world.backup(node) });
+    else if (dice < 80) this.backups.push({ node, disk: world.cloneDisk(node) });
     else if (dice < 86) this.restore(this.pick(this.backups));
     else if (dice < 92) this.damage(node);
     else if (dice < 95) world.restart(node);
@@ -119,7 +119,7 @@ class Forgetful {
       1,
       {
         node,
-        disk: world.backup(node),
+        disk: world.cloneDisk(node),
       },
     );
     world.until(() => world.usable('p').includes(node), 500);

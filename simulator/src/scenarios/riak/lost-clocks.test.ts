@@ -4,7 +4,7 @@ import { keyNamed, Story } from '../story.ts';
 /** What makes a pod forget a key that it led writes of, and go on leading. Its disk is taken when it had nothing yet. */
 const FORGETTING = {
   'has its disk put back to before the key was written': (story: Story, node: string) => {
-    const disk = story.world.backup(node);
+    const disk = story.world.cloneDisk(node);
     return () => {
       story.world.crash(node);
       story.world.replaceDisk(node, disk);
@@ -104,7 +104,7 @@ function doomed(seed: number, keeps: (story: Story) => string) {
   const story = new Story({ seed, storage: 4 });
   const { world, A, B, C, D } = story;
   const keeper = keeps(story);
-  const before = new Map(world.storage.map((node) => [node, world.backup(node)]));
+  const before = new Map(world.storage.map((node) => [node, world.cloneDisk(node)]));
   let context = story.written(story.put('p', 'bob', { w: 3 }));
   for (const value of ['phil', 'pete']) context = story.written(story.put('p', value, { context, w: 3 }));
   if (keeper === D) world.crash(C);
@@ -114,7 +114,7 @@ function doomed(seed: number, keeps: (story: Story) => string) {
   const forgetful = keeper === D ? [A, B, C] : [A, B];
   for (const node of forgetful) {
     world.crash(node);
-    world.replaceDisk(node, before.get(node) ?? world.backup(node));
+    world.replaceDisk(node, before.get(node) ?? world.cloneDisk(node));
     world.restart(node);
   }
   world.run(4_000);

@@ -1,7 +1,7 @@
 import { must } from '@circlet/shared/assert.ts';
 import type { Blame } from '../../checks/key-ledger.ts';
 import { ReplicaWatch } from '../../checks/replica-watch.ts';
-import { Tellings } from '../../checks/tellings.ts';
+import { StateTransfers } from '../../checks/state-transfers.ts';
 import type { Violation } from '../../checks/violation.ts';
 import { Story } from '../../scenarios/story.ts';
 import { hopIn, skewIn } from '../conditions.ts';
@@ -124,12 +124,12 @@ function topologyWatch(nowMs: () => number): ReplicaWatch {
     keyAt: nothing,
     blame: nothing,
     nowMs,
-    lifeOf: (pod) => pod,
+    bootOf: (pod) => pod,
     leadsUntilMs: nothing,
     monoMs: nowMs,
-    tellings: new Tellings(new Map()),
+    transfers: new StateTransfers(new Map()),
     coordinators: () => [],
-    gaveUpDisk: nothing,
+    onDiskAbandoned: nothing,
   });
 }
 
