@@ -28,6 +28,6 @@ it('the memory engine replaces a store that the cluster has found outdated', asy
   const engine = open();
   const error = new StoreOutdated();
   expect([engine.isFatal(error), engine.isFatal(new Error())]).toEqual([true, false]);
-  engine.failed(error);
+  engine.onFatalError(error);
   expect(open().store.disk).not.toBe(engine.store.disk);
 });

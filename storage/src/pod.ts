@@ -68,7 +68,7 @@ export class StoragePod {
       options.backups && new PodBackups({ ...options.backups, store, origin, notice: options.notice });
     this.backups = backups;
     const fatal = (error: unknown) => {
-      engine.failed(error);
+      engine.onFatalError(error);
       options.fatal(error);
     };
     const build = (boot: string) => {
@@ -95,7 +95,7 @@ export class StoragePod {
       this.node = build(identity.boot);
     } catch (error) {
       // Damage that is met here would be met by every life.
-      engine.failed(error);
+      engine.onFatalError(error);
       throw error;
     }
     const tracer = processTracer();
@@ -128,7 +128,7 @@ export class StoragePod {
       isFatal: (error) => engine.isFatal(error),
       fatal,
     });
-    engine.maintain(fatal);
+    engine.startMaintenance(fatal);
   }
 
   get readiness(): StorageNode['readiness'] {

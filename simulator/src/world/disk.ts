@@ -3,7 +3,7 @@ import { RESTORED_DISK } from '@circlet/shared/ring/topology.ts';
 import { piecesOf, putPiece } from '@circlet/storage/core/backup/pieces.ts';
 import { MemoryStore } from '@circlet/storage/core/store/memory-store.ts';
 import type { Store } from '@circlet/storage/core/store/store.ts';
-import { isDamage } from '@circlet/storage/sqlite/errors.ts';
+import { isCorruption } from '@circlet/storage/sqlite/errors.ts';
 
 /** A pod's persistent storage. It is reopened after each crash and holds only what was committed. */
 export interface Disk {
@@ -34,7 +34,7 @@ export const memoryDisk: NewDisk = (diskId) => {
     },
     // As with SQLite, a corrupt store is quarantined and replaced by an empty one.
     recordFailure: (error) => {
-      if (isDamage(error)) store = new MemoryStore(store.disk.slice(1) + store.disk.slice(0, 1));
+      if (isCorruption(error)) store = new MemoryStore(store.disk.slice(1) + store.disk.slice(0, 1));
     },
   };
 };

@@ -10,7 +10,7 @@ import { DIGEST_KEY } from '../../testing/one-key.ts';
 import { topologyOf } from '../../testing/ring.ts';
 import { decodeRow, encodeRow, stateFields } from '../core/store/row.ts';
 import { scratch, works } from '../../testing/sqlite/scratch.ts';
-import { markOf } from '../sqlite/integrity/quarantine.ts';
+import { corruptMarkerPathOf } from '../sqlite/integrity/quarantine.ts';
 import { SqliteStore } from '../sqlite/sqlite-store.ts';
 import { STORE_FILE } from '../sqlite/store-file.ts';
 import { backupsIn, fullerOf, newestIn } from './backup-directory.ts';
@@ -99,7 +99,7 @@ describe('a backup', () => {
     copy.close();
     // There was a damaged one before.
     mkdirSync(join(base, 'twin'));
-    writeFileSync(markOf(join(base, 'twin', STORE_FILE)), '');
+    writeFileSync(corruptMarkerPathOf(join(base, 'twin', STORE_FILE)), '');
     await restored(path, join(base, 'twin'));
     expect(readdirSync(join(base, 'twin'))).toEqual([STORE_FILE, `${STORE_FILE}.lock`]);
     const twin = open(join(base, 'twin'));
@@ -148,7 +148,7 @@ describe('a backup', () => {
     const { path } = await made();
     await restored(path);
     const copy = open(join(base, 'new'));
-    copy.countOn();
+    copy.countMoreRows();
     expect([copy.count('rows'), copy.count('hints')]).toEqual([KEYS.length + 1, 0]);
     const found = copy.get('rows', locate(key));
     const before = store.get('rows', locate(key));

@@ -7,12 +7,12 @@ import type { SipKey } from '@circlet/shared/hash/siphash.ts';
 import { RESTORED_DISK } from '@circlet/shared/ring/topology.ts';
 import { putPiece } from '../core/backup/pieces.ts';
 import { asStoreError, isDiskFull } from '../sqlite/errors.ts';
-import { keptOf } from '../sqlite/integrity/meta-mirror.ts';
-import { noteOf } from '../sqlite/integrity/wal-watermark.ts';
-import { markOf } from '../sqlite/integrity/quarantine.ts';
+import { mirrorPathOf } from '../sqlite/integrity/meta-mirror.ts';
+import { watermarkPathOf } from '../sqlite/integrity/wal-watermark.ts';
+import { corruptMarkerPathOf } from '../sqlite/integrity/quarantine.ts';
 import { SqliteStore } from '../sqlite/sqlite-store.ts';
 import { STORE_FILE } from '../sqlite/store-file.ts';
-import { lockOf, StoreLock } from '../sqlite/store-lock.ts';
+import { lockPathOf, StoreLock } from '../sqlite/store-lock.ts';
 import { syncDirectory } from '../sync-directory.ts';
 import { BackupUnusable, type Manifest, readManifest, ROWS_FILE } from './manifest.ts';
 import { HEADER_BYTES } from './write-backup.ts';
@@ -61,9 +61,9 @@ async function restored({ from, dataDir, clusterMark, clusterKey }: RestoreOptio
       unfinished,
       `${unfinished}-wal`,
       `${unfinished}-shm`,
-      noteOf(unfinished),
-      keptOf(unfinished),
-      lockOf(unfinished),
+      watermarkPathOf(unfinished),
+      mirrorPathOf(unfinished),
+      lockPathOf(unfinished),
     ])
       rmSync(file, { force: true });
   };
@@ -78,7 +78,8 @@ async function restored({ from, dataDir, clusterMark, clusterKey }: RestoreOptio
     throw isDiskFull(asStoreError(error, unfinished)) ? noRoom(dataDir, from, manifest) : error;
   }
   // What was noted of a store before is not true of this one.
-  for (const file of [noteOf(path), keptOf(path), markOf(path)]) rmSync(file, { force: true });
+  for (const file of [watermarkPathOf(path), mirrorPathOf(path), corruptMarkerPathOf(path)])
+    rmSync(file, { force: true });
   renameSync(unfinished, path);
   remove();
   syncDirectory(dataDir);

@@ -4,13 +4,14 @@ import { StoreOutdated } from '../core/store/store.ts';
 import type { OpenEngine } from './engine.ts';
 
 /**
- * The engine that writes nothing to disk. Each call makes an empty store with a new disk id, so the cluster treats a restarted process
- * as a pod that lost its disk and refills it. A pod that is restarted within the process, with the same result of this call, keeps its data.
+ * Returns an engine that writes nothing to disk. Each call creates an empty store with a new disk id, so the
+ * cluster treats a restarted process as a node that lost its disk, and refills it. A pod that restarts within
+ * the process, using the same engine, keeps its data.
  */
 export function memoryEngine(): OpenEngine {
-  let kept = emptyStore();
+  let current = emptyStore();
   return () => {
-    const store = kept;
+    const store = current;
     return {
       name: 'memory',
       store,
@@ -19,10 +20,10 @@ export function memoryEngine(): OpenEngine {
       },
       availableBytes: () => undefined,
       isFatal: (error) => error instanceof StoreOutdated,
-      failed: (error) => {
-        if (error instanceof StoreOutdated) kept = emptyStore();
+      onFatalError: (error) => {
+        if (error instanceof StoreOutdated) current = emptyStore();
       },
-      maintain: () => undefined,
+      startMaintenance: () => undefined,
       close: () => store.close(),
     };
   };

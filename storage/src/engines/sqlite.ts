@@ -2,8 +2,8 @@ import { statfsSync } from 'node:fs';
 import { join } from 'node:path';
 import type { LogEvent } from '@circlet/shared/host/machine.ts';
 import { isDiskFull, isFatalStoreError, quotaAsFull } from '../sqlite/errors.ts';
-import { availableBytes } from '../sqlite/no-room.ts';
-import { openOrSetAside, remember } from '../sqlite/integrity/quarantine.ts';
+import { availableBytes } from '../sqlite/disk-space.ts';
+import { openOrQuarantine, markIfCorrupt } from '../sqlite/integrity/quarantine.ts';
 import { SqliteStore } from '../sqlite/sqlite-store.ts';
 import { STORE_FILE } from '../sqlite/store-file.ts';
 import type { Engine, OpenEngine } from './engine.ts';
@@ -15,14 +15,20 @@ export interface SqliteEngineOptions {
 
 /** How often an engine whose disk was full checks for free space. */
 const FULL_RETRY_MS = 5_000;
-/** How often some of the space of deleted rows goes back to the file system: 1 MiB, as much as the scrub reads. */
+/**
+ * How often free pages are returned to the file system. At 1 MiB each time, this matches the rate at which
+ * the scrub reads.
+ */
 const SHRINK_MS = 1_000;
-/** The share of time spent on counting the rows of a large store after a start. */
+/** The share of time spent counting the rows of a large store after a start. */
 const COUNT_SHARE = 0.05;
 
-/** The default engine: one SQLite file in `dataDir`. Opening it throws StoreUnusable if that file is not a Circlet store, or is in use. */
+/**
+ * Returns the default engine: one SQLite file in `dataDir`. Opening it throws `StoreUnusable` if the file is
+ * not a Circlet store or is in use.
+ */
 export function sqliteEngine(options: SqliteEngineOptions): OpenEngine {
-  return (notice) => new SqliteEngine(options, notice);
+  return (log) => new SqliteEngine(options, log);
 }
 
 class SqliteEngine implements Engine {
@@ -30,19 +36,19 @@ class SqliteEngine implements Engine {
   readonly store: SqliteStore;
   private readonly dataDir: string;
   private readonly path: string;
-  private readonly notice: (notice: LogEvent) => void;
+  private readonly log: (log: LogEvent) => void;
   private intervals: readonly NodeJS.Timeout[] = [];
   private counting: NodeJS.Timeout | undefined;
 
-  constructor({ dataDir, cacheKiB }: SqliteEngineOptions, notice: (notice: LogEvent) => void) {
+  constructor({ dataDir, cacheKiB }: SqliteEngineOptions, log: (notice: LogEvent) => void) {
     const path = join(dataDir, STORE_FILE);
     this.dataDir = dataDir;
     this.path = path;
-    this.notice = notice;
-    this.store = openOrSetAside(
+    this.log = log;
+    this.store = openOrQuarantine(
       path,
       () => new SqliteStore({ path, cacheKiB }),
-      (to, reason) => notice({ level: 'alarm', event: 'store_set_aside', fields: { to, reason } }),
+      (to, reason) => log({ level: 'alarm', event: 'store_set_aside', fields: { to, reason } }),
     );
   }
 
@@ -55,17 +61,17 @@ class SqliteEngine implements Engine {
   }
 
   isFatal(thrown: unknown): boolean {
-    // A large turn writes before its commit.
+    // A large commit group spills to disk before its commit, so any statement can hit the quota.
     const error = quotaAsFull(thrown, this.path);
     if (isDiskFull(error)) this.store.readOnly = true;
     return isFatalStoreError(error);
   }
 
-  failed(error: unknown): void {
-    remember(this.path, error);
+  onFatalError(error: unknown): void {
+    markIfCorrupt(this.path, error);
   }
 
-  maintain(fatal: (error: unknown) => void): void {
+  startMaintenance(fatal: (error: unknown) => void): void {
     const every = (ms: number, task: () => void) =>
       setInterval(() => {
         try {
@@ -78,19 +84,19 @@ class SqliteEngine implements Engine {
       every(FULL_RETRY_MS, () => this.probeSpace()),
       every(SHRINK_MS, () => this.store.shrink()),
     ];
-    const countOn = () => {
+    const countSlice = () => {
       const beganMs = performance.now();
       try {
-        if (!this.store.countOn()) return;
+        if (!this.store.countMoreRows()) return;
       } catch (error) {
         fatal(error);
       }
-      this.counting = setTimeout(countOn, (performance.now() - beganMs) / COUNT_SHARE).unref();
+      this.counting = setTimeout(countSlice, (performance.now() - beganMs) / COUNT_SHARE).unref();
     };
-    countOn();
+    countSlice();
   }
 
-  /** Closing the store empties its log. */
+  /** Closing the store checkpoints its WAL. */
   close(): void {
     for (const timer of this.intervals) clearInterval(timer);
     clearTimeout(this.counting);
@@ -100,6 +106,6 @@ class SqliteEngine implements Engine {
   private probeSpace(): void {
     if (!this.store.readOnly || !this.store.hasRoom()) return;
     this.store.readOnly = false;
-    this.notice({ level: 'info', event: 'disk_has_room' });
+    this.log({ level: 'info', event: 'disk_has_room' });
   }
 }

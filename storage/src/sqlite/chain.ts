@@ -3,12 +3,13 @@ import { equalBytes } from '@circlet/shared/codec/bytes.ts';
 import { FULL_KEY_BYTES_MAX } from '@circlet/shared/protocol/limits.ts';
 
 /**
- * What one SQLite row holds: the entries whose keys share a 52-bit prefix, nearly always one.
+ * One SQLite row holds a chain of the entries whose keys share a 52-bit prefix. A chain nearly always has one
+ * entry.
  *
  *     (crc32  key length  value length  key  value)+
  *
- * SQLite does not notice most bit flips in its main file (invariants.md, section 4), so every entry carries a checksum
- * over prefix, key and value and is verified on every read. The prefix is in it because a flip can also move a row.
+ * SQLite does not detect most bit flips in its main file, so every entry carries a checksum that is verified
+ * on each read. It covers the prefix as well as the key and value, because a flipped bit can also move a row.
  */
 export interface ChainEntry {
   readonly key: Uint8Array;
@@ -34,7 +35,10 @@ export function encodeChain(prefix: number, entries: readonly ChainEntry[]): Uin
   return bytes;
 }
 
-/** `corrupt` when any checksum or length is off: a damaged key cannot be told from an absent one, so none is. */
+/**
+ * Returns `corrupt` for the whole chain if any checksum or length is wrong: a corrupt key must not be
+ * mistaken for an absent one.
+ */
 export function decodeChain(prefix: number, bytes: unknown): readonly ChainEntry[] | 'corrupt' {
   if (!(bytes instanceof Uint8Array)) return 'corrupt';
   const view = new DataView(bytes.buffer, bytes.byteOffset, bytes.byteLength);
@@ -54,7 +58,7 @@ export function decodeChain(prefix: number, bytes: unknown): readonly ChainEntry
   return entries;
 }
 
-/** The prefix seeds it: two prefixes that differ in one bit have two seeds, and two seeds two sums. */
+/** The prefix is the seed, so prefixes that differ in one bit give different checksums. */
 function checksum(prefix: number, bytes: Uint8Array): number {
   return crc32(bytes, (prefix ^ (prefix / 2 ** 32)) >>> 0);
 }

@@ -4,7 +4,7 @@ import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { Prng } from '@circlet/shared/prng.ts';
 import { describe, expect, it } from 'vitest';
-import { ackedIn, present } from '../../testing/sqlite/committer.ts';
+import { ackedIn, storedWrites } from '../../testing/sqlite/committer.ts';
 import { COMMITTER, scratch, works } from '../../testing/sqlite/scratch.ts';
 import { SqliteStore } from './sqlite-store.ts';
 
@@ -27,40 +27,40 @@ function syncs(name: string, count: number, pragmas: readonly string[]): number 
   return readFileSync(log, 'utf8').match(/f(?:data)?sync\(\d+\) += 0/g)?.length ?? 0;
 }
 
-describe.skipIf(!works('syncs are not counted', 'strace', '-V'))('every commit', () => {
-  it('is synced to the disk before it returns', () => {
+describe.skipIf(!works('syncs are not counted', 'strace', '-V'))('syncing of commits', () => {
+  it('every commit is synced to disk before it returns', () => {
     expect(syncs('full', 100, [])).toBeGreaterThanOrEqual(100);
   });
 
-  it('would not be with synchronous=NORMAL: this test can fail', () => {
+  it('negative control: commits are not synced with synchronous=NORMAL', () => {
     expect(syncs('normal', 100, ['synchronous=NORMAL'])).toBeLessThan(50);
   });
 });
 
 describe('a process killed with SIGKILL at a random moment', () => {
-  it('has lost no write that it acknowledged, 20 times over on one file', async () => {
+  it('a process that is killed 20 times loses no acknowledged write', async () => {
     const prng = new Prng(11);
     const path = join(directory, 'killed', 's.sqlite');
     const acked = new Set<number>();
-    let inMidst = 0;
-    for (let life = 0; life < 20; life++) {
+    let killedWhileWriting = 0;
+    for (let boot = 0; boot < 20; boot++) {
       const first = acked.size === 0 ? 0 : Math.max(...acked) + 1;
       const output = await killed([path, String(first), '999'], prng.next() * 40);
-      const heard = ackedIn(output);
-      for (const write of heard) acked.add(write);
-      if (heard.length > 0) inMidst++;
+      const newlyAcked = ackedIn(output);
+      for (const write of newlyAcked) acked.add(write);
+      if (newlyAcked.length > 0) killedWhileWriting++;
       const store = new SqliteStore({ path, cacheKiB: 1024 });
-      const there = present(store, Math.max(0, ...acked) + 1);
+      const stored = storedWrites(store, Math.max(0, ...acked) + 1);
       store.close();
-      expect([...acked].filter((write) => !there.has(write))).toEqual([]);
+      expect([...acked].filter((write) => !stored.has(write))).toEqual([]);
       expect(output).not.toContain('failed');
     }
-    expect(inMidst).toBeGreaterThan(10);
+    expect(killedWhileWriting).toBeGreaterThan(10);
   });
 });
 
-describe.skipIf(!works('syncs are not seen', 'strace', '-V'))('what a killed process has left', () => {
-  it('is synced before anybody is told of it: only the page cache may have it', async () => {
+describe.skipIf(!works('syncs are not seen', 'strace', '-V'))('the WAL of a killed process', () => {
+  it('a WAL left by a killed process is synced before it is read, since it may exist only in the page cache', async () => {
     const path = join(directory, 'left', 's.sqlite');
     await killed([path, '0', '999'], 20);
     const log = join(directory, 'left.syncs');
@@ -71,7 +71,7 @@ describe.skipIf(!works('syncs are not seen', 'strace', '-V'))('what a killed pro
   });
 });
 
-/** What the process printed when it was killed `afterMs` after its first acknowledgement. */
+/** Kills a committer `afterMs` after its first acknowledgement, and returns its output. */
 async function killed(args: readonly string[], afterMs: number): Promise<string> {
   const child = spawn(process.execPath, [COMMITTER, ...args], { stdio: ['ignore', 'pipe', 'inherit'] });
   let output = '';

@@ -3,12 +3,12 @@ import { mkdirSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, describe, expect, it, vi } from 'vitest';
 import { bytes, everything, got, put, turn } from '../../testing/store-conformance.ts';
-import { ackedIn, locatorOf, present, valueOf } from '../../testing/sqlite/committer.ts';
+import { ackedIn, locatorOf, storedWrites, valueOf } from '../../testing/sqlite/committer.ts';
 import { COMMITTER, scratch, works } from '../../testing/sqlite/scratch.ts';
 import { isDiskFull, isFatalStoreError } from './errors.ts';
-import { MetaMirror, keptOf } from './integrity/meta-mirror.ts';
+import { MetaMirror, mirrorPathOf } from './integrity/meta-mirror.ts';
 import { WalWatermark } from './integrity/wal-watermark.ts';
-import { availableBytes } from './no-room.ts';
+import { availableBytes } from './disk-space.ts';
 import { SqliteStore } from './sqlite-store.ts';
 
 const directory = scratch();
@@ -36,13 +36,13 @@ function fill(freeKiB: number): void {
 }
 
 describe.skipIf(!canMount)('a full disk', () => {
-  it('that has room for a commit and none for what is kept twice costs a stopped pod nothing', () => {
+  it('a store survives a restart after a commit that had no space left for the meta mirror', () => {
     const path = join(small, 'b', 's.sqlite');
     const openSmall = () => new SqliteStore({ path, cacheKiB: 1024, checkpointFrames: 100 });
     const store = openSmall();
     turn(store, () => store.writeMeta('topology', new Uint8Array(1_300)));
     turn(store, () => store.put('rows', locatorOf(0), valueOf(0)));
-    // Large enough for the log to be brought in: it begins anew in the blocks that it has.
+    // Large enough to trigger a checkpoint, after which the WAL reuses its existing blocks.
     turn(store, () => store.put('rows', locatorOf(1), new Uint8Array(500_000)));
     fill(0);
     const change = () => store.writeMeta('topology', new Uint8Array(6_000).fill(1));
@@ -57,24 +57,24 @@ describe.skipIf(!canMount)('a full disk', () => {
     rmSync(join(small, 'ballast'));
   });
 
-  it('that has no room to note where the log ends does not take back what is kept twice', () => {
+  it('a committed record stays in the meta mirror although writing the WAL watermark hit a full disk', () => {
     const store = open(join(directory, 'e', 's.sqlite'));
     const full = Object.assign(new Error('ENOSPC: no space left'), { code: 'ENOSPC' });
-    const noted = vi.spyOn(WalWatermark.prototype, 'committed').mockImplementationOnce(() => {
+    const spy = vi.spyOn(WalWatermark.prototype, 'committed').mockImplementationOnce(() => {
       throw full;
     });
     expect(() => turn(store, () => store.writeMeta('topology', bytes('agreed')))).toThrow('ENOSPC');
-    noted.mockRestore();
+    spy.mockRestore();
     store.begin();
     store.writeMeta('room', bytes('none'));
     store.rollback();
-    expect(new MetaMirror(keptOf(join(directory, 'e', 's.sqlite'))).all).toEqual({
+    expect(new MetaMirror(mirrorPathOf(join(directory, 'e', 's.sqlite'))).all).toEqual({
       topology: Buffer.from('agreed').toString('base64'),
     });
     store.close();
   });
 
-  it('does not keep a pod from stopping that has written nothing', () => {
+  it('a store that has written nothing can close on a full disk', () => {
     const path = join(small, 'd', 's.sqlite');
     const store = open(path);
     put(store, 'rows', { prefix: 1, key: bytes('k') }, 'value');
@@ -86,7 +86,7 @@ describe.skipIf(!canMount)('a full disk', () => {
     rmSync(join(small, 'ballast'));
   });
 
-  it('fails the commit, undoes the turn, leaves reads working, and is no reason to end the process', () => {
+  it('a full disk fails and rolls back the commit, leaves reads working, and is not fatal', () => {
     const store = open(join(small, 'a', 's.sqlite'));
     let committed = 0;
     const failure = (() => {
@@ -105,17 +105,17 @@ describe.skipIf(!canMount)('a full disk', () => {
     expect(String(failure)).toContain('full');
     expect([isDiskFull(failure), isFatalStoreError(failure)]).toEqual([true, false]);
     expect(committed).toBeGreaterThan(50);
-    expect(present(store, committed + 1).size).toBe(committed);
+    expect(storedWrites(store, committed + 1).size).toBe(committed);
     expect(store.count('rows')).toBe(committed);
     expect(store.hasRoom()).toBe(false);
     store.close();
     const again = open(join(small, 'a', 's.sqlite'));
-    expect(present(again, committed + 1).size).toBe(committed);
+    expect(storedWrites(again, committed + 1).size).toBe(committed);
     again.close();
     rmSync(join(small, 'a'), { recursive: true });
   });
 
-  it('has room again when as much is free as a turn of small writes needs, and not before', () => {
+  it('a store reports space again only when a commit group of small writes fits', () => {
     const store = open(join(small, 'b', 's.sqlite'));
     put(store, 'rows', { prefix: 1, key: bytes('k') }, 'value');
     fill(0);
@@ -129,7 +129,7 @@ describe.skipIf(!canMount)('a full disk', () => {
     rmSync(join(small, 'b'), { recursive: true });
   });
 
-  it('does not disturb the counts of earlier turns when room is looked for in vain', () => {
+  it('a failed probe for space leaves the row counts intact', () => {
     const store = open(join(small, 'c', 's.sqlite'));
     turn(store, () => {
       for (let i = 0; i < 3; i++) store.put('hints', locatorOf(i), valueOf(i));
@@ -145,7 +145,7 @@ describe.skipIf(!canMount)('a full disk', () => {
 
 describe.skipIf(!works('failing syncs are not tried', 'strace', '-V'))('a sync that fails', () => {
   // @rule 20
-  it('is no acknowledgement, and the process must end', () => {
+  it('a failed sync is not acknowledged, and is fatal', () => {
     const path = join(directory, 'eio', 's.sqlite');
     const inject = 'inject=fsync,fdatasync:error=EIO:when=40';
     const child = [process.execPath, COMMITTER, path, '0', '100'];
@@ -165,18 +165,18 @@ describe.skipIf(!works('failing syncs are not tried', 'strace', '-V'))('a sync t
     expect(acked.length).toBeGreaterThan(20);
     expect(acked.length).toBeLessThan(40);
     const store = open(path);
-    const there = present(store, 100);
-    expect(acked.filter((write) => !there.has(write))).toEqual([]);
+    const stored = storedWrites(store, 100);
+    expect(acked.filter((write) => !stored.has(write))).toEqual([]);
     store.close();
   });
 });
 
 describe.skipIf(!works('failing writes are not tried', 'strace', '-V'))('a write that fails', () => {
   it.each([
-    ['EDQUOT', 'is a full disk', 'fatal=false full=true'],
-    ['EIO', 'ends the process', 'fatal=true full=false'],
-  ])('with %s %s, and loses no acknowledged write', (errno, _, verdict) => {
-    // Several in a row, so that the database, its log and the files beside them each meet it first.
+    ['EDQUOT', 'counts as a full disk', 'fatal=false full=true'],
+    ['EIO', 'is fatal', 'fatal=true full=false'],
+  ])('a write that fails with %s %s, and loses no acknowledged write', (errno, _, verdict) => {
+    // Try several offsets, so that the database, the WAL and the side files are each the first to fail.
     for (let from = 200; from < 208; from++) {
       const path = join(directory, `${errno}-${from}`, 's.sqlite');
       const inject = `inject=pwrite64:error=${errno}:when=${from}+`;
@@ -185,22 +185,22 @@ describe.skipIf(!works('failing writes are not tried', 'strace', '-V'))('a write
       const { stdout } = spawnSync('strace', [...strace, ...child], { encoding: 'utf8' });
       expect(stdout).toContain(`failed ${verdict}`);
       const store = open(path);
-      const there = present(store, 100);
+      const stored = storedWrites(store, 100);
       expect(ackedIn(stdout).length).toBeGreaterThan(5);
-      expect(ackedIn(stdout).filter((write) => !there.has(write))).toEqual([]);
+      expect(ackedIn(stdout).filter((write) => !stored.has(write))).toEqual([]);
       store.close();
     }
   });
 });
 
-it('free space is counted in fragments where the file system tells their size, and else in blocks', () => {
+it('free space is computed from the fragment size if the file system reports it, and else from the block size', () => {
   expect(availableBytes({ bavail: 10, bsize: 1_048_576, frsize: 4_096 })).toBe(40_960);
   expect(availableBytes({ bavail: 10, bsize: 4_096 })).toBe(40_960);
 });
 
 const failing = (errcode: number) => Object.assign(new Error('x'), { errcode });
 
-describe('an error of the store', () => {
+describe('classification of store errors', () => {
   it.each([
     ['IOERR_FSYNC', 10 | (4 << 8), true, false],
     ['CORRUPT_VTAB', 11 | (1 << 8), true, false],
@@ -208,11 +208,11 @@ describe('an error of the store', () => {
     ['FULL', 13, false, true],
     ['BUSY', 5, false, false],
     ['CONSTRAINT', 19, false, false],
-  ])('%s ends the process: %s, %s; or says that the disk is full: %s', (_, code, isFatal, isFull) => {
+  ])('SQLite error %s (code %s) is fatal: %s; means a full disk: %s', (_, code, isFatal, isFull) => {
     expect([isFatalStoreError(failing(code)), isDiskFull(failing(code))]).toEqual([isFatal, isFull]);
   });
 
-  it('is none when it is something else', () => {
+  it('an error without a numeric SQLite code is neither fatal nor a full disk', () => {
     for (const other of [undefined, null, 'full', new Error('full'), { errcode: '10' }]) {
       expect([isFatalStoreError(other), isDiskFull(other)]).toEqual([false, false]);
     }

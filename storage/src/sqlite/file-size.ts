@@ -1,18 +1,19 @@
 import type { DatabaseSync, StatementSync } from 'node:sqlite';
 
 /**
- * How large the file of a store is. SQLite keeps the pages of what was deleted for what comes next; when they are much of the
- * file, they go back to the file system: some at a time, as rows from its end have to take their place first.
+ * Tracks the size of the store's file, and shrinks it. SQLite keeps the pages of deleted rows for reuse. When
+ * they make up much of the file, they are returned to the file system in small slices, because pages from the
+ * end of the file must first be moved into them.
  */
 export class FileSize {
   private readonly database: DatabaseSync;
   private readonly pageSize: number;
   private readonly pageCount: StatementSync;
   private readonly freeCount: StatementSync;
-  /** In use, since the last change. */
+  /** The number of pages in use, cached until the next change. */
   private pages: number | undefined;
-  /** The file is still as long as it was: what it does not need any more is cut off by the next checkpoint. */
-  private isCutDue = false;
+  /** Pages were freed, but the file only gets shorter at the next checkpoint. */
+  private isCheckpointDue = false;
 
   constructor(database: DatabaseSync) {
     this.database = database;
@@ -26,28 +27,31 @@ export class FileSize {
     this.freeCount = count('freelist_count');
   }
 
-  /** Of what is in use: what was deleted is room. Every pulse of the pod says it. */
+  /** The bytes in use, excluding free pages. Cached because every heartbeat reports it. */
   get bytes(): number {
     this.pages ??= numberOf(this.pageCount) - numberOf(this.freeCount);
     return this.pages * this.pageSize;
   }
 
-  changed(): void {
+  invalidate(): void {
     this.pages = undefined;
   }
 
-  /** One step, in a transaction of its own; `cutDue` when the file becomes shorter with the next checkpoint. */
-  shrink(): 'moved' | 'cutDue' | undefined {
+  /**
+   * Runs one slice of vacuuming in its own transaction. Returns `checkpointDue` once vacuuming is over and a
+   * checkpoint would shorten the file.
+   */
+  shrink(): 'moved' | 'checkpointDue' | undefined {
     const free = numberOf(this.freeCount);
     if (free > Math.max(FREE_PAGES, numberOf(this.pageCount) * FREE_SHARE)) {
-      this.database.exec(`PRAGMA incremental_vacuum(${STEP_PAGES})`);
-      this.changed();
-      this.isCutDue = true;
+      this.database.exec(`PRAGMA incremental_vacuum(${SLICE_PAGES})`);
+      this.invalidate();
+      this.isCheckpointDue = true;
       return 'moved';
     }
-    if (this.isCutDue) {
-      this.isCutDue = false;
-      return 'cutDue';
+    if (this.isCheckpointDue) {
+      this.isCheckpointDue = false;
+      return 'checkpointDue';
     }
     return undefined;
   }
@@ -58,8 +62,11 @@ function numberOf(statement: StatementSync): number {
   return value;
 }
 
-/** 1 MiB: 3 ms and a commit. */
-const STEP_PAGES = 256;
-/** So much may stay free, 4 MiB at least: a store whose rows come and go would give back every day what it needs again. */
+/** 1 MiB, which takes about 3 ms plus a commit. */
+const SLICE_PAGES = 256;
+/**
+ * The share of the file that may stay free (at least 4 MiB). Without this slack, a store with steady churn
+ * would keep releasing space that it needs again.
+ */
 const FREE_SHARE = 1 / 8;
 const FREE_PAGES = 1_024;

@@ -12,8 +12,8 @@ const KEYS = keysOf(300);
 const FIRST = new Uint8Array(0);
 const LAST = behindAll(Uint8Array.of(0xfe));
 
-// No checksum covers the names, and a listing that asks one owner would leave the key out.
-it('a name that a disk has changed is found by the scrub, and given back', () => {
+// The key index has no checksums, and a listing that queries a single owner would omit the key.
+it('the scrub finds and restores corrupt entries of the key index', () => {
   const path = join(scratch(), 'store.sqlite');
   const open = () => new SqliteStore({ path, cacheKiB: 1024 });
   const before = open();
@@ -38,7 +38,7 @@ it('a name that a disk has changed is found by the scrub, and given back', () =>
   for (const at of unindexed) store.reindex(at);
   store.commit();
   expect(scrubbed(0).unindexed).toEqual([]);
-  // The one that the disk has made up leads nowhere.
+  // The bogus entry may remain: it points to no row.
   expect(store.scanKeys(FIRST, LAST, 1_000)).toEqual(expect.arrayContaining([...names]));
   store.close();
 });

@@ -1,8 +1,8 @@
 import { join } from 'node:path';
 import { Prng } from '@circlet/shared/prng.ts';
 import { describe, expect, it } from 'vitest';
-import { present } from '../../testing/sqlite/committer.ts';
-import { afterCut, type Call, restore, traced } from '../../testing/sqlite/power-cut.ts';
+import { storedWrites } from '../../testing/sqlite/committer.ts';
+import { afterCut, type TracedCall, restore, traced } from '../../testing/sqlite/power-cut.ts';
 import { scratch, works } from '../../testing/sqlite/scratch.ts';
 import { SqliteStore } from './sqlite-store.ts';
 
@@ -10,17 +10,17 @@ const WRITES = 120;
 
 const directory = scratch();
 
-interface Found {
+interface PowerCutResults {
   readonly images: number;
   /** Images in which an acknowledged write was missing. */
   readonly withLoss: number;
-  /** Images whose log is taken for one that was cut short later. */
+  /** Images whose WAL was reported as truncated. */
   readonly mayHaveLostCommits: number;
   /** Images that did not open although a write had been acknowledged. */
   readonly unusable: readonly string[];
 }
 
-function cutOften(calls: readonly Call[], images: number, seed: number): Found {
+function simulatePowerCuts(calls: readonly TracedCall[], images: number, seed: number): PowerCutResults {
   const prng = new Prng(seed);
   const first = calls.findIndex((call) => call.kind === 'ack');
   const unusable: string[] = [];
@@ -33,10 +33,10 @@ function cutOften(calls: readonly Call[], images: number, seed: number): Found {
     const acked = calls.slice(0, cut).flatMap((call) => (call.kind === 'ack' ? [call.write] : []));
     try {
       const store = new SqliteStore({ path: join(data, 's.sqlite'), cacheKiB: 1024 });
-      const there = present(store, WRITES);
+      const stored = storedWrites(store, WRITES);
       if (store.mayHaveLostCommits) mayHaveLostCommits++;
       store.close();
-      if (acked.some((write) => !there.has(write))) withLoss++;
+      if (acked.some((write) => !stored.has(write))) withLoss++;
     } catch (error) {
       unusable.push(`cut ${cut}: ${String(error)}`);
     }
@@ -45,10 +45,10 @@ function cutOften(calls: readonly Call[], images: number, seed: number): Found {
 }
 
 describe.skipIf(!works('power cuts are not simulated', 'strace', '-V'))('a power cut', () => {
-  it('loses no acknowledged write and damages none, wherever it falls', () => {
+  it('a power cut at any moment neither loses nor corrupts an acknowledged write', () => {
     const calls = traced(directory, WRITES, []);
     expect(calls.filter((call) => call.kind === 'ack')).toHaveLength(WRITES);
-    expect(cutOften(calls, 600, 1)).toEqual({
+    expect(simulatePowerCuts(calls, 600, 1)).toEqual({
       images: 600,
       withLoss: 0,
       mayHaveLostCommits: 0,
@@ -56,9 +56,9 @@ describe.skipIf(!works('power cuts are not simulated', 'strace', '-V'))('a power
     });
   });
 
-  it('would lose acknowledged writes without synchronous=FULL: this test can fail', () => {
+  it('negative control: a power cut loses acknowledged writes without synchronous=FULL', () => {
     const calls = traced(directory, WRITES, ['synchronous=NORMAL']);
-    const found = cutOften(calls, 60, 2);
+    const found = simulatePowerCuts(calls, 60, 2);
     expect(found.withLoss).toBeGreaterThan(20);
   });
 });

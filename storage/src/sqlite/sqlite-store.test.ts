@@ -8,7 +8,7 @@ import { fill, firstWrongLeaf, keysOf } from '../../testing/rows.ts';
 import { Trees } from '../core/anti-entropy/trees.ts';
 import { at, bytes, conforms, everything, got, put, turn } from '../../testing/store-conformance.ts';
 import type { Locator, Store, Table } from '../core/store/store.ts';
-import { inside } from '../../testing/sqlite/inside.ts';
+import { connectionOf } from '../../testing/sqlite/connection.ts';
 import { COMMITTER, scratch } from '../../testing/sqlite/scratch.ts';
 import { isFatalStoreError, StoreUnusable } from './errors.ts';
 import { SqliteStore } from './sqlite-store.ts';
@@ -20,19 +20,19 @@ const freshPath = (): string => join(directory, String(files++), 'store.sqlite')
 const open = (path: string): SqliteStore => new SqliteStore({ path, cacheKiB: 1024 });
 
 function pragma(store: SqliteStore, name: string): unknown {
-  return Object.values(inside(store).prepare(`PRAGMA ${name}`).get() ?? {})[0];
+  return Object.values(connectionOf(store).prepare(`PRAGMA ${name}`).get() ?? {})[0];
 }
 
 /** Flips the last bit of the row's blob, behind the store's back. */
 function damage(store: Store, table: Table, { prefix }: Locator): void {
   assert(store instanceof SqliteStore, 'a SQLite store');
-  const d = inside(store).prepare(`SELECT d FROM ${table} WHERE h = ?`).get(prefix)?.['d'];
+  const d = connectionOf(store).prepare(`SELECT d FROM ${table} WHERE h = ?`).get(prefix)?.['d'];
   assert(d instanceof Uint8Array, 'a row with a blob');
   const flipped = d.map((byte, i) => (i === d.length - 1 ? byte ^ 1 : byte));
-  inside(store).prepare(`UPDATE ${table} SET d = ? WHERE h = ?`).run(flipped, prefix);
+  connectionOf(store).prepare(`UPDATE ${table} SET d = ? WHERE h = ?`).run(flipped, prefix);
 }
 
-/** What the store says of a file it will not open. */
+/** Returns the error with which the store refuses to open a file. */
 function refusal(path: string): Error {
   try {
     open(path).close();
@@ -69,8 +69,8 @@ describe('the SQLite store in memory', () => {
   });
 });
 
-describe('a row that two keys share', () => {
-  it('is corrupt as a whole when it is damaged: for both keys, and for one that was never in it', () => {
+describe('corrupt rows', () => {
+  it('a corrupt row makes every key with its prefix corrupt, even a key that it never held', () => {
     const store = open(freshPath());
     for (const name of ['a', 'b']) put(store, 'rows', at(1, name), 'lost');
     damage(store, 'rows', at(1));
@@ -83,22 +83,22 @@ describe('a row that two keys share', () => {
     store.close();
   });
 
-  it('is corrupt when it holds something that is no blob, or a blob too short for an entry', () => {
+  it('a row is corrupt if it holds a non-blob, or a blob too short for an entry', () => {
     const store = open(freshPath());
     for (const value of ["'text'", '17', "x''", "x'00'"]) {
       put(store, 'rows', at(1), 'value');
-      inside(store).exec(`UPDATE rows SET d = ${value}`);
+      connectionOf(store).exec(`UPDATE rows SET d = ${value}`);
       expect(got(store, 'rows', at(1))).toBe('corrupt');
       expect(store.scan('rows', undefined, 10)).toMatchObject([{ kind: 'corrupt' }]);
     }
     store.close();
   });
 
-  it('is corrupt when it lies under the prefix of another', () => {
+  it('a row is corrupt if it has moved to another prefix', () => {
     const store = open(freshPath());
     put(store, 'rows', at(2 ** 40 + 1), 'value');
     for (const moved of [2 ** 40, 1, 2 ** 51 + 2 ** 40 + 1]) {
-      inside(store).exec(`UPDATE rows SET h = ${moved}`);
+      connectionOf(store).exec(`UPDATE rows SET h = ${moved}`);
       expect(store.scan('rows', undefined, 10)).toMatchObject([{ kind: 'corrupt', at: { prefix: moved } }]);
     }
     store.close();
@@ -115,19 +115,19 @@ describe('durability', () => {
   const settings = (store: SqliteStore) =>
     Object.fromEntries(Object.keys(SETTINGS).map((name) => [name, pragma(store, name)]));
 
-  it('is set when a store is created and when it is opened again, and stays so after transactions', () => {
+  it('the durability pragmas hold after creating a store, reopening it, and running transactions', () => {
     const path = freshPath();
-    for (const life of ['first', 'second', 'third']) {
+    for (const boot of ['first', 'second', 'third']) {
       const store = open(path);
       expect(settings(store)).toEqual(SETTINGS);
-      put(store, 'rows', at(1), life);
+      put(store, 'rows', at(1), boot);
       turn(store, () => store.get('rows', at(1)));
       expect(settings(store)).toEqual(SETTINGS);
       store.close();
     }
   });
 
-  it('survives a file that says otherwise', () => {
+  it('the durability pragmas override the settings of an existing file', () => {
     const path = freshPath();
     open(path).close();
     const other = new DatabaseSync(path);
@@ -138,19 +138,19 @@ describe('durability', () => {
     store.close();
   });
 
-  it('is read back and not believed: a store that is not durable is not opened', () => {
+  it('a store reads its pragmas back, and refuses to open unless it is durable', () => {
     const store = open(freshPath());
     const assertDurable: unknown = Reflect.get(store, 'assertDurable');
     assert(typeof assertDurable === 'function', 'a store asserts that it is durable');
     expect(() => Reflect.apply(assertDurable, store, ['file'])).not.toThrow();
-    inside(store).exec('PRAGMA synchronous = NORMAL');
+    connectionOf(store).exec('PRAGMA synchronous = NORMAL');
     expect(() => Reflect.apply(assertDurable, store, ['file'])).toThrow(
       'PRAGMA synchronous is 1 where 2 is needed',
     );
     store.close();
   });
 
-  it('needs no second file after a clean stop', () => {
+  it('the main file alone holds all data after a clean stop', () => {
     const path = freshPath();
     const store = open(path);
     put(store, 'rows', at(1), 'value');
@@ -164,7 +164,7 @@ describe('durability', () => {
   });
 });
 
-describe('the space of what was deleted', () => {
+describe('shrinking the file', () => {
   const MIB = 1024 * 1024;
   const values = (store: SqliteStore, count: number) =>
     turn(store, () => {
@@ -174,43 +174,43 @@ describe('the space of what was deleted', () => {
     turn(store, () => {
       for (let i = from; i < to; i++) store.delete('rows', at(i));
     });
-  /** Of the whole file, in use or not. */
-  const room = (store: SqliteStore) =>
+  /** Returns the size of the whole file, including free pages. */
+  const fileBytes = (store: SqliteStore) =>
     Number(pragma(store, 'page_count')) * Number(pragma(store, 'page_size'));
   const shrinkOften = (store: SqliteStore) => {
     for (let step = 0; step < 30; step++) store.shrink();
   };
 
-  it('goes back to the file system a step at a time, while the store is open, and what is left is as it was', () => {
+  it('an open store returns freed space to the file system in slices, and keeps its remaining rows', () => {
     const path = freshPath();
     const store = open(path);
     values(store, 320);
     remove(store, 1, 320);
-    const before = room(store);
+    const before = fileBytes(store);
     expect(before).toBeGreaterThan(20 * MIB);
     expect(store.bytes()).toBeLessThan(MIB);
     store.shrink();
-    expect((before - room(store)) / MIB).toBeCloseTo(1);
+    expect((before - fileBytes(store)) / MIB).toBeCloseTo(1);
     shrinkOften(store);
-    expect(room(store)).toBeLessThan(5 * MIB);
-    expect(statSync(path).size).toBe(room(store));
+    expect(fileBytes(store)).toBeLessThan(5 * MIB);
+    expect(statSync(path).size).toBe(fileBytes(store));
     expect(store.get('rows', at(0))).toEqual({ kind: 'found', value: new Uint8Array(64 * 1024) });
     expect(pragma(store, 'integrity_check')).toBe('ok');
     store.close();
   });
 
-  it('stays when it is little beside the rest: what is written next takes it', () => {
+  it('a store keeps a small share of free pages for later writes', () => {
     const store = open(freshPath());
     values(store, 320);
     remove(store, 0, 32);
-    const before = room(store);
+    const before = fileBytes(store);
     shrinkOften(store);
-    expect(room(store)).toBe(before);
+    expect(fileBytes(store)).toBe(before);
     store.close();
   });
 });
 
-it('the rows of a large store are counted when it is open, whatever is written meanwhile', () => {
+it('a large store counts its rows correctly in the background while it is being written to', () => {
   const path = freshPath();
   const store = open(path);
   const place = (prefix: number) => ({ prefix, key: Uint8Array.of(1) });
@@ -221,7 +221,7 @@ it('the rows of a large store are counted when it is open, whatever is written m
   store.close();
   const again = open(path);
   expect(again.count('rows')).toBe(2_000);
-  again.countOn();
+  again.countMoreRows();
   expect(again.count('rows')).toBe(2_250);
   turn(again, () => {
     for (const prefix of [3, 4_749]) again.put('rows', place(prefix), value);
@@ -231,15 +231,15 @@ it('the rows of a large store are counted when it is open, whatever is written m
   again.begin();
   again.put('rows', place(5), value);
   again.rollback();
-  again.countOn();
+  again.countMoreRows();
   expect(again.count('rows')).toBe(2_374);
-  again.countOn();
+  again.countMoreRows();
   expect(again.count('rows')).toBe(2_374);
   again.close();
 });
 
-/** A store whose file was changed afterwards. */
-function madeBy(sql: string): string {
+/** Creates a store, alters its file with `sql`, and returns its path. */
+function alteredStore(sql: string): string {
   const path = freshPath();
   open(path).close();
   const other = new DatabaseSync(path);
@@ -248,26 +248,30 @@ function madeBy(sql: string): string {
   return path;
 }
 
-const FORGET = "DELETE FROM meta WHERE name = 'format';";
+const DROP_FORMAT_RECORD = "DELETE FROM meta WHERE name = 'format';";
 
-describe('a file that is not a store of this version is refused and left alone', () => {
+describe('unusable files and corrupt meta records', () => {
   it.each([
-    ['a later format', `${FORGET} PRAGMA user_version = 6`, 'not a Circlet store of format 5 (it says 6)'],
-    ['another application', `${FORGET} PRAGMA application_id = 1`, 'not a Circlet store of format 5'],
     [
-      'no disk record that can be read',
-      "UPDATE meta SET value = x'0000000000' WHERE name = 'disk'",
-      'checksum',
+      'a later format',
+      `${DROP_FORMAT_RECORD} PRAGMA user_version = 6`,
+      'not a Circlet store of format 5 (it says 6)',
     ],
-    ['a disk record that is no blob', "UPDATE meta SET value = 'text' WHERE name = 'disk'", 'checksum'],
+    [
+      'another application id',
+      `${DROP_FORMAT_RECORD} PRAGMA application_id = 1`,
+      'not a Circlet store of format 5',
+    ],
+    ['an unreadable disk id record', "UPDATE meta SET value = x'0000000000' WHERE name = 'disk'", 'checksum'],
+    ['a disk id record that is not a blob', "UPDATE meta SET value = 'text' WHERE name = 'disk'", 'checksum'],
     ['no tables', 'DROP TABLE meta', 'no such table'],
-  ])('%s', (_, sql, reason) => {
-    const path = madeBy(sql);
+  ])('a store refuses to open a file with %s', (_, sql, reason) => {
+    const path = alteredStore(sql);
     expect(refusal(path).message).toContain(reason);
     expect(isFatalStoreError(refusal(path))).toBe(true);
   });
 
-  it('somebody else’s database', () => {
+  it('a store refuses another application’s database and leaves it unchanged', () => {
     const path = freshPath();
     mkdirSync(join(path, '..'));
     const other = new DatabaseSync(path);
@@ -278,29 +282,29 @@ describe('a file that is not a store of this version is refused and left alone',
     expect(readFileSync(path).equals(before)).toBe(true);
   });
 
-  it('no database at all', () => {
+  it('a store refuses a file that is not a database', () => {
     const path = freshPath();
     mkdirSync(join(path, '..'));
     writeFileSync(path, 'hello '.repeat(1000));
     expect(refusal(path).message).toBe(`${path}: SQLite says "file is not a database"`);
   });
 
-  it('but a record of any other name that fails its checksum is noticed when it is read', () => {
+  it('a meta record that fails its checksum is detected when it is read', () => {
     const store = open(freshPath());
     turn(store, () => store.writeMeta('topology', bytes('document')));
-    inside(store).exec("UPDATE meta SET value = x'00000000ff' WHERE name = 'topology'");
+    connectionOf(store).exec("UPDATE meta SET value = x'00000000ff' WHERE name = 'topology'");
     expect(() => store.readMeta('topology')).toThrow('the record "topology" fails its checksum');
     store.close();
   });
 
-  it('and saved trees that fail it are summed again: they cost no more than that', () => {
+  it('saved Merkle trees that fail their checksum are rebuilt', () => {
     const path = freshPath();
     const store = open(path);
     fill(store, keysOf(300));
     const trees = new Trees(store, 16);
     trees.build(1_000);
     turn(store, () => trees.save());
-    inside(store).exec(
+    connectionOf(store).exec(
       "UPDATE meta SET value = substr(value, 1, 500) || x'5a' || substr(value, 502) WHERE name = 'trees'",
     );
     store.close();
@@ -314,27 +318,27 @@ describe('a file that is not a store of this version is refused and left alone',
   });
 });
 
-describe('a second owner of the file', () => {
-  const NOTICE = 'another process has this store open';
+describe('opening a store twice', () => {
+  const IN_USE = 'another process has this store open';
 
-  it('is refused in the same process, and the first goes on', () => {
+  it('a second open in the same process is refused, and the first store keeps working', () => {
     const path = freshPath();
     const first = open(path);
-    expect(refusal(path).message).toContain(NOTICE);
+    expect(refusal(path).message).toContain(IN_USE);
     put(first, 'rows', at(1), 'value');
-    expect(refusal(path).message).toContain(NOTICE);
+    expect(refusal(path).message).toContain(IN_USE);
     first.close();
     const next = open(path);
     expect(got(next, 'rows', at(1))).toBe('value');
     next.close();
   });
 
-  it('is refused in another process', () => {
+  it('a second open from another process is refused', () => {
     const path = freshPath();
     const first = open(path);
     const second = spawnSync(process.execPath, [COMMITTER, path, '0', '1'], { encoding: 'utf8' });
     expect(second.status).not.toBe(0);
-    expect(second.stderr).toContain(NOTICE);
+    expect(second.stderr).toContain(IN_USE);
     expect(second.stdout).toBe('');
     expect(everything(first, 'rows', 10)).toEqual([]);
     first.close();

@@ -17,76 +17,79 @@ import {
   type Table,
 } from '../core/store/store.ts';
 import { type ChainEntry, decodeChain, encodeChain, withEntry, withoutKey } from './chain.ts';
-import { asStoreError, isDiskFull, quotaAsFull, StoreDamaged, StoreUnusable, whyUnusable } from './errors.ts';
+import { asStoreError, isDiskFull, quotaAsFull, StoreDamaged, StoreUnusable, toOpenError } from './errors.ts';
 import { FileSize } from './file-size.ts';
-import { MetaMirror, keptOf } from './integrity/meta-mirror.ts';
+import { MetaMirror, mirrorPathOf } from './integrity/meta-mirror.ts';
 import { WalWatermark } from './integrity/wal-watermark.ts';
 import { BtreeOrderCheck } from './integrity/btree-order-check.ts';
-import { sealed, unsealed } from './integrity/checksum.ts';
+import { withChecksum, verifyChecksum } from './integrity/checksum.ts';
 import { isNewStore, markStore, pragma } from './store-format.ts';
 import { StoreLock } from './store-lock.ts';
 
-/**
- * The default engine: one SQLite file in WAL mode, one connection, one thread, `synchronous=FULL`, the plain in-place
- * layout (design/sqlite.md, #4): a table whose rowid is the key's 52-bit prefix and whose one column is a packed blob.
- *
- * A transaction is opened by a turn's first write and not before, so a turn of reads costs no commit.
- */
 export interface SqliteOptions {
-  /** The database file, or `:memory:`. Its directory is created. */
+  /** The database file, or `:memory:`. Its directory is created if missing. */
   readonly path: string;
-  /** Page cache, KiB. More of it makes reads of a large store cheaper and the pod bigger. */
+  /** The size of the page cache. A larger cache speeds up reads of a large store, at the cost of memory. */
   readonly cacheKiB: number;
-  /** 16 bytes that name a new store; random unless given. */
+  /** Returns the 16-byte disk id for a new store. Random by default. */
   readonly newDisk?: () => Uint8Array;
-  /** Pages in the log after which it is brought into the database. */
+  /** The WAL size, in pages, that triggers a checkpoint. */
   readonly checkpointFrames?: number;
 }
 
-/** 16 MB of log: rewrites of one page merge, and one checkpoint stalls the thread for some tens of ms at most. */
+/**
+ * A 16 MB WAL: large enough to merge rewrites of a page, and small enough that a checkpoint stalls the thread
+ * for only tens of ms.
+ */
 const CHECKPOINT_FRAMES = 4_000;
 
+/**
+ * The default store: one SQLite file in WAL mode with `synchronous=FULL`, used by one connection on one
+ * thread. In the tables of rows and hints, the rowid is the key's 52-bit prefix and the only other column is
+ * a packed blob (`chain.ts`). The folder `integrity/` detects the corruption that SQLite itself would miss. A
+ * transaction opens at the first write of a commit group, so a group that only reads costs no commit.
+ */
 export class SqliteStore implements Store {
   readonly disk: string;
-  /** Set by the host when a commit found the disk full. */
+  /** Set by the engine when a write finds the disk full. */
   readOnly = false;
   private readonly database: DatabaseSync;
   private readonly statements: Record<Table, Statements>;
   private readonly statementBegin: StatementSync;
   private readonly statementCommit: StatementSync;
   private readonly statementRollback: StatementSync;
-  private readonly statementNames: StatementSync;
-  private readonly statementNamed: StatementSync;
-  private readonly statementName: StatementSync;
-  private readonly statementUnname: StatementSync;
+  private readonly statementScanKeys: StatementSync;
+  private readonly statementIsIndexed: StatementSync;
+  private readonly statementIndex: StatementSync;
+  private readonly statementUnindex: StatementSync;
   private readonly statementReadMeta: StatementSync;
   private readonly statementWriteMeta: StatementSync;
   private readonly statementCount: StatementSync;
   private readonly size: FileSize;
-  /** Undefined in memory. */
+  /** Undefined for an in-memory database, as are `lock`, `watermark` and `mirror`. */
   private readonly file: string | undefined;
-  /** Undefined in memory. */
   private readonly lock: StoreLock | undefined;
-  /** Undefined in memory. */
-  private readonly logEnd: WalWatermark | undefined;
-  /** The log was found cut short, and nothing in the store says so yet. */
-  private isCutUntold: boolean;
-  /** Undefined in memory. */
-  private readonly kept: MetaMirror | undefined;
+  private readonly watermark: WalWatermark | undefined;
+  /** The WAL was found truncated, and no committed record in the store says so yet. */
+  private isTruncationUnrecorded: boolean;
+  private readonly mirror: MetaMirror | undefined;
   private readonly counts: Record<Table, number> = { rows: 0, hints: 0 };
   private readonly countsAtBegin: Record<Table, number> = { rows: 0, hints: 0 };
-  /** Rows behind this one are still to be counted. */
+  /** The last prefix that has been counted. Later rows are not in `counts` yet. */
   private countedTo = -1;
   private inTransaction = false;
   /**
-   * The row that was read last, until something is written: a write asks for the row it replaces right after its caller
-   * did, and a read costs as much CPU as a third of the write.
+   * The last row read, cached until the next write. A write looks up the row it replaces right after its
+   * caller did, and that read would cost a third as much CPU as the write.
    */
-  private lookedUp:
+  private lastRead:
     | { readonly table: Table; readonly prefix: number; readonly chain: readonly ChainEntry[] | 'corrupt' }
     | undefined;
 
-  /** Throws {@link StoreUnusable} when the file is not a store of this version, or somebody else has it open. */
+  /**
+   * Throws {@link StoreUnusable} if the file is not a store of this format, or if another process has it
+   * open.
+   */
   constructor({
     path,
     cacheKiB,
@@ -97,11 +100,11 @@ export class SqliteStore implements Store {
     this.file = isFile ? path : undefined;
     if (isFile) mkdirSync(dirname(path), { recursive: true });
     this.lock = isFile ? new StoreLock(path) : undefined;
-    this.isCutUntold = isFile && this.isCut(path);
-    this.kept = isFile ? new MetaMirror(keptOf(path)) : undefined;
+    this.isTruncationUnrecorded = isFile && this.isWalTruncated(path);
+    this.mirror = isFile ? new MetaMirror(mirrorPathOf(path)) : undefined;
     this.database = new DatabaseSync(path);
     try {
-      // No second connection: 6 system calls fewer for each commit, and nobody can open the file under us.
+      // Exclusive mode saves six system calls per commit, and keeps other connections out.
       this.database.exec('PRAGMA locking_mode = EXCLUSIVE');
       const isNew = isNewStore(path, this.database);
       this.configure(isNew, cacheKiB);
@@ -111,13 +114,13 @@ export class SqliteStore implements Store {
       this.statementCommit = this.database.prepare('COMMIT');
       this.statementRollback = this.database.prepare('ROLLBACK');
       this.size = new FileSize(this.database);
-      this.statementNames = this.database.prepare(
+      this.statementScanKeys = this.database.prepare(
         'SELECT key, h FROM names WHERE key >= ? AND key < ? ORDER BY key LIMIT ?',
       );
-      this.statementNames.setReturnArrays(true);
-      this.statementNamed = this.database.prepare('SELECT 1 FROM names WHERE key = ? AND h = ?');
-      this.statementName = this.database.prepare('INSERT OR REPLACE INTO names (key, h) VALUES (?, ?)');
-      this.statementUnname = this.database.prepare('DELETE FROM names WHERE key = ?');
+      this.statementScanKeys.setReturnArrays(true);
+      this.statementIsIndexed = this.database.prepare('SELECT 1 FROM names WHERE key = ? AND h = ?');
+      this.statementIndex = this.database.prepare('INSERT OR REPLACE INTO names (key, h) VALUES (?, ?)');
+      this.statementUnindex = this.database.prepare('DELETE FROM names WHERE key = ?');
       this.statementReadMeta = this.database.prepare('SELECT value FROM meta WHERE name = ?');
       this.statementWriteMeta = this.database.prepare(
         'INSERT INTO meta (name, value) VALUES (?, ?) ON CONFLICT (name) DO UPDATE SET value = excluded.value',
@@ -126,28 +129,31 @@ export class SqliteStore implements Store {
         `SELECT count(*) AS n, max(h) AS last FROM (SELECT h FROM rows WHERE h > ? AND h < ${RING_END} ORDER BY h LIMIT ?)`,
       );
       this.tryWrite();
-      this.disk = this.findDisk(newDisk);
-      // After a transaction: only then does `synchronous` tell the truth (invariants.md, section 4).
+      this.disk = this.loadOrCreateDiskId(newDisk);
+      // Checked after a transaction, because only then does `synchronous` report the mode in effect.
       this.assertDurable(path);
       this.counts.hints = this.countHints();
-      this.countOn(COUNTED_AT_ONCE);
-      this.recallRecords();
-      this.logEnd = isFile ? new WalWatermark(path, this.database, checkpointFrames) : undefined;
-      if (isNew) this.logEnd?.checkIn();
+      this.countMoreRows(COUNTED_ON_OPEN);
+      this.syncMirror();
+      this.watermark = isFile ? new WalWatermark(path, this.database, checkpointFrames) : undefined;
+      if (isNew) this.watermark?.checkpoint();
     } catch (error) {
       this.database.close();
-      if (isFile && !this.isCutUntold) WalWatermark.closed(path);
+      if (isFile && !this.isTruncationUnrecorded) WalWatermark.afterClose(path);
       this.lock?.release();
-      throw whyUnusable(path, quotaAsFull(error, this.file));
+      throw toOpenError(path, quotaAsFull(error, this.file));
     }
   }
 
-  /** Whether its log was cut short. Throws {@link StoreDamaged} when that has left a mixture. */
-  private isCut(path: string): boolean {
+  /**
+   * Returns whether the WAL lost commits. Throws {@link StoreDamaged} if that happened during a checkpoint.
+   */
+  private isWalTruncated(path: string): boolean {
     try {
-      const log = WalWatermark.examine(path);
-      if (log === 'mixed') throw new StoreDamaged(`${path}: its log was cut short while it was brought in`);
-      return log === 'cut';
+      const wal = WalWatermark.examine(path);
+      if (wal === 'inconsistent')
+        throw new StoreDamaged(`${path}: its WAL was truncated during a checkpoint`);
+      return wal === 'truncated';
     } catch (error) {
       this.lock?.release();
       throw error;
@@ -162,40 +168,41 @@ export class SqliteStore implements Store {
     return ABSENT;
   }
 
-  /** A row that is small enough is loaded by the same statement, for the `get` that follows. */
+  /** The same statement loads a row that is within the limit, for the `get` that follows. */
   sizeAbove(table: Table, { prefix }: Locator, bytesMax: number): number | undefined {
     const row = this.statements[table].getWithin.get(bytesMax, prefix) as unknown as
       | [number | null, unknown]
       | undefined;
-    if (row === undefined) this.checkAround(table, prefix);
+    if (row === undefined) this.checkOrderAround(table, prefix);
     else if (row[0] !== null && row[0] > bytesMax) return row[0];
-    this.lookedUp = { table, prefix, chain: row === undefined ? [] : decodeChain(prefix, row[1]) };
+    this.lastRead = { table, prefix, chain: row === undefined ? [] : decodeChain(prefix, row[1]) };
     return undefined;
   }
 
   put(table: Table, at: Locator, value: Uint8Array): void {
     this.ensureTransaction();
     const chain = this.chain(table, at.prefix);
-    this.lookedUp = undefined;
+    this.lastRead = undefined;
     const entry = { key: at.key, value };
-    // What was corrupt stays lost; the caller knows, because `get` said so, and marks the new row suspect.
+    // A corrupt chain is overwritten. The caller has seen the corruption through `get`, and marks the new row
+    // suspect.
     const next = chain === 'corrupt' || chain.length === 0 ? [entry] : withEntry(chain, entry);
     this.statements[table].put.run(at.prefix, encodeChain(at.prefix, next));
-    if (chain !== 'corrupt') this.grow(table, at, next.length - chain.length);
+    if (chain !== 'corrupt') this.adjustCount(table, at, next.length - chain.length);
     const isNew = chain === 'corrupt' || next.length > chain.length;
-    if (isNew && table === 'rows') this.statementName.run(at.key, at.prefix);
+    if (isNew && table === 'rows') this.statementIndex.run(at.key, at.prefix);
   }
 
   delete(table: Table, at: Locator): void {
     const chain = this.chain(table, at.prefix);
     if (chain.length === 0) return;
     this.ensureTransaction();
-    this.lookedUp = undefined;
+    this.lastRead = undefined;
     const rest = chain === 'corrupt' ? [] : withoutKey(chain, at.key);
     if (rest.length === 0) this.statements[table].delete.run(at.prefix);
     else this.statements[table].put.run(at.prefix, encodeChain(at.prefix, rest));
-    this.grow(table, at, chain === 'corrupt' ? -1 : rest.length - chain.length);
-    if (table === 'rows') this.statementUnname.run(at.key);
+    this.adjustCount(table, at, chain === 'corrupt' ? -1 : rest.length - chain.length);
+    if (table === 'rows') this.statementUnindex.run(at.key);
   }
 
   scan(table: Table, after: Locator | undefined, limit: number, end = RING_END): readonly Entry[] {
@@ -211,48 +218,51 @@ export class SqliteStore implements Store {
     let size = 0;
     const isFull = () => entries.length >= limit || size >= bytes;
     let last = (after?.prefix ?? 0) - 1;
-    const begun = last;
-    this.checkAround(table, begun);
-    for (const [prefix, blob] of this.scanned(table, last + 1, end)) {
-      // A page whose keys are damaged, or that hangs elsewhere in the tree: SQLite goes by it and says nothing.
+    const start = last;
+    this.checkOrderAround(table, start);
+    for (const [prefix, blob] of this.iterateRows(table, last + 1, end)) {
+      // SQLite silently follows a page that has corrupt keys or is linked into the wrong part of the tree.
       if (!(prefix > last && prefix < end)) throw new StoreDamaged(`${table} out of order`);
       last = prefix;
       const chain = decodeChain(prefix, blob);
-      const startsBehind = after !== undefined && prefix === after.prefix;
+      const isResumedRow = after !== undefined && prefix === after.prefix;
       if (chain === 'corrupt') {
-        // Nothing in it can be told apart, so it is one entry with no key, in front of any real key.
-        if (!startsBehind) entries.push({ kind: 'corrupt', at: { prefix, key: NO_KEY } });
+        // The keys are unreadable, so report one entry with an empty key, which sorts before any real key.
+        if (!isResumedRow) entries.push({ kind: 'corrupt', at: { prefix, key: NO_KEY } });
         if (isFull()) return { entries, isAll: false };
         continue;
       }
       for (const { key, value } of chain) {
-        if (startsBehind && Buffer.compare(key, after.key) <= 0) continue;
+        if (isResumedRow && Buffer.compare(key, after.key) <= 0) continue;
         entries.push({ kind: 'found', at: { prefix, key }, value });
         size += value.length;
         if (isFull()) return { entries, isAll: false };
       }
     }
-    if (last !== begun) this.checkAround(table, last);
+    if (last !== start) this.checkOrderAround(table, last);
     return { entries, isAll: true };
   }
 
-  /** Row by row: whoever has enough stops, and the rest is not read. With `LIMIT ?` SQLite would plan it anew each time. */
-  private scanned(table: Table, first: number, end: number): Iterable<Scanned> {
-    return this.statements[table].scan.iterate(first, end) as unknown as Iterable<Scanned>;
+  /**
+   * Iterates lazily, so that a caller that stops early reads no more rows. With `LIMIT ?`, SQLite would
+   * replan the query on every call.
+   */
+  private iterateRows(table: Table, first: number, end: number): Iterable<ScannedRow> {
+    return this.statements[table].scan.iterate(first, end) as unknown as Iterable<ScannedRow>;
   }
 
   scanKeys(from: Uint8Array, end: Uint8Array, limit: number): readonly Locator[] {
-    const found = this.statementNames.all(from, end, limit) as unknown as [Uint8Array, number][];
+    const found = this.statementScanKeys.all(from, end, limit) as unknown as [Uint8Array, number][];
     return found.map(([key, prefix]) => ({ prefix, key }));
   }
 
   isIndexed({ key, prefix }: Locator): boolean {
-    return this.statementNamed.get(key, prefix) !== undefined;
+    return this.statementIsIndexed.get(key, prefix) !== undefined;
   }
 
   reindex({ key, prefix }: Locator): void {
     this.ensureTransaction();
-    this.statementName.run(key, prefix);
+    this.statementIndex.run(key, prefix);
   }
 
   count(table: Table): number {
@@ -260,7 +270,7 @@ export class SqliteStore implements Store {
   }
 
   bytes(): number {
-    if (this.inTransaction) this.size.changed();
+    if (this.inTransaction) this.size.invalidate();
     return this.size.bytes;
   }
 
@@ -277,11 +287,11 @@ export class SqliteStore implements Store {
 
   writeMeta(name: string, value: Uint8Array): void {
     this.ensureTransaction();
-    this.statementWriteMeta.run(name, sealed(value));
-    if (MIRRORED_RECORDS.includes(name)) this.kept?.put(name, value);
+    this.statementWriteMeta.run(name, withChecksum(value));
+    if (MIRRORED_RECORDS.includes(name)) this.mirror?.put(name, value);
   }
 
-  /** Whether this turn has written anything. */
+  /** Whether the current commit group has written anything. */
   get isWriting(): boolean {
     return this.inTransaction;
   }
@@ -294,21 +304,22 @@ export class SqliteStore implements Store {
   commit(): void {
     if (!this.inTransaction) return;
     try {
-      this.logEnd?.beforeCommit();
+      this.watermark?.beforeCommit();
       this.statementCommit.run();
     } catch (error) {
       throw asStoreError(error, this.file);
     }
     this.inTransaction = false;
-    this.isCutUntold = false;
-    this.size.changed();
+    this.isTruncationUnrecorded = false;
+    this.size.invalidate();
     this.begin();
     try {
-      // The log has grown, whether or not there is room for the other; and that was agreed to, whether or not there is room for its note.
+      // The commit has happened, so the watermark and the mirror must both learn of it, even if one of them
+      // hits a full disk.
       try {
-        this.logEnd?.committed();
+        this.watermark?.afterCommit();
       } finally {
-        this.kept?.committed();
+        this.mirror?.afterCommit();
       }
     } catch (error) {
       throw asStoreError(error, this.file);
@@ -316,9 +327,9 @@ export class SqliteStore implements Store {
   }
 
   rollback(): void {
-    this.lookedUp = undefined;
-    this.size.changed();
-    if (this.inTransaction) this.kept?.undo();
+    this.lastRead = undefined;
+    this.size.invalidate();
+    if (this.inTransaction) this.mirror?.undo();
     if (this.inTransaction && this.database.isTransaction) this.statementRollback.run();
     this.inTransaction = false;
     Object.assign(this.counts, this.countsAtBegin);
@@ -326,27 +337,28 @@ export class SqliteStore implements Store {
 
   close(): void {
     if (this.inTransaction) this.rollback();
-    // While nothing else says that the log was cut short, the note has to.
+    // Until the truncation is recorded in the store, the watermark is the only evidence of it and must not
+    // move.
     try {
-      if (!this.isCutUntold) this.logEnd?.checkIn();
+      if (!this.isTruncationUnrecorded) this.watermark?.checkpoint();
     } catch (error) {
-      // Without the note the log is the next life's to bring in.
+      // On a full disk, leave the checkpoint to the next boot.
       if (!isDiskFull(asStoreError(error, this.file))) throw error;
     }
-    this.logEnd?.close();
-    this.kept?.close();
+    this.watermark?.close();
+    this.mirror?.close();
     this.database.close();
-    // SQLite may have brought a log in for which there was no room a moment ago.
-    if (this.file !== undefined && !this.isCutUntold) WalWatermark.closed(this.file);
+    // On closing, SQLite may have completed a checkpoint for which there was no space a moment ago.
+    if (this.file !== undefined && !this.isTruncationUnrecorded) WalWatermark.afterClose(this.file);
     this.lock?.release();
   }
 
   /**
-   * Counts some more of the rows that were there when the store was opened; false when none is left. SQLite reads all of a large store
-   * to count it, which takes minutes. Two keys with one prefix are one row: the count can be low by n^2 / 2^53. Not to be called
-   * inside a turn.
+   * Counts the next slice of the rows that existed when the store was opened, and returns false once all are
+   * counted. Counting a large store at once would take minutes. Keys that share a prefix count as one row, so
+   * the count can be low by about n^2 / 2^53. Must not be called inside a commit group.
    */
-  countOn(rows = COUNTED_IN_A_STEP): boolean {
+  countMoreRows(rows = COUNTED_PER_SLICE): boolean {
     if (this.countedTo === RING_END) return false;
     const { n, last } = this.statementCount.get(this.countedTo, rows) as { n: number; last: number | null };
     this.counts.rows += n;
@@ -356,30 +368,32 @@ export class SqliteStore implements Store {
   }
 
   get mayHaveLostCommits(): boolean {
-    const record = this.record(CUT);
-    return this.isCutUntold || (record !== undefined && record.length > 0);
+    const record = this.record(TRUNCATION_RECORD);
+    return this.isTruncationUnrecorded || (record !== undefined && record.length > 0);
   }
 
   markRecovered(): void {
-    this.writeMeta(CUT, NO_KEY);
+    this.writeMeta(TRUNCATION_RECORD, NO_KEY);
   }
 
-  /** Gives some of the space of what was deleted back to the file system, if it is much. Not to be called inside a turn. */
+  /**
+   * Returns some free pages to the file system, if there are many. Must not be called inside a commit group.
+   */
   shrink(): void {
-    // Nothing may be committed before what says so.
-    if (this.isCutUntold) return;
+    // The first commit after a WAL truncation must be the one that records it.
+    if (this.isTruncationUnrecorded) return;
     try {
-      this.logEnd?.beforeCommit();
-      const did = this.size.shrink();
-      if (did === 'moved') this.logEnd?.committed();
-      else if (did === 'cutDue') this.logEnd?.checkIn();
+      this.watermark?.beforeCommit();
+      const result = this.size.shrink();
+      if (result === 'moved') this.watermark?.afterCommit();
+      else if (result === 'checkpointDue') this.watermark?.checkpoint();
     } catch (error) {
-      // Rows are moved by way of the log, which may have no room on a full disk; nor may what is noted of it.
+      // Vacuuming writes to the WAL and the watermark, either of which can fail on a full disk.
       if (!isDiskFull(asStoreError(error, this.file))) throw error;
     }
   }
 
-  /** Whether the disk takes a write of some size again. Not to be called inside a turn. */
+  /** Returns whether the disk accepts a sizeable write again. Must not be called inside a commit group. */
   hasRoom(): boolean {
     this.begin();
     try {
@@ -395,66 +409,71 @@ export class SqliteStore implements Store {
   }
 
   /**
-   * The records that are kept twice are the same again: here, when the log was cut short; there, when the last process died between the
-   * two. On a full disk that comes with the first commit that there is room for.
+   * Brings the store and its mirror into agreement. After a WAL truncation the mirror is copied into the
+   * store. Otherwise the store is copied into the mirror, in case the last process died between writing the
+   * two. On a full disk, this is deferred to the first commit that succeeds.
    */
-  private recallRecords(): void {
+  private syncMirror(): void {
     for (const name of MIRRORED_RECORDS) {
-      const value = this.isCutUntold ? undefined : this.readMeta(name);
-      if (value !== undefined) this.kept?.put(name, value);
+      const value = this.isTruncationUnrecorded ? undefined : this.readMeta(name);
+      if (value !== undefined) this.mirror?.put(name, value);
     }
     try {
-      this.kept?.committed();
-      if (!this.isCutUntold) return;
+      this.mirror?.afterCommit();
+      if (!this.isTruncationUnrecorded) return;
       this.ensureTransaction();
       this.commit();
     } catch (error) {
       this.rollback();
-      const why = asStoreError(error, this.file);
-      if (!isDiskFull(why)) throw why;
+      const cause = asStoreError(error, this.file);
+      if (!isDiskFull(cause)) throw cause;
     }
   }
 
   private record(name: string): Uint8Array | 'corrupt' | undefined {
     const row = this.statementReadMeta.get(name);
-    return row === undefined ? undefined : (unsealed(row['value']) ?? 'corrupt');
+    return row === undefined ? undefined : (verifyChecksum(row['value']) ?? 'corrupt');
   }
 
   private ensureTransaction(): void {
     if (this.inTransaction) return;
     this.statementBegin.run();
     this.inTransaction = true;
-    if (!this.isCutUntold) return;
-    // With the first commit, which moves the end of the log.
-    this.writeMeta(CUT, CUT_SHORT);
-    const kept = Object.entries(this.kept?.all ?? {});
-    for (const [name, value] of kept) this.writeMeta(name, Buffer.from(value, 'base64'));
+    if (!this.isTruncationUnrecorded) return;
+    // Record the truncation and restore the mirrored records in the first commit, because that commit moves
+    // the watermark.
+    this.writeMeta(TRUNCATION_RECORD, TRUNCATED);
+    const mirrored = Object.entries(this.mirror?.all ?? {});
+    for (const [name, value] of mirrored) this.writeMeta(name, Buffer.from(value, 'base64'));
   }
 
-  /** The entries of one row; empty when there is none. */
+  /** Returns the entries of one row, or an empty list if there is no such row. */
   private chain(table: Table, prefix: number): readonly ChainEntry[] | 'corrupt' {
-    const last = this.lookedUp;
+    const last = this.lastRead;
     if (last !== undefined && last.table === table && last.prefix === prefix) return last.chain;
     const row = this.statements[table].get.get(prefix) as unknown as [unknown] | undefined;
-    if (row === undefined) this.checkAround(table, prefix);
-    // A damaged row may hold something other than a blob.
+    if (row === undefined) this.checkOrderAround(table, prefix);
+    // A corrupt row may hold something other than a blob.
     const chain = row === undefined ? [] : decodeChain(prefix, row[0]);
-    this.lookedUp = { table, prefix, chain };
+    this.lastRead = { table, prefix, chain };
     return chain;
   }
 
-  /** Before it is believed that there is no row at a place, or none up to the next. */
-  private checkAround(table: Table, prefix: number): void {
+  /**
+   * Verifies the B-tree order around `prefix`. Called before trusting that a row is absent, or that a scan
+   * has skipped nothing.
+   */
+  private checkOrderAround(table: Table, prefix: number): void {
     if (table === 'hints' && this.counts.hints === 0) return;
-    if (!this.statements[table].neighbours.areInOrder(prefix))
+    if (!this.statements[table].orderCheck.areInOrder(prefix))
       throw new StoreDamaged(`${table} out of order`);
   }
 
   private prepare(table: Table): Statements {
     const get = this.database.prepare(`SELECT d FROM ${table} WHERE h = ?`);
-    // As a float: a damaged key can be beyond what a number holds, which the binding would throw for.
+    // Read the key as a float: the binding would throw on a corrupt key beyond the safe integer range.
     const scan = this.database.prepare(`SELECT h + 0.0, d FROM ${table} WHERE h >= ? AND h < ? ORDER BY h`);
-    // SQLite has the length of a blob in the header of its record, and reads none of its overflow pages for it.
+    // SQLite takes the length of a blob from the record header, without reading its overflow pages.
     const getWithin = this.database.prepare(
       `SELECT length(d), CASE WHEN length(d) <= ? THEN d END FROM ${table} WHERE h = ?`,
     );
@@ -465,7 +484,7 @@ export class SqliteStore implements Store {
       get,
       getWithin,
       scan,
-      neighbours: new BtreeOrderCheck(this.database, table),
+      orderCheck: new BtreeOrderCheck(this.database, table),
       put: this.database.prepare(
         `INSERT INTO ${table} (h, d) VALUES (?, ?) ON CONFLICT (h) DO UPDATE SET d = excluded.d`,
       ),
@@ -475,18 +494,23 @@ export class SqliteStore implements Store {
 
   private configure(isNew: boolean, cacheKiB: number): void {
     const { database } = this;
-    // A page must hold a packed row of some hundred bytes several times over; it is fixed with the first table.
+    // A page should hold several packed rows of a few hundred bytes. The size cannot change once a table
+    // exists.
     if (isNew) database.exec('PRAGMA page_size = 4096');
-    // As fixed. Without it a file never becomes smaller; what it costs cannot be measured (design/sqlite.md).
+    // This too must be set before the first table. Without it the file never shrinks, and it has no
+    // measurable cost.
     if (isNew) database.exec('PRAGMA auto_vacuum = INCREMENTAL');
     database.exec('PRAGMA journal_mode = WAL');
     database.exec('PRAGMA synchronous = FULL');
     database.exec(`PRAGMA cache_size = -${cacheKiB}`);
-    // `WalWatermark` brings the log in, and says so before and after.
+    // `WalWatermark` runs the checkpoints, so that it can record their start and end.
     database.exec('PRAGMA wal_autocheckpoint = 0');
   }
 
-  /** A typo in a pragma is ignored in silence and a reopened file can change its mind: read everything back. */
+  /**
+   * Reads the pragmas back, because SQLite ignores a misspelled pragma and a reopened file can revert a
+   * setting.
+   */
   private assertDurable(path: string): void {
     const expected = {
       synchronous: 2,
@@ -506,21 +530,22 @@ export class SqliteStore implements Store {
     this.database.exec('BEGIN IMMEDIATE');
     this.database.exec('CREATE TABLE rows (h INTEGER PRIMARY KEY, d BLOB NOT NULL)');
     this.database.exec('CREATE TABLE hints (h INTEGER PRIMARY KEY, d BLOB NOT NULL)');
-    // Rows lie in ring order. This is what lists them by their keys: written when a key comes or goes, and not when it changes.
+    // The key index, for listings: `rows` is in ring order. It is written when a key is created or removed,
+    // not on updates.
     this.database.exec('CREATE TABLE names (key BLOB PRIMARY KEY, h INTEGER NOT NULL) WITHOUT ROWID');
     this.database.exec('CREATE TABLE meta (name TEXT PRIMARY KEY, value BLOB NOT NULL) WITHOUT ROWID');
     markStore(this.database);
     this.database.exec('COMMIT');
   }
 
-  /** A flipped bit in the header makes a file that SQLite reads, and fails each write to. */
+  /** Fails early if a flipped header bit has made the file readable but not writable. */
   private tryWrite(): void {
     this.statementBegin.run();
-    this.statementWriteMeta.run('room', sealed(NO_KEY));
+    this.statementWriteMeta.run('room', withChecksum(NO_KEY));
     this.statementRollback.run();
   }
 
-  private findDisk(newDisk: () => Uint8Array): string {
+  private loadOrCreateDiskId(newDisk: () => Uint8Array): string {
     const stored = this.readMeta('disk');
     if (stored !== undefined) return Buffer.from(stored).toString('hex');
     const fresh = newDisk();
@@ -533,7 +558,7 @@ export class SqliteStore implements Store {
     return (this.database.prepare('SELECT count(*) AS n FROM hints').get() as { n: number }).n;
   }
 
-  private grow(table: Table, { prefix }: Locator, by: number): void {
+  private adjustCount(table: Table, { prefix }: Locator, by: number): void {
     if (table === 'hints' || prefix <= this.countedTo) this.counts[table] += by;
   }
 }
@@ -542,22 +567,28 @@ interface Statements {
   readonly get: StatementSync;
   readonly getWithin: StatementSync;
   readonly scan: StatementSync;
-  readonly neighbours: BtreeOrderCheck;
+  readonly orderCheck: BtreeOrderCheck;
   readonly put: StatementSync;
   readonly delete: StatementSync;
 }
 
-type Scanned = readonly [prefix: number, blob: unknown];
+type ScannedRow = readonly [prefix: number, blob: unknown];
 
-/** Enough for a turn of small writes: a disk with less is still full. */
+/** Enough for a commit group of small writes. A disk with less free space still counts as full. */
 const ROOM_BYTES = 1024 * 1024;
 
-/** Of a kilobyte each that is a read for every third, and a slow disk takes a millisecond for one. */
-const COUNTED_AT_ONCE = 2_000;
-const COUNTED_IN_A_STEP = 250;
+/**
+ * The rows counted while opening, and per later slice. With 1 KB rows, every third row costs a page read,
+ * which takes a millisecond on a slow disk.
+ */
+const COUNTED_ON_OPEN = 2_000;
+const COUNTED_PER_SLICE = 250;
 
 const NO_KEY = new Uint8Array(0);
 
-/** The record that says that the log was cut short, until all that it had is here again. */
-const CUT = 'cut';
-const CUT_SHORT = Uint8Array.of(1);
+/**
+ * The meta record that marks a truncated WAL. It stays set until the lost commits have been recovered from
+ * peers.
+ */
+const TRUNCATION_RECORD = 'cut';
+const TRUNCATED = Uint8Array.of(1);

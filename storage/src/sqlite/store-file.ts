@@ -1,2 +1,2 @@
-/** The name of the SQLite file in the data directory of a pod. */
+/** The name of the SQLite file in a node's data directory. */
 export const STORE_FILE = 'store.sqlite';

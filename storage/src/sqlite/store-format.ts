@@ -1,34 +1,39 @@
 import type { DatabaseSync } from 'node:sqlite';
 import { StoreDamaged, StoreUnusable } from './errors.ts';
-import { sealed, unsealed } from './integrity/checksum.ts';
+import { withChecksum, verifyChecksum } from './integrity/checksum.ts';
 
 /**
- * Whose file it is and of which format stands in its header, which no checksum covers, and once more in a record within:
- * what a later version made is left alone, and what a flipped bit made of ours is damaged.
+ * The format is stored twice: in the file header, which has no checksum, and in a checksummed meta record.
+ * Comparing them distinguishes a file of a later version, which must be left alone, from a file with a
+ * corrupt header.
  */
 const FORMAT = 5;
 const FORMATS_MAX = 1_000;
-/** "CRCL": tells `file` and us whose database this is. */
+/** "CRCL": identifies the database as a Circlet store. */
 const APPLICATION_ID = 0x4352434c;
 
-/** Whether the file is new. Asked before anything is changed: it may be somebody else's database. */
+/**
+ * Returns whether the file is new, and throws if it is corrupt or foreign. Call it before any write: the file
+ * may be another application's database.
+ */
 export function isNewStore(path: string, database: DatabaseSync): boolean {
   const format = pragma(database, 'user_version');
   const { n: tables } = database.prepare('SELECT count(*) AS n FROM sqlite_schema').get() as { n: number };
   if (format === 0 && tables === 0) return true;
   const application = pragma(database, 'application_id') as number;
   if (format === FORMAT && application === APPLICATION_ID) return false;
-  // Nobody else's mark is one bit away from ours, and formats are counted one by one.
+  // No other application id is one bit away from ours, and format numbers grow by one, so a wild value means
+  // corruption.
   const isOurs = application === APPLICATION_ID || isBitFlip(application);
   const isFormat = typeof format === 'number' && format > 0 && format < FORMATS_MAX;
-  if ((isOurs && (format === FORMAT || !isFormat)) || saysSoWithin(database))
+  if ((isOurs && (format === FORMAT || !isFormat)) || hasFormatRecord(database))
     throw new StoreDamaged(`${path}: its header is damaged`);
   throw new StoreUnusable(`${path} is not a Circlet store of format ${FORMAT} (it says ${String(format)})`);
 }
 
-/** In the transaction that makes its tables. */
+/** Writes the format marks. Call it in the transaction that creates the tables. */
 export function markStore(database: DatabaseSync): void {
-  const record = sealed(Uint8Array.of(FORMAT));
+  const record = withChecksum(Uint8Array.of(FORMAT));
   database.prepare("INSERT INTO meta (name, value) VALUES ('format', ?)").run(record);
   database.exec(`PRAGMA user_version = ${FORMAT}`);
   database.exec(`PRAGMA application_id = ${APPLICATION_ID}`);
@@ -38,12 +43,12 @@ export function pragma(database: DatabaseSync, name: string): unknown {
   return Object.values(database.prepare(`PRAGMA ${name}`).get() ?? {})[0];
 }
 
-function saysSoWithin(database: DatabaseSync): boolean {
+function hasFormatRecord(database: DatabaseSync): boolean {
   try {
     const row = database.prepare("SELECT value FROM meta WHERE name = 'format'").get();
-    return unsealed(row?.['value'])?.[0] === FORMAT;
+    return verifyChecksum(row?.['value'])?.[0] === FORMAT;
   } catch {
-    // It has no such table, or it cannot be read: an operator has to look.
+    // The table is missing or unreadable. Treat the file as foreign, and leave the decision to an operator.
     return false;
   }
 }

@@ -1,22 +1,23 @@
 import { DatabaseSync } from 'node:sqlite';
-import { whyUnusable } from './errors.ts';
+import { toOpenError } from './errors.ts';
 
 /**
- * Held by the one process that may look at a store. SQLite locks the file too, but only when it opens it: by then the log was read, and
- * what another process was writing at that moment could be taken for damage, and its store be set aside under it.
+ * Gives one process exclusive access to a store's files. SQLite's own lock comes too late, because the WAL is
+ * examined before SQLite opens the file. Without this lock, another process's half-written WAL could look
+ * corrupt, and its live store would be quarantined.
  */
 export class StoreLock {
   private readonly file: DatabaseSync;
 
-  /** Throws {@link StoreUnusable} when another process has it. */
+  /** Throws {@link StoreUnusable} if another process holds the lock. */
   constructor(path: string) {
-    this.file = new DatabaseSync(lockOf(path));
+    this.file = new DatabaseSync(lockPathOf(path));
     try {
-      // A journal would take room, of which there may be none.
+      // A journal file would need space, and the disk may be full.
       this.file.exec('PRAGMA journal_mode = MEMORY; BEGIN EXCLUSIVE');
     } catch (error) {
       this.file.close();
-      throw whyUnusable(path, error);
+      throw toOpenError(path, error);
     }
   }
 
@@ -25,4 +26,4 @@ export class StoreLock {
   }
 }
 
-export const lockOf = (path: string) => `${path}.lock`;
+export const lockPathOf = (path: string) => `${path}.lock`;

@@ -5,11 +5,11 @@ import type { Prng } from '@circlet/shared/prng.ts';
 import { COMMITTER } from './scratch.ts';
 
 /**
- * What a power cut leaves of a directory, from the system calls of a process that wrote to it: all that was synced, and
- * of the rest, write by write, either everything, or nothing, or some of its sectors. Not simulated: directory entries
- * that vanish, and disks that lie.
+ * Simulates what a power cut leaves of a directory, from the traced system calls of a process that wrote to
+ * it. Synced writes survive. Each unsynced write is kept, dropped, or torn at sector boundaries. Lost
+ * directory entries and disks that ignore syncs are not simulated.
  */
-export type Call = FileCall | { readonly kind: 'ack'; readonly write: number };
+export type TracedCall = FileCall | { readonly kind: 'ack'; readonly write: number };
 
 type FileCall = { readonly file: string } & (
   | { readonly kind: 'write'; readonly offset: number; readonly bytes: Buffer }
@@ -20,8 +20,11 @@ type FileCall = { readonly file: string } & (
 
 const SECTOR = 512;
 
-/** Runs the committer under strace and returns what it did, in order. Checkpoints come often, so that cuts fall into them too. */
-export function traced(directory: string, count: number, pragmas: readonly string[]): readonly Call[] {
+/**
+ * Runs the committer under strace and returns its calls in order. Checkpoints are frequent, so that power
+ * cuts also hit them.
+ */
+export function traced(directory: string, count: number, pragmas: readonly string[]): readonly TracedCall[] {
   const log = join(directory, 'trace');
   const data = join(directory, 'data');
   const calls = 'trace=pwrite64,write,fsync,fdatasync,ftruncate,unlink';
@@ -42,7 +45,7 @@ const SYNC = new RegExp(String.raw`^\d+ +f(?:data)?sync\(${FD}\) += 0`);
 const TRUNCATE = new RegExp(String.raw`^\d+ +ftruncate\(${FD}, (\d+)\)`);
 const UNLINK = new RegExp(String.raw`^\d+ +unlink\(${BYTES}\)`);
 
-function parse(line: string, inside: string): readonly Call[] {
+function parse(line: string, directory: string): readonly TracedCall[] {
   const write = WRITE.exec(line);
   const print = PRINT.exec(line);
   const sync = SYNC.exec(line);
@@ -61,7 +64,9 @@ function parse(line: string, inside: string): readonly Call[] {
   } else if (unlink !== null) {
     call = { kind: 'unlink', file: textOf(unlink[1]) };
   }
-  return call?.file.startsWith(inside) === true ? [{ ...call, file: call.file.slice(inside.length) }] : [];
+  return call?.file.startsWith(directory) === true
+    ? [{ ...call, file: call.file.slice(directory.length) }]
+    : [];
 }
 
 function textOf(escaped: string | undefined): string {
@@ -72,8 +77,8 @@ function unhex(escaped: string | undefined): Buffer {
   return Buffer.from((escaped ?? '').replaceAll('\\x', ''), 'hex');
 }
 
-/** The files as they might be found after a cut behind the first `cut` calls. */
-export function afterCut(calls: readonly Call[], cut: number, prng: Prng): ReadonlyMap<string, Buffer> {
+/** Returns the files as they might be found after a power cut that follows the first `cut` calls. */
+export function afterCut(calls: readonly TracedCall[], cut: number, prng: Prng): ReadonlyMap<string, Buffer> {
   const happened = calls.slice(0, cut);
   const lastSync = new Map<string, number>();
   happened.forEach((call, i) => {

@@ -4,10 +4,12 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll } from 'vitest';
 
-/** In memory where there is such a place: what is tested is which calls are made, not the disk below them. */
+/**
+ * Uses a memory file system if there is one: the tests check which calls are made, not the disk underneath.
+ */
 const ROOT = existsSync('/dev/shm') ? '/dev/shm' : tmpdir();
 
-/** A directory of this test file's own, gone when the file is done. */
+/** Creates a temporary directory that is removed after the test file has run. */
 export function scratch(): string {
   const directory = mkdtempSync(join(ROOT, 'circlet-'));
   afterAll(() => rmSync(directory, { recursive: true, force: true }));
@@ -16,10 +18,10 @@ export function scratch(): string {
 
 export const COMMITTER = join(import.meta.dirname, 'committer.ts');
 
-/** Whether a tool of the machine works. A test that is skipped for the want of it says so. */
-export function works(what: string, command: string, ...args: readonly string[]): boolean {
+/** Returns whether a system tool works here. If not, prints which test is skipped. */
+export function works(skipped: string, command: string, ...args: readonly string[]): boolean {
   const { status } = spawnSync(command, args, { stdio: 'ignore' });
   if (status === 0) return true;
-  process.stderr.write(`\nSKIPPED: ${what}: "${command} ${args.join(' ')}" does not work here\n\n`);
+  process.stderr.write(`\nSKIPPED: ${skipped}: "${command} ${args.join(' ')}" does not work here\n\n`);
   return false;
 }

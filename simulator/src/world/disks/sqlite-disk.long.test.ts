@@ -14,8 +14,8 @@ import {
   turn,
 } from '@circlet/storage/testing/store-conformance.ts';
 import type { Locator, Store, Table } from '@circlet/storage/core/store/store.ts';
-import { committedLog } from '@circlet/storage/sqlite/integrity/wal.ts';
-import { inside } from '@circlet/storage/testing/sqlite/inside.ts';
+import { committedWal } from '@circlet/storage/sqlite/integrity/wal.ts';
+import { connectionOf } from '@circlet/storage/testing/sqlite/connection.ts';
 import { StoreUnusable } from '@circlet/storage/sqlite/errors.ts';
 import { SqliteStore } from '@circlet/storage/sqlite/sqlite-store.ts';
 import { afterEach, describe, expect, it } from 'vitest';
@@ -58,10 +58,10 @@ const walSize = (disk: SqliteDisk): number => readFileSync(join(filesOf(disk), '
 /** Flips the last bit of the row's blob, bypassing the store. */
 function damage(store: Store, table: Table, { prefix }: Locator): void {
   assert(store instanceof SqliteStore, 'a SQLite store');
-  const d = inside(store).prepare(`SELECT d FROM ${table} WHERE h = ?`).get(prefix)?.['d'];
+  const d = connectionOf(store).prepare(`SELECT d FROM ${table} WHERE h = ?`).get(prefix)?.['d'];
   assert(d instanceof Uint8Array, 'a row with a blob');
   const flipped = d.map((byte, i) => (i === d.length - 1 ? byte ^ 1 : byte));
-  inside(store).prepare(`UPDATE ${table} SET d = ? WHERE h = ?`).run(flipped, prefix);
+  connectionOf(store).prepare(`UPDATE ${table} SET d = ? WHERE h = ?`).run(flipped, prefix);
 }
 
 /** Commits transaction `i`. It writes two distant rows, so that a partial commit would be visible. */
@@ -84,7 +84,7 @@ function commitsIn(store: Store, count: number): string {
 
 function expectSound(store: Store): void {
   assert(store instanceof SqliteStore, 'a SQLite store');
-  expect(inside(store).prepare('PRAGMA integrity_check').get()).toEqual({ integrity_check: 'ok' });
+  expect(connectionOf(store).prepare('PRAGMA integrity_check').get()).toEqual({ integrity_check: 'ok' });
 }
 
 describe('the store of a simulated disk, reopened after it was closed', () => {
@@ -245,7 +245,7 @@ describe('snapshots', () => {
 /** Checkpoints the WAL. The next commit restarts the WAL and overwrites the old frames. */
 function checkpoint(store: Store): void {
   assert(store instanceof SqliteStore, 'a SQLite store');
-  inside(store).exec('PRAGMA wal_checkpoint');
+  connectionOf(store).exec('PRAGMA wal_checkpoint');
 }
 
 function logHints(store: Store): void {
@@ -514,18 +514,18 @@ describe('the committed part of the WAL', () => {
   it('the committed WAL ends with the last commit, whatever follows it', () => {
     const disk = newDisk();
     const store = disk.open();
-    expect(committedLog(walOf(disk)).end).toBe(0);
+    expect(committedWal(walOf(disk)).end).toBe(0);
     commitNumbered(store, 0);
     const whole = walOf(disk);
-    const { end, frame } = committedLog(whole);
+    const { end, frame } = committedWal(whole);
     expect([end, frame]).toEqual([whole.length, 4096 + 24]);
-    expect(committedLog(Buffer.concat([whole, Buffer.alloc(3 * frame, 1)])).end).toBe(end);
-    expect(committedLog(whole.subarray(0, -1)).end).toBe(32);
+    expect(committedWal(Buffer.concat([whole, Buffer.alloc(3 * frame, 1)])).end).toBe(end);
+    expect(committedWal(whole.subarray(0, -1)).end).toBe(32);
     // A transaction that outgrows the cache spills into the WAL before it commits.
     store.begin();
     for (let i = 1; i < 60; i++) store.put('rows', at(i), new Uint8Array(100_000));
     expect(walOf(disk).length).toBeGreaterThan(whole.length + 1_000_000);
-    expect(committedLog(walOf(disk)).end).toBe(end);
+    expect(committedWal(walOf(disk)).end).toBe(end);
   });
 
   it('the committed WAL ends before a frame with any flipped bit', () => {
@@ -543,7 +543,7 @@ describe('the committed part of the WAL', () => {
       const byte = first + (bit >> 3);
       log[byte] = must(log[byte], 'a byte of the log') ^ (1 << (bit & 7));
       expect(byte).toBeLessThan(second);
-      expect(committedLog(log).end, `bit ${bit}`).toBe(first);
+      expect(committedWal(log).end, `bit ${bit}`).toBe(first);
     }
   });
 });

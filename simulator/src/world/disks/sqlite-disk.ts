@@ -5,12 +5,12 @@ import { assert, must } from '@circlet/shared/assert.ts';
 import type { Store } from '@circlet/storage/core/store/store.ts';
 import { decodeChain } from '@circlet/storage/sqlite/chain.ts';
 import {
-  type CommittedLog,
-  committedLog,
+  type CommittedWal,
+  committedWal,
   FRAME_HEADER,
-  LOG_HEADER,
+  WAL_HEADER,
 } from '@circlet/storage/sqlite/integrity/wal.ts';
-import { openOrSetAside, remember } from '@circlet/storage/sqlite/integrity/quarantine.ts';
+import { openOrQuarantine, markIfCorrupt } from '@circlet/storage/sqlite/integrity/quarantine.ts';
 import { SqliteStore } from '@circlet/storage/sqlite/sqlite-store.ts';
 import type { Disk } from '../disk.ts';
 import { rowRanges } from './row-ranges.ts';
@@ -67,7 +67,7 @@ export class SqliteDisk implements Disk {
     // A new store is checkpointed at once. Otherwise it could lose its disk id with the WAL, and would get
     // the same id again here, where a real one draws a new id.
     const path = this.path(FILE);
-    this.store = openOrSetAside(
+    this.store = openOrQuarantine(
       path,
       () => this.openOrCreate(),
       () => void this.quarantined++,
@@ -76,7 +76,7 @@ export class SqliteDisk implements Disk {
   }
 
   recordFailure(error: unknown): void {
-    remember(this.path(FILE), error);
+    markIfCorrupt(this.path(FILE), error);
   }
 
   /** Kills the process and rewrites the main file and the WAL with `change`. */
@@ -118,12 +118,12 @@ export class SqliteDisk implements Disk {
     // The side files are written after the sync, so they do not reflect this commit.
     this.sideFiles.forEach((contents, i) => writeFileSync(this.path(SIDE_FILES[i] ?? ''), contents));
     const log = this.log();
-    const committed = committedLog(log);
+    const committed = committedWal(log);
     const { end } = committed;
     if (before === undefined || end === 0) return false;
     // A restarted WAL overwrites the old one. Its header was synced before its first frame.
-    const isSameWal = log.subarray(0, LOG_HEADER).equals(before.subarray(0, LOG_HEADER));
-    const start = isSameWal ? committedLog(before).end : LOG_HEADER;
+    const isSameWal = log.subarray(0, WAL_HEADER).equals(before.subarray(0, WAL_HEADER));
+    const start = isSameWal ? committedWal(before).end : WAL_HEADER;
     if (start >= end || this.isCheckpointed(log, committed)) return false;
     const tearing = random();
     // The sync completed, but the process died before it returned.
@@ -145,9 +145,9 @@ export class SqliteDisk implements Disk {
   flipWalBit(random: () => number): boolean {
     this.kill();
     const log = this.log();
-    const committed = committedLog(log);
+    const committed = committedWal(log);
     const { end, frame } = committed;
-    const frames = (end - LOG_HEADER) / frame;
+    const frames = (end - WAL_HEADER) / frame;
     // After a checkpoint the main file would be newer than the truncated WAL, and the database a mixture of
     // both.
     if (!(frames >= 1) || this.isCheckpointed(log, committed)) return false;
@@ -229,7 +229,7 @@ export class SqliteDisk implements Disk {
    * one connection a checkpoint is all or nothing, so it is enough to compare the last frame, which holds the
    * latest version of its page.
    */
-  private isCheckpointed(log: Buffer, { end, frame }: CommittedLog): boolean {
+  private isCheckpointed(log: Buffer, { end, frame }: CommittedWal): boolean {
     const page = log.subarray(end - frame + FRAME_HEADER, end);
     const at = (log.readUInt32BE(end - frame) - 1) * page.length;
     return readFileSync(this.path(FILE))

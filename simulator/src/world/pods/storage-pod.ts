@@ -4,7 +4,7 @@ import { wholeHash } from '@circlet/shared/merkle/hash.ts';
 import { wholeVnode } from '@circlet/shared/merkle/range.ts';
 import type { StorageEvent, StorageTimer } from '@circlet/storage/core/effects.ts';
 import { StorageNode } from '@circlet/storage/core/node.ts';
-import { isDamage, isDiskFull, isFatalStoreError } from '@circlet/storage/sqlite/errors.ts';
+import { isCorruption, isDiskFull, isFatalStoreError } from '@circlet/storage/sqlite/errors.ts';
 import type { Disk } from '../disk.ts';
 import { FaultyStore } from '../disks/faulty-store.ts';
 import type { Process } from '../process.ts';
@@ -69,7 +69,7 @@ export class StoragePod extends Pod {
     try {
       this.host = this.newHost(process);
     } catch (error) {
-      if (!isDamage(error)) throw error;
+      if (!isCorruption(error)) throw error;
       // The process exits, records the corruption and is restarted.
       this.disk.recordFailure?.(error);
       this.store = this.open(this.store);

@@ -10,7 +10,7 @@ import { beginChange, cancelChange, finishChange, switchReads } from '@circlet/s
 import { Ring, type Topology } from '@circlet/shared/ring/topology.ts';
 import * as fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
-import { inside } from '../../../testing/sqlite/inside.ts';
+import { connectionOf } from '../../../testing/sqlite/connection.ts';
 import { SqliteStore } from '../../sqlite/sqlite-store.ts';
 import { readsOf } from '../../../testing/rows.ts';
 import { HintLedger, locate } from './hint-ledger.ts';
@@ -502,7 +502,7 @@ const damaged = (count: number, which: readonly number[], restarts = true) => {
   const keys = keysOwnedBy(RING, ['a'], count).toSorted((a, b) => locate(a).prefix - locate(b).prefix);
   for (const key of keys) holder.take(key, 0b001, large(1, 30_000));
   for (const i of which) {
-    inside(store)
+    connectionOf(store)
       .prepare("UPDATE hints SET d = x'00' WHERE h = ?")
       .run(locate(must(keys[i], 'a key')).prefix);
   }

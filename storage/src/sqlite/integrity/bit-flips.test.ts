@@ -10,8 +10,8 @@ import { SqliteStore } from '../sqlite-store.ts';
 const WRITES = 40;
 const path = join(scratch(), 'store.sqlite');
 
-/** A closed store: everything is in the one file. */
-function wholeFile(): Buffer {
+/** Returns the file of a closed store, which holds all of its data. */
+function intactFile(): Buffer {
   const store = new SqliteStore({ path, cacheKiB: 1024 });
   store.begin();
   for (let i = 0; i < WRITES; i++) store.put('rows', locatorOf(i), valueOf(i));
@@ -20,11 +20,11 @@ function wholeFile(): Buffer {
   return readFileSync(path);
 }
 
-const good = wholeFile();
+const good = intactFile();
 
 type Verdict = 'right' | 'corrupt' | 'absent' | 'wrong' | 'refused';
 
-/** What each write has become in a file with one bit flipped, or with none. */
+/** Returns the outcome of reading each write from a file with one flipped bit, or with none. */
 function verdicts(bit?: number): readonly Verdict[] {
   const bad = Buffer.from(good);
   if (bit !== undefined) bad[bit >> 3] = (bad[bit >> 3] ?? 0) ^ (1 << (bit & 7));
@@ -37,7 +37,7 @@ function verdicts(bit?: number): readonly Verdict[] {
     opened.scan('rows', undefined, 2 * WRITES);
     return found;
   } catch (error) {
-    // The process ends, and says why; nothing false was said.
+    // The process exits with an error, so no wrong data was returned.
     if (isFatalStoreError(error)) return ['refused'];
     throw error;
   } finally {
@@ -57,7 +57,10 @@ function count(all: readonly Verdict[]): Partial<Record<Verdict, number>> {
   return counts;
 }
 
-/** Where the entry of write `i` is kept: checksum, two lengths, key, value. Pages that were split hold stale copies. */
+/**
+ * Returns the byte range of the live entry of write `i`: checksum, two lengths, key and value. Split pages
+ * also hold stale copies.
+ */
 function entryRange(i: number): readonly [number, number] {
   const { key } = locatorOf(i);
   const value = valueOf(i);
@@ -66,15 +69,15 @@ function entryRange(i: number): readonly [number, number] {
   return [valueAt - key.length - 10, valueAt + value.length];
 }
 
-describe('a file of which one bit was flipped while it was closed', () => {
-  it('is whole before', () => {
+describe('a store file with one flipped bit', () => {
+  it('every write is read correctly when no bit is flipped', () => {
     expect(count(verdicts())).toEqual({ right: WRITES });
   });
 
-  it('gives up an entry as corrupt whatever bit of it was hit, and no other entry', () => {
+  it('a flipped bit anywhere in an entry makes that entry corrupt, and no other', () => {
     const [start, end] = entryRange(3);
     const bits = Array.from({ length: (end - start) * 8 }, (_, i) => start * 8 + i);
-    // Every bit of the head and the key, and one in seven of the value's.
+    // Every bit of the header and the key, and every seventh bit of the value.
     const tried = bits.filter((_, i) => i < 32 * 8 || i % 7 === 0);
     expect(tried.length).toBeGreaterThan(500);
     for (const bit of tried) {
@@ -83,10 +86,10 @@ describe('a file of which one bit was flipped while it was closed', () => {
   });
 
   /**
-   * A bit of SQLite's own structures can hide a row: about one flip in a hundred makes a get say "absent". Only a
-   * comparison with other replicas finds that.
+   * A flipped bit in SQLite's own structures can hide a row: about one flip in a hundred makes a get return
+   * "absent". Only a comparison with other replicas detects that.
    */
-  it('never gives a value that was not put, wherever the bit was', () => {
+  it('a flipped bit anywhere in the file never yields a value that was not written', () => {
     const prng = new Prng(7);
     const all: Verdict[] = [];
     for (let i = 0; i < 1500; i++) all.push(...verdicts(Math.floor(prng.next() * good.length * 8)));

@@ -3,7 +3,7 @@ import { join } from 'node:path';
 import { Prng } from '@circlet/shared/prng.ts';
 import { describe, expect, it } from 'vitest';
 import { justBefore, type Locator, RING_END } from '../../core/store/store.ts';
-import { isDamage } from '../errors.ts';
+import { isCorruption } from '../errors.ts';
 import { scratch } from '../../../testing/sqlite/scratch.ts';
 import { SqliteStore } from '../sqlite-store.ts';
 
@@ -15,7 +15,7 @@ const ROWS: readonly Locator[] = Array.from({ length: 60 }, (_, i) => ({
   key: Uint8Array.of(i),
 })).toSorted((a, b) => a.prefix - b.prefix);
 
-function wholeFile(): Buffer {
+function intactFile(): Buffer {
   const store = new SqliteStore({ path, cacheKiB: 1024 });
   for (const at of ROWS) store.put('rows', at, new Uint8Array(200));
   store.commit();
@@ -23,30 +23,35 @@ function wholeFile(): Buffer {
   return readFileSync(path);
 }
 
-const good = wholeFile();
+const good = intactFile();
 
-/** Where the cells of a page begin (sqlite.org/fileformat2.html, section 1.6). */
+/** Returns the offsets of a page's cells (sqlite.org/fileformat2.html, section 1.6). */
 function cellsOf(page: number, headerBytes: number): readonly number[] {
   const start = (page - 1) * 4096;
   const length = good.readUInt16BE(start + 3);
   return Array.from({ length }, (_, i) => start + good.readUInt16BE(start + headerBytes + 2 * i));
 }
 
-/** The root of `rows` is page 3; a cell there is the page of a child and a key, one of a leaf two bytes of length and a key. */
+/**
+ * The root of `rows` is page 3. An interior cell is a child page number and a key. A leaf cell starts with
+ * two length bytes and a key.
+ */
 const dividers = cellsOf(3, 12);
 const leafCells = cellsOf(good.readUInt32BE(dividers[1] ?? 0), 8);
 
-/** What is read, or undefined when the store says that it is damaged. */
-function unlessDamaged<T>(read: () => T): T | undefined {
+/** Returns the result of `read`, or undefined if the store reports corruption. */
+function unlessCorrupt<T>(read: () => T): T | undefined {
   try {
     return read();
   } catch (error) {
-    if (isDamage(error)) return undefined;
+    if (isCorruption(error)) return undefined;
     throw error;
   }
 }
 
-/** Calls for each bit of the first bytes of each key, with a store in which it is flipped. */
+/**
+ * Calls `check` once for each bit in the first bytes of each key, with a store in which that bit is flipped.
+ */
 function withEachFlip(keys: readonly number[], check: (store: SqliteStore) => void): void {
   expect(keys.length).toBeGreaterThan(2);
   for (const key of keys) {
@@ -54,7 +59,7 @@ function withEachFlip(keys: readonly number[], check: (store: SqliteStore) => vo
       const bad = Buffer.from(good);
       bad.writeUInt8(bad.readUInt8(key + (bit >> 3)) ^ (1 << (bit & 7)), key + (bit >> 3));
       writeFileSync(path, bad);
-      const store = unlessDamaged(() => new SqliteStore({ path, cacheKiB: 1024 }));
+      const store = unlessCorrupt(() => new SqliteStore({ path, cacheKiB: 1024 }));
       if (store === undefined) continue;
       try {
         check(store);
@@ -66,22 +71,22 @@ function withEachFlip(keys: readonly number[], check: (store: SqliteStore) => vo
 }
 
 describe.each([
-  // The row whose own key it is may have come to lie elsewhere, where it fails its checksum.
+  // In a leaf, the row whose own key is corrupt may move to another prefix, where it fails its checksum.
   { page: 'an inner page', keys: dividers.map((cell) => cell + 4), mayMiss: 0 },
   { page: 'a leaf', keys: leafCells.filter((_, i) => i % 3 === 1).map((cell) => cell + 2), mayMiss: 1 },
-])('a key of $page with a flipped bit', ({ keys, mayMiss }) => {
-  it('makes no other row absent', () => {
+])('a flipped bit in a B-tree key of $page', ({ keys, mayMiss }) => {
+  it('a corrupt B-tree key makes no other row appear absent', () => {
     withEachFlip(keys, (store) => {
-      const absent = ROWS.filter((at) => unlessDamaged(() => store.get('rows', at))?.kind === 'absent');
+      const absent = ROWS.filter((at) => unlessCorrupt(() => store.get('rows', at))?.kind === 'absent');
       expect(absent.length).toBeLessThanOrEqual(mayMiss);
     });
   });
 
-  it('has no scan begin late or end early', () => {
+  it('a corrupt B-tree key makes no scan start late or end early', () => {
     withEachFlip(keys, (store) => {
       for (const [i, { prefix }] of ROWS.entries()) {
         const wanted = ROWS.slice(i, i + 10);
-        const scanned = unlessDamaged(() =>
+        const scanned = unlessCorrupt(() =>
           store.scan('rows', justBefore(prefix), 100, ROWS[i + 10]?.prefix),
         );
         expect(scanned?.length ?? wanted.length).toBeGreaterThanOrEqual(wanted.length - mayMiss);

@@ -4,19 +4,19 @@ import { join } from 'node:path';
 import { expect, it } from 'vitest';
 import { MetaMirror } from './meta-mirror.ts';
 
-it('what could not be written is written with the next commit, though a transaction came to nothing meanwhile', () => {
+it('the mirror writes a record that it failed to write with the next commit, even after a rollback in between', () => {
   const directory = mkdtempSync(join(tmpdir(), 'circlet-kept-'));
   const path = join(directory, 'store.kept');
-  const kept = new MetaMirror(path);
-  kept.put('vote', Uint8Array.of(1));
-  // A directory in the place of the file: it cannot be opened.
+  const mirror = new MetaMirror(path);
+  mirror.put('vote', Uint8Array.of(1));
+  // A directory at the file's path makes opening it fail.
   mkdirSync(path);
-  expect(() => kept.committed()).toThrow(/EISDIR/);
-  kept.put('other', Uint8Array.of(2));
-  kept.undo();
+  expect(() => mirror.afterCommit()).toThrow(/EISDIR/);
+  mirror.put('other', Uint8Array.of(2));
+  mirror.undo();
   rmdirSync(path);
-  kept.committed();
-  kept.close();
+  mirror.afterCommit();
+  mirror.close();
   expect(new MetaMirror(path).all).toEqual({ vote: 'AQ==' });
   rmSync(directory, { recursive: true });
 });

@@ -3,41 +3,44 @@ import { crc32 } from 'node:zlib';
 import { readSynced } from './read-synced.ts';
 
 /**
- * Some records a second time, in a synced file of their own: a log that is cut short must not take them along. They are what a node has
- * agreed to with others, which decides which topology there is; a few are written for each.
+ * A second copy of a few meta records, in a separate synced file, so that a truncated WAL cannot lose them.
+ * They are the topology and the Paxos vote: a node that forgot a promise could let two topologies be chosen
+ * for one epoch. Only a few writes occur per epoch.
  */
 export class MetaMirror {
   private readonly path: string;
   private file: number | undefined;
-  /** With what the transaction under way has put. */
+  /** The records including those of the open transaction. */
   private records: Records;
-  private agreed: Records;
-  /** What the file has; undefined when it may be torn. */
+  private lastCommitted: Records;
+  /** The content of the file, or undefined if the file may be torn. */
   private written: Records | undefined;
 
   constructor(path: string) {
     this.path = path;
-    this.records = this.agreed = this.written = read(path);
+    this.records = this.lastCommitted = this.written = read(path);
   }
 
   get all(): Readonly<Records> {
     return this.records;
   }
 
-  /** To be kept when it is committed. */
+  /** Stages a record, to be written when the transaction commits. */
   put(name: string, value: Uint8Array): void {
     const text = Buffer.from(value).toString('base64');
     if (this.records[name] !== text) this.records = { ...this.records, [name]: text };
   }
 
-  /** Of a transaction that came to nothing. */
+  /** Drops the records staged by a transaction that was rolled back. */
   undo(): void {
-    this.records = this.agreed;
+    this.records = this.lastCommitted;
   }
 
-  /** Durable when it returns. If it throws, for want of room, the next commit writes it. */
-  committed(): void {
-    this.agreed = this.records;
+  /**
+   * Writes the records durably after a commit. If this throws on a full disk, the next commit writes them.
+   */
+  afterCommit(): void {
+    this.lastCommitted = this.records;
     if (this.written === this.records) return;
     this.written = undefined;
     this.file ??= openSync(this.path, constants.O_RDWR | constants.O_CREAT, 0o600);
@@ -56,14 +59,14 @@ export class MetaMirror {
   }
 }
 
-/** By name, in base64. */
+/** Values in base64, by record name. */
 type Records = Record<string, string>;
 
-export const keptOf = (path: string) => `${path}.kept`;
+export const mirrorPathOf = (path: string) => `${path}.kept`;
 
 const HEADER_BYTES = 8;
 
-/** None where the file cannot be believed. */
+/** Returns no records if the file is missing or corrupt. */
 function read(path: string): Records {
   const bytes = readSynced(path);
   if (bytes.length < HEADER_BYTES) return {};

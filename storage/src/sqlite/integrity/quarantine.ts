@@ -1,48 +1,52 @@
 import { existsSync, renameSync, rmSync, writeFileSync } from 'node:fs';
-import { keptOf } from './meta-mirror.ts';
-import { noteOf } from './wal-watermark.ts';
+import { mirrorPathOf } from './meta-mirror.ts';
+import { watermarkPathOf } from './wal-watermark.ts';
 import { StoreLock } from '../store-lock.ts';
-import { isDamage } from '../errors.ts';
+import { isCorruption } from '../errors.ts';
 
 /**
- * A damaged file is set aside, not repaired and not deleted: the pod starts with an empty one beside it, under another disk id,
- * and is refilled by the others (protocol.md, rule 13). What is left in the old file is for an operator to look at, should the
- * others have lost it too; there is room for one.
+ * Opens the store, first quarantining its file if that is corrupt. The file is neither repaired nor deleted.
+ * The node starts with an empty store and a new disk id, and its peers refill it (rule 13). The old file
+ * stays for an operator, in case the other replicas have lost the data too. Only the latest quarantined file
+ * is kept.
  *
- *     store.sqlite  --damaged-->  store.sqlite.damaged
+ *     store.sqlite  --corrupt-->  store.sqlite.damaged
  */
-export function openOrSetAside<T>(
+export function openOrQuarantine<T>(
   path: string,
   open: () => T,
-  setAside: (path: string, why: string) => void,
+  onQuarantine: (path: string, why: string) => void,
 ): T {
-  if (existsSync(markOf(path))) {
-    moveAside(path);
-    setAside(asideOf(path), 'it was found damaged while it was in use');
+  if (existsSync(corruptMarkerPathOf(path))) {
+    quarantine(path);
+    onQuarantine(quarantinePathOf(path), 'it was found damaged while it was in use');
   }
   try {
     return open();
   } catch (error) {
-    if (!isDamage(error)) throw error;
-    // Should this be cut short, the next life goes on with it.
-    remember(path, error);
-    moveAside(path);
-    setAside(asideOf(path), error instanceof Error ? error.message : String(error));
+    if (!isCorruption(error)) throw error;
+    // Write the marker first, so that the next boot finishes the job if this one crashes.
+    markIfCorrupt(path, error);
+    quarantine(path);
+    onQuarantine(quarantinePathOf(path), error instanceof Error ? error.message : String(error));
     return open();
   }
 }
 
-/** The process is about to end for this reason: when it is damage, its next life must not open the file again. */
-export function remember(path: string, error: unknown): void {
-  if (!isDamage(error)) return;
+/**
+ * Called with a fatal error. If it shows corruption, leaves a marker that makes the next boot quarantine the
+ * file.
+ */
+export function markIfCorrupt(path: string, error: unknown): void {
+  if (!isCorruption(error)) return;
   try {
-    writeFileSync(markOf(path), String(error));
+    writeFileSync(corruptMarkerPathOf(path), String(error));
   } catch {
-    // A disk that takes no file at all: the next life meets the damage itself, sooner or later.
+    // The disk accepts no new file. The next boot will run into the corruption itself.
   }
 }
 
-function moveAside(path: string): void {
+function quarantine(path: string): void {
   const lock = new StoreLock(path);
   try {
     moveFiles(path);
@@ -52,16 +56,16 @@ function moveAside(path: string): void {
 }
 
 function moveFiles(path: string): void {
-  // Begun before, and cut short behind the first name: what lies aside is this very file.
+  // If the file is missing, an interrupted quarantine has already moved it, and that copy must be kept.
   if (existsSync(path)) {
-    rmSync(`${asideOf(path)}-wal`, { force: true });
-    renameSync(path, asideOf(path));
+    rmSync(`${quarantinePathOf(path)}-wal`, { force: true });
+    renameSync(path, quarantinePathOf(path));
   }
-  if (existsSync(`${path}-wal`)) renameSync(`${path}-wal`, `${asideOf(path)}-wal`);
+  if (existsSync(`${path}-wal`)) renameSync(`${path}-wal`, `${quarantinePathOf(path)}-wal`);
   rmSync(`${path}-shm`, { force: true });
-  for (const file of [noteOf(path), keptOf(path)]) rmSync(file, { force: true });
-  rmSync(markOf(path), { force: true });
+  for (const file of [watermarkPathOf(path), mirrorPathOf(path)]) rmSync(file, { force: true });
+  rmSync(corruptMarkerPathOf(path), { force: true });
 }
 
-const asideOf = (path: string) => `${path}.damaged`;
-export const markOf = (path: string) => `${path}.is-damaged`;
+const quarantinePathOf = (path: string) => `${path}.damaged`;
+export const corruptMarkerPathOf = (path: string) => `${path}.is-damaged`;

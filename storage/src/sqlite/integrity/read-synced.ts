@@ -1,6 +1,9 @@
 import { closeSync, existsSync, fdatasyncSync, openSync, readFileSync } from 'node:fs';
 
-/** A small file as the next process would find it after a power cut, too: whoever wrote it may have been killed before it was synced. */
+/**
+ * Syncs a small file and then reads it, so that the result also survives a power cut. Its writer may have
+ * been killed before syncing.
+ */
 export function readSynced(path: string): Buffer {
   if (!existsSync(path)) return Buffer.alloc(0);
   const file = openSync(path, 'r');

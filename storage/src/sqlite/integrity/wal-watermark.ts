@@ -11,139 +11,157 @@ import {
 } from 'node:fs';
 import type { DatabaseSync, StatementSync } from 'node:sqlite';
 import { crc32 } from 'node:zlib';
-import { type CommittedLog, committedIn, FRAME_HEADER, LOG_HEADER } from './wal.ts';
+import { type CommittedWal, readCommittedWal, FRAME_HEADER, WAL_HEADER } from './wal.ts';
 import { readSynced } from './read-synced.ts';
 
 /**
- * Up to where the write-ahead log was acknowledged, noted in a file of its own. To SQLite a log ends at the first frame whose checksum is
- * wrong, and it says nothing: one flipped bit, and commits are gone that others were told of; or, once the log has been brought into the
- * database, what is left of it is laid over newer pages. With the note the next process finds out.
+ * Records, in a separate file, how far the WAL has been acknowledged, and runs the checkpoints.
  *
- *     growing     --enough of it--> checking in     --all is in the database--> checked in --commit: it begins anew--> growing
- *     cut: older                    cut: a mixture                              worthless
+ * SQLite silently ends a WAL at the first frame with a bad checksum. One flipped bit can therefore drop
+ * acknowledged commits or, once a checkpoint has begun, replay old pages over newer ones. The watermark lets
+ * the next boot detect both cases.
  *
- * A note of `growing` is not synced: after a power cut it may be older than the log, and asks for less then. The others are, before
- * SQLite does what they say.
+ *     state            next state                           a WAL shorter than the watermark means
+ *     GROWING          CHECKPOINTING, when the WAL is full  the last commits are lost
+ *     CHECKPOINTING    CHECKPOINTED, when all is copied     the database mixes old and new pages
+ *     CHECKPOINTED     GROWING, at the next commit          nothing is lost, but the WAL must not be replayed
+ *
+ * A GROWING watermark is not synced. After a power cut it may lag behind the WAL, which only weakens the
+ * check. The other two states are synced before SQLite acts on them.
  */
 export class WalWatermark {
-  private readonly logPath: string;
+  private readonly walPath: string;
   private readonly file: number;
-  private log: number | undefined;
-  private readonly checkpoint: StatementSync;
+  private wal: number | undefined;
+  private readonly checkpointStatement: StatementSync;
   private readonly checkpointFrames: number;
-  private readonly note = Buffer.alloc(NOTE_BYTES);
-  private readonly head = Buffer.alloc(LOG_HEADER);
-  /** Undefined before the first commit of a life that found a log: until then the note of the last one holds. */
+  private readonly record = Buffer.alloc(RECORD_BYTES);
+  private readonly head = Buffer.alloc(WAL_HEADER);
+  /**
+   * Undefined until the first commit of a boot that found an existing WAL. Until then, the previous boot's
+   * watermark applies.
+   */
   private state: State | undefined;
-  /** Behind the last commit, bytes. */
+  /** The WAL offset just after the last commit. */
   private end = 0;
   private frame = 0;
-  /** All is in the database, and there was no room to note it. */
-  private isUnsaid = false;
+  /** A checkpoint has completed, but the watermark does not record it yet (the disk may be full). */
+  private isCheckpointUnrecorded = false;
 
   /**
-   * What has become of the log since. Asked before SQLite opens it, and removes one that is worthless: `cut` has lost its last commits,
-   * `mixed` has left a database of which nothing can be believed.
+   * Compares the WAL with the watermark. Call it before SQLite opens the file. Deletes a corrupt WAL that was
+   * already checkpointed. `truncated`: the last commits are lost. `inconsistent`: nothing in the database can
+   * be trusted.
    */
-  static examine(path: string): 'whole' | 'cut' | 'mixed' {
-    const { end, salts } = recovered(logOf(path));
-    const note = readSynced(noteOf(path));
-    if (note.length !== NOTE_BYTES || note.readUInt32BE(CHECK_AT) !== crc32(note.subarray(0, CHECK_AT)))
-      return 'whole';
-    const isSame = salts.equals(note.subarray(0, 8));
-    const state = note.readUInt32BE(STATE_AT);
-    if (state === CHECKED_IN) {
-      if (isSame && end < note.readUInt32BE(END_AT)) rmSync(logOf(path));
-      return 'whole';
+  static examine(path: string): 'intact' | 'truncated' | 'inconsistent' {
+    const { end, salts } = scanWal(walPathOf(path));
+    const record = readSynced(watermarkPathOf(path));
+    if (
+      record.length !== RECORD_BYTES ||
+      record.readUInt32BE(CHECK_AT) !== crc32(record.subarray(0, CHECK_AT))
+    )
+      return 'intact';
+    const isSameWal = salts.equals(record.subarray(0, 8));
+    const state = record.readUInt32BE(STATE_AT);
+    if (state === CHECKPOINTED) {
+      if (isSameWal && end < record.readUInt32BE(END_AT)) rmSync(walPathOf(path));
+      return 'intact';
     }
-    if (isSame && end >= note.readUInt32BE(END_AT)) return 'whole';
-    return state === GROWING ? 'cut' : 'mixed';
+    if (isSameWal && end >= record.readUInt32BE(END_AT)) return 'intact';
+    return state === GROWING ? 'truncated' : 'inconsistent';
   }
 
-  /** SQLite has brought the log into the database and removed it, when the store could not be opened after all. */
-  static closed(path: string): void {
-    if (!existsSync(logOf(path))) rmSync(noteOf(path), { force: true });
+  /** Deletes the watermark if SQLite checkpointed and removed the WAL when it closed the database. */
+  static afterClose(path: string): void {
+    if (!existsSync(walPathOf(path))) rmSync(watermarkPathOf(path), { force: true });
   }
 
-  /** Of the store that is open there. */
+  /** The database must already be open. */
   constructor(path: string, database: DatabaseSync, checkpointFrames: number) {
-    this.logPath = logOf(path);
+    this.walPath = walPathOf(path);
     this.checkpointFrames = checkpointFrames;
-    this.checkpoint = database.prepare('PRAGMA wal_checkpoint');
-    this.file = openSync(noteOf(path), constants.O_RDWR | constants.O_CREAT, 0o600);
-    if (!existsSync(this.logPath) || statSync(this.logPath).size === 0) this.state = CHECKED_IN;
+    this.checkpointStatement = database.prepare('PRAGMA wal_checkpoint');
+    this.file = openSync(watermarkPathOf(path), constants.O_RDWR | constants.O_CREAT, 0o600);
+    if (!existsSync(this.walPath) || statSync(this.walPath).size === 0) this.state = CHECKPOINTED;
   }
 
-  /** To be called after every commit, before anybody is told of it. One that changed no byte is not in the log. */
-  committed(): void {
-    // Behind the last life's frames nothing is counted.
+  /**
+   * Advances the watermark. Call it after every commit, before acknowledging it. A commit that changed no
+   * bytes is not in the WAL.
+   */
+  afterCommit(): void {
+    // The WAL holds frames of the previous boot. Checkpoint them instead of tracking a position after them.
     if (this.state === undefined) {
-      this.checkIn();
+      this.checkpoint();
       return;
     }
-    this.log ??= openSync(this.logPath, 'r');
-    if (this.state === CHECKED_IN && !this.hasBegun(this.log)) return;
-    if (!this.hasGrown(this.log)) return;
-    // While some of the log is in the database, as the disk was full, all of it is needed, with what it grows by meanwhile.
-    if (this.state === CHECKING_IN || this.end >= LOG_HEADER + this.checkpointFrames * this.frame)
-      this.checkIn();
-    else this.tell(GROWING);
+    this.wal ??= openSync(this.walPath, 'r');
+    if (this.state === CHECKPOINTED && !this.hasRestarted(this.wal)) return;
+    if (!this.hasGrown(this.wal)) return;
+    // After a partial checkpoint (on a full disk), the whole WAL is needed, including new frames, so stay in
+    // CHECKPOINTING and retry.
+    if (this.state === CHECKPOINTING || this.end >= WAL_HEADER + this.checkpointFrames * this.frame)
+      this.checkpoint();
+    else this.writeState(GROWING);
   }
 
-  /** Brings all that is in the log into the database. */
-  checkIn(): void {
+  /** Copies the whole WAL into the database. */
+  checkpoint(): void {
     if (this.state === undefined) {
-      const { end, frame, salts } = recovered(this.logPath);
-      salts.copy(this.note);
+      const { end, frame, salts } = scanWal(this.walPath);
+      salts.copy(this.record);
       this.end = end;
       this.frame = frame;
     }
-    this.tell(CHECKING_IN);
+    this.writeState(CHECKPOINTING);
     fdatasyncSync(this.file);
-    if (!this.isBroughtIn()) return;
-    this.isUnsaid = true;
+    if (!this.tryCheckpoint()) return;
+    this.isCheckpointUnrecorded = true;
     this.beforeCommit();
   }
 
-  /** The next commit begins the log anew: the note has to say before that all of the old one is in the database. */
+  /** Records a completed checkpoint. This must be durable before the next commit, which restarts the WAL. */
   beforeCommit(): void {
-    if (!this.isUnsaid) return;
-    this.tell(CHECKED_IN);
+    if (!this.isCheckpointUnrecorded) return;
+    this.writeState(CHECKPOINTED);
     fdatasyncSync(this.file);
-    this.isUnsaid = false;
+    this.isCheckpointUnrecorded = false;
   }
 
   close(): void {
     closeSync(this.file);
-    if (this.log !== undefined) closeSync(this.log);
+    if (this.wal !== undefined) closeSync(this.wal);
   }
 
-  private isBroughtIn(): boolean {
+  private tryCheckpoint(): boolean {
     try {
-      const { busy, log, checkpointed } = this.checkpoint.get() as Record<string, number>;
+      const { busy, log, checkpointed } = this.checkpointStatement.get() as Record<string, number>;
       return busy === 0 && log === checkpointed;
     } catch (error) {
-      // The database has to grow for it, and the disk may be full; or somebody reads at this moment.
+      // The database may be unable to grow on a full disk, or a read may be in progress.
       const code = error instanceof Error && 'errcode' in error ? error.errcode : undefined;
       if (code === SQLITE_FULL || code === SQLITE_LOCKED) return false;
       throw error;
     }
   }
 
-  /** The first commit since has written the header of a log that is new, with salts of its own. */
-  private hasBegun(log: number): boolean {
-    if (readSync(log, this.head, 0, LOG_HEADER, 0) < LOG_HEADER) return false;
+  /**
+   * Returns whether a commit has restarted the WAL with new salts since the checkpoint, and if so starts
+   * tracking the new WAL.
+   */
+  private hasRestarted(wal: number): boolean {
+    if (readSync(wal, this.head, 0, WAL_HEADER, 0) < WAL_HEADER) return false;
     const salts = this.head.subarray(SALTS_AT, SALTS_AT + 8);
-    if (salts.equals(this.note.subarray(0, 8))) return false;
-    salts.copy(this.note);
+    if (salts.equals(this.record.subarray(0, 8))) return false;
+    salts.copy(this.record);
     this.frame = FRAME_HEADER + this.head.readUInt32BE(PAGE_SIZE_AT);
-    this.end = LOG_HEADER;
+    this.end = WAL_HEADER;
     return true;
   }
 
-  /** Whether a commit has been added behind the last one: `end` is behind it then. */
-  private hasGrown(log: number): boolean {
-    for (let at = this.end; this.isNext(log, at); at += this.frame) {
+  /** Returns whether a commit was appended after the last known one, and if so moves `end` past it. */
+  private hasGrown(wal: number): boolean {
+    for (let at = this.end; this.hasFrameAt(wal, at); at += this.frame) {
       if (this.head.readUInt32BE(COMMIT_AT) === 0) continue;
       this.end = at + this.frame;
       return true;
@@ -151,35 +169,35 @@ export class WalWatermark {
     return false;
   }
 
-  /** Whether a frame of this log lies there; `head` is its header then. */
-  private isNext(log: number, at: number): boolean {
-    if (readSync(log, this.head, 0, FRAME_HEADER, at) < FRAME_HEADER) return false;
-    return this.head.compare(this.note, 0, 8, FRAME_SALTS_AT, FRAME_SALTS_AT + 8) === 0;
+  /** Returns whether a frame of the current WAL starts at `at`, and leaves its header in `head`. */
+  private hasFrameAt(wal: number, at: number): boolean {
+    if (readSync(wal, this.head, 0, FRAME_HEADER, at) < FRAME_HEADER) return false;
+    return this.head.compare(this.record, 0, 8, FRAME_SALTS_AT, FRAME_SALTS_AT + 8) === 0;
   }
 
-  private tell(state: State): void {
+  private writeState(state: State): void {
     this.state = state;
-    this.note.writeUInt32BE(this.end, END_AT);
-    this.note.writeUInt32BE(state, STATE_AT);
-    this.note.writeUInt32BE(crc32(this.note.subarray(0, CHECK_AT)), CHECK_AT);
-    writeSync(this.file, this.note, 0, NOTE_BYTES, 0);
+    this.record.writeUInt32BE(this.end, END_AT);
+    this.record.writeUInt32BE(state, STATE_AT);
+    this.record.writeUInt32BE(crc32(this.record.subarray(0, CHECK_AT)), CHECK_AT);
+    writeSync(this.file, this.record, 0, RECORD_BYTES, 0);
   }
 }
 
-export const noteOf = (path: string) => `${path}.log-end`;
-const logOf = (path: string) => `${path}-wal`;
+export const watermarkPathOf = (path: string) => `${path}.log-end`;
+const walPathOf = (path: string) => `${path}-wal`;
 
-type State = typeof GROWING | typeof CHECKING_IN | typeof CHECKED_IN;
+type State = typeof GROWING | typeof CHECKPOINTING | typeof CHECKPOINTED;
 const GROWING = 1;
-const CHECKING_IN = 2;
-const CHECKED_IN = 3;
+const CHECKPOINTING = 2;
+const CHECKPOINTED = 3;
 
-// The note: the salts of the log, where it ends, what is being done with it, and a checksum.
+// Layout of the watermark file: the WAL's salts, its end offset, the state, and a checksum.
 const END_AT = 8;
 const STATE_AT = 12;
 const CHECK_AT = 16;
-const NOTE_BYTES = 20;
-// In the header of a log, and of a frame.
+const RECORD_BYTES = 20;
+// Offsets in the WAL header and in a frame header.
 const PAGE_SIZE_AT = 8;
 const SALTS_AT = 16;
 const COMMIT_AT = 4;
@@ -187,30 +205,31 @@ const FRAME_SALTS_AT = 8;
 
 const SQLITE_LOCKED = 6;
 const SQLITE_FULL = 13;
-/** Read at once. A log can be larger than memory. */
+/** The size of each read. A WAL can be larger than memory. */
 const PIECE_BYTES = 1 << 20;
 
 /**
- * What SQLite will find in a log, and its salts. Synced first: a process that was killed between its last write and the sync has left
- * a commit that only the page cache has. SQLite would believe it, and whoever asks for it be told that it is there.
+ * Returns the committed part of a WAL as SQLite will recover it, and its salts. Syncs the file first: a
+ * process killed between a write and its sync leaves a commit that exists only in the page cache, and the
+ * node would otherwise report that commit as durable.
  */
-function recovered(path: string): CommittedLog & { readonly salts: Buffer } {
+function scanWal(path: string): CommittedWal & { readonly salts: Buffer } {
   if (!existsSync(path)) return { end: 0, frame: 0, salts: Buffer.alloc(0) };
-  const log = openSync(path, 'r');
+  const wal = openSync(path, 'r');
   try {
-    fdatasyncSync(log);
+    fdatasyncSync(wal);
     const piece = Buffer.allocUnsafe(PIECE_BYTES);
     let [from, length] = [0, 0];
     const read = (at: number, bytes: number) => {
       if (at < from || at + bytes > from + length) {
         from = at;
-        length = readSync(log, piece, 0, PIECE_BYTES, at);
+        length = readSync(wal, piece, 0, PIECE_BYTES, at);
       }
       return piece.subarray(at - from, Math.min(at - from + bytes, length));
     };
     const salts = Buffer.from(read(SALTS_AT, 8));
-    return { ...committedIn(read), salts };
+    return { ...readCommittedWal(read), salts };
   } finally {
-    closeSync(log);
+    closeSync(wal);
   }
 }

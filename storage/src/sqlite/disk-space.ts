@@ -1,0 +1,46 @@
+import { closeSync, fsyncSync, openSync, rmSync, writeSync } from 'node:fs';
+import { constants } from 'node:os';
+
+/** Larger than the few blocks that a failed SQLite write can leave free. */
+const PROBE_BYTES = 256 * 1024;
+
+/**
+ * Returns whether a `node:fs` error means a full volume or an exceeded quota. Node reports EDQUOT only as a
+ * number.
+ */
+export function isOutOfSpace(error: unknown): boolean {
+  if (!(error instanceof Error)) return false;
+  const { code, errno } = error as NodeJS.ErrnoException;
+  return code === 'ENOSPC' || code === 'EDQUOT' || errno === -constants.errno.EDQUOT;
+}
+
+/** Writes a probe file next to `file`, and returns whether that failed for lack of space. */
+export function probeFindsNoSpace(file: string): boolean {
+  const path = `${file}-probe`;
+  let descriptor: number | undefined;
+  try {
+    descriptor = openSync(path, 'w');
+    // Unlink at once, so that a crash leaves nothing behind.
+    rmSync(path);
+    const bytes = new Uint8Array(PROBE_BYTES);
+    for (let at = 0; at < PROBE_BYTES; ) at += writeSync(descriptor, bytes, at, PROBE_BYTES - at, at);
+    fsyncSync(descriptor);
+    return false;
+  } catch (error) {
+    return isOutOfSpace(error);
+  } finally {
+    if (descriptor !== undefined) closeSync(descriptor);
+  }
+}
+
+/**
+ * Returns the free bytes in a `statfs` result. Blocks are counted in `frsize`, which older Node versions
+ * omit. On virtiofs, `bsize` is 256 times larger.
+ */
+export function availableBytes(stats: {
+  bavail: number;
+  bsize: number;
+  frsize?: number | undefined;
+}): number {
+  return stats.bavail * (stats.frsize ?? stats.bsize);
+}
