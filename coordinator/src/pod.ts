@@ -10,14 +10,15 @@ import type { LogEvent } from '@circlet/shared/host/machine.ts';
 import type { TopologyDigest } from '@circlet/shared/ring/topology.ts';
 import { ByteBudget } from './service/byte-budget.ts';
 import { clusterView } from './service/cluster-view.ts';
-import type { TopologyChange, TopologyChangeResponse, NoResponse } from './core/admin/changes.ts';
-import {
-  type CoordinatorResponse,
-  type ClientResponse,
-  type ClientRequest,
-  type OperatorResponse,
-  overloaded,
-} from './core/client.ts';
+import type {
+  TopologyChange,
+  TopologyChangeResponse,
+  NoResponse,
+  HintDiscardResponse,
+  HintDiscardRequest,
+} from './core/admin/operator-requests.ts';
+import { type ClientRequest, overloaded } from './core/client.ts';
+import type { CoordinatorResponse, ClientResponse, OperatorResponse } from './core/responses.ts';
 import {
   type ApiEvent,
   type ChangeEvent,
@@ -28,8 +29,7 @@ import {
 } from './core/coordinator.ts';
 import type { OperationReport, OperationEvent } from './core/rpc/report.ts';
 import { InFlight } from './core/rpc/in-flight.ts';
-import type { ListResponse, ListRequest } from './core/list/listing.ts';
-import type { HintDiscardResponse, HintDiscardRequest } from './core/admin/hint-discards.ts';
+import type { ListResponse, ListRequest } from './core/list/page.ts';
 import type { CoordinatorTimer } from './core/step.ts';
 import type { AdminPort, ClusterView, CoordinatorPort, Submission } from './service/port.ts';
 import { RequestCount } from './service/request-count.ts';

@@ -1,7 +1,11 @@
 import type { LogEvent } from '@circlet/shared/host/machine.ts';
 import { Ring, type Topology, type TopologyDigest } from '@circlet/shared/ring/topology.ts';
-import type { TopologyChange, TopologyChangeResponse } from '../src/core/admin/changes.ts';
-import type { HintDiscardResponse, HintDiscardRequest } from '../src/core/admin/hint-discards.ts';
+import type {
+  TopologyChange,
+  TopologyChangeResponse,
+  HintDiscardResponse,
+  HintDiscardRequest,
+} from '../src/core/admin/operator-requests.ts';
 import { type AdminAppOptions, createAdminApp } from '../src/http/admin-app.ts';
 import { CLUSTER_KEY, MemoryCluster } from './memory-port.ts';
 import type { App } from '../src/http/mount.ts';

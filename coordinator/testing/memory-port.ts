@@ -24,10 +24,11 @@ import type { HeartbeatAck } from '@circlet/shared/protocol/heartbeat.ts';
 import { behind } from '@circlet/shared/protocol/listing.ts';
 import { PreferenceLists } from '@circlet/shared/ring/preference-list.ts';
 import { Ring, type Topology } from '@circlet/shared/ring/topology.ts';
-import type { ClientResponse, Failure, Quorum } from '../src/core/client.ts';
+import type { Failure, Quorum } from '../src/core/client.ts';
+import type { ClientResponse } from '../src/core/responses.ts';
 import { etagOf } from '../src/core/request/etag.ts';
 import { nodeReport as pulseOf } from './node-report.ts';
-import type { ListResponse, ListRequest } from '../src/core/list/listing.ts';
+import type { ListResponse, ListRequest } from '../src/core/list/page.ts';
 import type { CoordinatorPort, NodeStatus, Submission } from '../src/service/port.ts';
 
 /**
@@ -203,7 +204,7 @@ export class MemoryCluster {
   busFault: BusFault | undefined;
   isSettled = true;
   readonly status = new Map<string, NodeStatus>(
-    NODES.map((name) => [name, { reachable: true, pulse: pulse({}) }]),
+    NODES.map((name) => [name, { reachable: true, lastReport: pulse({}) }]),
   );
 
   node(name: string): NodeStatus {

@@ -1,10 +1,6 @@
 import type { Context } from '@circlet/shared/causality/context.ts';
 import type { KeyState, WriteId } from '@circlet/shared/causality/key-state.ts';
 import type { FullKey } from '@circlet/shared/ring/key.ts';
-import type { OperationReport, OperationEvent } from './rpc/report.ts';
-import type { TopologyChangeResponse } from './admin/changes.ts';
-import type { ListResponse } from './list/listing.ts';
-import type { HintDiscardResponse } from './admin/hint-discards.ts';
 
 /** The quorum parameters of a client request, already validated by the HTTP layer. */
 export interface Quorum {
@@ -98,29 +94,6 @@ export interface ReadResult {
   /** The time against which expiry is judged, in milliseconds since 1970. */
   readonly atMs: number;
 }
-
-/** Everything that the coordinator's state machine returns to its pod. */
-export type CoordinatorResponse = ClientResponse | ListResponse | OperatorResponse | OperationEvent;
-export type OperatorResponse = TopologyChangeResponse | HintDiscardResponse;
-
-export type ClientResponse = ClientResult & {
-  /**
-   * One report per read or write of the request, in order. Unless the request is explained, only the failed
-   * one.
-   */
-  readonly reports?: readonly OperationReport[];
-  /**
-   * For a write without an Idempotency-Key: a second lead may have minted a dot for it, or may still do so.
-   */
-  readonly mayHaveDuplicateAttempt?: true;
-};
-
-type ClientResult =
-  | { readonly kind: 'read'; readonly read: ReadResult; readonly isDegraded?: boolean }
-  | { readonly kind: 'written'; readonly context: Context; readonly writeId: WriteId }
-  /** A delete that found nothing to delete. */
-  | { readonly kind: 'nothing'; readonly context: Context }
-  | { readonly kind: 'failed'; readonly failure: Failure };
 
 /**
  * The effect of a failed write: `none` if no replica can ever hold it, `unknown` if one might. Reads have no

@@ -8,7 +8,8 @@ import type { Message, MessageKind } from '@circlet/shared/protocol/message.ts';
 import { NO_DIGEST, NO_STATE, type RefusalReason } from '@circlet/shared/protocol/replica.ts';
 import { encodeTopology, NO_TOPOLOGY, NO_NODE, Ring, type Topology } from '@circlet/shared/ring/topology.ts';
 import { describe, expect, it } from 'vitest';
-import type { CoordinatorResponse, GetRequest, WriteRequest } from './client.ts';
+import type { GetRequest, WriteRequest } from './client.ts';
+import type { CoordinatorResponse } from './responses.ts';
 import { Coordinator, type CoordinatorEvent } from './coordinator.ts';
 import { etagOf } from './request/etag.ts';
 import { nodeReport } from '../../testing/node-report.ts';
@@ -554,8 +555,8 @@ describe('the topology', () => {
   it('decides who is known: a pod outside it is not taken note of', () => {
     const rig = Rig.up();
     rig.pulse('stranger');
-    expect(rig.coordinator.clusterState.statusOf('stranger').pulse).toBeUndefined();
-    expect(rig.coordinator.clusterState.statusOf('a').pulse).toBeDefined();
+    expect(rig.coordinator.clusterState.statusOf('stranger').lastReport).toBeUndefined();
+    expect(rig.coordinator.clusterState.statusOf('a').lastReport).toBeDefined();
   });
 });
 

@@ -1,7 +1,7 @@
 import type { HostEffect } from '@circlet/shared/host/host.ts';
 import type { Address, LogEvent, Now } from '@circlet/shared/host/machine.ts';
 import type { Message } from '@circlet/shared/protocol/message.ts';
-import type { CoordinatorResponse } from './client.ts';
+import type { CoordinatorResponse } from './responses.ts';
 
 export type CoordinatorTimer =
   | { readonly kind: 'heartbeat' }

@@ -10,13 +10,8 @@ import { contextOfLosers, lastWritten, laterThan } from './buckets/last-write.ts
 import type { Reconcile, Resolution } from './buckets/reconcile.ts';
 import type { OperationReport } from '../core/rpc/report.ts';
 import { type Body, encodeBody } from '../core/request/body.ts';
-import {
-  type ClientResponse,
-  type Condition,
-  overloaded,
-  type Quorum,
-  type ReadResult,
-} from '../core/client.ts';
+import { type Condition, overloaded, type Quorum, type ReadResult } from '../core/client.ts';
+import type { ClientResponse } from '../core/responses.ts';
 import { etagOf } from '../core/request/etag.ts';
 import type { WriteTicket, WriteNumbers } from '../core/write/write-numbers.ts';
 import { crc32 } from '../node/builtins.ts';
@@ -430,7 +425,7 @@ export class ObjectRequests {
 function reportsOfFailure({
   failure,
   reports,
-}: Extract<ClientResponse, { kind: 'failed' }>): Pick<Problem, 'accounts'> {
+}: Extract<ClientResponse, { kind: 'failed' }>): Pick<Problem, 'reports'> {
   const isReplicaFailure = ['quorum_unavailable', 'timeout', 'stale_replicas'].includes(failure.code);
   return isReplicaFailure && reports !== undefined ? { reports } : {};
 }

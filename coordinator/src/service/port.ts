@@ -2,11 +2,17 @@ import type { BusFault } from '@circlet/shared/host/ports.ts';
 import type { HeartbeatAck } from '@circlet/shared/protocol/heartbeat.ts';
 import type { PreferenceList } from '@circlet/shared/ring/preference-list.ts';
 import type { Ring, TopologyDigest } from '@circlet/shared/ring/topology.ts';
-import type { TopologyChange, TopologyChangeResponse, NoResponse } from '../core/admin/changes.ts';
-import type { ClientResponse, ClientRequest } from '../core/client.ts';
+import type {
+  TopologyChange,
+  TopologyChangeResponse,
+  NoResponse,
+  HintDiscardResponse,
+  HintDiscardRequest,
+} from '../core/admin/operator-requests.ts';
+import type { ClientRequest } from '../core/client.ts';
+import type { ClientResponse } from '../core/responses.ts';
 import type { Offset } from '../core/cluster/clock-offset.ts';
-import type { ListResponse, ListRequest } from '../core/list/listing.ts';
-import type { HintDiscardResponse, HintDiscardRequest } from '../core/admin/hint-discards.ts';
+import type { ListResponse, ListRequest } from '../core/list/page.ts';
 
 /**
  * The interface between the API and the coordinator's state machine. The pod implements it over the machine,

@@ -1,6 +1,7 @@
 import type { Reading } from '@circlet/otel/metrics/instruments.ts';
 import { AMOUNTS, DURATIONS, Histogram } from '@circlet/shared/histogram.ts';
-import type { ClientResponse, Failure } from '../core/client.ts';
+import type { Failure } from '../core/client.ts';
+import type { ClientResponse } from '../core/responses.ts';
 
 /** The coordinator's metrics of client requests. They are plain counters, read on each scrape. */
 export class RequestMetrics {

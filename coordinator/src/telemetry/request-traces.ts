@@ -3,13 +3,8 @@ import type { Tracer } from '@circlet/otel/traces/tracing.ts';
 import type { HostObserver } from '@circlet/shared/host/observer.ts';
 import type { Message, MessageOf } from '@circlet/shared/protocol/message.ts';
 import { type Attributes, SpanKind } from '@opentelemetry/api';
-import {
-  type OperationReport,
-  type SentRequest,
-  outcomeName,
-  type ResultCode,
-  type OperationEvent,
-} from '../core/rpc/report.ts';
+import type { OperationReport, SentRequest, ResultCode, OperationEvent } from '../core/rpc/report.ts';
+import { outcomeName } from '../core/rpc/build-report.ts';
 import { InFlight } from '../core/rpc/in-flight.ts';
 import { TRACED_LATE_MS } from '../core/rpc/operations.ts';
 
@@ -51,7 +46,7 @@ export class RequestTraces implements HostObserver<unknown, unknown> {
   }
 
   onEvent(request: number, event: OperationEvent): void {
-    if (event.type === 'heard' && this.endCall(this.late, event.sent, true)) return;
+    if (event.type === 'replied' && this.endCall(this.late, event.sent, true)) return;
     const traced = this.requests.get(request);
     if (traced === undefined) return;
     if (event.type === 'begun') {
@@ -61,10 +56,10 @@ export class RequestTraces implements HostObserver<unknown, unknown> {
     const operation = traced.operations.get(event.operation);
     if (operation === undefined) return;
     switch (event.type) {
-      case 'asked':
+      case 'sent':
         this.startCall(operation, event.sent);
         break;
-      case 'heard':
+      case 'replied':
         this.endCall(operation.calls, event.sent, operation.isMet);
         break;
       case 'settled':
@@ -217,7 +212,7 @@ function repairSpanOf(operation: TracedOperation): Span {
 
 function settle(span: Span, result: ResultCode): void {
   if (result === 'met') addEvent(span, 'quorum met');
-  else if (result === 'gaveWay') addEvent(span, 'answered with fewer');
+  else if (result === 'degraded') addEvent(span, 'answered with fewer');
   else {
     span.attributes['circlet.outcome'] = result;
     // The other failures are no errors: enough replicas replied, and the client's request was rejected.

@@ -2,7 +2,7 @@ import { setImmediate } from 'node:timers/promises';
 import { clusterView } from '@circlet/coordinator/service/cluster-view.ts';
 import { createApp } from '@circlet/coordinator/http/app.ts';
 import type { App } from '@circlet/coordinator/http/mount.ts';
-import type { ClientResponse } from '@circlet/coordinator/core/client.ts';
+import type { ClientResponse } from '@circlet/coordinator/core/responses.ts';
 import type { CoordinatorPort } from '@circlet/coordinator/service/port.ts';
 import { must } from '@circlet/shared/assert.ts';
 import { sipKey } from '@circlet/shared/hash/siphash.ts';

@@ -1,17 +1,10 @@
 import { crc32 } from 'node:zlib';
 import { decodeBody, encodeBody } from '@circlet/coordinator/core/request/body.ts';
-import type {
-  CoordinatorResponse,
-  ClientResponse,
-  Condition,
-  Failure,
-  NewWrite,
-  Quorum,
-  ReadResult,
-} from '@circlet/coordinator/core/client.ts';
-import type { NoResponse } from '@circlet/coordinator/core/admin/changes.ts';
+import type { Condition, Failure, NewWrite, Quorum, ReadResult } from '@circlet/coordinator/core/client.ts';
+import type { CoordinatorResponse, ClientResponse } from '@circlet/coordinator/core/responses.ts';
+import type { NoResponse } from '@circlet/coordinator/core/admin/operator-requests.ts';
 import { WriteNumbers } from '@circlet/coordinator/core/write/write-numbers.ts';
-import type { ListResponse, ListRequest } from '@circlet/coordinator/core/list/listing.ts';
+import type { ListResponse, ListRequest } from '@circlet/coordinator/core/list/page.ts';
 import { must } from '@circlet/shared/assert.ts';
 import type { Context } from '@circlet/shared/causality/context.ts';
 import { asOf } from '@circlet/shared/causality/expiry.ts';

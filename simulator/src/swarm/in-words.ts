@@ -1,4 +1,4 @@
-import type { CoordinatorResponse } from '@circlet/coordinator/core/client.ts';
+import type { CoordinatorResponse } from '@circlet/coordinator/core/responses.ts';
 import type { RequestOptions } from '../scenarios/story.ts';
 
 /** What a story says of how something is asked: all but its key, its context, its value and how long its client waits. */

@@ -1,5 +1,5 @@
-import type { NoResponse } from '@circlet/coordinator/core/admin/changes.ts';
-import type { ListResponse } from '@circlet/coordinator/core/list/listing.ts';
+import type { NoResponse } from '@circlet/coordinator/core/admin/operator-requests.ts';
+import type { ListResponse } from '@circlet/coordinator/core/list/page.ts';
 import { must } from '@circlet/shared/assert.ts';
 import { latin1 } from '@circlet/shared/codec/bytes.ts';
 import { behind, behindAll } from '@circlet/shared/protocol/listing.ts';

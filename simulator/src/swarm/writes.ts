@@ -1,4 +1,5 @@
-import type { CoordinatorResponse, Failure, ReadResult } from '@circlet/coordinator/core/client.ts';
+import type { Failure, ReadResult } from '@circlet/coordinator/core/client.ts';
+import type { CoordinatorResponse } from '@circlet/coordinator/core/responses.ts';
 import { must } from '@circlet/shared/assert.ts';
 import type { Message } from '@circlet/shared/protocol/message.ts';
 import type { Ring } from '@circlet/shared/ring/topology.ts';

@@ -1,4 +1,5 @@
-import type { CoordinatorResponse, ClientRequest } from '@circlet/coordinator/core/client.ts';
+import type { ClientRequest } from '@circlet/coordinator/core/client.ts';
+import type { CoordinatorResponse } from '@circlet/coordinator/core/responses.ts';
 import type { Ring } from '@circlet/shared/ring/topology.ts';
 
 /** A client request to a simulated coordinator, and its response once there is one. */

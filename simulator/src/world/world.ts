@@ -1,6 +1,7 @@
-import type { NoResponse } from '@circlet/coordinator/core/admin/changes.ts';
-import type { CoordinatorResponse, GetRequest, WriteRequest } from '@circlet/coordinator/core/client.ts';
-import type { ListResponse, ListRequest } from '@circlet/coordinator/core/list/listing.ts';
+import type { NoResponse } from '@circlet/coordinator/core/admin/operator-requests.ts';
+import type { GetRequest, WriteRequest } from '@circlet/coordinator/core/client.ts';
+import type { CoordinatorResponse } from '@circlet/coordinator/core/responses.ts';
+import type { ListResponse, ListRequest } from '@circlet/coordinator/core/list/page.ts';
 import type { ClusterState } from '@circlet/coordinator/core/cluster/cluster-state.ts';
 import { must } from '@circlet/shared/assert.ts';
 import { sipKey } from '@circlet/shared/hash/siphash.ts';

@@ -4,8 +4,9 @@ import type { ChangeAsk, ChangeTold } from '@circlet/shared/protocol/change.ts';
 import type { Message } from '@circlet/shared/protocol/message.ts';
 import { encodeTopology } from '@circlet/shared/ring/topology.ts';
 import { describe, expect, it } from 'vitest';
-import { type TopologyChange, TopologyChanges } from './changes.ts';
-import type { CoordinatorResponse } from '../client.ts';
+import { TopologyChanges } from './changes.ts';
+import type { TopologyChange } from './operator-requests.ts';
+import type { CoordinatorResponse } from '../responses.ts';
 import { TOPOLOGY } from '../../../testing/scripted-env.ts';
 import { type CoordinatorTimer, Step } from '../step.ts';
 

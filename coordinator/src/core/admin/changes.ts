@@ -1,39 +1,8 @@
-import type { ChangeAsk, ChangeTold } from '@circlet/shared/protocol/change.ts';
-import { decodeTopology, type Topology, type TopologyDigest } from '@circlet/shared/ring/topology.ts';
+import type { ChangeTold } from '@circlet/shared/protocol/change.ts';
+import { decodeTopology } from '@circlet/shared/ring/topology.ts';
 import type { ClusterState } from '../cluster/cluster-state.ts';
 import type { Step } from '../step.ts';
-
-/** A change of the member set, as an operator requests it. */
-export type TopologyChange = Pick<ChangeAsk, 'verb' | 'names' | 'weight'>;
-
-export interface TopologyChangeRequest {
-  readonly id: number;
-  readonly change: TopologyChange;
-  /** The digest of the planned topology to commit. Undefined requests a plan. */
-  readonly commits: TopologyDigest | undefined;
-}
-
-export type TopologyChangeResponse =
-  | {
-      readonly kind: 'told';
-      readonly status: ChangeTold['status'];
-      readonly digest: TopologyDigest;
-      /** The planned topology, if the status is `planned`. */
-      readonly document: Topology | undefined;
-      readonly reason: string;
-      /** The member's epoch when it responded. */
-      readonly epoch: number;
-    }
-  | NoResponse;
-
-/**
- * Why a request got no response from the storage nodes. `overloaded`: too many such requests are in flight.
- * `unreachable`: no member received it. `silent`: a member may have received it, but did not respond.
- */
-export interface NoResponse {
-  readonly kind: 'untold';
-  readonly why: 'not_ready' | 'overloaded' | 'unreachable' | 'silent' | 'internal';
-}
+import type { TopologyChangeRequest, TopologyChangeResponse } from './operator-requests.ts';
 
 interface PendingChange {
   readonly request: TopologyChangeRequest;
@@ -81,7 +50,7 @@ export class TopologyChanges {
       step.respond(request.id, { kind: 'untold', why: 'not_ready' });
     } else {
       const deadlineMs = step.nowMs + TIMEOUT_MS;
-      const noMembers = { asked: new Set<string>(), waitedFor: new Set<string>() };
+      const noMembers = { tried: new Set<string>(), awaited: new Set<string>() };
       this.pending = { request, messageId: step.nextId(), deadlineMs, ...noMembers };
       this.advance(this.pending);
     }

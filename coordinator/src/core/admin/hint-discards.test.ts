@@ -3,7 +3,7 @@ import type { LossTold } from '@circlet/shared/protocol/hint-discard.ts';
 import type { Message } from '@circlet/shared/protocol/message.ts';
 import { Ring } from '@circlet/shared/ring/topology.ts';
 import { beforeEach, expect, it } from 'vitest';
-import type { CoordinatorResponse } from '../client.ts';
+import type { CoordinatorResponse } from '../responses.ts';
 import { HintDiscards } from './hint-discards.ts';
 import { DIGEST_KEY, TOPOLOGY } from '../../../testing/scripted-env.ts';
 import { type CoordinatorTimer, Step } from '../step.ts';

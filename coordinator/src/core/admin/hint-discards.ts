@@ -1,21 +1,7 @@
 import type { LossTold } from '@circlet/shared/protocol/hint-discard.ts';
-import type { NoResponse } from './changes.ts';
+import type { NoResponse, HintDiscardRequest, HintDiscardResponse } from './operator-requests.ts';
 import type { ClusterState } from '../cluster/cluster-state.ts';
 import type { Step } from '../step.ts';
-
-/**
- * An operator's request to a hint holder: preview its hints for `target`, or discard the previewed ones (rule
- * 6).
- */
-export interface HintDiscardRequest {
-  readonly id: number;
-  readonly holder: string;
-  readonly target: string;
-  /** The preview to discard. Undefined requests a preview. */
-  readonly look: number | undefined;
-}
-
-export type HintDiscardResponse = ({ readonly kind: 'loss' } & Omit<LossTold, 'id'>) | NoResponse;
 
 interface PendingDiscard {
   readonly requestId: number;

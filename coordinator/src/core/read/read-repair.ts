@@ -4,7 +4,8 @@ import { latin1 } from '@circlet/shared/codec/bytes.ts';
 import type { FullKey } from '@circlet/shared/ring/key.ts';
 import { positionOf, vnodeOf } from '@circlet/shared/ring/position.ts';
 import type { Quorum } from '../client.ts';
-import { type OperationEnv, mergeRequests, type Operation } from '../rpc/operation.ts';
+import type { OperationEnv, Operation } from '../rpc/operation.ts';
+import { mergeRequests } from '../rpc/merge-requests.ts';
 import type { Replies } from './replies.ts';
 
 interface RepairOptions {

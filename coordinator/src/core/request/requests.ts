@@ -5,7 +5,6 @@ import type { FullKey } from '@circlet/shared/ring/key.ts';
 import type { OperationReport, ResultCode, OperationSubject } from '../rpc/report.ts';
 import { Admission } from '../rpc/admission.ts';
 import {
-  type ClientResponse,
   type ClientRequest,
   type Failure,
   type GetRequest,
@@ -14,6 +13,7 @@ import {
   type ReadResult,
   type WriteRequest,
 } from '../client.ts';
+import type { ClientResponse } from '../responses.ts';
 import type { Operation } from '../rpc/operation.ts';
 import type { ClusterState } from '../cluster/cluster-state.ts';
 import type { Operations } from '../rpc/operations.ts';
@@ -168,7 +168,7 @@ export class Requests {
         const need = quorum.w;
         this.fail(request, { code: 'quorum_unavailable', need, got: 0, from: 'any', outcome: 'none' });
       } else {
-        this.writeOver(result.reading, request, deadlineMs);
+        this.writeOver(result.read, request, deadlineMs);
       }
     });
   }
@@ -325,7 +325,7 @@ export class Requests {
   ): void {
     if (operation.tracedFor !== undefined)
       this.operations.emit(operation, { type: 'settled', operation: operation.id, result });
-    const isFailed = result !== 'met' && result !== 'gaveWay' && result !== 'oversize';
+    const isFailed = result !== 'met' && result !== 'degraded' && result !== 'oversize';
     if (!isFailed && request.isExplained !== true) return;
     const before = this.reports.get(request.id) ?? [];
     this.reports.set(request.id, [...before, this.operations.report(operation, subject)]);
@@ -350,7 +350,7 @@ export class Requests {
 
 function resultCodeOf(result: ReadOperationResult | WriteOperationResult): ResultCode {
   if (result.kind === 'failed') return result.failure.code;
-  return result.kind === 'read' && result.isDegraded ? 'gaveWay' : 'met';
+  return result.kind === 'read' && result.isDegraded ? 'degraded' : 'met';
 }
 
 function bytesOf({ write, key }: WriteRequest): number {

@@ -4,13 +4,8 @@ import type { FrameHeader } from '@circlet/shared/protocol/frame.ts';
 import type { MessageOf } from '@circlet/shared/protocol/message.ts';
 import type { PreferenceList } from '@circlet/shared/ring/preference-list.ts';
 import type { Ring } from '@circlet/shared/ring/topology.ts';
-import {
-  type OperationReport,
-  buildReport,
-  type SentRequest,
-  type OperationEvent,
-  type OperationSubject,
-} from './report.ts';
+import type { OperationReport, SentRequest, OperationEvent, OperationSubject } from './report.ts';
+import { buildReport } from './build-report.ts';
 import { LargeKeys } from './admission.ts';
 import type { OperationEnv, Operation, OutgoingRequest, Reply, RequestFailure } from './operation.ts';
 import { HedgeBudget } from '../read/hedge-budget.ts';
@@ -170,20 +165,20 @@ export class Operations implements OperationEnv {
       id,
       operation,
       node,
-      question: request,
+      request,
       deadlineMs,
       sentMs,
-      again: isRetry,
+      isRetry,
       knownAs,
-      life: undefined,
+      replyBoot: undefined,
       isHeavy: false,
-      heardMs: undefined,
+      repliedMs: undefined,
       outcome: undefined,
     };
     this.outstanding.set(sent);
     this.active.get(operation.id)?.sent.push(sent);
     if (operation.tracedFor !== undefined)
-      this.emit(operation, { type: 'asked', operation: operation.id, sent });
+      this.emit(operation, { type: 'sent', operation: operation.id, sent });
     if (request.kind === 'read' && operation.allowance !== undefined)
       this.step.send(view.address, { kind: 'allowance', readId: id, bytes: operation.allowance });
     this.step.send(view.address, { ...request, id, deadlineMs: view.toNodeClock(deadlineMs) });
@@ -287,7 +282,7 @@ export class Operations implements OperationEnv {
     sent.outcome = outcome;
     const { operation } = sent;
     if (operation.tracedFor !== undefined)
-      this.emit(operation, { type: 'heard', operation: operation.id, sent });
+      this.emit(operation, { type: 'replied', operation: operation.id, sent });
   }
 
   /**

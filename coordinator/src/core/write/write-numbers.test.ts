@@ -3,7 +3,7 @@ import { numberOf, settledBelowOf, sourceOf } from '@circlet/shared/causality/wr
 import { Prng } from '@circlet/shared/prng.ts';
 import { fullKey } from '@circlet/shared/ring/key.ts';
 import { describe, expect, it } from 'vitest';
-import type { ClientResponse } from '../client.ts';
+import type { ClientResponse } from '../responses.ts';
 import { WriteNumbers } from './write-numbers.ts';
 
 const SOLE: ClientResponse = { kind: 'written', context: emptyContext, writeId: '' };

@@ -1,7 +1,7 @@
 import { ISSUER_BYTES, NUMBER_MAX, numberedId, type WriteId } from '@circlet/shared/causality/write-id.ts';
 import type { FullKey } from '@circlet/shared/ring/key.ts';
 import { positionOf, vnodeOf } from '@circlet/shared/ring/position.ts';
-import type { ClientResponse } from '../client.ts';
+import type { ClientResponse } from '../responses.ts';
 
 /**
  * Issues the ids of writes that have no Idempotency-Key.

@@ -13,13 +13,8 @@ import {
 } from './attempts.ts';
 import type { Failure, FinalRefusal, NewWrite, Outcome, Quorum, ReadResult } from '../client.ts';
 import type { Copy } from './copies.ts';
-import {
-  type OperationEnv,
-  mergeRequests,
-  type Operation,
-  type Reply,
-  type RequestFailure,
-} from '../rpc/operation.ts';
+import type { OperationEnv, Operation, Reply, RequestFailure } from '../rpc/operation.ts';
+import { mergeRequests } from '../rpc/merge-requests.ts';
 import { MintedWrite } from './minted.ts';
 import { Placement, hintSlotsOf, type Target } from './placement.ts';
 import { type Shortfall, shortfall, writeVerdict } from '../request/quorum.ts';

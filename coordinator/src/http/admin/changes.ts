@@ -7,7 +7,7 @@ import {
 import { assert, unreachable } from '@circlet/shared/assert.ts';
 import { latin1 } from '@circlet/shared/codec/bytes.ts';
 import { NO_NODE, type Topology, type TopologyDigest } from '@circlet/shared/ring/topology.ts';
-import type { TopologyChange, TopologyChangeResponse } from '../../core/admin/changes.ts';
+import type { TopologyChange, TopologyChangeResponse } from '../../core/admin/operator-requests.ts';
 import type { HttpRequest } from '../request.ts';
 import { ringOf } from '../cluster/cluster.ts';
 import { jsonBody } from '../parse/json-body.ts';

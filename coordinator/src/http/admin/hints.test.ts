@@ -1,6 +1,6 @@
 import { hintsSchema, lossSchema } from '@circlet/api/hints.ts';
 import { beforeEach, describe, expect, it } from 'vitest';
-import type { HintDiscardResponse } from '../../core/admin/hint-discards.ts';
+import type { HintDiscardResponse } from '../../core/admin/operator-requests.ts';
 import { hintsFor } from '../../../testing/node-report.ts';
 import { AdminTest } from '../../../testing/admin-app.ts';
 import { problemOfResponse } from '../../../testing/app.ts';

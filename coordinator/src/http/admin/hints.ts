@@ -1,8 +1,11 @@
 import { type HintList, type HintLoss, pairSchema } from '@circlet/api/hints.ts';
 import { unreachable } from '@circlet/shared/assert.ts';
 import type { Ring } from '@circlet/shared/ring/topology.ts';
-import type { NoResponse } from '../../core/admin/changes.ts';
-import type { HintDiscardResponse, HintDiscardRequest } from '../../core/admin/hint-discards.ts';
+import type {
+  NoResponse,
+  HintDiscardResponse,
+  HintDiscardRequest,
+} from '../../core/admin/operator-requests.ts';
 import type { HttpRequest } from '../request.ts';
 import { CHANGE_BYTES_MAX, checkOrigin } from './changes.ts';
 import { ringOf } from '../cluster/cluster.ts';

@@ -10,7 +10,7 @@ import { type FullKey, fullKey, splitKey } from '@circlet/shared/ring/key.ts';
 import { positionOf, vnodeOf } from '@circlet/shared/ring/position.ts';
 import type { Buckets } from '../../service/buckets/buckets.ts';
 import type { Quorum } from '../../core/client.ts';
-import type { ListedKey } from '../../core/list/listing.ts';
+import type { ListedKey } from '../../core/list/page.ts';
 import { isUtf8 } from '../../node/builtins.ts';
 import { valueJson } from './batch.ts';
 import { type ByteBudget, BudgetShare } from '../../service/byte-budget.ts';

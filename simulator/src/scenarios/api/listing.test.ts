@@ -1,4 +1,4 @@
-import type { ListResponse } from '@circlet/coordinator/core/list/listing.ts';
+import type { ListResponse } from '@circlet/coordinator/core/list/page.ts';
 import { splitKey } from '@circlet/shared/ring/key.ts';
 import { describe, expect, it } from 'vitest';
 import * as z from 'zod';

@@ -1,5 +1,5 @@
 import { setImmediate } from 'node:timers/promises';
-import type { ClientResponse } from '@circlet/coordinator/core/client.ts';
+import type { ClientResponse } from '@circlet/coordinator/core/responses.ts';
 import { createApp } from '@circlet/coordinator/http/app.ts';
 import { clusterView } from '@circlet/coordinator/service/cluster-view.ts';
 import type { App } from '@circlet/coordinator/http/mount.ts';

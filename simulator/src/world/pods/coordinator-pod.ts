@@ -1,4 +1,4 @@
-import type { CoordinatorResponse } from '@circlet/coordinator/core/client.ts';
+import type { CoordinatorResponse } from '@circlet/coordinator/core/responses.ts';
 import { Coordinator, type CoordinatorEvent } from '@circlet/coordinator/core/coordinator.ts';
 import type { CoordinatorTimer } from '@circlet/coordinator/core/step.ts';
 import { Host } from '@circlet/shared/host/host.ts';

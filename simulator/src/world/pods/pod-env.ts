@@ -1,4 +1,4 @@
-import type { CoordinatorResponse } from '@circlet/coordinator/core/client.ts';
+import type { CoordinatorResponse } from '@circlet/coordinator/core/responses.ts';
 import type { SipKey } from '@circlet/shared/hash/siphash.ts';
 import type { LogEvent } from '@circlet/shared/host/machine.ts';
 import type { Prng } from '@circlet/shared/prng.ts';

@@ -1,0 +1,49 @@
+import type { ChangeAsk, ChangeTold } from '@circlet/shared/protocol/change.ts';
+import type { Topology, TopologyDigest } from '@circlet/shared/ring/topology.ts';
+import type { LossTold } from '@circlet/shared/protocol/hint-discard.ts';
+
+/** A change of the member set, as an operator requests it. */
+export type TopologyChange = Pick<ChangeAsk, 'verb' | 'names' | 'weight'>;
+
+export interface TopologyChangeRequest {
+  readonly id: number;
+  readonly change: TopologyChange;
+  /** The digest of the planned topology to commit. Undefined requests a plan. */
+  readonly commits: TopologyDigest | undefined;
+}
+
+export type TopologyChangeResponse =
+  | {
+      readonly kind: 'told';
+      readonly status: ChangeTold['status'];
+      readonly digest: TopologyDigest;
+      /** The planned topology, if the status is `planned`. */
+      readonly document: Topology | undefined;
+      readonly reason: string;
+      /** The member's epoch when it responded. */
+      readonly epoch: number;
+    }
+  | NoResponse;
+
+/**
+ * Why a request got no response from the storage nodes. `overloaded`: too many such requests are in flight.
+ * `unreachable`: no member received it. `silent`: a member may have received it, but did not respond.
+ */
+export interface NoResponse {
+  readonly kind: 'untold';
+  readonly why: 'not_ready' | 'overloaded' | 'unreachable' | 'silent' | 'internal';
+}
+
+/**
+ * An operator's request to a hint holder: preview its hints for `target`, or discard the previewed ones (rule
+ * 6).
+ */
+export interface HintDiscardRequest {
+  readonly id: number;
+  readonly holder: string;
+  readonly target: string;
+  /** The preview to discard. Undefined requests a preview. */
+  readonly look: number | undefined;
+}
+
+export type HintDiscardResponse = ({ readonly kind: 'loss' } & Omit<LossTold, 'id'>) | NoResponse;

@@ -1,0 +1,30 @@
+import type { Context } from '@circlet/shared/causality/context.ts';
+import type { WriteId } from '@circlet/shared/causality/key-state.ts';
+import type { OperationReport, OperationEvent } from './rpc/report.ts';
+import type { TopologyChangeResponse, HintDiscardResponse } from './admin/operator-requests.ts';
+import type { ListResponse } from './list/page.ts';
+import type { ReadResult, Failure } from './client.ts';
+
+/** Everything that the coordinator's state machine returns to its pod. */
+export type CoordinatorResponse = ClientResponse | ListResponse | OperatorResponse | OperationEvent;
+
+export type OperatorResponse = TopologyChangeResponse | HintDiscardResponse;
+
+export type ClientResponse = ClientResult & {
+  /**
+   * One report per read or write of the request, in order. Unless the request is explained, only the failed
+   * one.
+   */
+  readonly reports?: readonly OperationReport[];
+  /**
+   * For a write without an Idempotency-Key: a second lead may have minted a dot for it, or may still do so.
+   */
+  readonly mayHaveDuplicateAttempt?: true;
+};
+
+type ClientResult =
+  | { readonly kind: 'read'; readonly read: ReadResult; readonly isDegraded?: boolean }
+  | { readonly kind: 'written'; readonly context: Context; readonly writeId: WriteId }
+  /** A delete that found nothing to delete. */
+  | { readonly kind: 'nothing'; readonly context: Context }
+  | { readonly kind: 'failed'; readonly failure: Failure };
