@@ -27,8 +27,8 @@ class Member implements FakeNode {
     if (message.kind === 'heartbeat')
       return { kind: 'heartbeatAck', ...pulse({ sentMs: message.sentMs, monoMs: Math.floor(now.monoMs) }) };
     if (message.kind === 'discardRequest') {
-      const { id, look = 0 } = message;
-      return { kind: 'discardResponse', id, status: 'shown', look, keys: 1, bytes: 2, oldestAgeMs: 3 };
+      const { id, previewId = 0 } = message;
+      return { kind: 'discardResponse', id, status: 'shown', previewId, keys: 1, bytes: 2, oldestAgeMs: 3 };
     }
     if (message.kind !== 'changeRequest') return undefined;
     this.asked.push(message);

@@ -21,7 +21,7 @@ import { latin1 } from '@circlet/shared/codec/bytes.ts';
 import { sipKey } from '@circlet/shared/hash/siphash.ts';
 import type { BusFault } from '@circlet/shared/host/ports.ts';
 import type { HeartbeatAck } from '@circlet/shared/protocol/heartbeat.ts';
-import { behind } from '@circlet/shared/protocol/listing.ts';
+import { keyAfter } from '@circlet/shared/protocol/listing.ts';
 import { PreferenceLists } from '@circlet/shared/ring/preference-list.ts';
 import { Ring, type Topology } from '@circlet/shared/ring/topology.ts';
 import type { Failure, Quorum } from '../src/core/client.ts';
@@ -78,7 +78,7 @@ export class MemoryPort implements CoordinatorPort {
     return {
       kind: 'listed',
       names: page.map(({ key, state }) => ({ key, isUnsure: state.siblings.length > 1 })),
-      next: last === undefined || page.length === names.length ? undefined : behind(last.key),
+      next: last === undefined || page.length === names.length ? undefined : keyAfter(last.key),
       missing: this.missing,
     };
   }

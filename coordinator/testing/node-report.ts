@@ -15,7 +15,7 @@ export function nodeReport(fields: Partial<HeartbeatAck> = {}): HeartbeatAck {
     bytes: 0,
     hintsHeld: [],
     members: [],
-    filling: { left: 0, of: 0, bytes: 0 },
+    filling: { left: 0, total: 0, bytes: 0 },
     backup: NO_BACKUPS,
     reaping: { waitsFor: 'nothing', dead: 0 },
     ...fields,
@@ -27,5 +27,5 @@ export function hintsFor(
   target: string,
   fields: Partial<HeartbeatAck['hintsHeld'][number]> = {},
 ): HeartbeatAck['hintsHeld'][number] {
-  return { target, keys: 1, bytes: 100, oldestAgeMs: 0, setback: undefined, ...fields };
+  return { target, keys: 1, bytes: 100, oldestAgeMs: 0, lastFailure: undefined, ...fields };
 }

@@ -10,18 +10,18 @@ export class RawClient {
 
   private constructor(socket: Socket) {
     this.socket = socket;
-    const log = () => {
+    const notify = () => {
       for (const watcher of this.watchers) watcher();
     };
     socket.on('data', (chunk: Buffer) => {
       this.received += chunk.toString('latin1');
-      log();
+      notify();
     });
     // A reset is a way to be closed.
     socket.on('error', () => undefined);
     socket.on('close', () => {
       this.isClosed = true;
-      log();
+      notify();
     });
   }
 

@@ -168,7 +168,7 @@ export class ScriptedEnv implements OperationEnv {
       dots: [dotOf(node)],
       writtenAtMs: 7,
       ttlSeconds: undefined,
-      shownIn: 1,
+      contextEpoch: 1,
       part: 0,
       parts: 1,
       state: NO_STATE,
@@ -213,7 +213,7 @@ export class ScriptedEnv implements OperationEnv {
       singleAttempt: '',
       part: 0,
       parts: 1,
-      shownIn: 1,
+      contextEpoch: 1,
       hintHolders: [],
     };
     this.reply(operation, node, { kind: 'readReply', ...defaults, ...fields });

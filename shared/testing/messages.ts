@@ -126,7 +126,7 @@ export function kindsOf(of: Ingredients): Kinds {
       dots: of.dots,
       writtenAtMs: of.number,
       ttlSeconds: fc.option(of.number, { nil: undefined }),
-      shownIn: of.number,
+      contextEpoch: of.number,
       ...part,
     }),
     merge: fc.record({
@@ -148,7 +148,7 @@ export function kindsOf(of: Ingredients): Kinds {
       digest,
       singleAttempt: bytes.map((mask) => latin1(mask)),
       ...part,
-      shownIn: of.number,
+      contextEpoch: of.number,
       hintHolders: fc.array(of.name, { maxLength: 3 }),
     }),
     refused: fc.record({

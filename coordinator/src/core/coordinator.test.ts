@@ -135,7 +135,7 @@ class Rig {
       parts: 1,
       state: NO_STATE,
     } as const;
-    this.hear(name, { kind: 'readReply', id, role: 'owner', ...nothing, shownIn: 1, hintHolders: [] });
+    this.hear(name, { kind: 'readReply', id, role: 'owner', ...nothing, contextEpoch: 1, hintHolders: [] });
   }
 
   led(name: string, header: Partial<FrameHeader> = {}): void {
@@ -145,7 +145,7 @@ class Rig {
       dots: [dotOf('a')],
       writtenAtMs: 7,
       ttlSeconds: undefined,
-      shownIn: 1,
+      contextEpoch: 1,
       part: 0,
       parts: 1,
       state: NO_STATE,
@@ -242,7 +242,14 @@ describe('what a coordinator has under way', () => {
           parts: 1,
           state: NO_STATE,
         } as const;
-        rig.hear(name, { kind: 'readReply', id, role: 'owner', ...nothing, shownIn: 1, hintHolders: [] });
+        rig.hear(name, {
+          kind: 'readReply',
+          id,
+          role: 'owner',
+          ...nothing,
+          contextEpoch: 1,
+          hintHolders: [],
+        });
       }
     }
     expect(rig.answers.get(2_001)?.kind).toBe('read');
@@ -306,7 +313,7 @@ describe('an answer', () => {
       id: request.id,
       role: 'owner',
       ...broken,
-      shownIn: 1,
+      contextEpoch: 1,
       hintHolders: [],
     });
     expect(rig.notices).toContain('bad_state');
@@ -620,7 +627,7 @@ describe('a write that reads first', () => {
         role: 'owner',
         ...read,
         state: encodeState(state),
-        shownIn: 1,
+        contextEpoch: 1,
         hintHolders: [],
       });
       const writes = [{ writeId: idOf('Y'), singleAttempt: true }];
@@ -778,7 +785,7 @@ describe('a write that reads first and is sent again, because the reply to it wa
       singleAttempt: '',
       part: 0,
       parts: 1,
-      shownIn: 1,
+      contextEpoch: 1,
       hintHolders: [],
     } as const;
     const { id: asked } = rig.lastTo('a', 'read');
@@ -868,7 +875,7 @@ describe('a condition (rule 17)', () => {
     digest: 'd'.repeat(16),
     singleAttempt: '',
   } as const;
-  const whole = { part: 0, parts: 1, shownIn: 1, hintHolders: [] };
+  const whole = { part: 0, parts: 1, contextEpoch: 1, hintHolders: [] };
   const reading = (rig: Rig, ...siblings: readonly Sibling[]) => {
     const { id } = rig.lastTo('a', 'read');
     rig.hear('a', { ...found, ...whole, id, state: encodeState(stateWith(...siblings)) });

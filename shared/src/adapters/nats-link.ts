@@ -1,7 +1,7 @@
 import { setTimeout as delay } from 'node:timers/promises';
 import { errors, type NatsConnection, type Status, type Subscription } from '@nats-io/transport-node';
 import type { TransportListener } from '../host/ports.ts';
-import { conversationOf, listenSubjects, undeliveredPrefix } from '../protocol/subjects.ts';
+import { channelOf, listenSubjects, undeliveredPrefix } from '../protocol/subjects.ts';
 import type { Dialled, NatsOptions } from './nats-dial.ts';
 
 /** Why a pod should change servers while its connection still stands. */
@@ -108,7 +108,7 @@ export class Link {
       },
     });
     return listenSubjects(cluster, role, name).map((subject) => {
-      const conversation = conversationOf(subject);
+      const conversation = channelOf(subject);
       return connection.subscribe(subject, {
         callback: (error, message) => {
           // Frames say who sent them; a reply subject that a peer chose is never used.

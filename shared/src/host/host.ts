@@ -3,7 +3,7 @@ import type { Address, Machine, LogEvent, Log, Now, Schedule, Send } from './mac
 import { addressOf, type FrameHeader, readHeader, readMessages } from '../protocol/frame.ts';
 import { logNameOf } from '../protocol/log-names.ts';
 import { isReplicaRequest, type Message, type ReplicaRequest } from '../protocol/message.ts';
-import { type Channel, mayTakePart } from '../protocol/subjects.ts';
+import { type Channel, mayPublishOn } from '../protocol/subjects.ts';
 import type { HostObserver } from './observer.ts';
 import { type Identity, Outbox } from './outbox.ts';
 import type { Clock, Scheduler, Transaction, Transport } from './ports.ts';
@@ -157,7 +157,7 @@ export class Host<Event, Timer, Answer> {
       header = readHeader(reader);
       if (header.cluster !== this.identity.clusterMark) return this.refuse('wrong_cluster', header);
       // One role's credential must not be able to impersonate the other role.
-      if (channel !== undefined && !mayTakePart(header.role, channel))
+      if (channel !== undefined && !mayPublishOn(header.role, channel))
         return this.refuse('wrong_role', header);
       // The frame is for an earlier boot. A storage node responds to those; a coordinator has no use for such
       // replies.
@@ -393,7 +393,7 @@ function messageOf(event: unknown): Message | undefined {
 
 /** Returns whether a message carries rows that another owner sent unrequested. */
 function isPush(message: Message | undefined): boolean {
-  return message?.kind === 'rowsResponse' && message.answers === 0;
+  return message?.kind === 'rowsResponse' && message.requestId === 0;
 }
 
 /** Returns whether an event is a failure-detection message. */

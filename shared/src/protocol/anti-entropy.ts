@@ -5,41 +5,47 @@ import { FRAME_MESSAGES_MAX } from './limits.ts';
 import { statePart } from './state-part.ts';
 
 /**
- * Anti-entropy between two owners. Every message stands for itself: what it says is compared with what the receiver has when
- * it gets to it, and answered with what is one step nearer to the rows that differ. So nothing is remembered, nothing has
- * to be resumed, and a lost message ends a walk that the next round begins again.
+ * Anti-entropy between two owners. The exchange is stateless: the receiver compares each message with its
+ * current data and responds with the next level of detail. Nothing has to be resumed; a lost message ends the
+ * exchange, and the next round starts again.
  *
- *     roots   ->  the hashes of all vnodes that both own                (the only message when they are equal)
- *     nodes       those of the parts of a range that differs
- *     rows        those of its rows, when they are few
- *     told        states that the other lacks, or has otherwise
- *     ask         the same the other way round: give me what you have there
+ *     treeRoots      the root hashes of all vnodes that both own    (the only message when they are equal)
+ *     treeNodes      the hashes of the children of a range that differs
+ *     treeRows       the hashes of a range's rows, when they are few
+ *     rowsResponse   states that the peer lacks or has in another version
+ *     rowsRequest    a request for the peer's states at these positions
  *
- * A pod whose disk is full begins no round. To whoever compares itself with it, it lists its rows, and is asked for those that
- * may have something new: they may be all there is of a write.
+ * A node whose disk is full starts no round. When a peer starts one, the node lists its rows and the peer
+ * requests those that may have something new, since they may be the only copy of a write.
  */
 const range = {
   vnode: varint,
   level: u8,
   index: varint,
-  /** The sender's disk is full: it tells what it has, and would have to throw away what it is told. */
+  /** The sender's disk is full: it offers its rows but could not store any that it receives. */
   full: bool,
 };
 
-/** Rows that are told by their hashes; a range with more is divided. */
+/** The most rows whose hashes are listed; a range with more is subdivided. */
 export const ROWS_LISTED_MAX = 32;
-const ROWS_ASKED_MAX = 4096;
+const ROWS_REQUESTED_MAX = 4096;
 
 export const treeRoots = struct({ roots: list(struct({ vnode: varint, hash: id(16) }), VNODES_MAX) });
 export const treeNodes = struct({ ...range, hashes: list(id(8), FANOUT) });
 export const treeRows = struct({
   ...range,
-  /** By their place from the beginning of the range. None: everything that the other has there is wanted. */
+  /**
+   * Identified by offset from the start of the range. An empty list requests all of the peer's rows in the
+   * range.
+   */
   rows: list(
     struct({
       offset: varint,
       hash: id(8),
-      /** How many dots its history has, modulo 256: whoever has fewer asks, whoever has as many or more tells. Only a hint. */
+      /**
+       * Dots in the row's history, modulo 256. A heuristic: the side with fewer requests the row, otherwise
+       * it sends it.
+       */
       dots: u8,
     }),
     ROWS_LISTED_MAX,
@@ -47,17 +53,20 @@ export const treeRows = struct({
 });
 
 export const rowsRequest = struct({
-  /** Not 0 when it matters that everything has arrived: then each page says which of how many it is. */
+  /**
+   * Non-zero when the sender must know that everything arrived. Each response then carries its page number
+   * and the page count.
+   */
   id: varint,
-  /** Places in the ring. */
-  prefixes: list(varint, ROWS_ASKED_MAX),
+  /** Ring position prefixes. */
+  prefixes: list(varint, ROWS_REQUESTED_MAX),
 });
 export const rowsResponse = struct({
-  /** The `id` of the question, 0 for what nobody asked for. */
-  answers: varint,
+  /** The `id` of the request, or 0 for an unrequested push. */
+  requestId: varint,
   page: varint,
   pages: varint,
-  /** What the receiver has beyond this is wanted. */
+  /** Asks the receiver to send back whatever it has beyond these states. */
   more: bool,
   entries: list(statePart, FRAME_MESSAGES_MAX),
 });
@@ -65,5 +74,5 @@ export const rowsResponse = struct({
 export type TreeRoots = Infer<typeof treeRoots>;
 export type TreeNodes = Infer<typeof treeNodes>;
 export type TreeRows = Infer<typeof treeRows>;
-export type RowsAsk = Infer<typeof rowsRequest>;
-export type RowsTold = Infer<typeof rowsResponse>;
+export type RowsRequest = Infer<typeof rowsRequest>;
+export type RowsResponse = Infer<typeof rowsResponse>;

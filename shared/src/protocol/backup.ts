@@ -1,30 +1,38 @@
 import { ascii, type Infer, struct, varint, word } from '../codec/schema.ts';
 
-/** A coordinator asks a storage pod to begin a backup, for an operator. Its pulse says what comes of it. */
+/**
+ * Asks a storage node to start a backup, on an operator's behalf. The node reports progress in its heartbeat
+ * acks.
+ */
 export const backupRequest = struct({});
 
-/** Of the backups of one pod: in its pulse. */
+/** A node's backup status, sent in its heartbeat acks. */
 export const backupState = struct({
-  /** `off`: it has no directory for them. `none`: none was begun in this life of the pod. The others are of the last one. */
+  /**
+   * `off`: no backup directory is configured. `none`: no backup has started since boot. The others describe
+   * the latest backup.
+   */
   status: word('off', 'none', 'running', 'done', 'failed'),
-  /** Wall clock when that one was begun; 0 when there is none. */
-  begunMs: varint,
-  /** Rows and hints that are in it, and about how many there will be. */
+  /** Wall-clock start of the latest backup, or 0 if there is none. */
+  startedMs: varint,
+  /** Rows and hints copied so far, and their estimated total. */
   copied: varint,
-  of: varint,
-  /** Why it failed, in words for an operator. */
+  total: varint,
+  /** Why it failed, worded for an operator. */
   reason: ascii(200, /^[ -~]*$/),
-  /** Wall clock when the newest whole one was begun, in whatever life; 0 when there is none. */
-  wholeMs: varint,
+  /**
+   * Wall-clock start of the newest complete backup, including those of earlier boots, or 0 if there is none.
+   */
+  lastCompleteMs: varint,
 });
 
 export type BackupState = Infer<typeof backupState>;
 
 export const NO_BACKUPS: BackupState = {
   status: 'off',
-  begunMs: 0,
+  startedMs: 0,
   copied: 0,
-  of: 0,
+  total: 0,
   reason: '',
-  wholeMs: 0,
+  lastCompleteMs: 0,
 };

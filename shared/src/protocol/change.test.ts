@@ -5,9 +5,9 @@ import type { Infer, Schema } from '../codec/schema.ts';
 import {
   candidate,
   CHANGED_MAX,
-  type ChangeAsk,
+  type ChangeRequestMessage,
   changeRequest,
-  type ChangeTold,
+  type ChangeResponse,
   changeResponse,
   filling,
   moved,
@@ -32,8 +32,14 @@ function read<T>(schema: Schema<T>, bytes: Uint8Array): T {
 const through = <T>(schema: Schema<T>, value: T): T => read(schema, written(schema, value as never));
 
 const CANDIDATE = { disk: 'd'.repeat(32), zone: 'zone-1', weight: 1 };
-const ASK: ChangeAsk = { id: 1, verb: 'join', names: ['n'], weight: 0, commits: '\xff'.repeat(16) };
-const TOLD: ChangeTold = {
+const ASK: ChangeRequestMessage = {
+  id: 1,
+  verb: 'join',
+  names: ['n'],
+  weight: 0,
+  commits: '\xff'.repeat(16),
+};
+const TOLD: ChangeResponse = {
   id: 1,
   status: 'planned',
   digest: '\x00'.repeat(16),
@@ -103,7 +109,7 @@ describe('what is told of a change', () => {
   });
 
   it('has a document that is no larger than the largest, and fits a frame with it', () => {
-    const largest: ChangeTold = {
+    const largest: ChangeResponse = {
       ...TOLD,
       document: new Uint8Array(DOCUMENT_BYTES_MAX),
       reason: 'x'.repeat(200),

@@ -4,59 +4,62 @@ import { diskId, topologyDigest, zoneName } from '../ring/topology.ts';
 import { DOCUMENT_BYTES_MAX } from './paxos.ts';
 
 /**
- * How members come and go (rule 10):
+ * Messages for membership changes (rule 10):
  *
- *     pod -> member          candidate   I have an empty disk and am in no topology
- *     pod -> member          volunteer   the same, and wait for no operator; of a member: I stand in another zone
- *     coordinator -> member  changeAsk   what would come of this change?  or: have it chosen, if it is still that
- *     member -> coordinator  changeTold  the document that would begin it
- *     member -> member       moved       what I still have to fetch before the next step
+ *     node -> member         candidate       I have an empty disk and am in no topology
+ *     node -> member         volunteer       the same, but join me without an operator; from a member: my zone changed
+ *     coordinator -> member  changeRequest   plan this change, or commit it if the plan is still the same
+ *     member -> coordinator  changeResponse  the topology that would begin it
+ *     member -> member       moved           whether I am ready for the next phase of the move
  */
 export const candidate = struct({ disk: diskId, zone: zoneName, weight: u8 });
 
-/** More at once are planned in several changes. */
+/** The most nodes named in one change. */
 export const CHANGED_MAX = 32;
 
 export const changeRequest = struct({
   id: varint,
   verb: word('join', 'leave', 'replace', 'weight', 'cancel'),
-  /** Who joins or leaves; of a replacement the old member and the new; none to cancel. */
+  /** The nodes that join or leave; for `replace`, the old member and the new one; empty for `cancel`. */
   names: list(nodeName, CHANGED_MAX),
-  /** Of a change of weight. */
+  /** The new weight, for the verb `weight`. */
   weight: u8,
-  /** The digest of the document that was shown: only that one is proposed. Absent to be shown it. */
+  /** The digest of the planned topology; only that exact topology is proposed. Absent to request a plan. */
   commits: optional(topologyDigest),
 });
 
 export const changeResponse = struct({
   id: varint,
-  /** `chosen`: the document asked for is in force, or was. `proposed`: ask again, it is being chosen. */
+  /**
+   * `chosen`: the requested topology is or was in force. `proposed`: Paxos is still running, so repeat the
+   * request.
+   */
   status: word('planned', 'proposed', 'chosen', 'refused'),
-  /** Of the document. */
+  /** The digest of `document`. */
   digest: topologyDigest,
-  /** The document that begins the change, empty when there is none. */
+  /** The topology that begins the change; empty when there is none. */
   document: bytes(DOCUMENT_BYTES_MAX),
-  /** Why not, in words for an operator. */
+  /** Why the change is refused, worded for an operator. */
   reason: ascii(200, /^[ -~]*$/),
 });
 
-/** About the sender's part in the move of the topology that its frame names. */
+/** The sender's progress in the move of the topology that its frame names. */
 export const moved = struct({
-  /** It has everything, and holds no hints that somebody must have before the next step. */
+  /** The sender has all its data and holds no hints that must be delivered before the next phase. */
   isDone: bool,
 });
 
-/** What a pod has still to fetch from others: in its pulse. */
+/** A node's progress in fetching data from its peers, sent in its heartbeat acks. */
 export const filling = struct({
-  /** Questions of (source, vnode) that are not answered whole, and all of them. */
+  /** Unfinished (source, vnode) transfers, and their total. */
   left: varint,
-  of: varint,
-  /** Of the states that came so far, in this life of the pod. */
+  total: varint,
+  /** Bytes of state received since boot. */
   bytes: varint,
 });
 
 export type Candidate = Infer<typeof candidate>;
-export type ChangeAsk = Infer<typeof changeRequest>;
-export type ChangeTold = Infer<typeof changeResponse>;
+export type ChangeRequestMessage = Infer<typeof changeRequest>;
+export type ChangeResponse = Infer<typeof changeResponse>;
 export type Moved = Infer<typeof moved>;
 export type Filling = Infer<typeof filling>;

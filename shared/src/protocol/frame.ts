@@ -8,8 +8,8 @@ import { type Message, type MessageKind, schemaByTag, schemaOf } from './message
 import { PROTOCOL_VERSION } from './version.ts';
 
 /**
- * A frame is what one NATS message carries: a header that is checked first, then all messages that one pod had for
- * another in one turn.
+ * A frame is the payload of one NATS message: a header, which is checked first, then all messages that one
+ * commit group produced for one receiver.
  *
  *     version  cluster  sender (role, name, boot)  receiver's boot?  number  epoch  topology digest   (tag length message)*
  */
@@ -19,9 +19,14 @@ export interface FrameHeader {
   readonly role: Role;
   readonly name: string;
   readonly boot: string;
-  /** Set when only one life of the receiver is meant: a frame that was under way across a restart is refused. */
+  /**
+   * Set when the frame is for one boot of the receiver, so that a frame in flight across a restart is
+   * refused.
+   */
   readonly toBoot: string | undefined;
-  /** 0, 1, 2, ... over all frames of this life of the sender: by it a copy is known (`host/received.ts`). */
+  /**
+   * 0, 1, 2, ... across all frames of the sender's boot. It identifies duplicates (`host/replay-window.ts`).
+   */
   readonly number: number;
   readonly epoch: number;
   readonly topology: string;
@@ -59,14 +64,17 @@ export class FrameBuilder {
     return this.writer.size;
   }
 
-  begin(of: FrameHeader): void {
+  begin(header: FrameHeader): void {
     this.writer.reset();
-    writeHeader(this.writer, of);
+    writeHeader(this.writer, header);
     this.headerBytes = this.writer.size;
     this.count = 0;
   }
 
-  /** False, and nothing added, when the message does not fit any more. Throws if it could never fit. */
+  /**
+   * Returns false, and adds nothing, when the frame has no room for the message. Throws if it could never
+   * fit.
+   */
   add(message: Message, frameBytesMax = FRAME_BYTES_MAX): boolean {
     if (this.count === FRAME_MESSAGES_MAX) return false;
     const start = this.writer.size;
@@ -76,7 +84,7 @@ export class FrameBuilder {
     try {
       schema.write(this.writer, message);
     } catch (error) {
-      // What others put into this frame must not travel behind half a message.
+      // Remove the partial message, so that later messages in this frame can still be decoded.
       this.writer.truncate(start);
       throw error;
     }
@@ -95,20 +103,23 @@ export class FrameBuilder {
   }
 }
 
-/** Field by field, as it is read: most frames are little but their header, and the loop of a struct costs more than its fields. */
-function writeHeader(writer: Writer, of: FrameHeader): void {
+/**
+ * Writes field by field: most frames are little more than a header, and a struct's loop costs more than its
+ * fields.
+ */
+function writeHeader(writer: Writer, header: FrameHeader): void {
   writer.u8(PROTOCOL_VERSION);
-  fields.cluster.write(writer, of.cluster);
-  fields.role.write(writer, of.role);
-  fields.name.write(writer, of.name);
-  fields.boot.write(writer, of.boot);
-  fields.toBoot.write(writer, of.toBoot);
-  fields.number.write(writer, of.number);
-  fields.epoch.write(writer, of.epoch);
-  fields.topology.write(writer, of.topology);
+  fields.cluster.write(writer, header.cluster);
+  fields.role.write(writer, header.role);
+  fields.name.write(writer, header.name);
+  fields.boot.write(writer, header.boot);
+  fields.toBoot.write(writer, header.toBoot);
+  fields.number.write(writer, header.number);
+  fields.epoch.write(writer, header.epoch);
+  fields.topology.write(writer, header.topology);
 }
 
-/** The header alone, checked before anything behind it is looked at. Throws {@link DecodeError}. */
+/** Reads only the header, so that it can be checked before the messages. Throws {@link DecodeError}. */
 export function readHeader(reader: Reader): FrameHeader {
   if (reader.left > FRAME_BYTES_MAX) throw new DecodeError('frame too large');
   if (reader.u8() !== PROTOCOL_VERSION) throw new DecodeError('unknown protocol version');
@@ -124,7 +135,9 @@ export function readHeader(reader: Reader): FrameHeader {
   };
 }
 
-/** The messages behind a header. Throws {@link DecodeError} if any of them is malformed: then none is used. */
+/**
+ * Reads the messages after a header. Throws {@link DecodeError} if any is malformed, so that none is used.
+ */
 export function readMessages(reader: Reader): readonly Message[] {
   const messages: Message[] = [];
   while (reader.left > 0) {
@@ -147,6 +160,6 @@ export function decodeFrame(bytes: Uint8Array): Frame {
   return { header: readHeader(reader), messages: readMessages(reader) };
 }
 
-export function addressOf(of: FrameHeader): Address {
-  return { role: of.role, name: of.name, boot: of.boot };
+export function addressOf(header: FrameHeader): Address {
+  return { role: header.role, name: header.name, boot: header.boot };
 }

@@ -2,32 +2,32 @@ import { nodeName } from '../causality/dot.ts';
 import { type Infer, optional, struct, varint, word } from '../codec/schema.ts';
 
 /**
- * An operator gives hints up, which is the only way one is ever discarded that was not delivered (rule 6):
+ * Messages by which an operator discards hints. There is no other way to drop an undelivered hint (rule 6).
  *
- *     coordinator -> holder  lossAsk   what do you hold for this node?  then, until all is gone: discard some of that
- *     holder -> coordinator  lossTold  what would be lost; then, what has been lost so far
+ *     coordinator -> holder  discardRequest   preview the hints for this node; then, repeatedly: discard a slice of them
+ *     holder -> coordinator  discardResponse  what would be lost; then what has been discarded so far
  */
 export const discardRequest = struct({
   id: varint,
-  /** Whom the hints are owed to. */
+  /** The node that the hints are for. */
   target: nodeName,
-  /** What was shown: only that is discarded. Absent to be shown it. */
-  look: optional(varint),
+  /** Only the hints in this preview are discarded. Absent to request a preview. */
+  previewId: optional(varint),
 });
 
 export const discardResponse = struct({
   id: varint,
   /**
-   * `losing`: ask again for more of it. `outdated`: what was shown is not known any more, look again. `read_only`: the disk of
-   * the holder is full, and discarding writes too.
+   * `losing`: repeat the request to discard more. `outdated`: the preview is no longer valid, so request a
+   * new one. `read_only`: the holder's disk is full, and discarding needs to write.
    */
   status: word('shown', 'losing', 'lost', 'outdated', 'read_only'),
-  look: varint,
+  previewId: varint,
   keys: varint,
   bytes: varint,
-  /** Of what was shown. */
+  /** The age of the oldest hint in the preview. */
   oldestAgeMs: varint,
 });
 
-export type LossAsk = Infer<typeof discardRequest>;
-export type LossTold = Infer<typeof discardResponse>;
+export type DiscardRequest = Infer<typeof discardRequest>;
+export type DiscardResponse = Infer<typeof discardResponse>;

@@ -1,8 +1,8 @@
 import { assert } from '../assert.ts';
 
 /**
- * Everything that could grow has a bound, and the full case is a tested answer. Sizes in bytes unless the name
- * says otherwise. The relations between them are asserted at the end: they are what makes a frame always fit.
+ * Everything that can grow has a limit, and the behaviour at each limit is tested. Sizes are in bytes unless
+ * the name says otherwise. The assertions at the end check the relations that make every frame fit.
  */
 
 export const BUCKET_BYTES_MAX = 128;
@@ -18,39 +18,52 @@ export const CONTENT_TYPE_BYTES_MAX = 256;
 /** Content type, metadata and value of one sibling, with their length fields. */
 export const BODY_BYTES_MAX = VALUE_BYTES_MAX + META_BYTES_MAX + CONTENT_TYPE_BYTES_MAX + 1024;
 
-/** Ten years. A value that is to stay for longer has no TTL. */
+/** Ten years. A value that must last longer is written without a TTL. */
 export const TTL_SECONDS_MAX = 10 * 366 * 86_400;
 
-/** A decoded causal context; a token above it was not issued by us. */
+/** A decoded causal context. Circlet never issues a larger one. */
 export const CONTEXT_BYTES_MAX = 96 * 1024;
 
-/** Dots that attempts may have minted for one write. An attempt past the third never happens (protocol.md, 14). */
+/** Dots that attempts may have minted for one write. A coordinator makes at most three attempts (rule 14). */
 export const DOTS_PER_WRITE_MAX = 64;
 
-/** Siblings after which a put that would add one more is refused; merges are never refused (protocol.md, 19). */
+/** The sibling count at which a put that would add another is refused. Merges are never refused (rule 19). */
 export const SIBLINGS_DEFAULT_MAX = 1000;
-/** Four sides of a partition can come to four times as many, and a context still has to name them all (`causality/context.ts`). */
+/**
+ * Four sides of a partition can reach four times as many, and a context must still cover them all
+ * (`causality/context.ts`).
+ */
 export const SIBLINGS_MAX = 1280;
 
-/** Bytes of siblings after which a put that would add one more is refused: as many as a get shows. */
+/**
+ * The total sibling size at which a put that would add another is refused. It equals the most that a get
+ * returns.
+ */
 export const SIBLINGS_BYTES_MAX = 8 * 1024 * 1024;
 
-/** A frame stays below the server's `max_payload`, 1 MiB unless configured otherwise; the rest is its own headers. */
+/** NATS's default `max_payload`. A frame stays below it, leaving room for the NATS headers. */
 export const PAYLOAD_BYTES_MAX = 1024 * 1024;
 export const FRAME_BYTES_MAX = PAYLOAD_BYTES_MAX - 16 * 1024;
-/** A key state above this travels in parts, each a valid state of its own (protocol.md, 3). */
+/** A key state above this travels in parts, each a valid state of its own (rule 3). */
 export const STATE_PART_BYTES_MAX = FRAME_BYTES_MAX - 96 * 1024;
 export const FRAME_MESSAGES_MAX = 4096;
 
-/** What a part has for the history of its key beside a value of the largest size; a larger one has parts of its own. */
+/**
+ * The room for a key's history in a part that also has a value of the largest size. A larger history gets its
+ * own parts.
+ */
 export const HISTORY_BYTES_MAX = STATE_PART_BYTES_MAX - BODY_BYTES_MAX - 4096;
 /**
- * Closed write-ids of one key. Every overwrite under a plain Idempotency-Key closes one, a sequenced writer has two, and only reap rounds remove them:
- * a put that would close more than this is refused. Two sides of a partition can come to more, and all of it still travels.
+ * Superseded ids of one key; a put that would exceed this is refused. Each overwrite with a plain
+ * Idempotency-Key adds one, a sequenced writer holds two, and only reap rounds remove them. The two sides of
+ * a partition can together exceed the limit, and such a state still replicates.
  */
-export const CLOSED_MAX = 16_384;
-/** How many more a delete may close, and half of that a put that has no plain Idempotency-Key: a value that can be neither replaced nor deleted would be there for good. */
-export const CLOSED_RESERVE = 1_024;
+export const SUPERSEDED_IDS_MAX = 16_384;
+/**
+ * Extra superseded ids that a delete may add; a put without a plain Idempotency-Key may use half. Otherwise a
+ * full key could never be replaced or deleted.
+ */
+export const SUPERSEDED_IDS_RESERVE = 1_024;
 
 export const NODES_MAX = 255;
 export const REPLICAS_MAX = 7;
@@ -61,7 +74,7 @@ export const BATCH_BYTES_MAX = 4 * 1024 * 1024;
 export const TIMEOUT_MS_MIN = 10;
 export const TIMEOUT_MS_MAX = 60_000;
 export const TIMEOUT_MS_DEFAULT = 5_000;
-/** What a sender may err by about the receiver's clock. */
+/** The tolerated error in a sender's estimate of the receiver's clock. */
 export const CLOCK_ERROR_MS = 10_000;
 
 assert(
@@ -69,6 +82,6 @@ assert(
   'a put fits one frame',
 );
 assert(
-  (CLOSED_MAX + CLOSED_RESERVE) * 16 + CONTEXT_BYTES_MAX < HISTORY_BYTES_MAX,
+  (SUPERSEDED_IDS_MAX + SUPERSEDED_IDS_RESERVE) * 16 + CONTEXT_BYTES_MAX < HISTORY_BYTES_MAX,
   'a full history and a value fit one part',
 );

@@ -3,24 +3,24 @@ import { VNODES_MAX } from '../ring/position.ts';
 import { FULL_KEY_BYTES_MAX } from './limits.ts';
 
 /**
- * A coordinator asks an owner for the keys that it has, in the order of their bytes:
+ * A coordinator requests an owner's keys, in byte order:
  *
- *     list    the next keys from here on, of these vnodes     -> listed | refused
+ *     list    the next keys from this one on, in these vnodes     -> listReply | refused
  *
- * An answer goes as far as a millisecond or two of work does, and says how far that is.
+ * A reply covers a millisecond or two of work and reports how far it got.
  */
 const key = bytes(FULL_KEY_BYTES_MAX + 1);
 
 export const list = struct({
   id: varint,
   deadlineMs: varint,
-  /** Keys from this one on, and below `end`. Neither need be a key. */
+  /** The range is `from` inclusive to `end` exclusive. Neither need be an existing key. */
   from: key,
   end: key,
   /** Bit v % 8 of byte v / 8: keys of vnode v are wanted. */
   vnodes: bytes(VNODES_MAX / 8),
-  /** Deleted keys too, for whoever compares the answers of several owners. */
-  withDead: bool,
+  /** Include deleted keys, for a coordinator that compares the replies of several owners. */
+  withDeleted: bool,
 });
 
 export const listReply = struct({
@@ -29,31 +29,37 @@ export const listReply = struct({
     struct({
       key: bytes(FULL_KEY_BYTES_MAX),
       digest: id(16),
-      /** `unsure`: several siblings, or a row that does not vouch. It takes a read of the key. */
-      lives: word('no', 'yes', 'unsure'),
-      /** When it expires, milliseconds since 1970; 0 for a value that stays. */
-      untilMs: varint,
+      /**
+       * `unsure`: the key has several siblings, or its row is not authoritative. The coordinator has to read
+       * it.
+       */
+      isLive: word('no', 'yes', 'unsure'),
+      /** The expiry time in milliseconds since 1970, or 0 for a value without a TTL. */
+      expiresAtMs: varint,
     }),
-    // What an answer has at most.
+    // The most keys in one reply.
     256,
   ),
-  /** All keys below it are told; `end` when there are no more. */
+  /** All keys below this one have been reported. It equals `end` when there are no more. */
   reached: key,
 });
 
 export type List = Infer<typeof list>;
-export type Listed = Infer<typeof listReply>;
-export type ListedName = Listed['names'][number];
+export type ListReply = Infer<typeof listReply>;
+export type ListedName = ListReply['names'][number];
 
-/** The least byte string that is greater than the key. */
-export function behind(name: Uint8Array): Uint8Array {
+/** Returns the least byte string that is greater than the key. */
+export function keyAfter(name: Uint8Array): Uint8Array {
   const next = new Uint8Array(name.length + 1);
   next.set(name);
   return next;
 }
 
-/** The least byte string that is greater than all that begin with the prefix, whose last byte is not 255: UTF-8 has none. */
-export function behindAll(prefix: Uint8Array): Uint8Array {
+/**
+ * Returns the least byte string above all that begin with the prefix. The prefix is UTF-8, so its last byte
+ * is not 255.
+ */
+export function prefixEnd(prefix: Uint8Array): Uint8Array {
   const next = prefix.slice();
   const last = next.length - 1;
   next[last] = (next[last] ?? 0) + 1;

@@ -23,8 +23,8 @@ import { readReply, lead, leadReply, merge, mergeReply, read, refused, sequenceP
 import { traced } from './traced.ts';
 
 /**
- * Every message there is, by its tag on the wire. Append only: a retired tag stays reserved. A receiver skips tags it
- * does not know, so that pods of two versions can share a cluster while it is upgraded.
+ * Every message, with its tag on the wire. Append only: a retired tag stays reserved. A receiver skips
+ * unknown tags, so that two releases can share a cluster during an upgrade.
  */
 const schemas = {
   lead: [1, lead],
@@ -86,7 +86,7 @@ export type MessageKind = keyof Schemas;
 export type MessageOf<K extends MessageKind> = { readonly kind: K } & Infer<Schemas[K][1]>;
 export type Message = { [K in MessageKind]: MessageOf<K> }[MessageKind];
 
-/** What a coordinator waits for: each of these is answered by its own kind of answer or by `refused`. */
+/** The requests that a coordinator waits on. Each gets its own kind of reply, or `refused`. */
 export type ReplicaRequest = MessageOf<'lead'> | MessageOf<'merge'> | MessageOf<'read'> | MessageOf<'list'>;
 
 export function isReplicaRequest(message: Message): message is ReplicaRequest {
@@ -108,7 +108,7 @@ export function schemaByTag(tag: number) {
   return byTag.get(tag);
 }
 
-/** All layouts in tag order: what the version test hashes. */
+/** Returns all layouts in tag order, for the version test to hash. */
 export function wireLayout(): string {
   return Object.entries(schemas)
     .map(([kind, [tag, schema]]) => `${tag} ${kind} ${schema.layout}`)

@@ -4,19 +4,19 @@ import { bytes, type Infer, optional, type Schema, struct, varint } from '../cod
 import { topologyDigest } from '../ring/topology.ts';
 
 /**
- * How the members of one epoch choose the document of the next (rule 11), by Paxos for a single decree:
+ * The members of one epoch choose the next epoch's topology by single-decree Paxos (rule 11):
  *
  *     proposer -> acceptor   prepare    will you vote in this ballot, and what did you accept before?
- *     acceptor -> proposer   promise    I vote in no lower ballot; the last document that I accepted is this
+ *     acceptor -> proposer   promise    I vote in no lower ballot; this is the last document that I accepted
  *     proposer -> acceptor   accept     vote for this document
  *     acceptor -> proposer   accepted   I did
- *     acceptor -> proposer   refused    to either question: I have promised a higher ballot
+ *     acceptor -> proposer   refused    to either request: I have promised a higher ballot
  *     proposer -> member     chosen     a majority accepted this document: it is the next epoch
  *
- * Every message says which choice it is about, so one that comes hours late means nothing to a later choice.
+ * Every message names its Paxos instance, so one that arrives hours late cannot affect a later instance.
  */
 
-/** Rounds are counted one by one: what claims to be past this is damaged, and could hardly be outbid. */
+/** Rounds increase by one, so a higher number is corrupt. Accepting it could leave no ballot to outbid it. */
 export const ROUND_MAX = 2 ** 32;
 
 const round: Schema<number> = {
@@ -29,26 +29,29 @@ const round: Schema<number> = {
   layout: `varint<=${ROUND_MAX}`,
 };
 
-/** The largest topology has 110 KB: 255 members, and 4096 vnodes of seven owners and seven seconds each. */
+/**
+ * The largest topology has 110 KB: 255 members, and 4096 vnodes with seven owners and seven transition
+ * replicas each.
+ */
 export const DOCUMENT_BYTES_MAX = 256 * 1024;
 
-/** The choice that follows this topology. */
-export const successionOf = struct({ epoch: varint, topology: topologyDigest });
+/** Identifies a Paxos instance by the topology whose successor it chooses. */
+export const paxosInstance = struct({ epoch: varint, topology: topologyDigest });
 
-/** Ordered by round, then by name; only the node of that name ever begins it, and once. */
+/** Ordered by round, then by node name. Only the named node starts a ballot, and only once. */
 export const ballot = struct({ round, node: nodeName });
 
 /** A document, and the last ballot in which an acceptor voted for it. */
 export const acceptance = struct({ ballot, document: bytes(DOCUMENT_BYTES_MAX) });
 
-export const epochPrepare = struct({ of: successionOf, ballot });
-export const epochPromise = struct({ of: successionOf, ballot, accepted: optional(acceptance) });
-export const epochAccept = struct({ of: successionOf, ballot, document: bytes(DOCUMENT_BYTES_MAX) });
-export const epochAccepted = struct({ of: successionOf, ballot });
-export const epochRefused = struct({ of: successionOf, ballot, promised: ballot });
-export const epochChosen = struct({ of: successionOf, document: bytes(DOCUMENT_BYTES_MAX) });
+export const epochPrepare = struct({ instance: paxosInstance, ballot });
+export const epochPromise = struct({ instance: paxosInstance, ballot, accepted: optional(acceptance) });
+export const epochAccept = struct({ instance: paxosInstance, ballot, document: bytes(DOCUMENT_BYTES_MAX) });
+export const epochAccepted = struct({ instance: paxosInstance, ballot });
+export const epochRefused = struct({ instance: paxosInstance, ballot, promised: ballot });
+export const epochChosen = struct({ instance: paxosInstance, document: bytes(DOCUMENT_BYTES_MAX) });
 
-export type SuccessionOf = Infer<typeof successionOf>;
+export type PaxosInstance = Infer<typeof paxosInstance>;
 export type Ballot = Infer<typeof ballot>;
 export type Acceptance = Infer<typeof acceptance>;
 

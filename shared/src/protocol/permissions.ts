@@ -2,8 +2,8 @@ import type { Role } from '../host/machine.ts';
 import { discoverSubject, everyPeer, everyReply, everyRequest, everyUndelivered } from './subjects.ts';
 
 /**
- * What the credential of a role may do on the bus: exactly the subjects that its pods use. So a stolen one of a storage pod can neither ask
- * as coordinators do nor read what they are answered.
+ * The NATS permissions of a role: exactly the subjects that it uses. A stolen storage credential can
+ * therefore neither send coordinator requests nor read the replies to them.
  */
 export interface Permissions {
   readonly publish: readonly string[];

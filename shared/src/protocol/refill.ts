@@ -8,25 +8,31 @@ import { statePart } from './state-part.ts';
 /**
  * How a member whose disk was lost comes back with an empty one (rule 13):
  *
- *     new pod -> member      replace    I have the name of a member and another, empty disk
- *     (an epoch names the new disk, whose member is refilling: it takes writes and vouches for nothing)
- *     new pod -> each owner  refillAsk  what do you have in this stretch of a vnode that I have not, or otherwise?
- *     owner -> new pod       refillTold states; how far they go
- *     (an epoch says that it is active)
+ *     new node -> member      replace         I have a member's name and a different, empty disk
+ *     (an epoch names the new disk; the member is refilling: it takes writes but is not authoritative)
+ *     new node -> each owner  refillRequest   send the rows in this range of a vnode that I lack or that differ
+ *     owner -> new node       refillResponse  states, and how far they reach
+ *     (an epoch marks the member active)
  */
 export const replace = struct({ disk: diskId });
 
-/** Rows that the asking pod has in the stretch it asks about. */
+/** The most rows that a request lists as already present in its range. */
 export const ROWS_COMPARED_MAX = 16 * ROWS_LISTED_MAX;
 
 export const refillRequest = struct({
   id: varint,
   vnode: varint,
-  /** Places in the ring: from here, to before there. The same place: only the parts are compared. */
+  /**
+   * Ring position prefixes, `first` inclusive to `end` exclusive. If they are equal, only `parts` is
+   * compared.
+   */
   first: varint,
   end: varint,
   rows: list(struct({ offset: varint, hash: id(8) }), ROWS_COMPARED_MAX),
-  /** Hashes of the vnode's parts as the asking pod has them: what is equal is passed over. None while it counts its rows. */
+  /**
+   * The requester's hashes of the vnode's subranges; equal ones are skipped. Empty while it is still building
+   * its tree.
+   */
   parts: list(id(8), FANOUT),
 });
 
@@ -34,10 +40,10 @@ export const refillResponse = struct({
   id: varint,
   page: varint,
   pages: varint,
-  /** Up to before this place, everything that was missing is in the pages. */
+  /** The pages contain every missing row below this position. */
   reached: varint,
   entries: list(statePart, FRAME_MESSAGES_MAX),
 });
 
-export type RefillAsk = Infer<typeof refillRequest>;
-export type RefillTold = Infer<typeof refillResponse>;
+export type RefillRequest = Infer<typeof refillRequest>;
+export type RefillResponse = Infer<typeof refillResponse>;

@@ -26,19 +26,21 @@ import {
 } from './limits.ts';
 
 /**
- * A coordinator and a storage pod about one key. Requests carry an id, which the answer repeats, and a deadline in
- * milliseconds of the *receiver's* monotonic clock (rule 15): work that arrives late is refused, not done.
+ * Requests from a coordinator to a storage node about one key. Each has an id, which the reply repeats, and a
+ * deadline on the *receiver's* monotonic clock (rule 15). A request that arrives late is refused.
  *
- *     lead    mint a dot for this write, merge it, commit     -> led     | refused
- *     merge   merge this state, commit                        -> merged  | refused
- *     read    what do you have, as digest or in full          -> found   | refused
+ *     lead    mint a dot for this write, merge it, commit     -> leadReply  | refused
+ *     merge   merge this state, commit                        -> mergeReply | refused
+ *     read    return your state, as a digest or in full       -> readReply  | refused
  */
 export const writeId = id(WRITE_ID_BYTES);
 export const digest = id(16);
 const key = bytes(FULL_KEY_BYTES_MAX);
 const state = bytes(FRAME_BYTES_MAX);
 export const dot = struct({ actor: actorId, counter: varint });
-/** Bit s set: the receiver stands in for the owner of slot s and owes it the write as a hint. 0 for an owner. */
+/**
+ * Bit s set: the receiver is the fallback for slot s and stores the write as a hint for it. 0 for an owner.
+ */
 const hintSlots = u8;
 
 export const lead = struct({
@@ -47,45 +49,51 @@ export const lead = struct({
   key,
   hintSlots,
   writeId,
-  /** The write-id came from a client's Idempotency-Key: its first 8 bytes name the key, the others the content. False for a sequenced id. */
+  /**
+   * The write id derives from an Idempotency-Key: 8 bytes identify that key, the rest the content. False for
+   * a sequenced id.
+   */
   keyed: bool,
   context: contextSchema,
   /**
-   * Dots that the receiver gave the write before a reap round began: it gives it none now, and says what has become of it. What is
-   * read before a round is not sent behind it (rule 8).
+   * Dots that the receiver minted for this write before a reap round began. It mints none now and reports the
+   * write's current state, because state read before a round must not be sent after it (rule 8).
    */
   reconfirms: list(dot, DOTS_PER_WRITE_MAX),
   deleted: bool,
   writtenAtMs: varint,
-  /** Of a put that is to expire. */
+  /** Set for a put that expires. */
   ttlSeconds: optional(varint),
   check: u32,
   body: bytes(BODY_BYTES_MAX),
-  /** A put after which the lead would hold more siblings than before and than this is refused (rule 19). */
+  /** A put is refused if it would increase the lead's siblings to more than this (rule 19). */
   siblingsMax: varint,
 });
 
 /**
- * The epoch of a context that is made from the answer (protocol.md, rule 9). What was here when this epoch began is of the one
- * before: a reap round that began with this one may take away what is dead of it.
+ * The epoch for a context built from this reply (rule 9). A row that is unchanged since the current epoch
+ * began reports the previous one, because a reap round that began with the current epoch may prune it.
  */
-const shownIn = varint;
+const contextEpoch = varint;
 
 export const leadReply = struct({
   id: varint,
-  /** `held`: a twin attempt got here first, nothing was minted. `closed`: the write is already superseded. */
+  /**
+   * `held`: a duplicate attempt arrived first, so nothing was minted. `closed`: the write is already
+   * superseded.
+   */
   outcome: word('minted', 'held', 'closed'),
-  /** What reap rounds have left of the context that the write was sent with, when that is less. */
+  /** The write's context without what reap rounds have pruned, if that makes it smaller. */
   context: optional(contextSchema),
-  /** The dots of the write; none when it is closed. */
+  /** The dots of the write; none when it is superseded. */
   dots: list(dot, DOTS_PER_WRITE_MAX),
-  /** Both as the write has them that is there: a repeat may come with others. */
+  /** The time and TTL of the stored write. A retry may have been sent with different ones. */
   writtenAtMs: varint,
   ttlSeconds: optional(varint),
-  shownIn,
+  contextEpoch,
   /**
-   * The lead's whole state in parts: when the write is closed, so that W copies of that can still be proven (rule 22), and when its context
-   * is cut.
+   * The lead's whole state, in parts. It is sent when the write is superseded, so that the coordinator can
+   * still prove W copies (rule 22), and when the context is truncated.
    */
   part: varint,
   parts: varint,
@@ -97,14 +105,17 @@ export const merge = struct({
   deadlineMs: varint,
   key,
   hintSlots,
-  /** Writes known to have no twin: they need not be closed when they die, and the flag is kept while they live. */
+  /**
+   * Writes known to have no duplicate attempt. The receiver keeps the mark, and need not store their ids once
+   * superseded.
+   */
   singleAttempt: list(writeId, FRAME_BYTES_MAX / WRITE_ID_BYTES),
   /**
-   * The state has all that every other owner had when a read asked them, whose deadline this is: it can make a suspect
-   * row whole.
+   * The state includes what every other owner returned to a read whose deadline is `deadlineMs`, so it can
+   * repair a suspect row.
    */
   clearsSuspect: bool,
-  /** Dots of earlier parts of a state that came in several (`causality/parts.ts`). */
+  /** The dots of the earlier parts of a split state (`causality/parts.ts`). */
   requires: list(dot, FRAME_BYTES_MAX / 16),
   state,
 });
@@ -120,25 +131,32 @@ export const read = struct({
 
 export const readReply = struct({
   id: varint,
-  /** `holder`: a fallback that holds the key as a hint. `stranger`: not an owner and holds nothing: counts for nothing. */
+  /**
+   * `holder`: a fallback that holds the key as a hint. `stranger`: neither owner nor holder; its reply does
+   * not count.
+   */
   role: word('owner', 'holder', 'stranger'),
   /**
-   * `suspect`: the row failed its checksum or is not whole: counts for nothing, and wants repair. What replaced it is shown
-   * with it, digest or state as was asked, for others to be repaired from.
+   * `suspect`: the row failed its checksum or may be incomplete, so it needs repair and does not count
+   * towards R. Whatever the row holds now is still returned, as digest or state, because it may help to
+   * repair other replicas.
    */
   content: word('absent', 'digest', 'state', 'suspect'),
   digest,
-  /** {@link SoleMask} of its siblings. */
+  /** The {@link SingleAttemptMask} of its siblings. */
   singleAttempt: binary(SINGLE_ATTEMPT_MASK_BYTES_MAX),
   part: varint,
   parts: varint,
   state,
-  shownIn,
-  /** Storage pods that hold hints for the answering node which it has not pulled yet (rule 7). */
+  contextEpoch,
+  /** Nodes that hold hints which the replying node has not pulled yet (rule 7). */
   hintHolders: list(nodeName, NODES_MAX),
 });
 
-/** Nothing was done. The clock and boot of the answer's frame let the sender correct its own view (rule 15). */
+/**
+ * The request was not carried out. `monoMs` and the frame's boot id let the sender correct its view of the
+ * node (rule 15).
+ */
 export const refused = struct({
   id: varint,
   reason: word(
@@ -152,7 +170,7 @@ export const refused = struct({
     /** The key has been overwritten too often under Idempotency-Keys since the last reap round. */
     'history_full',
     'idempotency_mismatch',
-    /** A part of a state came without the ones before it. */
+    /** A part of a state arrived without the earlier parts. */
     'incomplete',
     'read_only',
     'internal',
@@ -160,18 +178,18 @@ export const refused = struct({
   monoMs: varint,
 });
 
-/** A refusal of a `lead`: the key knows a higher sequence number of the same writer. Nothing was done. */
+/** Refuses a `lead` because the key has seen a higher sequence number from the same writer. */
 export const sequencePassed = struct({ id: varint });
 
 export type Lead = Infer<typeof lead>;
-export type Led = Infer<typeof leadReply>;
+export type LeadReply = Infer<typeof leadReply>;
 export type Merge = Infer<typeof merge>;
-export type Merged = Infer<typeof mergeReply>;
+export type MergeReply = Infer<typeof mergeReply>;
 export type Read = Infer<typeof read>;
-export type Found = Infer<typeof readReply>;
+export type ReadReply = Infer<typeof readReply>;
 export type Refused = Infer<typeof refused>;
 export type RefusalReason = Refused['reason'];
 
-/** No digest: the row is absent, or cannot be read at all. */
+/** The digest of a row that is absent or unreadable. */
 export const NO_DIGEST = '\0'.repeat(16);
 export const NO_STATE = new Uint8Array(0);

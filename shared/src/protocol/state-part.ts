@@ -2,10 +2,13 @@ import { bytes, type Infer, list, struct, varint } from '../codec/schema.ts';
 import { FRAME_BYTES_MAX, FULL_KEY_BYTES_MAX } from './limits.ts';
 import { digest, dot, writeId } from './replica.ts';
 
-/** What one storage pod has of one key, for another to merge: all of it, or one part of a state too large for a frame. */
+/**
+ * One node's state of a key, for another node to merge: all of it, or one part of a state too large for a
+ * frame.
+ */
 export const statePart = struct({
   key: bytes(FULL_KEY_BYTES_MAX),
-  /** Of the sender's whole state, of which `state` is part `part` of `parts`. */
+  /** The digest of the sender's whole state, of which `state` is part `part` of `parts`. */
   digest,
   part: varint,
   parts: varint,
@@ -14,12 +17,15 @@ export const statePart = struct({
   state: bytes(FRAME_BYTES_MAX),
 });
 
-/** Whether an answer in several messages can have such a one. */
+/** Returns whether the page number and page count of a multi-page response are valid. */
 export function isPage({ page, pages }: { readonly page: number; readonly pages: number }): boolean {
   return page < pages && pages <= PAGES_MAX;
 }
 
-/** Whoever asked remembers which have come. The largest row that can be stored, a gigabyte, takes half as many. */
+/**
+ * Bounded because the requester tracks the pages received. The largest storable row, a gigabyte, needs half
+ * as many.
+ */
 const PAGES_MAX = 4096;
 
-export type StatePartSent = Infer<typeof statePart>;
+export type WireStatePart = Infer<typeof statePart>;

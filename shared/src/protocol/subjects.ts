@@ -1,14 +1,14 @@
 import type { Address, Role } from '../host/machine.ts';
 
 /**
- * Every NATS subject is built here, from cluster ids and node names only, never from anything a user sent. The tokens
- * are the conversations, so that a credential's allow-list is as short as this file:
+ * Every NATS subject is built here, from cluster ids and node names only, never from user input. The third
+ * token is the channel, which keeps a credential's allow-list short:
  *
- *     circlet.<cluster>.request.<node>       coordinators ask a storage pod
- *     circlet.<cluster>.reply.<coordinator>  storage pods answer
- *     circlet.<cluster>.peer.<node>          storage pods among themselves
- *     circlet.<cluster>.discover             anyone asks all storage pods for the topology
- *     circlet.<cluster>.undelivered.<role>.<name>.<token>   the server says that nobody listens
+ *     circlet.<cluster>.request.<node>       coordinators to a storage node
+ *     circlet.<cluster>.reply.<coordinator>  storage nodes to a coordinator
+ *     circlet.<cluster>.peer.<node>          between storage nodes
+ *     circlet.<cluster>.discover             topology requests to all storage nodes
+ *     circlet.<cluster>.undelivered.<role>.<name>.<token>   the server's "no responders" reports
  */
 export function subjectOf(cluster: string, from: Role, to: Address): string {
   if (to.name === '*') return discoverSubject(cluster);
@@ -16,24 +16,24 @@ export function subjectOf(cluster: string, from: Role, to: Address): string {
   return from === 'coordinator' ? requestSubject(cluster, to.name) : peerSubject(cluster, to.name);
 }
 
-/** What a pod listens to. */
+/** Returns the subjects that a process subscribes to. */
 export function listenSubjects(cluster: string, role: Role, name: string): readonly string[] {
   if (role === 'coordinator') return [replySubject(cluster, name)];
   return [requestSubject(cluster, name), peerSubject(cluster, name), discoverSubject(cluster)];
 }
 
-/** Which of the conversations above a subject is of: the first three are of one role each, by the permissions of the bus. */
+/** A subject's channel. The bus permissions let only one role publish on each of the first three. */
 export type Channel = 'request' | 'reply' | 'peer' | 'discover';
 
-export function conversationOf(subject: string): Channel {
+export function channelOf(subject: string): Channel {
   return subject.split('.')[2] as Channel;
 }
 
-export function mayTakePart(role: Role, conversation: Channel): boolean {
-  return conversation === 'discover' || (conversation === 'request') === (role === 'coordinator');
+export function mayPublishOn(role: Role, channel: Channel): boolean {
+  return channel === 'discover' || (channel === 'request') === (role === 'coordinator');
 }
 
-/** The prefix to which a token is added; the server answers there when a message found no subscriber. */
+/** Returns the prefix for a frame's token. The server reports there when the frame found no subscriber. */
 export function undeliveredPrefix(cluster: string, role: Role, name: string): string {
   return `circlet.${cluster}.undelivered.${role}.${name}.`;
 }
@@ -43,7 +43,7 @@ const replySubject = (cluster: string, coordinator: string) => `circlet.${cluste
 const peerSubject = (cluster: string, node: string) => `circlet.${cluster}.peer.${node}`;
 export const discoverSubject = (cluster: string) => `circlet.${cluster}.discover`;
 
-// For permissions, with whatever stands in place of a name.
+// Wildcard subjects, for permissions.
 export const everyRequest = (cluster: string) => requestSubject(cluster, '*');
 export const everyReply = (cluster: string) => replySubject(cluster, '*');
 export const everyPeer = (cluster: string) => peerSubject(cluster, '*');

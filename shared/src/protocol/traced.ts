@@ -1,8 +1,8 @@
 import { id, type Infer, struct } from '../codec/schema.ts';
 
 /**
- * Travels before a message that somebody traces, and with no other: which span (W3C Trace Context) the next one in the frame belongs to.
- * Hosts send it and take it out again; machines never see it, so nothing can depend on it. Both as bytes.
+ * Precedes a traced message in a frame and names its span (W3C Trace Context; both ids as bytes). Hosts add
+ * and remove it. Machines never see it, so no behaviour can depend on it.
  */
 export const traced = struct({
   traceId: id(16),

@@ -100,7 +100,7 @@ export class StateTransfers {
         return;
       }
       case 'rowsResponse':
-        this.recordRange(from, to, this.ranges.get(`${to} repairs ${message.answers}`), nowMs);
+        this.recordRange(from, to, this.ranges.get(`${to} repairs ${message.requestId}`), nowMs);
         return;
       case 'refillResponse': {
         const range = this.ranges.get(`${to} refills ${message.id}`);

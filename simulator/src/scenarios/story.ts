@@ -14,7 +14,7 @@ import { equalBytes, latin1 } from '@circlet/shared/codec/bytes.ts';
 import { siphash } from '@circlet/shared/hash/siphash.ts';
 import { Prng } from '@circlet/shared/prng.ts';
 import { CLOCK_ERROR_MS, TIMEOUT_MS_DEFAULT, TIMEOUT_MS_MAX } from '@circlet/shared/protocol/limits.ts';
-import { behindAll } from '@circlet/shared/protocol/listing.ts';
+import { prefixEnd } from '@circlet/shared/protocol/listing.ts';
 import { type FullKey, fullKey } from '@circlet/shared/ring/key.ts';
 import { positionOf, vnodeOf } from '@circlet/shared/ring/position.ts';
 import { type PreferenceList, PreferenceLists } from '@circlet/shared/ring/preference-list.ts';
@@ -135,7 +135,7 @@ export class Story {
     const from = fullKey(Buffer.from('bucket'), new Uint8Array(0));
     const request = {
       from,
-      end: behindAll(from),
+      end: prefixEnd(from),
       limit: 1_000,
       r: 1,
       timeoutMs: TIMEOUT_MS_DEFAULT,

@@ -381,6 +381,6 @@ const idsOf = (siblings: readonly Sibling[]) => siblings.map(({ writeId }) => wr
 /** What owners say to each other when they differ. A question with a number is about a row that was damaged. */
 function isAboutDifferences(message: Message): boolean {
   if (message.kind === 'rowsRequest') return message.id === 0;
-  if (message.kind === 'rowsResponse') return message.answers === 0;
+  if (message.kind === 'rowsResponse') return message.requestId === 0;
   return message.kind === 'treeNodes' || message.kind === 'treeRows';
 }

@@ -2,7 +2,7 @@ import type { NoResponse } from '@circlet/coordinator/core/admin/operator-reques
 import type { ListResponse } from '@circlet/coordinator/core/list/page.ts';
 import { must } from '@circlet/shared/assert.ts';
 import { latin1 } from '@circlet/shared/codec/bytes.ts';
-import { behind, behindAll } from '@circlet/shared/protocol/listing.ts';
+import { keyAfter, prefixEnd } from '@circlet/shared/protocol/listing.ts';
 import { fullKey } from '@circlet/shared/ring/key.ts';
 import { positionOf, vnodeOf } from '@circlet/shared/ring/position.ts';
 import type { AnswerChecks, Claims } from './answer-checks.ts';
@@ -52,10 +52,10 @@ export class Listings {
     };
     this.calls.tell(operation, `lists all keys through ${via} r=${r}`);
     // Some go on from where a page could have ended.
-    const from = step.id % 3 === 0 ? FIRST : behind(must(keys[step.id % keys.length], 'a key').key);
+    const from = step.id % 3 === 0 ? FIRST : keyAfter(must(keys[step.id % keys.length], 'a key').key);
     const request = {
       from,
-      end: behindAll(FIRST),
+      end: prefixEnd(FIRST),
       limit: 1 + (step.id % (2 * keys.length)),
       r,
       timeoutMs,

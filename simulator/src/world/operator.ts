@@ -1,5 +1,5 @@
 import { must } from '@circlet/shared/assert.ts';
-import type { ChangeAsk } from '@circlet/shared/protocol/change.ts';
+import type { ChangeRequestMessage } from '@circlet/shared/protocol/change.ts';
 import type { Message, MessageOf } from '@circlet/shared/protocol/message.ts';
 import type { Match, Tap, TapAction } from './tap.ts';
 
@@ -34,7 +34,7 @@ export class Operator {
    */
   change(
     node: string,
-    change: Pick<ChangeAsk, 'verb' | 'names'> & { readonly weight?: number },
+    change: Pick<ChangeRequestMessage, 'verb' | 'names'> & { readonly weight?: number },
   ): string | undefined {
     const planned = this.awaitChangeResponse(node, { weight: 0, ...change, commits: undefined });
     if (planned.status !== 'planned') return planned.reason;
@@ -49,7 +49,7 @@ export class Operator {
   /** Sends a change request without waiting. `onResponse` is never called if the node is down. */
   sendChange(
     node: string,
-    request: Omit<ChangeAsk, 'id'>,
+    request: Omit<ChangeRequestMessage, 'id'>,
     onResponse: (response: ChangeResponseMessage) => void,
   ): void {
     this.send(node, { kind: 'changeRequest', id: ++this.lastId, ...request }, 'changeResponse', onResponse);
@@ -65,7 +65,10 @@ export class Operator {
     );
   }
 
-  private awaitChangeResponse(node: string, request: Omit<ChangeAsk, 'id'>): ChangeResponseMessage {
+  private awaitChangeResponse(
+    node: string,
+    request: Omit<ChangeRequestMessage, 'id'>,
+  ): ChangeResponseMessage {
     return this.awaitResponse(node, (onResponse) => this.sendChange(node, request, onResponse));
   }
 

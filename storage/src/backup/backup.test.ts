@@ -268,7 +268,7 @@ describe('the backups of a pod', () => {
     await vi.waitUntil(() => first.isDue, { timeout: 5_000, interval: 5 });
     await made(first);
     const next = backups({ everyMs });
-    await vi.waitUntil(() => next.state.wholeMs > 0, { timeout: 5_000, interval: 5 });
+    await vi.waitUntil(() => next.state.lastCompleteMs > 0, { timeout: 5_000, interval: 5 });
     expect([first.isDue, next.isDue]).toEqual([false, false]);
     vi.setSystemTime(new Date('2026-12-17T07:01:00Z'));
     expect([first.isDue, next.isDue]).toEqual([true, true]);
@@ -353,7 +353,7 @@ describe('the backups of a pod', () => {
       const pod = backups({ directory: small });
       pod.begin(1);
       await ended(pod);
-      expect(pod.state).toMatchObject({ status: 'failed', wholeMs: 0 });
+      expect(pod.state).toMatchObject({ status: 'failed', lastCompleteMs: 0 });
       expect(pod.state.reason).toContain('ENOSPC');
       expect(notices).toMatchObject([{ level: 'alarm', event: 'backup_failed' }]);
       expect(readdirSync(small)).toEqual([]);

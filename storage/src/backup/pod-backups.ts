@@ -39,26 +39,26 @@ export class PodBackups implements Backups {
   }
 
   get isDue(): boolean {
-    const { status, wholeMs, begunMs } = this.current;
+    const { status, lastCompleteMs, startedMs } = this.current;
     const { everyMs } = this.options;
     if (everyMs === 0 || !this.isKnown || status === 'running') return false;
     const nowMs = Date.now();
     // A clock that was ahead has left times of the future, which say nothing.
     const isOver = (sinceMs: number, ms: number) => nowMs - sinceMs >= ms || nowMs < sinceMs;
-    return isOver(wholeMs, everyMs) && (status !== 'failed' || isOver(begunMs, RETRY_MS));
+    return isOver(lastCompleteMs, everyMs) && (status !== 'failed' || isOver(startedMs, RETRY_MS));
   }
 
   begin(epoch: number): void {
     if (this.current.status === 'running') return;
     const begun = new Date();
     const { store } = this.options;
-    const of = store.count('rows') + store.count('hints');
+    const total = store.count('rows') + store.count('hints');
     this.current = {
       ...this.current,
       status: 'running',
-      begunMs: begun.getTime(),
+      startedMs: begun.getTime(),
       copied: 0,
-      of,
+      total,
       reason: '',
     };
     void this.make(begun, epoch);
@@ -73,8 +73,8 @@ export class PodBackups implements Backups {
     const { directory, origin } = this.options;
     try {
       const last = (await backupsIn(directory, origin.node)).at(-1);
-      if (last !== undefined && this.current.wholeMs === 0)
-        this.now({ wholeMs: Date.parse(last.manifest.begun) });
+      if (last !== undefined && this.current.lastCompleteMs === 0)
+        this.now({ lastCompleteMs: Date.parse(last.manifest.begun) });
     } catch (error) {
       this.failed(error);
     }
@@ -95,7 +95,7 @@ export class PodBackups implements Backups {
         progress: (copied) => this.now({ copied }),
         signal: this.closing.signal,
       });
-      this.now({ status: 'done', wholeMs: begun.getTime() });
+      this.now({ status: 'done', lastCompleteMs: begun.getTime() });
       notice({ level: 'info', event: 'backup_done', fields: { rows, hints, bytes, damaged } });
       // The next one may have begun.
       await deleteOld(directory, node, keep);

@@ -159,7 +159,7 @@ describe('an echo', () => {
         keys: 0,
         hintsHeld: [],
         members: [],
-        filling: { left: 0, of: 0, bytes: 0 },
+        filling: { left: 0, total: 0, bytes: 0 },
         backup: NO_BACKUPS,
         reaping: { waitsFor: 'start', dead: 0 },
       },

@@ -7,7 +7,7 @@ import { decodeState, encodeState } from '@circlet/shared/causality/state-codec.
 import { Writer } from '@circlet/shared/codec/bytes.ts';
 import {
   BODY_BYTES_MAX,
-  CLOSED_MAX,
+  SUPERSEDED_IDS_MAX,
   CONTEXT_BYTES_MAX,
   FRAME_BYTES_MAX,
 } from '@circlet/shared/protocol/limits.ts';
@@ -45,7 +45,7 @@ describe('a lead', () => {
         outcome: 'minted',
         dots,
         writtenAtMs: 1001,
-        shownIn: 1,
+        contextEpoch: 1,
         part: 0,
         parts: 1,
         state: new Uint8Array(0),
@@ -250,7 +250,7 @@ function fullState(): KeyState {
   expect(writer.size).toBeGreaterThan(CONTEXT_BYTES_MAX - 1000);
   const dots = [{ actor: actors[0] ?? '', counter: 1 }];
   const sibling = { ...copyOf(1, { body: new Uint8Array(BODY_BYTES_MAX).fill(7) }), dots };
-  const supersededIds = Array.from({ length: CLOSED_MAX }, (_, i) => String(i).padStart(16, '#'));
+  const supersededIds = Array.from({ length: SUPERSEDED_IDS_MAX }, (_, i) => String(i).padStart(16, '#'));
   return { siblings: [sibling], history, supersededIds };
 }
 

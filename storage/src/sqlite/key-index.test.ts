@@ -1,6 +1,6 @@
 import { DatabaseSync } from 'node:sqlite';
 import { join } from 'node:path';
-import { behindAll } from '@circlet/shared/protocol/listing.ts';
+import { prefixEnd } from '@circlet/shared/protocol/listing.ts';
 import { expect, it } from 'vitest';
 import { fill, keysOf } from '../../testing/rows.ts';
 import { Scrub } from '../core/scrub/scrub.ts';
@@ -10,7 +10,7 @@ import { SqliteStore } from './sqlite-store.ts';
 
 const KEYS = keysOf(300);
 const FIRST = new Uint8Array(0);
-const LAST = behindAll(Uint8Array.of(0xfe));
+const LAST = prefixEnd(Uint8Array.of(0xfe));
 
 // The key index has no checksums, and a listing that queries a single owner would omit the key.
 it('the scrub finds and restores corrupt entries of the key index', () => {

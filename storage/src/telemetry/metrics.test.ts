@@ -15,7 +15,7 @@ const RESTING: NodeReport = {
   bytes: 0,
   hintsHeld: [],
   members: [],
-  filling: { left: 0, of: 0, bytes: 0 },
+  filling: { left: 0, total: 0, bytes: 0 },
   backup: NO_BACKUPS,
   reaping: { waitsFor: 'nothing', dead: 0 },
 };

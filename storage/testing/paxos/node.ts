@@ -1,5 +1,5 @@
 import { must } from '@circlet/shared/assert.ts';
-import type { Acceptance, Ballot, EpochMessage, SuccessionOf } from '@circlet/shared/protocol/paxos.ts';
+import type { Acceptance, Ballot, EpochMessage, PaxosInstance } from '@circlet/shared/protocol/paxos.ts';
 import { encodeTopology, Ring, type Topology } from '@circlet/shared/ring/topology.ts';
 import { MemoryStore } from '../../src/core/store/memory-store.ts';
 import { DIGEST_KEY } from '../one-key.ts';
@@ -11,7 +11,7 @@ import type { PaxosOutcome } from '../../src/core/paxos/contract.ts';
 export const NAMES = ['a', 'b', 'c'];
 export const BASE = topologyOf(NAMES);
 export const ringOf = (topology: Topology) => new Ring(topology, DIGEST_KEY);
-export const instanceOf = (topology: Topology): SuccessionOf => ({
+export const instanceOf = (topology: Topology): PaxosInstance => ({
   epoch: topology.epoch,
   topology: ringOf(topology).digest,
 });
@@ -23,29 +23,29 @@ export const ballot = (round: number, node: string): Ballot => ({ round, node })
 
 export const prepare = (inBallot: Ballot): EpochMessage => ({
   kind: 'epochPrepare',
-  of: BASE_INSTANCE,
+  instance: BASE_INSTANCE,
   ballot: inBallot,
 });
 export const promise = (inBallot: Ballot, accepted?: Acceptance): EpochMessage => ({
   kind: 'epochPromise',
-  of: BASE_INSTANCE,
+  instance: BASE_INSTANCE,
   ballot: inBallot,
   accepted,
 });
 export const accept = (inBallot: Ballot, document: Uint8Array): EpochMessage => ({
   kind: 'epochAccept',
-  of: BASE_INSTANCE,
+  instance: BASE_INSTANCE,
   ballot: inBallot,
   document,
 });
 export const accepted = (inBallot: Ballot): EpochMessage => ({
   kind: 'epochAccepted',
-  of: BASE_INSTANCE,
+  instance: BASE_INSTANCE,
   ballot: inBallot,
 });
 export const refused = (inBallot: Ballot, promised: Ballot): EpochMessage => ({
   kind: 'epochRefused',
-  of: BASE_INSTANCE,
+  instance: BASE_INSTANCE,
   ballot: inBallot,
   promised,
 });

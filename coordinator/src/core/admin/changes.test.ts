@@ -1,6 +1,6 @@
 import { DecodeError } from '@circlet/shared/codec/bytes.ts';
 import type { Address } from '@circlet/shared/host/machine.ts';
-import type { ChangeAsk, ChangeTold } from '@circlet/shared/protocol/change.ts';
+import type { ChangeRequestMessage, ChangeResponse } from '@circlet/shared/protocol/change.ts';
 import type { Message } from '@circlet/shared/protocol/message.ts';
 import { encodeTopology } from '@circlet/shared/ring/topology.ts';
 import { describe, expect, it } from 'vitest';
@@ -17,7 +17,7 @@ const DIGEST = 'd'.repeat(16);
 class OperationEnv extends Step {
   readonly cluster = 'test';
   proposers: string[] | undefined = ['a', 'b', 'c'];
-  readonly sent: { readonly to: string; readonly ask: ChangeAsk }[] = [];
+  readonly sent: { readonly to: string; readonly ask: ChangeRequestMessage }[] = [];
   readonly answers = new Map<number, CoordinatorResponse>();
   readonly changes = new TopologyChanges(this, this);
   private timers: { readonly atMs: number; readonly step: number }[] = [];
@@ -58,7 +58,7 @@ class OperationEnv extends Step {
     return this.sent.at(-1)?.ask.id ?? -1;
   }
 
-  tell(from: string, parts: Partial<ChangeTold>): boolean {
+  tell(from: string, parts: Partial<ChangeResponse>): boolean {
     const told = { status: 'refused', digest: DIGEST, document: new Uint8Array(0), reason: '' } as const;
     return this.changes.onResponse(from, 1, { ...told, id: this.messageId, ...parts });
   }

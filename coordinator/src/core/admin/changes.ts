@@ -1,4 +1,4 @@
-import type { ChangeTold } from '@circlet/shared/protocol/change.ts';
+import type { ChangeResponse } from '@circlet/shared/protocol/change.ts';
 import { decodeTopology } from '@circlet/shared/ring/topology.ts';
 import type { ClusterState } from '../cluster/cluster-state.ts';
 import type { Step } from '../step.ts';
@@ -60,7 +60,7 @@ export class TopologyChanges {
    * Handles a member's response, and returns false if it does not fit the request. Throws {@link DecodeError}
    * before changing any state.
    */
-  onResponse(from: string, epoch: number, { id, status, digest, document, reason }: ChangeTold): boolean {
+  onResponse(from: string, epoch: number, { id, status, digest, document, reason }: ChangeResponse): boolean {
     const { pending } = this;
     if (pending?.messageId !== id || !pending.tried.has(from)) return true;
     const isPlan = pending.request.commits === undefined;

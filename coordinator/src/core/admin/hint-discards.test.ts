@@ -1,5 +1,5 @@
 import type { Address } from '@circlet/shared/host/machine.ts';
-import type { LossTold } from '@circlet/shared/protocol/hint-discard.ts';
+import type { DiscardResponse } from '@circlet/shared/protocol/hint-discard.ts';
 import type { Message } from '@circlet/shared/protocol/message.ts';
 import { Ring } from '@circlet/shared/ring/topology.ts';
 import { beforeEach, expect, it } from 'vitest';
@@ -40,12 +40,12 @@ beforeEach(() => {
   losses = new HintDiscards(env, env);
 });
 
-const TOLD: LossTold = { id: 1, status: 'shown', look: 5, keys: 3, bytes: 30, oldestAgeMs: 300 };
+const TOLD: DiscardResponse = { id: 1, status: 'shown', previewId: 5, keys: 3, bytes: 30, oldestAgeMs: 300 };
 const ask = (id = 1, look?: number) => losses.begin({ id, holder: 'd', target: 'a', look });
 
 it('asks the holder alone, and its answer is the answer', () => {
   ask(1, 5);
-  expect(env.sent).toEqual([{ to: 'd', ask: { kind: 'discardRequest', id: 1, target: 'a', look: 5 } }]);
+  expect(env.sent).toEqual([{ to: 'd', ask: { kind: 'discardRequest', id: 1, target: 'a', previewId: 5 } }]);
   losses.onResponse('e', TOLD);
   losses.onResponse('d', { ...TOLD, id: 0 });
   expect(env.answers).toEqual([]);

@@ -1,4 +1,4 @@
-import type { LossTold } from '@circlet/shared/protocol/hint-discard.ts';
+import type { DiscardResponse } from '@circlet/shared/protocol/hint-discard.ts';
 import type { NoResponse, HintDiscardRequest, HintDiscardResponse } from './operator-requests.ts';
 import type { ClusterState } from '../cluster/cluster-state.ts';
 import type { Step } from '../step.ts';
@@ -25,7 +25,7 @@ export class HintDiscards {
     this.clusterState = clusterState;
   }
 
-  begin({ id, holder, target, look }: HintDiscardRequest): void {
+  begin({ id, holder, target, look: previewId }: HintDiscardRequest): void {
     const { step } = this;
     const why = this.refusalReason(holder);
     if (why !== undefined) {
@@ -34,13 +34,16 @@ export class HintDiscards {
     }
     const messageId = step.nextId();
     this.pending.set(messageId, { requestId: id, holder });
-    step.send({ role: 'storage', name: holder }, { kind: 'discardRequest', id: messageId, target, look });
+    step.send(
+      { role: 'storage', name: holder },
+      { kind: 'discardRequest', id: messageId, target, previewId },
+    );
     step.wake(TIMEOUT_MS, { kind: 'loss', messageId });
   }
 
-  onResponse(from: string, { id, status, look, keys, bytes, oldestAgeMs }: LossTold): void {
+  onResponse(from: string, { id, status, previewId, keys, bytes, oldestAgeMs }: DiscardResponse): void {
     if (this.pending.get(id)?.holder === from)
-      this.end(id, { kind: 'loss', status, look, keys, bytes, oldestAgeMs });
+      this.end(id, { kind: 'loss', status, previewId, keys, bytes, oldestAgeMs });
   }
 
   onUndelivered(node: string, ids: readonly number[]): void {

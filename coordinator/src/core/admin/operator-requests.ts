@@ -1,9 +1,9 @@
-import type { ChangeAsk, ChangeTold } from '@circlet/shared/protocol/change.ts';
+import type { ChangeRequestMessage, ChangeResponse } from '@circlet/shared/protocol/change.ts';
 import type { Topology, TopologyDigest } from '@circlet/shared/ring/topology.ts';
-import type { LossTold } from '@circlet/shared/protocol/hint-discard.ts';
+import type { DiscardResponse } from '@circlet/shared/protocol/hint-discard.ts';
 
 /** A change of the member set, as an operator requests it. */
-export type TopologyChange = Pick<ChangeAsk, 'verb' | 'names' | 'weight'>;
+export type TopologyChange = Pick<ChangeRequestMessage, 'verb' | 'names' | 'weight'>;
 
 export interface TopologyChangeRequest {
   readonly id: number;
@@ -15,7 +15,7 @@ export interface TopologyChangeRequest {
 export type TopologyChangeResponse =
   | {
       readonly kind: 'told';
-      readonly status: ChangeTold['status'];
+      readonly status: ChangeResponse['status'];
       readonly digest: TopologyDigest;
       /** The planned topology, if the status is `planned`. */
       readonly document: Topology | undefined;
@@ -46,4 +46,4 @@ export interface HintDiscardRequest {
   readonly look: number | undefined;
 }
 
-export type HintDiscardResponse = ({ readonly kind: 'loss' } & Omit<LossTold, 'id'>) | NoResponse;
+export type HintDiscardResponse = ({ readonly kind: 'loss' } & Omit<DiscardResponse, 'id'>) | NoResponse;

@@ -1,5 +1,5 @@
 import { compareBytes } from '@circlet/shared/codec/bytes.ts';
-import { behind, type ListedName } from '@circlet/shared/protocol/listing.ts';
+import { keyAfter, type ListedName } from '@circlet/shared/protocol/listing.ts';
 import type { OperationEnv, Operation, Reply, RequestFailure } from '../rpc/operation.ts';
 import type { ClusterState } from '../cluster/cluster-state.ts';
 import type { Operations } from '../rpc/operations.ts';
@@ -233,7 +233,7 @@ export class ListOperation implements Operation {
       entries.push(head);
       source.at++;
     }
-    this.position = behind(key);
+    this.position = keyAfter(key);
     const name = this.resolveKey(key, entries);
     if (name !== undefined) this.names.push(name);
   }
@@ -242,10 +242,10 @@ export class ListOperation implements Operation {
   private resolveKey(key: Uint8Array, entries: readonly ListedName[]): ListedKey | undefined {
     const [first] = entries;
     if (first === undefined) return undefined;
-    if (first.lives === 'unsure' || !this.doOwnersAgree(entries, first.digest))
+    if (first.isLive === 'unsure' || !this.doOwnersAgree(entries, first.digest))
       return { key, isUnsure: true };
-    const hasExpired = first.untilMs > 0 && first.untilMs <= this.request.atMs;
-    return first.lives === 'no' || hasExpired ? undefined : { key, isUnsure: false };
+    const hasExpired = first.expiresAtMs > 0 && first.expiresAtMs <= this.request.atMs;
+    return first.isLive === 'no' || hasExpired ? undefined : { key, isUnsure: false };
   }
 
   /** Whether R owners report this same state. Fewer could all have missed a delete. */

@@ -448,7 +448,7 @@ describe('a suspect row', () => {
 
 const singleAttempt = ({ results }: ScriptedRead) =>
   results.flatMap((result) =>
-    result.kind === 'read' ? result.reading.context.writes.map((seen) => seen.singleAttempt) : [],
+    result.kind === 'read' ? result.read.context.writes.map((seen) => seen.singleAttempt) : [],
   );
 
 describe('sole marks', () => {
@@ -503,7 +503,7 @@ describe('what nobody asked for', () => {
       kind: 'readReply',
       ...found,
       state: NO_STATE,
-      shownIn: 1,
+      contextEpoch: 1,
       hintHolders: [],
     });
     operation.onFailure(env, 'e', 99, 'busy');

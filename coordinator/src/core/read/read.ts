@@ -13,7 +13,7 @@ import { pickFastest } from '../cluster/snitch.ts';
 export type ReadOperationResult =
   | {
       readonly kind: 'read';
-      readonly reading: ReadResult;
+      readonly read: ReadResult;
       /** The read fell back from the default R to fewer replies. */
       readonly isDegraded: boolean;
     }
@@ -453,12 +453,12 @@ export class ReadOperation implements Operation {
   private answer(env: OperationEnv, state: KeyState, isDegraded = false): void {
     this.answeredMs = env.nowMs;
     this.replies.collectSingleAttemptFlags();
-    const epoch = this.replies.shownIn() ?? env.ring.topology.epoch;
+    const epoch = this.replies.contextEpoch() ?? env.ring.topology.epoch;
     const { generation } = env.ring.topology;
     const context = { ...contextOf(state, this.replies.singleAttempt), epoch, generation };
     this.options.done(env, {
       kind: 'read',
-      reading: { state, context, atMs: this.options.atMs },
+      read: { state, context, atMs: this.options.atMs },
       isDegraded,
     });
     this.repairSoon(env);

@@ -2,7 +2,7 @@ import { emptyState, type KeyState, merge, type WriteId } from '@circlet/shared/
 import { assemble } from '@circlet/shared/causality/parts.ts';
 import { type SingleAttemptMask, idsInMask } from '@circlet/shared/causality/single-attempt-mask.ts';
 import { decodeState } from '@circlet/shared/causality/state-codec.ts';
-import { type Found, NO_DIGEST } from '@circlet/shared/protocol/replica.ts';
+import { type ReadReply, NO_DIGEST } from '@circlet/shared/protocol/replica.ts';
 import type { Tally } from '../request/quorum.ts';
 
 /** One node that a read has contacted. */
@@ -27,12 +27,12 @@ export interface Contact {
 }
 
 interface ReplicaReply {
-  readonly content: Found['content'];
+  readonly content: ReadReply['content'];
   readonly digest: string;
   readonly singleAttempt: SingleAttemptMask;
   readonly isAuthoritative: boolean;
   readonly isHolder: boolean;
-  readonly shownIn: number;
+  readonly contextEpoch: number;
   state: KeyState | undefined;
 }
 
@@ -77,7 +77,7 @@ export class Replies {
   }
 
   /** Adds one message of a reply, and returns false while parts of the state are still missing. */
-  addPart(contact: Contact, requestId: number, reply: Found): boolean {
+  addPart(contact: Contact, requestId: number, reply: ReadReply): boolean {
     if (reply.state.length === 0) return true;
     if (reply.part === 0) {
       contact.parts = [];
@@ -90,7 +90,10 @@ export class Replies {
     return contact.parts.length === reply.parts;
   }
 
-  recordReply(contact: Contact, { content, digest, singleAttempt, role, shownIn, state }: Found): void {
+  recordReply(
+    contact: Contact,
+    { content, digest, singleAttempt, role, contextEpoch, state }: ReadReply,
+  ): void {
     // A digest that arrives after the node's state adds nothing.
     if (contact.reply?.state !== undefined && content !== 'state') return;
     contact.reply = {
@@ -99,7 +102,7 @@ export class Replies {
       singleAttempt,
       isAuthoritative: content !== 'suspect' && (role === 'owner' ? contact.isOwner : role === 'holder'),
       isHolder: role === 'holder',
-      shownIn,
+      contextEpoch,
       state: state.length > 0 ? assemble(contact.parts) : undefined,
     };
   }
@@ -213,8 +216,8 @@ export class Replies {
   /**
    * Returns the highest epoch that a reply with an authoritative state reported, for the client's context.
    */
-  shownIn(): number | undefined {
-    const epochs = this.repliesWithState().map(({ shownIn }) => shownIn);
+  contextEpoch(): number | undefined {
+    const epochs = this.repliesWithState().map(({ contextEpoch }) => contextEpoch);
     return epochs.length === 0 ? undefined : Math.max(...epochs);
   }
 

@@ -36,14 +36,14 @@ export class MintedWrite {
    * The highest epoch reported with any of the state. It becomes the epoch of the context returned to the
    * client.
    */
-  private shownIn: number;
+  private contextEpoch: number;
 
   constructor(write: NewWrite, sent: Context, found: ReadResult | undefined) {
     this.write = write;
     this.context = sent;
     this.found = found;
     this.state = found?.state;
-    this.shownIn = found?.context.epoch ?? 0;
+    this.contextEpoch = found?.context.epoch ?? 0;
     this.dots = found === undefined ? [] : (findWrite(found.state, write.writeId)?.dots ?? []);
   }
 
@@ -59,7 +59,7 @@ export class MintedWrite {
       for (const state of [this.deltaWith(reply), ...(parts.length === 0 ? [] : [assemble(parts)])])
         this.state = this.state === undefined ? state : merge(this.state, state, NONE).state;
     }
-    this.shownIn = Math.max(this.shownIn, reply.shownIn);
+    this.contextEpoch = Math.max(this.contextEpoch, reply.contextEpoch);
   }
 
   /** Returns the write as a delta with all dots known so far, including the reply's. */
@@ -93,7 +93,7 @@ export class MintedWrite {
       dots.length === 0
         ? contextOfSuperseded(sent, write.writeId)
         : contextWith(sent, write.writeId, dots, isSingleAttempt);
-    return { ...context, epoch: this.shownIn };
+    return { ...context, epoch: this.contextEpoch };
   }
 }
 

@@ -60,11 +60,11 @@ export class BackupRequests {
     return {
       name,
       status: backup?.status ?? 'unknown',
-      begun: isoTimeOf(backup?.begunMs),
+      begun: isoTimeOf(backup?.startedMs),
       copied: backup?.copied ?? 0,
-      of: backup?.of ?? 0,
+      of: backup?.total ?? 0,
       reason: backup?.reason || null,
-      whole: isoTimeOf(backup?.wholeMs),
+      whole: isoTimeOf(backup?.lastCompleteMs),
     };
   }
 }

@@ -278,7 +278,7 @@ describe('GET /v1/changes', () => {
     });
     test.cluster.status.set('node-5', {
       reachable: true,
-      lastReport: pulse({ filling: { left: 3, of: 9, bytes: 77 } }),
+      lastReport: pulse({ filling: { left: 3, total: 9, bytes: 77 } }),
     });
     const filling = await show(test);
     expect(filling.nodes).toEqual([{ name: 'node-5', status: 'alive', left: 3, of: 9, bytes: 77 }]);

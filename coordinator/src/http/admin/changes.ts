@@ -82,7 +82,7 @@ export class ChangeRequests {
           name,
           status: livenessOf(cluster, ring, name),
           left: filling?.left ?? null,
-          of: filling?.of ?? null,
+          of: filling?.total ?? null,
           bytes: filling?.bytes ?? null,
         };
       }),

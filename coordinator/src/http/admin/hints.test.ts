@@ -16,10 +16,10 @@ const list = async () => hintsSchema.strict().parse(await (await test.send('GET'
 describe('GET /v1/hints', () => {
   it('says who holds what for whom, the oldest first, and whom it has not heard', async () => {
     const { status } = test.cluster;
-    const setback = { why: 'away', agoMs: 7 } as const;
+    const lastFailure = { why: 'away', agoMs: 7 } as const;
     const [young, old] = [
       hintsFor('node-2', { keys: 5, bytes: 50 }),
-      hintsFor('node-3', { oldestAgeMs: 9, setback }),
+      hintsFor('node-3', { oldestAgeMs: 9, lastFailure }),
     ];
     status.set('node-1', { reachable: true, lastReport: pulse({ hintsHeld: [young, old] }) });
     status.set('node-2', { reachable: true, lastReport: pulse({}) });

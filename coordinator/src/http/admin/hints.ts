@@ -39,14 +39,14 @@ export class HintRequests {
     const all = members
       .flatMap(({ name, pulse }) => {
         const holderStatus = livenessOf(cluster, ring, name);
-        return (pulse?.hintsHeld ?? []).map(({ target, keys, bytes, oldestAgeMs, setback }) => ({
+        return (pulse?.hintsHeld ?? []).map(({ target, keys, bytes, oldestAgeMs, lastFailure }) => ({
           holder: name,
           holderStatus,
           target,
           keys,
           bytes,
           oldestAgeMs,
-          lastError: setback === undefined ? null : { code: setback.why, agoMs: setback.agoMs },
+          lastError: lastFailure === undefined ? null : { code: lastFailure.why, agoMs: lastFailure.agoMs },
         }));
       })
       .toSorted((a, b) => b.oldestAgeMs - a.oldestAgeMs);
@@ -97,13 +97,13 @@ function parsePreviewId(path: string): number {
 
 function respond(answer: HintDiscardResponse): HandlerResult {
   if (answer.kind === 'untold') return { problem: noResponseProblem(answer.why), headers: {} };
-  const { status, look, keys, bytes, oldestAgeMs } = answer;
+  const { status, previewId, keys, bytes, oldestAgeMs } = answer;
   switch (status) {
     case 'shown':
-      return uncachedReply(200, { status, look, keys, bytes, oldestAgeMs } satisfies HintLoss);
+      return uncachedReply(200, { status, look: previewId, keys, bytes, oldestAgeMs } satisfies HintLoss);
     case 'losing':
     case 'lost':
-      return uncachedReply(200, { status, look, keys, bytes } satisfies HintLoss);
+      return uncachedReply(200, { status, look: previewId, keys, bytes } satisfies HintLoss);
     case 'outdated':
       return refused(
         status,

@@ -1,5 +1,5 @@
 import type { BatchResult } from '@circlet/api/objects.ts';
-import { behindAll } from '@circlet/shared/protocol/listing.ts';
+import { prefixEnd } from '@circlet/shared/protocol/listing.ts';
 import {
   KEY_BYTES_MAX,
   SMALL_BYTES_MAX,
@@ -117,7 +117,7 @@ class Page {
     this.bucket = bucket;
     this.params = params;
     const first = fullKey(bucket, keyBytes('prefix', Buffer.from(params.prefix, 'latin1')));
-    this.end = behindAll(first);
+    this.end = prefixEnd(first);
     this.next = first;
     if (params.cursor !== undefined) {
       const cursor = fullKey(bucket, cursorBytes(params.cursor));

@@ -74,10 +74,10 @@ describe('hints that an operator gives up', () => {
     expect(shown).toMatchObject({ status: 'shown', keys: 1_500 });
 
     // The first half is lost; then the holder dies with the answer.
-    expect(operator.discardHints(D, A, shown.look)).toMatchObject({ status: 'losing', keys: 500 });
+    expect(operator.discardHints(D, A, shown.previewId)).toMatchObject({ status: 'losing', keys: 500 });
     world.restart(D);
     world.run(3_000);
-    expect(operator.discardHints(D, A, shown.look)).toMatchObject({ status: 'outdated' });
+    expect(operator.discardHints(D, A, shown.previewId)).toMatchObject({ status: 'outdated' });
     const again = operator.discardHints(D, A);
     expect(again).toMatchObject({ status: 'shown', keys: 1_000 });
 
@@ -85,8 +85,8 @@ describe('hints that an operator gives up', () => {
     const newer = keys.slice(0, 200);
     for (const put of newer.map((key) => story.put('q', 'new', { key, w: 3 }))) story.written(put);
     const left = newer.length;
-    let told = operator.discardHints(D, A, again.look);
-    while (told.status === 'losing') told = operator.discardHints(D, A, again.look);
+    let told = operator.discardHints(D, A, again.previewId);
+    while (told.status === 'losing') told = operator.discardHints(D, A, again.previewId);
     expect(told.status).toBe('lost');
     expect(world.store(D).count('hints')).toBe(left);
     expect(world.logCount('hints_discarded')).toBeGreaterThan(2);

@@ -8,7 +8,7 @@ const { port, isDone } = workerData as Line;
 async function serve(plan: Plan): Promise<void> {
   port.postMessage(await runBuckets(plan), []);
   Atomics.store(isDone, 0, 1);
-  Atomics.log(isDone, 0);
+  Atomics.notify(isDone, 0);
 }
 
 port.on('message', (plan: Plan) => void serve(plan));

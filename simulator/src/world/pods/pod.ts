@@ -108,7 +108,7 @@ export abstract class Pod {
       transport: bus.connect(this.id, this.role, this.name, process),
       clock: process.clock,
       scheduler: process.scheduler,
-      notice: (notice: LogEvent) => onLog(this.id, notice),
+      log: (entry: LogEvent) => onLog(this.id, entry),
       newBoot: () => newBoot(random),
     };
   }

@@ -449,9 +449,9 @@ describe('invalid and excessive messages', () => {
     { kind: 'treeRows', ...range, rows: [{ offset: Number.MAX_SAFE_INTEGER, hash: '12345678', dots: 0 }] },
     { kind: 'rowsRequest', id: 0, prefixes: [2 ** 52] },
     { kind: 'rowsRequest', id: 1, prefixes: [1, 2] },
-    { kind: 'rowsResponse', answers: 1, page: 0, pages: 0, more: false, entries: [] },
-    { kind: 'rowsResponse', answers: 1, page: 3, pages: 3, more: false, entries: [] },
-    { kind: 'rowsResponse', answers: 1, page: 0, pages: 2 ** 40, more: false, entries: [] },
+    { kind: 'rowsResponse', requestId: 1, page: 0, pages: 0, more: false, entries: [] },
+    { kind: 'rowsResponse', requestId: 1, page: 3, pages: 3, more: false, entries: [] },
+    { kind: 'rowsResponse', requestId: 1, page: 0, pages: 2 ** 40, more: false, entries: [] },
   ];
 
   it.each(bad.map((message) => [message.kind, message] as const))(

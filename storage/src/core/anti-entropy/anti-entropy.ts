@@ -278,7 +278,7 @@ export class AntiEntropy {
       entry.part === entry.parts - 1 && digest !== entry.digest;
     const ahead = message.more ? merged.filter(isAheadOfPeer).map(({ prefix }) => prefix) : [];
     if (ahead.length > 0) exchange.add({ kind: 'send', peer: from, id: 0, prefixes: ahead, more: false });
-    if (message.answers !== 0 && merged.length === message.entries.length)
+    if (message.requestId !== 0 && merged.length === message.entries.length)
       this.onRepairPage(step, from, message);
   }
 
@@ -312,7 +312,7 @@ export class AntiEntropy {
 
   private onRepairPage(step: Step, from: string, message: MessageOf<'rowsResponse'>): void {
     if (this.repairs.onPage(from, message))
-      this.completeRepair(step, this.repairs.closeRequest(message.answers));
+      this.completeRepair(step, this.repairs.closeRequest(message.requestId));
   }
 
   /** Completes a repair once every other replica has sent its rows at the position. */

@@ -23,7 +23,7 @@ import { TREE_DEPTH } from '@circlet/shared/merkle/tree.ts';
 import { ROWS_LISTED_MAX, type TreeNodes } from '@circlet/shared/protocol/anti-entropy.ts';
 import { STATE_PART_BYTES_MAX } from '@circlet/shared/protocol/limits.ts';
 import type { MessageOf } from '@circlet/shared/protocol/message.ts';
-import type { StatePartSent } from '@circlet/shared/protocol/state-part.ts';
+import type { WireStatePart } from '@circlet/shared/protocol/state-part.ts';
 import { RESTORED_DISK, type Ring } from '@circlet/shared/ring/topology.ts';
 import { toPeer, type Step } from '../effects.ts';
 import { inFrames, partBytes } from '../transfer/state-parts.ts';
@@ -366,8 +366,8 @@ export class MerkleExchange {
   /** Sends about one frame of differing rows. Returns the next position to examine. */
   private sendDiffering(step: Step, { peer, range, theirs, full }: ReconcileTask, span: KeyRange): number {
     const first = this.firstOf(range);
-    const missing: StatePartSent[] = [];
-    const other: StatePartSent[] = [];
+    const missing: WireStatePart[] = [];
+    const other: WireStatePart[] = [];
     let bytes = 0;
     let { reached } = span;
     for (const { prefix, hash, entries } of span.positions) {
@@ -401,7 +401,7 @@ export class MerkleExchange {
     return reached;
   }
 
-  private pushRows(step: Step, peer: string, entries: readonly StatePartSent[], more: boolean): void {
+  private pushRows(step: Step, peer: string, entries: readonly WireStatePart[], more: boolean): void {
     if (entries.length === 0) return;
     const header = { answers: 0, page: 0, pages: 1, more: more && !this.store.readOnly };
     for (const each of inFrames(entries))
@@ -410,7 +410,7 @@ export class MerkleExchange {
 
   private sendRequested(step: Step, task: SendTask): void {
     const { peer, id } = task;
-    const entries: StatePartSent[] = [];
+    const entries: WireStatePart[] = [];
     let bytes = 0;
     let done = 0;
     for (const prefix of task.prefixes.slice(0, POSITIONS_PER_TASK)) {

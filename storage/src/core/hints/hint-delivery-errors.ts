@@ -1,15 +1,15 @@
-import type { SetbackReason } from '@circlet/shared/protocol/hint.ts';
+import type { HintFailureReason } from '@circlet/shared/protocol/hint.ts';
 
 /**
  * Remembers the last hint delivery error for each target, for operators. It is purely diagnostic, and is lost
  * on restart.
  */
 export class HintDeliveryErrors {
-  private readonly last = new Map<string, { readonly why: SetbackReason; readonly atMs: number }>();
+  private readonly last = new Map<string, { readonly why: HintFailureReason; readonly atMs: number }>();
   /** For each target, the time of the first offer that it has not answered with a pull. */
   private readonly unansweredSinceMs = new Map<string, number>();
 
-  record(target: string, why: SetbackReason, atMs: number): void {
+  record(target: string, why: HintFailureReason, atMs: number): void {
     this.last.set(target, { why, atMs });
     if (why !== 'silent') this.unansweredSinceMs.delete(target);
   }
@@ -24,7 +24,7 @@ export class HintDeliveryErrors {
     this.unansweredSinceMs.delete(target);
   }
 
-  lastFor(target: string, nowMs: number): { why: SetbackReason; agoMs: number } | undefined {
+  lastFor(target: string, nowMs: number): { why: HintFailureReason; agoMs: number } | undefined {
     const last = this.last.get(target);
     return last && { why: last.why, agoMs: Math.max(0, Math.floor(nowMs - last.atMs)) };
   }

@@ -1,4 +1,4 @@
-import type { LossAsk, LossTold } from '@circlet/shared/protocol/hint-discard.ts';
+import type { DiscardRequest, DiscardResponse } from '@circlet/shared/protocol/hint-discard.ts';
 import { log, type Step } from '../effects.ts';
 import type { HintLedger, HintObserver } from './hint-ledger.ts';
 import type { Locator, Store } from '../store/store.ts';
@@ -31,7 +31,7 @@ export class HintDiscard {
    * Returns a new preview if the request names none, and otherwise discards the next slice of the named
    * preview.
    */
-  onRequest(step: Step, { id, target, look: previewId }: LossAsk): LossTold {
+  onRequest(step: Step, { id, target, previewId }: DiscardRequest): DiscardResponse {
     const { hints, preview } = this;
     const response = { id, look: previewId ?? 0, keys: 0, bytes: 0, oldestAgeMs: 0 };
     if (hints === undefined) return { ...response, status: 'outdated' };
@@ -44,14 +44,14 @@ export class HintDiscard {
     return { ...response, status: isDone ? 'lost' : 'losing', keys, bytes };
   }
 
-  private startPreview({ now }: Step, hints: HintLedger, target: string): Omit<LossTold, 'id'> {
+  private startPreview({ now }: Step, hints: HintLedger, target: string): Omit<DiscardResponse, 'id'> {
     const preview = new Preview(++this.lastPreviewId, target);
     this.preview = preview;
     hints.observer = preview;
     const backlog = hints.backlogs.find((each) => each.target === target);
     const { keys, bytes, oldestAtMs } = backlog ?? { keys: 0, bytes: 0, oldestAtMs: now.wallMs };
     const oldestAgeMs = Math.max(0, Math.floor(now.wallMs - oldestAtMs));
-    return { status: 'shown', look: preview.id, keys, bytes, oldestAgeMs };
+    return { status: 'shown', previewId: preview.id, keys, bytes, oldestAgeMs };
   }
 }
 

@@ -4,7 +4,7 @@ import { positionOf, prefixOf, vnodeOf } from '@circlet/shared/ring/position.ts'
 import type { Ring } from '@circlet/shared/ring/topology.ts';
 import type { HintPage } from '@circlet/shared/protocol/hint.ts';
 import { REPLICAS_MAX } from '@circlet/shared/protocol/limits.ts';
-import type { StatePartSent } from '@circlet/shared/protocol/state-part.ts';
+import type { WireStatePart } from '@circlet/shared/protocol/state-part.ts';
 import { type TallyEntry, HintTally, type HintBacklog, type SlotId } from './hint-tally.ts';
 import type { StoredRow } from '../replica/replica.ts';
 import { decodeRow, encodeRow, type Row } from '../store/row.ts';
@@ -133,7 +133,7 @@ export class HintLedger {
    * state.
    */
   page(target: string, after: FullKey): readonly Omit<HintPage, 'id'>[] {
-    const entries: StatePartSent[] = [];
+    const entries: WireStatePart[] = [];
     let bytes = 0;
     let cursor: Locator | undefined = after.length === 0 ? undefined : locate(after);
     // The key at which the target resumes. A corrupt entry has no usable key.
@@ -339,7 +339,7 @@ export function locate(key: FullKey): Locator {
   return { prefix: prefixOf(positionOf(key)), key };
 }
 
-function inPages(entries: readonly StatePartSent[], next: FullKey): readonly Omit<HintPage, 'id'>[] {
+function inPages(entries: readonly WireStatePart[], next: FullKey): readonly Omit<HintPage, 'id'>[] {
   return inFrames(entries).map((frame, i, { length }) => {
     const more = i < length - 1;
     return { entries: frame, more, next: more ? NO_KEY : next };

@@ -118,7 +118,7 @@ describe('the Paxos acceptor', () => {
 
   it('an acceptor learns the chosen document from any member, but not from a non-member', () => {
     const node = new Node('c');
-    const chosen: EpochMessage = { kind: 'epochChosen', of: BASE_INSTANCE, document: documentOf('a') };
+    const chosen: EpochMessage = { kind: 'epochChosen', instance: BASE_INSTANCE, document: documentOf('a') };
     expect(node.receive('b', chosen).chosen).toEqual(next('a'));
     expect(node.receive('d', chosen)).toMatchObject({ verdict: 'stranger', chosen: undefined });
   });
@@ -132,7 +132,7 @@ describe('messages of a completed Paxos instance', () => {
     promise(ballot(1, 'c')),
     accepted(ballot(1, 'c')),
     refused(ballot(1, 'c'), ballot(9, 'a')),
-    { kind: 'epochChosen', of: BASE_INSTANCE, document: documentOf('b') },
+    { kind: 'epochChosen', instance: BASE_INSTANCE, document: documentOf('b') },
   ];
 
   function successor(): Node {
@@ -164,9 +164,19 @@ describe('messages of a completed Paxos instance', () => {
     const node = successor();
     expect(node.vote(later)).toEqual(NO_VOTE);
     node.restart(later);
-    const request: EpochMessage = { kind: 'epochPrepare', of: instanceOf(later), ballot: ballot(1, 'a') };
+    const request: EpochMessage = {
+      kind: 'epochPrepare',
+      instance: instanceOf(later),
+      ballot: ballot(1, 'a'),
+    };
     expect(sentMessages(node.receive('a', request))).toEqual([
-      { to: 'a', kind: 'epochPromise', of: instanceOf(later), ballot: ballot(1, 'a'), accepted: undefined },
+      {
+        to: 'a',
+        kind: 'epochPromise',
+        instance: instanceOf(later),
+        ballot: ballot(1, 'a'),
+        accepted: undefined,
+      },
     ]);
     // The new vote has overwritten the vote of the previous instance.
     expect(node.vote(BASE)).toEqual(NO_VOTE);

@@ -5,8 +5,8 @@ import {
   acceptance,
   type Ballot,
   ballot,
-  type SuccessionOf,
-  successionOf,
+  type PaxosInstance,
+  paxosInstance,
 } from '@circlet/shared/protocol/paxos.ts';
 import { compareBallots, sameBallot } from './ballot.ts';
 
@@ -58,7 +58,7 @@ export function accept(vote: Vote, proposed: Ballot, document: Uint8Array): Vote
  * Returns the stored vote for this instance. A vote for another instance is obsolete, because its outcome has
  * been adopted.
  */
-export function readVote(store: VoteStore, instance: SuccessionOf): Vote {
+export function readVote(store: VoteStore, instance: PaxosInstance): Vote {
   const stored = store.readMeta(VOTE_RECORD);
   if (stored === undefined) return NO_VOTE;
   const { of: storedInstance, promised, accepted } = record.read(new Reader(stored));
@@ -67,7 +67,7 @@ export function readVote(store: VoteStore, instance: SuccessionOf): Vote {
     : NO_VOTE;
 }
 
-export function writeVote(store: VoteStore, instance: SuccessionOf, vote: Vote): void {
+export function writeVote(store: VoteStore, instance: PaxosInstance, vote: Vote): void {
   const writer = new Writer();
   record.write(writer, { of: instance, ...vote });
   store.writeMeta(VOTE_RECORD, writer.finish());
@@ -78,4 +78,4 @@ function isAbove(promised: Ballot | undefined, other: Ballot): boolean {
 }
 
 export const VOTE_RECORD = 'epoch_vote';
-const record = struct({ of: successionOf, promised: optional(ballot), accepted: optional(acceptance) });
+const record = struct({ of: paxosInstance, promised: optional(ballot), accepted: optional(acceptance) });

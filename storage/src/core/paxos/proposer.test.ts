@@ -69,12 +69,12 @@ describe('the Paxos proposer', () => {
     'a proposer abandons the replacement of a member that %s before a majority has promised',
     (_, messageFor) => {
       const five = topologyOf(['a', 'b', 'c', 'd', 'e']);
-      const of = instanceOf(five);
+      const instance = instanceOf(five);
       const node = new Node('a', five);
       const mine = ballotIn(node.paxos.propose(withDisk(five, 'c', 'f'.repeat(32)), 0));
       for (const [from, message] of [['c', messageFor(mine)] as const, ['b', promise(mine)] as const])
-        node.receive(from, { ...message, of });
-      const request = sentMessages(node.receive('d', { ...promise(mine), of }));
+        node.receive(from, { ...message, instance });
+      const request = sentMessages(node.receive('d', { ...promise(mine), instance }));
       expect(node.paxos.proposal).toBe('given_up');
       for (const message of request)
         expect(message).toMatchObject({
@@ -123,23 +123,23 @@ describe('the Paxos proposer', () => {
     );
     const base = { ...withJoiner, members };
     const node = new Node('a', base);
-    const of = instanceOf(base);
+    const instance = instanceOf(base);
     const outcome = node.paxos.propose({ ...base, epoch: 2 }, 0);
     expect(kinds(outcome)).toEqual(['epochPrepare to b', 'epochPrepare to c']);
-    node.receive('b', { kind: 'epochPromise', of, ballot: ballot(1, 'a'), accepted: undefined });
-    const last = node.receive('c', { kind: 'epochAccepted', of, ballot: ballot(1, 'a') });
+    node.receive('b', { kind: 'epochPromise', instance, ballot: ballot(1, 'a'), accepted: undefined });
+    const last = node.receive('c', { kind: 'epochAccepted', instance, ballot: ballot(1, 'a') });
     expect(kinds(last)).toEqual(['epochChosen to b', 'epochChosen to c', 'epochChosen to d']);
     expect(last.chosen).toEqual({ ...base, epoch: 2 });
   });
 
   it('a proposer gives up its own plan for the document accepted in the highest reported ballot', () => {
     const five = topologyOf(['a', 'b', 'c', 'd', 'e']);
-    const of = instanceOf(five);
+    const instance = instanceOf(five);
     const document = (by: string) => encodeTopology(topologyOf(['a', 'b', 'c', 'd', 'e', by], 2));
     const node = new Node('a', five);
     const firstBallot = ballotIn(node.paxos.propose(topologyOf(['a', 'b', 'c', 'd', 'e', 'mine'], 2), 0));
     const receivePromise = (from: string, acceptance: Acceptance) =>
-      node.receive(from, { kind: 'epochPromise', of, ballot: firstBallot, accepted: acceptance });
+      node.receive(from, { kind: 'epochPromise', instance, ballot: firstBallot, accepted: acceptance });
     receivePromise('e', { ballot: ballot(2, 'c'), document: document('second') });
     const outcome = receivePromise('d', { ballot: ballot(1, 'e'), document: document('first') });
     expect(sentMessages(outcome)[0]).toMatchObject({ kind: 'epochAccept', document: document('second') });
@@ -176,15 +176,15 @@ describe('the Paxos proposer', () => {
 
   it('a proposer resends the same ballot after a timeout, only to voters that have not responded', () => {
     const node = new Node('a', topologyOf(['a', 'b', 'c', 'd', 'e']));
-    const of = instanceOf(topologyOf(['a', 'b', 'c', 'd', 'e']));
+    const instance = instanceOf(topologyOf(['a', 'b', 'c', 'd', 'e']));
     const firstBallot = ballotIn(node.paxos.propose(topologyOf(['a', 'b', 'c', 'd', 'e', 'f'], 2), 0));
-    node.receive('c', { kind: 'epochPromise', of, ballot: firstBallot, accepted: undefined });
+    node.receive('c', { kind: 'epochPromise', instance, ballot: firstBallot, accepted: undefined });
     expect(node.paxos.tick(499).outbound).toEqual([]);
     const again = node.paxos.tick(500);
     expect(kinds(again)).toEqual(['epochPrepare to b', 'epochPrepare to d', 'epochPrepare to e']);
     expect(ballotIn(again)).toEqual(firstBallot);
-    node.receive('d', { kind: 'epochPromise', of, ballot: firstBallot, accepted: undefined }, 600);
-    node.receive('e', { kind: 'epochAccepted', of, ballot: firstBallot }, 600);
+    node.receive('d', { kind: 'epochPromise', instance, ballot: firstBallot, accepted: undefined }, 600);
+    node.receive('e', { kind: 'epochAccepted', instance, ballot: firstBallot }, 600);
     const last = node.paxos.tick(1_100);
     expect(kinds(last)).toEqual(['epochAccept to b', 'epochAccept to c', 'epochAccept to d']);
   });

@@ -146,13 +146,13 @@ export class TopologyPaxos {
     return this.voters?.mayVote(this.self, this.store.disk) ?? false;
   }
 
-  private checkInstance(from: string, { kind, of }: EpochMessage): PaxosVerdict | undefined {
+  private checkInstance(from: string, { kind, instance }: EpochMessage): PaxosVerdict | undefined {
     const { voters } = this;
-    if (voters === undefined || of.epoch > voters.of.epoch) return 'ahead';
-    if (of.epoch < voters.of.epoch) {
+    if (voters === undefined || instance.epoch > voters.of.epoch) return 'ahead';
+    if (instance.epoch < voters.of.epoch) {
       return kind === 'epochPrepare' || kind === 'epochAccept' ? 'behind' : 'late';
     }
-    if (of.topology !== voters.of.topology) return 'other_topology';
+    if (instance.topology !== voters.of.topology) return 'other_topology';
     const hasPart = kind === 'epochChosen' ? voters.isMember(from) : voters.isVoter(from);
     return hasPart ? undefined : 'stranger';
   }
@@ -184,7 +184,7 @@ export class TopologyPaxos {
     request: EpochPrepare | EpochAccept,
     nowMs: number,
   ): PaxosVerdict {
-    const { of, ballot } = request;
+    const { instance, ballot } = request;
     if (ballot.node !== from) throw new DecodeError('a ballot of another node');
     if (request.kind === 'epochAccept') this.currentVoters.successor(request.document);
     if (!this.hasVote || this.store.readOnly) return 'abstained';
@@ -196,15 +196,15 @@ export class TopologyPaxos {
       request.kind === 'epochPrepare' ? promise(vote, ballot) : accept(vote, ballot, request.document);
     if (next === undefined) {
       const promised = must(vote.promised, 'a ballot is only refused because of a promise');
-      this.send(out, from, { kind: 'epochRefused', of, ballot, promised }, nowMs);
+      this.send(out, from, { kind: 'epochRefused', instance, ballot, promised }, nowMs);
       return 'taken';
     }
     if (next !== vote) this.storeVote(next, nowMs);
     else this.resetTimer(nowMs);
     const { accepted } = next;
     if (request.kind === 'epochPrepare')
-      this.send(out, from, { kind: 'epochPromise', of, ballot, accepted }, nowMs);
-    else this.send(out, from, { kind: 'epochAccepted', of, ballot }, nowMs);
+      this.send(out, from, { kind: 'epochPromise', instance, ballot, accepted }, nowMs);
+    else this.send(out, from, { kind: 'epochAccepted', instance, ballot }, nowMs);
     return 'taken';
   }
 
@@ -238,13 +238,13 @@ export class TopologyPaxos {
     { ballot, promises, document, acceptors }: Attempt,
     nowMs: number,
   ): void {
-    const { of, names } = this.currentVoters;
+    const { of: instance, names } = this.currentVoters;
     this.resetTimer(nowMs);
     for (const voter of names) {
       if (document === undefined) {
-        if (!promises.has(voter)) this.send(out, voter, { kind: 'epochPrepare', of, ballot }, nowMs);
+        if (!promises.has(voter)) this.send(out, voter, { kind: 'epochPrepare', instance, ballot }, nowMs);
       } else if (!acceptors.has(voter)) {
-        this.send(out, voter, { kind: 'epochAccept', of, ballot, document }, nowMs);
+        this.send(out, voter, { kind: 'epochAccept', instance, ballot, document }, nowMs);
       }
     }
   }
@@ -270,7 +270,7 @@ export class TopologyPaxos {
     return 'taken';
   }
 
-  private onAccepted(out: OutcomeDraft, from: string, { of, ballot }: EpochAccepted): PaxosVerdict {
+  private onAccepted(out: OutcomeDraft, from: string, { instance, ballot }: EpochAccepted): PaxosVerdict {
     const { attempt: before, currentVoters } = this;
     if (before?.document === undefined || !sameBallot(before.ballot, ballot)) return 'late';
     const { document } = before;
@@ -280,7 +280,7 @@ export class TopologyPaxos {
     this.attempt = undefined;
     out.chosen = currentVoters.successor(document);
     for (const to of currentVoters.members) {
-      if (to !== this.self) out.outbound.push({ to, message: { kind: 'epochChosen', of, document } });
+      if (to !== this.self) out.outbound.push({ to, message: { kind: 'epochChosen', instance, document } });
     }
     return 'taken';
   }

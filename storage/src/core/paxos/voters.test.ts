@@ -46,7 +46,7 @@ describe('who may vote', () => {
     expect(node.paxos.propose(next('c'), 0).refused).toBe('not_a_voter');
     // The node still learns what the others chose.
     expect(
-      node.receive('a', { kind: 'epochChosen', of: BASE_INSTANCE, document: documentOf('a') }).chosen,
+      node.receive('a', { kind: 'epochChosen', instance: BASE_INSTANCE, document: documentOf('a') }).chosen,
     ).toBeDefined();
   });
 
@@ -63,7 +63,11 @@ describe('who may vote', () => {
     const members = BASE.members.map((member) => (member.name === 'c' ? { ...member, state } : member));
     const base = { ...BASE, members };
     const node = new Node('c', base);
-    const request: EpochMessage = { kind: 'epochPrepare', of: instanceOf(base), ballot: ballot(1, 'a') };
+    const request: EpochMessage = {
+      kind: 'epochPrepare',
+      instance: instanceOf(base),
+      ballot: ballot(1, 'a'),
+    };
     expect(node.receive('a', request).verdict).toBe(verdict);
     expect(node.paxos.propose({ ...next('c') }, 0).refused).toBe(refusal);
   });
@@ -125,7 +129,9 @@ describe('invalid successor documents', () => {
     expect(() => node.receive('a', accept(ballot(2, 'a'), document))).toThrow(DecodeError);
     expect(() => node.receive('a', accept(ballot(2, 'a'), document))).toThrow(reason);
     expect(() => node.receive('b', promise(ballot(1, 'c'), held))).toThrow(reason);
-    expect(() => node.receive('b', { kind: 'epochChosen', of: BASE_INSTANCE, document })).toThrow(reason);
+    expect(() => node.receive('b', { kind: 'epochChosen', instance: BASE_INSTANCE, document })).toThrow(
+      reason,
+    );
     expect(node.store.writes).toBe(writes);
     expect(node.vote()).toEqual({ promised: ballot(1, 'c'), accepted: undefined });
     // The rejected promise was not counted.

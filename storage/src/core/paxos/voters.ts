@@ -1,5 +1,5 @@
 import { DecodeError, equalBytes } from '@circlet/shared/codec/bytes.ts';
-import type { SuccessionOf } from '@circlet/shared/protocol/paxos.ts';
+import type { PaxosInstance } from '@circlet/shared/protocol/paxos.ts';
 import {
   decodeTopology,
   encodeTopology,
@@ -15,7 +15,7 @@ import {
  * documents are valid successors.
  */
 export class Voters {
-  readonly of: SuccessionOf;
+  readonly of: PaxosInstance;
   /** The names of the members that have finished joining, sorted. */
   readonly names: readonly string[];
   readonly majority: number;

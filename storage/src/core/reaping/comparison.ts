@@ -1,5 +1,5 @@
 import { NOTHING_WHOLE, rowHash, wholeHash, xor } from '@circlet/shared/merkle/hash.ts';
-import type { BusyRow, ReapTold } from '@circlet/shared/protocol/reaping.ts';
+import type { BusyRow, ReapReport } from '@circlet/shared/protocol/reaping.ts';
 import type { Ring } from '@circlet/shared/ring/topology.ts';
 
 /**
@@ -18,7 +18,7 @@ export type VnodeVerdict = 'equal' | 'differ' | 'skipped';
  */
 export function compareOwners(
   ring: Ring,
-  reports: ReadonlyMap<string, ReapTold>,
+  reports: ReadonlyMap<string, ReapReport>,
   busy: ReadonlyMap<string, readonly BusyRow[]>,
 ): readonly VnodeVerdict[] {
   const hinted = new Set([...reports.values()].flatMap((report) => report.hinted));

@@ -6,7 +6,7 @@ import type { Liveness } from '@circlet/shared/swim/member.ts';
 import type { FrameHeader } from '@circlet/shared/protocol/frame.ts';
 import { CLOCK_ERROR_MS } from '@circlet/shared/protocol/limits.ts';
 import type { Message } from '@circlet/shared/protocol/message.ts';
-import type { BusyRow, Obstacle, ReapReady, ReapTold } from '@circlet/shared/protocol/reaping.ts';
+import type { BusyRow, Obstacle, ReapReady, ReapReport } from '@circlet/shared/protocol/reaping.ts';
 import { type Ring, successorOf, type Topology } from '@circlet/shared/ring/topology.ts';
 import type { Trees } from '../anti-entropy/trees.ts';
 import { toPeer, type Step } from '../effects.ts';
@@ -46,7 +46,7 @@ export interface ReapCondition {
 }
 
 /** What a member held when the round began: its Merkle roots, and the vnodes for which it had hints. */
-type Snapshot = Omit<ReapTold, 'atMs'>;
+type Snapshot = Omit<ReapReport, 'atMs'>;
 
 /** The node that starts a round, in one particular boot. */
 interface Initiator {
@@ -89,7 +89,7 @@ export class Reaper {
   /** This node's snapshot for the current reap epoch, until the round ends or is abandoned. */
   private snapshot: Snapshot | undefined;
   /** On the initiator: the snapshot that each member has reported. */
-  private readonly reports = new Map<string, ReapTold>();
+  private readonly reports = new Map<string, ReapReport>();
   /** On the initiator: the rows that each member has written since its snapshot. */
   private readonly busy = new Map<string, readonly BusyRow[]>();
   /**

@@ -1,7 +1,7 @@
 import { unreachable } from '@circlet/shared/assert.ts';
 import type { SipKey } from '@circlet/shared/hash/siphash.ts';
 import type { Liveness } from '@circlet/shared/swim/member.ts';
-import type { ChangeAsk, ChangeTold } from '@circlet/shared/protocol/change.ts';
+import type { ChangeRequestMessage, ChangeResponse } from '@circlet/shared/protocol/change.ts';
 import type { MessageOf } from '@circlet/shared/protocol/message.ts';
 import { NODES_MAX } from '@circlet/shared/protocol/limits.ts';
 import {
@@ -90,11 +90,11 @@ export class ChangePlanner {
 
   /** Returns the response to an operator's request, and the topology to propose, if any. */
   planRequested(
-    request: ChangeAsk,
+    request: ChangeRequestMessage,
     nowMs: number,
     status: StatusOf,
     isProposing: boolean,
-  ): { readonly response: Omit<ChangeTold, 'id'>; readonly proposal: Topology | undefined } {
+  ): { readonly response: Omit<ChangeResponse, 'id'>; readonly proposal: Topology | undefined } {
     const { ring } = this;
     if (ring === undefined) return refusal('this pod has no topology yet');
     const { commits } = request;
@@ -117,7 +117,7 @@ export class ChangePlanner {
     }
   }
 
-  private plan(topology: Topology, request: ChangeAsk, nowMs: number, status: StatusOf): Topology {
+  private plan(topology: Topology, request: ChangeRequestMessage, nowMs: number, status: StatusOf): Topology {
     const { verb, names, weight } = request;
     switch (verb) {
       case 'cancel':
@@ -199,11 +199,11 @@ function checkUp(names: readonly string[], status: StatusOf): void {
   );
 }
 
-function responseOf(status: ChangeTold['status']): Omit<ChangeTold, 'id'> {
+function responseOf(status: ChangeResponse['status']): Omit<ChangeResponse, 'id'> {
   return { status, digest: NO_TOPOLOGY, document: new Uint8Array(0), reason: '' };
 }
 
-function refusal(reason: string): { response: Omit<ChangeTold, 'id'>; proposal: undefined } {
+function refusal(reason: string): { response: Omit<ChangeResponse, 'id'>; proposal: undefined } {
   return { response: { ...responseOf('refused'), reason: reason.slice(0, REASON_MAX) }, proposal: undefined };
 }
 

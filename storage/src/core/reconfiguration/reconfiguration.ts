@@ -6,7 +6,7 @@ import type { Filling } from '@circlet/shared/protocol/change.ts';
 import { addressOf, type FrameHeader } from '@circlet/shared/protocol/frame.ts';
 import type { EpochMessage } from '@circlet/shared/protocol/paxos.ts';
 import type { Message, MessageOf } from '@circlet/shared/protocol/message.ts';
-import type { RefillAsk } from '@circlet/shared/protocol/refill.ts';
+import type { RefillRequest } from '@circlet/shared/protocol/refill.ts';
 import { beginChange, ChangeRefused, markRefilled, withDisk } from '@circlet/shared/placement/change.ts';
 import type { Member, Ring, Topology } from '@circlet/shared/ring/topology.ts';
 import type { Trees } from '../anti-entropy/trees.ts';
@@ -134,7 +134,7 @@ export class Reconfiguration {
 
   /** For operators. */
   get progress(): Filling {
-    return this.refill?.progress ?? { left: 0, of: 0, bytes: 0 };
+    return this.refill?.progress ?? { left: 0, total: 0, bytes: 0 };
   }
 
   /** It has all that it is to vouch for. */
@@ -241,7 +241,7 @@ export class Reconfiguration {
     }
   }
 
-  private tell(step: Step, { vnodes }: Ring, to: string, ask: RefillAsk): void {
+  private tell(step: Step, { vnodes }: Ring, to: string, ask: RefillRequest): void {
     const { steps, trees, bytesPerSecond } = this;
     // Who asks again has a new id. Pages of two answers to a late copy would pass for one answer.
     const answered = this.answered.get(to) ?? [];

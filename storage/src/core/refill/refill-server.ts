@@ -2,8 +2,8 @@ import { DecodeError } from '@circlet/shared/codec/bytes.ts';
 import { shortHash } from '@circlet/shared/merkle/hash.ts';
 import { childOf, FANOUT, prefixesOf, rangeOf, wholeVnode } from '@circlet/shared/merkle/range.ts';
 import type { MessageOf } from '@circlet/shared/protocol/message.ts';
-import type { RefillAsk } from '@circlet/shared/protocol/refill.ts';
-import type { StatePartSent } from '@circlet/shared/protocol/state-part.ts';
+import type { RefillRequest } from '@circlet/shared/protocol/refill.ts';
+import type { WireStatePart } from '@circlet/shared/protocol/state-part.ts';
 import type { Ring } from '@circlet/shared/ring/topology.ts';
 import type { Budget } from '../transfer/budget.ts';
 import { partsOfEntries, scanRange } from '../transfer/positions.ts';
@@ -21,7 +21,7 @@ export interface Asked {
 }
 
 /** What the schema cannot say: both keep rows of the vnode, and the stretch lies in it. */
-export function checkRefillAsk(ring: Ring, name: string, from: string, ask: RefillAsk): void {
+export function checkRefillAsk(ring: Ring, name: string, from: string, ask: RefillRequest): void {
   const { vnode, first, end } = ask;
   const isShared = vnode < ring.vnodes && ring.slotOf(vnode, name) >= 0 && ring.slotOf(vnode, from) >= 0;
   if (!isShared) throw new DecodeError('a vnode that is not shared');
@@ -33,10 +33,10 @@ export function checkRefillAsk(ring: Ring, name: string, from: string, ask: Refi
 /** What an owner says: everything that the asking pod lacks, from the beginning of the stretch as far as a few frames go. */
 export function tellForRefill(
   { store, trees, vnodes, budget, bytesPerSecond }: Asked,
-  { id, vnode, first, end, rows, parts }: RefillAsk,
+  { id, vnode, first, end, rows, parts }: RefillRequest,
 ): readonly MessageOf<'refillResponse'>[] {
   const have = new Map(rows.map(({ offset, hash }) => [first + offset, hash]));
-  const entries: StatePartSent[] = [];
+  const entries: WireStatePart[] = [];
   let bytes = 0;
   let reached = behindEqual(trees, vnodes, vnode, parts, first);
   if (reached < end) {

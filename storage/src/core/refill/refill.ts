@@ -76,7 +76,7 @@ export class Refill {
 
   /** Progress for status reports. */
   get progress(): Filling {
-    return { left: this.left.length, of: this.total, bytes: this.bytes };
+    return { left: this.left.length, total: this.total, bytes: this.bytes };
   }
 
   /** Runs once a second: sends the first request, and retries after a timeout. */

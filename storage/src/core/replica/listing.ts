@@ -1,7 +1,7 @@
 import { liveSiblings } from '@circlet/shared/causality/key-state.ts';
 import { rangeOf } from '@circlet/shared/merkle/range.ts';
 import type { MessageOf } from '@circlet/shared/protocol/message.ts';
-import { behind, type List, type ListedName } from '@circlet/shared/protocol/listing.ts';
+import { keyAfter, type List, type ListedName } from '@circlet/shared/protocol/listing.ts';
 import { NO_DIGEST } from '@circlet/shared/protocol/replica.ts';
 import { isRow, type Replicas } from './replicas.ts';
 import { stateOf } from '../store/row.ts';
@@ -15,7 +15,7 @@ export function listKeys(
   store: Store,
   replicas: Replicas,
   vnodes: number,
-  { id, from, end, vnodes: wanted, withDead }: List,
+  { id, from, end, vnodes: wanted, withDeleted }: List,
 ): MessageOf<'listReply'> {
   const found = store.scanKeys(from, end, NAMES_MAX);
   const names: ListedName[] = [];
@@ -26,12 +26,12 @@ export function listKeys(
     const row = replicas.find('rows', { prefix, key });
     if (row === undefined) continue;
     const name = isRow(row) && row.suspectSince === undefined ? toListEntry(key, row) : unsure(key);
-    if (withDead || name.lives !== 'no') names.push(name);
+    if (withDeleted || name.isLive !== 'no') names.push(name);
     if (isRow(row)) bytes += row.state.length;
-    if (bytes >= BYTES_MAX) return { kind: 'listReply', id, names, reached: behind(key) };
+    if (bytes >= BYTES_MAX) return { kind: 'listReply', id, names, reached: keyAfter(key) };
   }
   const last = found.at(-1);
-  const reached = last === undefined || found.length < NAMES_MAX ? end : behind(last.key);
+  const reached = last === undefined || found.length < NAMES_MAX ? end : keyAfter(last.key);
   return { kind: 'listReply', id, names, reached };
 }
 
@@ -40,13 +40,18 @@ function toListEntry(key: Uint8Array, row: Parameters<typeof stateOf>[0]): Liste
   const [first, ...others] = state.siblings;
   const { digest } = row;
   if (first === undefined || liveSiblings(state).length === 0)
-    return { key, digest, lives: 'no', untilMs: 0 };
+    return { key, digest, isLive: 'no', expiresAtMs: 0 };
   const { writtenAtMs, ttlSeconds } = first;
-  const untilMs = ttlSeconds === undefined ? 0 : writtenAtMs + ttlSeconds * 1000;
-  return { key, digest, lives: others.length === 0 ? 'yes' : 'unsure', untilMs };
+  const expiresAtMs = ttlSeconds === undefined ? 0 : writtenAtMs + ttlSeconds * 1000;
+  return { key, digest, isLive: others.length === 0 ? 'yes' : 'unsure', expiresAtMs };
 }
 
-const unsure = (key: Uint8Array): ListedName => ({ key, digest: NO_DIGEST, lives: 'unsure', untilMs: 0 });
+const unsure = (key: Uint8Array): ListedName => ({
+  key,
+  digest: NO_DIGEST,
+  isLive: 'unsure',
+  expiresAtMs: 0,
+});
 
 /** Bounds the time on the thread that serves requests to between 0.5 and 1 ms. */
 const NAMES_MAX = 100;

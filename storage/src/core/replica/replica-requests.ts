@@ -118,7 +118,7 @@ export class ReplicaRequests {
       part: 0,
       parts: 1,
       state: NO_STATE,
-      shownIn: this.replicas.epoch,
+      contextEpoch: this.replicas.epoch,
       hintHolders: role === 'owner' ? this.hintExchange.hintHolders(step) : [],
     };
     const reply = (fields: Partial<MessageOf<'readReply'>>) =>
@@ -143,10 +143,10 @@ export class ReplicaRequests {
     // another corrupt row has lost.
     const content = needsRepair || mayLackWrites ? 'suspect' : message.want;
     const { digest, singleAttempt } = row;
-    const shownIn = this.replicas.shownIn(row);
+    const contextEpoch = this.replicas.contextEpoch(row);
     const states = message.want === 'digest' ? [NO_STATE] : inParts(row.state);
     states.forEach((state, part) => {
-      reply({ content, digest, singleAttempt, part, parts: states.length, state, shownIn });
+      reply({ content, digest, singleAttempt, part, parts: states.length, state, contextEpoch });
     });
   }
 
@@ -249,7 +249,7 @@ export class ReplicaRequests {
       dots: result.dots,
       writtenAtMs: result.writtenAtMs,
       ttlSeconds: result.ttlSeconds,
-      shownIn: this.replicas.shownIn(after),
+      contextEpoch: this.replicas.contextEpoch(after),
     };
     const includesState = result.outcome === 'closed' || isTruncated(message.context);
     const states = includesState && isRow(after) ? inParts(after.state) : [NO_STATE];

@@ -7,8 +7,8 @@ import { partsOf } from '@circlet/shared/causality/parts.ts';
 import { sipKey } from '@circlet/shared/hash/siphash.ts';
 import {
   CLOCK_ERROR_MS,
-  CLOSED_MAX,
-  CLOSED_RESERVE,
+  SUPERSEDED_IDS_MAX,
+  SUPERSEDED_IDS_RESERVE,
   TIMEOUT_MS_MAX,
 } from '@circlet/shared/protocol/limits.ts';
 import { describe, expect, it } from 'vitest';
@@ -418,7 +418,7 @@ it('a lead stores a write that was delayed past its own TTL, and the next write 
 describe('the cap on closed writes', () => {
   const full = () => {
     const a = new Replica('a');
-    a.merge(closing(CLOSED_MAX));
+    a.merge(closing(SUPERSEDED_IDS_MAX));
     return a;
   };
 
@@ -437,7 +437,7 @@ describe('the cap on closed writes', () => {
     const a = full();
     put(a, X);
     expect(a.lead(leadOf(Y, seen(a)))).toMatchObject({ outcome: 'minted' });
-    a.merge(closing(CLOSED_RESERVE / 2 - 1, CLOSED_MAX));
+    a.merge(closing(SUPERSEDED_IDS_RESERVE / 2 - 1, SUPERSEDED_IDS_MAX));
     expect(a.lead(leadOf(Z, seen(a)))).toEqual({ kind: 'refused', reason: 'history_full' });
     expect(a.lead(leadOf(tombstone(4), seen(a)))).toMatchObject({ outcome: 'minted' });
   });
@@ -446,25 +446,25 @@ describe('the cap on closed writes', () => {
     const a = full();
     put(a, X);
     expect(a.lead(leadOf(tombstone(2), seen(a)))).toMatchObject({ outcome: 'minted' });
-    expect([writes(a.state), a.state.supersededIds.length]).toEqual([[2], CLOSED_MAX + 1]);
+    expect([writes(a.state), a.state.supersededIds.length]).toEqual([[2], SUPERSEDED_IDS_MAX + 1]);
     // A tombstone that is known to have no twin closes nothing when the next put replaces it.
     const { history } = seen(a);
     const singleAttempt = { history, writes: [{ writeId: tombstone(2).writeId, singleAttempt: true }] };
     expect(a.lead(leadOf(Z, singleAttempt))).toMatchObject({ outcome: 'minted' });
-    a.merge(closing(CLOSED_RESERVE, CLOSED_MAX));
+    a.merge(closing(SUPERSEDED_IDS_RESERVE, SUPERSEDED_IDS_MAX));
     expect(a.lead(leadOf(tombstone(4), seen(a)))).toEqual({ kind: 'refused', reason: 'history_full' });
   });
 
   it('lets the last one pass, and no two', () => {
     const a = new Replica('a');
-    a.merge(closing(CLOSED_MAX - 1));
+    a.merge(closing(SUPERSEDED_IDS_MAX - 1));
     put(a, X);
     const one = seen(a);
     put(a, Y);
     const both = seen(a);
     expect(a.lead(leadOf(Z, both, plainKey))).toEqual({ kind: 'refused', reason: 'history_full' });
     expect(a.lead(leadOf(Z, one, plainKey))).toMatchObject({ outcome: 'minted' });
-    expect([writes(a.state), a.state.supersededIds.length]).toEqual([[2, 3], CLOSED_MAX]);
+    expect([writes(a.state), a.state.supersededIds.length]).toEqual([[2, 3], SUPERSEDED_IDS_MAX]);
   });
 
   it('lets a put pass that closes no more: a blind one, one over sole writes, one over what is closed already', () => {
@@ -477,7 +477,7 @@ describe('the cap on closed writes', () => {
     expect(a.lead(leadOf(copyOf(4), { ...emptyContext, writes: known }))).toMatchObject({
       outcome: 'minted',
     });
-    expect([writes(a.state), a.state.supersededIds.length]).toEqual([[2, 3, 4], CLOSED_MAX]);
+    expect([writes(a.state), a.state.supersededIds.length]).toEqual([[2, 3, 4], SUPERSEDED_IDS_MAX]);
   });
 
   it('is not used up by writes that have no twin, however many siblings were replaced at once', () => {
@@ -506,8 +506,10 @@ describe('the cap on closed writes', () => {
     const b = new Replica('b');
     put(b, X);
     put(b, Y, seen(b));
-    expect(a.merge(joined(closing(CLOSED_MAX, CLOSED_MAX), b.state))).toMatchObject({ kind: 'merged' });
-    expect(a.state.supersededIds).toHaveLength(2 * CLOSED_MAX + 1);
+    expect(a.merge(joined(closing(SUPERSEDED_IDS_MAX, SUPERSEDED_IDS_MAX), b.state))).toMatchObject({
+      kind: 'merged',
+    });
+    expect(a.state.supersededIds).toHaveLength(2 * SUPERSEDED_IDS_MAX + 1);
     expect(a.lead(leadOf(Z))).toMatchObject({ outcome: 'minted' });
     expect(a.lead(leadOf(copyOf(4), seen(a)))).toEqual({ kind: 'refused', reason: 'history_full' });
     expect(writes(a.state)).toEqual([2, 3]);

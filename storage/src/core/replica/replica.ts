@@ -25,14 +25,14 @@ import { completePart, type StatePart } from '@circlet/shared/causality/parts.ts
 import { SEQUENCED, sequenceOf, sourceOf } from '@circlet/shared/causality/write-id.ts';
 import { type SipKey, siphash } from '@circlet/shared/hash/siphash.ts';
 import {
-  CLOSED_MAX,
-  CLOSED_RESERVE,
+  SUPERSEDED_IDS_MAX,
+  SUPERSEDED_IDS_RESERVE,
   CLOCK_ERROR_MS,
   DOTS_PER_WRITE_MAX,
   SIBLINGS_BYTES_MAX,
   TIMEOUT_MS_MAX,
 } from '@circlet/shared/protocol/limits.ts';
-import type { Lead, Led, RefusalReason } from '@circlet/shared/protocol/replica.ts';
+import type { Lead, LeadReply, RefusalReason } from '@circlet/shared/protocol/replica.ts';
 import { type Row, stateFields, stateOf } from '../store/row.ts';
 import { idsInMask } from '@circlet/shared/causality/single-attempt-mask.ts';
 
@@ -69,7 +69,7 @@ export interface Hinting {
 export type LeadResult =
   | {
       readonly kind: 'led';
-      readonly outcome: Led['outcome'];
+      readonly outcome: LeadReply['outcome'];
       readonly dots: readonly Dot[];
       readonly writtenAtMs: number;
       readonly ttlSeconds?: number | undefined;
@@ -152,8 +152,8 @@ function exceededLimit(
     return 'too_many_siblings';
   // Recovering from a full history supersedes one more id, so deletes and writes without a plain
   // Idempotency-Key get a reserve.
-  const reserve = request.deleted ? CLOSED_RESERVE : request.keyed ? 0 : CLOSED_RESERVE / 2;
-  return after.supersededIds.length > Math.max(before.supersededIds.length, CLOSED_MAX + reserve)
+  const reserve = request.deleted ? SUPERSEDED_IDS_RESERVE : request.keyed ? 0 : SUPERSEDED_IDS_RESERVE / 2;
+  return after.supersededIds.length > Math.max(before.supersededIds.length, SUPERSEDED_IDS_MAX + reserve)
     ? 'history_full'
     : undefined;
 }

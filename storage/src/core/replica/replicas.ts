@@ -5,7 +5,7 @@ import { DecodeError, latin1 } from '@circlet/shared/codec/bytes.ts';
 import type { SipKey } from '@circlet/shared/hash/siphash.ts';
 import type { Now } from '@circlet/shared/host/machine.ts';
 import { NO_DIGEST } from '@circlet/shared/protocol/replica.ts';
-import type { StatePartSent } from '@circlet/shared/protocol/state-part.ts';
+import type { WireStatePart } from '@circlet/shared/protocol/state-part.ts';
 import { checkFullKey, type FullKey } from '@circlet/shared/ring/key.ts';
 import { positionOf, prefixOf, vnodeOf } from '@circlet/shared/ring/position.ts';
 import type { Ring } from '@circlet/shared/ring/topology.ts';
@@ -91,7 +91,7 @@ export class Replicas {
   mergeFromPeer(
     step: Step,
     from: string,
-    entries: readonly StatePartSent[],
+    entries: readonly WireStatePart[],
   ): readonly MergedEntry[] | undefined {
     const decoded = entries.flatMap((entry) => this.decodeEntry(step, from, entry) ?? []);
     const merged: MergedEntry[] = [];
@@ -197,7 +197,7 @@ export class Replicas {
    * Decodes and validates an entry. Returns undefined for an invalid one, which is skipped and stays with its
    * sender.
    */
-  private decodeEntry(step: Step, from: string, entry: StatePartSent) {
+  private decodeEntry(step: Step, from: string, entry: WireStatePart) {
     try {
       checkFullKey(entry.key);
       const { at, isWriteReplica } = this.place(entry.key);
@@ -299,7 +299,7 @@ export class Replicas {
    * Returns the epoch for a context made from this row (rule 9). A row not written in this epoch counts as of
    * the previous one.
    */
-  shownIn(row: StoredRow): number {
+  contextEpoch(row: StoredRow): number {
     return isRow(row) && row.changedIn !== this.epoch ? this.epoch - 1 : this.epoch;
   }
 
@@ -335,7 +335,7 @@ export class Replicas {
 
 /** An entry from a peer that was merged. */
 export interface MergedEntry {
-  readonly entry: StatePartSent;
+  readonly entry: WireStatePart;
   readonly prefix: number;
   /** The row's digest after the merge. */
   readonly digest: string;

@@ -1,9 +1,9 @@
-import type { RowsTold } from '@circlet/shared/protocol/anti-entropy.ts';
+import type { RowsResponse } from '@circlet/shared/protocol/anti-entropy.ts';
 import { describe, expect, it } from 'vitest';
 import { Repairs } from './repairs.ts';
 
-const emptyResponse = (answers: number): RowsTold => ({
-  answers,
+const emptyResponse = (requestId: number): RowsResponse => ({
+  requestId,
   page: 0,
   pages: 1,
   more: false,

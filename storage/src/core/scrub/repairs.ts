@@ -1,4 +1,4 @@
-import type { RowsTold } from '@circlet/shared/protocol/anti-entropy.ts';
+import type { RowsResponse } from '@circlet/shared/protocol/anti-entropy.ts';
 import { IN_FLIGHT_MS_MAX } from '../replica/replica.ts';
 
 /**
@@ -97,8 +97,8 @@ export class Repairs {
   }
 
   /** Records a fully merged page. Returns whether every replica has now responded completely. */
-  onPage(from: string, { answers, page, pages, entries }: RowsTold): boolean {
-    const prefix = this.prefixByRequest.get(answers);
+  onPage(from: string, { requestId, page, pages, entries }: RowsResponse): boolean {
+    const prefix = this.prefixByRequest.get(requestId);
     const repair = prefix === undefined ? undefined : this.repairs.get(prefix);
     if (repair === undefined) return false;
     const arrived = repair.waiting.get(from);

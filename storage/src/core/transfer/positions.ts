@@ -2,7 +2,7 @@ import { countDots } from '@circlet/shared/causality/history.ts';
 import type { Words128 } from '@circlet/shared/hash/md5.ts';
 import { xor } from '@circlet/shared/merkle/hash.ts';
 import { prefixesOf, type Range } from '@circlet/shared/merkle/range.ts';
-import type { StatePartSent } from '@circlet/shared/protocol/state-part.ts';
+import type { WireStatePart } from '@circlet/shared/protocol/state-part.ts';
 import { decodeRow, stateOf } from '../store/row.ts';
 import { partsOfRow } from './state-parts.ts';
 import { type Entry, justBefore, type ScanLimits, type ScanResult, type Store } from '../store/store.ts';
@@ -81,7 +81,7 @@ export function dotsIn({ entries }: RingPosition): number {
 }
 
 /** Encodes rows for sending. A corrupt row is never copied. */
-export function partsOfEntries(entries: readonly Entry[]): readonly StatePartSent[] {
+export function partsOfEntries(entries: readonly Entry[]): readonly WireStatePart[] {
   return entries.flatMap((entry) =>
     entry.kind === 'corrupt' ? [] : partsOfRow(entry.at.key, decodeRow(entry.value)),
   );

@@ -3,12 +3,12 @@ import { dotsBytes, partsOf } from '@circlet/shared/causality/parts.ts';
 import { singleAttemptIn, idsInMask } from '@circlet/shared/causality/single-attempt-mask.ts';
 import { encodeState } from '@circlet/shared/causality/state-codec.ts';
 import { STATE_PART_BYTES_MAX } from '@circlet/shared/protocol/limits.ts';
-import type { StatePartSent } from '@circlet/shared/protocol/state-part.ts';
+import type { WireStatePart } from '@circlet/shared/protocol/state-part.ts';
 import type { FullKey } from '@circlet/shared/ring/key.ts';
 import { type Row, stateOf } from '../store/row.ts';
 
 /** Encodes a row for another node: whole, or in parts that are each a valid state (rule 3). */
-export function partsOfRow(key: FullKey, row: Row): readonly StatePartSent[] {
+export function partsOfRow(key: FullKey, row: Row): readonly WireStatePart[] {
   const state = stateOf(row);
   const singleAttempt = new Set(idsInMask(state, row.singleAttempt));
   return partsOf(state, STATE_PART_BYTES_MAX).map((each, part, { length: parts }) => ({
@@ -23,8 +23,8 @@ export function partsOfRow(key: FullKey, row: Row): readonly StatePartSent[] {
 }
 
 /** Groups parts into messages that each fit a frame. Returns at least one group, which may be empty. */
-export function inFrames(entries: readonly StatePartSent[]): readonly (readonly StatePartSent[])[] {
-  const frames: StatePartSent[][] = [[]];
+export function inFrames(entries: readonly WireStatePart[]): readonly (readonly WireStatePart[])[] {
+  const frames: WireStatePart[][] = [[]];
   let bytes = 0;
   for (const entry of entries) {
     const more = partBytes(entry);
@@ -38,6 +38,6 @@ export function inFrames(entries: readonly StatePartSent[]): readonly (readonly 
   return frames;
 }
 
-export function partBytes({ state, key, singleAttempt, requires }: StatePartSent): number {
+export function partBytes({ state, key, singleAttempt, requires }: WireStatePart): number {
   return state.length + key.length + singleAttempt.length * WRITE_ID_BYTES + dotsBytes(requires);
 }
