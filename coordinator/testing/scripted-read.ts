@@ -35,7 +35,7 @@ export function begin(
 /** Returns each result as the letters of its siblings, or as its failure code. */
 export const answers = ({ results }: ScriptedRead) =>
   results.map((result) =>
-    result.kind === 'read' ? lettersIn(result.reading.state).join('') : result.failure.code,
+    result.kind === 'read' ? lettersIn(result.read.state).join('') : result.failure.code,
   );
 export const failures = ({ results }: ScriptedRead) =>
   results.map((result) => (result.kind === 'failed' ? result.failure : 'read'));

@@ -4,8 +4,8 @@ import { expect, it } from 'vitest';
 import { problemOfResponse, testApp } from '../../testing/app.ts';
 import { CLUSTER_KEY, type MemoryCluster, NODES, pulse, TOPOLOGY } from '../../testing/memory-port.ts';
 
-const FULL = { reachable: true, pulse: pulse({ writable: false }) };
-const STARTING = { reachable: true, pulse: pulse({ ready: false }) };
+const FULL = { reachable: true, lastReport: pulse({ writable: false }) };
+const STARTING = { reachable: true, lastReport: pulse({ ready: false }) };
 const ALONE = { ...TOPOLOGY, members: TOPOLOGY.members.slice(0, 1), owners: TOPOLOGY.owners.map(() => [0]) };
 
 /** An app whose requests fail for want of replicas, in a cluster that is broken like this. */

@@ -78,13 +78,13 @@ const spans = () =>
 describe('the spans of a request', () => {
   it('are below that of the server, and a question takes its own along', () => {
     tell({ type: 'begun', report });
-    tell({ type: 'asked', sent: asked(5, 'a', read) });
+    tell({ type: 'sent', sent: asked(5, 'a', read) });
     const travels = traces.traceFor({ kind: 'heartbeat', id: 5, sentMs: 0 });
     expect(travels).toMatchObject({ kind: 'traced' });
     expect(travels?.traceId).toHaveLength(16);
     // Once: the same message, sent again, has a span of its own.
     expect(traces.traceFor({ kind: 'heartbeat', id: 5, sentMs: 0 })).toBeUndefined();
-    tell({ type: 'heard', sent: asked(5, 'a', read, 'busy') });
+    tell({ type: 'replied', sent: asked(5, 'a', read, 'busy') });
     tell({ type: 'settled', result: 'met' });
     tell({ type: 'over' });
     const [call, operation] = spans();
@@ -99,14 +99,14 @@ describe('the spans of a request', () => {
 
   it('of what comes after there was enough say so', () => {
     tell({ type: 'begun', report });
-    tell({ type: 'asked', sent: asked(5, 'a', read) });
-    tell({ type: 'asked', sent: asked(6, 'c', read) });
+    tell({ type: 'sent', sent: asked(5, 'a', read) });
+    tell({ type: 'sent', sent: asked(6, 'c', read) });
     tell({ type: 'settled', result: 'met' });
     traces.onResponse(1);
-    tell({ type: 'heard', sent: asked(5, 'a', read, 'expired') });
+    tell({ type: 'replied', sent: asked(5, 'a', read, 'expired') });
     tell({ type: 'over' });
     // The request is over and forgotten, and a slow one is told from one that is gone.
-    tell({ type: 'heard', sent: asked(6, 'c', read, 'busy') });
+    tell({ type: 'replied', sent: asked(6, 'c', read, 'busy') });
     const [late, , latest] = spans();
     expect([late, latest].map((span) => span?.attributes)).toMatchObject([
       { 'circlet.late': true, 'circlet.outcome': 'expired' },
@@ -117,7 +117,7 @@ describe('the spans of a request', () => {
 
   it.each([
     { as: 'met', event: 'quorum met', status: undefined },
-    { as: 'gaveWay', event: 'answered with fewer', status: undefined },
+    { as: 'degraded', event: 'answered with fewer', status: undefined },
     { as: 'timeout', event: undefined, status: 'quorum not met' },
     // Enough replicas answered, and said no.
     { as: 'precondition_failed', event: undefined, status: undefined },
@@ -133,7 +133,7 @@ describe('the spans of a request', () => {
     vi.useFakeTimers();
     try {
       tell({ type: 'begun', report });
-      tell({ type: 'asked', sent: asked(5, 'a', read) });
+      tell({ type: 'sent', sent: asked(5, 'a', read) });
       tell({ type: 'over' });
       expect(spans()).toHaveLength(1);
       vi.advanceTimersByTime(10_000);
@@ -146,8 +146,8 @@ describe('the spans of a request', () => {
   it('of a read repair are a trace of their own, linked to the read', () => {
     tell({ type: 'begun', report });
     tell({ type: 'settled', result: 'met' });
-    tell({ type: 'asked', sent: asked(7, 'a', merge) });
-    tell({ type: 'heard', sent: asked(7, 'a', merge, 'busy') });
+    tell({ type: 'sent', sent: asked(7, 'a', merge) });
+    tell({ type: 'replied', sent: asked(7, 'a', merge, 'busy') });
     tell({ type: 'over' });
     const all = spans();
     const readSpan = exporter.getFinishedSpans().find(({ name }) => name === 'read');
@@ -160,7 +160,7 @@ describe('the spans of a request', () => {
 
   it('end when the machine is discarded, and nothing is told of others', () => {
     tell({ type: 'begun', report });
-    tell({ type: 'asked', sent: asked(5, 'a', read) });
+    tell({ type: 'sent', sent: asked(5, 'a', read) });
     traces.onEvent(2, { kind: 'step', type: 'begun', operation: 1, report });
     traces.discarded();
     expect(spans().map(({ name }) => name)).toEqual(['read a', 'read']);

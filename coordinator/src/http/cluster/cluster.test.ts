@@ -42,7 +42,7 @@ function testWith(topology: Topology): TestApp {
   return test;
 }
 
-const down = { reachable: false, pulse: undefined };
+const down = { reachable: false, lastReport: undefined };
 const says = (name: string, status: 'alive' | 'suspect' | 'down', incarnation = 1) => ({
   name,
   status,

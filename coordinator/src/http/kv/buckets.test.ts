@@ -449,7 +449,7 @@ describe('where the last write wins', () => {
     await put(test, 'v');
     const pulseAt = (offMs: number) => ({
       reachable: true,
-      pulse: pulse({}),
+      lastReport: pulse({}),
       wallClock: { offsetMs: offMs, errorMs: 0 },
     });
     // One clock that is wrong says nothing of ours.

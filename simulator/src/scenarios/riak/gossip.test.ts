@@ -3,7 +3,7 @@ import { World } from '../../world/world.ts';
 
 /** What a pod says of another in its last echo. */
 function says(world: World, of: string, about: string): string | undefined {
-  const pulse = world.coordinator('p').statusOf(of).pulse;
+  const pulse = world.coordinator('p').statusOf(of).lastReport;
   return pulse?.members.find(({ name }) => name === about)?.status;
 }
 
