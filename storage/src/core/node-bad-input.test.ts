@@ -27,34 +27,31 @@ const gossip = (updates: Extract<Message, { kind: 'swim' }>['updates'], incarnat
   updates,
 });
 
-const like = (of: Pod) => ({ epoch: of.epoch, topology: of.topology });
+const headerLike = (of: Pod) => ({ epoch: of.epoch, topology: of.topology });
 
 function statuses(of: Pod, made = five().made): readonly string[] {
   const [answer] = made.ask(of, { kind: 'heartbeat', id: 1, sentMs: 0 });
   return answer?.kind === 'heartbeatAck' ? answer.members.map(({ name, status }) => `${name} ${status}`) : [];
 }
 
-/** The rows of invariants.md, section 5, that are about the machine and have no test elsewhere in this directory. */
-describe('a peer that lies', () => {
-  it('that all others are dead is not believed without a look of one’s own', () => {
+/** Bad input to the storage node that no other test in this directory covers. */
+describe('invalid messages from a peer', () => {
+  it('a node does not believe gossip that all members are down without probing them itself', () => {
     const { made, a } = five();
     const dead = MEMBERS.map((name) => ({ name, status: 'down' as const, incarnation: 0 }));
-    for (let i = 0; i < 20; i++) made.tell(a, { name: 'e', ...like(a) }, gossip(dead));
+    for (let i = 0; i < 20; i++) made.tell(a, { name: 'e', ...headerLike(a) }, gossip(dead));
     expect(statuses(a, made).filter((line) => line.endsWith('down'))).toEqual([]);
     made.run(20_000);
     expect(statuses(a, made)).toEqual(MEMBERS.map((name) => `${name} alive`));
   });
 
   it.each<[string, Message]>([
-    ['of another', gossip([{ name: 'b', status: 'suspect', incarnation: Number.MAX_SAFE_INTEGER }])],
-    [
-      'of the one who hears it',
-      gossip([{ name: 'a', status: 'suspect', incarnation: Number.MAX_SAFE_INTEGER }]),
-    ],
-    ['of itself', gossip([], Number.MAX_SAFE_INTEGER)],
-  ])('with a version %s beyond all measure is noticed and not taken, and all goes on', (_, message) => {
+    ['of a third node', gossip([{ name: 'b', status: 'suspect', incarnation: Number.MAX_SAFE_INTEGER }])],
+    ['of the receiver', gossip([{ name: 'a', status: 'suspect', incarnation: Number.MAX_SAFE_INTEGER }])],
+    ['of the sender', gossip([], Number.MAX_SAFE_INTEGER)],
+  ])('a node logs and ignores gossip with an absurd incarnation %s, and keeps serving', (_, message) => {
     const { made, a } = five();
-    made.tell(a, { name: 'e', ...like(a) }, message);
+    made.tell(a, { name: 'e', ...headerLike(a) }, message);
     expect(made.events('a')).toEqual(['bad_gossip']);
     const [answer] = made.ask(a, { kind: 'heartbeat', id: 1, sentMs: 0 });
     const members = answer?.kind === 'heartbeatAck' ? answer.members : [];
@@ -69,23 +66,27 @@ describe('a peer that lies', () => {
     expect(statuses(a, made).filter((line) => line.endsWith('down'))).toEqual([]);
   });
 
-  it('about who it is: gossip from outside the topology has no say', () => {
+  it('a node ignores gossip from a non-member', () => {
     const { made, a } = five();
-    made.tell(a, { name: 'stranger', ...like(a) }, gossip([{ name: 'b', status: 'down', incarnation: 0 }]));
+    made.tell(
+      a,
+      { name: 'stranger', ...headerLike(a) },
+      gossip([{ name: 'b', status: 'down', incarnation: 0 }]),
+    );
     expect(made.events('a')).toEqual(['bad_gossip']);
     expect(statuses(a, made)).toEqual(MEMBERS.map((name) => `${name} alive`));
   });
 
-  it('by saying what only a coordinator or only a peer may say is counted and ignored', () => {
+  it('a node logs and ignores a message that the role of its sender may not send', () => {
     const { made, a } = five();
     const ping = gossip([]);
     expect(made.ask(a, ping)).toEqual([]);
     expect(made.ask(a, { kind: 'hintAck', entries: [] })).toEqual([]);
-    expect(made.tell(a, { name: 'b', ...like(a) }, { kind: 'mergeReply', id: 1 })).toEqual([]);
+    expect(made.tell(a, { name: 'b', ...headerLike(a) }, { kind: 'mergeReply', id: 1 })).toEqual([]);
     expect(made.events('a')).toEqual(['unexpected_message', 'unexpected_message', 'unexpected_message']);
   });
 
-  it('about a key that is none is dropped and counted', () => {
+  it('a node logs and drops a request with a malformed key', () => {
     const { made, a } = five();
     for (const key of [
       new Uint8Array(0),
@@ -101,31 +102,35 @@ describe('a peer that lies', () => {
   });
 });
 
-function headerOf(to: Pod, { role, name, boot, life, epoch }: Sender): FrameHeader {
+function headerOf(to: Pod, { role, name, boot, life: bootChoice, epoch }: Sender): FrameHeader {
   const shown = { this: to.epoch, older: 0, newer: to.epoch + 1 }[epoch] ?? 0;
   const topology = { this: to.topology, older: NO_TOPOLOGY, newer: 'x'.repeat(16) }[epoch] ?? NO_TOPOLOGY;
-  const toBoot = { this: to.boot, another: 'CCCCCCCCCCC', any: undefined }[life];
+  const toBoot = { this: to.boot, another: 'CCCCCCCCCCC', any: undefined }[bootChoice];
   return { cluster: 'cluster!', role, name, boot, toBoot, number: 0, epoch: shown, topology };
 }
 
-/** A message as it would arrive: through a frame. */
+/** Returns the event for a message that has passed through a frame. */
 function eventOf(to: Pod, message: Message, sender: Sender): StorageEvent {
-  const [heard] = wired(headerOf(to, sender), message);
-  return { kind: 'message', from: heard?.header ?? headerOf(to, sender), message: heard?.message ?? message };
+  const [received] = wired(headerOf(to, sender), message);
+  return {
+    kind: 'message',
+    from: received?.header ?? headerOf(to, sender),
+    message: received?.message ?? message,
+  };
 }
 
-describe('anything at all', () => {
-  it('is handled without a throw, answered with what fits a frame, and leaves the pod serving', () => {
+describe('arbitrary messages', () => {
+  it('a node handles any message without throwing, responds within the frame limit, and keeps serving', () => {
     fc.assert(
       fc.property(
         fc.array(fc.record({ message: messages, sender: senders, waitMs: fc.nat({ max: 300 }) }), {
           maxLength: 60,
           size: 'max',
         }),
-        (said) => {
+        (inputs) => {
           const made = readyNet(FIVE, {}, ['a', 'b', 'c']);
           const a = made.pod('a');
-          for (const { message, sender, waitMs } of said) {
+          for (const { message, sender, waitMs } of inputs) {
             made.handle(a, eventOf(a, message, sender));
             made.run(waitMs);
           }
@@ -139,7 +144,7 @@ describe('anything at all', () => {
   });
 });
 
-/** A store that fails at the n-th call from now, whatever the call. */
+/** A store that fails at the n-th call from now, whichever method that is. */
 class FailingStore extends MemoryStore {
   callsLeft = Number.POSITIVE_INFINITY;
 
@@ -192,7 +197,7 @@ function contents(store: FailingStore): unknown {
   ];
 }
 
-describe('rule 20: a machine throws only before its first mutation, or says that it mutated', () => {
+describe('rule 20: a machine throws only before its first mutation, or reports that it has mutated', () => {
   const steps = fc.array(
     fc.record({
       message: messages,
@@ -203,15 +208,15 @@ describe('rule 20: a machine throws only before its first mutation, or says that
   );
 
   // @rule 20
-  it('so that an event on which it threw might as well never have come', () => {
+  it('an event on which a node throws without reporting a mutation leaves no trace', () => {
     const seen = { dropped: 0, discarded: 0, handled: 0 };
     fc.assert(
-      fc.property(steps, (said) => {
-        const twins = new Twins();
-        for (const { message, sender, failAt } of said) {
-          const outcome = twins.handle(message, sender, failAt);
+      fc.property(steps, (inputs) => {
+        const pair = new MachinePair();
+        for (const { message, sender, failAt } of inputs) {
+          const outcome = pair.handle(message, sender, failAt);
           seen[outcome]++;
-          expect(twins.differences()).toEqual([]);
+          expect(pair.differences()).toEqual([]);
           if (outcome === 'discarded') return;
         }
       }),
@@ -223,11 +228,12 @@ describe('rule 20: a machine throws only before its first mutation, or says that
   });
 
   // @rule 20
-  it('also when the store fails between the hints of one acknowledgement', () => {
+  it('a store failure between the entries of one hint ack leaves no unreported mutation', () => {
     for (let failAt = 0; failAt < 8; failAt++) {
-      const twins = new Twins();
-      const target = MEMBERS.toSorted((x, y) => twins.owedTo(y).length - twins.owedTo(x).length)[0] ?? '';
-      const entries = twins.owedTo(target);
+      const pair = new MachinePair();
+      const target =
+        MEMBERS.toSorted((x, y) => pair.ackEntriesFor(y).length - pair.ackEntriesFor(x).length)[0] ?? '';
+      const entries = pair.ackEntriesFor(target);
       expect(entries.length).toBeGreaterThan(1);
       const peer = {
         role: 'storage',
@@ -236,14 +242,17 @@ describe('rule 20: a machine throws only before its first mutation, or says that
         life: 'this',
         epoch: 'this',
       } as const;
-      const outcome = twins.handle({ kind: 'hintAck', entries }, peer, failAt);
-      if (outcome !== 'discarded') expect(twins.differences()).toEqual([]);
+      const outcome = pair.handle({ kind: 'hintAck', entries }, peer, failAt);
+      if (outcome !== 'discarded') expect(pair.differences()).toEqual([]);
     }
   });
 });
 
-/** Two machines in step. What one of them throws on, unmutated, the other never sees: nobody may tell them apart. */
-class Twins {
+/**
+ * Two machines that get the same events, except those on which the victim throws without mutating. They must
+ * stay identical.
+ */
+class MachinePair {
   private readonly victimStore = seeded();
   private readonly controlStore = seeded();
   private readonly victim = readyNet(FIVE, { store: this.victimStore }, ['a']).pod('a');
@@ -267,14 +276,14 @@ class Twins {
         this.victimStore.commit();
         return 'dropped';
       }
-      // The host discards the machine and undoes the turn.
+      // The host discards the machine and rolls back the commit group.
       this.victimStore.rollback();
       return 'discarded';
     }
   }
 
-  /** What the pod with this name would acknowledge. */
-  owedTo(name: string): readonly { readonly key: Uint8Array; readonly digest: string }[] {
+  /** Returns the ack entries for all hints that target this node. */
+  ackEntriesFor(name: string): readonly { readonly key: Uint8Array; readonly digest: string }[] {
     return this.victimStore.scan('hints', undefined, 1000).flatMap((entry) => {
       if (entry.kind === 'corrupt') return [];
       const { hintSlots, digest } = decodeRow(entry.value);
@@ -293,7 +302,7 @@ class Twins {
   }
 }
 
-/** A store of A with the topology and some rows and hints. */
+/** Returns a store for node a with the topology and some rows and hints. */
 function seeded(): FailingStore {
   const store = new FailingStore(FIVE.members.find(({ name }) => name === 'a')?.disk);
   const { made, a } = five();

@@ -25,25 +25,25 @@ const OTHER_DISK = 'f'.repeat(32);
 const ready = (net: Net) => [...net.pods.values()].map(({ name, node }) => `${name} ${node.readiness.ready}`);
 const epochs = (net: Net) => [...net.pods.values()].map(({ name, epoch }) => `${name} ${epoch}`);
 
-/** What a member of this configuration says of itself; signed when a roster is given. */
+/** Returns the announcement of a founder with this configuration, signed if a roster is given. */
 function presenceOf(
   name: string,
-  { disk = diskOf(name), roster, key = DIGEST_KEY, config = CONFIG }: Said = {},
+  { disk = diskOf(name), roster, key = DIGEST_KEY, config = CONFIG }: PresenceOptions = {},
 ): MessageOf<'foundingRequest'>['presence'] {
   const digest = roster === undefined ? UNSIGNED : rosterDigest(key, config, roster);
   return withSeal(key, { config: configDigest(key, config), name, disk, roster: digest });
 }
 
-interface Said {
+interface PresenceOptions {
   readonly disk?: string;
   readonly roster?: readonly string[];
   readonly key?: typeof DIGEST_KEY;
   readonly config?: FoundingConfig;
 }
 
-const call = (name: string, said: Said = {}) =>
+const foundingRequest = (name: string, said: PresenceOptions = {}) =>
   ({ kind: 'foundingRequest', presence: presenceOf(name, said) }) as const;
-const answer = (name: string, said: Said = {}) =>
+const foundingResponse = (name: string, said: PresenceOptions = {}) =>
   ({ kind: 'foundingResponse', presence: presenceOf(name, said) }) as const;
 const isFounding = (message: Message) =>
   message.kind === 'foundingRequest' || message.kind === 'foundingResponse';
@@ -70,8 +70,8 @@ function documentOf({ store }: Pod): Topology {
   return decodeTopology(store.readMeta('topology') ?? new Uint8Array(0));
 }
 
-describe('three pods with empty stores', () => {
-  it('that start together agree on epoch 1 and become ready', () => {
+describe('founding by three nodes with empty stores', () => {
+  it('three empty nodes that start together agree on epoch 1 and become ready', () => {
     const net = new Net();
     for (const name of NAMES) net.start(name, { founding: CONFIG });
     net.run(500);
@@ -79,13 +79,13 @@ describe('three pods with empty stores', () => {
     expect(digests.size).toBe(1);
     expect(net.pod('a').epoch).toBe(1);
     expect(documentOf(net.pod('b'))).toEqual(foundTopology(DIGEST_KEY, CONFIG, DISKS));
-    // Before the wait for peers is over: each has heard the others gossip.
+    // The wait for peers is not over yet, but each node has received gossip from the others.
     net.run(1500);
     expect(ready(net)).toEqual(['a true', 'b true', 'c true']);
     expect(net.notices.filter(({ level }) => level === 'alarm' || level === 'warn')).toEqual([]);
   });
 
-  it('wait for the last of them, however long it takes, and nobody signs before it is there', () => {
+  it('founders wait for the last initial member indefinitely, and sign nothing before it appears', () => {
     const net = new Net();
     net.start('a', { founding: CONFIG });
     net.run(5000);
@@ -102,7 +102,7 @@ describe('three pods with empty stores', () => {
     expect(ready(net)).toEqual(['a true', 'b true', 'c true']);
   });
 
-  it('come to the same when frames are lost and pods restart on the way', () => {
+  it('founders agree on one topology despite lost frames and restarts', () => {
     for (let seed = 0; seed < 20; seed++) {
       const net = new Net();
       const stores = new Map(NAMES.map((name) => [name, new MemoryStore(diskOf(name))]));
@@ -123,7 +123,7 @@ describe('three pods with empty stores', () => {
   });
 
   // @rule 12
-  it('found nothing when their lists differ, and say so', () => {
+  it('founders with different member lists found nothing, and log the mismatch', () => {
     const net = new Net();
     net.start('a', { founding: CONFIG });
     net.start('b', { founding: CONFIG });
@@ -142,7 +142,7 @@ describe('three pods with empty stores', () => {
     ['replicas', { ...CONFIG, replicas: 2 }],
     ['a zone', { ...CONFIG, members: CONFIG.members.map((each) => ({ ...each, zone: `z-${each.name}` })) }],
     ['a weight', { ...CONFIG, members: CONFIG.members.map((each) => ({ ...each, weight: 2 })) }],
-  ])('found nothing when one was given another %s', (_, founding) => {
+  ])('founders found nothing if one has a different setting: %s', (_, founding) => {
     const net = new Net();
     for (const name of NAMES) net.start(name, { founding: name === 'b' ? founding : CONFIG });
     net.run(5000);
@@ -151,10 +151,10 @@ describe('three pods with empty stores', () => {
   });
 });
 
-describe('one pod that is the only initial member', () => {
+describe('founding by a single initial member', () => {
   const alone = configOf('a');
 
-  it('founds its cluster when nobody has answered for a second', () => {
+  it('a lone founder founds its cluster after a second without a response', () => {
     const net = new Net();
     net.start('a', { founding: alone });
     net.run(500);
@@ -164,7 +164,7 @@ describe('one pod that is the only initial member', () => {
     expect(documentOf(net.pod('a'))).toEqual(foundTopology(DIGEST_KEY, alone, [diskOf('a')]));
   });
 
-  it('asks first whether there is a cluster', () => {
+  it('a lone founder adopts the topology of an existing cluster instead of founding one', () => {
     const net = new Net();
     net.start('b', { store: storeWith('b', topologyOf(['a', 'b'], 4)) });
     net.run(3000);
@@ -176,22 +176,22 @@ describe('one pod that is the only initial member', () => {
   });
 });
 
-describe('a roster', () => {
-  it('is signed when all are present, once, and is the same after a restart', () => {
+describe('signing the roster', () => {
+  it('a founder signs the roster once, when all members are present, and keeps the signature across restarts', () => {
     const net = new Net();
     const store = new MemoryStore(diskOf('a'));
     net.start('a', { founding: CONFIG, store });
     net.run(1000);
     expect(store.readMeta('signature')).toBeUndefined();
     expect(net.sent.some(({ message }) => isSigned(message))).toBe(false);
-    for (const name of ['b', 'c']) net.tell(net.pod('a'), { name, ...NO_RING }, call(name));
+    for (const name of ['b', 'c']) net.tell(net.pod('a'), { name, ...NO_RING }, foundingRequest(name));
     const signature = store.readMeta('signature');
     expect(signature).toBeDefined();
     const presences = [0, 1, 2].map(() => {
       net.sent.length = 0;
       net.run(300);
       const said = net.messages('foundingRequest', 'a').at(-1)?.presence;
-      // After a restart nobody is heard of, and the signature stands.
+      // After a restart no other founder responds, and the signature stays the same.
       net.start('a', { founding: CONFIG, store });
       return said;
     });
@@ -201,33 +201,35 @@ describe('a roster', () => {
   });
 
   // @rule 12
-  it('is in the store before anybody hears of it', () => {
+  it('a founder stores its signature before announcing it', () => {
     const store = new MemoryStore(diskOf('a'));
     const net = new Net();
     const a = net.start('a', { founding: CONFIG, store });
-    net.tell(a, { name: 'b', ...NO_RING }, answer('b'));
+    net.tell(a, { name: 'b', ...NO_RING }, foundingResponse('b'));
     net.sent.length = 0;
-    expect(net.tell(a, { name: 'c', ...NO_RING }, call('c'))).toEqual([
+    expect(net.tell(a, { name: 'c', ...NO_RING }, foundingRequest('c'))).toEqual([
       { kind: 'foundingResponse', presence: presenceOf('a', { roster: DISKS }) },
     ]);
     expect(store.readMeta('signature')).toBeDefined();
   });
 
   // @rule 12
-  it('of another list is refused by a store that has signed: the operator must say which', () => {
+  it('a store that has signed refuses to found with another member list, and raises an alarm', () => {
     const net = new Net();
     const store = new MemoryStore(diskOf('a'));
     const a = net.start('a', { founding: CONFIG, store });
-    for (const name of ['b', 'c']) net.tell(a, { name, ...NO_RING }, call(name));
+    for (const name of ['b', 'c']) net.tell(a, { name, ...NO_RING }, foundingRequest(name));
     const again = net.start('a', { founding: configOf('a', 'b'), store });
     net.run(1000);
     expect(net.events('a')).toContain('founding_refused');
     expect(net.notices.find(({ event }) => event === 'founding_refused')?.level).toBe('alarm');
     net.sent.length = 0;
-    expect(net.tell(again, { name: 'b', ...NO_RING }, call('b', { config: configOf('a', 'b') }))).toEqual([]);
+    expect(
+      net.tell(again, { name: 'b', ...NO_RING }, foundingRequest('b', { config: configOf('a', 'b') })),
+    ).toEqual([]);
     net.run(1000);
     expect(net.messages('foundingRequest')).toEqual([]);
-    // A list that it has not signed yet may change.
+    // The list may change as long as the store has not signed.
     const [b, other] = [new MemoryStore(diskOf('b')), configOf('b')];
     net.start('b', { founding: CONFIG, store: b });
     net.run(500);
@@ -236,7 +238,7 @@ describe('a roster', () => {
     expect(net.pod('b').epoch).toBe(1);
   });
 
-  it('is not asked of a pod that is not on its own list', () => {
+  it('a node that is not in its own list of initial members does not found, and keeps requesting a topology', () => {
     const net = new Net();
     net.start('z', { founding: CONFIG });
     expect(net.events('z')).toEqual(['founding_refused']);
@@ -246,43 +248,46 @@ describe('a roster', () => {
   });
 
   // @rule 12
-  it('is accepted only with the signatures of all: of this roster, on these disks', () => {
+  it('founding needs the signatures of all members, for the same roster and from the same disks', () => {
     const net = new Net();
     const a = net.start('a', { founding: CONFIG });
-    const tell = (name: string, said: Said) => net.tell(a, { name, ...NO_RING }, answer(name, said));
-    for (const name of ['b', 'c']) tell(name, {});
-    tell('b', { roster: DISKS });
-    tell('c', {});
-    tell('c', { disk: OTHER_DISK, roster: DISKS });
-    tell('c', { roster: [diskOf('a'), diskOf('b'), OTHER_DISK] });
+    const announce = (name: string, said: PresenceOptions) =>
+      net.tell(a, { name, ...NO_RING }, foundingResponse(name, said));
+    for (const name of ['b', 'c']) announce(name, {});
+    announce('b', { roster: DISKS });
+    announce('c', {});
+    announce('c', { disk: OTHER_DISK, roster: DISKS });
+    announce('c', { roster: [diskOf('a'), diskOf('b'), OTHER_DISK] });
     expect(a.epoch).toBe(0);
     expect(reasons(net, 'a')).toEqual(['warn: c: other disk', 'warn: c: other roster']);
-    tell('c', { roster: DISKS });
+    announce('c', { roster: DISKS });
     expect([a.epoch, documentOf(a)]).toEqual([1, foundTopology(DIGEST_KEY, CONFIG, DISKS)]);
   });
 
-  // B signed with the disk that C had before. What it signed is not known here until A has signed too.
-  it('counts as signed by others only from when it was signed here: before, nobody can say whether it is the same', () => {
+  // B signed a roster with C's previous disk. A cannot compare that with its own roster until it has signed
+  // too.
+  it('a founder counts the signatures of others only once it has signed and can compare them', () => {
     const net = new Net();
     const a = net.start('a', { founding: CONFIG });
-    const tell = (name: string, said: Said) => net.tell(a, { name, ...NO_RING }, answer(name, said));
-    tell('b', { roster: DISKS });
+    const announce = (name: string, said: PresenceOptions) =>
+      net.tell(a, { name, ...NO_RING }, foundingResponse(name, said));
+    announce('b', { roster: DISKS });
     const roster = [diskOf('a'), diskOf('b'), OTHER_DISK];
-    tell('c', { disk: OTHER_DISK });
-    tell('c', { disk: OTHER_DISK, roster });
+    announce('c', { disk: OTHER_DISK });
+    announce('c', { disk: OTHER_DISK, roster });
     expect(a.epoch).toBe(0);
-    tell('b', { roster: DISKS });
+    announce('b', { roster: DISKS });
     expect([a.epoch, reasons(net, 'a')]).toEqual([0, ['warn: b: other roster']]);
   });
 
-  it('is signed with a forged seal, or in another’s name, in vain', () => {
+  it('a founder ignores an announcement with a forged MAC or in the name of another node', () => {
     const net = new Net();
     const a = net.start('a', { founding: CONFIG });
     const forger = sipKey(new Uint8Array(16));
     const good = presenceOf('b', { roster: DISKS });
-    const tell = (name: string, presence: typeof good) =>
+    const announce = (name: string, presence: typeof good) =>
       net.tell(a, { name, ...NO_RING }, { kind: 'foundingRequest', presence });
-    for (const name of ['b', 'c']) tell(name, presenceOf(name));
+    for (const name of ['b', 'c']) announce(name, presenceOf(name));
     const signature = a.store.readMeta('signature');
     const forged = [
       presenceOf('b', { roster: DISKS, key: forger }),
@@ -292,27 +297,27 @@ describe('a roster', () => {
       presenceOf('c', { roster: DISKS }),
     ];
     net.notices.length = 0;
-    // What is forged is not answered either.
-    for (const presence of forged) expect(tell('b', presence)).toEqual([]);
+    // A forged announcement gets no response either.
+    for (const presence of forged) expect(announce('b', presence)).toEqual([]);
     expect(reasons(net, 'a')).toEqual(['warn: b: forged']);
     expect(net.events('a')).toHaveLength(forged.length);
-    tell('c', presenceOf('c', { roster: DISKS }));
+    announce('c', presenceOf('c', { roster: DISKS }));
     expect([a.epoch, a.store.readMeta('signature')]).toEqual([0, signature]);
-    tell('b', good);
+    announce('b', good);
     expect(a.epoch).toBe(1);
   });
 
-  it('that is forged is no roster to sign: a false disk never gets into one', () => {
+  it('a disk id from a forged announcement never enters a roster', () => {
     const net = new Net();
     const a = net.start('a', { founding: CONFIG });
     const forger = sipKey(new Uint8Array(16));
     for (const name of ['b', 'c'])
-      net.tell(a, { name, ...NO_RING }, call(name, { key: forger, disk: OTHER_DISK }));
+      net.tell(a, { name, ...NO_RING }, foundingRequest(name, { key: forger, disk: OTHER_DISK }));
     expect(a.store.readMeta('signature')).toBeUndefined();
   });
 });
 
-/** All founding messages that were sent, once more, to everybody, whoever they were for. */
+/** Delivers all founding messages sent so far again, to every node but their sender. */
 function replay(net: Net, times = 1, which: (message: Message) => boolean = isFounding): void {
   const old = net.sent.filter(({ message }) => isFounding(message) && which(message));
   for (let i = 0; i < times; i++) {
@@ -325,9 +330,9 @@ function replay(net: Net, times = 1, which: (message: Message) => boolean = isFo
 }
 
 describe('a second cluster is never founded beside the first', () => {
-  it('a member that founded with one disk of a peer and is cut off cannot be left behind by the others founding with the disk that replaced it', () => {
+  it('two founders cannot found again with a replaced disk while the member that has founded is partitioned', () => {
     const net = new Net();
-    // Only A hears the signatures of the others, and nobody hears of A again once it has founded.
+    // Only A receives the others' signatures, and A is partitioned as soon as it has founded.
     net.loses = (from, to, message) =>
       (isSigned(message) && to !== 'a') || ((from === 'a' || to === 'a') && net.pods.get('a')?.epoch === 1);
     for (const name of NAMES) net.start(name, { founding: CONFIG });
@@ -340,16 +345,17 @@ describe('a second cluster is never founded beside the first', () => {
     net.run(60_000);
     expect([b.epoch, net.pod('c').epoch]).toEqual([0, 0]);
     expect(reasons(net, 'c')).toEqual(['warn: b: other disk']);
-    // Nor with all that they ever said before they signed, over and over.
+    // Replaying all the unsigned announcements does not help either.
     replay(net, 3, (message) => !isSigned(message));
     net.run(10_000);
     expect([b.epoch, net.pod('c').epoch]).toEqual([0, 0]);
-    // With what A and the first disk of B signed, C has what A had: it comes to the same cluster, and so does B.
+    // With the signatures of A and of B's first disk, C has what A had: it founds the same cluster, and B
+    // adopts it.
     replay(net, 3);
     net.run(10_000);
     expect([documentOf(b), documentOf(net.pod('c'))]).toEqual([first, first]);
 
-    // A is back: there is one cluster, and B’s new disk is not in it before it has replaced the other.
+    // A is back. There is one cluster, and B's new disk is not a member until it has replaced the old one.
     net.loses = (_, __, message) => message.kind === 'replace';
     net.run(5000);
     expect(epochs(net)).toEqual(['a 1', 'b 1', 'c 1']);
@@ -358,7 +364,7 @@ describe('a second cluster is never founded beside the first', () => {
     expect(net.events('b')).toContain('disk_not_in_topology');
   });
 
-  it('two pods wiped while the third is down never found, whatever the third once said', () => {
+  it('two nodes wiped while the third is down never found, even if its old messages are replayed', () => {
     const net = new Net();
     for (const name of NAMES) net.start(name, { founding: CONFIG });
     net.run(3000);
@@ -378,11 +384,11 @@ describe('a second cluster is never founded beside the first', () => {
     for (const pod of net.pods.values()) expect(documentOf(pod)).toEqual(first);
   });
 
-  it('replayed old presences of any age never found a second cluster', () => {
+  it('replayed announcements of any age never found a second cluster', () => {
     const net = new Net();
     const stores = NAMES.map((name) => new MemoryStore(diskOf(name)));
-    // Presences of three lives, from before anybody signed to after all had.
-    for (let life = 0; life < 3; life++) {
+    // Collect announcements from three boots, from before the first signature to after the last.
+    for (let boot = 0; boot < 3; boot++) {
       NAMES.forEach((name, i) => {
         net.start(name, { founding: CONFIG, store: stores[i] ?? new MemoryStore() });
         net.run(130);
@@ -402,7 +408,7 @@ describe('a second cluster is never founded beside the first', () => {
           other.start(name, { founding: CONFIG, store: new MemoryStore(diskOf(`new-${name}`)) }),
         );
       }
-      // Nobody hears the new ones: what they know of the others is old.
+      // The new nodes cannot reach each other, so they know the others only from old messages.
       other.loses = () => true;
       other.sent.push(...net.sent);
       for (let i = 0; i < 3; i++) {
@@ -417,8 +423,8 @@ describe('a second cluster is never founded beside the first', () => {
   });
 });
 
-describe('a disk that changes while a cluster is founded', () => {
-  it('is simply taken before anybody signed', () => {
+describe('a disk that changes during founding', () => {
+  it('a disk that changes before any founder has signed is accepted', () => {
     const net = new Net();
     net.start('a', { founding: CONFIG });
     net.start('b', { founding: CONFIG });
@@ -434,9 +440,9 @@ describe('a disk that changes while a cluster is founded', () => {
     expect(net.notices.filter(({ level }) => level === 'warn' || level === 'alarm')).toEqual([]);
   });
 
-  it('stops the founding after somebody signed, with a warning that names the reason, for as long as it takes', () => {
+  it('a disk that changes after a founder has signed stalls the founding, with a warning that names the reason', () => {
     const net = new Net();
-    // A and C have all presences and sign. B dies before it can, with its disk.
+    // A and C have all announcements and sign. B loses its disk before it can sign.
     net.loses = (_, to) => to === 'b';
     for (const name of NAMES) net.start(name, { founding: CONFIG });
     net.run(1000);
@@ -452,7 +458,7 @@ describe('a disk that changes while a cluster is founded', () => {
     ]);
     expect(reasons(net, 'b').toSorted()).toEqual(['warn: a: other roster', 'warn: c: other roster']);
     expect(net.notices.filter(({ level }) => level === 'alarm')).toEqual([]);
-    // The way out: those who signed begin with empty disks too.
+    // The remedy: the nodes that signed start with empty disks too.
     for (const name of ['a', 'c']) {
       net.start(name, { founding: CONFIG, store: new MemoryStore(diskOf(`new-${name}`)) });
     }
@@ -462,7 +468,7 @@ describe('a disk that changes while a cluster is founded', () => {
   });
 });
 
-/** No two documents, unless not one disk of the first is left. */
+/** Expects at most one topology, unless every disk of the first cluster was lost. */
 function expectOneCluster(world: FoundingWorld, wiped: ReadonlySet<string>): void {
   const documents = [...world.documents.values()];
   if (wiped.size < NAMES.length) expect(documents.length).toBeLessThanOrEqual(1);
@@ -492,7 +498,7 @@ const step = fc.oneof(
 );
 type Step = typeof step extends fc.Arbitrary<infer T> ? T : never;
 
-/** The schedule, on three pods that have just started. Gives the names whose disks were lost. */
+/** Runs a schedule on three freshly started nodes. Returns the names whose disks were lost. */
 function run(world: FoundingWorld, steps: readonly Step[]): ReadonlySet<string> {
   const wiped = new Set<string>();
   world.startAll();
@@ -521,10 +527,10 @@ function run(world: FoundingWorld, steps: readonly Step[]): ReadonlySet<string> 
   return wiped;
 }
 
-describe('three pods that start together, in any order of messages, with duplicates, losses and crashes', () => {
+describe('founding under reordering, duplication, loss and crashes', () => {
   const schedules = fc.array(step, { maxLength: 60, size: 'max' });
 
-  it('adopt one document at most, whoever loses whichever disk at whatever moment', () => {
+  it('founders adopt at most one topology, whichever disk is lost at whichever moment', () => {
     const seen = { founded: 0, wipedAfter: 0, stalled: 0, allWiped: 0 };
     fc.assert(
       fc.property(schedules, fc.boolean(), (steps, settles) => {
@@ -546,7 +552,7 @@ describe('three pods that start together, in any order of messages, with duplica
     expect(seen.allWiped).toBeGreaterThan(50);
   });
 
-  it('all adopt the same one in the end when no disk is lost', () => {
+  it('all founders eventually adopt the same topology if no disk is lost', () => {
     const harmless = schedules.map((steps) => steps.filter(({ kind }) => kind !== 'wipe'));
     fc.assert(
       fc.property(harmless, (steps) => {
@@ -560,7 +566,7 @@ describe('three pods that start together, in any order of messages, with duplica
     );
   });
 
-  /** In order and without losses, but for what `happens` before the n-th event. */
+  /** Runs a founding in order and without loss, calling `happens` before each event. */
   const orderly = (happens: (world: FoundingWorld) => void): FoundingWorld => {
     const world = new FoundingWorld();
     let isBusy = false;
@@ -578,7 +584,7 @@ describe('three pods that start together, in any order of messages, with duplica
   };
   const length = orderly(() => undefined).events;
 
-  it('go on when any of them crashes on either side of any commit', () => {
+  it('founding completes if any founder crashes before or after any commit', () => {
     for (let at = 0; at < length; at++) {
       for (const crash of ['beforeCommit', 'afterCommit'] as const) {
         const world = new FoundingWorld();
@@ -597,7 +603,7 @@ describe('three pods that start together, in any order of messages, with duplica
     }
   });
 
-  it('found once or say why not when any of them is wiped before any event, and everything is said again', () => {
+  it('if one founder is wiped at any point and all messages are replayed, founding happens once or logs why not', () => {
     let stalled = 0;
     for (let at = 0; at < length; at++) {
       for (const name of NAMES) {
@@ -619,7 +625,7 @@ describe('three pods that start together, in any order of messages, with duplica
     expect(stalled).toBeGreaterThan(5);
   });
 
-  it('found no second time when two of them are wiped, before any two events', () => {
+  it('no second cluster is founded if two founders are wiped at any two points', () => {
     const pairs = NAMES.flatMap((first) =>
       NAMES.flatMap((second) => (first === second ? [] : [[first, second]])),
     );
@@ -637,14 +643,15 @@ describe('three pods that start together, in any order of messages, with duplica
   });
 });
 
-const told = (epoch: number) =>
+const topologyResponse = (epoch: number) =>
   ({ kind: 'topologyResponse', document: encodeTopology(topologyOf(NAMES, epoch)) }) as const;
 
-describe('a pod beside one that has a topology', () => {
+describe('a founder beside an existing cluster', () => {
   const topology = topologyOf(NAMES, 7);
 
-  // Two pods lose their disks while the third is down; the third comes back. They must not have begun a second cluster.
-  it('adopts it with its empty store, signs nothing, and is no member under its unknown disk', () => {
+  // Two nodes lose their disks while the third is down, and the third comes back. They must not have founded
+  // a second cluster.
+  it('an empty founder adopts an existing topology, signs nothing, and is not a member with its new disk', () => {
     const net = new Net();
     net.start('c', { store: storeWith('c', topology) });
     const a = net.start('a', { founding: CONFIG, store: new MemoryStore(OTHER_DISK) });
@@ -659,23 +666,23 @@ describe('a pod beside one that has a topology', () => {
   });
 
   // @rule 12
-  it('is told it even before it says who it is: any call is answered with the document', () => {
+  it('a node with a topology answers any founding request with that topology, even an unauthenticated one', () => {
     const net = new Net();
     const c = net.start('c', { store: storeWith('c', topology) });
     const document = { kind: 'topologyResponse', document: encodeTopology(topology) };
-    const stranger = call('a', { key: sipKey(new Uint8Array(16)) });
-    expect(net.tell(c, { name: 'a', ...NO_RING }, call('a'))).toEqual([document]);
+    const stranger = foundingRequest('a', { key: sipKey(new Uint8Array(16)) });
+    expect(net.tell(c, { name: 'a', ...NO_RING }, foundingRequest('a'))).toEqual([document]);
     expect(net.tell(c, { name: 'a', ...NO_RING }, stranger)).toEqual([document]);
-    expect(net.tell(c, { name: 'a', ...NO_RING }, answer('a'))).toEqual([]);
+    expect(net.tell(c, { name: 'a', ...NO_RING }, foundingResponse('a'))).toEqual([]);
   });
 
   // @rule 12
-  it('believes only a disk of that cluster: coordinators, and pods that never joined, outlive one that was wiped', () => {
+  it('an empty node takes its first topology only from a member, not from a coordinator or a non-member', () => {
     const net = new Net();
     const a = net.start('a', { founding: CONFIG });
     const from = { epoch: topology.epoch, topology: ring(topology).digest, toBoot: a.boot };
     const document: Message = { kind: 'topologyResponse', document: encodeTopology(topology) };
-    // Whatever the coordinator is called.
+    // A coordinator is not trusted even if it has a member's name.
     net.ask(a, document, { ...from, name: 'b' });
     net.tell(a, { name: 'z', ...from }, document);
     expect(a.epoch).toBe(0);
@@ -683,7 +690,7 @@ describe('a pod beside one that has a topology', () => {
     expect(a.epoch).toBe(topology.epoch);
   });
 
-  it('says so when it is not a member at all', () => {
+  it('a node that is not in the topology it adopts logs not_a_member', () => {
     const net = new Net();
     net.start('c', { store: storeWith('c', topology) });
     net.start('z');
@@ -693,17 +700,19 @@ describe('a pod beside one that has a topology', () => {
   });
 
   // @rule 12
-  it('never signs once it held a topology, whatever it is configured to found', () => {
+  it('a store that has held a topology never signs a roster, whatever the configuration', () => {
     const net = new Net();
     const store = storeWith('a', topologyOf(NAMES));
     const a = net.start('a', { store, founding: CONFIG });
     net.run(3000);
     for (const name of ['b', 'c']) {
-      expect(net.tell(a, { name, ...NO_RING }, call(name))).toMatchObject([{ kind: 'topologyResponse' }]);
+      expect(net.tell(a, { name, ...NO_RING }, foundingRequest(name))).toMatchObject([
+        { kind: 'topologyResponse' },
+      ]);
     }
     expect(store.readMeta('signature')).toBeUndefined();
     expect(net.messages('foundingRequest')).toEqual([]);
-    // Nor when its own presence is all that is needed.
+    // Not even as a lone founder.
     const other = storeWith('a', topologyOf(['a', 'b']));
     net.start('a', { store: other, founding: configOf('a') });
     net.run(3000);
@@ -711,36 +720,38 @@ describe('a pod beside one that has a topology', () => {
   });
 
   // @rule 12
-  it('adopts it though it has signed a roster of its own: what was founded stands', () => {
+  it('a founder that has signed a roster still adopts an existing topology, and keeps it', () => {
     const net = new Net();
     const a = net.start('a', { founding: CONFIG });
-    for (const name of ['b', 'c']) net.tell(a, { name, ...NO_RING }, call(name));
+    for (const name of ['b', 'c']) net.tell(a, { name, ...NO_RING }, foundingRequest(name));
     expect(a.store.readMeta('signature')).toBeDefined();
-    net.tell(a, { name: 'c', ...NO_RING, toBoot: a.boot }, told(7));
+    net.tell(a, { name: 'c', ...NO_RING, toBoot: a.boot }, topologyResponse(7));
     expect(a.epoch).toBe(7);
-    for (const name of ['b', 'c']) net.tell(a, { name, ...NO_RING }, answer(name, { roster: DISKS }));
+    for (const name of ['b', 'c'])
+      net.tell(a, { name, ...NO_RING }, foundingResponse(name, { roster: DISKS }));
     expect([a.epoch, documentOf(a)]).toEqual([7, topologyOf(NAMES, 7)]);
   });
 
-  it('keeps what it was told over a restart, and a later epoch over an earlier one', () => {
+  it('a node keeps the highest epoch it has received, also across a restart', () => {
     const net = new Net();
     const store = new MemoryStore(diskOf('a'));
     const a = net.start('a', { store });
-    for (const epoch of [7, 6, 9, 8]) net.tell(a, { name: 'c', ...NO_RING, toBoot: a.boot }, told(epoch));
+    for (const epoch of [7, 6, 9, 8])
+      net.tell(a, { name: 'c', ...NO_RING, toBoot: a.boot }, topologyResponse(epoch));
     expect(a.epoch).toBe(9);
     expect(net.start('a', { store }).epoch).toBe(9);
   });
 
-  it('takes nothing that was told to an earlier life, which may have been of a cluster that is gone', () => {
+  it('a node ignores a topology addressed to an earlier boot, which may be of a cluster that no longer exists', () => {
     const net = new Net();
     const a = net.start('a');
     for (const toBoot of [undefined, 'earlierlife']) {
-      net.tell(a, { name: 'c', ...NO_RING, toBoot }, told(7));
+      net.tell(a, { name: 'c', ...NO_RING, toBoot }, topologyResponse(7));
     }
     expect([a.epoch, a.store.readMeta('topology')]).toEqual([0, undefined]);
   });
 
-  it('takes no document of another cluster, and none that is damaged', () => {
+  it('a node ignores a topology of another cluster, and a malformed one', () => {
     const net = new Net();
     const a = net.start('a');
     const good = encodeTopology({ ...topology, cluster: 'other' });

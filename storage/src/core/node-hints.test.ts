@@ -13,10 +13,10 @@ import { FIVE, KEY, lead, merge, OTHER, read, refusals, stored, elsewhere } from
 import { diskOf, keyOf, keyOfOthers, keysOwnedBy, topologyOf } from '../../testing/ring.ts';
 import { decodeRow } from './store/row.ts';
 
-const ECHO: Message = { kind: 'heartbeat', id: 1, sentMs: 0 };
+const HEARTBEAT: Message = { kind: 'heartbeat', id: 1, sentMs: 0 };
 const [FOR_A, FOR_B] = [0b001, 0b010];
 
-/** Everybody runs but A. */
+/** Starts every node but A. */
 function withoutA(options: { readonly hintKeysMax?: number; readonly hintBytesMax?: number } = {}): {
   readonly net: Net;
   readonly e: Pod;
@@ -33,14 +33,14 @@ function rowBytes(of: Pod): Uint8Array {
 }
 
 function held(net: Net, by: Pod): readonly string[] {
-  const [answer] = net.ask(by, ECHO);
+  const [answer] = net.ask(by, HEARTBEAT);
   return answer?.kind === 'heartbeatAck'
     ? answer.hintsHeld.map(({ target, keys }) => `${target} ${keys}`)
     : [];
 }
 
-describe('a write that a fallback takes for an owner', () => {
-  it('is held until the owner is back, pulled by it, and gone when the owner covers it', () => {
+describe('hinted handoff', () => {
+  it('a fallback holds a hint until the owner is back, and deletes it once the owner has pulled and acknowledged it', () => {
     const { net, e } = withoutA();
     net.ask(e, lead(net, copyOf(1), { hintSlots: FOR_A }));
     net.ask(e, merge(net, elsewhere(2), { hintSlots: FOR_A }));
@@ -56,7 +56,7 @@ describe('a write that a fallback takes for an owner', () => {
     expect(net.notices.filter(({ level }) => level === 'alarm')).toEqual([]);
   });
 
-  it('goes to each of the owners that it is owed to', () => {
+  it('a hint is delivered to each of its targets', () => {
     const net = readyNet(FIVE, {}, ['c', 'd', 'e']);
     const e = net.pod('e');
     net.ask(e, lead(net, copyOf(1), { hintSlots: FOR_A | FOR_B }));
@@ -70,13 +70,13 @@ describe('a write that a fallback takes for an owner', () => {
     expect(e.store.count('hints')).toBe(0);
   });
 
-  it('survives restarts of the holder and of the owner, at any time of the way', () => {
+  it('a hint survives a restart of the holder or the owner at any point of the handoff', () => {
     for (let at = 0; at < 24; at++) {
       const { net, e } = withoutA();
       for (const n of [1, 2])
         net.ask(e, lead(net, copyOf(n), { hintSlots: FOR_A, key: n === 1 ? KEY : OTHER }));
       const store = startA(net).store;
-      // The two meet within the first seconds; a restart every some hundred milliseconds falls into all steps.
+      // The handoff happens within the first seconds, so restarts 100 ms apart hit each of its stages.
       net.run(100 * at);
       if (at % 2 === 0) net.start('e', { store: e.store });
       else net.start('a', { store });
@@ -86,36 +86,39 @@ describe('a write that a fallback takes for an owner', () => {
     }
   });
 
-  it.each(['half of all frames are lost', 'all frames come twice', 'both'])('arrives when %s', (trouble) => {
-    const { net, e } = withoutA();
-    const keys = keysOwnedBy(ring(FIVE), ['a', 'b', 'c'], 40);
-    for (const key of keys)
-      net.ask(e, lead(net, copyOf(5, { body: new Uint8Array(30_000) }), { key, hintSlots: FOR_A }));
-    expect(held(net, e)).toEqual(['a 40']);
-    const prng = new Prng(3);
-    if (trouble !== 'all frames come twice')
-      net.loses = (_, __, { kind }) => kind !== 'swim' && prng.next() < 0.5;
-    if (trouble !== 'half of all frames are lost') net.doubles = true;
-    const a = startA(net);
-    net.run(200_000);
-    expect([held(net, e), e.store.count('hints'), a.store.count('rows')]).toEqual([[], 0, 40]);
-  });
+  it.each(['half of all frames are lost', 'all frames come twice', 'frames are both lost and duplicated'])(
+    'hints are delivered when %s',
+    (trouble) => {
+      const { net, e } = withoutA();
+      const keys = keysOwnedBy(ring(FIVE), ['a', 'b', 'c'], 40);
+      for (const key of keys)
+        net.ask(e, lead(net, copyOf(5, { body: new Uint8Array(30_000) }), { key, hintSlots: FOR_A }));
+      expect(held(net, e)).toEqual(['a 40']);
+      const prng = new Prng(3);
+      if (trouble !== 'all frames come twice')
+        net.loses = (_, __, { kind }) => kind !== 'swim' && prng.next() < 0.5;
+      if (trouble !== 'half of all frames are lost') net.doubles = true;
+      const a = startA(net);
+      net.run(200_000);
+      expect([held(net, e), e.store.count('hints'), a.store.count('rows')]).toEqual([[], 0, 40]);
+    },
+  );
 
-  it('of a size that takes several frames arrives whole', () => {
+  it('a hint that takes several frames is delivered intact', () => {
     const { net, e } = withoutA();
     for (const n of [1, 2, 3, 4, 5]) {
       net.ask(e, lead(net, copyOf(n, { body: new Uint8Array(400_000).fill(n) }), { hintSlots: FOR_A }));
     }
-    const whole = encodeState(stored(e, KEY, 'hints'));
+    const state = encodeState(stored(e, KEY, 'hints'));
     const a = startA(net);
     net.run(20_000);
     expect(net.messages('hintPage', 'e').filter(({ more }) => more).length).toBeGreaterThan(0);
-    expect(Buffer.compare(encodeState(stored(a)), whole)).toBe(0);
+    expect(Buffer.compare(encodeState(stored(a)), state)).toBe(0);
     expect(held(net, e)).toEqual([]);
   });
 
-  // Rule 5b on the whole way: E takes another write after the page went out and before the ack is back.
-  it('is not discharged by an ack that was sent for what the hint was before', () => {
+  // Rule 5, end to end: E takes another write after the page was sent and before the ack arrives.
+  it('an ack for an earlier state of a hint does not delete the hint', () => {
     const { net, e } = withoutA();
     net.ask(e, lead(net, copyOf(1), { hintSlots: FOR_A }));
     net.loses = (_, __, message) => message.kind === 'hintAck';
@@ -133,26 +136,27 @@ describe('a write that a fallback takes for an owner', () => {
   });
 });
 
-describe('an owner that is owed writes', () => {
+describe('the target of hints', () => {
   // @rule 7
-  it('says so with its answers, until it has them (rule 7)', () => {
+  it('an owner names the hint holders in its read replies until it has pulled their hints (rule 7)', () => {
     const { net, e } = withoutA();
     net.ask(e, lead(net, copyOf(1), { hintSlots: FOR_A }));
     net.loses = (_, __, message) => message.kind === 'hintPull';
     const a = startA(net);
     net.run(10_000);
-    const owedBy = () =>
+    const hintHolders = () =>
       net
         .ask(a, read(net))
         .flatMap((answer) => (answer.kind === 'readReply' ? answer.hintHolders : ['no answer']));
-    expect(owedBy()).toEqual(['e']);
+    expect(hintHolders()).toEqual(['e']);
     net.loses = () => false;
     net.run(10_000);
-    expect(owedBy()).toEqual([]);
+    expect(hintHolders()).toEqual([]);
   });
 
-  // A's volume was not mounted: an empty directory took its name. Discharged hints would be gone for the true disk.
-  it('does not pull them onto a disk that the topology does not name', () => {
+  // A's volume was not mounted, and an empty directory took its name. Hints delivered there would never reach
+  // the real disk.
+  it('a disk that the topology does not name pulls no hints', () => {
     const { net, e } = withoutA();
     net.ask(e, lead(net, copyOf(1), { hintSlots: FOR_A }));
     net.loses = (_, __, message) => message.kind === 'replace';
@@ -165,7 +169,7 @@ describe('an owner that is owed writes', () => {
     expect([writes(stored(a)), held(net, e)]).toEqual([[1], []]);
   });
 
-  it('takes none while its disk is full, and then all', () => {
+  it('an owner pulls no hints while its disk is full, and all of them afterwards', () => {
     const { net, e } = withoutA();
     net.ask(e, lead(net, copyOf(1), { hintSlots: FOR_A }));
     const a = startA(net);
@@ -178,7 +182,7 @@ describe('an owner that is owed writes', () => {
   });
 });
 
-/** As SQLite on a full disk: whatever changes a page throws. */
+/** Behaves like SQLite on a full disk: any write throws. */
 class FullStore extends MemoryStore {
   override put(...args: Parameters<MemoryStore['put']>): void {
     this.refuse();
@@ -198,8 +202,8 @@ class FullStore extends MemoryStore {
 const index = (topology: typeof FIVE, name: string) =>
   topology.members.findIndex((member) => member.name === name);
 
-describe('a holder', () => {
-  it('that is full says busy to a new key, and still takes merges into a hint that it has (rule 6)', () => {
+describe('the holder of hints', () => {
+  it('a holder at its key limit refuses a new key as busy, and still merges into a hint that it has (rule 6)', () => {
     const { net, e } = withoutA({ hintKeysMax: 1 });
     net.ask(e, lead(net, copyOf(1), { hintSlots: FOR_A }));
     expect(refusals(net.ask(e, lead(net, copyOf(2), { key: OTHER, hintSlots: FOR_A })))).toEqual(['busy']);
@@ -211,12 +215,12 @@ describe('a holder', () => {
       { kind: 'mergeReply' },
     ]);
     expect(writes(stored(e, KEY, 'hints'))).toEqual([1, 3, 4]);
-    // What it owns itself is no hint.
+    // The limit does not apply to keys that the node owns.
     const [own = KEY] = keysOwnedBy(ring(FIVE), ['e'], 1);
     expect(net.ask(e, lead(net, copyOf(5), { key: own }))).toMatchObject([{ outcome: 'minted' }]);
     startA(net);
     net.run(20_000);
-    // A and B cover it by now, so there is room for another.
+    // A and B have acknowledged the hint by now, so there is room for another.
     expect(e.store.count('hints')).toBe(0);
     expect(net.ask(e, lead(net, copyOf(2), { key: OTHER, hintSlots: FOR_A }))).toMatchObject([
       { outcome: 'minted' },
@@ -224,7 +228,7 @@ describe('a holder', () => {
   });
 
   // @rule 6
-  it('that is full by bytes says busy to whatever adds to them, counting what it adds (rule 6)', () => {
+  it('a holder at its byte limit refuses a write as busy according to how much it adds (rule 6)', () => {
     const { net, e } = withoutA({ hintBytesMax: 10_000 });
     const put = (n: number, bytes: number, key = KEY, context = emptyContext) => {
       const copy = copyOf(n, { body: new Uint8Array(bytes) });
@@ -233,13 +237,13 @@ describe('a holder', () => {
     expect(refusals(put(1, 10_000))).toEqual(['busy']);
     expect(put(1, 6_000)).toMatchObject([{ outcome: 'minted' }]);
     expect(refusals(put(2, 6_000, OTHER))).toEqual(['busy']);
-    // In the place of the first it adds a little.
+    // This write replaces the first, so it adds only a little.
     const seen = contextOf(stored(e, KEY, 'hints'), new Set());
     expect(put(3, 9_000, KEY, seen)).toMatchObject([{ outcome: 'minted' }]);
     const many = elsewhere(...Array.from({ length: 100 }, (_, i) => 10 + i));
     expect(refusals(net.ask(e, merge(net, many, { hintSlots: FOR_A })))).toEqual(['busy']);
     expect(writes(stored(e, KEY, 'hints'))).toEqual([3]);
-    // Also in the next life, with a smaller limit: what is held stays, and may become smaller.
+    // After a restart with a smaller limit, the held hint stays and may shrink.
     const next = net.start('e', { store: e.store, hintBytesMax: 100 });
     net.run(3_000);
     expect(held(net, next)).toEqual(['a 1']);
@@ -251,44 +255,45 @@ describe('a holder', () => {
     expect([writes(stored(net.pod('a'))), held(net, next)]).toEqual([[5], []]);
   });
 
-  it('says what it holds, and what last went wrong in delivering it', () => {
+  it('a holder reports its hints and the last delivery error in heartbeat acks', () => {
     const { net, e } = withoutA();
     net.ask(e, lead(net, copyOf(1, { body: new Uint8Array(5_000) }), { hintSlots: FOR_A }));
-    const told = () => {
-      const [answer] = net.ask(e, ECHO);
+    const hintsHeld = () => {
+      const [answer] = net.ask(e, HEARTBEAT);
       return answer?.kind === 'heartbeatAck' ? answer.hintsHeld : [];
     };
     net.run(10_000);
-    expect(told()).toMatchObject([{ target: 'a', keys: 1, lastFailure: { why: 'away' } }]);
-    expect(told()[0]?.bytes).toBeGreaterThan(5_000);
-    expect(told()[0]?.lastFailure?.agoMs).toBeLessThanOrEqual(1_000);
+    expect(hintsHeld()).toMatchObject([{ target: 'a', keys: 1, lastFailure: { why: 'away' } }]);
+    expect(hintsHeld()[0]?.bytes).toBeGreaterThan(5_000);
+    expect(hintsHeld()[0]?.lastFailure?.agoMs).toBeLessThanOrEqual(1_000);
     const store = new FullStore(diskOf('a'));
     net.start('a', { store: storeWith('a', FIVE, store) });
     store.readOnly = true;
     net.run(5_000);
-    expect(told()).toMatchObject([{ lastFailure: { why: 'full' } }]);
+    expect(hintsHeld()).toMatchObject([{ lastFailure: { why: 'full' } }]);
     store.readOnly = false;
     net.loses = (_, __, { kind }) => kind === 'hintPull';
     net.run(10_000);
-    expect(told()).toMatchObject([{ lastFailure: { why: 'silent' } }]);
+    expect(hintsHeld()).toMatchObject([{ lastFailure: { why: 'silent' } }]);
     Object.assign(e.store, { readOnly: true });
     net.run(2_000);
-    expect(told()).toMatchObject([{ lastFailure: { why: 'holder_full' } }]);
+    expect(hintsHeld()).toMatchObject([{ lastFailure: { why: 'holder_full' } }]);
     Object.assign(e.store, { readOnly: false });
     net.loses = () => false;
     net.run(10_000);
-    expect(told()).toEqual([]);
+    expect(hintsHeld()).toEqual([]);
   });
 
-  // An acknowledgement makes it write, and a failed write would cost the life that goes on answering reads (rule 20).
-  it('whose disk is full offers nothing and takes no acknowledgement, and goes on when there is room', () => {
+  // An ack makes the holder write, and a failed write would interrupt the reads that it still serves (rule
+  // 20).
+  it('a holder with a full disk offers no hints and ignores acks, and resumes when there is room', () => {
     const net = readyNet(FIVE, {}, ['b', 'c', 'd']);
     const store = new FullStore(diskOf('e'));
     const e = net.start('e', { store: storeWith('e', FIVE, store) });
     net.run(3_000);
     net.ask(e, lead(net, copyOf(1), { hintSlots: FOR_A }));
     net.ask(e, lead(net, copyOf(1), { key: OTHER, hintSlots: FOR_A }));
-    // Between the page and its acknowledgement.
+    // The disk fills up between the page and its ack.
     net.loses = (_, to, message) => to === 'e' && message.kind === 'hintAck';
     const a = startA(net);
     net.run(10_000);
@@ -311,7 +316,7 @@ describe('a holder', () => {
     expect([held(net, e), e.store.count('hints')]).toEqual([[], 0]);
   });
 
-  it('of a write that it held already stands in for one slot more', () => {
+  it('a duplicate attempt adds its target slot to a hint that already holds the write', () => {
     const { net, e } = withoutA();
     const copy = copyOf(1);
     net.ask(e, lead(net, copy, { hintSlots: FOR_A }));
@@ -319,17 +324,17 @@ describe('a holder', () => {
     expect(held(net, e)).toEqual(['a 1', 'b 1']);
   });
 
-  it('never drops a hint: not for its age, nor for an owner that never comes back', () => {
+  it('a holder never drops a hint for its age, even if the owner does not come back', () => {
     const { net, e } = withoutA();
     net.ask(e, lead(net, copyOf(1), { hintSlots: FOR_A }));
     net.run(10 * 60_000);
     expect(held(net, e)).toEqual(['a 1']);
-    const [answer] = net.ask(e, ECHO);
+    const [answer] = net.ask(e, HEARTBEAT);
     expect(answer?.kind === 'heartbeatAck' ? answer.hintsHeld[0]?.oldestAgeMs : 0).toBe(10 * 60_000);
   });
 
   // @rule 6
-  it('owes it to the slot’s next owner when the topology changes (rule 6)', () => {
+  it('a hint is delivered to the next owner of its slot after a topology change (rule 6)', () => {
     const { net, e } = withoutA();
     net.ask(e, lead(net, copyOf(1), { hintSlots: FOR_A }));
     const owners = FIVE.owners.map((of) => of.map((i) => (i === index(FIVE, 'a') ? 5 : i)));
@@ -347,7 +352,7 @@ describe('a holder', () => {
     expect([writes(stored(heir)), held(net, e)]).toEqual([[1], []]);
   });
 
-  it('whose hint row is corrupt gives it up, and goes on with the others', () => {
+  it('a holder drops a corrupt hint and delivers the others', () => {
     const { net, e } = withoutA();
     for (const key of [KEY, OTHER]) net.ask(e, lead(net, copyOf(1), { key, hintSlots: FOR_A }));
     damage(e, 'hints', locate(KEY));
@@ -359,7 +364,7 @@ describe('a holder', () => {
     expect(net.ask(net.pod('e'), read(net))).toMatchObject([{ role: 'stranger' }]);
   });
 
-  it('whose hint row is damaged while it runs counts what takes its place once, and in the end owes nothing', () => {
+  it('a hint that replaces a corrupt one is counted once, and the backlog ends at zero', () => {
     const { net, e } = withoutA();
     for (const key of [KEY, OTHER]) net.ask(e, lead(net, copyOf(1), { key, hintSlots: FOR_A }));
     damage(e, 'hints', locate(KEY));
@@ -369,11 +374,11 @@ describe('a holder', () => {
     expect([held(net, e), e.store.count('hints')]).toEqual([[], 0]);
   });
 
-  // The row said whom it was owed to. A write that it had for B may be told by nobody else.
+  // The corrupt row's targets are unknown, and it may have held the only copy of a write for B.
   it.each([
     ['lead', (net: Net) => lead(net, copyOf(2), { hintSlots: FOR_A })],
     ['merge', (net: Net) => merge(net, elsewhere(2), { hintSlots: FOR_A })],
-  ])('whose hint row is corrupt owes what a %s puts in its place to every slot', (_, message) => {
+  ])('a hint that a %s puts in place of a corrupt one targets every slot', (_, message) => {
     const net = readyNet(FIVE, {}, ['c', 'd', 'e']);
     const e = net.pod('e');
     net.ask(e, lead(net, copyOf(1), { hintSlots: FOR_B }));
@@ -382,7 +387,7 @@ describe('a holder', () => {
     net.ask(holder, message(net));
     expect(net.ask(holder, read(net))).toMatchObject([{ role: 'holder', content: 'suspect' }]);
     net.run(20_000);
-    // C has it at once; A and B when they are back.
+    // C gets the hint at once; A and B get it when they are back.
     expect([writes(stored(net.pod('c'))), held(net, holder)]).toEqual([[2], ['a 1', 'b 1']]);
     startA(net);
     net.start('b', { store: storeWith('b', FIVE) });
@@ -391,26 +396,26 @@ describe('a holder', () => {
     expect([held(net, holder), holder.store.count('hints')]).toEqual([[], 0]);
   });
 
-  it('whose hint row is corrupt still takes only what it is asked to hold for an owner', () => {
+  it('a holder with a corrupt hint still refuses writes without valid hint slots', () => {
     const { net, e } = withoutA({ hintKeysMax: 1 });
     net.ask(e, lead(net, copyOf(1), { hintSlots: FOR_A }));
     damage(e, 'hints', locate(KEY));
     for (const hintSlots of [0, 0b1000, 0b1001]) {
       expect(refusals(net.ask(e, lead(net, copyOf(2), { hintSlots })))).toEqual(['not_owner']);
     }
-    // It has a place in the ledger already, full or not.
+    // The key already counts towards the limit, so a full holder accepts it.
     expect(net.ask(e, lead(net, copyOf(2), { hintSlots: FOR_A }))).toMatchObject([{ outcome: 'minted' }]);
     expect(e.store.count('hints')).toBe(1);
   });
 
-  it('whose hint row is whole owes what is put into it to those that it was and is asked for', () => {
+  it('a write into an intact hint adds only the requested target slots', () => {
     const { net, e } = withoutA();
     net.ask(e, lead(net, copyOf(1), { hintSlots: FOR_A }));
     net.ask(e, merge(net, elsewhere(2), { hintSlots: FOR_A }));
     expect(held(net, e)).toEqual(['a 1']);
   });
 
-  it('of a ring with fewer members than copies owes to every slot that there is, and no other', () => {
+  it('the replacement of a corrupt hint targets only the slots that exist', () => {
     const two = topologyOf(['a', 'b']);
     const net = readyNet({ ...two, owners: two.owners.map(() => [0]), replicas: 1 }, {}, ['b']);
     const key = keyOf('any');
@@ -423,7 +428,7 @@ describe('a holder', () => {
     expect(held(net, b)).toEqual(['a 1']);
   });
 
-  it('mints a new actor for a key that it led, handed off and dropped', () => {
+  it('a fallback starts a new actor for a key that it has led, handed off and deleted', () => {
     const { net, e } = withoutA();
     net.ask(e, lead(net, copyOf(1), { hintSlots: FOR_A }));
     const a = startA(net);
@@ -435,7 +440,7 @@ describe('a holder', () => {
   });
 });
 
-const like = (of: Pod) => ({ epoch: of.epoch, topology: of.topology });
+const headerLike = (of: Pod) => ({ epoch: of.epoch, topology: of.topology });
 
 function pulling(): {
   readonly net: Net;
@@ -444,12 +449,12 @@ function pulling(): {
 } {
   const net = readyNet(FIVE);
   const a = net.pod('a');
-  const [pull] = net.tell(a, { name: 'e', ...like(a) }, { kind: 'hintOffer', keys: 1 });
+  const [pull] = net.tell(a, { name: 'e', ...headerLike(a) }, { kind: 'hintOffer', keys: 1 });
   const id = pull?.kind === 'hintPull' ? pull.id : -1;
   const page = (entries: MessageOf<'hintPage'>['entries']) =>
     net.tell(
       a,
-      { name: 'e', ...like(a) },
+      { name: 'e', ...headerLike(a) },
       { kind: 'hintPage', id, entries, more: true, next: new Uint8Array(0) },
     );
   return { net, a, page };
@@ -472,18 +477,18 @@ function entry(net: Net, key = KEY, n = 1): MessageOf<'hintPage'>['entries'][num
   };
 }
 
-describe('hint messages that nobody should send', () => {
-  it('a page that was not asked for, or comes from another', () => {
+describe('invalid hint messages', () => {
+  it('an owner ignores a hint page that it did not request, or that comes from another holder', () => {
     const { net, a, page } = pulling();
     const entries = [entry(net)];
     const message = { kind: 'hintPage' as const, id: 1, entries, more: false, next: new Uint8Array(0) };
-    expect(net.tell(a, { name: 'e', ...like(a) }, message)).toEqual([]);
-    expect(net.tell(a, { name: 'd', ...like(a) }, message)).toEqual([]);
+    expect(net.tell(a, { name: 'e', ...headerLike(a) }, message)).toEqual([]);
+    expect(net.tell(a, { name: 'd', ...headerLike(a) }, message)).toEqual([]);
     expect(a.store.count('rows')).toBe(0);
     expect(page(entries)).toMatchObject([{ kind: 'hintAck' }]);
   });
 
-  it('a page twice: the second time it changes nothing', () => {
+  it('a duplicate hint page changes nothing', () => {
     const { net, a, page } = pulling();
     const entries = [entry(net)];
     const first = page(entries);
@@ -493,7 +498,7 @@ describe('hint messages that nobody should send', () => {
   });
 
   // @rule 5
-  it('an entry whose digest is not its state’s is neither merged nor acknowledged, and the others are', () => {
+  it('an owner neither merges nor acknowledges an invalid page entry, and accepts the others', () => {
     const { net, a, page } = pulling();
     const good = entry(net, OTHER, 2);
     const bad = [
@@ -513,7 +518,7 @@ describe('hint messages that nobody should send', () => {
   });
 
   // @rule 5
-  it('an entry that needs what has not arrived is not acknowledged: its holder keeps it (rule 6)', () => {
+  it('an owner does not acknowledge a part whose earlier parts are missing, so the holder keeps it (rule 6)', () => {
     const { net, a, page } = pulling();
     const good = entry(net, OTHER, 2);
     const early = { ...entry(net), requires: [{ actor: makeActor('b', 'AAAAAAAAAAA', 7), counter: 1 }] };
@@ -524,9 +529,9 @@ describe('hint messages that nobody should send', () => {
     expect(a.store.count('rows')).toBe(1);
   });
 
-  it('an ack for what is not held, an offer of nothing, a pull from nowhere', () => {
+  it('a node tolerates an ack for a hint that it does not hold, an empty offer and a malformed pull cursor', () => {
     const { net, a } = pulling();
-    const from = { name: 'e', ...like(a) };
+    const from = { name: 'e', ...headerLike(a) };
     expect(
       net.tell(a, from, {
         kind: 'hintAck',
@@ -544,10 +549,12 @@ describe('hint messages that nobody should send', () => {
     ]);
   });
 
-  it('offers from names that are no members: they would be listed with every answer, without end', () => {
+  it('an owner ignores offers from non-members, which would otherwise be listed in every read reply', () => {
     const { net, a } = pulling();
     for (let i = 0; i < 300; i++) {
-      expect(net.tell(a, { name: `stranger-${i}`, ...like(a) }, { kind: 'hintOffer', keys: 1 })).toEqual([]);
+      expect(
+        net.tell(a, { name: `stranger-${i}`, ...headerLike(a) }, { kind: 'hintOffer', keys: 1 }),
+      ).toEqual([]);
     }
     const [answer] = net.ask(a, read(net));
     expect(answer?.kind === 'readReply' ? answer.hintHolders : []).toEqual(['e']);

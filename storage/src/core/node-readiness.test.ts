@@ -7,7 +7,7 @@ import { Net, type Pod, readyNet, ring, storeWith } from '../../testing/pods.ts'
 import { diskOf, topologyOf } from '../../testing/ring.ts';
 
 const TOPOLOGY = topologyOf(['a', 'b', 'c']);
-/** Of a cluster that was wiped, or of the one that was founded since: which of them is which shows in who is there. */
+/** Another cluster generation. Whether it or ours is the wiped one depends on which has more nodes. */
 const FORMER = 'incarnation-0000';
 const PING: Message = {
   kind: 'swim',
@@ -18,12 +18,12 @@ const PING: Message = {
   reached: false,
   updates: [],
 };
-const ECHO: Message = { kind: 'heartbeat', id: 1, sentMs: 0 };
+const HEARTBEAT: Message = { kind: 'heartbeat', id: 1, sentMs: 0 };
 
 const start = (net: Net, name: string) => net.start(name, { store: storeWith(name, TOPOLOGY) });
 const isReady = (of: Pod) => of.node.readiness.ready;
 
-/** A disk without room for another byte, also in place of the same one. */
+/** A disk so full that even overwriting a record fails. */
 class FullStore extends MemoryStore {
   isFull = false;
 
@@ -33,8 +33,8 @@ class FullStore extends MemoryStore {
   }
 }
 
-describe('a pod that starts', () => {
-  it('is not ready before its own echo came back through the bus', () => {
+describe('readiness at startup', () => {
+  it('a node is not ready until its heartbeat to itself has come back through the bus', () => {
     const net = new Net();
     let answersArrive = false;
     net.loses = (from, to, message) => !answersArrive && message.kind === 'heartbeatAck' && from === to;
@@ -43,7 +43,7 @@ describe('a pod that starts', () => {
     net.run(10_000);
     expect(a.node.readiness).toMatchObject({
       ready: false,
-      checks: { topology: true, member: true, bus: true, heartbeat: false },
+      checks: { topology: true, member: true, bus: true, echo: false },
     });
     answersArrive = true;
     net.run(1500);
@@ -51,7 +51,7 @@ describe('a pod that starts', () => {
     expect(net.events('a').filter((event) => event === 'ready')).toHaveLength(1);
   });
 
-  it('goes on asking until the echo comes, and then stops', () => {
+  it('a node repeats its heartbeat to itself until it is acknowledged, and then stops', () => {
     const net = new Net();
     net.loses = (_, __, message) => message.kind === 'heartbeatAck';
     start(net, 'a');
@@ -64,7 +64,7 @@ describe('a pod that starts', () => {
     expect(net.messages('heartbeat')).toEqual([]);
   });
 
-  it('does not take another pod’s answer, or one to an earlier life, for its own echo', () => {
+  it('a node does not mistake a heartbeat ack from a peer or an earlier boot for its own', () => {
     const net = new Net();
     net.loses = (_, __, message) => message.kind === 'heartbeat';
     const a = start(net, 'a');
@@ -90,13 +90,13 @@ describe('a pod that starts', () => {
     net.tell(a, { name: 'b', epoch, topology }, heartbeatAck);
     net.tell(a, { name: 'a', epoch, topology }, heartbeatAck);
     net.run(3000);
-    expect(a.node.readiness.checks['heartbeat']).toBe(false);
+    expect(a.node.readiness.checks['echo']).toBe(false);
     net.tell(a, { name: 'a', boot: a.boot, epoch, topology }, heartbeatAck);
     net.run(3000);
     expect(isReady(a)).toBe(true);
   });
 
-  it('waits for a peer for two seconds, and is then ready as the lone survivor', () => {
+  it('a node waits two seconds for a peer, and then becomes ready alone', () => {
     const net = new Net();
     const a = start(net, 'a');
     net.run(1900);
@@ -105,7 +105,7 @@ describe('a pod that starts', () => {
     expect(isReady(a)).toBe(true);
   });
 
-  it('writes nothing when it finds a topology, so that one whose disk is full is read again', () => {
+  it('a node writes nothing when it starts from a stored topology, so it becomes ready on a full disk', () => {
     const net = new Net();
     const store = new FullStore(diskOf('a'));
     storeWith('a', TOPOLOGY, store);
@@ -114,20 +114,20 @@ describe('a pod that starts', () => {
     net.run(3_000);
     expect(isReady(a)).toBe(true);
     store.isFull = false;
-    // A later one it keeps, as ever.
+    // A later topology is stored as usual.
     const later = ring({ ...TOPOLOGY, epoch: TOPOLOGY.epoch + 1 });
     net.tell(a, { name: 'b', toBoot: a.boot }, { kind: 'topologyResponse', document: later.bytes });
     expect(store.readMeta('topology')).toEqual(later.bytes);
   });
 
-  it('need not wait when it is the only member', () => {
+  it('the only member of a cluster does not wait for peers', () => {
     const net = new Net();
     const a = net.start('a', { store: storeWith('a', topologyOf(['a'])) });
     net.run(10);
     expect(isReady(a)).toBe(true);
   });
 
-  it('is not ready while the bus is down, and proves its reach anew when it is up again', () => {
+  it('a node is not ready while the bus is down, and probes itself again after reconnecting', () => {
     const net = readyNet(TOPOLOGY);
     const a = net.pod('a');
     net.handle(a, { kind: 'bus', up: false });
@@ -143,8 +143,8 @@ describe('a pod that starts', () => {
   });
 });
 
-describe('an echo', () => {
-  it('is answered at any time, with both clocks and what an operator wants to know', () => {
+describe('heartbeats', () => {
+  it('a node acknowledges a heartbeat at any time, with both clocks and its status report', () => {
     const net = new Net();
     const a = net.start('a');
     expect(net.ask(a, { kind: 'heartbeat', id: 9, sentMs: 123 }, { toBoot: undefined })).toMatchObject([
@@ -165,7 +165,7 @@ describe('an echo', () => {
       },
     ]);
     const other = readyNet(TOPOLOGY);
-    const [answer] = other.ask(other.pod('b'), ECHO);
+    const [answer] = other.ask(other.pod('b'), HEARTBEAT);
     expect(answer).toMatchObject({
       kind: 'heartbeatAck',
       ready: true,
@@ -175,25 +175,25 @@ describe('an echo', () => {
     expect(answer).toHaveProperty('members.length', 3);
   });
 
-  it('says when the disk takes no writes', () => {
+  it('a heartbeat ack reports a disk that takes no writes', () => {
     const net = readyNet(TOPOLOGY);
     Object.assign(net.pod('a').store, { readOnly: true });
-    expect(net.ask(net.pod('a'), ECHO)).toMatchObject([{ ready: true, writable: false }]);
+    expect(net.ask(net.pod('a'), HEARTBEAT)).toMatchObject([{ ready: true, writable: false }]);
   });
 });
 
-describe('epochs', () => {
+describe('topology exchange', () => {
   const LATER = topologyOf(['a', 'b', 'c'], 5);
   const later = { epoch: 5, topology: ring(LATER).digest };
 
-  it('of a sender behind: it is told the document, and what it said has no effect', () => {
+  it('a node sends its topology to a peer at an older epoch, and ignores the message of that peer', () => {
     const net = readyNet(LATER);
     const answers = net.tell(net.pod('a'), { name: 'b', epoch: 4, topology: 'x'.repeat(16) }, PING);
     expect(answers).toEqual([{ kind: 'topologyResponse', document: encodeTopology(LATER) }]);
     expect(net.events('a')).toEqual([]);
   });
 
-  it('of a sender ahead: it is asked for the document, which is adopted, kept and used in frames', () => {
+  it('a node requests the topology of a peer at a newer epoch, then stores it and uses it in frames', () => {
     const net = readyNet(TOPOLOGY);
     const a = net.pod('a');
     expect(net.tell(a, { name: 'b', ...later }, PING)).toEqual([{ kind: 'topologyRequest' }]);
@@ -208,7 +208,7 @@ describe('epochs', () => {
     expect(net.tell(a, { name: 'b', ...later }, PING)).toMatchObject([{ kind: 'swim', step: 'ack' }]);
   });
 
-  it('spread to pods that are behind, and never go back', () => {
+  it('a newer topology spreads to all nodes, and an older one is never adopted', () => {
     const net = readyNet(TOPOLOGY);
     net.tell(
       net.pod('a'),
@@ -225,8 +225,9 @@ describe('epochs', () => {
     expect(net.pod('a').epoch).toBe(5);
   });
 
-  // Rule 11: one incarnation and epoch, and two documents. Whoever finds out stops, whatever the cause.
-  it('that are equal where the documents differ are a conflict: not ready, one alarm, for good', () => {
+  // Rule 11: two topologies with the same generation and epoch. The node that notices stops, whatever the
+  // cause.
+  it('two different topologies of one epoch raise one alarm and leave the node unready for the rest of its boot', () => {
     const net = readyNet(TOPOLOGY);
     const a = net.pod('a');
     const document = encodeTopology(topologyOf(['a', 'b', 'd']));
@@ -243,7 +244,7 @@ describe('epochs', () => {
     expect(isReady(a)).toBe(false);
   });
 
-  it('that are equal, under a document that was told to an earlier life or is of another incarnation, stop nobody', () => {
+  it('a topology of the same epoch is no conflict if it is addressed to an earlier boot or is of another generation', () => {
     const net = readyNet(TOPOLOGY);
     const a = net.pod('a');
     const gone = topologyOf(['a', 'b', 'd']);
@@ -256,51 +257,51 @@ describe('epochs', () => {
       expect(net.tell(a, from, PING)).toEqual([{ kind: 'topologyRequest' }]);
       net.tell(a, { ...from, toBoot }, { kind: 'topologyResponse', document: encodeTopology(topology) });
     }
-    // Nor does its own, told by somebody whose frame was begun before that one learnt it.
-    const told = { kind: 'topologyResponse' as const, document: encodeTopology(TOPOLOGY) };
-    net.tell(a, { name: 'b', epoch: 1, topology: 'x'.repeat(16), toBoot: a.boot }, told);
+    // Nor is our own topology a conflict when it comes in a frame begun before the sender had adopted it.
+    const response = { kind: 'topologyResponse' as const, document: encodeTopology(TOPOLOGY) };
+    net.tell(a, { name: 'b', epoch: 1, topology: 'x'.repeat(16), toBoot: a.boot }, response);
     expect(isReady(a)).toBe(true);
     expect(net.events('a')).not.toContain('topology_conflict');
   });
 
   // @rule 11
-  it('of another incarnation order nothing: its documents are never taken, and who tells them is told ours', () => {
+  it('a member never adopts a topology of another generation, whatever its epoch, and responds with its own', () => {
     const net = readyNet(TOPOLOGY);
     const a = net.pod('a');
     const ours = { kind: 'topologyResponse', document: encodeTopology(TOPOLOGY) };
     const former = { ...topologyOf(['a', 'b', 'c'], 9), generation: FORMER };
     const from = { epoch: 9, topology: ring(former).digest, toBoot: a.boot };
-    const told: Message = { kind: 'topologyResponse', document: encodeTopology(former) };
+    const response: Message = { kind: 'topologyResponse', document: encodeTopology(former) };
     expect(net.tell(a, { name: 'b', ...from }, PING)).toEqual([{ kind: 'topologyRequest' }]);
-    expect(net.tell(a, { name: 'b', ...from }, told)).toEqual([ours]);
-    // Two who answer each other would never stop.
-    expect(net.tell(a, { name: 'b', ...from }, told)).toEqual([]);
+    expect(net.tell(a, { name: 'b', ...from }, response)).toEqual([ours]);
+    // Two nodes that always responded to each other would never stop.
+    expect(net.tell(a, { name: 'b', ...from }, response)).toEqual([]);
     expect(net.tell(a, { name: 'b', ...from }, PING)).toEqual([]);
-    for (let i = 0; i < 2; i++) expect(net.ask(a, told, from)).toEqual([ours]);
+    for (let i = 0; i < 2; i++) expect(net.ask(a, response, from)).toEqual([ours]);
     expect([a.epoch, isReady(a)]).toEqual([1, true]);
     net.run(3_000);
     expect(net.tell(a, { name: 'b', ...from }, PING)).toEqual([{ kind: 'topologyRequest' }]);
   });
 
   // @rule 11
-  it('of another incarnation on which more pods act stop a disk of the former one, for as long as that is so', () => {
+  it('a node is not ready for as long as more nodes use another generation than its own', () => {
     const net = readyNet(TOPOLOGY, {}, ['a']);
     const a = net.pod('a');
     const founded = { ...TOPOLOGY, generation: FORMER };
     const from = { epoch: 1, topology: ring(founded).digest, toBoot: a.boot };
-    const told: Message = { kind: 'topologyResponse', document: encodeTopology(founded) };
-    net.tell(a, { name: 'b', ...from }, told);
+    const response: Message = { kind: 'topologyResponse', document: encodeTopology(founded) };
+    net.tell(a, { name: 'b', ...from }, response);
     expect(isReady(a)).toBe(true);
-    net.tell(a, { name: 'c', ...from }, told);
+    net.tell(a, { name: 'c', ...from }, response);
     expect(a.node.readiness).toMatchObject({ ready: false, checks: { current: false, consistent: true } });
-    net.tell(a, { name: 'c', ...from }, told);
+    net.tell(a, { name: 'c', ...from }, response);
     expect(net.events('a').filter((event) => event === 'disk_of_former_cluster')).toHaveLength(1);
     const { epoch, topology } = a;
     net.tell(a, { name: 'c', epoch, topology }, PING);
     expect(isReady(a)).toBe(true);
   });
 
-  it('of a pod without a topology are 0, and a coordinator without one is told it', () => {
+  it('a node without a topology is at epoch 0, and a coordinator at epoch 0 gets the topology on request', () => {
     const net = readyNet(TOPOLOGY);
     const answers = net.ask(
       net.pod('a'),
@@ -313,19 +314,19 @@ describe('epochs', () => {
 });
 
 describe('two processes under one name', () => {
-  it('are noticed by the first when the other answers its echo', () => {
+  it('a node raises identity_clone when another process with its name acknowledges its heartbeat', () => {
     const net = readyNet(TOPOLOGY);
     const a = net.pod('a');
     const { epoch, topology, boot } = a;
-    const heartbeatAck = net.ask(a, ECHO)[0];
+    const heartbeatAck = net.ask(a, HEARTBEAT)[0];
     expect(heartbeatAck?.kind).toBe('heartbeatAck');
     if (heartbeatAck !== undefined) net.tell(a, { name: 'a', toBoot: boot, epoch, topology }, heartbeatAck);
     expect(net.events('a')).toEqual(['identity_clone']);
   });
 
-  it('are not suspected for what the earlier life of this pod still had under way', () => {
+  it('late messages from the previous boot of a node raise no clone alarm', () => {
     const net = readyNet(TOPOLOGY);
-    net.ask(net.pod('a'), ECHO);
+    net.ask(net.pod('a'), HEARTBEAT);
     net.handle(net.pod('a'), { kind: 'bus', up: true });
     start(net, 'a');
     net.run(3000);
@@ -333,20 +334,22 @@ describe('two processes under one name', () => {
     expect(isReady(net.pod('a'))).toBe(true);
   });
 
-  it('do not gossip with themselves', () => {
+  it('a node ignores gossip sent under its own name', () => {
     const net = readyNet(TOPOLOGY);
     const { epoch, topology } = net.pod('a');
     expect(net.tell(net.pod('a'), { name: 'a', epoch, topology }, PING)).toEqual([]);
   });
 });
 
-describe('members', () => {
-  it('are found to be gone, and back', () => {
+describe('gossip', () => {
+  it('gossip detects that a member is down, and that it is back', () => {
     const net = readyNet(TOPOLOGY);
     net.stop('c');
     net.run(30_000);
     const seen = () =>
-      net.ask(net.pod('a'), ECHO).flatMap((answer) => (answer.kind === 'heartbeatAck' ? answer.members : []));
+      net
+        .ask(net.pod('a'), HEARTBEAT)
+        .flatMap((answer) => (answer.kind === 'heartbeatAck' ? answer.members : []));
     expect(seen().map(({ name, status }) => `${name} ${status}`)).toEqual(['a alive', 'b alive', 'c down']);
     start(net, 'c');
     net.run(30_000);

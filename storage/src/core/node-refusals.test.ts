@@ -23,7 +23,7 @@ interface Refused {
   readonly more?: (net: Net) => object;
 }
 
-/** Each kind of request, sent so; what was answered, and that nothing was stored. */
+/** Sends each kind of request with these overrides, and expects a refusal and an unchanged store. */
 function expectRefused({ reason, header = () => ({}), more = () => ({}) }: Refused): Net {
   const { made, a } = five();
   for (const message of each(made, more(made))) {
@@ -34,8 +34,8 @@ function expectRefused({ reason, header = () => ({}), more = () => ({}) }: Refus
   return made;
 }
 
-describe('what is refused changes nothing, and says why and what time it is', () => {
-  it('a request to another life, or to any', () => {
+describe('a refusal changes nothing, and carries its reason and the clock of the node', () => {
+  it('a node refuses a request addressed to another boot, or to none', () => {
     for (const toBoot of ['earlierlife', undefined]) {
       const made = expectRefused({ reason: 'wrong_boot', header: () => ({ toBoot }) });
       expect(made.messages('refused', 'a')).toHaveLength(3);
@@ -43,61 +43,62 @@ describe('what is refused changes nothing, and says why and what time it is', ()
   });
 
   // @rule 15
-  it('a request past its deadline, which is in this pod’s clock', () => {
+  it('a node refuses a request whose deadline has passed on its own clock', () => {
     expectRefused({ reason: 'expired', more: ({ nowMs }) => ({ deadlineMs: nowMs - 1 }) });
     const { made, a } = five();
     expect(refusals(made.ask(a, read(made, { deadlineMs: made.nowMs })))).toEqual([]);
   });
 
-  it('a deadline further away than any that is given: the sender has this clock wrong', () => {
+  it('a node refuses a request whose deadline is further away than the longest timeout', () => {
     expectRefused({ reason: 'expired', more: () => ({ deadlineMs: Number.MAX_SAFE_INTEGER }) });
     const { made, a } = five();
     expect(refusals(made.ask(a, read(made, { deadlineMs: made.nowMs + TIMEOUT_MS_MAX })))).toEqual([]);
   });
 
-  it('a request of an older epoch, and the sender is told the topology', () => {
+  it('a node refuses a request of an older epoch, and sends its topology', () => {
     const made = expectRefused({
       reason: 'wrong_epoch',
       header: () => ({ epoch: 0, topology: NO_TOPOLOGY }),
     });
-    const told = { kind: 'topologyResponse', document: encodeTopology(FIVE) };
-    expect(made.messages('topologyResponse', 'a')).toEqual([told, told, told]);
+    const response = { kind: 'topologyResponse', document: encodeTopology(FIVE) };
+    expect(made.messages('topologyResponse', 'a')).toEqual([response, response, response]);
   });
 
-  it('a request of a newer epoch, and the sender is asked for the topology', () => {
+  it('a node refuses a request of a newer epoch, and requests that topology', () => {
     const later = { epoch: 2, topology: 'x'.repeat(16) };
     const made = expectRefused({ reason: 'wrong_epoch', header: () => later });
     expect(made.messages('topologyRequest', 'a')).toHaveLength(3);
     expect(made.pod('a').epoch).toBe(1);
   });
 
-  it('a request under another document of this epoch, and the sender is told the topology', () => {
+  it('a node refuses a request under a different topology of its epoch, and sends its own', () => {
     const { made, a } = five();
     const answers = made.ask(a, read(made), { topology: 'x'.repeat(16) });
     expect(answers).toMatchObject([
       { kind: 'topologyResponse', document: encodeTopology(FIVE) },
       { kind: 'refused', reason: 'wrong_epoch' },
     ]);
-    // It may come from a coordinator that is all that is left of an earlier cluster: nobody else is refused for it.
+    // The coordinator may be left over from an earlier cluster, so this is no conflict, and other requests
+    // are still served.
     expect(made.events('a')).not.toContain('topology_conflict');
     expect(made.ask(a, read(made))).toMatchObject([{ kind: 'readReply' }]);
   });
 
-  it('a request before this pod is ready', () => {
+  it('a node that is not ready refuses requests', () => {
     const { made, a } = five();
     made.handle(a, { kind: 'bus', up: false });
     for (const message of each(made)) expect(refusals(made.ask(a, message))).toEqual(['not_ready']);
     expect(isUntouched(a)).toBe(true);
   });
 
-  it('a write for a key that this pod does not own and is not asked to hold for its owners', () => {
+  it('a node refuses a write without hint slots for a key that it does not own', () => {
     const { made, e } = five();
     const [toLead, toMerge] = each(made);
     for (const message of [toLead, toMerge]) expect(refusals(made.ask(e, message))).toEqual(['not_owner']);
     expect(isUntouched(e)).toBe(true);
   });
 
-  it('a hint for a slot that the vnode does not have: it would be owed to nobody for ever', () => {
+  it('a node refuses a hint for a slot that the vnode does not have, which could never be delivered', () => {
     const { made, e } = five();
     for (const hintSlots of [0b1000, 0b1001, 0b1000_0000]) {
       expect(refusals(made.ask(e, lead(made, copyOf(1), { hintSlots })))).toEqual(['not_owner']);
@@ -106,7 +107,7 @@ describe('what is refused changes nothing, and says why and what time it is', ()
     expect(isUntouched(e)).toBe(true);
   });
 
-  it('a write while the disk is full; reads go on', () => {
+  it('a node with a full disk refuses writes and still serves reads', () => {
     const { made, a } = five();
     Object.assign(a.store, { readOnly: true });
     expect(each(made).map((message) => refusals(made.ask(a, message)))).toEqual([
@@ -117,8 +118,8 @@ describe('what is refused changes nothing, and says why and what time it is', ()
   });
 });
 
-describe('a request that is sent again', () => {
-  it('with the right boot or clock, after it was refused for the wrong one, is obeyed', () => {
+describe('resent requests', () => {
+  it('a request refused for a wrong boot or deadline succeeds once those are corrected', () => {
     const { made, a } = five();
     const message = lead(made, copyOf(1));
     expect(refusals(made.ask(a, message, { toBoot: 'earlierlife' }))).toEqual(['wrong_boot']);
@@ -126,7 +127,7 @@ describe('a request that is sent again', () => {
     expect(made.ask(a, message)).toMatchObject([{ outcome: 'minted' }]);
   });
 
-  it('to another life of the pod is refused, though the store has the write', () => {
+  it('a restarted node refuses a request addressed to its previous boot, even if it holds the write', () => {
     const { made, a } = five();
     const message = lead(made, copyOf(1));
     made.ask(a, message);
@@ -135,8 +136,9 @@ describe('a request that is sent again', () => {
     expect(refusals(made.ask(next, message, { toBoot: a.boot }))).toEqual(['wrong_boot']);
   });
 
-  // The host forgets a silent sender after twice the longest deadline; what comes after that is refused for its own.
-  it('when its deadline is long past is refused for that', () => {
+  // The host forgets a silent sender after twice the longest timeout. A duplicate that arrives later is
+  // refused by its deadline.
+  it('a node refuses a resent request whose deadline is long past', () => {
     const { made, a } = five();
     const message = lead(made, copyOf(1), { deadlineMs: made.nowMs + TIMEOUT_MS_MAX });
     expect(made.ask(a, message)).toMatchObject([{ outcome: 'minted' }]);

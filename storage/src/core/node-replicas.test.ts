@@ -33,8 +33,8 @@ import { topologyOf } from '../../testing/ring.ts';
 
 const keyed = (content: string) => copyOf(1, { writeId: '--------'.concat(content.padEnd(8, '.')) });
 
-describe('a lead', () => {
-  it('gives a dot, keeps the write, and says the dot', () => {
+describe('lead requests', () => {
+  it('a lead mints a dot, stores the write, and replies with the dot', () => {
     const { made, a } = five();
     const message = lead(made, copyOf(1));
     const dots = [{ actor: makeActor('a', a.boot, 1), counter: 1 }];
@@ -54,7 +54,7 @@ describe('a lead', () => {
     expect(stored(a).siblings).toMatchObject([{ dots, ...copyOf(1) }]);
   });
 
-  it('gives every key an actor of its own', () => {
+  it('a lead uses a separate actor for each key', () => {
     const { made, a } = five();
     made.ask(a, lead(made, copyOf(1)));
     made.ask(a, lead(made, copyOf(2), { key: OTHER }));
@@ -62,7 +62,7 @@ describe('a lead', () => {
   });
 
   // @rule 22
-  it('of a write that is held says its dots; of one that is closed, all there is, so that copies can be proven', () => {
+  it('a lead replies to a repeated write with its dots if it is held, and with the whole state if it is superseded', () => {
     const { made, a } = five();
     const [led] = made.ask(a, lead(made, copyOf(1)));
     const held = made.ask(a, lead(made, copyOf(1)))[0];
@@ -74,7 +74,7 @@ describe('a lead', () => {
     expect(writes(stored(a))).toEqual([2]);
   });
 
-  it('of a closed write whose key is larger than a frame says it in parts', () => {
+  it('a lead sends the state for a superseded write in parts if it exceeds a frame', () => {
     const { made, a } = five();
     made.ask(a, lead(made, copyOf(1)));
     made.ask(a, lead(made, copyOf(2), { context: contextOf(stored(a), new Set()) }));
@@ -88,7 +88,7 @@ describe('a lead', () => {
     expect(Buffer.compare(encodeState(whole), encodeState(stored(a)))).toBe(0);
   });
 
-  it('refuses another content under one idempotency key, and a sibling too many', () => {
+  it('a lead refuses a reused Idempotency-Key with other content, and a sibling beyond the limit', () => {
     const { made, a } = five();
     made.ask(a, lead(made, keyed('v1'), { keyed: true }));
     expect(refusals(made.ask(a, lead(made, keyed('v2'), { keyed: true })))).toEqual(['idempotency_mismatch']);
@@ -97,8 +97,8 @@ describe('a lead', () => {
   });
 });
 
-describe('a merge', () => {
-  it('is kept and confirmed, and a duplicate or an older state changes nothing', () => {
+describe('merge requests', () => {
+  it('a replica stores and acknowledges a merge, and a duplicate changes nothing', () => {
     const { made, a } = five();
     const message = merge(made, elsewhere(1, 2));
     expect(made.ask(a, message)).toEqual([{ kind: 'mergeReply', id: message.id }]);
@@ -108,7 +108,7 @@ describe('a merge', () => {
     expect(writes(after)).toEqual([1, 2]);
   });
 
-  it('of a last part without the others is refused, and of undecodable bytes dropped and counted', () => {
+  it('a replica refuses a last part without the earlier ones, and logs and drops an undecodable state', () => {
     const { made, a } = five();
     const requires = [{ actor: makeActor('b', 'x'.repeat(11), 1), counter: 1 }];
     expect(refusals(made.ask(a, merge(made, elsewhere(1), { requires })))).toEqual(['incomplete']);
@@ -120,8 +120,8 @@ describe('a merge', () => {
     expect(isUntouched(a)).toBe(true);
   });
 
-  // Each of the two states is sound, and their merge could be written but never read again.
-  it('that gives one write more dots than a row may hold is dropped, and the key goes on', () => {
+  // Each state is valid, but their merge could be encoded and never decoded.
+  it('a replica drops a merge that gives one write more dots than a row may hold, and the key stays usable', () => {
     const { made, a } = five();
     const attempts = (first: number) => {
       const dots = Array.from({ length: 40 }, (_, i) => ({
@@ -139,7 +139,7 @@ describe('a merge', () => {
   });
 
   // @rule 4
-  it('with a dot of this very life that was never issued is refused, with an alarm', () => {
+  it('a replica refuses a state with an unissued dot of its own boot, and raises an alarm', () => {
     const { made, a } = five();
     const state = { ...emptyState, history: historyOf([{ actor: makeActor('a', a.boot, 9), counter: 1 }]) };
     expect(refusals(made.ask(a, merge(made, state)))).toEqual(['internal']);
@@ -150,7 +150,7 @@ describe('a merge', () => {
   });
 
   // @rule 1
-  it('in which a dot stands for two writes keeps both, with an alarm', () => {
+  it('a replica that finds one dot on two writes keeps both, and raises an alarm', () => {
     const { made, a } = five();
     const state = elsewhere(1);
     made.ask(a, merge(made, state));
@@ -166,80 +166,86 @@ describe('a merge', () => {
   });
 });
 
-const found = (made: Net, of: Pod, more: Partial<MessageOf<'read'>> = {}) =>
+const readReplies = (made: Net, of: Pod, more: Partial<MessageOf<'read'>> = {}) =>
   made.ask(of, read(made, more)).flatMap((answer) => (answer.kind === 'readReply' ? [answer] : []));
 
-describe('a read', () => {
-  it('of an owner says what there is: nothing, its digest, or the state', () => {
+describe('read requests', () => {
+  it('an owner replies to a read with "absent", the digest or the state', () => {
     const { made, a } = five();
-    expect(found(made, a)).toMatchObject([
+    expect(readReplies(made, a)).toMatchObject([
       { role: 'owner', content: 'absent', digest: NO_DIGEST, part: 0, parts: 1, hintHolders: [] },
     ]);
     made.ask(a, lead(made, copyOf(1)));
-    const [whole] = found(made, a);
+    const [whole] = readReplies(made, a);
     expect(whole).toMatchObject({ role: 'owner', content: 'state', singleAttempt: '' });
     expect(writes(decodeState(whole?.state ?? new Uint8Array(0)))).toEqual([1]);
-    expect(found(made, a, { want: 'digest' })).toMatchObject([
+    expect(readReplies(made, a, { want: 'digest' })).toMatchObject([
       { content: 'digest', digest: whole?.digest, state: new Uint8Array(0) },
     ]);
   });
 
-  it('of another pod says whether it holds the key as a hint: an empty fallback counts for nothing', () => {
+  it('a fallback replies to a read as a holder if it has a hint, and otherwise as a stranger', () => {
     const { made, e } = five();
-    expect(found(made, e)).toMatchObject([{ role: 'stranger', content: 'absent' }]);
+    expect(readReplies(made, e)).toMatchObject([{ role: 'stranger', content: 'absent' }]);
     made.ask(e, lead(made, copyOf(1), { hintSlots: 0b001 }));
-    expect(found(made, e)).toMatchObject([{ role: 'holder', content: 'state' }]);
+    expect(readReplies(made, e)).toMatchObject([{ role: 'holder', content: 'state' }]);
   });
 
-  it('of a state larger than a frame comes in parts', () => {
+  it('a replica sends a state larger than a frame in parts', () => {
     const { made, a } = five();
     for (const n of [1, 2, 3]) made.ask(a, lead(made, copyOf(n, { body: new Uint8Array(500_000).fill(n) })));
-    const parts = found(made, a);
+    const parts = readReplies(made, a);
     expect(parts.length).toBeGreaterThan(1);
     expect(parts.map(({ part, parts: of }) => [part, of])).toEqual(parts.map((_, i) => [i, parts.length]));
     const whole = assemble(parts.map(({ state }) => decodeState(state)));
     expect(Buffer.compare(encodeState(whole), encodeState(stored(a)))).toBe(0);
   });
 
-  it('says which writes are known to be sole', () => {
+  it('a read reply says which writes are single-attempt', () => {
     const { made, a } = five();
     made.ask(a, lead(made, copyOf(1)));
     made.ask(a, merge(made, stored(a), { singleAttempt: [copyOf(1).writeId] }));
-    expect(found(made, a)).toMatchObject([{ singleAttempt: '\x01' }]);
-    expect(found(made, a, { want: 'digest' })).toMatchObject([{ singleAttempt: '\x01' }]);
+    expect(readReplies(made, a)).toMatchObject([{ singleAttempt: '\x01' }]);
+    expect(readReplies(made, a, { want: 'digest' })).toMatchObject([{ singleAttempt: '\x01' }]);
   });
 
-  it('of a row that is corrupt says so, with an alarm, until a merge of everything has healed it', () => {
+  it('a read of a corrupt row raises an alarm, and is suspect until a late enough merge from all owners repairs it', () => {
     const { made, a } = five();
     made.ask(a, lead(made, copyOf(1)));
     const before = stored(a);
     damage(a, 'rows', locate(KEY));
     const suspect = [{ role: 'owner', content: 'suspect', digest: NO_DIGEST, state: new Uint8Array(0) }];
-    expect(found(made, a)).toMatchObject(suspect);
-    expect(found(made, a, { want: 'digest' })).toMatchObject(suspect);
+    expect(readReplies(made, a)).toMatchObject(suspect);
+    expect(readReplies(made, a, { want: 'digest' })).toMatchObject(suspect);
     expect(made.events('a')).toContain('row_suspect');
-    // Neither a lead nor a partial merge makes it whole: what it acknowledged may still be missing. What it has it shows.
-    const shown = () => found(made, a).map((reply) => [reply.content, writes(decodeState(reply.state))]);
+    // Neither a lead nor a partial merge repairs the row: acknowledged writes may still be missing. Reads
+    // still return its state.
+    const contents = () =>
+      readReplies(made, a).map((reply) => [reply.content, writes(decodeState(reply.state))]);
     expect(made.ask(a, lead(made, copyOf(2)))).toMatchObject([{ outcome: 'minted' }]);
-    expect(shown()).toEqual([['suspect', [2]]]);
-    expect(found(made, a, { want: 'digest' })).toMatchObject([{ content: 'suspect' }]);
+    expect(contents()).toEqual([['suspect', [2]]]);
+    expect(readReplies(made, a, { want: 'digest' })).toMatchObject([{ content: 'suspect' }]);
     made.ask(a, merge(made, elsewhere(3)));
-    expect(shown()).toEqual([['suspect', [2, 3]]]);
-    const heal = () => made.ask(a, merge(made, before, { clearsSuspect: true }));
-    heal();
-    expect(shown()).toEqual([['suspect', [1, 2, 3]]]);
-    // Two deadlines: that of the last write from before the damage, and that of the read, which began so long ago at most.
+    expect(contents()).toEqual([['suspect', [2, 3]]]);
+    const repair = () => made.ask(a, merge(made, before, { clearsSuspect: true }));
+    repair();
+    expect(contents()).toEqual([['suspect', [1, 2, 3]]]);
+    // The wait is two timeouts: one for the last write before the corruption, and one for the read, which may
+    // have begun that long ago.
     made.run(130_000);
-    heal();
-    expect(shown()).toEqual([['suspect', [1, 2, 3]]]);
+    repair();
+    expect(contents()).toEqual([['suspect', [1, 2, 3]]]);
     made.run(10_000);
-    heal();
-    expect(found(made, a)).toMatchObject([{ content: 'state' }]);
+    repair();
+    expect(readReplies(made, a)).toMatchObject([{ content: 'state' }]);
     expect(writes(stored(a))).toEqual([1, 2, 3]);
   });
 });
 
-/** As many closed writes as puts may make, as much other history as a context has room for, and the largest value. */
+/**
+ * Returns a state with the most superseded ids that puts can create, the largest history that fits a context,
+ * and the largest value.
+ */
 function fullState(): KeyState {
   const actors = Array.from({ length: 1_050 }, (_, i) =>
     makeActor(`${String(i).padStart(4, '0')}${'x'.repeat(59)}`, 'AAAAAAAAAAA', 36 ** 5 + i),
@@ -257,12 +263,12 @@ function fullState(): KeyState {
 describe('a key with a full history and a value of the largest size', () => {
   const state = fullState();
 
-  // What travels here goes through frames, which throw on what they cannot carry.
-  it('is merged, read, answered to who repeats a closed write, and handed off, in one frame each', () => {
+  // These messages pass through real frames, which throw if a message does not fit.
+  it('a key with a full history and the largest value fits one frame in a merge, a read, a lead reply and a handoff', () => {
     const { made, a, e } = five();
     expect(made.ask(a, merge(made, state))).toMatchObject([{ kind: 'mergeReply' }]);
     expect(encodeState(stored(a))).toEqual(encodeState(state));
-    const whole = found(made, a);
+    const whole = readReplies(made, a);
     expect(whole).toMatchObject([{ content: 'state', part: 0, parts: 1 }]);
     expect(decodeState(whole[0]?.state ?? new Uint8Array(0))).toEqual(state);
 
@@ -276,15 +282,15 @@ describe('a key with a full history and a value of the largest size', () => {
     expect(encodeState(stored(a, OTHER))).toEqual(encodeState(state));
   });
 
-  it('is refused a put that would close its value, and takes one beside it', () => {
+  it('a key with a full history refuses a keyed put that supersedes its value, and accepts a concurrent one', () => {
     const { made, a } = five();
     made.ask(a, merge(made, state));
     const context = contextOf(stored(a), new Set());
     expect(refusals(made.ask(a, lead(made, copyOf(2), { context, keyed: true })))).toEqual(['history_full']);
     expect(writes(stored(a))).toEqual([1]);
     expect(made.ask(a, lead(made, copyOf(2)))).toMatchObject([{ outcome: 'minted' }]);
-    expect(found(made, a)).toMatchObject([{ content: 'state' }]);
-    // The value is known to be sole: nothing need be remembered of it, and it can be replaced.
+    expect(readReplies(made, a)).toMatchObject([{ content: 'state' }]);
+    // A single-attempt value needs no superseded id, so it can be replaced.
     const singleAttempt = contextOf(stored(a), new Set(state.siblings.map(({ writeId }) => writeId)));
     const writesSeen = singleAttempt.writes.filter(({ writeId }) => writeId === copyOf(1).writeId);
     const replacing = {
@@ -297,8 +303,8 @@ describe('a key with a full history and a value of the largest size', () => {
   });
 });
 
-describe('a restart', () => {
-  it('keeps what was confirmed, and begins new actors', () => {
+describe('restarts', () => {
+  it('a restarted node keeps acknowledged writes and starts new actors', () => {
     const made = readyNet(topologyOf(['a']));
     const a = made.pod('a');
     made.ask(a, lead(made, copyOf(1)));
@@ -312,8 +318,9 @@ describe('a restart', () => {
   });
 });
 
-describe('a key of which two sides of a partition filled the history', () => {
-  // Each side is within what its leads may close; the merge is not, and merges are never refused (rule 19).
+describe('a key whose history was filled on several sides of a partition', () => {
+  // Each side is within the limit on superseded ids. Their merge is not, and merges are never refused (rule
+  // 19).
   const sides = (): readonly KeyState[] => {
     const full = fullState();
     const supersededIds = full.supersededIds.map((id) => `+${id.slice(1)}`);
@@ -325,7 +332,7 @@ describe('a key of which two sides of a partition filled the history', () => {
   };
 
   // @rule 3
-  it('is merged, read, answered to who repeats a closed write, and handed off, in parts', () => {
+  it('a history beyond the limit travels in parts in a read, a lead reply and a handoff', () => {
     const { made, a, e } = five();
     for (const side of sides()) {
       expect(made.ask(a, merge(made, side))).toMatchObject([{ kind: 'mergeReply' }]);
@@ -335,13 +342,15 @@ describe('a key of which two sides of a partition filled the history', () => {
     }
     const whole = encodeState(stored(a));
     expect(whole.length).toBeGreaterThan(FRAME_BYTES_MAX);
-    const read_ = found(made, a).map(({ state }) => decodeState(state));
-    expect(Buffer.compare(encodeState(assemble(read_)), whole)).toBe(0);
+    const readParts = readReplies(made, a).map(({ state }) => decodeState(state));
+    expect(Buffer.compare(encodeState(assemble(readParts)), whole)).toBe(0);
 
     const again = made.ask(a, lead(made, copyOf(9, { writeId: sides()[1]?.supersededIds[5] ?? '' })));
     expect(again.length).toBeGreaterThan(1);
-    const told = again.map((led) => decodeState(led.kind === 'leadReply' ? led.state : new Uint8Array(0)));
-    expect(Buffer.compare(encodeState(assemble(told)), whole)).toBe(0);
+    const leadParts = again.map((led) =>
+      decodeState(led.kind === 'leadReply' ? led.state : new Uint8Array(0)),
+    );
+    expect(Buffer.compare(encodeState(assemble(leadParts)), whole)).toBe(0);
 
     made.run(5_000);
     expect(e.store.count('hints')).toBe(0);

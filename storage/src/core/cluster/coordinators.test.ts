@@ -2,7 +2,7 @@ import { expect, it } from 'vitest';
 import { Coordinators } from './coordinators.ts';
 import type { Step } from '../effects.ts';
 
-it('a storage pod that was rerouted tells each coordinator that it heard in the last ten seconds, once', () => {
+it('a rerouted storage node notifies each coordinator seen in the last ten seconds, once', () => {
   const coordinators = new Coordinators();
   coordinators.onHeartbeat('old', 0);
   coordinators.onHeartbeat('gone', 1);

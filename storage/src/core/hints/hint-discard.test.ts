@@ -11,84 +11,90 @@ const [FOR_A, FOR_B] = [0b001, 0b010];
 const KEYS = keysOwnedBy(ring(FIVE), ['a', 'b', 'c'], 1_200);
 const [FIRST = new Uint8Array(0), SECOND = FIRST] = KEYS;
 
-/** Neither a nor b runs, and e holds hints for them. */
+/** Starts a cluster in which a and b are down and e holds hints for them. */
 function holding(keys = KEYS, hintSlots = FOR_A): { readonly net: Net; readonly e: Pod } {
   const net = readyNet(FIVE, { hintKeysMax: 10_000 }, ['c', 'd', 'e']);
   for (const key of keys) net.ask(net.pod('e'), lead(net, copyOf(1), { key, hintSlots }));
   return { net, e: net.pod('e') };
 }
 
-type Told = MessageOf<'discardResponse'>;
+type DiscardResponse = MessageOf<'discardResponse'>;
 
-function ask(net: Net, e: Pod, previewId?: number, target = 'a'): Told {
-  const [answer] = net.ask(e, { kind: 'discardRequest', id: 9, target, previewId });
-  if (answer?.kind !== 'discardResponse') throw new Error('it is answered');
-  expect(answer.id).toBe(9);
-  return answer;
+function request(net: Net, e: Pod, previewId?: number, target = 'a'): DiscardResponse {
+  const [response] = net.ask(e, { kind: 'discardRequest', id: 9, target, previewId });
+  if (response?.kind !== 'discardResponse') throw new Error('expected a discardResponse');
+  expect(response.id).toBe(9);
+  return response;
 }
 
-function loseAll(net: Net, e: Pod, look: number): Told {
+function discardAll(net: Net, e: Pod, look: number): DiscardResponse {
   for (;;) {
-    const told = ask(net, e, look);
-    if (told.status !== 'losing') return told;
+    const response = request(net, e, look);
+    if (response.status !== 'losing') return response;
   }
 }
 
-const rest = ({ store }: Pod) => store.count('hints');
+const hintCount = ({ store }: Pod) => store.count('hints');
 const discarded = (net: Net) =>
   net.notices.filter(({ event }) => event === 'hints_discarded').map(({ fields }) => fields?.['hints']);
 
-describe('hints that an operator gives up', () => {
-  it('are shown first, which changes nothing, and then go step by step, each counted', () => {
+describe('discarding hints', () => {
+  it('a preview discards nothing, and each later request discards and logs one slice of hints', () => {
     const { net, e } = holding();
     net.run(60_000);
-    const shown = ask(net, e);
-    expect(shown).toMatchObject({ status: 'shown', keys: 1_200, oldestAgeMs: 60_000 });
-    expect([rest(e), discarded(net)]).toEqual([1_200, []]);
-    expect(ask(net, e, shown.previewId)).toMatchObject({ status: 'losing', keys: 500 });
-    expect(rest(e)).toBe(700);
-    expect(loseAll(net, e, shown.previewId)).toMatchObject({
+    const preview = request(net, e);
+    expect(preview).toMatchObject({ status: 'shown', keys: 1_200, oldestAgeMs: 60_000 });
+    expect([hintCount(e), discarded(net)]).toEqual([1_200, []]);
+    expect(request(net, e, preview.previewId)).toMatchObject({ status: 'losing', keys: 500 });
+    expect(hintCount(e)).toBe(700);
+    expect(discardAll(net, e, preview.previewId)).toMatchObject({
       status: 'lost',
       keys: 1_200,
-      bytes: shown.bytes,
+      bytes: preview.bytes,
     });
-    expect([rest(e), discarded(net)]).toEqual([0, [500, 500, 200]]);
-    // An answer that was lost is given again.
-    expect(ask(net, e, shown.previewId)).toMatchObject({ status: 'lost', keys: 1_200, bytes: shown.bytes });
-    expect(ask(net, e)).toMatchObject({ status: 'shown', keys: 0, bytes: 0, oldestAgeMs: 0 });
+    expect([hintCount(e), discarded(net)]).toEqual([0, [500, 500, 200]]);
+    // A repeated request gets the same response, in case the first was lost.
+    expect(request(net, e, preview.previewId)).toMatchObject({
+      status: 'lost',
+      keys: 1_200,
+      bytes: preview.bytes,
+    });
+    expect(request(net, e)).toMatchObject({ status: 'shown', keys: 0, bytes: 0, oldestAgeMs: 0 });
   });
 
   // @rule 6
-  it('stay when they were written to, or taken, since they were shown', () => {
+  it('a discard spares hints that were created or written to after the preview', () => {
     const { net, e } = holding(KEYS.slice(0, 10));
-    const { previewId } = ask(net, e);
+    const { previewId } = request(net, e);
     const late = KEYS[20] ?? FIRST;
     net.ask(e, lead(net, copyOf(2), { key: FIRST, hintSlots: FOR_A }));
     net.ask(e, lead(net, copyOf(2), { key: late, hintSlots: FOR_A }));
-    // The write is known, and only its slot is new.
+    // The hint already holds this write; only the target slot is new.
     net.ask(e, lead(net, copyOf(1), { key: SECOND, hintSlots: FOR_B }));
-    expect(loseAll(net, e, previewId)).toMatchObject({ status: 'lost', keys: 8 });
+    expect(discardAll(net, e, previewId)).toMatchObject({ status: 'lost', keys: 8 });
     expect(writes(stored(e, FIRST, 'hints'))).toEqual([1, 2]);
-    expect(rest(e)).toBe(3);
+    expect(hintCount(e)).toBe(3);
     net.start('a', { store: storeWith('a', FIVE) });
     net.run(20_000);
     expect(writes(stored(net.pod('a'), FIRST))).toEqual([1, 2]);
   });
 
   // @rule 6
-  it('stay for the others that they are owed to', () => {
+  it('discarding the hints for one target keeps them for their other targets', () => {
     const { net, e } = holding(KEYS.slice(0, 10), FOR_A | FOR_B);
-    expect(loseAll(net, e, ask(net, e).previewId)).toMatchObject({ status: 'lost', keys: 10 });
-    expect([ask(net, e).keys, ask(net, e, undefined, 'b').keys, rest(e)]).toEqual([0, 10, 10]);
+    expect(discardAll(net, e, request(net, e).previewId)).toMatchObject({ status: 'lost', keys: 10 });
+    expect([request(net, e).keys, request(net, e, undefined, 'b').keys, hintCount(e)]).toEqual([0, 10, 10]);
     net.start('b', { store: storeWith('b', FIVE) });
     net.start('a', { store: storeWith('a', FIVE) });
     net.run(20_000);
-    expect([net.pod('a').store.count('rows'), net.pod('b').store.count('rows'), rest(e)]).toEqual([0, 10, 0]);
+    expect([net.pod('a').store.count('rows'), net.pod('b').store.count('rows'), hintCount(e)]).toEqual([
+      0, 10, 0,
+    ]);
   });
 
-  it('are no loss when they were delivered meanwhile, and an acknowledgement that comes late finds nothing', () => {
+  it('hints delivered after the preview do not count as discarded, and a late ack changes nothing', () => {
     const { net, e } = holding(KEYS.slice(0, 10));
-    const { previewId } = ask(net, e);
+    const { previewId } = request(net, e);
     net.loses = (_, __, { kind }) => kind === 'hintAck';
     const { boot } = net.start('a', { store: storeWith('a', FIVE) });
     while (net.messages('hintAck', 'a').length === 0) net.run(1);
@@ -97,37 +103,37 @@ describe('hints that an operator gives up', () => {
     const a = { name: 'a', boot, epoch, topology };
     const half = ack?.entries.slice(0, 4) ?? [];
     net.tell(e, a, { kind: 'hintAck', entries: half });
-    expect(loseAll(net, e, previewId)).toMatchObject({ status: 'lost', keys: 6 });
+    expect(discardAll(net, e, previewId)).toMatchObject({ status: 'lost', keys: 6 });
     net.tell(e, a, { kind: 'hintAck', entries: ack?.entries ?? [] });
-    expect([rest(e), discarded(net)]).toEqual([0, [6]]);
+    expect([hintCount(e), discarded(net)]).toEqual([0, [6]]);
   });
 });
 
-describe('what was shown is not known any more', () => {
+describe('outdated previews', () => {
   const outdated = { status: 'outdated', keys: 0 };
 
-  it('in the next life of the holder', () => {
+  it('a preview is outdated after the holder restarts', () => {
     const { net, e } = holding();
-    const { previewId } = ask(net, e);
-    ask(net, e, previewId);
+    const { previewId } = request(net, e);
+    request(net, e, previewId);
     const next = net.start('e', { store: e.store, seed: 8 });
     net.run(3_000);
-    expect(ask(net, next, previewId)).toMatchObject(outdated);
-    expect(loseAll(net, next, ask(net, next).previewId)).toMatchObject({ status: 'lost', keys: 700 });
+    expect(request(net, next, previewId)).toMatchObject(outdated);
+    expect(discardAll(net, next, request(net, next).previewId)).toMatchObject({ status: 'lost', keys: 700 });
   });
 
-  it('when somebody else has looked since, or for another node', () => {
+  it('a preview is outdated after a newer preview, and is not valid for another target', () => {
     const { net, e } = holding(KEYS.slice(0, 10), FOR_A | FOR_B);
-    const { previewId } = ask(net, e);
-    expect(ask(net, e, previewId, 'b')).toMatchObject(outdated);
-    ask(net, e, undefined, 'b');
-    expect(ask(net, e, previewId)).toMatchObject(outdated);
-    expect(rest(e)).toBe(10);
+    const { previewId } = request(net, e);
+    expect(request(net, e, previewId, 'b')).toMatchObject(outdated);
+    request(net, e, undefined, 'b');
+    expect(request(net, e, previewId)).toMatchObject(outdated);
+    expect(hintCount(e)).toBe(10);
   });
 
-  it('when who is owed them may have changed', () => {
+  it('a preview is outdated after a topology change', () => {
     const { net, e } = holding(KEYS.slice(0, 10));
-    const { previewId } = ask(net, e);
+    const { previewId } = request(net, e);
     const next: Topology = { ...FIVE, epoch: FIVE.epoch + 1 };
     const { epoch, topology } = e;
     net.tell(
@@ -136,26 +142,26 @@ describe('what was shown is not known any more', () => {
       { kind: 'topologyResponse', document: encodeTopology(next) },
     );
     expect(e.epoch).toBe(next.epoch);
-    expect(ask(net, e, previewId)).toMatchObject(outdated);
-    expect(rest(e)).toBe(10);
+    expect(request(net, e, previewId)).toMatchObject(outdated);
+    expect(hintCount(e)).toBe(10);
   });
 
-  it('when more was written than it keeps in mind', () => {
+  it('a preview is outdated once more hints were written than it can track', () => {
     const { net, e } = holding(KEYS.slice(0, 10));
-    const { previewId } = ask(net, e);
-    const { hints } = e.node as unknown as { hints: { observer: { wrote(at: object): void } } };
-    for (let prefix = 0; prefix < 100_000; prefix++) hints.observer.wrote({ prefix, key: FIRST });
-    expect(ask(net, e, previewId)).toMatchObject(outdated);
+    const { previewId } = request(net, e);
+    const { hints } = e.node as unknown as { hints: { observer: { onWrite(at: object): void } } };
+    for (let prefix = 0; prefix < 100_000; prefix++) hints.observer.onWrite({ prefix, key: FIRST });
+    expect(request(net, e, previewId)).toMatchObject(outdated);
   });
 });
 
-it('is not for a full disk, nor for a pod that is no coordinator', () => {
+it('a holder discards no hints on a full disk, or at the request of a storage node', () => {
   const { net, e } = holding(KEYS.slice(0, 1));
-  const { previewId } = ask(net, e);
+  const { previewId } = request(net, e);
   const { epoch, topology } = e;
-  const question = { kind: 'discardRequest', id: 1, target: 'a', look: previewId } as const;
-  expect(net.tell(e, { name: 'c', epoch, topology }, question)).toEqual([]);
+  const message = { kind: 'discardRequest', id: 1, target: 'a', look: previewId } as const;
+  expect(net.tell(e, { name: 'c', epoch, topology }, message)).toEqual([]);
   Object.assign(e.store, { readOnly: true });
-  expect(ask(net, e, previewId)).toMatchObject({ status: 'read_only', keys: 0 });
-  expect(e.store.get('hints', locate(FIRST)).kind).toBe('readReply');
+  expect(request(net, e, previewId)).toMatchObject({ status: 'read_only', keys: 0 });
+  expect(e.store.get('hints', locate(FIRST)).kind).toBe('found');
 });

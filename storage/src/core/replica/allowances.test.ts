@@ -1,7 +1,7 @@
 import { expect, it } from 'vitest';
 import { Allowances } from './allowances.ts';
 
-it('an allowance for one read holds for that read of that coordinator alone', () => {
+it('an allowance for one read applies only to that read of that coordinator', () => {
   const allowances = new Allowances();
   allowances.add('p', { readId: undefined, bytes: 10 });
   allowances.add('p', { readId: 7, bytes: 500 });
@@ -12,7 +12,7 @@ it('an allowance for one read holds for that read of that coordinator alone', ()
   ]);
 });
 
-it('allowances of coordinators that have ended are dropped, and that of one which renews it is kept', () => {
+it('the allowances of ended coordinators are evicted, and one that is renewed is kept', () => {
   const allowances = new Allowances();
   for (let n = 0; n < 2_000; n++) {
     allowances.add(`ended ${n}`, { readId: undefined, bytes: 10 });

@@ -21,7 +21,10 @@ import type { Store } from './store/store.ts';
 const MARK = 'cluster!';
 const ALONE = topologyOf(['a']);
 
-/** A storage machine in its host, as a process has it: frames in, frames out, and time that a test lets pass. */
+/**
+ * A storage machine in a real host, as in a process: frames in, frames out, and a clock that the test
+ * advances.
+ */
 class HostedPod {
   readonly host: Host<StorageEvent, StorageTimer, never>;
   readonly store: Store;
@@ -29,7 +32,7 @@ class HostedPod {
   private readonly topology: Topology;
   private listener: TransportListener | undefined;
   private readonly due = new TimerQueue<() => void>();
-  private answers: Message[] = [];
+  private replies: Message[] = [];
   private numbers = 0;
 
   constructor(name: string, boot: string, topology: Topology, store = storeWith(name, topology)) {
@@ -37,10 +40,10 @@ class HostedPod {
     this.store = store;
     this.host = new Host<StorageEvent, StorageTimer, never>({
       identity: { cluster: CLUSTER, clusterMark: MARK, role: 'storage', name, boot },
-      build: (life) =>
+      build: (currentBoot) =>
         new StorageNode({
           name,
-          boot: life,
+          boot: currentBoot,
           cluster: CLUSTER,
           clusterKey: DIGEST_KEY,
           store,
@@ -59,7 +62,7 @@ class HostedPod {
         },
         send: (subject, bytes) => {
           if (subject.endsWith(`peer.${name}`)) this.due.push(this.nowMs, () => this.receive(bytes));
-          else if (subject.endsWith('reply.p')) this.answers.push(...decodeFrame(bytes).messages);
+          else if (subject.endsWith('reply.p')) this.replies.push(...decodeFrame(bytes).messages);
         },
       },
       clock: { now: () => ({ monoMs: this.nowMs, wallMs: 1_700_000_000_000 + this.nowMs }) },
@@ -80,7 +83,7 @@ class HostedPod {
     this.pass(3000);
   }
 
-  /** A frame of the coordinator to this life; the same frame again is a copy of it. */
+  /** Builds a frame from a coordinator to this boot. Delivering the same frame again is a duplicate. */
   frame(message: Message, more: Partial<FrameHeader> = {}): Uint8Array {
     const builder = new FrameBuilder();
     const { epoch } = this.topology;
@@ -92,12 +95,12 @@ class HostedPod {
     return builder.finish();
   }
 
-  /** What is answered to it. */
+  /** Delivers a frame and returns the replies. */
   deliver(frame: Uint8Array): readonly Message[] {
-    this.answers = [];
+    this.replies = [];
     this.receive(frame);
     this.pass(0);
-    return this.answers;
+    return this.replies;
   }
 
   pass(ms: number): void {
@@ -123,25 +126,26 @@ class HostedPod {
   }
 }
 
-describe('a lead that the bus delivers twice (rule 14)', () => {
+describe('a lead request that the bus delivers twice (rule 14)', () => {
   // @rule 14
-  it('mints once, also when the write was superseded in between and nothing remembers its id', () => {
+  it('a duplicate lead frame mints nothing, even if the write was superseded and its id forgotten', () => {
     const a = new HostedPod('a', 'firstlife00', ALONE);
     const frame = a.frame(a.lead(copyOf(1)));
     expect(a.deliver(frame)).toMatchObject([{ kind: 'leadReply', outcome: 'minted' }]);
-    const state = must(a.stored(), 'it is stored');
-    // The write is known to be sole, so its id is not closed when it dies: a second lead would bring it back.
+    const state = must(a.stored(), 'the key is stored');
+    // The write is single-attempt, so its id is not kept when it is superseded: leading it again would
+    // resurrect it.
     const context = contextOf(state, new Set([copyOf(1).writeId]));
     a.deliver(a.frame(a.lead(copyOf(2), { context })));
-    const after = must(a.stored(), 'it is stored');
+    const after = must(a.stored(), 'the key is stored');
     expect([writes(after), after.supersededIds]).toEqual([[2], []]);
     expect(a.deliver(frame)).toEqual([]);
     expect(a.stored()).toEqual(after);
   });
 
-  // The first copy finds this fallback full of hints; the client is told that nothing was written. Then one hint is
-  // discharged, and the second copy arrives.
-  it('is not done the second time when it was refused the first, though it could be done by now', () => {
+  // The first copy finds this fallback full of hints, so the client learns that nothing was written. Then one
+  // hint is delivered, and the second copy arrives.
+  it('a duplicate of a refused lead frame is dropped, even if the write could now succeed', () => {
     const e = new HostedPod('e', 'firstlife00', FIVE);
     e.deliver(e.frame(e.lead(copyOf(1), { key: OTHER, hintSlots: 1 })));
     const frame = e.frame(e.lead(copyOf(2), { hintSlots: 1 }));
@@ -154,11 +158,11 @@ describe('a lead that the bus delivers twice (rule 14)', () => {
     expect(e.store.count('hints')).toBe(0);
     expect(e.deliver(frame)).toEqual([]);
     expect(e.store.count('hints')).toBe(0);
-    // Whoever asks anew sends another frame, whatever the request's id.
+    // A real retry comes in a new frame, whatever its request id.
     expect(e.deliver(e.frame(e.lead(copyOf(2), { hintSlots: 1 })))).toMatchObject([{ outcome: 'minted' }]);
   });
 
-  it('is refused as wrong_boot by a later life, which holds the write', () => {
+  it('a restarted node refuses a duplicate lead frame as wrong_boot, and still holds the write', () => {
     const first = new HostedPod('a', 'firstlife00', ALONE);
     const frame = first.frame(first.lead(copyOf(1)));
     first.deliver(frame);
@@ -167,12 +171,12 @@ describe('a lead that the bus delivers twice (rule 14)', () => {
     expect(second.stored()).toEqual(first.stored());
   });
 
-  it('so late that its sender is forgotten is refused as expired', () => {
+  it('a duplicate lead frame that arrives after its sender is forgotten is refused as expired', () => {
     const a = new HostedPod('a', 'firstlife00', ALONE);
     const frame = a.frame(a.lead(copyOf(1), { deadlineMs: a.nowMs + TIMEOUT_MS_MAX }));
     a.deliver(frame);
     const after = a.stored();
-    // Between the two nobody spoke but the pod itself.
+    // The coordinator sends nothing in between, so the host forgets it.
     for (const waitMs of [TIMEOUT_MS_MAX, TIMEOUT_MS_MAX, 10 * TIMEOUT_MS_MAX]) {
       a.pass(waitMs);
       expect(['', 'expired']).toContain(refusals(a.deliver(frame)).join());
