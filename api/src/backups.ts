@@ -1,16 +1,19 @@
 import * as z from 'zod';
 
-/** The JSON of `/v1/backups` of the admin listener. */
+/** The JSON of `/v1/backups` on the admin listener. */
 const time = z.string().nullable();
 const backupSchema = z.object({
   name: z.string(),
-  /** `off`: the pod has no place for backups. `unknown`: it cannot be heard now. The others are of the last backup. */
+  /**
+   * `off`: the pod has no backup directory. `unknown`: the pod is unreachable. The other values describe its
+   * last backup.
+   */
   status: z.enum(['off', 'none', 'running', 'done', 'failed', 'unknown']),
   begun: time,
   copied: z.int(),
   of: z.int(),
   reason: z.string().nullable(),
-  /** When the newest whole one was begun. */
+  /** When the newest complete backup started. */
   whole: time,
 });
 

@@ -7,44 +7,46 @@ import {
 import * as z from 'zod';
 
 /**
- * What a bucket says for all requests about its keys that do not say otherwise, and what becomes of concurrent values.
- * A bucket of which nothing was said has none of these.
+ * Bucket properties: defaults for requests to a bucket's keys, and how its concurrent values are resolved.
+ * All are optional.
  */
-const count = (what: string) =>
+const count = (meaning: string) =>
   z
     .union([z.enum(['quorum', 'all', 'one']), z.int().min(1).max(REPLICAS_MAX)])
     .optional()
-    .describe(`${what} A request that names it itself decides.`);
+    .describe(`${meaning} The query parameter of the same name overrides it.`);
 
 export const propertiesSchema = z
   .strictObject({
-    r: count('Replies needed to read.'),
-    w: count('Durable copies needed to write.'),
-    pr: count('How many of the replies have to come from owners of the key.'),
-    pw: count('How many of the copies have to be on owners of the key.'),
+    r: count('Replicas that must respond to a read.'),
+    w: count('Replicas that must store a write on disk.'),
+    pr: count('How many of the `r` replicas must be owners of the key.'),
+    pw: count('How many of the `w` replicas must be owners of the key.'),
     sloppy: z
       .boolean()
       .optional()
-      .describe('Whether a node may stand in for an owner that cannot be reached.'),
+      .describe('Whether a fallback node may take the place of an unreachable owner.'),
     reconcile: z
       .string()
       .regex(/^[A-Za-z0-9][\w-]{0,63}$/)
       .optional()
       .describe(
-        '`siblings`: readers get all concurrent values. `lww`: they get the one with the latest time, and **the others are lost**. Otherwise the name of a module that merges them.',
+        '`siblings`: readers get all concurrent values. `lww`: readers get the value with the latest timestamp, and **the others are lost**. Any other name selects a reconciler module that merges the values.',
       ),
     ttlSeconds: z
       .int()
       .min(1)
       .max(TTL_SECONDS_MAX)
       .optional()
-      .describe('How long a value lives that is put from now on, unless its put says otherwise.'),
+      .describe('The lifetime in seconds of new values whose put has no TTL of its own.'),
     valueBytes: z
       .int()
       .min(1)
       .max(VALUE_BYTES_MAX)
       .optional()
-      .describe('The largest value that is taken. What is there already stays.'),
+      .describe(
+        'The largest value that a put may have, in bytes. Larger values that are already stored remain.',
+      ),
   })
   .meta({ id: 'BucketProperties' });
 
@@ -53,7 +55,7 @@ export type BucketProperties = z.infer<typeof propertiesSchema>;
 export const bucketSchema = z
   .object({
     bucket: z.string().describe(`1 to ${BUCKET_BYTES_MAX} bytes.`),
-    version: z.int().describe('Grows with each change; 0 when nothing was ever said of it.'),
+    version: z.int().describe('Increases with each change. 0 if the properties were never set.'),
     changedAt: z.iso.datetime().nullable(),
     properties: propertiesSchema,
   })

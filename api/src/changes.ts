@@ -4,20 +4,20 @@ import { WEIGHT_MAX } from '@circlet/shared/ring/topology.ts';
 import * as z from 'zod';
 import { liveness } from './cluster.ts';
 
-/** The JSON of the admin listener. */
+/** The JSON of `/v1/changes` on the admin listener. */
 const name = z.string().regex(NODE_NAME);
 const names = z
   .array(name)
   .min(1)
   .max(CHANGED_MAX)
-  .refine((given) => new Set(given).size === given.length);
+  .refine((list) => new Set(list).size === list.length);
 
 export const changeSchema = z.discriminatedUnion('verb', [
   z.strictObject({ verb: z.literal(['join', 'leave']), names }),
   z.strictObject({
     verb: z.literal('replace'),
     names: names.length(2),
-    /** The plan says what the member takes along, and it may go. */
+    /** Accepts the loss of the hints that the plan lists in `givenUp`. */
     loseData: z.literal(true).optional(),
   }),
   z.strictObject({
@@ -29,11 +29,11 @@ export const changeSchema = z.discriminatedUnion('verb', [
 ]);
 
 const transferSchema = z.object({
-  /** Null where one more copy is made, which any owner can give. */
+  /** Null for a new or rebuilt copy, which any owner can supply. */
   from: z.string().nullable(),
   to: z.string(),
   vnodes: z.int(),
-  /** Estimated. Null when no source has said how much it has. */
+  /** An estimate. Null if no source has reported its size. */
   bytes: z.int().nullable(),
 });
 
@@ -42,9 +42,12 @@ export const planSchema = z.object({
   digest: z.string(),
   epoch: z.int(),
   transfers: z.array(transferSchema),
-  /** Hints that dead members hold and take along: each may be all that is left of a write. Null where nobody has heard how many. */
+  /**
+   * Hints on dead members that the change would lose. Each may be the only copy of a write. Counts are null
+   * if unknown.
+   */
   givenUp: z.array(z.object({ node: z.string(), keys: z.int().nullable(), bytes: z.int().nullable() })),
-  /** Members that are not alive: the change does not end without them. */
+  /** Members that are not alive. The change cannot finish without them. */
   waitsFor: z.array(z.string()),
 });
 
@@ -57,12 +60,12 @@ export const progressSchema = z.object({
 export const moveSchema = z.object({
   epoch: z.int(),
   phase: z.enum(['filling', 'switching', 'refilling']).nullable(),
-  /** Members that are not alive: no change goes on, or not to its end, without them. */
+  /** Members that are not alive. No change can finish without them. */
   waitsFor: z.array(z.string()),
-  /** Receivers with a full disk: they get no further before there is room. */
+  /** Receivers with a full disk, which make no progress until space is freed. */
   full: z.array(z.string()),
   transfers: z.array(transferSchema),
-  /** How many of their vnodes wait until the others are done. */
+  /** How many of the vnodes in `transfers` wait for a later wave. */
   later: z.int(),
   nodes: z.array(
     z.object({
@@ -75,7 +78,7 @@ export const moveSchema = z.object({
   ),
 });
 
-export type TransferFigures = z.infer<typeof transferSchema>;
+export type TransferStats = z.infer<typeof transferSchema>;
 
 export type ChangeRequest = z.infer<typeof changeSchema>;
 export type ChangePlan = z.infer<typeof planSchema>;

@@ -1,7 +1,10 @@
 import * as z from 'zod';
 import { OUTAGE_REASONS } from './codes.ts';
 
-/** The JSON of `/v1/cluster` and below. Figures that a coordinator does not have are null, not zero. */
+/**
+ * The JSON of `/v1/cluster` and the routes below it. A value that the coordinator does not know is null, not
+ * zero.
+ */
 export const liveness = z.enum(['alive', 'suspect', 'down']);
 
 export const clusterSchema = z
@@ -14,24 +17,21 @@ export const clusterSchema = z
     nodes: z
       .object({ up: z.int(), down: z.int(), joining: z.int(), leaving: z.int() })
       .describe(
-        'Counts. `up` are the members that are alive and `down` all others; `joining` and `leaving` are among them.',
+        'Member counts. `up` counts the members that are alive and `down` all others; both include `joining` and `leaving` members.',
       ),
     reaping: z.object({
-      lastAt: z.iso
-        .datetime()
-        .nullable()
-        .describe('When the last reap round that took something away ended.'),
+      lastAt: z.iso.datetime().nullable().describe('When the last reap round that removed data ended.'),
       waitsFor: z
         .enum(['nothing', 'change'])
-        .describe('`change`: none begins while members or their weights are being changed.'),
+        .describe('`change`: no reap round starts while members or their weights are changing.'),
     }),
     outage: z
       .object({ reason: z.enum(OUTAGE_REASONS), detail: z.string() })
       .optional()
       .describe(
-        'What fails every write with the default quorum through this coordinator. Absent when nothing does.',
+        'Why every write with the default quorum fails through this coordinator. Absent if there is no such outage.',
       ),
-    version: z.string().describe('Of the coordinator that answers.'),
+    version: z.string().describe('The Circlet version of this coordinator.'),
   })
   .meta({ id: 'Cluster' });
 
@@ -40,7 +40,7 @@ export const nodesSchema = z
     nodes: z.array(
       z.object({
         name: z.string(),
-        id: z.string().describe('Of its disk: a node that lost its disk has another.'),
+        id: z.string().describe('The id of the disk of the node. It changes when the disk is replaced.'),
         zone: z.string(),
         state: z.enum(['active', 'joining', 'leaving', 'refilling']),
         status: liveness,
@@ -48,27 +48,35 @@ export const nodesSchema = z
           .boolean()
           .nullable()
           .describe(
-            'False when it answers and can serve nothing: it has just started, or has a disk that the topology does not name. It is `suspect` then.',
+            'False if the node responds but cannot serve requests: it has just started, or its disk is not the one in the topology. Its status is then `suspect`.',
           ),
         diskFull: z
           .literal(true)
           .optional()
-          .describe('Present while its disk is full: it serves reads only.'),
-        weight: z.int().describe('How much it is to have beside the others.'),
+          .describe('Present while the disk is full. The node then serves only reads.'),
+        weight: z
+          .int()
+          .describe('The share of the data that the node should own, relative to the other nodes.'),
         vnodes: z.int(),
         keys: z.int().nullable(),
         bytes: z.int().nullable(),
         hints: z.object({
-          held: z.int().nullable().describe('Keys that it keeps for others.'),
-          owed: z.int().nullable().describe('Keys that others keep for it, as far as they are known.'),
+          held: z.int().nullable().describe('Keys that this node holds as hints for other nodes.'),
+          owed: z
+            .int()
+            .nullable()
+            .describe('Keys that other nodes hold as hints for this node, as far as they have reported.'),
           oldestAgeMs: z.int().nullable(),
         }),
         reaping: z.object({
-          rows: z.int().nullable().describe('Those of which reap rounds have something to take away.'),
+          rows: z
+            .int()
+            .nullable()
+            .describe('Rows with deleted or replaced data that a reap round will remove.'),
           waitsFor: z
             .enum(['nothing', 'start', 'hints', 'space', 'clock'])
             .nullable()
-            .describe('What keeps it from taking part in the next round, which takes all nodes.'),
+            .describe('What keeps this node from joining the next reap round, which needs every node.'),
         }),
         version: z.string().nullable(),
       }),
@@ -84,7 +92,9 @@ export const ringSchema = z
         id: z.int(),
         start: z.string(),
         owners: z.array(z.string()),
-        pending: z.array(z.string()).describe('Owners to be, while they fetch what they lack.'),
+        pending: z
+          .array(z.string())
+          .describe('Future owners that are still fetching the data of this vnode.'),
       }),
     ),
   })

@@ -1,8 +1,8 @@
-/** The fixed words of the API. This file imports nothing, so using it does not load zod. */
+/** The API's constants. This file imports nothing, so using it does not load zod. */
 
 /**
- * Everything that is not a success, as RFC 9457 problem details. The codes are stable and what programs branch on; the
- * details say to a person what happened, what was needed and what to do, and never repeat what the client sent.
+ * The error codes of RFC 9457 problem responses. Codes are stable, and programs branch on them. A problem's
+ * `detail` tells a person what happened and what to do, and never repeats client input.
  */
 export const PROBLEMS = {
   bad_request: { status: 400, title: 'The request is not valid HTTP' },
@@ -36,7 +36,10 @@ export const PROBLEMS = {
 
 export type ProblemCode = keyof typeof PROBLEMS;
 
-/** Why a coordinator lacks replicas: `reason` of a problem, and of `outage` in `/v1/cluster`. */
+/**
+ * Why a coordinator cannot reach enough replicas: the `reason` of a problem, and of `outage` in
+ * `/v1/cluster`.
+ */
 export const OUTAGE_REASONS = [
   'bus_refused',
   'bus_down',

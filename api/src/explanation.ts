@@ -1,24 +1,36 @@
 import * as z from 'zod';
 
 /**
- * How an answer came about: `?explain=1` on a call of one object puts it into the header `Circlet-Explain`, and a request that fails for
- * want of replicas always has it in its problem. It names nodes and digests, never a key or a value.
+ * The replica calls behind a response. With `?explain=1`, an object request returns them in the
+ * `Circlet-Explain` header. A request that fails for lack of replicas has them in its problem. They name
+ * nodes and digests, never a key or a value.
  */
 const callSchema = z.object({
   node: z.string(),
   asked: z
     .enum(['lead', 'merge', 'digest', 'state'])
-    .describe('`lead` gives a write its place, `merge` copies it; `state` and `digest` read.'),
-  hint: z.literal(true).optional().describe('The node keeps the write for an owner that could not take it.'),
-  afterMs: z.number().describe('From the beginning of the read or write.'),
-  tookMs: z.number().optional().describe('Absent: there was no answer before this one was given.'),
-  outcome: z.string().optional().describe('What it answered, in a word, or why it did not.'),
-  digest: z.string().optional().describe('Of what the node has of the key: equal for equal histories.'),
+    .describe(
+      '`lead` assigns a version to a write and stores it, and `merge` replicates it. `state` reads the value, and `digest` only a hash.',
+    ),
+  hint: z
+    .literal(true)
+    .optional()
+    .describe('The node stores the write as a hint for an owner that could not take it.'),
+  afterMs: z.number().describe('Milliseconds from the start of the read or write until this call.'),
+  tookMs: z
+    .number()
+    .optional()
+    .describe('Absent if the node had not replied when the coordinator responded.'),
+  outcome: z.string().optional().describe('The reply of the node in one word, or why there was none.'),
+  digest: z
+    .string()
+    .optional()
+    .describe('A hash of the history that the node has for the key. Replicas that agree have equal digests.'),
 });
 
 const operationSchema = z.object({
   does: z.enum(['read', 'write']),
-  epoch: z.int().describe('Of the topology.'),
+  epoch: z.int().describe('The epoch of the topology.'),
   vnode: z.int(),
   replicas: z.int().describe('N.'),
   need: z.int().describe('R or W.'),
@@ -32,15 +44,15 @@ const operationSchema = z.object({
         skipped: z.enum(['missing', 'silent', 'not_ready', 'read_only']).optional(),
       }),
     )
-    .describe('The preference list, as far as it mattered.'),
-  calls: z.array(callSchema).describe('In the order in which they were made.'),
+    .describe('The relevant part of the preference list.'),
+  calls: z.array(callSchema).describe('The calls to replicas, in the order in which they were sent.'),
   callsOmitted: z.int().optional(),
-  repairs: z.array(z.string()).describe('Owners that are sent what they lack.'),
+  repairs: z.array(z.string()).describe('Stale owners that receive a read repair.'),
 });
 
 export const explanationSchema = z
   .object({ traceId: z.string(), operations: z.array(operationSchema) })
-  .meta({ id: 'Explanation', description: 'How an answer came about.' });
+  .meta({ id: 'Explanation', description: 'The replica calls behind a response.' });
 
 export type Explanation = z.infer<typeof explanationSchema>;
 export type ExplainedOperation = z.infer<typeof operationSchema>;

@@ -4,7 +4,7 @@ import * as z from 'zod';
 export const healthSchema = z
   .object({
     status: z.enum(['ok', 'failing']),
-    checks: z.record(z.string(), z.string()).describe('`ok`, or what is missing.'),
+    checks: z.record(z.string(), z.string()).describe('For each check, `ok` or the reason why it fails.'),
   })
   .meta({ id: 'Health' });
 

@@ -2,7 +2,7 @@ import { NODE_NAME } from '@circlet/shared/causality/dot.ts';
 import * as z from 'zod';
 import { liveness } from './cluster.ts';
 
-/** The JSON of `/v1/hints` of the admin listener. */
+/** The JSON of `/v1/hints` on the admin listener. */
 const name = z.string().regex(NODE_NAME);
 
 export const pairSchema = z.strictObject({ holder: name, target: name });
@@ -11,7 +11,7 @@ export const hintsSchema = z.object({
   hints: z.array(
     z.object({
       holder: z.string(),
-      /** A holder that is down said this before it was. */
+      /** If the holder is down, this entry is from its last report. */
       holderStatus: liveness,
       target: z.string(),
       keys: z.int(),
@@ -25,21 +25,21 @@ export const hintsSchema = z.object({
         .nullable(),
     }),
   ),
-  /** Younger ones that did not fit. */
+  /** The number of newer entries that did not fit. */
   omitted: z.int(),
-  /** Members of which this coordinator does not know what they hold. */
+  /** Members whose hints this coordinator does not know. */
   unheard: z.array(z.string()),
 });
 
-export const lossSchema = z.object({
+export const discardSchema = z.object({
   status: z.enum(['shown', 'losing', 'lost']),
   look: z.int(),
   keys: z.int(),
   bytes: z.int(),
-  /** Of what was shown. */
+  /** Present in a preview. */
   oldestAgeMs: z.int().optional(),
 });
 
 export type HintPair = z.infer<typeof pairSchema>;
 export type HintList = z.infer<typeof hintsSchema>;
-export type HintLoss = z.infer<typeof lossSchema>;
+export type HintDiscardStatus = z.infer<typeof discardSchema>;

@@ -29,10 +29,13 @@ export const operationSchema = z
 export const batchSchema = z
   .strictObject({ operations: z.array(operationSchema).max(BATCH_OPERATIONS_MAX) })
   .meta({ id: 'Batch' });
-/** The operations are checked one by one, so that a bad one has its own answer and the others run. */
+/** The outer shape of a batch. Operations are validated one by one, so that an invalid one fails alone. */
 export const envelopeSchema = z.strictObject({ operations: z.array(z.unknown()) });
 
-const ttlSeconds = z.int().optional().describe('For how much longer it lives, if not for ever.');
+const ttlSeconds = z
+  .int()
+  .optional()
+  .describe('The remaining lifetime in seconds. Absent if the value does not expire.');
 const dateTime = z.string().meta({ format: 'date-time' });
 
 export const siblingSchema = z
@@ -61,7 +64,7 @@ export const siblingsSchema = z
 
 export const resultSchema = z
   .object({
-    status: z.int().describe('What the single call would have answered.'),
+    status: z.int().describe('The HTTP status that this operation would have had as a request of its own.'),
     context: z.string().optional(),
     etag: z.string().optional(),
     contentType: z.string().optional(),
@@ -80,14 +83,19 @@ export const resultSchema = z
 export const keysSchema = z
   .object({
     bucket: z.string(),
-    keys: z.array(z.string()).optional().describe('In the order of their bytes.'),
+    keys: z.array(z.string()).optional().describe('In byte order.'),
     objects: z
       .array(resultSchema.omit({ problem: true, superseded: true }).extend({ key: z.string() }))
       .optional()
       .describe('With `values=1`, in place of `keys`.'),
-    cursor: z.string().nullable().describe('For the next page; null behind the last one.'),
-    complete: z.boolean().describe('Whether enough owners of every key were asked.'),
-    missing: z.array(z.int()).describe('The vnodes of which too few were.'),
+    cursor: z
+      .string()
+      .nullable()
+      .describe('Pass it as `cursor` to get the next page. Null on the last page.'),
+    complete: z.boolean().describe('Whether enough owners of every vnode responded.'),
+    missing: z
+      .array(z.int())
+      .describe('The vnodes with too few responding owners. Their keys may be absent from the page.'),
     warning: z.string().optional().describe('For people: `prefix` had a bare `+`, which was read as a plus.'),
   })
   .meta({ id: 'Keys' });

@@ -5,24 +5,30 @@ import { explanationSchema } from './explanation.ts';
 /** The body of every error response. */
 export const problemSchema = z
   .object({
-    type: z.string().describe('`urn:circlet:problem:` and the code.'),
+    type: z.string().describe('`urn:circlet:problem:` followed by the code.'),
     title: z.string(),
     status: z.int(),
     code: z.string().meta({ enum: Object.keys(PROBLEMS) }),
     detail: z.string().describe('For people; its wording may change.'),
-    traceId: z.string().describe('Of the `traceparent` that was sent, else of this answer alone.'),
-    reason: z.string().optional().describe('A finer code.'),
-    need: z.int().optional().describe('Replicas that were needed.'),
-    got: z.int().optional().describe('Replicas that could be had.'),
+    traceId: z
+      .string()
+      .describe('The trace id of the `traceparent` header, or a new one if the request had none.'),
+    reason: z.string().optional().describe('A more specific cause within the code.'),
+    need: z.int().optional().describe('The number of replicas that were needed.'),
+    got: z.int().optional().describe('The number of replicas that were available.'),
     from: z.enum(['any', 'owners']).optional().describe('Whether only owners of the key count.'),
     outcome: z
       .enum(['none', 'unknown'])
       .optional()
       .describe(
-        'Of a write. `none`: it can never appear. `unknown`: some replica may hold it, and it may appear later.',
+        'For a write. `none`: the write can never appear. `unknown`: a replica may hold the write, and it may appear later.',
       ),
-    etag: z.string().optional().describe('The tag of what is there, when a precondition failed.'),
-    explain: explanationSchema.optional().describe('Of a request that failed for want of replicas.'),
+    etag: z.string().optional().describe('The current ETag, when a precondition failed.'),
+    explain: explanationSchema
+      .optional()
+      .describe(
+        'For a request that failed for lack of replicas, if the client has the `admin` right on the bucket.',
+      ),
   })
   .meta({ id: 'Problem', description: 'RFC 9457 problem details.' });
 

@@ -17,7 +17,7 @@ import { createLogger, logNotice } from '@circlet/otel/log.ts';
 import { LogFloods } from '@circlet/otel/log-floods.ts';
 import { Telemetry } from '@circlet/otel/metrics/telemetry.ts';
 import { AccessError, watchAccess } from './auth/access-file.ts';
-import { Gate } from './auth/authenticator.ts';
+import { Authenticator } from './auth/authenticator.ts';
 import { loadModules } from './service/buckets/modules.ts';
 import { WallClock } from './service/buckets/wall-clock.ts';
 import { ignoredAtStart } from './ignored-settings.ts';
@@ -135,13 +135,13 @@ type Options = OptionValues<typeof coordinatorOptions>;
 async function setUpAuth(
   options: Options,
   log: (notice: LogEvent) => void,
-): Promise<{ readonly gate: Gate; close(): void }> {
+): Promise<{ readonly gate: Authenticator; close(): void }> {
   const { oidcIssuer, oidcAudience, oidcRolesClaim, oidcJwks: jwks } = options;
   if (jwks !== '' && oidcIssuer === '') throw new OptionError('--oidc-jwks needs --oidc-issuer');
   const provider = { issuer: oidcIssuer, audience: oidcAudience, rolesClaim: oidcRolesClaim, jwks, log };
   // Load jose only if this coordinator accepts JWTs.
   const issuer = oidcIssuer === '' ? undefined : new (await import('./auth/issuer.ts')).Oidc(provider);
-  const gate = new Gate({ monotonicMs: () => performance.now(), wallClockMs: Date.now, issuer });
+  const gate = new Authenticator({ monotonicMs: () => performance.now(), wallClockMs: Date.now, issuer });
   const watch = watchAccess(options.accessFile, log, (access) => gate.adopt(access));
   return { gate, close: () => watch.close() };
 }

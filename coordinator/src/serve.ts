@@ -2,7 +2,7 @@ import { newTraceId } from '@circlet/otel/traces/span.ts';
 import type { Secrets } from '@circlet/shared/adapters/secrets.ts';
 import { processTracer } from '@circlet/otel/traces/tracing.ts';
 import type { LogEvent } from '@circlet/shared/host/machine.ts';
-import type { Gate } from './auth/authenticator.ts';
+import type { Authenticator } from './auth/authenticator.ts';
 import type { Reconcilers } from './service/buckets/reconcile.ts';
 import { createAdminApp } from './http/admin-app.ts';
 import { createApp } from './http/app.ts';
@@ -22,7 +22,7 @@ export interface ApiOptions {
   readonly reconcilers: Reconcilers;
   readonly notice: (notice: LogEvent) => void;
   /** Undefined disables authentication. */
-  readonly gate?: Gate | undefined;
+  readonly gate?: Authenticator | undefined;
   readonly tls?: Tls | undefined;
   /** Origins of web pages that may call the API. None by default. */
   readonly corsOrigins?: readonly string[] | undefined;

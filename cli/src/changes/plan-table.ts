@@ -1,4 +1,4 @@
-import type { ChangeRequest, ChangePlan, TransferFigures } from '@circlet/api/changes.ts';
+import type { ChangeRequest, ChangePlan, TransferStats } from '@circlet/api/changes.ts';
 import { formatDuration } from '../output/duration.ts';
 import { formatBytes, formatCount, plural, printable } from '../output/human.ts';
 import { type Column, formatTable } from '../output/table.ts';
@@ -14,18 +14,18 @@ const SECONDS_PER_VNODE = 0.025;
 /** For the members to see, once a second, that all are ready for the next epoch. */
 const SECONDS_OF_EPOCHS = 3;
 
-function exactSecondsOf({ vnodes, bytes }: TransferFigures): number | undefined {
+function exactSecondsOf({ vnodes, bytes }: TransferStats): number | undefined {
   return bytes === null ? undefined : vnodes * SECONDS_PER_VNODE + bytes / BYTES_PER_SECOND;
 }
 
 /** Undefined where the size is not known. */
-export function secondsOf(transfer: TransferFigures): number | undefined {
+export function secondsOf(transfer: TransferStats): number | undefined {
   const seconds = exactSecondsOf(transfer);
   return seconds === undefined ? undefined : Math.ceil(seconds);
 }
 
 /** Pods fetch at once, so the one with the most to fetch is what is waited for. */
-export function secondsOfAll(transfers: readonly TransferFigures[]): number | undefined {
+export function secondsOfAll(transfers: readonly TransferStats[]): number | undefined {
   if (transfers.length === 0) return 0;
   const received = new Map<string, number>();
   for (const transfer of transfers) {
@@ -73,7 +73,7 @@ function movesText({ epoch, transfers }: ChangePlan): string {
   return `${facts.join(', ')}\n${formatTable(COLUMNS, transfers)}`;
 }
 
-const COLUMNS: readonly Column<TransferFigures>[] = [
+const COLUMNS: readonly Column<TransferStats>[] = [
   { title: 'FROM', value: ({ from }) => from ?? '-' },
   { title: 'TO', value: ({ to }) => to },
   { title: 'VNODES', value: ({ vnodes }) => formatCount(vnodes), align: 'right' },

@@ -1,4 +1,4 @@
-import type { HintList, HintLoss } from '@circlet/api/hints.ts';
+import type { HintList, HintDiscardStatus } from '@circlet/api/hints.ts';
 import { startCluster } from '@circlet/cluster/testing.ts';
 import { expect, test } from 'vitest';
 import { jsonOf, type Ran, runCli } from '../../testing/cli.ts';
@@ -10,7 +10,7 @@ import { type Fault, respond } from '../../testing/proxy.ts';
 useCluster('adminUrl', () => startCluster({ replicaCount: 4 }));
 
 /** For states that take days or thousands of hints to reach. */
-const answer = (body: HintList | HintLoss): Fault => respond(200, body);
+const answer = (body: HintList | HintDiscardStatus): Fault => respond(200, body);
 
 async function run(args: readonly string[], stdin?: string): Promise<Ran> {
   const env = { CIRCLET_ADMIN: proxy.url };
@@ -97,8 +97,15 @@ test('a list of hints that was cut short warns and exits 1, also with -o json', 
 
 const PAIR = { holder: 'n3', target: 'n1' };
 const LOSE = ['lose-data', '--holder', 'n3', '--target', 'n1'];
-const SHOWN: HintLoss = { status: 'shown', look: 77, keys: 1_200, bytes: 2_048, oldestAgeMs: 60_000 };
-const loss = (status: HintLoss['status'], keys: number) => answer({ status, look: 77, keys, bytes: keys });
+const SHOWN: HintDiscardStatus = {
+  status: 'shown',
+  look: 77,
+  keys: 1_200,
+  bytes: 2_048,
+  oldestAgeMs: 60_000,
+};
+const loss = (status: HintDiscardStatus['status'], keys: number) =>
+  answer({ status, look: 77, keys, bytes: keys });
 
 test('lose-data says what would go, asks, and goes on until it is gone', async () => {
   proxy.next(answer(SHOWN), loss('losing', 500), problem('timeout'), loss('lost', 1_198));

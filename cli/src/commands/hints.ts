@@ -1,4 +1,4 @@
-import type { HintList, HintLoss, HintPair } from '@circlet/api/hints.ts';
+import type { HintList, HintDiscardStatus, HintPair } from '@circlet/api/hints.ts';
 import type { Command } from 'commander';
 import { AdminClient, type AdminOptions, type ShownLoss } from '../support/admin.ts';
 import { explainingChange } from '../changes/explain.ts';
@@ -15,7 +15,7 @@ import { type Column, formatTable } from '../output/table.ts';
 import { say, sayError, sayWarning, writeData, writeJson } from '../output/terminal.ts';
 
 type Held = HintList['hints'][number];
-type Loss = Pick<HintLoss, 'status' | 'keys' | 'bytes'>;
+type Loss = Pick<HintDiscardStatus, 'status' | 'keys' | 'bytes'>;
 
 interface LossOptions extends AdminOptions, HintPair {
   readonly yes?: boolean;

@@ -1,6 +1,6 @@
 import type { Backup, BackupList } from '@circlet/api/backups.ts';
 import type { ChangePlan, ChangeProgress, ChangeRequest, ChangeStatus } from '@circlet/api/changes.ts';
-import type { HintList, HintLoss, HintPair } from '@circlet/api/hints.ts';
+import type { HintList, HintDiscardStatus, HintPair } from '@circlet/api/hints.ts';
 import { CircletError, connect, type RawClient, type RawRequest } from '@circlet/client/index.ts';
 import { jsonOf } from '@circlet/client/responses.ts';
 import type { Shape } from '@circlet/client/shape.ts';
@@ -16,7 +16,7 @@ export type Committed =
   | (ChangeProgress & { readonly status: 'proposed' })
   | (ChangeProgress & { readonly status: 'chosen'; readonly epoch: number });
 
-export type ShownLoss = HintLoss & { readonly oldestAgeMs: number };
+export type ShownLoss = HintDiscardStatus & { readonly oldestAgeMs: number };
 
 /** A coordinator asks members for up to 10 s, and twice to cancel. The client waits two seconds longer than this. */
 const TIMEOUT_MS = 23_000;
@@ -87,9 +87,9 @@ export class AdminClient {
   }
 
   /** Discards some of what was shown. Repeat it until the status is `lost`. */
-  async lose(pair: HintPair, look: number): Promise<HintLoss> {
+  async lose(pair: HintPair, look: number): Promise<HintDiscardStatus> {
     return withStatus(
-      await this.#call<HintLoss>('POST', `/v1/hints/losses/${look}`, LOSS, pair),
+      await this.#call<HintDiscardStatus>('POST', `/v1/hints/losses/${look}`, LOSS, pair),
       'losing',
       'lost',
     );

@@ -1,19 +1,20 @@
 import type { LogEvent } from '@circlet/shared/host/machine.ts';
 import * as z from 'zod';
 import { readFileSync } from '../node/builtins.ts';
-import { type Grant, RIGHTS, SUBJECT } from './principal.ts';
+import { type Grant, RIGHTS, JWT_NAME_PREFIX } from './principal.ts';
 
 /**
- * Who may do what, from a file in JSON, as a Secret is mounted:
+ * The access file: JSON that grants rights to tokens and roles, usually mounted from a Secret.
  *
- *     {
- *       "tokens": [{"name": "shop", "sha256": "9f86...", "grants": [{"buckets": ["carts", "user-*"], "may": ["read", "write"]}],
- *                   "requestsPerSecond": 500}],
- *       "roles": [{"name": "analysts", "grants": [{"buckets": ["*"], "may": ["read", "list"]}]}]
- *     }
+ *    {
+ *      "tokens": [{"name": "shop", "sha256": "9f86...", "grants": [{"buckets": ["carts", "user-*"], "may": ["read", "write"]}],
+ *                  "requestsPerSecond": 500}],
+ *      "roles": [{"name": "analysts", "grants": [{"buckets": ["*"], "may": ["read", "list"]}]}]
+ *    }
  *
- * Tokens are in it as hashes (`circlet token` makes both), so who reads it can use none. Roles are what the claims of a JWT name. The file
- * is read again when it changes; one that is not valid changes nothing.
+ * It holds only hashes of tokens (`circlet token` prints both), so reading it grants no access. Roles are
+ * matched against the claims of a JWT. The file is reloaded when it changes, and an invalid version is
+ * ignored.
  */
 const grants = z
   .array(
@@ -26,14 +27,17 @@ const grants = z
 const rate = z.number().positive().optional();
 
 const accessFile = z.strictObject({
-  // A file without them is a mistake that would lock everybody out.
+  // Required: a file without `tokens` is probably a mistake that would lock out every client.
   tokens: z.array(
     z.strictObject({
       name: z
         .string()
         .min(1)
         .max(128)
-        .refine((name) => !name.startsWith(SUBJECT), `no name begins with ${SUBJECT}`),
+        .refine(
+          (name) => !name.startsWith(JWT_NAME_PREFIX),
+          `a token name must not start with ${JWT_NAME_PREFIX}`,
+        ),
       sha256: z.string().regex(/^[0-9a-f]{64}$/),
       grants,
       requestsPerSecond: rate,
@@ -44,7 +48,7 @@ const accessFile = z.strictObject({
     .default([]),
 });
 
-export interface Entitled {
+export interface AccessEntry {
   readonly name: string;
   readonly grants: readonly Grant[];
   readonly requestsPerSecond?: number | undefined;
@@ -52,15 +56,15 @@ export interface Entitled {
 
 export interface Access {
   /** By the SHA-256 of the token, in hex. */
-  readonly tokens: ReadonlyMap<string, Entitled>;
-  readonly roles: ReadonlyMap<string, Entitled>;
+  readonly tokens: ReadonlyMap<string, AccessEntry>;
+  readonly roles: ReadonlyMap<string, AccessEntry>;
 }
 
 export class AccessError extends Error {
   override name = 'AccessError';
 }
 
-/** Throws {@link AccessError}, which repeats nothing of the file but names. */
+/** Parses the access file. Throws {@link AccessError}, whose message quotes only names from the file. */
 export function parseAccess(text: string): Access {
   let json: unknown;
   try {
@@ -75,23 +79,29 @@ export function parseAccess(text: string): Access {
   }
   const { tokens, roles } = parsed.data;
   const names = [...tokens, ...roles].map(({ name }) => name);
-  const twice = names.find((name, i) => names.indexOf(name) !== i);
-  if (twice !== undefined) throw new AccessError(`"${twice}" is there twice`);
+  const duplicate = names.find((name, i) => names.indexOf(name) !== i);
+  if (duplicate !== undefined) throw new AccessError(`the name "${duplicate}" is used twice`);
   const same = tokens.find(({ sha256 }, i) => tokens.findIndex((other) => other.sha256 === sha256) !== i);
-  if (same !== undefined) throw new AccessError(`"${same.name}" has the token of another`);
+  if (same !== undefined) throw new AccessError(`"${same.name}" has the same token as another entry`);
   return {
     tokens: new Map(tokens.map((token) => [token.sha256, token])),
     roles: new Map(roles.map((role) => [role.name, role])),
   };
 }
 
-/** A mounted Secret is a link that is moved to another file, and nothing tells: it is small enough to be read each time. */
-const LOOK_EVERY_MS = 2_000;
+/**
+ * The file is polled, because Kubernetes updates a mounted Secret by swapping a symlink, which a file watch
+ * misses.
+ */
+const POLL_MS = 2_000;
 
-/** The file as it is, and each time that it has changed. Throws {@link AccessError} when it cannot be read at first. */
+/**
+ * Calls `adopt` with the file's content now and after each change. Throws {@link AccessError} if the first
+ * read fails.
+ */
 export function watchAccess(
   path: string,
-  log: (notice: LogEvent) => void,
+  log: (event: LogEvent) => void,
   adopt: (access: Access) => void,
 ): { close(): void } {
   let last: string;
@@ -101,7 +111,7 @@ export function watchAccess(
   } catch (error) {
     throw new AccessError(`${path}: ${messageOf(error)}`);
   }
-  const look = () => {
+  const poll = () => {
     const before = last;
     try {
       last = readFileSync(path, 'utf8');
@@ -110,14 +120,14 @@ export function watchAccess(
       log({ level: 'info', event: 'access_changed' });
     } catch (error) {
       const reason = messageOf(error);
-      // One that is not there is told once.
+      // Log an unreadable file only once.
       if (last === before) last = reason;
       if (last === before) return;
-      // Whoever had access has it still: a typing mistake must not lock everybody out.
+      // Keep the previous rights: a typing mistake must not lock out every client.
       log({ level: 'alarm', event: 'access_file_unusable', fields: { reason } });
     }
   };
-  const timer = setInterval(look, LOOK_EVERY_MS).unref();
+  const timer = setInterval(poll, POLL_MS).unref();
   return { close: () => clearInterval(timer) };
 }
 

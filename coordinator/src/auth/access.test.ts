@@ -6,8 +6,8 @@ import type { LogEvent } from '@circlet/shared/host/machine.ts';
 import { describe, expect, it } from 'vitest';
 import { type TestApp, testApp } from '../../testing/app.ts';
 import { type Access, AccessError, parseAccess, watchAccess } from './access-file.ts';
-import { Allowance } from './rate-limit.ts';
-import { Gate } from './authenticator.ts';
+import { RateLimiter } from './rate-limit.ts';
+import { Authenticator } from './authenticator.ts';
 import { Principal } from './principal.ts';
 
 const sha256 = (text: string) => hash('sha256', text, 'hex');
@@ -100,7 +100,7 @@ describe('the file of who may do what', () => {
 });
 
 it('an allowance is for a second at most, and says how long to wait', () => {
-  const allowance = new Allowance(2, 0);
+  const allowance = new RateLimiter(2, 0);
   expect([allowance.take(0), allowance.take(0), allowance.take(0)]).toEqual([0, 0, 500]);
   expect([allowance.take(250), allowance.take(500), allowance.take(500)]).toEqual([250, 0, 500]);
   expect([allowance.take(99_000), allowance.take(99_000), allowance.take(99_000)]).toEqual([0, 0, 500]);
@@ -108,7 +108,7 @@ it('an allowance is for a second at most, and says how long to wait', () => {
 
 function guarded(): TestApp {
   const clock = { ms: 0 };
-  const gate = new Gate({ monotonicMs: () => clock.ms, wallClockMs: () => Date.now() });
+  const gate = new Authenticator({ monotonicMs: () => clock.ms, wallClockMs: () => Date.now() });
   gate.adopt(access());
   return testApp({ gate });
 }

@@ -1,6 +1,6 @@
 /**
- * The roles that a JWT's claim lists, or undefined if it has no such claim. `name` is a top-level claim or, failing that,
- * a dotted path such as Keycloak's `realm_access.roles`.
+ * Returns the roles that a JWT's claim lists, or undefined if it has no such claim. `name` is a top-level
+ * claim or, failing that, a dotted path such as Keycloak's `realm_access.roles`.
  */
 export function rolesIn(payload: object, name: string): readonly string[] | undefined {
   const claim = claimAt(payload, name);

@@ -6,7 +6,7 @@ import { afterEach, describe, expect, it, onTestFinished, vi } from 'vitest';
 import { testApp } from '../../testing/app.ts';
 import { serveHttp } from '../node/server.ts';
 import { parseAccess } from './access-file.ts';
-import { Gate } from './authenticator.ts';
+import { Authenticator } from './authenticator.ts';
 import { Oidc, type OidcOptions } from './issuer.ts';
 import { mockProvider, signed, signingKey } from '../../testing/oidc-provider.ts';
 
@@ -24,7 +24,7 @@ async function coordinator(options: Partial<OidcOptions> & { readonly issuer: st
   const notices: LogEvent[] = [];
   const log = (notice: LogEvent) => void notices.push(notice);
   const issuer = new Oidc({ audience: 'circlet', rolesClaim: 'groups', fetchGapMs: 0, log, ...options });
-  const gate = new Gate({ monotonicMs: () => 0, wallClockMs: () => Date.now(), issuer });
+  const gate = new Authenticator({ monotonicMs: () => 0, wallClockMs: () => Date.now(), issuer });
   const roles = ROLES.map((name) => ({ name, grants: [{ buckets: ['carts'], may: ['read'] }] }));
   gate.adopt(parseAccess(JSON.stringify({ tokens: [], roles })));
   const server = await serveHttp(testApp({ gate, log }).app, { host: '127.0.0.1', port: 0, log });

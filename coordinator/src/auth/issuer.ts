@@ -3,16 +3,19 @@ import { isDistributed, rolesIn } from './claims.ts';
 import type { Issuer, Verdict } from './authenticator.ts';
 import { FETCH_GAP_MS, FRESH_MS, type KeySet, ProviderKeys, type ProviderOptions } from './provider-keys.ts';
 
-/** Verifies the JWTs of an OpenID Connect provider. Each refusal is logged with the claim that failed, and nothing of the token. */
 export interface OidcOptions extends ProviderOptions {
   readonly audience: string;
   /** The claim that lists roles, such as `groups` or `realm_access.roles`. */
   readonly rolesClaim: string;
 }
 
-const CLOCK_SECONDS_OFF = 30;
+const CLOCK_TOLERANCE_SECONDS = 30;
 const UNAVAILABLE: Verdict = { kind: 'unavailable', retryAfterMs: FETCH_GAP_MS };
 
+/**
+ * Verifies the JWTs of an OpenID Connect provider. Each refusal is logged with the failed claim and no token
+ * content.
+ */
 export class Oidc implements Issuer {
   private readonly options: OidcOptions;
   private readonly keys: ProviderKeys;
@@ -27,17 +30,18 @@ export class Oidc implements Issuer {
       const { iss = '' } = decodeJwt(token);
       const keys = await this.keys.current();
       if (keys === undefined) return UNAVAILABLE;
-      // Before the signature: a token of another provider has an unknown key too, but that is not its mistake.
+      // Check the issuer first: another provider's token also has an unknown key, which would be a misleading
+      // reason.
       if (!keys.issuers.includes(iss))
         return this.refuse('invalid', 'iss', 'mismatch', keys.issuers.join(' '));
       return await this.verifyWith(keys, token, isRole).catch(async (error: unknown) => {
         if (!(error instanceof errors.JWKSNoMatchingKey)) throw error;
-        const newer = await this.keys.fetched();
+        const newer = await this.keys.refetch();
         return newer === undefined ? UNAVAILABLE : await this.verifyWith(newer, token, isRole);
       });
     } catch (error) {
       if (!(error instanceof errors.JOSEError)) throw error;
-      const [claim, reason] = validateTopology(error);
+      const [claim, reason] = failedClaimOf(error);
       return this.refuse('invalid', claim, reason, claim === 'aud' ? this.options.audience : undefined);
     }
   }
@@ -47,7 +51,7 @@ export class Oidc implements Issuer {
     const { payload } = await jwtVerify(token, keys.find, {
       issuer: [...keys.issuers],
       audience,
-      clockTolerance: CLOCK_SECONDS_OFF,
+      clockTolerance: CLOCK_TOLERANCE_SECONDS,
       requiredClaims: ['sub', 'exp'],
     });
     const roles = rolesIn(payload, rolesClaim)?.filter(isRole);
@@ -69,7 +73,7 @@ export class Oidc implements Issuer {
   }
 }
 
-function validateTopology(error: errors.JOSEError): readonly [claim: string, reason: string] {
+function failedClaimOf(error: errors.JOSEError): readonly [claim: string, reason: string] {
   if (error instanceof errors.JWTExpired) return [error.claim, 'expired'];
   if (error instanceof errors.JWTClaimValidationFailed) {
     if (error.reason !== 'check_failed') return [error.claim, error.reason];

@@ -1,23 +1,26 @@
 import { Refused } from '../service/problems.ts';
 
 /**
- * Who makes a request, and what they may do. Rights are of buckets: `read` values, `write` and delete them, `list` keys, `admin`: change the
- * properties of the bucket and see how its answers come about. None includes another.
+ * The rights that a principal can have on a bucket: `read` values, `write` and delete them, `list` keys, and
+ * `admin` (change the bucket's properties and use `explain`). No right includes another.
  */
 export const RIGHTS = ['read', 'write', 'list', 'admin'] as const;
 export type Right = (typeof RIGHTS)[number];
 
 export interface Grant {
-  /** Names of buckets; with a `*` at the end, all that begin so. */
+  /** Bucket names. A trailing `*` matches any suffix. */
   readonly buckets: readonly string[];
   readonly may: readonly Right[];
 }
 
-/** What the names of those begin with whom an issuer vouches for; those of tokens do not, so nobody is taken for somebody else. */
-export const SUBJECT = 'jwt:';
+/**
+ * Prefixes the principal name of a JWT subject. Token names may not start with it, so the two never collide.
+ */
+export const JWT_NAME_PREFIX = 'jwt:';
 
+/** An authenticated client and its rights. */
 export class Principal {
-  /** Of a token, or the subject that an issuer vouches for: idempotency keys are of one principal. */
+  /** The token's name or the prefixed JWT subject. Idempotency-Keys are scoped to it. */
   readonly name: string;
   private readonly grants: readonly Grant[];
 
@@ -32,26 +35,35 @@ export class Principal {
     );
   }
 
-  /** Throws Refused, before anything is looked up: whether something is there makes no difference. */
-  demand(right: Right, bucket: string): void {
+  /**
+   * Throws a 403 unless the right is granted. Call it before any lookup, so that the response does not reveal
+   * what exists.
+   */
+  authorize(right: Right, bucket: string): void {
     if (!this.may(right, bucket)) throw forbidden(`${right} this bucket`);
   }
 
-  /** Of what is of no bucket: members and what they hold, hints, backups. */
-  demandOperator(): void {
+  /**
+   * Throws a 403 unless the principal has `admin` on `*`, which cluster-wide data needs: members, hints and
+   * backups.
+   */
+  authorizeOperator(): void {
     const isOperator = this.grants.some(({ buckets, may }) => may.includes('admin') && buckets.includes('*'));
     if (!isOperator)
-      throw forbidden('look into the cluster, or change it: that takes "admin" of all buckets');
+      throw forbidden('inspect or change the cluster, which needs the "admin" right on all buckets');
   }
 }
 
-/** While there are no credentials (`--insecure-dev`). */
-export const ANYBODY = new Principal('anonymous', [{ buckets: ['*'], may: RIGHTS }]);
+/** The principal of every request when authentication is off (`--insecure-dev`). */
+export const ANONYMOUS = new Principal('anonymous', [{ buckets: ['*'], may: RIGHTS }]);
 
 function covers(pattern: string, bucket: string): boolean {
   return pattern.endsWith('*') ? bucket.startsWith(pattern.slice(0, -1)) : pattern === bucket;
 }
 
-function forbidden(what: string): Refused {
-  return new Refused({ code: 'forbidden', detail: `Your credentials are valid and do not let you ${what}.` });
+function forbidden(action: string): Refused {
+  return new Refused({
+    code: 'forbidden',
+    detail: `Your credentials are valid but do not let you ${action}.`,
+  });
 }

@@ -3,12 +3,11 @@ import { createLocalJWKSet, type JSONWebKeySet, type JWTVerifyGetKey } from 'jos
 import { readFile, sleep } from '../node/builtins.ts';
 import { URL_START } from './url-start.ts';
 
-/** The signing keys of an OpenID Connect provider: fetched when first needed, and kept through its outages. */
 export interface ProviderOptions {
   readonly issuer: string;
   /** File or URL of the key set. Empty: the provider's discovery document names it. */
   readonly jwks?: string;
-  readonly log: (notice: LogEvent) => void;
+  readonly log: (event: LogEvent) => void;
   /** Default {@link FETCH_GAP_MS}. */
   readonly fetchGapMs?: number;
 }
@@ -20,7 +19,7 @@ export interface KeySet {
   readonly fetchedAtMs: number;
 }
 
-/** The least time between two fetches, however many tokens name unknown keys. */
+/** The minimum time between two fetches, however many tokens name unknown keys. */
 export const FETCH_GAP_MS = 2_000;
 /** Keys are fetched again after this long, so that a withdrawn one stops working. */
 export const FRESH_MS = 5 * 60_000;
@@ -28,6 +27,9 @@ export const FRESH_MS = 5 * 60_000;
 const KEYS_MS = 24 * 3_600_000;
 const FETCH_MS_MAX = 5_000;
 
+/**
+ * Caches the signing keys of an OpenID Connect provider: fetched on first use, and kept through its outages.
+ */
 export class ProviderKeys {
   private readonly options: ProviderOptions;
   private keys: KeySet | undefined;
@@ -43,17 +45,20 @@ export class ProviderKeys {
 
   /** Undefined when the provider is unreachable and no keys are cached. */
   async current(): Promise<KeySet | undefined> {
-    if (this.keys === undefined || Date.now() - this.keys.fetchedAtMs > KEYS_MS) return await this.fetched();
+    if (this.keys === undefined || Date.now() - this.keys.fetchedAtMs > KEYS_MS) return await this.refetch();
     if (Date.now() >= this.renewAtMs) {
       this.renewAtMs = Date.now() + FRESH_MS;
-      this.renewal = this.fetched();
+      this.renewal = this.refetch();
     }
     await this.renewal;
     return this.keys;
   }
 
-  /** The keys as the provider has them now, or undefined when it is unreachable. Callers share one fetch. */
-  fetched(): Promise<KeySet | undefined> {
+  /**
+   * Fetches the current keys, or returns undefined if the provider is unreachable. Concurrent callers share
+   * one fetch.
+   */
+  refetch(): Promise<KeySet | undefined> {
     return (this.fetching ??= this.fetchAfterGap().finally(() => {
       this.fetching = undefined;
     }));
@@ -115,12 +120,12 @@ async function readJson(source: string): Promise<unknown> {
 }
 
 async function download(url: string): Promise<string> {
-  const answer = await fetch(url, { signal: AbortSignal.timeout(FETCH_MS_MAX), redirect: 'manual' });
-  const text = await answer.text();
-  if (answer.ok) return text;
-  const needsCredentials = answer.status === 401 || answer.status === 403;
+  const response = await fetch(url, { signal: AbortSignal.timeout(FETCH_MS_MAX), redirect: 'manual' });
+  const text = await response.text();
+  if (response.ok) return text;
+  const needsCredentials = response.status === 401 || response.status === 403;
   throw new Error(
-    `${url} answers ${answer.status}${needsCredentials ? ': give the keys with --oidc-jwks' : ''}`,
+    `${url} answers ${response.status}${needsCredentials ? ': give the keys with --oidc-jwks' : ''}`,
   );
 }
 

@@ -1,5 +1,5 @@
-/** So many requests a second, and as many at once when none were made for a second. */
-export class Allowance {
+/** A token bucket that allows `perSecond` requests a second, in bursts of up to one second's worth. */
+export class RateLimiter {
   private readonly perSecond: number;
   private left: number;
   private atMs: number;
@@ -10,7 +10,7 @@ export class Allowance {
     this.atMs = nowMs;
   }
 
-  /** Milliseconds until there is room for another request; 0: this one has been taken. */
+  /** Takes one request from the bucket and returns 0, or returns the milliseconds until one is available. */
   take(nowMs: number): number {
     const earned = ((nowMs - this.atMs) / 1000) * this.perSecond;
     this.left = Math.min(Math.max(1, this.perSecond), this.left + earned);

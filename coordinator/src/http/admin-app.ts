@@ -1,4 +1,4 @@
-import type { Gate } from '../auth/authenticator.ts';
+import type { Authenticator } from '../auth/authenticator.ts';
 import type { LogEvent } from '@circlet/shared/host/machine.ts';
 import { BackupRequests } from './admin/backups.ts';
 import { CHANGE_BYTES_MAX, ChangeRequests } from './admin/changes.ts';
@@ -12,9 +12,9 @@ import { ADMIN_ROUTES } from './routes.ts';
 export interface AdminAppOptions {
   readonly port: AdminPort;
   readonly draining: () => boolean;
-  readonly log: (notice: LogEvent) => void;
+  readonly log: (event: LogEvent) => void;
   /** If undefined, requests need no credentials and have all rights. */
-  readonly gate?: Pick<Gate, 'admit'> | undefined;
+  readonly gate?: Pick<Authenticator, 'admit'> | undefined;
 }
 
 /** Builds the admin API. It has its own listener, so that it can be kept out of reach of ordinary clients. */
@@ -46,11 +46,11 @@ export function createAdminApp(options: AdminAppOptions): App {
 
 const BODIES_IN_FLIGHT_MAX = 16;
 
-function operatorsOnly(gate: Pick<Gate, 'admit'>): Pick<Gate, 'admit'> {
+function operatorsOnly(gate: Pick<Authenticator, 'admit'>): Pick<Authenticator, 'admit'> {
   return {
-    admit: async (authorization) => {
-      const principal = await gate.admit(authorization);
-      principal.demandOperator();
+    authenticate: async (authorization) => {
+      const principal = await gate.authenticate(authorization);
+      principal.authorizeOperator();
       return principal;
     },
   };

@@ -4,7 +4,7 @@ import { latin1 } from '@circlet/shared/codec/bytes.ts';
 import type { LogEvent } from '@circlet/shared/host/machine.ts';
 import type { SipKey } from '@circlet/shared/hash/siphash.ts';
 import { VALUE_BYTES_MAX } from '@circlet/shared/protocol/limits.ts';
-import type { Gate } from '../auth/authenticator.ts';
+import type { Authenticator } from '../auth/authenticator.ts';
 import { Buckets } from '../service/buckets/buckets.ts';
 import { NO_RECONCILERS, type Reconcilers } from '../service/buckets/reconcile.ts';
 import { WallClock } from '../service/buckets/wall-clock.ts';
@@ -46,14 +46,14 @@ export interface AppOptions {
    * Whether the pod is shutting down. It then reports not ready, and asks clients to close their connections.
    */
   readonly draining: () => boolean;
-  readonly log: (notice: LogEvent) => void;
+  readonly log: (event: LogEvent) => void;
   readonly limits?: Partial<HttpLimits>;
   /** The budget for responses that are being built or sent. Default: no limit. */
   readonly responses?: ByteBudget;
   /** Modules that merge siblings, in addition to the built-in `siblings` and `lww`. Default: none. */
   readonly reconcilers?: Reconcilers;
   /** If undefined, requests need no credentials and have all rights. */
-  readonly gate?: Pick<Gate, 'admit'> | undefined;
+  readonly gate?: Pick<Authenticator, 'admit'> | undefined;
   /** Origins of web pages that may call the API. Default: none. */
   readonly corsOrigins?: readonly string[] | undefined;
   /** Undefined if tracing is off. */

@@ -1,6 +1,6 @@
 import { describe, expect, it } from 'vitest';
 import { parseAccess } from '../auth/access-file.ts';
-import { Gate } from '../auth/authenticator.ts';
+import { Authenticator } from '../auth/authenticator.ts';
 import { testApp } from '../../testing/app.ts';
 
 const ORIGIN = 'https://app.example.org';
@@ -16,7 +16,7 @@ const corsHeaders = ({ headers }: Response) =>
   Object.fromEntries([...headers].filter(([name]) => name.startsWith('access-control-')));
 
 function guarded() {
-  const gate = new Gate({ monotonicMs: () => 0, wallClockMs: () => 0 });
+  const gate = new Authenticator({ monotonicMs: () => 0, wallClockMs: () => 0 });
   gate.adopt(parseAccess('{"tokens": []}'));
   return testApp({ corsOrigins, gate }).app;
 }

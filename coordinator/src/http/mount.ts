@@ -3,7 +3,7 @@ import { serving, type Tracer } from '@circlet/otel/traces/tracing.ts';
 import { type Context, Hono } from 'hono';
 import { NO_ROOM_FOR_RESPONSE } from '../service/byte-budget.ts';
 import { type Bindings, type HttpRequest, requestOf, routedPath } from './request.ts';
-import type { Gate } from '../auth/authenticator.ts';
+import type { Authenticator } from '../auth/authenticator.ts';
 import type { Cors } from './cors.ts';
 import type { ProblemReporter } from './problem-reporter.ts';
 import { type Problem, problemOf, Refused } from '../service/problems.ts';
@@ -33,7 +33,7 @@ export interface MountOptions<Id extends string> {
   readonly tracer: Tracer | undefined;
   readonly observer?: ResponseObserver | undefined;
   /** If undefined, requests need no credentials and have all rights. */
-  readonly gate?: Pick<Gate, 'admit'> | undefined;
+  readonly gate?: Pick<Authenticator, 'admit'> | undefined;
   /** If undefined, cross-origin requests are not allowed. */
   readonly cors?: Cors | undefined;
 }
@@ -138,9 +138,9 @@ function problemFrom(error: unknown, { method, traceId }: HttpRequest, reporter:
 }
 
 /** Wraps a handler so that the client is authenticated before anything else is parsed. */
-function withAuthentication(handler: Handler, gate: Pick<Gate, 'admit'>): Handler {
+function withAuthentication(handler: Handler, gate: Pick<Authenticator, 'admit'>): Handler {
   return async (request) => {
-    request.principal = await gate.admit(request.header('authorization'));
+    request.principal = await gate.authenticate(request.header('authorization'));
     return await handler(request);
   };
 }

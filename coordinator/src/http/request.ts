@@ -1,6 +1,6 @@
 import type { HttpBindings } from '@hono/node-server';
 import type { Context } from 'hono';
-import { ANYBODY, type Principal } from '../auth/principal.ts';
+import { ANONYMOUS, type Principal } from '../auth/principal.ts';
 import type { IncomingMessage } from '../node/builtins.ts';
 import type { BudgetShare } from '../service/byte-budget.ts';
 import type { BodyReader } from './parse/request-body.ts';
@@ -54,7 +54,7 @@ export function routedPath(request: Request, bindings: Bindings | undefined): st
 
 class SocketRequest implements HttpRequest {
   traceId = '';
-  principal = ANYBODY;
+  principal = ANONYMOUS;
   readonly path: string;
   private readonly incoming: IncomingMessage;
   private readonly bodyReader: BodyReader;
@@ -106,7 +106,7 @@ class SocketRequest implements HttpRequest {
 
 class FetchRequest implements HttpRequest {
   traceId = '';
-  principal = ANYBODY;
+  principal = ANONYMOUS;
   readonly path: string;
   readonly query: string;
   private readonly request: Request;

@@ -1,7 +1,10 @@
 import type { IncomingMessage, Server, ServerResponse } from 'node:http';
 import type { Socket } from 'node:net';
 
-/** Where `node:http` of Deno and Bun differs from Node's, and what makes up for it (docs/operations/runtimes.md). */
+/**
+ * Workarounds for the ways in which `node:http` of Deno and Bun differs from Node's
+ * (docs/operations/sizing.md).
+ */
 export const IS_BUN = 'bun' in process.versions;
 export const IS_NODE = !IS_BUN && !('deno' in process.versions);
 
@@ -13,8 +16,9 @@ interface Bounds {
 }
 
 /**
- * Closes connections that are silent, too slow or too many. Bun ignores the server's options for that. Deno counts `headersTimeout`
- * from the start of the connection and never stops, so it would cut a busy connection in the middle of a write.
+ * Closes connections that are idle, too slow or over the limit. Bun ignores the server's options for that.
+ * Deno counts `headersTimeout` from the start of the connection and never resets it, so it would close a busy
+ * connection in the middle of a write.
  */
 export function enforceBounds(server: Server, bounds: Bounds): void {
   const connections = new Map<Socket, Connection>();
@@ -26,7 +30,7 @@ export function enforceBounds(server: Server, bounds: Bounds): void {
     socket.once('close', () => connections.delete(socket));
     return connection;
   };
-  // Requests of a TLS server come on another socket than that of its `connection` event.
+  // A TLS server's requests arrive on a different socket from the one in its `connection` event.
   server.on('addContext' in server ? 'secureConnection' : 'connection', (socket: Socket) => {
     if (connections.size < bounds.connectionsMax) {
       connectionOf(socket);
@@ -73,10 +77,13 @@ class Connection {
   }
 }
 
-/** Of these, Node keeps the first. */
+/** Headers of which Node keeps only the first occurrence. */
 const SINGLE = new Set(['authorization', 'content-length', 'content-type', 'host']);
 
-/** Bun keeps only the last of a repeated header, which would drop an `If-Match` or hide a second context. */
+/**
+ * Joins repeated headers as Node does. Bun keeps only the last, which would drop an `If-Match` or hide a
+ * second context.
+ */
 export function joinRepeatedHeaders({ rawHeaders, headers }: IncomingMessage): void {
   if (rawHeaders.length === 2 * Object.keys(headers).length) return;
   const seen = new Map<string, string>();

@@ -14,7 +14,7 @@ function rig(requestsMax = Number.POSITIVE_INFINITY) {
   const ask = (times = 1) => {
     for (let i = 0; i < times; i++) {
       const n = asked++;
-      pacer.pass(() => begun.push(n));
+      pacer.enqueue(() => begun.push(n));
     }
   };
   return { pacer, count, begun, ask };
@@ -24,7 +24,7 @@ it('requests wait while each iteration of the event loop accepts a connection, a
   const { pacer, begun, ask } = rig();
   ask();
   for (let i = 0; i < 3; i++) {
-    pacer.accepted();
+    pacer.onConnection();
     ask();
     await iteration();
   }
@@ -36,11 +36,11 @@ it('requests wait while each iteration of the event loop accepts a connection, a
 
 it('connections that never stop arriving hold requests for a second at most', async () => {
   const { pacer, begun, ask } = rig();
-  pacer.accepted();
+  pacer.onConnection();
   ask(500);
   await iteration();
   vi.advanceTimersByTime(1_000);
-  pacer.accepted();
+  pacer.onConnection();
   await iteration();
   expect(begun).toHaveLength(500);
 });
@@ -67,7 +67,7 @@ it('requests that wait count against --requests-max, and one beyond it does not 
 
 it('no more than 8,192 requests wait, however many are pipelined', () => {
   const { pacer, begun, ask } = rig();
-  pacer.accepted();
+  pacer.onConnection();
   ask(50_000);
   expect(50_000 - begun.length).toBeLessThanOrEqual(8_192);
   expect(begun).toEqual(begun.map((_, n) => n));

@@ -1,18 +1,23 @@
 import type { RequestCount } from '../service/request-count.ts';
 
 /**
- * Keeps iterations of the event loop short when thousands of connections are busy. Left alone, Node begins every request that is
- * ready in one iteration, which then takes a tenth of a second and more. That starves two things:
+ * Keeps event loop iterations short when thousands of connections are busy. By default, Node starts every
+ * ready request in one iteration, which then takes 100 ms or more and starves two things:
  *
- * - New connections. Node accepts one in each iteration, so the others wait in the kernel until the load is over. While each
- *   iteration brings another connection, no request is begun, and iterations take microseconds.
- * - Requests that were admitted. They advance by one turn of the machine in each iteration, however many others are refused in it.
- *   So an iteration begins only about as many requests as a turn can finish, and as many of those that will be refused.
+ * - New connections. Node accepts one per iteration, so the others wait in the kernel until the load ends.
+ *   While every iteration brings a new connection, the pacer starts no request, and iterations take
+ *   microseconds.
+ * - Admitted requests. They advance by one commit group per iteration, however many other requests are
+ *   rejected in it. So an iteration starts only about as many requests as one group can finish, and equally
+ *   many that will be rejected.
  */
 export class RequestPacer {
   private readonly count: RequestCount;
   private readonly admitted = new Lane();
-  /** Those that arrived when the count was full. They do not wait behind the others for their 429. */
+  /**
+   * Requests that arrived over the limit. They have their own lane, so that their 429 does not wait behind
+   * admitted requests.
+   */
   private readonly surplus = new Lane();
   private hasAccepted = false;
   /** Defined while connections are being accepted. */
@@ -23,13 +28,13 @@ export class RequestPacer {
     this.count = count;
   }
 
-  accepted(): void {
+  onConnection(): void {
     this.hasAccepted = true;
     this.holdUntilMs ??= performance.now() + HOLD_MS_MAX;
     this.schedule();
   }
 
-  pass(begin: () => void): void {
+  enqueue(begin: () => void): void {
     this.schedule();
     (this.count.isFull ? this.surplus : this.admitted).add(begin, this.holdUntilMs !== undefined);
     this.count.queued = this.admitted.length;
@@ -45,7 +50,7 @@ export class RequestPacer {
     this.isScheduled = false;
     const isHeld = this.hasAccepted && performance.now() < (this.holdUntilMs ?? 0);
     if (!isHeld) {
-      // A hold that ran out of time lets everything through: the next connection begins another.
+      // When a hold times out, release all waiting requests, because the next connection starts another hold.
       const most = this.hasAccepted ? WAITING_MAX : REQUESTS_PER_ITERATION;
       this.holdUntilMs = undefined;
       this.admitted.release(most);
@@ -57,19 +62,19 @@ export class RequestPacer {
   };
 }
 
-/** Requests in the order of their arrival. */
+/** A queue of requests in arrival order. */
 class Lane {
   private readonly waiting: (() => void)[] = [];
-  /** In this iteration, without waiting. */
-  private begun = 0;
+  /** Requests started without waiting in this iteration. */
+  private started = 0;
 
   get length(): number {
     return this.waiting.length;
   }
 
   add(begin: () => void, isHeld: boolean): void {
-    if (!isHeld && this.waiting.length === 0 && this.begun < REQUESTS_PER_ITERATION) {
-      this.begun++;
+    if (!isHeld && this.waiting.length === 0 && this.started < REQUESTS_PER_ITERATION) {
+      this.started++;
       begin();
     } else if (this.waiting.push(begin) > WAITING_MAX) {
       this.release(WAITING_MAX / 2);
@@ -77,14 +82,17 @@ class Lane {
   }
 
   release(most: number): void {
-    this.begun = 0;
+    this.started = 0;
     if (this.waiting.length > 0) for (const begin of this.waiting.splice(0, most)) begin();
   }
 }
 
-/** A turn handles 512 events, and a put takes four. */
+/** A commit group handles 512 events, and a put takes four. */
 const REQUESTS_PER_ITERATION = 128;
-/** Enough to accept a full backlog. Connections that never stop arriving do not keep requests from being served. */
+/** Long enough to accept a full backlog, yet an endless stream of connections cannot block requests. */
 const HOLD_MS_MAX = 1_000;
-/** More than there are connections. Only pipelining clients get there, and Node stops reading from those once responses pile up. */
+/**
+ * More than the number of connections. Only pipelining clients reach it, and Node stops reading from them
+ * once responses pile up.
+ */
 const WAITING_MAX = 8_192;

@@ -23,44 +23,43 @@ import { RequestCount } from '../service/request-count.ts';
 import { enforceBounds, IS_BUN, IS_NODE, joinRepeatedHeaders } from './other-runtimes.ts';
 import { RequestPacer } from './request-pacer.ts';
 import { TRACE_HEADER, traceIdOf } from '../http/parse/trace-id.ts';
-import { HEAD_TOO_LARGE, type ParserError, unparsed } from './unparsed.ts';
+import { HEAD_TOO_LARGE, type ParserError, parseErrorProblem } from './parse-errors.ts';
 
-/**
- * The application on a socket. Node's defaults wait five minutes for a request and take any number of connections; here
- * everything that a client could hold open or send without end has a bound.
- */
 export interface ServeOptions {
   readonly host: string;
-  /** 0 for any free one. */
+  /** 0 picks a free port. */
   readonly port: number;
-  readonly log: (notice: LogEvent) => void;
+  readonly log: (event: LogEvent) => void;
   readonly bounds?: Partial<ServerBounds>;
-  /** Of the pod behind the application. */
+  /** The request count of the pod behind the app. */
   readonly requests?: RequestCount;
-  /** Undefined: what is said is not encrypted. */
+  /** If undefined, the server speaks plain HTTP. */
   readonly tls?: Tls | undefined;
 }
 
-/** In PEM. */
+/** A certificate and its key, in PEM. */
 export interface Tls {
   readonly cert: string;
   readonly key: string;
 }
 
 export interface ServerBounds {
-  /** From the first byte of a connection, or the last answer on it, to the end of a request's head. */
+  /** The time from the start of a connection, or its last response, to the end of a request's headers. */
   readonly headersTimeoutMs: number;
-  /** The same to the end of its body: a value of the largest size at 38 KB/s. */
+  /** The same, to the end of the body. It allows a maximum-size value at 38 KB/s. */
   readonly requestTimeoutMs: number;
-  /** A connection without a request. Longer than the minute after which load balancers let go: they must be first. */
+  /** For an idle connection. Longer than the usual 60 s of load balancers, which must close first. */
   readonly keepAliveTimeoutMs: number;
-  /** Neither side sends anything: a client that does not read its answer, which is held for it. Above any request's timeout. */
+  /**
+   * For a connection with no traffic, such as a client that does not read its response. Longer than any
+   * request timeout.
+   */
   readonly silenceTimeoutMs: number;
-  /** How often the timeouts above are looked at. */
+  /** How often the timeouts above are checked. */
   readonly checkIntervalMs: number;
   readonly connectionsMax: number;
   readonly headBytesMax: number;
-  /** Headers of a request. */
+  /** Headers per request. */
   readonly headersMax: number;
 }
 
@@ -77,12 +76,19 @@ export const DEFAULT_SERVER_BOUNDS: ServerBounds = {
 
 export interface HttpServer {
   readonly port: number;
-  /** Takes no new connection, lets requests finish, then closes; what is still open after `graceMs` is cut. */
+  /**
+   * Stops accepting connections, lets requests finish, and destroys the connections still open after
+   * `graceMs`.
+   */
   close(graceMs: number): Promise<void>;
-  /** How many are open. For tests: Bun cannot tell. */
+  /** Returns the number of open connections. For tests only; Bun does not support it. */
   connections(): Promise<number>;
 }
 
+/**
+ * Serves an app on a socket. Node's defaults wait five minutes for a request and accept any number of
+ * connections. This server bounds everything that a client could hold open or send without end.
+ */
 export function serveHttp(app: App, options: ServeOptions): Promise<HttpServer> {
   const bounds = { ...DEFAULT_SERVER_BOUNDS, ...options.bounds };
   const { tls } = options;
@@ -97,13 +103,15 @@ export function serveHttp(app: App, options: ServeOptions): Promise<HttpServer> 
         });
   server.timeout = bounds.silenceTimeoutMs;
   server.maxConnections = bounds.connectionsMax;
-  // Counted below instead: some versions of Node drop what exceeds their maximum in silence, an If-Match maybe.
+  // Counted in `refusalOf` instead: some Node versions silently drop the excess headers, which could include
+  // an If-Match.
   server.maxHeadersCount = 0;
   listenTo(server, app, options, bounds);
   if (!IS_NODE) enforceBounds(server, bounds);
   return new Promise((resolve, reject) => {
     server.once('error', reject);
-    // Beyond Node's backlog of 511 the kernel drops connection attempts, and clients repeat them after 1, 3, 7 and 15 seconds.
+    // Beyond Node's backlog of 511, the kernel drops connection attempts, and clients retry after 1, 3, 7 and
+    // 15 seconds.
     server.listen(
       { port: options.port, host: options.host, backlog: Math.max(511, bounds.connectionsMax) },
       () => {
@@ -132,14 +140,14 @@ function nodeOptions(bounds: ServerBounds): ServerOptions {
     connectionsCheckingInterval: bounds.checkIntervalMs,
     maxHeaderSize: bounds.headBytesMax,
     insecureHTTPParser: false,
-    // Checked below: Node's own answer has no body.
+    // Checked in `refusalOf` instead, because Node's own response has no body.
     requireHostHeader: false,
   };
 }
 
 function listenTo(server: Server, app: App, options: ServeOptions, bounds: ServerBounds): void {
   const { log } = options;
-  /** What never became a request of the application: told, logged, and the last on its connection. */
+  /** Logs a request that never reached the app, and returns a problem response that closes the connection. */
   const refuse = ({ problem, headers }: ProblemWithHeaders, cause: string, traceparent?: string): Reply => {
     const traceId = traceIdOf(traceparent) ?? newTraceId();
     log({ level: 'info', event: 'http_malformed', fields: { code: problem.code, cause, traceId } });
@@ -147,82 +155,84 @@ function listenTo(server: Server, app: App, options: ServeOptions, bounds: Serve
   };
   const listenerOf = (autoCleanupIncoming: boolean) =>
     getRequestListener(app.fetch, {
-      // What HTTP/1.0 does not say.
+      // For HTTP/1.0 requests without a Host header.
       hostname: 'localhost',
-      errorHandler: (error) => toResponse(refuse(unserved(error, log), 'target'), false, true),
+      errorHandler: (error) => toResponse(refuse(adapterErrorProblem(error, log), 'target'), false, true),
       autoCleanupIncoming,
     });
-  // Hono's cleanup closes a connection whose body has not ended 500 ms after the response. That is right for a body over its limit. A
-  // client that sends a permitted body before it reads would get a reset in place of its 429, so Node drains that one.
+  // Hono's cleanup closes a connection whose body has not ended 500 ms after the response, which suits an
+  // oversized body. But a client that sends a valid body before it reads would get a reset instead of its
+  // 429, so Node drains such bodies.
   const [forBounded, forUnbounded] = [listenerOf(false), listenerOf(true)];
-  /** What is answered on a connection at this moment. */
+  /** The requests in progress on each connection. */
   const open = new WeakMap<Socket, Map<IncomingMessage, ServerResponse>>();
   const pacer = new RequestPacer(options.requests ?? new RequestCount(Number.POSITIVE_INFINITY));
-  server.on('connection', () => pacer.accepted());
+  server.on('connection', () => pacer.onConnection());
   server.on('request', (incoming, outgoing) => {
     const { socket } = incoming;
     if (IS_BUN) joinRepeatedHeaders(incoming);
-    const answers = open.get(socket) ?? new Map<IncomingMessage, ServerResponse>();
-    open.set(socket, answers.set(incoming, outgoing));
-    outgoing.once('close', () => answers.delete(incoming));
+    const responses = open.get(socket) ?? new Map<IncomingMessage, ServerResponse>();
+    open.set(socket, responses.set(incoming, outgoing));
+    outgoing.once('close', () => responses.delete(incoming));
     const refused = refusalOf(incoming, bounds);
     if (refused === undefined) {
       const bytesMax = incoming.method === 'POST' ? BATCH_BYTES_MAX : VALUE_BYTES_MAX;
       const listener = Number(incoming.headers['content-length']) <= bytesMax ? forBounded : forUnbounded;
-      pacer.pass(() => void listener(incoming, outgoing));
+      pacer.enqueue(() => void listener(incoming, outgoing));
     } else {
-      const reply = refuse(refused.answer, refused.cause, incoming.headers['traceparent']?.toString());
-      outgoing.writeHead(reply.status, measured(reply)).end(reply.body);
+      const reply = refuse(refused.response, refused.cause, incoming.headers['traceparent']?.toString());
+      outgoing.writeHead(reply.status, withContentLength(reply)).end(reply.body);
     }
   });
   server.on('checkContinue', (incoming, outgoing) => {
-    // Node ends a connection whose client was not invited: nobody knows whether the body will come.
+    // If no 100 is sent, Node closes the connection, because it cannot know whether the body will follow.
     continueSenders.set(incoming, () => outgoing.writeContinue());
     server.emit('request', incoming, outgoing);
   });
-  // Whoever expects something that we do not know gets an answer all the same (RFC 9110, section 10.1.1).
+  // Serve requests with an unknown `Expect` as usual (RFC 9110, section 10.1.1).
   server.on('checkExpectation', (incoming, outgoing) => server.emit('request', incoming, outgoing));
-  // Before it is taken for a client's error: nothing can be said to who has not shaken hands.
+  // Runs before `clientError`: no response can be sent without a completed handshake.
   server.prependListener('tlsClientError', (_: Error, socket: Socket) => socket.destroy());
   server.on('clientError', (error: ParserError, socket: Socket) => {
-    // What we said of the rest would be taken for the answer to a request that is under way, and may have been a write.
-    const isOwed = [...(open.get(socket) ?? [])].some(
+    // Send no error while a complete request awaits its response. The client would take it for the result of
+    // that request, maybe a write.
+    const isResponsePending = [...(open.get(socket) ?? [])].some(
       ([{ complete }, { writableEnded }]) => complete && !writableEnded,
     );
     if (IS_BUN) {
-      // Bun answers by itself, without a body: this only logs.
-      refuse(unparsed(error), error.code ?? 'unknown');
-    } else if (error.code !== 'ECONNRESET' && socket.writable && !isOwed) {
-      socket.write(rawResponse(refuse(unparsed(error), error.code ?? 'unknown')));
+      // Bun sends its own response, without a body, so this call only logs.
+      refuse(parseErrorProblem(error), error.code ?? 'unknown');
+    } else if (error.code !== 'ECONNRESET' && socket.writable && !isResponsePending) {
+      socket.write(rawResponse(refuse(parseErrorProblem(error), error.code ?? 'unknown')));
       socket.destroySoon();
     } else {
       socket.destroy();
     }
   });
   server.on('drop', () => {
-    pacer.accepted();
+    pacer.onConnection();
     const fields = { connectionsMax: bounds.connectionsMax };
     log({ level: 'warn', event: 'http_connection_dropped', fields });
   });
 }
 
-/** What Node's parser lets through and HTTP does not. */
+/** Rejects requests that Node's parser accepts: too many headers, or HTTP/1.1 without Host. */
 function refusalOf(
   { rawHeaders, headers, httpVersion }: IncomingMessage,
   { headersMax }: ServerBounds,
-): { readonly answer: ProblemWithHeaders; readonly cause: string } | undefined {
-  if (rawHeaders.length > headersMax * 2) return { answer: HEAD_TOO_LARGE, cause: 'headers' };
-  if (headers.host === undefined && httpVersion === '1.1') return { answer: NO_HOST, cause: 'host' };
+): { readonly response: ProblemWithHeaders; readonly cause: string } | undefined {
+  if (rawHeaders.length > headersMax * 2) return { response: HEAD_TOO_LARGE, cause: 'headers' };
+  if (headers.host === undefined && httpVersion === '1.1') return { response: NO_HOST, cause: 'host' };
   return undefined;
 }
 
 const NO_HOST: ProblemWithHeaders = {
-  problem: { code: 'bad_request', detail: 'A request in HTTP/1.1 has to have a Host header.' },
+  problem: { code: 'bad_request', detail: 'An HTTP/1.1 request must have a Host header.' },
   headers: {},
 };
 
-/** A target or Host of which no URL can be made. Anything else that gets here is our bug. */
-function unserved(error: unknown, log: ServeOptions['log']): ProblemWithHeaders {
+/** Maps an adapter error to a problem: a 400 if the target and Host form no URL, and otherwise a bug. */
+function adapterErrorProblem(error: unknown, log: ServeOptions['log']): ProblemWithHeaders {
   if (error instanceof RequestError) {
     return {
       problem: { code: 'bad_request', detail: 'The request target or Host is not valid.' },
@@ -237,14 +247,14 @@ function unserved(error: unknown, log: ServeOptions['log']): ProblemWithHeaders 
   return { problem: problemOf({ code: 'internal', outcome: 'unknown' }, 'write'), headers: {} };
 }
 
-/** There is no ServerResponse for a request that could not be parsed. */
+/** Serializes a reply by hand, because a request that could not be parsed has no ServerResponse. */
 function rawResponse(reply: Reply): string {
   const { status, body } = reply;
-  const fields = Object.entries(measured(reply)).map(([name, value]) => `${name}: ${value}\r\n`);
+  const fields = Object.entries(withContentLength(reply)).map(([name, value]) => `${name}: ${value}\r\n`);
   return `HTTP/1.1 ${status} ${STATUS_CODES[status]}\r\n${fields.join('')}\r\n${textOf(body)}`;
 }
 
-function measured({ headers, body }: Reply): HeaderFields {
+function withContentLength({ headers, body }: Reply): HeaderFields {
   return { ...headers, 'Content-Length': `${Buffer.byteLength(textOf(body))}` };
 }
 
@@ -254,16 +264,16 @@ function textOf(body: Reply['body']): string {
 
 function close(server: Server, graceMs: number): Promise<void> {
   return new Promise((resolve) => {
-    // A connection that was busy when the server closed becomes idle when its answer is out, and is closed then.
+    // A connection that was busy at shutdown becomes idle after its response, and this sweep closes it.
     const sweep = setInterval(() => server.closeIdleConnections(), SWEEP_MS);
     const closed = (): void => {
       clearInterval(sweep);
-      clearTimeout(cut);
+      clearTimeout(graceTimer);
       resolve();
     };
-    const cut = setTimeout(() => {
+    const graceTimer = setTimeout(() => {
       server.closeAllConnections();
-      // Bun waits for ever for a request whose socket the server has destroyed.
+      // Bun waits forever for a request whose socket the server has destroyed.
       if (IS_BUN) closed();
     }, graceMs);
     server.close(closed);

@@ -1,4 +1,4 @@
-import { hintsSchema, lossSchema } from '@circlet/api/hints.ts';
+import { hintsSchema, discardSchema } from '@circlet/api/hints.ts';
 import { beforeEach, describe, expect, it } from 'vitest';
 import type { HintDiscardResponse } from '../../core/admin/operator-requests.ts';
 import { hintsFor } from '../../../testing/node-report.ts';
@@ -88,7 +88,7 @@ describe('POST /v1/hints/losses', () => {
     for (const path of ['', '/5', '/5']) {
       const answer = await test.send('POST', `/v1/hints/losses${path}`, PAIR);
       expect([answer.status, answer.headers.get('cache-control')]).toEqual([200, 'no-store']);
-      answers.push(lossSchema.strict().parse(await answer.json()));
+      answers.push(discardSchema.strict().parse(await answer.json()));
     }
     const sums = { look: 5, keys: 3, bytes: 30 };
     expect(answers).toEqual([

@@ -1,4 +1,4 @@
-import { type HintList, type HintLoss, pairSchema } from '@circlet/api/hints.ts';
+import { type HintList, type HintDiscardStatus, pairSchema } from '@circlet/api/hints.ts';
 import { unreachable } from '@circlet/shared/assert.ts';
 import type { Ring } from '@circlet/shared/ring/topology.ts';
 import type {
@@ -100,10 +100,16 @@ function respond(answer: HintDiscardResponse): HandlerResult {
   const { status, previewId, keys, bytes, oldestAgeMs } = answer;
   switch (status) {
     case 'shown':
-      return uncachedReply(200, { status, look: previewId, keys, bytes, oldestAgeMs } satisfies HintLoss);
+      return uncachedReply(200, {
+        status,
+        look: previewId,
+        keys,
+        bytes,
+        oldestAgeMs,
+      } satisfies HintDiscardStatus);
     case 'losing':
     case 'lost':
-      return uncachedReply(200, { status, look: previewId, keys, bytes } satisfies HintLoss);
+      return uncachedReply(200, { status, look: previewId, keys, bytes } satisfies HintDiscardStatus);
     case 'outdated':
       return refused(
         status,

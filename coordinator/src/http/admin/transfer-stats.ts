@@ -1,4 +1,4 @@
-import type { TransferFigures } from '@circlet/api/changes.ts';
+import type { TransferStats } from '@circlet/api/changes.ts';
 import { transfersOf } from '@circlet/shared/placement/change.ts';
 import { NO_NODE, type Topology } from '@circlet/shared/ring/topology.ts';
 
@@ -9,10 +9,10 @@ import { NO_NODE, type Topology } from '@circlet/shared/ring/topology.ts';
 export function transferStats(
   topology: Topology,
   bytesOf: (name: string) => number | undefined,
-): TransferFigures[] {
+): TransferStats[] {
   const before = ownersBefore(topology);
   const vnodeBytes = bytesOfVnodes(before, bytesOf);
-  const pairs = new Map<string, TransferFigures>();
+  const pairs = new Map<string, TransferStats>();
   for (const { vnode, from, to } of copiesOf(topology)) {
     const sources = from === undefined ? (before[vnode] ?? []).filter((name) => name !== to) : [from];
     const bytes = sources.map((name) => vnodeBytes.get(name)).find((of) => of !== undefined);

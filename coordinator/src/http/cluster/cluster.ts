@@ -50,13 +50,13 @@ export class ClusterHandler {
   }
 
   nodes({ principal }: HttpRequest): Reply {
-    principal.demandOperator();
+    principal.authorizeOperator();
     return uncachedReply(200, { nodes: nodeStats(this.view, ringOf(this.view)) } satisfies NodeList);
   }
 
   /** Returns the ring, encoded once per topology because it has thousands of vnodes. */
   ring({ principal }: HttpRequest): Reply {
-    principal.demandOperator();
+    principal.authorizeOperator();
     const ring = ringOf(this.view);
     if (this.ringText?.ring !== ring) this.ringText = { ring, json: JSON.stringify(ringJson(ring)) };
     return {
@@ -69,7 +69,7 @@ export class ClusterHandler {
   locate(request: HttpRequest): Reply {
     const { view } = this;
     const key = keyInPath(request.path, LOCATE_PREFIX);
-    request.principal.demand('read', bucketOf(key));
+    request.principal.authorize('read', bucketOf(key));
     const position = positionOf(key);
     const ring = ringOf(view);
     const vnode = vnodeOf(position, ring.vnodes);

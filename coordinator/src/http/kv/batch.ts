@@ -168,7 +168,7 @@ class BatchRun {
     operations.forEach((each, index) => {
       try {
         const task = { index, ...parseOperation(each) };
-        this.principal.demand(task.operation.op === 'get' ? 'read' : 'write', bucketOf(task.key));
+        this.principal.authorize(task.operation.op === 'get' ? 'read' : 'write', bucketOf(task.key));
         const name = latin1(task.key);
         const queue = byKey.get(name);
         if (queue === undefined) byKey.set(name, [task]);

@@ -50,14 +50,14 @@ export class BucketPropertiesHandler {
   async get(request: HttpRequest): Promise<Reply> {
     const bucket = bucketInPath(request.path, BUCKETS_PREFIX);
     if (!RIGHTS.some((right) => request.principal.may(right, bucket)))
-      request.principal.demand('read', bucket);
+      request.principal.authorize('read', bucket);
     const entry = await this.options.buckets.readOne(bucket);
     return uncachedReply(200, documentOf(entry ?? { bucket, version: 0, changedAtMs: 0, properties: {} }));
   }
 
   async put(request: HttpRequest): Promise<Reply> {
     const bucket = bucketInPath(request.path, BUCKETS_PREFIX);
-    request.principal.demand('admin', bucket);
+    request.principal.authorize('admin', bucket);
     if (request.header('if-match') !== undefined || request.header('if-none-match') !== undefined)
       throw invalidParameter(
         'condition',

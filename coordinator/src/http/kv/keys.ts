@@ -71,10 +71,10 @@ export class KeyListHandler {
 
   async get(request: HttpRequest): Promise<Reply> {
     const name = bucketInPath(request.path, PREFIX);
-    request.principal.demand('list', name);
+    request.principal.authorize('list', name);
     const bucket = Buffer.from(name);
     const params = listParams(request.query, this.options.replicas());
-    if (params.values) request.principal.demand('read', name);
+    if (params.values) request.principal.authorize('read', name);
     const share = new BudgetShare(this.options.responses);
     const page = new Page(this.options, share, bucket, params);
     const count = params.values ? 1 : 0;

@@ -225,7 +225,7 @@ function withWarning(warning: string | undefined, response: HandlerResult): Hand
 }
 
 function authorize({ principal }: HttpRequest, right: Right, key: FullKey): void {
-  principal.demand(right, bucketOf(key));
+  principal.authorize(right, bucketOf(key));
 }
 
 /** Strips the operation reports from a problem unless the client has the `admin` right on the bucket. */

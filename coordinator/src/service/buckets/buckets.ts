@@ -56,7 +56,7 @@ export interface BucketsOptions extends StoredRegistryOptions {
   readonly reconcilers: Reconcilers;
   readonly monotonicMs: () => number;
   readonly wallClockMs: () => number;
-  readonly log: (notice: LogEvent) => void;
+  readonly log: (event: LogEvent) => void;
 }
 
 /**

@@ -18,7 +18,7 @@ const NONE: Modules = { ...NO_RECONCILERS, close: () => Promise.resolve() };
  * Loads the reconcilers. An invalid module is skipped and logged as an alarm. Rejects if the directory cannot
  * be read.
  */
-export async function loadModules(directory: string, log: (notice: LogEvent) => void): Promise<Modules> {
+export async function loadModules(directory: string, log: (event: LogEvent) => void): Promise<Modules> {
   if (directory === '') return NONE;
   const loaded = await Loaded.load(directory);
   const names = loaded.names.filter((name) => !RESERVED.includes(name));
@@ -40,7 +40,7 @@ export async function loadModules(directory: string, log: (notice: LogEvent) => 
  */
 const FAILED_MERGES_MAX = 1_000;
 
-function reconcilerFor(loaded: Loaded, name: string, log: (notice: LogEvent) => void): Reconcile {
+function reconcilerFor(loaded: Loaded, name: string, log: (event: LogEvent) => void): Reconcile {
   const failedMerges = new Map<string, Unmerged>();
   return async (key, parts) => {
     const [first, ...others] = parts.filter(({ deleted }) => !deleted);

@@ -2,14 +2,14 @@ import { METHODS } from 'node:http';
 import type { ProblemWithHeaders } from '../http/problem-response.ts';
 import { unrouted } from '../http/unrouted.ts';
 
-/** What Node's parser says of bytes that it took for a request. */
+/** An error from Node's HTTP parser. */
 export interface ParserError extends Error {
   readonly code?: string;
   readonly rawPacket?: Buffer;
 }
 
-/** What a connection is told, before it is closed, whose bytes were no request. */
-export function unparsed({ code, rawPacket }: ParserError): ProblemWithHeaders {
+/** Returns the problem to send before closing a connection whose bytes could not be parsed as a request. */
+export function parseErrorProblem({ code, rawPacket }: ParserError): ProblemWithHeaders {
   switch (code) {
     case 'HPE_HEADER_OVERFLOW':
       return HEAD_TOO_LARGE;
@@ -22,7 +22,7 @@ export function unparsed({ code, rawPacket }: ParserError): ProblemWithHeaders {
       return {
         problem: {
           code: 'request_timeout',
-          detail: 'The request did not arrive in time. Send it again, whole.',
+          detail: 'The request did not arrive in time. Send the whole request again.',
         },
         headers: {},
       };
@@ -41,14 +41,14 @@ export const HEAD_TOO_LARGE: ProblemWithHeaders = {
 const NOT_HTTP: ProblemWithHeaders = {
   problem: {
     code: 'bad_request',
-    detail: 'This is not HTTP/1.1 as RFC 9112 has it; the connection is closed.',
+    detail: 'The request is not valid HTTP/1.1 (RFC 9112). The connection is closed.',
   },
   headers: {},
 };
 
 const REQUEST_LINE = /^([!#$%&'*+.^_`|~0-9A-Za-z-]+) (\/[^\s?]*)\S* HTTP\/1\.[01]\r\n/;
 
-/** The parser knows a fixed list of methods. A request with another one is a request all the same. */
+/** Returns a 405 or 404 for a well-formed request whose method is not in the parser's fixed list. */
 function unknownMethod(packet: Buffer | undefined): ProblemWithHeaders | undefined {
   const [, method = '', path] = REQUEST_LINE.exec(packet?.toString('latin1') ?? '') ?? [];
   return path === undefined || METHODS.includes(method) ? undefined : unrouted(path);
