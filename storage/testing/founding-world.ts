@@ -10,9 +10,9 @@ import { configOf, Pod, wired } from './pods.ts';
 import { diskOf } from './ring.ts';
 
 /**
- * Pods that found a cluster, under somebody who decides everything else: which frame arrives when, how often and how
- * late, who crashes on which side of a commit, and who loses its disk. Frames are kept for ever. Only what bears on
- * topologies is carried.
+ * Nodes that found a cluster while the test decides everything else: which frame arrives when and how often,
+ * which node crashes before or after a commit, and which loses its disk. Frames are kept for replay. Only
+ * messages about topologies are carried.
  */
 export const NAMES = ['a', 'b', 'c'];
 const CONFIG = configOf(...NAMES);
@@ -34,17 +34,17 @@ interface Sent {
 export class FoundingWorld {
   /** Every frame ever sent. */
   readonly sent: Sent[] = [];
-  /** Those that have not arrived, in order. */
+  /** The frames not yet delivered, in order. */
   pending: Sent[] = [];
-  readonly notices: (LogEvent & { readonly by: string })[] = [];
-  /** Every document that any pod ever adopted, by its bytes. */
+  readonly logs: (LogEvent & { readonly by: string })[] = [];
+  /** Every topology that any node has adopted, by its encoding. */
   readonly documents = new Map<string, Topology>();
-  /** What each disk ever signed, by its id. */
+  /** Every signature that each disk has stored, by disk id. */
   readonly signatures = new Map<string, Set<string>>();
   /** Events handled so far. */
   events = 0;
-  /** Called before each event is handled; what it says happens around the commit. */
-  fate: (name: string) => Crash | undefined = () => undefined;
+  /** Called before each event. Returns whether the node crashes before or after the commit. */
+  crashPoint: (name: string) => Crash | undefined = () => undefined;
   private readonly pods = new Map<string, Pod>();
   private readonly disks = new Map<string, MemoryStore>();
   private fresh = 0;
@@ -67,13 +67,13 @@ export class FoundingWorld {
     this.start(name);
   }
 
-  /** The pod goes on with another, empty disk. */
+  /** Restarts the node with a new, empty disk. */
   wipe(name: string): void {
     this.freshDisk(name);
     this.restart(name);
   }
 
-  call(name: string): void {
+  poll(name: string): void {
     this.handle(name, { kind: 'timer', timer: { kind: 'founding' } });
   }
 
@@ -86,16 +86,16 @@ export class FoundingWorld {
     this.handle(to, { kind: 'message', from: header, message });
   }
 
-  /** Takes the i-th, modulo, out of those that are under way. */
+  /** Removes and returns the i-th pending frame, modulo their number. */
   take(i: number): Sent | undefined {
     return this.pending.splice(i % Math.max(1, this.pending.length), 1)[0];
   }
 
-  /** Everybody is up and every frame arrives, until nothing new can come of it. */
+  /** Starts all nodes and delivers every frame, for enough rounds that nothing more changes. */
   settle(): void {
     for (let round = 0; round < 8; round++) {
       this.startAll();
-      for (const name of NAMES) this.call(name);
+      for (const name of NAMES) this.poll(name);
       while (this.pending.length > 0) this.deliverNext();
     }
   }
@@ -105,8 +105,8 @@ export class FoundingWorld {
   }
 
   mismatches(by: string): readonly string[] {
-    return this.notices.flatMap(({ by: noticed, event, fields }) =>
-      noticed === by && event === 'founding_mismatch' ? [`${fields?.['from']}: ${fields?.['reason']}`] : [],
+    return this.logs.flatMap(({ by: logger, event, fields }) =>
+      logger === by && event === 'founding_mismatch' ? [`${fields?.['from']}: ${fields?.['reason']}`] : [],
     );
   }
 
@@ -123,7 +123,7 @@ export class FoundingWorld {
   private handle(name: string, event: StorageEvent): void {
     const pod = this.pods.get(name);
     if (pod === undefined) return;
-    const crash = this.fate(name);
+    const crash = this.crashPoint(name);
     this.events++;
     pod.store.begin();
     const effects = pod.node.handle(event, { monoMs: this.events, wallMs: 1_700_000_000_000 });
@@ -140,14 +140,14 @@ export class FoundingWorld {
     }
     for (const effect of effects) {
       if (effect.kind === 'epoch') Object.assign(pod, { epoch: effect.epoch, topology: effect.topology });
-      else if (effect.kind === 'log') this.notices.push({ ...effect.entry, by: name });
+      else if (effect.kind === 'log') this.logs.push({ ...effect.entry, by: name });
       else if (effect.kind === 'send' && effect.to.role === 'storage' && CARRIED.has(effect.message.kind)) {
         const others = NAMES.filter((other) => other !== name);
         const receivers = effect.to.name === '*' ? others : [effect.to.name];
         const header = { ...pod.header, toBoot: effect.to.boot };
         for (const to of receivers) {
-          for (const heard of wired(header, effect.message)) {
-            const frame = { to, ...heard };
+          for (const received of wired(header, effect.message)) {
+            const frame = { to, ...received };
             this.sent.push(frame);
             this.pending.push(frame);
           }
@@ -156,7 +156,7 @@ export class FoundingWorld {
     }
   }
 
-  /** What is durable now. */
+  /** Records the node's committed topology and signature. */
   private observe({ store }: Pod): void {
     const document = store.readMeta('topology');
     if (document !== undefined) this.documents.set(toHex(document), decodeTopology(document));

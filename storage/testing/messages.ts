@@ -8,7 +8,10 @@ import { copyOf, writeIdOf } from './one-key.ts';
 import { elsewhere } from './requests.ts';
 import { keyOf, topologyOf } from './ring.ts';
 
-/** Messages of every kind, from sound to absurd: what a buggy or malicious peer could put into a frame. */
+/**
+ * Generates messages of every kind, from valid to absurd: what a buggy or malicious peer could put into a
+ * frame.
+ */
 const NAMES = ['a', 'b', 'c', 'd', 'e', 'nobody'];
 const name = fc.constantFrom(...NAMES);
 const number = fc.oneof(fc.nat({ max: 20 }), fc.maxSafeNat(), fc.constant(Number.MAX_SAFE_INTEGER));
@@ -20,7 +23,7 @@ const kinds = kindsOf({
   ...ANYTHING,
   id: fc.oneof(fc.nat({ max: 30 }), number),
   number,
-  // Sound in the receiver's clock, which these tests keep low, or anything.
+  // Mostly valid on the receiver's clock, which these tests keep low.
   deadlineMs: fc.oneof({ weight: 12, arbitrary: fc.integer({ min: 5000, max: 50_000 }) }, number),
   name,
   key: fc.oneof({ weight: 6, arbitrary: fc.nat({ max: 12 }).map((i) => keyOf(`key ${i}`)) }, garbage),
@@ -51,7 +54,7 @@ export const messages: fc.Arbitrary<Message> = fc.oneof(
   ...Object.values(others),
 );
 
-/** Who says it, and in which epoch; mostly a member of this one. */
+/** Generates the sender of a message, and the boot and epoch that it addresses; mostly the current ones. */
 export const senders = fc.record({
   role: fc.constantFrom('storage' as const, 'coordinator' as const),
   name,

@@ -27,15 +27,18 @@ import {
 import { decodeRow, encodeRow, type Row, stateOf } from '../src/core/store/row.ts';
 import { idsInMask } from '@circlet/shared/causality/single-attempt-mask.ts';
 
-/** One key as replicas and a coordinator see it, for tests of `replica.ts`. Rows live as the bytes a store keeps. */
+/**
+ * One key as its replicas and a coordinator see it, for tests of `replica.ts`. Rows are kept encoded, as in a
+ * store.
+ */
 export const DIGEST_KEY = sipKey(new Uint8Array(16).fill(7));
 export const KEY = Uint8Array.of(1, 98, 107);
 const OWNER = { hintSlots: 0, wallMs: 0 };
 
-/** Everything about a write but its dots. */
+/** A write without its dots. */
 export type Copy = Omit<Sibling, 'dots'>;
 
-/** Write ids whose order is not the order of their writes. */
+/** Returns the id of write `n`. The ids do not sort in the order of `n`. */
 export function writeIdOf(n: number): WriteId {
   return String.fromCharCode((n * 97 + 41) % 256, Math.floor(n / 256), n % 256).padEnd(16, '.');
 }
@@ -63,7 +66,7 @@ export function leadOf(copy: Copy, context: Context = emptyContext, more: Partia
 
 let boots = 0;
 
-/** One replica of the key: its row, and who the process that holds it is in this life. */
+/** One replica of the key: its row, and the identity of the process that holds it. */
 export class Replica {
   readonly node: string;
   boot = '';
@@ -82,7 +85,7 @@ export class Replica {
 
   get row(): Row {
     const { before } = this;
-    assert(before !== undefined && before !== 'corrupt', 'there is a row');
+    assert(before !== undefined && before !== 'corrupt', 'the replica has a row');
     return before;
   }
 
@@ -99,7 +102,7 @@ export class Replica {
     return { node, boot, digestKey: DIGEST_KEY, serial, monoMs, epoch: 1 };
   }
 
-  /** A new process: another boot, nothing remembered but the row. */
+  /** Starts a new boot, which keeps nothing but the row. */
   restart(): void {
     this.boot = `BOOT${String(boots++).padStart(7, '0')}`;
     this.serial = 0;
@@ -123,27 +126,27 @@ export class Replica {
   }
 }
 
-/** A write as its coordinator keeps it until it is done. */
+/** A write that has been led, as its coordinator sees it. */
 export interface Attempted {
   readonly copy: Copy;
   readonly context: Context;
   readonly dots: readonly Dot[];
-  /** What the coordinator sends to the other replicas. */
+  /** The state that the coordinator sends to the other replicas. */
   readonly delta: KeyState;
-  /** What the client gets. */
+  /** The context that the client receives. */
   readonly returned: Context;
 }
 
-/** Leads the write through a replica, as the only attempt at it. */
+/** Leads the write through a replica. */
 export function put(at: Replica, copy: Copy, context: Context = emptyContext): Attempted {
   const led = at.lead(leadOf(copy, context));
-  assert(led.kind === 'led' && led.outcome !== 'closed', 'the write is led');
+  assert(led.kind === 'led' && led.outcome !== 'closed', 'the lead holds the write');
   const { dots, writtenAtMs } = led;
   const sent = delta(context, { ...copy, writtenAtMs, dots });
   return { copy, context, dots, delta: sent, returned: contextWith(context, copy.writeId, dots, false) };
 }
 
-/** The context that a get of these replicas returns. */
+/** Returns the context that a get from these replicas would return. */
 export function seen(...replicas: readonly Replica[]): Context {
   const singleAttempt = new Set(replicas.flatMap((replica) => [...replica.singleAttempt]));
   return contextOf(joined(...replicas.map((replica) => replica.state)), singleAttempt);
@@ -153,14 +156,14 @@ export function joined(...states: readonly KeyState[]): KeyState {
   return states.reduce((a, b) => merge(a, b, new Set()).state, emptyState);
 }
 
-/** Each gets what the other has. */
+/** Merges each replica's state into the other. */
 export function exchange(a: Replica, b: Replica): void {
   const before = a.state;
   a.merge(b.state, b.singleAttempt);
   b.merge(before, a.singleAttempt);
 }
 
-/** The write numbers of the siblings, for tests that use few of them. */
+/** Returns the write numbers of the siblings, for tests that use numbers below 300. */
 export function writes(state: KeyState): readonly number[] {
   const numbers = new Map(Array.from({ length: 300 }, (_, n) => [writeIdOf(n), n]));
   return state.siblings

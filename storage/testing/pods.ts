@@ -15,8 +15,9 @@ import { diskOf } from './ring.ts';
 import type { Locator, Store, Table } from '../src/core/store/store.ts';
 
 /**
- * Storage machines, a bus of one millisecond and a coordinator's pen: events in, effects out, no host. A host would drop
- * the copies of a frame; here they arrive, so all but a lead must bear them.
+ * Storage machines on a bus with 1 ms of latency, with the test as the coordinator. There is no host: events
+ * go in and effects come out. A host would drop duplicate frames; here they arrive, so every message but
+ * `lead` must tolerate them.
  */
 export const CLUSTER = 'test';
 const MARK = 'cluster!';
@@ -66,7 +67,7 @@ export class Pod {
   }
 }
 
-interface Post {
+interface PendingEvent {
   readonly to: Pod;
   readonly event: StorageEvent;
 }
@@ -74,17 +75,17 @@ interface Post {
 export class Net {
   nowMs = 0;
   readonly pods = new Map<string, Pod>();
-  readonly notices: (LogEvent & { readonly by: string })[] = [];
-  /** All that was sent, to whomever. */
+  readonly logs: (LogEvent & { readonly by: string })[] = [];
+  /** Every message that a node has sent. */
   readonly sent: { readonly from: string; readonly to: Address; readonly message: Message }[] = [];
-  /** Frames that do not arrive. */
+  /** Decides which frames are lost. */
   loses: (from: string, to: string, message: Message) => boolean = () => false;
-  /** Every frame arrives a second time, later. */
+  /** If set, every frame arrives a second time, later. */
   doubles = false;
-  private readonly queue = new TimerQueue<Post>();
+  private readonly queue = new TimerQueue<PendingEvent>();
   private boots = 0;
 
-  /** Starts a process under this name; the one before is gone. */
+  /** Starts a process under this name, replacing any previous one. */
   start(name: string, options: PodOptions = {}): Pod {
     const pod = new Pod(name, `boot-${String(this.boots++).padStart(6, '0')}`, options);
     this.pods.set(name, pod);
@@ -105,13 +106,14 @@ export class Net {
     const untilMs = this.nowMs + ms;
     for (let due = this.queue.nextMs; due !== undefined && due <= untilMs; due = this.queue.nextMs) {
       this.nowMs = due;
-      const post = this.queue.pop(due);
-      if (post !== undefined && this.pods.get(post.to.name) === post.to) this.handle(post.to, post.event);
+      const pending = this.queue.pop(due);
+      if (pending !== undefined && this.pods.get(pending.to.name) === pending.to)
+        this.handle(pending.to, pending.event);
     }
     this.nowMs = untilMs;
   }
 
-  /** One turn of one event. */
+  /** Handles one event in its own transaction. */
   handle(pod: Pod, event: StorageEvent): readonly StorageEffect[] {
     pod.store.begin();
     const effects = pod.node.handle(event, { monoMs: this.nowMs, wallMs: 1_700_000_000_000 + this.nowMs });
@@ -120,8 +122,8 @@ export class Net {
     return effects;
   }
 
-  /** A coordinator's question, and the answers to it. */
-  ask(pod: Pod, message: Message, from: Partial<FrameHeader> = {}): readonly Message[] {
+  /** Delivers a message from a coordinator, and returns the responses to that sender. */
+  fromCoordinator(pod: Pod, message: Message, from: Partial<FrameHeader> = {}): readonly Message[] {
     const { epoch, topology, boot } = pod;
     const coordinator = {
       cluster: MARK,
@@ -134,11 +136,11 @@ export class Net {
       topology,
     };
     const header = { ...coordinator, ...from };
-    const [heard] = wired(header, message);
+    const [received] = wired(header, message);
     const effects = this.handle(pod, {
       kind: 'message',
-      from: must(heard, 'one message').header,
-      message: must(heard, 'one message').message,
+      from: must(received, 'one message').header,
+      message: must(received, 'one message').message,
     });
     return effects.flatMap((effect) =>
       effect.kind === 'send' && effect.to.name === header.name && effect.to.role === header.role
@@ -147,17 +149,22 @@ export class Net {
     );
   }
 
-  /** A message that claims to be from a storage pod. */
-  tell(
+  /** Delivers a message that claims to be from a storage node, and returns the responses to that sender. */
+  fromPeer(
     pod: Pod,
     from: Partial<FrameHeader> & { readonly name: string },
     message: Message,
   ): readonly Message[] {
-    return this.ask(pod, message, { role: 'storage', boot: 'otherlife00', toBoot: undefined, ...from });
+    return this.fromCoordinator(pod, message, {
+      role: 'storage',
+      boot: 'otherlife00',
+      toBoot: undefined,
+      ...from,
+    });
   }
 
   events(name: string): readonly string[] {
-    return this.notices.filter(({ by }) => by === name).map(({ event }) => event);
+    return this.logs.filter(({ by }) => by === name).map(({ event }) => event);
   }
 
   messages<K extends MessageKind>(kind: K, from?: string): readonly MessageOf<K>[] {
@@ -182,10 +189,10 @@ export class Net {
         pod.topology = effect.topology;
         break;
       case 'log':
-        this.notices.push({ ...effect.entry, by: pod.name });
+        this.logs.push({ ...effect.entry, by: pod.name });
         break;
       default:
-        throw new Error(`a storage pod has nothing to ${effect.kind}`);
+        throw new Error(`a storage node has no effect of kind ${effect.kind}`);
     }
   }
 
@@ -195,11 +202,11 @@ export class Net {
     if (to.role !== 'storage') return void wired(header, message);
     const targets = to.name === '*' ? [...this.pods.values()] : [this.pods.get(to.name)];
     for (const target of targets) {
-      for (const heard of wired(header, message)) {
+      for (const received of wired(header, message)) {
         const event: StorageEvent =
           target === undefined
             ? { kind: 'undelivered', to, ids: [] }
-            : { kind: 'message', from: heard.header, message: heard.message };
+            : { kind: 'message', from: received.header, message: received.message };
         const arrives = target === undefined || !this.loses(pod.name, target.name, message);
         if (arrives) this.queue.push(this.nowMs + 1, { to: target ?? pod, event });
         if (arrives && this.doubles) this.queue.push(this.nowMs + 700, { to: target ?? pod, event });
@@ -208,7 +215,7 @@ export class Net {
   }
 }
 
-/** The message as it comes out of a frame: what cannot travel fails here. */
+/** Passes a message through a frame, so that one which cannot be encoded fails here. */
 export function wired(
   header: FrameHeader,
   message: Message,
@@ -225,7 +232,7 @@ export function configOf(...names: readonly string[]): FoundingConfig {
   return { cluster: CLUSTER, vnodes: 16, replicas: 3, members };
 }
 
-/** A store that already holds this topology. */
+/** Returns a store that already holds this topology. */
 export function storeWith(
   name: string,
   topology: Topology,
@@ -237,7 +244,7 @@ export function storeWith(
   return store;
 }
 
-/** Pods of a topology, ready: those in `running`, or all. */
+/** Starts the members of a topology (those in `running`, or all) and waits until they are ready. */
 export function readyNet(topology: Topology, options: PodOptions = {}, running?: readonly string[]): Net {
   const net = new Net();
   for (const { name } of topology.members) {
@@ -246,7 +253,7 @@ export function readyNet(topology: Topology, options: PodOptions = {}, running?:
   }
   net.run(3000);
   for (const pod of net.pods.values()) must(pod.node.readiness.ready || undefined, `${pod.name} is ready`);
-  net.notices.length = 0;
+  net.logs.length = 0;
   net.sent.length = 0;
   return net;
 }
@@ -261,15 +268,15 @@ function isOf<K extends MessageKind>(message: Message, kind: K): message is Mess
   return message.kind === kind;
 }
 
-/** Flips a bit of what a pod keeps in memory. */
+/** Makes an entry of a pod's store fail its checksum. */
 export function damage({ store }: Pod, table: Table, at: Locator): void {
-  assert(store instanceof MemoryStore, 'these pods keep all in memory');
+  assert(store instanceof MemoryStore, 'these pods use the memory store');
   store.damage(table, at);
 }
 
 let requests = 0;
 
-/** What every request needs: an id of its own and a deadline in the receiver's clock. */
+/** Returns what every request needs: a unique id, and a deadline on the receiver's clock. */
 export function fresh(net: Net): { readonly id: number; readonly deadlineMs: number } {
   return { id: ++requests, deadlineMs: net.nowMs + 5000 };
 }

@@ -9,10 +9,10 @@ import { type Net, type Pod, fresh, readyNet, ring } from './pods.ts';
 import { keysOwnedBy, topologyOf } from './ring.ts';
 import { decodeRow, stateOf } from '../src/core/store/row.ts';
 
-/** A coordinator's requests to a cluster of five pods with three copies of every key. */
+/** A coordinator's requests to a cluster of five nodes with three replicas of every key. */
 export const FIVE = topologyOf(['a', 'b', 'c', 'd', 'e']);
 const NO_KEY = new Uint8Array(0);
-/** Keys that A, B and C own, and neither D nor E. */
+/** Keys owned by A, B and C, so that D and E are fallbacks. */
 export const [KEY = NO_KEY, OTHER = NO_KEY] = keysOwnedBy(ring(FIVE), ['a', 'b', 'c'], 2);
 
 export function five(): { readonly made: Net; readonly a: Pod; readonly e: Pod } {
@@ -43,14 +43,14 @@ export function read(net: Net, more: Fields<'read'> = {}): MessageOf<'read'> {
   return { kind: 'read', ...fresh(net), key: KEY, want: 'state', ...more };
 }
 
-/** What another replica has after these writes. */
+/** Returns the state of another replica after these writes. */
 export function elsewhere(...numbers: readonly number[]): KeyState {
   const other = new Replica('b');
   for (const n of numbers) put(other, copyOf(n));
   return other.state;
 }
 
-/** Three kinds of request, all of them harmless if they are obeyed. */
+/** Returns a valid lead, merge and read request. */
 export function each(
   net: Net,
   more: object = {},
@@ -58,15 +58,15 @@ export function each(
   return [lead(net, copyOf(1), more), merge(net, elsewhere(1), more), read(net, more)];
 }
 
-export function refusals(answers: readonly Message[]): readonly string[] {
-  return answers.flatMap((answer) => (answer.kind === 'refused' ? [answer.reason] : []));
+export function refusals(responses: readonly Message[]): readonly string[] {
+  return responses.flatMap((response) => (response.kind === 'refused' ? [response.reason] : []));
 }
 
-export function isUntouched(of: Pod): boolean {
-  return of.store.count('rows') === 0 && of.store.count('hints') === 0;
+export function isUntouched(pod: Pod): boolean {
+  return pod.store.count('rows') === 0 && pod.store.count('hints') === 0;
 }
 
-export function stored(of: Pod, key: FullKey = KEY, table: 'rows' | 'hints' = 'rows'): KeyState {
-  const found = of.store.get(table, locate(key));
+export function stored(pod: Pod, key: FullKey = KEY, table: 'rows' | 'hints' = 'rows'): KeyState {
+  const found = pod.store.get(table, locate(key));
   return found.kind === 'found' ? stateOf(decodeRow(found.value)) : emptyState;
 }

@@ -5,7 +5,10 @@ import { positionOf, vnodeOf } from '@circlet/shared/ring/position.ts';
 import { Ring, type Topology } from '@circlet/shared/ring/topology.ts';
 import { DIGEST_KEY } from './one-key.ts';
 
-/** A planned topology of these names, three copies, sixteen vnodes. The disk of a name is the name, in hex. */
+/**
+ * Returns a topology of these members with three replicas and sixteen vnodes. A member's disk id is its name
+ * in hex.
+ */
 export function topologyOf(names: readonly string[], epoch = 1): Topology {
   const members = names.toSorted().map((name) => ({ name, zone: 'z', weight: 1 }));
   const placement = planPlacement(undefined, members, { vnodes: 16, replicas: 3 });
@@ -41,7 +44,7 @@ export function ownersOf(ring: Ring, key: FullKey): readonly string[] {
   return ring.owners(vnodeOf(positionOf(key), ring.vnodes));
 }
 
-/** Distinct keys whose owners these are, in slot order; with fewer names, whose first owners they are. */
+/** Returns distinct keys whose preference list starts with these owners, in this order. */
 export function keysOwnedBy(ring: Ring, owners: readonly string[], count: number): readonly FullKey[] {
   const keys: FullKey[] = [];
   for (let i = 0; keys.length < count; i++) {
@@ -52,7 +55,7 @@ export function keysOwnedBy(ring: Ring, owners: readonly string[], count: number
   return keys;
 }
 
-/** A key that this name does not own. */
+/** Returns a key that this node does not own. */
 export function keyOfOthers(ring: Ring, name: string): FullKey {
   for (let i = 0; ; i++) {
     const key = keyOf(`key ${i}`);

@@ -14,7 +14,7 @@ import { justBefore, type Store, valueBytes } from '../src/core/store/store.ts';
 import type { RepairOptions } from '../src/core/anti-entropy/anti-entropy.ts';
 import { hashOf, type Trees } from '../src/core/anti-entropy/trees.ts';
 
-/** Rows of many keys, put into stores behind the back of their pods. */
+/** Helpers that write many rows directly into stores, bypassing their nodes. */
 export const REPAIR: RepairOptions = {
   everyMs: 5_000,
   bytesPerSecond: 8 * 1024 * 1024,
@@ -27,7 +27,7 @@ export function keysOf(count: number): readonly FullKey[] {
 
 const states = new Map<number, KeyState>();
 
-/** What every replica that has the write `n` and no other has. */
+/** Returns the state that holds only write `n`; the same state on every call. */
 export function stateWith(n: number): KeyState {
   let state = states.get(n);
   if (state === undefined) {
@@ -39,14 +39,14 @@ export function stateWith(n: number): KeyState {
   return state;
 }
 
-/** What has the write `n` alone, with a value of so many bytes. */
+/** Returns a state that holds only write `n`, with a value of this size. */
 export function stateOfBytes(bytes: number, n = 1): KeyState {
   const other = new Replica('z');
   put(other, copyOf(n, { body: new Uint8Array(bytes).fill(7) }));
   return other.state;
 }
 
-/** What a row has beside its state, when it came from others. */
+/** The local fields of a row that was merged from a peer. */
 export const LOCAL = {
   own: undefined,
   suspectSince: undefined,
@@ -56,26 +56,26 @@ export const LOCAL = {
   hintedAtMs: 0,
 };
 
-/** Where the key belongs, or elsewhere. */
+/** Stores a row at the key's own position, or at `at`. */
 export function putRow(store: Store, key: FullKey, state: KeyState, at = locate(key)): void {
   store.put('rows', at, encodeRow({ ...stateFields(DIGEST_KEY, state, new Set()), ...LOCAL }));
 }
 
-/** How many bytes of values a memory store has read at most: in one go, its scans of any kind being one, and in one turn. */
-export function readsOf(store: Store): { readonly mostAtOnce: number; readonly mostInATurn: number } {
+/** Tracks the most value bytes that a memory store has read in one scan, and in one transaction. */
+export function readsOf(store: Store): { readonly mostAtOnce: number; readonly mostInATransaction: number } {
   const reads = { mostAtOnce: 0, mostInATurn: 0 };
-  let inThisTurn = 0;
+  let inThisTransaction = 0;
   const [scanWithin, begin] = [store.scanWithin.bind(store), store.begin.bind(store)];
   store.begin = () => {
-    inThisTurn = 0;
+    inThisTransaction = 0;
     begin();
   };
-  store.scanWithin = (...asked) => {
-    const part = scanWithin(...asked);
+  store.scanWithin = (...args) => {
+    const part = scanWithin(...args);
     const bytes = valueBytes(part.entries);
-    inThisTurn += bytes;
+    inThisTransaction += bytes;
     reads.mostAtOnce = Math.max(reads.mostAtOnce, bytes);
-    reads.mostInATurn = Math.max(reads.mostInATurn, inThisTurn);
+    reads.mostInATurn = Math.max(reads.mostInATurn, inThisTransaction);
     return part;
   };
   return reads;
@@ -87,7 +87,7 @@ export function fill(store: Store, keys: readonly FullKey[], state = stateWith(1
   store.commit();
 }
 
-/** Every row of a store as text, states and all. */
+/** Returns every row of a store as text, for comparing stores. */
 export function rowsOf({ store }: Pick<Pod, 'store'>): readonly string[] {
   return store
     .scan('rows', undefined, 1_000_000)
@@ -98,14 +98,14 @@ function digestIn(value: Uint8Array): string {
   return toHex(value).slice(-80);
 }
 
-/** What a leaf should have, summed from the rows as they are. */
+/** Computes the expected hash of a leaf from the stored rows. */
 function leafSum(store: Store, vnodes: number, leaf: number): Words128 {
   const range = { vnode: Math.floor(leaf / LEAVES), level: TREE_DEPTH, index: leaf % LEAVES };
   const [first, end] = prefixesOf(range, vnodes);
   return store.scan('rows', justBefore(first), 1_000_000, end).map(hashOf).reduce(xor, NOTHING);
 }
 
-/** The first leaf that is not what its rows come to. */
+/** Returns the first leaf whose hash does not match its rows. */
 export function firstWrongLeaf(store: Store, trees: Trees, vnodes: number): number | undefined {
   for (let leaf = 0; leaf < vnodes * LEAVES; leaf++) {
     const range = { vnode: Math.floor(leaf / LEAVES), level: TREE_DEPTH, index: leaf % LEAVES };
@@ -114,7 +114,7 @@ export function firstWrongLeaf(store: Store, trees: Trees, vnodes: number): numb
   return undefined;
 }
 
-/** What anti-entropy has sent, by kind. */
+/** Counts the anti-entropy messages sent, by kind. */
 export function traffic(net: Net): Readonly<Record<string, number>> {
   const kinds = ['treeRoots', 'treeNodes', 'treeRows', 'rowsRequest', 'rowsResponse'] as const;
   return Object.fromEntries(
@@ -122,6 +122,6 @@ export function traffic(net: Net): Readonly<Record<string, number>> {
   );
 }
 
-export function entriesTold(net: Net, from?: string): number {
+export function entriesSent(net: Net, from?: string): number {
   return net.messages('rowsResponse', from).reduce((sum, { entries }) => sum + entries.length, 0);
 }

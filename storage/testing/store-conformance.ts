@@ -10,24 +10,24 @@ import {
   type Table,
 } from '../src/core/store/store.ts';
 
-/** What every engine must do, whatever it is made of. */
+/** A storage engine under test. Every engine must pass the suite in {@link conforms}. */
 export interface Engine {
-  /** A store with nothing in it. */
+  /** Creates an empty store. */
   readonly create: () => Store;
-  /** Flips a bit of an entry where it is kept. */
+  /** Corrupts a stored entry. */
   readonly damage: (store: Store, table: Table, at: Locator) => void;
-  /** Closes the store and opens what it left; absent when nothing outlives the process. */
+  /** Closes the store and reopens its files; absent for an engine that keeps nothing across a restart. */
   readonly reopen?: (store: Store) => Store;
 }
 
 export const bytes = (text: string): Uint8Array => new TextEncoder().encode(text);
 
-/** `place` stands for the key's position: the port promises nothing about how the two belong together. */
+/** `place` stands for the key's ring position: a store assumes nothing about how the two are related. */
 export function at(place: number, name = `key ${place}`): Locator {
   return { prefix: place, key: bytes(name) };
 }
 
-export function turn<T>(store: Store, work: () => T): T {
+export function inTransaction<T>(store: Store, work: () => T): T {
   store.begin();
   const result = work();
   store.commit();
@@ -35,28 +35,28 @@ export function turn<T>(store: Store, work: () => T): T {
 }
 
 export function put(store: Store, table: Table, where: Locator, value: string): void {
-  turn(store, () => store.put(table, where, bytes(value)));
+  inTransaction(store, () => store.put(table, where, bytes(value)));
 }
 
-/** The value as text, or why there is none. */
+/** Returns the value as text, or `absent` or `corrupt`. */
 export function got(store: Store, table: Table, where: Locator): string {
   const found = store.get(table, where);
   return found.kind === 'found' ? new TextDecoder().decode(found.value) : found.kind;
 }
 
-/** All entries, read in pages of `limit`, as `prefix key=value`. */
+/** Returns all entries as `prefix key=value`, reading them in pages of `limit`. */
 export function everything(store: Store, table: Table, limit: number): readonly string[] {
   const all: string[] = [];
   for (let page = store.scan(table, undefined, limit); ; page = store.scan(table, page.at(-1)?.at, limit)) {
     expect(page.length).toBeLessThanOrEqual(limit);
-    all.push(...page.map(shown));
+    all.push(...page.map(format));
     if (page.length === 0) return all;
   }
 }
 
 const text = (raw: Uint8Array): string => Buffer.from(raw).toString('latin1');
 
-function shown(entry: Entry): string {
+function format(entry: Entry): string {
   const value = entry.kind === 'found' ? text(entry.value) : 'corrupt';
   return `${entry.at.prefix} ${text(entry.at.key)}=${value}`;
 }
@@ -78,28 +78,28 @@ export function conforms(engine: Engine): void {
   });
 
   describe.each<Table>(['rows', 'hints'])('in the table %s', (table) => {
-    it('what was never put is absent', () => {
+    it('a store reports a key that was never put as absent', () => {
       const store = create();
       expect(store.get(table, at(5))).toEqual({ kind: 'absent' });
       expect(store.scan(table, undefined, 10)).toEqual([]);
       expect(store.count(table)).toBe(0);
     });
 
-    it('what was put is found, what was put over it replaces it, and what was deleted is absent', () => {
+    it('a store returns the last value put for a key, and reports a deleted key as absent', () => {
       const store = create();
       put(store, table, at(5), 'one');
       expect(got(store, table, at(5))).toBe('one');
       put(store, table, at(5), 'two, and longer');
       expect(got(store, table, at(5))).toBe('two, and longer');
       expect(store.count(table)).toBe(1);
-      turn(store, () => store.delete(table, at(5)));
+      inTransaction(store, () => store.delete(table, at(5)));
       expect(got(store, table, at(5))).toBe('absent');
       expect(store.count(table)).toBe(0);
     });
 
-    it('tells the size of an entry that is above a limit, and of no other', () => {
+    it('a store reports the size of an entry only if it is above the limit', () => {
       const store = create();
-      turn(store, () => store.put(table, at(1), BIG));
+      inTransaction(store, () => store.put(table, at(1), BIG));
       put(store, table, at(2), 'small');
       expect(store.sizeAbove(table, at(1), 1_000)).toBeGreaterThanOrEqual(BIG.length);
       expect(store.sizeAbove(table, at(1), 1_000)).toBeLessThan(BIG.length + 1_000);
@@ -109,10 +109,10 @@ export function conforms(engine: Engine): void {
       expect(got(store, table, at(2))).toBe('small');
     });
 
-    it('deleting what is not there does nothing', () => {
+    it('deleting an absent key changes nothing', () => {
       const store = create();
       put(store, table, at(5, 'a'), 'kept');
-      turn(store, () => {
+      inTransaction(store, () => {
         store.delete(table, at(6));
         store.delete(table, at(5, 'b'));
       });
@@ -120,22 +120,22 @@ export function conforms(engine: Engine): void {
       expect(store.count(table)).toBe(1);
     });
 
-    it('keys with one prefix are kept apart', () => {
+    it('a store keeps keys with the same prefix apart', () => {
       const store = create();
       for (const name of ['b', 'a', 'c', 'ab']) put(store, table, at(9, name), `value of ${name}`);
       expect(store.count(table)).toBe(4);
       expect(got(store, table, at(9, 'ab'))).toBe('value of ab');
       expect(got(store, table, at(9, 'aa'))).toBe('absent');
       put(store, table, at(9, 'a'), 'changed');
-      turn(store, () => store.delete(table, at(9, 'b')));
+      inTransaction(store, () => store.delete(table, at(9, 'b')));
       expect(everything(store, table, 10)).toEqual(['9 a=changed', '9 ab=value of ab', '9 c=value of c']);
       expect(store.count(table)).toBe(3);
-      for (const name of ['a', 'ab', 'c']) turn(store, () => store.delete(table, at(9, name)));
+      for (const name of ['a', 'ab', 'c']) inTransaction(store, () => store.delete(table, at(9, name)));
       expect(store.count(table)).toBe(0);
       expect(everything(store, table, 10)).toEqual([]);
     });
 
-    it('a scan goes by prefix, then by the bytes of the key', () => {
+    it('a scan is ordered by prefix, then by the bytes of the key', () => {
       const store = create();
       const places = [at(LAST, 'z'), at(0, 'first'), at(7, '\u{e9}'), at(7, 'e'), at(2 ** 51), at(7, 'ee')];
       for (const where of places) put(store, table, where, '');
@@ -147,23 +147,23 @@ export function conforms(engine: Engine): void {
       expect(inSeven).toEqual(['e', 'ee', '\u{e9}']);
     });
 
-    it.each([1, 2, 3, 100])('pages of %i come to the same as one large page', (limit) => {
+    it.each([1, 2, 3, 100])('a scan in pages of %i returns the same entries as one large page', (limit) => {
       const store = create();
       for (let i = 0; i < 9; i++) put(store, table, at(Math.floor(i / 3), `k${i}`), `v${i}`);
       expect(everything(store, table, limit)).toEqual(everything(store, table, 1000));
     });
 
-    it('a scan begins behind its cursor, whether or not that key is there', () => {
+    it('a scan starts after its cursor, whether or not that key exists', () => {
       const store = create();
       for (const where of [at(3, 'a'), at(3, 'c'), at(5, 'a')]) put(store, table, where, 'v');
-      const behind = (cursor: Locator) => store.scan(table, cursor, 10).map(shown);
+      const behind = (cursor: Locator) => store.scan(table, cursor, 10).map(format);
       expect(behind(at(3, 'b'))).toEqual(['3 c=v', '5 a=v']);
       expect(behind(at(3, 'c'))).toEqual(['5 a=v']);
       expect(behind(at(4, 'zzz'))).toEqual(['5 a=v']);
       expect(behind(at(5, 'a'))).toEqual([]);
     });
 
-    it('a scan ends before a prefix, and one from just before a prefix begins with it', () => {
+    it('a scan excludes its end prefix, and includes the prefix passed to justBefore', () => {
       const store = create();
       for (const prefix of [0, 3, 4, 5, LAST]) put(store, table, at(prefix, 'k'), 'v');
       const within = (first: number, end: number) =>
@@ -174,10 +174,10 @@ export function conforms(engine: Engine): void {
       expect(within(6, LAST)).toEqual([]);
     });
 
-    it('a scan within limits ends with the entry that reaches one of them, and has one at least', () => {
+    it('a limited scan ends with the entry that reaches a limit, and returns at least one entry', () => {
       const store = create();
       const sizes = [3, 0, 5, 4, 1];
-      // Keys of one prefix, too.
+      // Some keys share a prefix.
       sizes.forEach((size, i) => put(store, table, at(Math.floor(i / 2), `k${i}`), 'v'.repeat(size)));
       const read = (entries: number, most: number, end = LAST) => {
         const part = store.scanWithin(table, undefined, { entries, bytes: most, end });
@@ -204,7 +204,7 @@ export function conforms(engine: Engine): void {
       expect(read(100, 100, 0)).toEqual([0, true]);
     });
 
-    it('a damaged entry counts as nothing among the bytes of a scan, and as one among its entries', () => {
+    it('a corrupt entry counts towards the entry limit of a scan, but not towards its byte limit', () => {
       const store = create();
       for (const i of [1, 2, 3]) put(store, table, at(i), 'value');
       engine.damage(store, table, at(1));
@@ -221,7 +221,7 @@ export function conforms(engine: Engine): void {
       ]);
     });
 
-    it('a scan that stopped half way is in nobody’s way: the turn writes, and reads what it wrote', () => {
+    it('a scan that stopped at a limit does not block writes in the same transaction', () => {
       const store = create();
       for (let i = 0; i < 9; i++) put(store, table, at(i), `v${i}`);
       store.begin();
@@ -236,43 +236,43 @@ export function conforms(engine: Engine): void {
       expect(everything(store, table, 4)).toEqual(Array.from({ length: 9 }, (_, i) => `${i} key ${i}=w${i}`));
     });
 
-    it('what is deleted while it is scanned is passed over, and nothing else is', () => {
+    it('a paged scan skips the entries deleted between its pages, and no others', () => {
       const store = create();
       for (let i = 0; i < 8; i++) put(store, table, at(i), `v${i}`);
       const first = store.scan(table, undefined, 3);
-      turn(store, () => [0, 2, 4].forEach((i) => store.delete(table, at(i))));
+      inTransaction(store, () => [0, 2, 4].forEach((i) => store.delete(table, at(i))));
       const rest = store.scan(table, first.at(-1)?.at, 100);
-      expect(rest.map(shown)).toEqual([3, 5, 6, 7].map((i) => `${i} key ${i}=v${i}`));
+      expect(rest.map(format)).toEqual([3, 5, 6, 7].map((i) => `${i} key ${i}=v${i}`));
     });
 
-    it('any bytes come back as they were, none and a mebibyte of them too', () => {
+    it('a store returns arbitrary bytes unchanged, including an empty value and a mebibyte', () => {
       const store = create();
       const every = Uint8Array.from({ length: 256 }, (_, i) => i);
       const places = [
         { where: at(1), value: new Uint8Array(0) },
         { where: { prefix: 2, key: every }, value: every },
         { where: at(3), value: BIG },
-        // Two states that together outgrow every page of the engine.
+        // Two values under one prefix that together exceed any page size of the engine.
         { where: at(3, 'beside it'), value: BIG.toReversed() },
       ];
-      for (const { where, value } of places) turn(store, () => store.put(table, where, value));
+      for (const { where, value } of places) inTransaction(store, () => store.put(table, where, value));
       for (const { where, value } of places) {
         const found = store.get(table, where);
         expect(found.kind === 'found' && Buffer.compare(found.value, value)).toBe(0);
       }
     });
 
-    it('what was put stays as it was when the caller writes over its buffer', () => {
+    it('a stored entry does not change when the caller overwrites its buffer', () => {
       const store = create();
       const key = bytes('key');
       const value = bytes('value');
-      turn(store, () => store.put(table, { prefix: 1, key }, value));
+      inTransaction(store, () => store.put(table, { prefix: 1, key }, value));
       key.fill(0);
       value.fill(0);
       expect(everything(store, table, 10)).toEqual(['1 key=value']);
     });
 
-    it('a damaged entry is corrupt, never absent, to a get and to a scan', () => {
+    it('a get and a scan report a corrupt entry as corrupt, never as absent', () => {
       const store = create();
       for (const i of [1, 2, 3]) put(store, table, at(i), `v${i}`);
       engine.damage(store, table, at(2));
@@ -285,7 +285,7 @@ export function conforms(engine: Engine): void {
       expect(everything(store, table, 1)).toHaveLength(3);
     });
 
-    it('a damaged entry is replaced by a put, and removed by a delete', () => {
+    it('a put replaces a corrupt entry, and a delete removes it', () => {
       const store = create();
       for (const i of [1, 2]) {
         put(store, table, at(i), 'lost');
@@ -294,27 +294,27 @@ export function conforms(engine: Engine): void {
       put(store, table, at(1), 'new');
       expect(got(store, table, at(1))).toBe('new');
       expect(store.count(table)).toBe(2);
-      turn(store, () => store.delete(table, at(2)));
+      inTransaction(store, () => store.delete(table, at(2)));
       expect(everything(store, table, 10)).toEqual(['1 key 1=new']);
       expect(store.count(table)).toBe(1);
     });
   });
 
-  it('the two tables know nothing of each other', () => {
+  it('the rows and hints tables are independent', () => {
     const store = create();
     put(store, 'rows', at(1), 'row');
     put(store, 'hints', at(1), 'hint');
-    turn(store, () => store.delete('rows', at(1)));
+    inTransaction(store, () => store.delete('rows', at(1)));
     expect([got(store, 'rows', at(1)), got(store, 'hints', at(1))]).toEqual(['absent', 'hint']);
     expect([store.count('rows'), store.count('hints')]).toEqual([0, 1]);
   });
 
-  it('meta is empty at first, and keeps the last bytes written under each name', () => {
+  it('metadata is empty at first, and keeps the last bytes written under each name', () => {
     const store = create();
     expect(store.readMeta('topology')).toBeUndefined();
-    turn(store, () => store.writeMeta('topology', bytes('one')));
-    turn(store, () => store.writeMeta('topology', bytes('two')));
-    turn(store, () => store.writeMeta('empty', bytes('')));
+    inTransaction(store, () => store.writeMeta('topology', bytes('one')));
+    inTransaction(store, () => store.writeMeta('topology', bytes('two')));
+    inTransaction(store, () => store.writeMeta('empty', bytes('')));
     expect(store.readMeta('topology')).toEqual(bytes('two'));
     expect(store.readMeta('empty')).toEqual(bytes(''));
     expect(store.readMeta('other')).toBeUndefined();
@@ -322,17 +322,17 @@ export function conforms(engine: Engine): void {
     expect(store.readDerived('other')).toBeUndefined();
   });
 
-  it('a store knows how much it has, which is less when something is deleted, and its disk by 32 hexadecimal digits', () => {
+  it('a store reports its size, which shrinks after a delete, and a disk id of 32 hexadecimal digits', () => {
     const store = create();
     expect(store.disk).toMatch(/^[0-9a-f]{32}$/);
     const before = store.bytes();
-    turn(store, () => store.put('rows', at(1), BIG));
+    inTransaction(store, () => store.put('rows', at(1), BIG));
     expect(store.bytes() - before).toBeGreaterThanOrEqual(BIG.length);
-    turn(store, () => store.delete('rows', at(1)));
+    inTransaction(store, () => store.delete('rows', at(1)));
     expect(store.bytes() - before).toBeLessThan(BIG.length / 2);
   });
 
-  it('a turn reads what it has written', () => {
+  it('a transaction reads its own writes', () => {
     const store = create();
     put(store, 'rows', at(1), 'before');
     store.begin();
@@ -348,12 +348,12 @@ export function conforms(engine: Engine): void {
     expect(everything(store, 'rows', 10)).toEqual(['2 key 2=new']);
   });
 
-  it('a rollback undoes everything: rows, hints, counts and meta', () => {
+  it('a rollback undoes rows, hints, counts and metadata', () => {
     const store = create();
     put(store, 'rows', at(1, 'a'), 'a');
     put(store, 'rows', at(1, 'b'), 'b');
     put(store, 'hints', at(2), 'hint');
-    turn(store, () => store.writeMeta('m', bytes('old')));
+    inTransaction(store, () => store.writeMeta('m', bytes('old')));
     store.begin();
     store.put('rows', at(1, 'a'), bytes('changed'));
     store.put('rows', at(1, 'c'), bytes('added'));
@@ -370,7 +370,7 @@ export function conforms(engine: Engine): void {
     expect(store.readMeta('n')).toBeUndefined();
   });
 
-  it('a rollback undoes what the turn itself has read back, and a write after it begins from what was', () => {
+  it('a rollback undoes writes that the transaction has read back, and later writes start from the old contents', () => {
     const store = create();
     put(store, 'rows', at(1, 'a'), 'kept');
     store.begin();
@@ -384,7 +384,7 @@ export function conforms(engine: Engine): void {
     expect(everything(store, 'rows', 10)).toEqual(['1 a=kept', '1 c=new']);
   });
 
-  it('a rollback undoes its own turn only, and the next turn works', () => {
+  it('a rollback undoes only its own transaction, and the next transaction works', () => {
     const store = create();
     put(store, 'rows', at(1), 'kept');
     store.begin();
@@ -397,20 +397,20 @@ export function conforms(engine: Engine): void {
     expect(store.count('rows')).toBe(2);
   });
 
-  it('a turn that wrote nothing commits', () => {
+  it('a transaction without writes commits', () => {
     const store = create();
-    expect(() => turn(store, () => store.get('rows', at(1)))).not.toThrow();
+    expect(() => inTransaction(store, () => store.get('rows', at(1)))).not.toThrow();
   });
 
-  it('does what a sorted map does, whatever is asked of it', () => {
+  it('a store behaves like a sorted map under any sequence of operations', () => {
     fc.assert(
-      fc.property(turns, (asked) => {
+      fc.property(transactions, (plan) => {
         const store = engine.create();
         let model = new Map<string, string>();
-        for (const { steps, commits } of asked) {
+        for (const { steps, commits } of plan) {
           const before = new Map(model);
           store.begin();
-          for (const step of steps) expect(perform(store, model, step)).toEqual(foretold(model, step));
+          for (const step of steps) expect(perform(store, model, step)).toEqual(predicted(model, step));
           if (commits) store.commit();
           else store.rollback();
           if (!commits) model = before;
@@ -424,16 +424,16 @@ export function conforms(engine: Engine): void {
   });
 
   it.runIf(engine.reopen !== undefined)(
-    'what was committed is there after a restart, and the rest is not',
+    'committed writes survive a restart, and uncommitted writes do not',
     () => {
       let store = engine.create();
       const { disk } = store;
       put(store, 'rows', at(1, 'a'), 'one');
       put(store, 'rows', at(2), 'two');
       put(store, 'hints', at(3), 'hint');
-      turn(store, () => store.put('rows', at(4), BIG));
-      turn(store, () => store.writeMeta('m', bytes('meta')));
-      turn(store, () => store.delete('rows', at(2)));
+      inTransaction(store, () => store.put('rows', at(4), BIG));
+      inTransaction(store, () => store.writeMeta('m', bytes('meta')));
+      inTransaction(store, () => store.delete('rows', at(2)));
       store.begin();
       store.put('rows', at(5), bytes('never committed'));
       store.rollback();
@@ -448,7 +448,7 @@ export function conforms(engine: Engine): void {
   );
 }
 
-type Step =
+type StoreOperation =
   | { readonly kind: 'put'; readonly place: number; readonly name: string }
   | { readonly kind: 'delete'; readonly place: number; readonly name: string }
   | { readonly kind: 'get'; readonly place: number; readonly name: string }
@@ -457,7 +457,7 @@ type Step =
 
 const place = fc.constantFrom(0, 1, 2, 3, LAST);
 const name = fc.constantFrom('a', 'b', 'c', 'd');
-const step: fc.Arbitrary<Step> = fc.oneof(
+const step: fc.Arbitrary<StoreOperation> = fc.oneof(
   { weight: 3, arbitrary: fc.record({ kind: fc.constant('put' as const), place, name }) },
   fc.record({ kind: fc.constant('delete' as const), place, name }),
   fc.record({ kind: fc.constant('get' as const), place, name }),
@@ -473,23 +473,26 @@ const step: fc.Arbitrary<Step> = fc.oneof(
     }),
   }),
 );
-const turns = fc.array(fc.record({ steps: fc.array(step, { maxLength: 12 }), commits: fc.boolean() }), {
-  maxLength: 8,
-});
+const transactions = fc.array(
+  fc.record({ steps: fc.array(step, { maxLength: 12 }), commits: fc.boolean() }),
+  {
+    maxLength: 8,
+  },
+);
 
 let puts = 0;
 
-/** What a step makes of the store, and of the model; for one that only looks, what it sees. */
-function perform(store: Store, model: Map<string, string>, asked: Step): unknown {
-  const where = at(asked.place, asked.name);
-  const line = `${asked.place} ${asked.name}`;
-  if (asked.kind === 'get') return got(store, 'rows', where);
-  if (asked.kind === 'scan') return store.scan('rows', where, asked.limit).map(shown);
-  if (asked.kind === 'within') {
-    const { entries, isAll } = store.scanWithin('rows', where, asked.limits);
-    return { entries: entries.map(shown), isAll };
+/** Applies an operation to the store and the model. Returns what a read sees. */
+function perform(store: Store, model: Map<string, string>, operation: StoreOperation): unknown {
+  const where = at(operation.place, operation.name);
+  const line = `${operation.place} ${operation.name}`;
+  if (operation.kind === 'get') return got(store, 'rows', where);
+  if (operation.kind === 'scan') return store.scan('rows', where, operation.limit).map(format);
+  if (operation.kind === 'within') {
+    const { entries, isAll } = store.scanWithin('rows', where, operation.limits);
+    return { entries: entries.map(format), isAll };
   }
-  if (asked.kind === 'put') {
+  if (operation.kind === 'put') {
     const value = `v${puts++}`;
     store.put('rows', where, bytes(value));
     model.set(line, value);
@@ -500,17 +503,20 @@ function perform(store: Store, model: Map<string, string>, asked: Step): unknown
   return undefined;
 }
 
-function foretold(model: ReadonlyMap<string, string>, asked: Step): unknown {
-  const line = `${asked.place} ${asked.name}`;
-  if (asked.kind === 'get') return model.get(line) ?? 'absent';
-  if (asked.kind !== 'scan' && asked.kind !== 'within') return undefined;
+function predicted(model: ReadonlyMap<string, string>, operation: StoreOperation): unknown {
+  const line = `${operation.place} ${operation.name}`;
+  if (operation.kind === 'get') return model.get(line) ?? 'absent';
+  if (operation.kind !== 'scan' && operation.kind !== 'within') return undefined;
   const behind = sorted(model).filter(
     (other) => compare(other, `${line}=`) > 0 && !other.startsWith(`${line}=`),
   );
-  return asked.kind === 'scan' ? behind.slice(0, asked.limit) : cut(behind, asked.limits);
+  return operation.kind === 'scan' ? behind.slice(0, operation.limit) : applyLimits(behind, operation.limits);
 }
 
-function cut(lines: readonly string[], { entries: limit, bytes: most, end = LAST }: ScanLimits): unknown {
+function applyLimits(
+  lines: readonly string[],
+  { entries: limit, bytes: most, end = LAST }: ScanLimits,
+): unknown {
   const before = lines.filter((line) => Number.parseInt(line, 10) < end);
   const sizes = before.map((line) => line.length - line.indexOf('=') - 1);
   const isReached = (count: number) =>

@@ -30,7 +30,7 @@ const gossip = (updates: Extract<Message, { kind: 'swim' }>['updates'], incarnat
 const headerLike = (of: Pod) => ({ epoch: of.epoch, topology: of.topology });
 
 function statuses(of: Pod, made = five().made): readonly string[] {
-  const [answer] = made.ask(of, { kind: 'heartbeat', id: 1, sentMs: 0 });
+  const [answer] = made.fromCoordinator(of, { kind: 'heartbeat', id: 1, sentMs: 0 });
   return answer?.kind === 'heartbeatAck' ? answer.members.map(({ name, status }) => `${name} ${status}`) : [];
 }
 
@@ -39,7 +39,7 @@ describe('invalid messages from a peer', () => {
   it('a node does not believe gossip that all members are down without probing them itself', () => {
     const { made, a } = five();
     const dead = MEMBERS.map((name) => ({ name, status: 'down' as const, incarnation: 0 }));
-    for (let i = 0; i < 20; i++) made.tell(a, { name: 'e', ...headerLike(a) }, gossip(dead));
+    for (let i = 0; i < 20; i++) made.fromPeer(a, { name: 'e', ...headerLike(a) }, gossip(dead));
     expect(statuses(a, made).filter((line) => line.endsWith('down'))).toEqual([]);
     made.run(20_000);
     expect(statuses(a, made)).toEqual(MEMBERS.map((name) => `${name} alive`));
@@ -51,9 +51,9 @@ describe('invalid messages from a peer', () => {
     ['of the sender', gossip([], Number.MAX_SAFE_INTEGER)],
   ])('a node logs and ignores gossip with an absurd incarnation %s, and keeps serving', (_, message) => {
     const { made, a } = five();
-    made.tell(a, { name: 'e', ...headerLike(a) }, message);
+    made.fromPeer(a, { name: 'e', ...headerLike(a) }, message);
     expect(made.events('a')).toEqual(['bad_gossip']);
-    const [answer] = made.ask(a, { kind: 'heartbeat', id: 1, sentMs: 0 });
+    const [answer] = made.fromCoordinator(a, { kind: 'heartbeat', id: 1, sentMs: 0 });
     const members = answer?.kind === 'heartbeatAck' ? answer.members : [];
     expect(members.map(({ name, status }) => `${name} ${status}`)).toEqual(
       MEMBERS.map((name) => `${name} alive`),
@@ -62,13 +62,13 @@ describe('invalid messages from a peer', () => {
       INCARNATION_JUMP_MAX + 1,
     );
     made.run(30_000);
-    expect(made.ask(a, lead(made, copyOf(1)))).toMatchObject([{ outcome: 'minted' }]);
+    expect(made.fromCoordinator(a, lead(made, copyOf(1)))).toMatchObject([{ outcome: 'minted' }]);
     expect(statuses(a, made).filter((line) => line.endsWith('down'))).toEqual([]);
   });
 
   it('a node ignores gossip from a non-member', () => {
     const { made, a } = five();
-    made.tell(
+    made.fromPeer(
       a,
       { name: 'stranger', ...headerLike(a) },
       gossip([{ name: 'b', status: 'down', incarnation: 0 }]),
@@ -80,9 +80,9 @@ describe('invalid messages from a peer', () => {
   it('a node logs and ignores a message that the role of its sender may not send', () => {
     const { made, a } = five();
     const ping = gossip([]);
-    expect(made.ask(a, ping)).toEqual([]);
-    expect(made.ask(a, { kind: 'hintAck', entries: [] })).toEqual([]);
-    expect(made.tell(a, { name: 'b', ...headerLike(a) }, { kind: 'mergeReply', id: 1 })).toEqual([]);
+    expect(made.fromCoordinator(a, ping)).toEqual([]);
+    expect(made.fromCoordinator(a, { kind: 'hintAck', entries: [] })).toEqual([]);
+    expect(made.fromPeer(a, { name: 'b', ...headerLike(a) }, { kind: 'mergeReply', id: 1 })).toEqual([]);
     expect(made.events('a')).toEqual(['unexpected_message', 'unexpected_message', 'unexpected_message']);
   });
 
@@ -94,8 +94,8 @@ describe('invalid messages from a peer', () => {
       Uint8Array.of(200, 1),
       keyOf('x').subarray(0, 2),
     ]) {
-      expect(made.ask(a, lead(made, copyOf(1), { key }))).toEqual([]);
-      expect(made.ask(a, read(made, { key }))).toEqual([]);
+      expect(made.fromCoordinator(a, lead(made, copyOf(1), { key }))).toEqual([]);
+      expect(made.fromCoordinator(a, read(made, { key }))).toEqual([]);
     }
     expect(new Set(made.events('a'))).toEqual(new Set(['bad_state']));
     expect(isUntouched(a)).toBe(true);
@@ -135,8 +135,8 @@ describe('arbitrary messages', () => {
             made.run(waitMs);
           }
           expect(a.node.readiness.ready).toBe(true);
-          expect(made.ask(a, lead(made, copyOf(200)))).toMatchObject([{ outcome: 'minted' }]);
-          expect(made.ask(a, read(made))).toMatchObject([{ kind: 'readReply' }]);
+          expect(made.fromCoordinator(a, lead(made, copyOf(200)))).toMatchObject([{ outcome: 'minted' }]);
+          expect(made.fromCoordinator(a, read(made))).toMatchObject([{ kind: 'readReply' }]);
         },
       ),
       { numRuns: 150 },
@@ -306,7 +306,8 @@ class MachinePair {
 function seeded(): FailingStore {
   const store = new FailingStore(FIVE.members.find(({ name }) => name === 'a')?.disk);
   const { made, a } = five();
-  for (let i = 0; i < 6; i++) made.ask(a, lead(made, copyOf(i), { key: keyOf(`key ${i}`), hintSlots: 3 }));
+  for (let i = 0; i < 6; i++)
+    made.fromCoordinator(a, lead(made, copyOf(i), { key: keyOf(`key ${i}`), hintSlots: 3 }));
   store.begin();
   for (const table of ['rows', 'hints'] as const) {
     for (const entry of a.store.scan(table, undefined, 100)) {

@@ -58,7 +58,7 @@ const isSigned = (message: Message) => (presenceIn(message)?.roster ?? UNSIGNED)
 
 const reasons = (net: Net, by: string) => [
   ...new Set(
-    net.notices.flatMap(({ by: noticed, event, level, fields }) =>
+    net.logs.flatMap(({ by: noticed, event, level, fields }) =>
       noticed === by && event === 'founding_mismatch'
         ? [`${level}: ${fields?.['from']}: ${fields?.['reason']}`]
         : [],
@@ -82,7 +82,7 @@ describe('founding by three nodes with empty stores', () => {
     // The wait for peers is not over yet, but each node has received gossip from the others.
     net.run(1500);
     expect(ready(net)).toEqual(['a true', 'b true', 'c true']);
-    expect(net.notices.filter(({ level }) => level === 'alarm' || level === 'warn')).toEqual([]);
+    expect(net.logs.filter(({ level }) => level === 'alarm' || level === 'warn')).toEqual([]);
   });
 
   it('founders wait for the last initial member indefinitely, and sign nothing before it appears', () => {
@@ -184,7 +184,7 @@ describe('signing the roster', () => {
     net.run(1000);
     expect(store.readMeta('signature')).toBeUndefined();
     expect(net.sent.some(({ message }) => isSigned(message))).toBe(false);
-    for (const name of ['b', 'c']) net.tell(net.pod('a'), { name, ...NO_RING }, foundingRequest(name));
+    for (const name of ['b', 'c']) net.fromPeer(net.pod('a'), { name, ...NO_RING }, foundingRequest(name));
     const signature = store.readMeta('signature');
     expect(signature).toBeDefined();
     const presences = [0, 1, 2].map(() => {
@@ -205,9 +205,9 @@ describe('signing the roster', () => {
     const store = new MemoryStore(diskOf('a'));
     const net = new Net();
     const a = net.start('a', { founding: CONFIG, store });
-    net.tell(a, { name: 'b', ...NO_RING }, foundingResponse('b'));
+    net.fromPeer(a, { name: 'b', ...NO_RING }, foundingResponse('b'));
     net.sent.length = 0;
-    expect(net.tell(a, { name: 'c', ...NO_RING }, foundingRequest('c'))).toEqual([
+    expect(net.fromPeer(a, { name: 'c', ...NO_RING }, foundingRequest('c'))).toEqual([
       { kind: 'foundingResponse', presence: presenceOf('a', { roster: DISKS }) },
     ]);
     expect(store.readMeta('signature')).toBeDefined();
@@ -218,14 +218,14 @@ describe('signing the roster', () => {
     const net = new Net();
     const store = new MemoryStore(diskOf('a'));
     const a = net.start('a', { founding: CONFIG, store });
-    for (const name of ['b', 'c']) net.tell(a, { name, ...NO_RING }, foundingRequest(name));
+    for (const name of ['b', 'c']) net.fromPeer(a, { name, ...NO_RING }, foundingRequest(name));
     const again = net.start('a', { founding: configOf('a', 'b'), store });
     net.run(1000);
     expect(net.events('a')).toContain('founding_refused');
-    expect(net.notices.find(({ event }) => event === 'founding_refused')?.level).toBe('alarm');
+    expect(net.logs.find(({ event }) => event === 'founding_refused')?.level).toBe('alarm');
     net.sent.length = 0;
     expect(
-      net.tell(again, { name: 'b', ...NO_RING }, foundingRequest('b', { config: configOf('a', 'b') })),
+      net.fromPeer(again, { name: 'b', ...NO_RING }, foundingRequest('b', { config: configOf('a', 'b') })),
     ).toEqual([]);
     net.run(1000);
     expect(net.messages('foundingRequest')).toEqual([]);
@@ -252,7 +252,7 @@ describe('signing the roster', () => {
     const net = new Net();
     const a = net.start('a', { founding: CONFIG });
     const announce = (name: string, said: PresenceOptions) =>
-      net.tell(a, { name, ...NO_RING }, foundingResponse(name, said));
+      net.fromPeer(a, { name, ...NO_RING }, foundingResponse(name, said));
     for (const name of ['b', 'c']) announce(name, {});
     announce('b', { roster: DISKS });
     announce('c', {});
@@ -270,7 +270,7 @@ describe('signing the roster', () => {
     const net = new Net();
     const a = net.start('a', { founding: CONFIG });
     const announce = (name: string, said: PresenceOptions) =>
-      net.tell(a, { name, ...NO_RING }, foundingResponse(name, said));
+      net.fromPeer(a, { name, ...NO_RING }, foundingResponse(name, said));
     announce('b', { roster: DISKS });
     const roster = [diskOf('a'), diskOf('b'), OTHER_DISK];
     announce('c', { disk: OTHER_DISK });
@@ -286,7 +286,7 @@ describe('signing the roster', () => {
     const forger = sipKey(new Uint8Array(16));
     const good = presenceOf('b', { roster: DISKS });
     const announce = (name: string, presence: typeof good) =>
-      net.tell(a, { name, ...NO_RING }, { kind: 'foundingRequest', presence });
+      net.fromPeer(a, { name, ...NO_RING }, { kind: 'foundingRequest', presence });
     for (const name of ['b', 'c']) announce(name, presenceOf(name));
     const signature = a.store.readMeta('signature');
     const forged = [
@@ -296,7 +296,7 @@ describe('signing the roster', () => {
       { ...good, seal: UNSIGNED },
       presenceOf('c', { roster: DISKS }),
     ];
-    net.notices.length = 0;
+    net.logs.length = 0;
     // A forged announcement gets no response either.
     for (const presence of forged) expect(announce('b', presence)).toEqual([]);
     expect(reasons(net, 'a')).toEqual(['warn: b: forged']);
@@ -312,7 +312,7 @@ describe('signing the roster', () => {
     const a = net.start('a', { founding: CONFIG });
     const forger = sipKey(new Uint8Array(16));
     for (const name of ['b', 'c'])
-      net.tell(a, { name, ...NO_RING }, foundingRequest(name, { key: forger, disk: OTHER_DISK }));
+      net.fromPeer(a, { name, ...NO_RING }, foundingRequest(name, { key: forger, disk: OTHER_DISK }));
     expect(a.store.readMeta('signature')).toBeUndefined();
   });
 });
@@ -323,7 +323,7 @@ function replay(net: Net, times = 1, which: (message: Message) => boolean = isFo
   for (let i = 0; i < times; i++) {
     for (const { from, message } of old) {
       for (const to of net.pods.values())
-        if (to.name !== from) net.tell(to, { name: from, ...NO_RING }, message);
+        if (to.name !== from) net.fromPeer(to, { name: from, ...NO_RING }, message);
     }
     net.run(1);
   }
@@ -437,7 +437,7 @@ describe('a disk that changes during founding', () => {
     expect(documentOf(net.pod('a'))).toEqual(
       foundTopology(DIGEST_KEY, CONFIG, [diskOf('a'), OTHER_DISK, diskOf('c')]),
     );
-    expect(net.notices.filter(({ level }) => level === 'warn' || level === 'alarm')).toEqual([]);
+    expect(net.logs.filter(({ level }) => level === 'warn' || level === 'alarm')).toEqual([]);
   });
 
   it('a disk that changes after a founder has signed stalls the founding, with a warning that names the reason', () => {
@@ -457,7 +457,7 @@ describe('a disk that changes during founding', () => {
       ['warn: b: other disk'],
     ]);
     expect(reasons(net, 'b').toSorted()).toEqual(['warn: a: other roster', 'warn: c: other roster']);
-    expect(net.notices.filter(({ level }) => level === 'alarm')).toEqual([]);
+    expect(net.logs.filter(({ level }) => level === 'alarm')).toEqual([]);
     // The remedy: the nodes that signed start with empty disks too.
     for (const name of ['a', 'c']) {
       net.start(name, { founding: CONFIG, store: new MemoryStore(diskOf(`new-${name}`)) });
@@ -504,15 +504,15 @@ function run(world: FoundingWorld, steps: readonly Step[]): ReadonlySet<string> 
   world.startAll();
   for (const each of steps) {
     if (each.kind === 'pump') for (let i = 0; i < each.count; i++) world.deliverNext();
-    else if (each.kind === 'call') world.call(each.pod);
+    else if (each.kind === 'call') world.poll(each.pod);
     else if (each.kind === 'restart') world.restart(each.pod);
     else if (each.kind === 'wipe') {
       wiped.add(each.pod);
       world.wipe(each.pod);
     } else if (each.kind === 'crash') {
-      world.fate = (name) => {
+      world.crashPoint = (name) => {
         if (name !== each.pod) return undefined;
-        world.fate = () => undefined;
+        world.crashPoint = () => undefined;
         return each.at;
       };
     } else if (each.kind === 'replay') {
@@ -523,7 +523,7 @@ function run(world: FoundingWorld, steps: readonly Step[]): ReadonlySet<string> 
       if (taken !== undefined && each.kind === 'reorder') world.deliver(taken);
     }
   }
-  world.fate = () => undefined;
+  world.crashPoint = () => undefined;
   return wiped;
 }
 
@@ -560,7 +560,7 @@ describe('founding under reordering, duplication, loss and crashes', () => {
         expectOneCluster(world, run(world, steps));
         world.settle();
         expect([world.epochs(), world.documents.size]).toEqual([[1, 1, 1], 1]);
-        expect(world.notices.filter(({ level }) => level === 'warn' || level === 'alarm')).toEqual([]);
+        expect(world.logs.filter(({ level }) => level === 'warn' || level === 'alarm')).toEqual([]);
       }),
       { numRuns: 1000 },
     );
@@ -570,7 +570,7 @@ describe('founding under reordering, duplication, loss and crashes', () => {
   const orderly = (happens: (world: FoundingWorld) => void): FoundingWorld => {
     const world = new FoundingWorld();
     let isBusy = false;
-    world.fate = () => {
+    world.crashPoint = () => {
       if (!isBusy) {
         isBusy = true;
         happens(world);
@@ -589,7 +589,7 @@ describe('founding under reordering, duplication, loss and crashes', () => {
       for (const crash of ['beforeCommit', 'afterCommit'] as const) {
         const world = new FoundingWorld();
         let crashed = false;
-        world.fate = () => {
+        world.crashPoint = () => {
           if (crashed || world.events !== at) return undefined;
           crashed = true;
           return crash;
@@ -659,7 +659,7 @@ describe('a founder beside an existing cluster', () => {
     expect(a.epoch).toBe(7);
     expect(a.node.readiness).toMatchObject({ ready: false, checks: { topology: true, member: false } });
     expect(
-      net.notices.filter(({ by, level }) => by === 'a' && level === 'alarm').map(({ event }) => event),
+      net.logs.filter(({ by, level }) => by === 'a' && level === 'alarm').map(({ event }) => event),
     ).toEqual(['disk_not_in_topology']);
     expect(net.messages('foundingResponse', 'c')).toEqual([]);
     expect(a.store.readMeta('signature')).toBeUndefined();
@@ -671,9 +671,9 @@ describe('a founder beside an existing cluster', () => {
     const c = net.start('c', { store: storeWith('c', topology) });
     const document = { kind: 'topologyResponse', document: encodeTopology(topology) };
     const stranger = foundingRequest('a', { key: sipKey(new Uint8Array(16)) });
-    expect(net.tell(c, { name: 'a', ...NO_RING }, foundingRequest('a'))).toEqual([document]);
-    expect(net.tell(c, { name: 'a', ...NO_RING }, stranger)).toEqual([document]);
-    expect(net.tell(c, { name: 'a', ...NO_RING }, foundingResponse('a'))).toEqual([]);
+    expect(net.fromPeer(c, { name: 'a', ...NO_RING }, foundingRequest('a'))).toEqual([document]);
+    expect(net.fromPeer(c, { name: 'a', ...NO_RING }, stranger)).toEqual([document]);
+    expect(net.fromPeer(c, { name: 'a', ...NO_RING }, foundingResponse('a'))).toEqual([]);
   });
 
   // @rule 12
@@ -683,10 +683,10 @@ describe('a founder beside an existing cluster', () => {
     const from = { epoch: topology.epoch, topology: ring(topology).digest, toBoot: a.boot };
     const document: Message = { kind: 'topologyResponse', document: encodeTopology(topology) };
     // A coordinator is not trusted even if it has a member's name.
-    net.ask(a, document, { ...from, name: 'b' });
-    net.tell(a, { name: 'z', ...from }, document);
+    net.fromCoordinator(a, document, { ...from, name: 'b' });
+    net.fromPeer(a, { name: 'z', ...from }, document);
     expect(a.epoch).toBe(0);
-    net.tell(a, { name: 'b', ...from }, document);
+    net.fromPeer(a, { name: 'b', ...from }, document);
     expect(a.epoch).toBe(topology.epoch);
   });
 
@@ -706,7 +706,7 @@ describe('a founder beside an existing cluster', () => {
     const a = net.start('a', { store, founding: CONFIG });
     net.run(3000);
     for (const name of ['b', 'c']) {
-      expect(net.tell(a, { name, ...NO_RING }, foundingRequest(name))).toMatchObject([
+      expect(net.fromPeer(a, { name, ...NO_RING }, foundingRequest(name))).toMatchObject([
         { kind: 'topologyResponse' },
       ]);
     }
@@ -723,12 +723,12 @@ describe('a founder beside an existing cluster', () => {
   it('a founder that has signed a roster still adopts an existing topology, and keeps it', () => {
     const net = new Net();
     const a = net.start('a', { founding: CONFIG });
-    for (const name of ['b', 'c']) net.tell(a, { name, ...NO_RING }, foundingRequest(name));
+    for (const name of ['b', 'c']) net.fromPeer(a, { name, ...NO_RING }, foundingRequest(name));
     expect(a.store.readMeta('signature')).toBeDefined();
-    net.tell(a, { name: 'c', ...NO_RING, toBoot: a.boot }, topologyResponse(7));
+    net.fromPeer(a, { name: 'c', ...NO_RING, toBoot: a.boot }, topologyResponse(7));
     expect(a.epoch).toBe(7);
     for (const name of ['b', 'c'])
-      net.tell(a, { name, ...NO_RING }, foundingResponse(name, { roster: DISKS }));
+      net.fromPeer(a, { name, ...NO_RING }, foundingResponse(name, { roster: DISKS }));
     expect([a.epoch, documentOf(a)]).toEqual([7, topologyOf(NAMES, 7)]);
   });
 
@@ -737,7 +737,7 @@ describe('a founder beside an existing cluster', () => {
     const store = new MemoryStore(diskOf('a'));
     const a = net.start('a', { store });
     for (const epoch of [7, 6, 9, 8])
-      net.tell(a, { name: 'c', ...NO_RING, toBoot: a.boot }, topologyResponse(epoch));
+      net.fromPeer(a, { name: 'c', ...NO_RING, toBoot: a.boot }, topologyResponse(epoch));
     expect(a.epoch).toBe(9);
     expect(net.start('a', { store }).epoch).toBe(9);
   });
@@ -746,7 +746,7 @@ describe('a founder beside an existing cluster', () => {
     const net = new Net();
     const a = net.start('a');
     for (const toBoot of [undefined, 'earlierlife']) {
-      net.tell(a, { name: 'c', ...NO_RING, toBoot }, topologyResponse(7));
+      net.fromPeer(a, { name: 'c', ...NO_RING, toBoot }, topologyResponse(7));
     }
     expect([a.epoch, a.store.readMeta('topology')]).toEqual([0, undefined]);
   });
@@ -756,9 +756,9 @@ describe('a founder beside an existing cluster', () => {
     const a = net.start('a');
     const good = encodeTopology({ ...topology, cluster: 'other' });
     const from = { name: 'c', ...NO_RING, toBoot: a.boot };
-    net.tell(a, from, { kind: 'topologyResponse', document: good });
-    net.tell(a, from, { kind: 'topologyResponse', document: encodeTopology(topology).subarray(1) });
-    net.tell(a, from, { kind: 'topologyResponse', document: new Uint8Array(0) });
+    net.fromPeer(a, from, { kind: 'topologyResponse', document: good });
+    net.fromPeer(a, from, { kind: 'topologyResponse', document: encodeTopology(topology).subarray(1) });
+    net.fromPeer(a, from, { kind: 'topologyResponse', document: new Uint8Array(0) });
     expect(a.epoch).toBe(0);
     expect(net.events('a')).toEqual(['bad_message', 'bad_message']);
   });

@@ -33,7 +33,7 @@ function rowBytes(of: Pod): Uint8Array {
 }
 
 function held(net: Net, by: Pod): readonly string[] {
-  const [answer] = net.ask(by, HEARTBEAT);
+  const [answer] = net.fromCoordinator(by, HEARTBEAT);
   return answer?.kind === 'heartbeatAck'
     ? answer.hintsHeld.map(({ target, keys }) => `${target} ${keys}`)
     : [];
@@ -42,9 +42,9 @@ function held(net: Net, by: Pod): readonly string[] {
 describe('hinted handoff', () => {
   it('a fallback holds a hint until the owner is back, and deletes it once the owner has pulled and acknowledged it', () => {
     const { net, e } = withoutA();
-    net.ask(e, lead(net, copyOf(1), { hintSlots: FOR_A }));
-    net.ask(e, merge(net, elsewhere(2), { hintSlots: FOR_A }));
-    net.ask(e, lead(net, copyOf(3), { key: OTHER, hintSlots: FOR_A }));
+    net.fromCoordinator(e, lead(net, copyOf(1), { hintSlots: FOR_A }));
+    net.fromCoordinator(e, merge(net, elsewhere(2), { hintSlots: FOR_A }));
+    net.fromCoordinator(e, lead(net, copyOf(3), { key: OTHER, hintSlots: FOR_A }));
     expect(held(net, e)).toEqual(['a 2']);
     net.run(20_000);
     expect(held(net, e)).toEqual(['a 2']);
@@ -53,13 +53,13 @@ describe('hinted handoff', () => {
     expect(writes(stored(a))).toEqual([1, 2]);
     expect(writes(stored(a, OTHER))).toEqual([3]);
     expect([held(net, e), e.store.count('hints')]).toEqual([[], 0]);
-    expect(net.notices.filter(({ level }) => level === 'alarm')).toEqual([]);
+    expect(net.logs.filter(({ level }) => level === 'alarm')).toEqual([]);
   });
 
   it('a hint is delivered to each of its targets', () => {
     const net = readyNet(FIVE, {}, ['c', 'd', 'e']);
     const e = net.pod('e');
-    net.ask(e, lead(net, copyOf(1), { hintSlots: FOR_A | FOR_B }));
+    net.fromCoordinator(e, lead(net, copyOf(1), { hintSlots: FOR_A | FOR_B }));
     expect(held(net, e)).toEqual(['a 1', 'b 1']);
     startA(net);
     net.run(20_000);
@@ -74,7 +74,7 @@ describe('hinted handoff', () => {
     for (let at = 0; at < 24; at++) {
       const { net, e } = withoutA();
       for (const n of [1, 2])
-        net.ask(e, lead(net, copyOf(n), { hintSlots: FOR_A, key: n === 1 ? KEY : OTHER }));
+        net.fromCoordinator(e, lead(net, copyOf(n), { hintSlots: FOR_A, key: n === 1 ? KEY : OTHER }));
       const store = startA(net).store;
       // The handoff happens within the first seconds, so restarts 100 ms apart hit each of its stages.
       net.run(100 * at);
@@ -92,7 +92,10 @@ describe('hinted handoff', () => {
       const { net, e } = withoutA();
       const keys = keysOwnedBy(ring(FIVE), ['a', 'b', 'c'], 40);
       for (const key of keys)
-        net.ask(e, lead(net, copyOf(5, { body: new Uint8Array(30_000) }), { key, hintSlots: FOR_A }));
+        net.fromCoordinator(
+          e,
+          lead(net, copyOf(5, { body: new Uint8Array(30_000) }), { key, hintSlots: FOR_A }),
+        );
       expect(held(net, e)).toEqual(['a 40']);
       const prng = new Prng(3);
       if (trouble !== 'all frames come twice')
@@ -107,7 +110,10 @@ describe('hinted handoff', () => {
   it('a hint that takes several frames is delivered intact', () => {
     const { net, e } = withoutA();
     for (const n of [1, 2, 3, 4, 5]) {
-      net.ask(e, lead(net, copyOf(n, { body: new Uint8Array(400_000).fill(n) }), { hintSlots: FOR_A }));
+      net.fromCoordinator(
+        e,
+        lead(net, copyOf(n, { body: new Uint8Array(400_000).fill(n) }), { hintSlots: FOR_A }),
+      );
     }
     const state = encodeState(stored(e, KEY, 'hints'));
     const a = startA(net);
@@ -120,14 +126,14 @@ describe('hinted handoff', () => {
   // Rule 5, end to end: E takes another write after the page was sent and before the ack arrives.
   it('an ack for an earlier state of a hint does not delete the hint', () => {
     const { net, e } = withoutA();
-    net.ask(e, lead(net, copyOf(1), { hintSlots: FOR_A }));
+    net.fromCoordinator(e, lead(net, copyOf(1), { hintSlots: FOR_A }));
     net.loses = (_, __, message) => message.kind === 'hintAck';
     const a = startA(net);
     while (net.messages('hintAck', 'a').length === 0) net.run(1);
-    net.ask(e, lead(net, copyOf(2), { hintSlots: FOR_A }));
+    net.fromCoordinator(e, lead(net, copyOf(2), { hintSlots: FOR_A }));
     const [ack] = net.messages('hintAck', 'a');
     const { epoch, topology } = a;
-    if (ack !== undefined) net.tell(e, { name: 'a', epoch, topology }, ack);
+    if (ack !== undefined) net.fromPeer(e, { name: 'a', epoch, topology }, ack);
     expect(held(net, e)).toEqual(['a 1']);
     net.loses = () => false;
     net.run(20_000);
@@ -140,13 +146,13 @@ describe('the target of hints', () => {
   // @rule 7
   it('an owner names the hint holders in its read replies until it has pulled their hints (rule 7)', () => {
     const { net, e } = withoutA();
-    net.ask(e, lead(net, copyOf(1), { hintSlots: FOR_A }));
+    net.fromCoordinator(e, lead(net, copyOf(1), { hintSlots: FOR_A }));
     net.loses = (_, __, message) => message.kind === 'hintPull';
     const a = startA(net);
     net.run(10_000);
     const hintHolders = () =>
       net
-        .ask(a, read(net))
+        .fromCoordinator(a, read(net))
         .flatMap((answer) => (answer.kind === 'readReply' ? answer.hintHolders : ['no answer']));
     expect(hintHolders()).toEqual(['e']);
     net.loses = () => false;
@@ -158,7 +164,7 @@ describe('the target of hints', () => {
   // the real disk.
   it('a disk that the topology does not name pulls no hints', () => {
     const { net, e } = withoutA();
-    net.ask(e, lead(net, copyOf(1), { hintSlots: FOR_A }));
+    net.fromCoordinator(e, lead(net, copyOf(1), { hintSlots: FOR_A }));
     net.loses = (_, __, message) => message.kind === 'replace';
     const stranger = net.start('a', { store: storeWith('a', FIVE, new MemoryStore('f'.repeat(32))) });
     net.run(30_000);
@@ -171,7 +177,7 @@ describe('the target of hints', () => {
 
   it('an owner pulls no hints while its disk is full, and all of them afterwards', () => {
     const { net, e } = withoutA();
-    net.ask(e, lead(net, copyOf(1), { hintSlots: FOR_A }));
+    net.fromCoordinator(e, lead(net, copyOf(1), { hintSlots: FOR_A }));
     const a = startA(net);
     Object.assign(a.store, { readOnly: true });
     net.run(20_000);
@@ -205,24 +211,28 @@ const index = (topology: typeof FIVE, name: string) =>
 describe('the holder of hints', () => {
   it('a holder at its key limit refuses a new key as busy, and still merges into a hint that it has (rule 6)', () => {
     const { net, e } = withoutA({ hintKeysMax: 1 });
-    net.ask(e, lead(net, copyOf(1), { hintSlots: FOR_A }));
-    expect(refusals(net.ask(e, lead(net, copyOf(2), { key: OTHER, hintSlots: FOR_A })))).toEqual(['busy']);
-    expect(refusals(net.ask(e, merge(net, elsewhere(2), { key: OTHER, hintSlots: FOR_A })))).toEqual([
+    net.fromCoordinator(e, lead(net, copyOf(1), { hintSlots: FOR_A }));
+    expect(refusals(net.fromCoordinator(e, lead(net, copyOf(2), { key: OTHER, hintSlots: FOR_A })))).toEqual([
       'busy',
     ]);
-    expect(net.ask(e, lead(net, copyOf(3), { hintSlots: FOR_B }))).toMatchObject([{ outcome: 'minted' }]);
-    expect(net.ask(e, merge(net, elsewhere(4), { hintSlots: FOR_A }))).toMatchObject([
+    expect(
+      refusals(net.fromCoordinator(e, merge(net, elsewhere(2), { key: OTHER, hintSlots: FOR_A }))),
+    ).toEqual(['busy']);
+    expect(net.fromCoordinator(e, lead(net, copyOf(3), { hintSlots: FOR_B }))).toMatchObject([
+      { outcome: 'minted' },
+    ]);
+    expect(net.fromCoordinator(e, merge(net, elsewhere(4), { hintSlots: FOR_A }))).toMatchObject([
       { kind: 'mergeReply' },
     ]);
     expect(writes(stored(e, KEY, 'hints'))).toEqual([1, 3, 4]);
     // The limit does not apply to keys that the node owns.
     const [own = KEY] = keysOwnedBy(ring(FIVE), ['e'], 1);
-    expect(net.ask(e, lead(net, copyOf(5), { key: own }))).toMatchObject([{ outcome: 'minted' }]);
+    expect(net.fromCoordinator(e, lead(net, copyOf(5), { key: own }))).toMatchObject([{ outcome: 'minted' }]);
     startA(net);
     net.run(20_000);
     // A and B have acknowledged the hint by now, so there is room for another.
     expect(e.store.count('hints')).toBe(0);
-    expect(net.ask(e, lead(net, copyOf(2), { key: OTHER, hintSlots: FOR_A }))).toMatchObject([
+    expect(net.fromCoordinator(e, lead(net, copyOf(2), { key: OTHER, hintSlots: FOR_A }))).toMatchObject([
       { outcome: 'minted' },
     ]);
   });
@@ -232,7 +242,7 @@ describe('the holder of hints', () => {
     const { net, e } = withoutA({ hintBytesMax: 10_000 });
     const put = (n: number, bytes: number, key = KEY, context = emptyContext) => {
       const copy = copyOf(n, { body: new Uint8Array(bytes) });
-      return net.ask(e, lead(net, copy, { key, context, hintSlots: FOR_A }));
+      return net.fromCoordinator(e, lead(net, copy, { key, context, hintSlots: FOR_A }));
     };
     expect(refusals(put(1, 10_000))).toEqual(['busy']);
     expect(put(1, 6_000)).toMatchObject([{ outcome: 'minted' }]);
@@ -241,7 +251,7 @@ describe('the holder of hints', () => {
     const seen = contextOf(stored(e, KEY, 'hints'), new Set());
     expect(put(3, 9_000, KEY, seen)).toMatchObject([{ outcome: 'minted' }]);
     const many = elsewhere(...Array.from({ length: 100 }, (_, i) => 10 + i));
-    expect(refusals(net.ask(e, merge(net, many, { hintSlots: FOR_A })))).toEqual(['busy']);
+    expect(refusals(net.fromCoordinator(e, merge(net, many, { hintSlots: FOR_A })))).toEqual(['busy']);
     expect(writes(stored(e, KEY, 'hints'))).toEqual([3]);
     // After a restart with a smaller limit, the held hint stays and may shrink.
     const next = net.start('e', { store: e.store, hintBytesMax: 100 });
@@ -249,7 +259,7 @@ describe('the holder of hints', () => {
     expect(held(net, next)).toEqual(['a 1']);
     const again = contextOf(stored(next, KEY, 'hints'), new Set());
     const smaller = lead(net, copyOf(5), { context: again, hintSlots: FOR_A });
-    expect(net.ask(next, smaller)).toMatchObject([{ outcome: 'minted' }]);
+    expect(net.fromCoordinator(next, smaller)).toMatchObject([{ outcome: 'minted' }]);
     startA(net);
     net.run(20_000);
     expect([writes(stored(net.pod('a'))), held(net, next)]).toEqual([[5], []]);
@@ -257,9 +267,9 @@ describe('the holder of hints', () => {
 
   it('a holder reports its hints and the last delivery error in heartbeat acks', () => {
     const { net, e } = withoutA();
-    net.ask(e, lead(net, copyOf(1, { body: new Uint8Array(5_000) }), { hintSlots: FOR_A }));
+    net.fromCoordinator(e, lead(net, copyOf(1, { body: new Uint8Array(5_000) }), { hintSlots: FOR_A }));
     const hintsHeld = () => {
-      const [answer] = net.ask(e, HEARTBEAT);
+      const [answer] = net.fromCoordinator(e, HEARTBEAT);
       return answer?.kind === 'heartbeatAck' ? answer.hintsHeld : [];
     };
     net.run(10_000);
@@ -291,8 +301,8 @@ describe('the holder of hints', () => {
     const store = new FullStore(diskOf('e'));
     const e = net.start('e', { store: storeWith('e', FIVE, store) });
     net.run(3_000);
-    net.ask(e, lead(net, copyOf(1), { hintSlots: FOR_A }));
-    net.ask(e, lead(net, copyOf(1), { key: OTHER, hintSlots: FOR_A }));
+    net.fromCoordinator(e, lead(net, copyOf(1), { hintSlots: FOR_A }));
+    net.fromCoordinator(e, lead(net, copyOf(1), { key: OTHER, hintSlots: FOR_A }));
     // The disk fills up between the page and its ack.
     net.loses = (_, to, message) => to === 'e' && message.kind === 'hintAck';
     const a = startA(net);
@@ -303,14 +313,14 @@ describe('the holder of hints', () => {
     net.sent.length = 0;
     net.run(10_000);
     const { digest } = decodeRow(rowBytes(e));
-    net.tell(
+    net.fromPeer(
       e,
       { name: 'a', epoch: e.epoch, topology: e.topology },
       { kind: 'hintAck', entries: [{ key: KEY, digest }] },
     );
     expect(net.messages('hintOffer', 'e')).toEqual([]);
     expect(held(net, e)).toEqual(['a 2']);
-    expect(net.ask(e, read(net))).toMatchObject([{ kind: 'readReply', role: 'holder' }]);
+    expect(net.fromCoordinator(e, read(net))).toMatchObject([{ kind: 'readReply', role: 'holder' }]);
     store.readOnly = false;
     net.run(10_000);
     expect([held(net, e), e.store.count('hints')]).toEqual([[], 0]);
@@ -319,29 +329,31 @@ describe('the holder of hints', () => {
   it('a duplicate attempt adds its target slot to a hint that already holds the write', () => {
     const { net, e } = withoutA();
     const copy = copyOf(1);
-    net.ask(e, lead(net, copy, { hintSlots: FOR_A }));
-    expect(net.ask(e, lead(net, copy, { hintSlots: FOR_B }))).toMatchObject([{ outcome: 'held' }]);
+    net.fromCoordinator(e, lead(net, copy, { hintSlots: FOR_A }));
+    expect(net.fromCoordinator(e, lead(net, copy, { hintSlots: FOR_B }))).toMatchObject([
+      { outcome: 'held' },
+    ]);
     expect(held(net, e)).toEqual(['a 1', 'b 1']);
   });
 
   it('a holder never drops a hint for its age, even if the owner does not come back', () => {
     const { net, e } = withoutA();
-    net.ask(e, lead(net, copyOf(1), { hintSlots: FOR_A }));
+    net.fromCoordinator(e, lead(net, copyOf(1), { hintSlots: FOR_A }));
     net.run(10 * 60_000);
     expect(held(net, e)).toEqual(['a 1']);
-    const [answer] = net.ask(e, HEARTBEAT);
+    const [answer] = net.fromCoordinator(e, HEARTBEAT);
     expect(answer?.kind === 'heartbeatAck' ? answer.hintsHeld[0]?.oldestAgeMs : 0).toBe(10 * 60_000);
   });
 
   // @rule 6
   it('a hint is delivered to the next owner of its slot after a topology change (rule 6)', () => {
     const { net, e } = withoutA();
-    net.ask(e, lead(net, copyOf(1), { hintSlots: FOR_A }));
+    net.fromCoordinator(e, lead(net, copyOf(1), { hintSlots: FOR_A }));
     const owners = FIVE.owners.map((of) => of.map((i) => (i === index(FIVE, 'a') ? 5 : i)));
     const x = { name: 'x', disk: diskOf('x'), zone: 'z', weight: 1, state: 'active' as const };
     const next = { ...FIVE, epoch: 2, members: [...FIVE.members, x], owners };
     for (const each of net.pods.values())
-      net.tell(
+      net.fromPeer(
         each,
         { name: 'x', toBoot: each.boot },
         { kind: 'topologyResponse', document: encodeTopology(next) },
@@ -354,21 +366,21 @@ describe('the holder of hints', () => {
 
   it('a holder drops a corrupt hint and delivers the others', () => {
     const { net, e } = withoutA();
-    for (const key of [KEY, OTHER]) net.ask(e, lead(net, copyOf(1), { key, hintSlots: FOR_A }));
+    for (const key of [KEY, OTHER]) net.fromCoordinator(e, lead(net, copyOf(1), { key, hintSlots: FOR_A }));
     damage(e, 'hints', locate(KEY));
     net.start('e', { store: e.store });
     const a = startA(net);
     net.run(30_000);
     expect([stored(a).siblings.length, writes(stored(a, OTHER))]).toEqual([0, [1]]);
     expect([e.store.count('hints'), net.events('e').includes('hint_lost')]).toEqual([0, true]);
-    expect(net.ask(net.pod('e'), read(net))).toMatchObject([{ role: 'stranger' }]);
+    expect(net.fromCoordinator(net.pod('e'), read(net))).toMatchObject([{ role: 'stranger' }]);
   });
 
   it('a hint that replaces a corrupt one is counted once, and the backlog ends at zero', () => {
     const { net, e } = withoutA();
-    for (const key of [KEY, OTHER]) net.ask(e, lead(net, copyOf(1), { key, hintSlots: FOR_A }));
+    for (const key of [KEY, OTHER]) net.fromCoordinator(e, lead(net, copyOf(1), { key, hintSlots: FOR_A }));
     damage(e, 'hints', locate(KEY));
-    net.ask(e, lead(net, copyOf(2), { hintSlots: FOR_A }));
+    net.fromCoordinator(e, lead(net, copyOf(2), { hintSlots: FOR_A }));
     startA(net);
     net.run(20_000);
     expect([held(net, e), e.store.count('hints')]).toEqual([[], 0]);
@@ -381,11 +393,11 @@ describe('the holder of hints', () => {
   ])('a hint that a %s puts in place of a corrupt one targets every slot', (_, message) => {
     const net = readyNet(FIVE, {}, ['c', 'd', 'e']);
     const e = net.pod('e');
-    net.ask(e, lead(net, copyOf(1), { hintSlots: FOR_B }));
+    net.fromCoordinator(e, lead(net, copyOf(1), { hintSlots: FOR_B }));
     damage(e, 'hints', locate(KEY));
     const holder = net.pod('e');
-    net.ask(holder, message(net));
-    expect(net.ask(holder, read(net))).toMatchObject([{ role: 'holder', content: 'suspect' }]);
+    net.fromCoordinator(holder, message(net));
+    expect(net.fromCoordinator(holder, read(net))).toMatchObject([{ role: 'holder', content: 'suspect' }]);
     net.run(20_000);
     // C gets the hint at once; A and B get it when they are back.
     expect([writes(stored(net.pod('c'))), held(net, holder)]).toEqual([[2], ['a 1', 'b 1']]);
@@ -398,20 +410,22 @@ describe('the holder of hints', () => {
 
   it('a holder with a corrupt hint still refuses writes without valid hint slots', () => {
     const { net, e } = withoutA({ hintKeysMax: 1 });
-    net.ask(e, lead(net, copyOf(1), { hintSlots: FOR_A }));
+    net.fromCoordinator(e, lead(net, copyOf(1), { hintSlots: FOR_A }));
     damage(e, 'hints', locate(KEY));
     for (const hintSlots of [0, 0b1000, 0b1001]) {
-      expect(refusals(net.ask(e, lead(net, copyOf(2), { hintSlots })))).toEqual(['not_owner']);
+      expect(refusals(net.fromCoordinator(e, lead(net, copyOf(2), { hintSlots })))).toEqual(['not_owner']);
     }
     // The key already counts towards the limit, so a full holder accepts it.
-    expect(net.ask(e, lead(net, copyOf(2), { hintSlots: FOR_A }))).toMatchObject([{ outcome: 'minted' }]);
+    expect(net.fromCoordinator(e, lead(net, copyOf(2), { hintSlots: FOR_A }))).toMatchObject([
+      { outcome: 'minted' },
+    ]);
     expect(e.store.count('hints')).toBe(1);
   });
 
   it('a write into an intact hint adds only the requested target slots', () => {
     const { net, e } = withoutA();
-    net.ask(e, lead(net, copyOf(1), { hintSlots: FOR_A }));
-    net.ask(e, merge(net, elsewhere(2), { hintSlots: FOR_A }));
+    net.fromCoordinator(e, lead(net, copyOf(1), { hintSlots: FOR_A }));
+    net.fromCoordinator(e, merge(net, elsewhere(2), { hintSlots: FOR_A }));
     expect(held(net, e)).toEqual(['a 1']);
   });
 
@@ -419,21 +433,23 @@ describe('the holder of hints', () => {
     const two = topologyOf(['a', 'b']);
     const net = readyNet({ ...two, owners: two.owners.map(() => [0]), replicas: 1 }, {}, ['b']);
     const key = keyOf('any');
-    net.ask(net.pod('b'), lead(net, copyOf(1), { key, hintSlots: FOR_A }));
+    net.fromCoordinator(net.pod('b'), lead(net, copyOf(1), { key, hintSlots: FOR_A }));
     damage(net.pod('b'), 'hints', locate(key));
     const b = net.start('b', { store: net.pod('b').store });
     net.run(3000);
-    expect(refusals(net.ask(b, lead(net, copyOf(2), { key, hintSlots: FOR_B })))).toEqual(['not_owner']);
-    net.ask(b, lead(net, copyOf(2), { key, hintSlots: FOR_A }));
+    expect(refusals(net.fromCoordinator(b, lead(net, copyOf(2), { key, hintSlots: FOR_B })))).toEqual([
+      'not_owner',
+    ]);
+    net.fromCoordinator(b, lead(net, copyOf(2), { key, hintSlots: FOR_A }));
     expect(held(net, b)).toEqual(['a 1']);
   });
 
   it('a fallback starts a new actor for a key that it has led, handed off and deleted', () => {
     const { net, e } = withoutA();
-    net.ask(e, lead(net, copyOf(1), { hintSlots: FOR_A }));
+    net.fromCoordinator(e, lead(net, copyOf(1), { hintSlots: FOR_A }));
     const a = startA(net);
     net.run(20_000);
-    net.ask(e, lead(net, copyOf(2), { hintSlots: FOR_A }));
+    net.fromCoordinator(e, lead(net, copyOf(2), { hintSlots: FOR_A }));
     net.run(20_000);
     expect(stored(a).history.actors).toHaveLength(2);
     expect(writes(stored(a))).toEqual([1, 2]);
@@ -449,10 +465,10 @@ function pulling(): {
 } {
   const net = readyNet(FIVE);
   const a = net.pod('a');
-  const [pull] = net.tell(a, { name: 'e', ...headerLike(a) }, { kind: 'hintOffer', keys: 1 });
+  const [pull] = net.fromPeer(a, { name: 'e', ...headerLike(a) }, { kind: 'hintOffer', keys: 1 });
   const id = pull?.kind === 'hintPull' ? pull.id : -1;
   const page = (entries: MessageOf<'hintPage'>['entries']) =>
-    net.tell(
+    net.fromPeer(
       a,
       { name: 'e', ...headerLike(a) },
       { kind: 'hintPage', id, entries, more: true, next: new Uint8Array(0) },
@@ -463,7 +479,7 @@ function pulling(): {
 function entry(net: Net, key = KEY, n = 1): MessageOf<'hintPage'>['entries'][number] {
   const state = elsewhere(n);
   const probe = net.pod('e');
-  net.ask(probe, merge(net, state, { key, hintSlots: FOR_A }));
+  net.fromCoordinator(probe, merge(net, state, { key, hintSlots: FOR_A }));
   const found = probe.store.get('hints', locate(key));
   const row = found.kind === 'found' ? decodeRow(found.value) : undefined;
   return {
@@ -482,8 +498,8 @@ describe('invalid hint messages', () => {
     const { net, a, page } = pulling();
     const entries = [entry(net)];
     const message = { kind: 'hintPage' as const, id: 1, entries, more: false, next: new Uint8Array(0) };
-    expect(net.tell(a, { name: 'e', ...headerLike(a) }, message)).toEqual([]);
-    expect(net.tell(a, { name: 'd', ...headerLike(a) }, message)).toEqual([]);
+    expect(net.fromPeer(a, { name: 'e', ...headerLike(a) }, message)).toEqual([]);
+    expect(net.fromPeer(a, { name: 'd', ...headerLike(a) }, message)).toEqual([]);
     expect(a.store.count('rows')).toBe(0);
     expect(page(entries)).toMatchObject([{ kind: 'hintAck' }]);
   });
@@ -533,7 +549,7 @@ describe('invalid hint messages', () => {
     const { net, a } = pulling();
     const from = { name: 'e', ...headerLike(a) };
     expect(
-      net.tell(a, from, {
+      net.fromPeer(a, from, {
         kind: 'hintAck',
         entries: [
           { key: KEY, digest: 'x'.repeat(16) },
@@ -541,10 +557,10 @@ describe('invalid hint messages', () => {
         ],
       }),
     ).toEqual([{ kind: 'hintOffer', keys: 0 }]);
-    expect(net.tell(a, from, { kind: 'hintOffer', keys: 0 })).toEqual([]);
-    expect(net.tell(a, from, { kind: 'hintPull', id: 7, after: Uint8Array.of(1, 2) })).toEqual([]);
+    expect(net.fromPeer(a, from, { kind: 'hintOffer', keys: 0 })).toEqual([]);
+    expect(net.fromPeer(a, from, { kind: 'hintPull', id: 7, after: Uint8Array.of(1, 2) })).toEqual([]);
     expect(net.events('a')).toEqual(['bad_message']);
-    expect(net.tell(a, from, { kind: 'hintPull', id: 7, after: keyOf('zzz') })).toMatchObject([
+    expect(net.fromPeer(a, from, { kind: 'hintPull', id: 7, after: keyOf('zzz') })).toMatchObject([
       { kind: 'hintPage', id: 7, entries: [] },
     ]);
   });
@@ -553,10 +569,10 @@ describe('invalid hint messages', () => {
     const { net, a } = pulling();
     for (let i = 0; i < 300; i++) {
       expect(
-        net.tell(a, { name: `stranger-${i}`, ...headerLike(a) }, { kind: 'hintOffer', keys: 1 }),
+        net.fromPeer(a, { name: `stranger-${i}`, ...headerLike(a) }, { kind: 'hintOffer', keys: 1 }),
       ).toEqual([]);
     }
-    const [answer] = net.ask(a, read(net));
+    const [answer] = net.fromCoordinator(a, read(net));
     expect(answer?.kind === 'readReply' ? answer.hintHolders : []).toEqual(['e']);
   });
 });

@@ -87,11 +87,11 @@ describe('readiness at startup', () => {
       reaping: { waitsFor: 'nothing' as const, dead: 0 },
     };
     const { epoch, topology } = a;
-    net.tell(a, { name: 'b', epoch, topology }, heartbeatAck);
-    net.tell(a, { name: 'a', epoch, topology }, heartbeatAck);
+    net.fromPeer(a, { name: 'b', epoch, topology }, heartbeatAck);
+    net.fromPeer(a, { name: 'a', epoch, topology }, heartbeatAck);
     net.run(3000);
     expect(a.node.readiness.checks['echo']).toBe(false);
-    net.tell(a, { name: 'a', boot: a.boot, epoch, topology }, heartbeatAck);
+    net.fromPeer(a, { name: 'a', boot: a.boot, epoch, topology }, heartbeatAck);
     net.run(3000);
     expect(isReady(a)).toBe(true);
   });
@@ -116,7 +116,7 @@ describe('readiness at startup', () => {
     store.isFull = false;
     // A later topology is stored as usual.
     const later = ring({ ...TOPOLOGY, epoch: TOPOLOGY.epoch + 1 });
-    net.tell(a, { name: 'b', toBoot: a.boot }, { kind: 'topologyResponse', document: later.bytes });
+    net.fromPeer(a, { name: 'b', toBoot: a.boot }, { kind: 'topologyResponse', document: later.bytes });
     expect(store.readMeta('topology')).toEqual(later.bytes);
   });
 
@@ -147,7 +147,9 @@ describe('heartbeats', () => {
   it('a node acknowledges a heartbeat at any time, with both clocks and its status report', () => {
     const net = new Net();
     const a = net.start('a');
-    expect(net.ask(a, { kind: 'heartbeat', id: 9, sentMs: 123 }, { toBoot: undefined })).toMatchObject([
+    expect(
+      net.fromCoordinator(a, { kind: 'heartbeat', id: 9, sentMs: 123 }, { toBoot: undefined }),
+    ).toMatchObject([
       {
         kind: 'heartbeatAck',
         id: 9,
@@ -165,7 +167,7 @@ describe('heartbeats', () => {
       },
     ]);
     const other = readyNet(TOPOLOGY);
-    const [answer] = other.ask(other.pod('b'), HEARTBEAT);
+    const [answer] = other.fromCoordinator(other.pod('b'), HEARTBEAT);
     expect(answer).toMatchObject({
       kind: 'heartbeatAck',
       ready: true,
@@ -178,7 +180,7 @@ describe('heartbeats', () => {
   it('a heartbeat ack reports a disk that takes no writes', () => {
     const net = readyNet(TOPOLOGY);
     Object.assign(net.pod('a').store, { readOnly: true });
-    expect(net.ask(net.pod('a'), HEARTBEAT)).toMatchObject([{ ready: true, writable: false }]);
+    expect(net.fromCoordinator(net.pod('a'), HEARTBEAT)).toMatchObject([{ ready: true, writable: false }]);
   });
 });
 
@@ -188,7 +190,7 @@ describe('topology exchange', () => {
 
   it('a node sends its topology to a peer at an older epoch, and ignores the message of that peer', () => {
     const net = readyNet(LATER);
-    const answers = net.tell(net.pod('a'), { name: 'b', epoch: 4, topology: 'x'.repeat(16) }, PING);
+    const answers = net.fromPeer(net.pod('a'), { name: 'b', epoch: 4, topology: 'x'.repeat(16) }, PING);
     expect(answers).toEqual([{ kind: 'topologyResponse', document: encodeTopology(LATER) }]);
     expect(net.events('a')).toEqual([]);
   });
@@ -196,28 +198,28 @@ describe('topology exchange', () => {
   it('a node requests the topology of a peer at a newer epoch, then stores it and uses it in frames', () => {
     const net = readyNet(TOPOLOGY);
     const a = net.pod('a');
-    expect(net.tell(a, { name: 'b', ...later }, PING)).toEqual([{ kind: 'topologyRequest' }]);
+    expect(net.fromPeer(a, { name: 'b', ...later }, PING)).toEqual([{ kind: 'topologyRequest' }]);
     expect(a.epoch).toBe(1);
-    net.tell(
+    net.fromPeer(
       a,
       { name: 'b', ...later, toBoot: a.boot },
       { kind: 'topologyResponse', document: encodeTopology(LATER) },
     );
     expect([a.epoch, a.topology]).toEqual([5, later.topology]);
     expect(a.store.readMeta('topology')).toEqual(encodeTopology(LATER));
-    expect(net.tell(a, { name: 'b', ...later }, PING)).toMatchObject([{ kind: 'swim', step: 'ack' }]);
+    expect(net.fromPeer(a, { name: 'b', ...later }, PING)).toMatchObject([{ kind: 'swim', step: 'ack' }]);
   });
 
   it('a newer topology spreads to all nodes, and an older one is never adopted', () => {
     const net = readyNet(TOPOLOGY);
-    net.tell(
+    net.fromPeer(
       net.pod('a'),
       { name: 'z', ...later, toBoot: net.pod('a').boot },
       { kind: 'topologyResponse', document: encodeTopology(LATER) },
     );
     net.run(5000);
     for (const each of net.pods.values()) expect([each.epoch, isReady(each)]).toEqual([5, true]);
-    net.tell(
+    net.fromPeer(
       net.pod('a'),
       { name: 'z', ...later, toBoot: net.pod('a').boot },
       { kind: 'topologyResponse', document: encodeTopology(TOPOLOGY) },
@@ -233,8 +235,8 @@ describe('topology exchange', () => {
     const document = encodeTopology(topologyOf(['a', 'b', 'd']));
     const other = { name: 'b', epoch: 1, topology: ring(topologyOf(['a', 'b', 'd'])).digest };
     for (let i = 0; i < 3; i++) {
-      expect(net.tell(a, other, PING)).toEqual([{ kind: 'topologyRequest' }]);
-      net.tell(a, { ...other, toBoot: a.boot }, { kind: 'topologyResponse', document });
+      expect(net.fromPeer(a, other, PING)).toEqual([{ kind: 'topologyRequest' }]);
+      net.fromPeer(a, { ...other, toBoot: a.boot }, { kind: 'topologyResponse', document });
     }
     expect(a.node.readiness).toMatchObject({ ready: false, checks: { consistent: false } });
     expect(net.events('a')).toEqual(['topology_conflict', 'not_ready']);
@@ -254,12 +256,12 @@ describe('topology exchange', () => {
       [a.boot, { ...gone, generation: FORMER }],
     ] as const) {
       const from = { name: 'b', epoch: 1, topology: ring(topology).digest };
-      expect(net.tell(a, from, PING)).toEqual([{ kind: 'topologyRequest' }]);
-      net.tell(a, { ...from, toBoot }, { kind: 'topologyResponse', document: encodeTopology(topology) });
+      expect(net.fromPeer(a, from, PING)).toEqual([{ kind: 'topologyRequest' }]);
+      net.fromPeer(a, { ...from, toBoot }, { kind: 'topologyResponse', document: encodeTopology(topology) });
     }
     // Nor is our own topology a conflict when it comes in a frame begun before the sender had adopted it.
     const response = { kind: 'topologyResponse' as const, document: encodeTopology(TOPOLOGY) };
-    net.tell(a, { name: 'b', epoch: 1, topology: 'x'.repeat(16), toBoot: a.boot }, response);
+    net.fromPeer(a, { name: 'b', epoch: 1, topology: 'x'.repeat(16), toBoot: a.boot }, response);
     expect(isReady(a)).toBe(true);
     expect(net.events('a')).not.toContain('topology_conflict');
   });
@@ -272,15 +274,15 @@ describe('topology exchange', () => {
     const former = { ...topologyOf(['a', 'b', 'c'], 9), generation: FORMER };
     const from = { epoch: 9, topology: ring(former).digest, toBoot: a.boot };
     const response: Message = { kind: 'topologyResponse', document: encodeTopology(former) };
-    expect(net.tell(a, { name: 'b', ...from }, PING)).toEqual([{ kind: 'topologyRequest' }]);
-    expect(net.tell(a, { name: 'b', ...from }, response)).toEqual([ours]);
+    expect(net.fromPeer(a, { name: 'b', ...from }, PING)).toEqual([{ kind: 'topologyRequest' }]);
+    expect(net.fromPeer(a, { name: 'b', ...from }, response)).toEqual([ours]);
     // Two nodes that always responded to each other would never stop.
-    expect(net.tell(a, { name: 'b', ...from }, response)).toEqual([]);
-    expect(net.tell(a, { name: 'b', ...from }, PING)).toEqual([]);
-    for (let i = 0; i < 2; i++) expect(net.ask(a, response, from)).toEqual([ours]);
+    expect(net.fromPeer(a, { name: 'b', ...from }, response)).toEqual([]);
+    expect(net.fromPeer(a, { name: 'b', ...from }, PING)).toEqual([]);
+    for (let i = 0; i < 2; i++) expect(net.fromCoordinator(a, response, from)).toEqual([ours]);
     expect([a.epoch, isReady(a)]).toEqual([1, true]);
     net.run(3_000);
-    expect(net.tell(a, { name: 'b', ...from }, PING)).toEqual([{ kind: 'topologyRequest' }]);
+    expect(net.fromPeer(a, { name: 'b', ...from }, PING)).toEqual([{ kind: 'topologyRequest' }]);
   });
 
   // @rule 11
@@ -290,20 +292,20 @@ describe('topology exchange', () => {
     const founded = { ...TOPOLOGY, generation: FORMER };
     const from = { epoch: 1, topology: ring(founded).digest, toBoot: a.boot };
     const response: Message = { kind: 'topologyResponse', document: encodeTopology(founded) };
-    net.tell(a, { name: 'b', ...from }, response);
+    net.fromPeer(a, { name: 'b', ...from }, response);
     expect(isReady(a)).toBe(true);
-    net.tell(a, { name: 'c', ...from }, response);
+    net.fromPeer(a, { name: 'c', ...from }, response);
     expect(a.node.readiness).toMatchObject({ ready: false, checks: { current: false, consistent: true } });
-    net.tell(a, { name: 'c', ...from }, response);
+    net.fromPeer(a, { name: 'c', ...from }, response);
     expect(net.events('a').filter((event) => event === 'disk_of_former_cluster')).toHaveLength(1);
     const { epoch, topology } = a;
-    net.tell(a, { name: 'c', epoch, topology }, PING);
+    net.fromPeer(a, { name: 'c', epoch, topology }, PING);
     expect(isReady(a)).toBe(true);
   });
 
   it('a node without a topology is at epoch 0, and a coordinator at epoch 0 gets the topology on request', () => {
     const net = readyNet(TOPOLOGY);
-    const answers = net.ask(
+    const answers = net.fromCoordinator(
       net.pod('a'),
       { kind: 'topologyRequest' },
       { epoch: 0, topology: NO_TOPOLOGY, toBoot: undefined },
@@ -318,26 +320,27 @@ describe('two processes under one name', () => {
     const net = readyNet(TOPOLOGY);
     const a = net.pod('a');
     const { epoch, topology, boot } = a;
-    const heartbeatAck = net.ask(a, HEARTBEAT)[0];
+    const heartbeatAck = net.fromCoordinator(a, HEARTBEAT)[0];
     expect(heartbeatAck?.kind).toBe('heartbeatAck');
-    if (heartbeatAck !== undefined) net.tell(a, { name: 'a', toBoot: boot, epoch, topology }, heartbeatAck);
+    if (heartbeatAck !== undefined)
+      net.fromPeer(a, { name: 'a', toBoot: boot, epoch, topology }, heartbeatAck);
     expect(net.events('a')).toEqual(['identity_clone']);
   });
 
   it('late messages from the previous boot of a node raise no clone alarm', () => {
     const net = readyNet(TOPOLOGY);
-    net.ask(net.pod('a'), HEARTBEAT);
+    net.fromCoordinator(net.pod('a'), HEARTBEAT);
     net.handle(net.pod('a'), { kind: 'bus', up: true });
     start(net, 'a');
     net.run(3000);
-    expect(net.notices.filter(({ level }) => level === 'alarm')).toEqual([]);
+    expect(net.logs.filter(({ level }) => level === 'alarm')).toEqual([]);
     expect(isReady(net.pod('a'))).toBe(true);
   });
 
   it('a node ignores gossip sent under its own name', () => {
     const net = readyNet(TOPOLOGY);
     const { epoch, topology } = net.pod('a');
-    expect(net.tell(net.pod('a'), { name: 'a', epoch, topology }, PING)).toEqual([]);
+    expect(net.fromPeer(net.pod('a'), { name: 'a', epoch, topology }, PING)).toEqual([]);
   });
 });
 
@@ -348,7 +351,7 @@ describe('gossip', () => {
     net.run(30_000);
     const seen = () =>
       net
-        .ask(net.pod('a'), HEARTBEAT)
+        .fromCoordinator(net.pod('a'), HEARTBEAT)
         .flatMap((answer) => (answer.kind === 'heartbeatAck' ? answer.members : []));
     expect(seen().map(({ name, status }) => `${name} ${status}`)).toEqual(['a alive', 'b alive', 'c down']);
     start(net, 'c');

@@ -38,7 +38,7 @@ describe('lead requests', () => {
     const { made, a } = five();
     const message = lead(made, copyOf(1));
     const dots = [{ actor: makeActor('a', a.boot, 1), counter: 1 }];
-    expect(made.ask(a, message)).toEqual([
+    expect(made.fromCoordinator(a, message)).toEqual([
       {
         kind: 'leadReply',
         id: message.id,
@@ -56,19 +56,19 @@ describe('lead requests', () => {
 
   it('a lead uses a separate actor for each key', () => {
     const { made, a } = five();
-    made.ask(a, lead(made, copyOf(1)));
-    made.ask(a, lead(made, copyOf(2), { key: OTHER }));
+    made.fromCoordinator(a, lead(made, copyOf(1)));
+    made.fromCoordinator(a, lead(made, copyOf(2), { key: OTHER }));
     expect(stored(a, OTHER).history.actors).toEqual([makeActor('a', a.boot, 2)]);
   });
 
   // @rule 22
   it('a lead replies to a repeated write with its dots if it is held, and with the whole state if it is superseded', () => {
     const { made, a } = five();
-    const [led] = made.ask(a, lead(made, copyOf(1)));
-    const held = made.ask(a, lead(made, copyOf(1)))[0];
+    const [led] = made.fromCoordinator(a, lead(made, copyOf(1)));
+    const held = made.fromCoordinator(a, lead(made, copyOf(1)))[0];
     expect(held).toMatchObject({ outcome: 'held', dots: led?.kind === 'leadReply' ? led.dots : [] });
-    made.ask(a, lead(made, copyOf(2), { context: contextOf(stored(a), new Set()) }));
-    const [closed] = made.ask(a, lead(made, copyOf(1)));
+    made.fromCoordinator(a, lead(made, copyOf(2), { context: contextOf(stored(a), new Set()) }));
+    const [closed] = made.fromCoordinator(a, lead(made, copyOf(1)));
     expect(closed).toMatchObject({ outcome: 'closed', dots: [], part: 0, parts: 1 });
     expect(closed?.kind === 'leadReply' && decodeState(closed.state)).toEqual(stored(a));
     expect(writes(stored(a))).toEqual([2]);
@@ -76,11 +76,12 @@ describe('lead requests', () => {
 
   it('a lead sends the state for a superseded write in parts if it exceeds a frame', () => {
     const { made, a } = five();
-    made.ask(a, lead(made, copyOf(1)));
-    made.ask(a, lead(made, copyOf(2), { context: contextOf(stored(a), new Set()) }));
-    for (const n of [3, 4, 5]) made.ask(a, lead(made, copyOf(n, { body: new Uint8Array(500_000).fill(n) })));
+    made.fromCoordinator(a, lead(made, copyOf(1)));
+    made.fromCoordinator(a, lead(made, copyOf(2), { context: contextOf(stored(a), new Set()) }));
+    for (const n of [3, 4, 5])
+      made.fromCoordinator(a, lead(made, copyOf(n, { body: new Uint8Array(500_000).fill(n) })));
     const closed = made
-      .ask(a, lead(made, copyOf(1)))
+      .fromCoordinator(a, lead(made, copyOf(1)))
       .flatMap((answer) => (answer.kind === 'leadReply' ? [answer] : []));
     expect(closed.length).toBeGreaterThan(1);
     expect(closed.map(({ part, parts }) => [part, parts])).toEqual(closed.map((_, i) => [i, closed.length]));
@@ -90,9 +91,13 @@ describe('lead requests', () => {
 
   it('a lead refuses a reused Idempotency-Key with other content, and a sibling beyond the limit', () => {
     const { made, a } = five();
-    made.ask(a, lead(made, keyed('v1'), { keyed: true }));
-    expect(refusals(made.ask(a, lead(made, keyed('v2'), { keyed: true })))).toEqual(['idempotency_mismatch']);
-    expect(refusals(made.ask(a, lead(made, copyOf(3), { siblingsMax: 1 })))).toEqual(['too_many_siblings']);
+    made.fromCoordinator(a, lead(made, keyed('v1'), { keyed: true }));
+    expect(refusals(made.fromCoordinator(a, lead(made, keyed('v2'), { keyed: true })))).toEqual([
+      'idempotency_mismatch',
+    ]);
+    expect(refusals(made.fromCoordinator(a, lead(made, copyOf(3), { siblingsMax: 1 })))).toEqual([
+      'too_many_siblings',
+    ]);
     expect(stored(a).siblings).toHaveLength(1);
   });
 });
@@ -101,9 +106,9 @@ describe('merge requests', () => {
   it('a replica stores and acknowledges a merge, and a duplicate changes nothing', () => {
     const { made, a } = five();
     const message = merge(made, elsewhere(1, 2));
-    expect(made.ask(a, message)).toEqual([{ kind: 'mergeReply', id: message.id }]);
+    expect(made.fromCoordinator(a, message)).toEqual([{ kind: 'mergeReply', id: message.id }]);
     const after = stored(a);
-    expect(made.ask(a, message)).toEqual([{ kind: 'mergeReply', id: message.id }]);
+    expect(made.fromCoordinator(a, message)).toEqual([{ kind: 'mergeReply', id: message.id }]);
     expect(stored(a)).toEqual(after);
     expect(writes(after)).toEqual([1, 2]);
   });
@@ -111,10 +116,12 @@ describe('merge requests', () => {
   it('a replica refuses a last part without the earlier ones, and logs and drops an undecodable state', () => {
     const { made, a } = five();
     const requires = [{ actor: makeActor('b', 'x'.repeat(11), 1), counter: 1 }];
-    expect(refusals(made.ask(a, merge(made, elsewhere(1), { requires })))).toEqual(['incomplete']);
+    expect(refusals(made.fromCoordinator(a, merge(made, elsewhere(1), { requires })))).toEqual([
+      'incomplete',
+    ]);
     const good = encodeState(elsewhere(1));
     for (const state of [new Uint8Array(0), good.subarray(1), Uint8Array.of(...good, 0)]) {
-      expect(made.ask(a, merge(made, emptyState, { state }))).toEqual([]);
+      expect(made.fromCoordinator(a, merge(made, emptyState, { state }))).toEqual([]);
     }
     expect(made.events('a').filter((event) => event === 'bad_state')).toHaveLength(3);
     expect(isUntouched(a)).toBe(true);
@@ -131,10 +138,10 @@ describe('merge requests', () => {
       const sibling = { ...copyOf(1), dots: dots.toSorted(compareDots) };
       return merge(made, { ...emptyState, siblings: [sibling], history: historyOf(dots) });
     };
-    expect(made.ask(a, attempts(100))).toMatchObject([{ kind: 'mergeReply' }]);
-    expect(made.ask(a, attempts(200))).toEqual([]);
+    expect(made.fromCoordinator(a, attempts(100))).toMatchObject([{ kind: 'mergeReply' }]);
+    expect(made.fromCoordinator(a, attempts(200))).toEqual([]);
     expect(made.events('a')).toEqual(['bad_state']);
-    expect(made.ask(a, lead(made, copyOf(2)))).toMatchObject([{ outcome: 'minted' }]);
+    expect(made.fromCoordinator(a, lead(made, copyOf(2)))).toMatchObject([{ outcome: 'minted' }]);
     expect(writes(stored(a))).toEqual([1, 2]);
   });
 
@@ -142,8 +149,8 @@ describe('merge requests', () => {
   it('a replica refuses a state with an unissued dot of its own boot, and raises an alarm', () => {
     const { made, a } = five();
     const state = { ...emptyState, history: historyOf([{ actor: makeActor('a', a.boot, 9), counter: 1 }]) };
-    expect(refusals(made.ask(a, merge(made, state)))).toEqual(['internal']);
-    expect(made.notices.filter(({ level }) => level === 'alarm').map(({ event }) => event)).toEqual([
+    expect(refusals(made.fromCoordinator(a, merge(made, state)))).toEqual(['internal']);
+    expect(made.logs.filter(({ level }) => level === 'alarm').map(({ event }) => event)).toEqual([
       'identity_clone',
     ]);
     expect(isUntouched(a)).toBe(true);
@@ -153,8 +160,8 @@ describe('merge requests', () => {
   it('a replica that finds one dot on two writes keeps both, and raises an alarm', () => {
     const { made, a } = five();
     const state = elsewhere(1);
-    made.ask(a, merge(made, state));
-    made.ask(
+    made.fromCoordinator(a, merge(made, state));
+    made.fromCoordinator(
       a,
       merge(made, {
         ...state,
@@ -167,7 +174,9 @@ describe('merge requests', () => {
 });
 
 const readReplies = (made: Net, of: Pod, more: Partial<MessageOf<'read'>> = {}) =>
-  made.ask(of, read(made, more)).flatMap((answer) => (answer.kind === 'readReply' ? [answer] : []));
+  made
+    .fromCoordinator(of, read(made, more))
+    .flatMap((answer) => (answer.kind === 'readReply' ? [answer] : []));
 
 describe('read requests', () => {
   it('an owner replies to a read with "absent", the digest or the state', () => {
@@ -175,7 +184,7 @@ describe('read requests', () => {
     expect(readReplies(made, a)).toMatchObject([
       { role: 'owner', content: 'absent', digest: NO_DIGEST, part: 0, parts: 1, hintHolders: [] },
     ]);
-    made.ask(a, lead(made, copyOf(1)));
+    made.fromCoordinator(a, lead(made, copyOf(1)));
     const [whole] = readReplies(made, a);
     expect(whole).toMatchObject({ role: 'owner', content: 'state', singleAttempt: '' });
     expect(writes(decodeState(whole?.state ?? new Uint8Array(0)))).toEqual([1]);
@@ -187,13 +196,14 @@ describe('read requests', () => {
   it('a fallback replies to a read as a holder if it has a hint, and otherwise as a stranger', () => {
     const { made, e } = five();
     expect(readReplies(made, e)).toMatchObject([{ role: 'stranger', content: 'absent' }]);
-    made.ask(e, lead(made, copyOf(1), { hintSlots: 0b001 }));
+    made.fromCoordinator(e, lead(made, copyOf(1), { hintSlots: 0b001 }));
     expect(readReplies(made, e)).toMatchObject([{ role: 'holder', content: 'state' }]);
   });
 
   it('a replica sends a state larger than a frame in parts', () => {
     const { made, a } = five();
-    for (const n of [1, 2, 3]) made.ask(a, lead(made, copyOf(n, { body: new Uint8Array(500_000).fill(n) })));
+    for (const n of [1, 2, 3])
+      made.fromCoordinator(a, lead(made, copyOf(n, { body: new Uint8Array(500_000).fill(n) })));
     const parts = readReplies(made, a);
     expect(parts.length).toBeGreaterThan(1);
     expect(parts.map(({ part, parts: of }) => [part, of])).toEqual(parts.map((_, i) => [i, parts.length]));
@@ -203,15 +213,15 @@ describe('read requests', () => {
 
   it('a read reply says which writes are single-attempt', () => {
     const { made, a } = five();
-    made.ask(a, lead(made, copyOf(1)));
-    made.ask(a, merge(made, stored(a), { singleAttempt: [copyOf(1).writeId] }));
+    made.fromCoordinator(a, lead(made, copyOf(1)));
+    made.fromCoordinator(a, merge(made, stored(a), { singleAttempt: [copyOf(1).writeId] }));
     expect(readReplies(made, a)).toMatchObject([{ singleAttempt: '\x01' }]);
     expect(readReplies(made, a, { want: 'digest' })).toMatchObject([{ singleAttempt: '\x01' }]);
   });
 
   it('a read of a corrupt row raises an alarm, and is suspect until a late enough merge from all owners repairs it', () => {
     const { made, a } = five();
-    made.ask(a, lead(made, copyOf(1)));
+    made.fromCoordinator(a, lead(made, copyOf(1)));
     const before = stored(a);
     damage(a, 'rows', locate(KEY));
     const suspect = [{ role: 'owner', content: 'suspect', digest: NO_DIGEST, state: new Uint8Array(0) }];
@@ -222,12 +232,12 @@ describe('read requests', () => {
     // still return its state.
     const contents = () =>
       readReplies(made, a).map((reply) => [reply.content, writes(decodeState(reply.state))]);
-    expect(made.ask(a, lead(made, copyOf(2)))).toMatchObject([{ outcome: 'minted' }]);
+    expect(made.fromCoordinator(a, lead(made, copyOf(2)))).toMatchObject([{ outcome: 'minted' }]);
     expect(contents()).toEqual([['suspect', [2]]]);
     expect(readReplies(made, a, { want: 'digest' })).toMatchObject([{ content: 'suspect' }]);
-    made.ask(a, merge(made, elsewhere(3)));
+    made.fromCoordinator(a, merge(made, elsewhere(3)));
     expect(contents()).toEqual([['suspect', [2, 3]]]);
-    const repair = () => made.ask(a, merge(made, before, { clearsSuspect: true }));
+    const repair = () => made.fromCoordinator(a, merge(made, before, { clearsSuspect: true }));
     repair();
     expect(contents()).toEqual([['suspect', [1, 2, 3]]]);
     // The wait is two timeouts: one for the last write before the corruption, and one for the read, which may
@@ -266,17 +276,17 @@ describe('a key with a full history and a value of the largest size', () => {
   // These messages pass through real frames, which throw if a message does not fit.
   it('a key with a full history and the largest value fits one frame in a merge, a read, a lead reply and a handoff', () => {
     const { made, a, e } = five();
-    expect(made.ask(a, merge(made, state))).toMatchObject([{ kind: 'mergeReply' }]);
+    expect(made.fromCoordinator(a, merge(made, state))).toMatchObject([{ kind: 'mergeReply' }]);
     expect(encodeState(stored(a))).toEqual(encodeState(state));
     const whole = readReplies(made, a);
     expect(whole).toMatchObject([{ content: 'state', part: 0, parts: 1 }]);
     expect(decodeState(whole[0]?.state ?? new Uint8Array(0))).toEqual(state);
 
-    const again = made.ask(a, lead(made, copyOf(9, { writeId: state.supersededIds[5] ?? '' })));
+    const again = made.fromCoordinator(a, lead(made, copyOf(9, { writeId: state.supersededIds[5] ?? '' })));
     expect(again).toMatchObject([{ kind: 'leadReply', outcome: 'closed', part: 0, parts: 1 }]);
     expect(again[0]?.kind === 'leadReply' && decodeState(again[0].state)).toEqual(state);
 
-    made.ask(e, merge(made, state, { key: OTHER, hintSlots: 0b001 }));
+    made.fromCoordinator(e, merge(made, state, { key: OTHER, hintSlots: 0b001 }));
     made.run(5000);
     expect(e.store.count('hints')).toBe(0);
     expect(encodeState(stored(a, OTHER))).toEqual(encodeState(state));
@@ -284,11 +294,13 @@ describe('a key with a full history and a value of the largest size', () => {
 
   it('a key with a full history refuses a keyed put that supersedes its value, and accepts a concurrent one', () => {
     const { made, a } = five();
-    made.ask(a, merge(made, state));
+    made.fromCoordinator(a, merge(made, state));
     const context = contextOf(stored(a), new Set());
-    expect(refusals(made.ask(a, lead(made, copyOf(2), { context, keyed: true })))).toEqual(['history_full']);
+    expect(refusals(made.fromCoordinator(a, lead(made, copyOf(2), { context, keyed: true })))).toEqual([
+      'history_full',
+    ]);
     expect(writes(stored(a))).toEqual([1]);
-    expect(made.ask(a, lead(made, copyOf(2)))).toMatchObject([{ outcome: 'minted' }]);
+    expect(made.fromCoordinator(a, lead(made, copyOf(2)))).toMatchObject([{ outcome: 'minted' }]);
     expect(readReplies(made, a)).toMatchObject([{ content: 'state' }]);
     // A single-attempt value needs no superseded id, so it can be replaced.
     const singleAttempt = contextOf(stored(a), new Set(state.siblings.map(({ writeId }) => writeId)));
@@ -298,7 +310,9 @@ describe('a key with a full history and a value of the largest size', () => {
       writes: writesSeen,
       history: historyOf(state.siblings[0]?.dots ?? []),
     };
-    expect(made.ask(a, lead(made, copyOf(3), { context: replacing }))).toMatchObject([{ outcome: 'minted' }]);
+    expect(made.fromCoordinator(a, lead(made, copyOf(3), { context: replacing }))).toMatchObject([
+      { outcome: 'minted' },
+    ]);
     expect(writes(stored(a))).toEqual([2, 3]);
   });
 });
@@ -307,10 +321,10 @@ describe('restarts', () => {
   it('a restarted node keeps acknowledged writes and starts new actors', () => {
     const made = readyNet(topologyOf(['a']));
     const a = made.pod('a');
-    made.ask(a, lead(made, copyOf(1)));
+    made.fromCoordinator(a, lead(made, copyOf(1)));
     const next = made.start('a', { store: a.store });
     made.run(100);
-    made.ask(next, lead(made, copyOf(2)));
+    made.fromCoordinator(next, lead(made, copyOf(2)));
     expect(stored(next).history.actors).toEqual(
       [makeActor('a', a.boot, 1), makeActor('a', next.boot, 1)].toSorted(),
     );
@@ -335,8 +349,8 @@ describe('a key whose history was filled on several sides of a partition', () =>
   it('a history beyond the limit travels in parts in a read, a lead reply and a handoff', () => {
     const { made, a, e } = five();
     for (const side of sides()) {
-      expect(made.ask(a, merge(made, side))).toMatchObject([{ kind: 'mergeReply' }]);
-      expect(made.ask(e, merge(made, side, { key: OTHER, hintSlots: 0b001 }))).toMatchObject([
+      expect(made.fromCoordinator(a, merge(made, side))).toMatchObject([{ kind: 'mergeReply' }]);
+      expect(made.fromCoordinator(e, merge(made, side, { key: OTHER, hintSlots: 0b001 }))).toMatchObject([
         { kind: 'mergeReply' },
       ]);
     }
@@ -345,7 +359,10 @@ describe('a key whose history was filled on several sides of a partition', () =>
     const readParts = readReplies(made, a).map(({ state }) => decodeState(state));
     expect(Buffer.compare(encodeState(assemble(readParts)), whole)).toBe(0);
 
-    const again = made.ask(a, lead(made, copyOf(9, { writeId: sides()[1]?.supersededIds[5] ?? '' })));
+    const again = made.fromCoordinator(
+      a,
+      lead(made, copyOf(9, { writeId: sides()[1]?.supersededIds[5] ?? '' })),
+    );
     expect(again.length).toBeGreaterThan(1);
     const leadParts = again.map((led) =>
       decodeState(led.kind === 'leadReply' ? led.state : new Uint8Array(0)),

@@ -2,7 +2,7 @@ import { spawnSync } from 'node:child_process';
 import { mkdirSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, describe, expect, it, vi } from 'vitest';
-import { bytes, everything, got, put, turn } from '../../testing/store-conformance.ts';
+import { bytes, everything, got, put, inTransaction } from '../../testing/store-conformance.ts';
 import { ackedIn, locatorOf, storedWrites, valueOf } from '../../testing/sqlite/committer.ts';
 import { COMMITTER, scratch, works } from '../../testing/sqlite/scratch.ts';
 import { isDiskFull, isFatalStoreError } from './errors.ts';
@@ -40,13 +40,13 @@ describe.skipIf(!canMount)('a full disk', () => {
     const path = join(small, 'b', 's.sqlite');
     const openSmall = () => new SqliteStore({ path, cacheKiB: 1024, checkpointFrames: 100 });
     const store = openSmall();
-    turn(store, () => store.writeMeta('topology', new Uint8Array(1_300)));
-    turn(store, () => store.put('rows', locatorOf(0), valueOf(0)));
+    inTransaction(store, () => store.writeMeta('topology', new Uint8Array(1_300)));
+    inTransaction(store, () => store.put('rows', locatorOf(0), valueOf(0)));
     // Large enough to trigger a checkpoint, after which the WAL reuses its existing blocks.
-    turn(store, () => store.put('rows', locatorOf(1), new Uint8Array(500_000)));
+    inTransaction(store, () => store.put('rows', locatorOf(1), new Uint8Array(500_000)));
     fill(0);
     const change = () => store.writeMeta('topology', new Uint8Array(6_000).fill(1));
-    expect(() => turn(store, change)).toThrow(/ENOSPC/);
+    expect(() => inTransaction(store, change)).toThrow(/ENOSPC/);
     store.rollback();
     store.close();
     fill(0);
@@ -63,7 +63,7 @@ describe.skipIf(!canMount)('a full disk', () => {
     const spy = vi.spyOn(WalWatermark.prototype, 'committed').mockImplementationOnce(() => {
       throw full;
     });
-    expect(() => turn(store, () => store.writeMeta('topology', bytes('agreed')))).toThrow('ENOSPC');
+    expect(() => inTransaction(store, () => store.writeMeta('topology', bytes('agreed')))).toThrow('ENOSPC');
     spy.mockRestore();
     store.begin();
     store.writeMeta('room', bytes('none'));
@@ -131,11 +131,11 @@ describe.skipIf(!canMount)('a full disk', () => {
 
   it('a failed probe for space leaves the row counts intact', () => {
     const store = open(join(small, 'c', 's.sqlite'));
-    turn(store, () => {
+    inTransaction(store, () => {
       for (let i = 0; i < 3; i++) store.put('hints', locatorOf(i), valueOf(i));
     });
     fill(100);
-    turn(store, () => store.delete('hints', locatorOf(0)));
+    inTransaction(store, () => store.delete('hints', locatorOf(0)));
     expect(store.hasRoom()).toBe(false);
     expect(store.count('hints')).toBe(2);
     expect(got(store, 'hints', locatorOf(0))).toBe('absent');

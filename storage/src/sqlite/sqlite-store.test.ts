@@ -6,7 +6,7 @@ import { assert } from '@circlet/shared/assert.ts';
 import { describe, expect, it } from 'vitest';
 import { fill, firstWrongLeaf, keysOf } from '../../testing/rows.ts';
 import { Trees } from '../core/anti-entropy/trees.ts';
-import { at, bytes, conforms, everything, got, put, turn } from '../../testing/store-conformance.ts';
+import { at, bytes, conforms, everything, got, put, inTransaction } from '../../testing/store-conformance.ts';
 import type { Locator, Store, Table } from '../core/store/store.ts';
 import { connectionOf } from '../../testing/sqlite/connection.ts';
 import { COMMITTER, scratch } from '../../testing/sqlite/scratch.ts';
@@ -121,7 +121,7 @@ describe('durability', () => {
       const store = open(path);
       expect(settings(store)).toEqual(SETTINGS);
       put(store, 'rows', at(1), boot);
-      turn(store, () => store.get('rows', at(1)));
+      inTransaction(store, () => store.get('rows', at(1)));
       expect(settings(store)).toEqual(SETTINGS);
       store.close();
     }
@@ -167,11 +167,11 @@ describe('durability', () => {
 describe('shrinking the file', () => {
   const MIB = 1024 * 1024;
   const values = (store: SqliteStore, count: number) =>
-    turn(store, () => {
+    inTransaction(store, () => {
       for (let i = 0; i < count; i++) store.put('rows', at(i), new Uint8Array(64 * 1024).fill(i));
     });
   const remove = (store: SqliteStore, from: number, to: number) =>
-    turn(store, () => {
+    inTransaction(store, () => {
       for (let i = from; i < to; i++) store.delete('rows', at(i));
     });
   /** Returns the size of the whole file, including free pages. */
@@ -215,7 +215,7 @@ it('a large store counts its rows correctly in the background while it is being 
   const store = open(path);
   const place = (prefix: number) => ({ prefix, key: Uint8Array.of(1) });
   const value = Uint8Array.of(1);
-  turn(store, () => {
+  inTransaction(store, () => {
     for (let i = 1; i <= 2_375; i++) store.put('rows', place(2 * i), value);
   });
   store.close();
@@ -223,7 +223,7 @@ it('a large store counts its rows correctly in the background while it is being 
   expect(again.count('rows')).toBe(2_000);
   again.countMoreRows();
   expect(again.count('rows')).toBe(2_250);
-  turn(again, () => {
+  inTransaction(again, () => {
     for (const prefix of [3, 4_749]) again.put('rows', place(prefix), value);
     for (const prefix of [2, 4, 4_748]) again.delete('rows', place(prefix));
   });
@@ -291,7 +291,7 @@ describe('unusable files and corrupt meta records', () => {
 
   it('a meta record that fails its checksum is detected when it is read', () => {
     const store = open(freshPath());
-    turn(store, () => store.writeMeta('topology', bytes('document')));
+    inTransaction(store, () => store.writeMeta('topology', bytes('document')));
     connectionOf(store).exec("UPDATE meta SET value = x'00000000ff' WHERE name = 'topology'");
     expect(() => store.readMeta('topology')).toThrow('the record "topology" fails its checksum');
     store.close();
@@ -303,7 +303,7 @@ describe('unusable files and corrupt meta records', () => {
     fill(store, keysOf(300));
     const trees = new Trees(store, 16);
     trees.build(1_000);
-    turn(store, () => trees.save());
+    inTransaction(store, () => trees.save());
     connectionOf(store).exec(
       "UPDATE meta SET value = substr(value, 1, 500) || x'5a' || substr(value, 502) WHERE name = 'trees'",
     );

@@ -11,7 +11,7 @@ import {
   everything,
   got,
   put,
-  turn,
+  inTransaction,
 } from '@circlet/storage/testing/store-conformance.ts';
 import type { Locator, Store, Table } from '@circlet/storage/core/store/store.ts';
 import { committedWal } from '@circlet/storage/sqlite/integrity/wal.ts';
@@ -66,7 +66,7 @@ function damage(store: Store, table: Table, { prefix }: Locator): void {
 
 /** Commits transaction `i`. It writes two distant rows, so that a partial commit would be visible. */
 function commitNumbered(store: Store, i: number): void {
-  turn(store, () => {
+  inTransaction(store, () => {
     store.put('rows', at(i), bytes(`value ${i}`.repeat(30)));
     store.put('rows', at(1_000_000 + i), bytes(`value ${i}`.repeat(30)));
   });
@@ -107,7 +107,7 @@ describe('killed processes', () => {
     const disk = newDisk();
     const store = disk.open();
     put(store, 'rows', at(1), 'committed');
-    turn(store, () => store.writeMeta('m', bytes('committed')));
+    inTransaction(store, () => store.writeMeta('m', bytes('committed')));
     store.begin();
     store.put('rows', at(1), bytes('never'));
     store.put('rows', at(2), bytes('never'));
@@ -340,10 +340,10 @@ describe('torn commits', () => {
       return disk.tearLastCommit(() => 0.6);
     };
     expect(torn(() => undefined)).toBe(false);
-    expect(torn((store) => turn(store, () => store.get('rows', at(1))))).toBe(false);
+    expect(torn((store) => inTransaction(store, () => store.get('rows', at(1))))).toBe(false);
     expect(torn((store) => store.close())).toBe(false);
     const all = (store: Store) =>
-      turn(store, () => {
+      inTransaction(store, () => {
         for (let i = 0; i < 20; i++) store.put('hints', at(i), new Uint8Array(1_000_000));
       });
     expect(torn(all)).toBe(false);
@@ -435,12 +435,12 @@ describe('bit flips in rows', () => {
     const store = disk.open();
     const value = (i: number, age: number) => bytes(`${i} of age ${age};`.repeat(1 + ((i * 7 + age) % 40)));
     for (let age = 0; age < 3; age++) {
-      turn(store, () => {
+      inTransaction(store, () => {
         for (let i = 0; i < 300; i++) store.put('rows', at((i * 7919) % 300), value(i, age % 2));
         for (let i = 0; i < 300; i += 5) store.delete('rows', at(i));
       });
     }
-    turn(store, () => {
+    inTransaction(store, () => {
       store.put('rows', at(2 ** 52 - 1), bytes('far'));
       store.put('rows', at(1000), new Uint8Array(50_000));
       store.put('hints', at(1), bytes('hint'));

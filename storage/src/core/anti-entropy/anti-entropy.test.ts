@@ -12,7 +12,7 @@ import { lead, read } from '../../../testing/requests.ts';
 import { topologyOf } from '../../../testing/ring.ts';
 import { IN_FLIGHT_MS_MAX } from '../replica/replica.ts';
 import {
-  entriesTold,
+  entriesSent,
   fill,
   keysOf,
   putRow,
@@ -73,14 +73,14 @@ describe('owners that differ', () => {
     const net = pods({ a: all(), b: all().filter(([key]) => key !== 77), c: all() });
     net.run(ALL_ROUNDS_MS);
     expect(areEqual(net)).toBe(true);
-    expect(entriesTold(net)).toBe(1);
+    expect(entriesSent(net)).toBe(1);
   });
 
   it('anti-entropy merges concurrent states of a key on every owner', () => {
     const net = pods({ a: [[5, 1]], b: [[5, 2]], c: [[5, 3]] });
     net.run(ALL_ROUNDS_MS);
     expect(areEqual(net)).toBe(true);
-    const [answer] = net.ask(net.pod('a'), read(net, { key: KEYS[5] as Uint8Array }));
+    const [answer] = net.fromCoordinator(net.pod('a'), read(net, { key: KEYS[5] as Uint8Array }));
     expect(answer).toMatchObject({ kind: 'readReply', content: 'state' });
   });
 
@@ -88,7 +88,7 @@ describe('owners that differ', () => {
     const net = pods({ a: all(), c: all() });
     net.run(ALL_ROUNDS_MS);
     expect(areEqual(net)).toBe(true);
-    expect(entriesTold(net)).toBe(KEYS.length);
+    expect(entriesSent(net)).toBe(KEYS.length);
   });
 
   it('owners converge from any differences while frames are lost and duplicated', () => {
@@ -104,7 +104,7 @@ describe('owners that differ', () => {
         net.loses = () => false;
         net.run(ALL_ROUNDS_MS);
         expect(areEqual(net)).toBe(true);
-        expect(net.notices.filter(({ level }) => level === 'alarm')).toEqual([]);
+        expect(net.logs.filter(({ level }) => level === 'alarm')).toEqual([]);
       }),
       { numRuns: 25 },
     );
@@ -121,7 +121,7 @@ describe('owners that differ', () => {
     }
     net.run(ALL_ROUNDS_MS);
     expect(net.pods.get('b')?.store.count('rows')).toBe(many.length);
-    expect(entriesTold(net)).toBe(1);
+    expect(entriesSent(net)).toBe(1);
     expect(net.messages('treeNodes').map(({ level }) => level)).toContain(2);
   });
 
@@ -152,7 +152,7 @@ describe('owners that differ', () => {
     net.run(ALL_ROUNDS_MS);
     expect(Math.max(...reads.map(({ mostAtOnce }) => mostAtOnce))).toBeLessThan(1_700_000);
     expect(areEqual(net)).toBe(true);
-    expect(entriesTold(net)).toBe(1);
+    expect(entriesSent(net)).toBe(1);
   });
 
   it('owners converge when rows are written during the comparison', () => {
@@ -160,7 +160,7 @@ describe('owners that differ', () => {
     for (let i = 0; i < 200; i++) {
       const key = KEYS[i] as Uint8Array;
       for (const name of ['a', 'b', 'c']) {
-        const [led] = net.ask(net.pod(name), lead(net, copyOf(i + 10), { key }));
+        const [led] = net.fromCoordinator(net.pod(name), lead(net, copyOf(i + 10), { key }));
         expect(led).toMatchObject({ kind: 'leadReply' });
         net.run(7);
       }
@@ -182,7 +182,7 @@ describe('a transfer that outlasts many rounds', () => {
     }
     net.run(120_000);
     expect(areEqual(net)).toBe(true);
-    expect(entriesTold(net)).toBe(many.length);
+    expect(entriesSent(net)).toBe(many.length);
   });
 });
 
@@ -207,7 +207,7 @@ describe('an interrupted transfer', () => {
     expect(areEqual(net)).toBe(true);
     expect(before).toBeLessThan(many.length + (dies === 'b' ? 0 : 1));
     // Only the rows that were in flight at the crash are sent twice.
-    expect(entriesTold(net)).toBeLessThan(many.length * 1.2);
+    expect(entriesSent(net)).toBeLessThan(many.length * 1.2);
   });
 });
 
@@ -279,10 +279,10 @@ describe('an owner whose disk is full', () => {
   it('an owner with a full disk sends its outdated rows once, not in every round', () => {
     const net = withFullDisk();
     net.run(ALL_ROUNDS_MS);
-    expect(entriesTold(net, 'b')).toBeGreaterThan(20);
+    expect(entriesSent(net, 'b')).toBeGreaterThan(20);
     net.sent.length = 0;
     net.run(60_000);
-    expect(entriesTold(net)).toBe(0);
+    expect(entriesSent(net)).toBe(0);
   });
 });
 
@@ -319,10 +319,10 @@ describe('repair beside requests', () => {
     net.loses = (from) => from === 'c';
     net.sent.length = 0;
     const prefixes = KEYS.slice(0, 50).map((key) => locate(key).prefix);
-    net.tell(a, { name: 'b' }, { kind: 'rowsRequest', id: 0, prefixes });
+    net.fromPeer(a, { name: 'b' }, { kind: 'rowsRequest', id: 0, prefixes });
     for (let i = 0; i < steps; i++)
       net.handle(a, { kind: 'timer', timer: { kind: 'repair', dueMs: net.nowMs - lateMs } });
-    return entriesTold(net, 'a');
+    return entriesSent(net, 'a');
   };
 
   it('anti-entropy pauses while its slices run late, but is not starved indefinitely', () => {
@@ -363,7 +363,7 @@ describe('a corrupt row', () => {
   it('a repaired row becomes authoritative after a second round of requests', () => {
     const net = pods({ a: all(), b: all(), c: all() });
     damage(net.pod('b'), 'rows', at);
-    const readDigest = () => net.ask(net.pod('b'), read(net, { key, want: 'digest' }))[0];
+    const readDigest = () => net.fromCoordinator(net.pod('b'), read(net, { key, want: 'digest' }))[0];
     while (isCorrupt(net.pod('b'))) net.run(1_000);
     expect(readDigest()).toMatchObject({ kind: 'readReply', content: 'suspect' });
     net.run(IN_FLIGHT_MS_MAX - 5_000);
@@ -378,7 +378,7 @@ describe('a corrupt row', () => {
     net.stop('c');
     damage(net.pod('b'), 'rows', at);
     net.run(3 * IN_FLIGHT_MS_MAX);
-    const readDigest = () => net.ask(net.pod('b'), read(net, { key, want: 'digest' }))[0];
+    const readDigest = () => net.fromCoordinator(net.pod('b'), read(net, { key, want: 'digest' }))[0];
     expect(readDigest()).toMatchObject({ content: 'suspect' });
     net.start('c', { store: storeWith('c', ABC), repair: REPAIR });
     net.run(IN_FLIGHT_MS_MAX);
@@ -389,7 +389,7 @@ describe('a corrupt row', () => {
     const net = pods({ b: [[9, 1]] });
     // Corrupt it before the peers can fetch it.
     damage(net.pod('b'), 'rows', at);
-    const readDigest = () => net.ask(net.pod('b'), read(net, { key, want: 'digest' }))[0];
+    const readDigest = () => net.fromCoordinator(net.pod('b'), read(net, { key, want: 'digest' }))[0];
     net.run(IN_FLIGHT_MS_MAX - 1_000);
     expect(readDigest()).toMatchObject({ content: 'suspect' });
     net.run(2 * IN_FLIGHT_MS_MAX);
@@ -404,7 +404,9 @@ describe('a corrupt row', () => {
     damage(net.pod('a'), 'rows', at);
     net.run(4 * IN_FLIGHT_MS_MAX);
     expect(net.events('a')).toContain('row_lost');
-    expect(net.ask(net.pod('a'), read(net, { key, want: 'digest' }))[0]).toMatchObject({ content: 'absent' });
+    expect(net.fromCoordinator(net.pod('a'), read(net, { key, want: 'digest' }))[0]).toMatchObject({
+      content: 'absent',
+    });
   });
 
   it('a row that vanished from the store is detected and fetched again', () => {
@@ -459,9 +461,9 @@ describe('invalid and excessive messages', () => {
     (_, message) => {
       const net = pods({ a: all() });
       const a = net.pod('a');
-      net.notices.length = 0;
+      net.logs.length = 0;
       net.sent.length = 0;
-      net.tell(a, { name: 'b', epoch: a.epoch, topology: a.topology }, message);
+      net.fromPeer(a, { name: 'b', epoch: a.epoch, topology: a.topology }, message);
       net.run(500);
       expect(net.events('a')).toContain('bad_message');
       expect([...net.messages('rowsResponse', 'a'), ...net.messages('treeNodes', 'a')]).toEqual([]);
@@ -477,12 +479,13 @@ describe('invalid and excessive messages', () => {
       id: 0,
       prefixes: KEYS.map((key) => prefixOf(positionOf(key))),
     };
-    for (let i = 0; i < 10_000; i++) net.tell(a, { name: 'b', epoch: a.epoch, topology: a.topology }, ask);
+    for (let i = 0; i < 10_000; i++)
+      net.fromPeer(a, { name: 'b', epoch: a.epoch, topology: a.topology }, ask);
     net.run(1_000);
-    const bytes = entriesTold(net, 'a') * 100;
+    const bytes = entriesSent(net, 'a') * 100;
     expect(bytes).toBeLessThan(2 * REPAIR.bytesPerSecond);
     // The node still serves writes.
-    const [led] = net.ask(a, lead(net, copyOf(5), { key: KEYS[0] as Uint8Array }));
+    const [led] = net.fromCoordinator(a, lead(net, copyOf(5), { key: KEYS[0] as Uint8Array }));
     expect(led).toMatchObject({ kind: 'leadReply' });
   });
 
@@ -492,7 +495,7 @@ describe('invalid and excessive messages', () => {
     const a = net.pod('a');
     const vnode = topology.owners.findIndex((_, i) => ring(topology).slotOf(i, 'a') < 0);
     net.sent.length = 0;
-    net.tell(
+    net.fromPeer(
       a,
       { name: 'b', epoch: a.epoch, topology: a.topology },
       { kind: 'treeRoots', roots: [{ vnode, hash: '0123456789abcdef' }] },

@@ -14,14 +14,14 @@ const [FIRST = new Uint8Array(0), SECOND = FIRST] = KEYS;
 /** Starts a cluster in which a and b are down and e holds hints for them. */
 function holding(keys = KEYS, hintSlots = FOR_A): { readonly net: Net; readonly e: Pod } {
   const net = readyNet(FIVE, { hintKeysMax: 10_000 }, ['c', 'd', 'e']);
-  for (const key of keys) net.ask(net.pod('e'), lead(net, copyOf(1), { key, hintSlots }));
+  for (const key of keys) net.fromCoordinator(net.pod('e'), lead(net, copyOf(1), { key, hintSlots }));
   return { net, e: net.pod('e') };
 }
 
 type DiscardResponse = MessageOf<'discardResponse'>;
 
 function request(net: Net, e: Pod, previewId?: number, target = 'a'): DiscardResponse {
-  const [response] = net.ask(e, { kind: 'discardRequest', id: 9, target, previewId });
+  const [response] = net.fromCoordinator(e, { kind: 'discardRequest', id: 9, target, previewId });
   if (response?.kind !== 'discardResponse') throw new Error('expected a discardResponse');
   expect(response.id).toBe(9);
   return response;
@@ -36,7 +36,7 @@ function discardAll(net: Net, e: Pod, look: number): DiscardResponse {
 
 const hintCount = ({ store }: Pod) => store.count('hints');
 const discarded = (net: Net) =>
-  net.notices.filter(({ event }) => event === 'hints_discarded').map(({ fields }) => fields?.['hints']);
+  net.logs.filter(({ event }) => event === 'hints_discarded').map(({ fields }) => fields?.['hints']);
 
 describe('discarding hints', () => {
   it('a preview discards nothing, and each later request discards and logs one slice of hints', () => {
@@ -67,10 +67,10 @@ describe('discarding hints', () => {
     const { net, e } = holding(KEYS.slice(0, 10));
     const { previewId } = request(net, e);
     const late = KEYS[20] ?? FIRST;
-    net.ask(e, lead(net, copyOf(2), { key: FIRST, hintSlots: FOR_A }));
-    net.ask(e, lead(net, copyOf(2), { key: late, hintSlots: FOR_A }));
+    net.fromCoordinator(e, lead(net, copyOf(2), { key: FIRST, hintSlots: FOR_A }));
+    net.fromCoordinator(e, lead(net, copyOf(2), { key: late, hintSlots: FOR_A }));
     // The hint already holds this write; only the target slot is new.
-    net.ask(e, lead(net, copyOf(1), { key: SECOND, hintSlots: FOR_B }));
+    net.fromCoordinator(e, lead(net, copyOf(1), { key: SECOND, hintSlots: FOR_B }));
     expect(discardAll(net, e, previewId)).toMatchObject({ status: 'lost', keys: 8 });
     expect(writes(stored(e, FIRST, 'hints'))).toEqual([1, 2]);
     expect(hintCount(e)).toBe(3);
@@ -102,9 +102,9 @@ describe('discarding hints', () => {
     const { epoch, topology } = e;
     const a = { name: 'a', boot, epoch, topology };
     const half = ack?.entries.slice(0, 4) ?? [];
-    net.tell(e, a, { kind: 'hintAck', entries: half });
+    net.fromPeer(e, a, { kind: 'hintAck', entries: half });
     expect(discardAll(net, e, previewId)).toMatchObject({ status: 'lost', keys: 6 });
-    net.tell(e, a, { kind: 'hintAck', entries: ack?.entries ?? [] });
+    net.fromPeer(e, a, { kind: 'hintAck', entries: ack?.entries ?? [] });
     expect([hintCount(e), discarded(net)]).toEqual([0, [6]]);
   });
 });
@@ -136,7 +136,7 @@ describe('outdated previews', () => {
     const { previewId } = request(net, e);
     const next: Topology = { ...FIVE, epoch: FIVE.epoch + 1 };
     const { epoch, topology } = e;
-    net.tell(
+    net.fromPeer(
       e,
       { name: 'c', epoch, topology, toBoot: e.boot },
       { kind: 'topologyResponse', document: encodeTopology(next) },
@@ -160,7 +160,7 @@ it('a holder discards no hints on a full disk, or at the request of a storage no
   const { previewId } = request(net, e);
   const { epoch, topology } = e;
   const message = { kind: 'discardRequest', id: 1, target: 'a', look: previewId } as const;
-  expect(net.tell(e, { name: 'c', epoch, topology }, message)).toEqual([]);
+  expect(net.fromPeer(e, { name: 'c', epoch, topology }, message)).toEqual([]);
   Object.assign(e.store, { readOnly: true });
   expect(request(net, e, previewId)).toMatchObject({ status: 'read_only', keys: 0 });
   expect(e.store.get('hints', locate(FIRST)).kind).toBe('found');

@@ -18,7 +18,7 @@ import { MemoryStore } from '../store/memory-store.ts';
 import { type Copy, copyOf, DIGEST_KEY, joined, leadOf, Replica } from '../../../testing/one-key.ts';
 import { diskOf, keyOf, keysOwnedBy, ownersOf, ringOf } from '../../../testing/ring.ts';
 import { decodeRow, type Row, stateOf } from '../store/row.ts';
-import { turn } from '../../../testing/store-conformance.ts';
+import { inTransaction } from '../../../testing/store-conformance.ts';
 import type { Store } from '../store/store.ts';
 
 const RING = ringOf(['a', 'b', 'c', 'd', 'e']);
@@ -57,7 +57,7 @@ class Holder {
     this.self.bytes = lookup.kind === 'found' ? lookup.value : undefined;
     const led = this.self.lead(leadOf(copy, emptyContext, { key }), hintSlots);
     const row = must(led.kind === 'led' ? led.row : undefined, 'the lead mints the write');
-    turn(this.store, () => this.ledger.put(locate(key), before, row));
+    inTransaction(this.store, () => this.ledger.put(locate(key), before, row));
     return row;
   }
 
@@ -70,7 +70,7 @@ class Holder {
   }
 
   acknowledge(target: string, key: FullKey, digest: string): void {
-    turn(this.store, () => this.ledger.markDelivered(target, key, digest));
+    inTransaction(this.store, () => this.ledger.markDelivered(target, key, digest));
   }
 
   /** Returns all pages for a target, without acknowledging any. */
@@ -368,7 +368,7 @@ describe('hint totals after a restart', () => {
 
 const age = (holder: Holder, key: FullKey, hintedAtMs: number) => {
   const row = holder.take(key, 0b001);
-  turn(holder.store, () => holder.ledger.put(locate(key), row, { ...row, hintedAtMs }));
+  inTransaction(holder.store, () => holder.ledger.put(locate(key), row, { ...row, hintedAtMs }));
   return row;
 };
 
@@ -425,7 +425,7 @@ describe('hints for a moving slot (rule 10)', () => {
   it('a hint for a slot that was to be added, and never was, is deleted', () => {
     const holder = new Holder();
     holder.take(key, 0b1000);
-    turn(holder.store, () => holder.ledger.scanSlice());
+    inTransaction(holder.store, () => holder.ledger.scanSlice());
     expect(holder.ledger.held).toBe(0);
   });
 
@@ -485,7 +485,7 @@ describe('the age of the oldest hint', () => {
     const rows = keys.map((key) => holder.take(key, 0b001, large(1, 100_000)));
     const oldest = must(rows[50], 'a row');
     const at = locate(must(keys[50], 'a key'));
-    turn(holder.store, () => holder.ledger.put(at, oldest, { ...oldest, hintedAtMs: 1 }));
+    inTransaction(holder.store, () => holder.ledger.put(at, oldest, { ...oldest, hintedAtMs: 1 }));
     holder.restart();
     const reads = readsOf(holder.store);
     for (let call = 0; call < 6; call++) holder.ledger.scanSlice();

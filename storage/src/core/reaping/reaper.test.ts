@@ -11,7 +11,7 @@ const READY: ReapReady = { waitsFor: 'nothing', dead: 0 };
 
 /** Returns the reap readiness that a node reports in its heartbeat. */
 function readinessOf(net: Net, name: string): ReapReady | undefined {
-  const [response] = net.ask(net.pod(name), { kind: 'heartbeat', id: 1, sentMs: 0 });
+  const [response] = net.fromCoordinator(net.pod(name), { kind: 'heartbeat', id: 1, sentMs: 0 });
   return response?.kind === 'heartbeatAck' ? response.reaping : undefined;
 }
 
@@ -19,7 +19,7 @@ function readinessOf(net: Net, name: string): ReapReady | undefined {
 function sendReadyCheck(net: Net, name: string, offMs: number): void {
   const { epoch, topology } = net.pod(name);
   const atMs = 1_700_000_000_000 + net.nowMs + offMs;
-  net.tell(net.pod(name), { name: 'b', epoch, topology }, { kind: 'reapRequest', atMs });
+  net.fromPeer(net.pod(name), { name: 'b', epoch, topology }, { kind: 'reapRequest', atMs });
 }
 
 describe('reap readiness in the heartbeat', () => {
@@ -34,7 +34,7 @@ describe('reap readiness in the heartbeat', () => {
 
   it('a node reports that it blocks reaping while it holds hints or its disk is full', () => {
     const net = readyNet(FIVE, { repair }, ['b', 'c', 'd', 'e']);
-    net.ask(net.pod('e'), lead(net, copyOf(1), { hintSlots: 0b001 }));
+    net.fromCoordinator(net.pod('e'), lead(net, copyOf(1), { hintSlots: 0b001 }));
     expect(readinessOf(net, 'e')).toEqual({ waitsFor: 'hints', dead: 0 });
     Object.assign(net.pod('e').store, { readOnly: true });
     expect(readinessOf(net, 'e')).toEqual({ waitsFor: 'space', dead: 0 });
@@ -57,7 +57,7 @@ describe('reap readiness in the heartbeat', () => {
 
   it('a node reports its number of reapable rows once the scrub has read them', () => {
     const net = readyNet(FIVE, { repair });
-    net.ask(net.pod('a'), lead(net, copyOf(1, { deleted: true })));
+    net.fromCoordinator(net.pod('a'), lead(net, copyOf(1, { deleted: true })));
     expect(readinessOf(net, 'a')?.dead).toBe(0);
     net.run(62_000);
     expect(readinessOf(net, 'a')?.dead).toBe(1);
@@ -68,7 +68,7 @@ it('a node with anti-entropy disabled still prunes after a round, and becomes re
   const net = readyNet(FIVE, { repair }, ['a', 'b', 'c', 'd']);
   const e = net.start('e', { store: storeWith('e', FIVE) });
   net.run(5_000);
-  net.ask(net.pod('a'), lead(net, copyOf(1, { deleted: true })));
+  net.fromCoordinator(net.pod('a'), lead(net, copyOf(1, { deleted: true })));
   const { epoch } = e;
   for (let i = 0; i < 300 && e.epoch < epoch + 2; i++) net.run(1_000);
   expect(e.epoch).toBeGreaterThanOrEqual(epoch + 2);

@@ -29,7 +29,7 @@ function withoutA(options: { readonly rows?: number; readonly repair?: RepairOpt
   net.run(5_000);
   net.stop('a');
   net.run(15_000);
-  net.notices.length = 0;
+  net.logs.length = 0;
   net.sent.length = 0;
   return net;
 }
@@ -46,7 +46,8 @@ function storedTopology({ store }: Pod): Topology {
 
 const stateOfA = (pod: Pod) => storedTopology(pod).members.find(({ name }) => name === 'a');
 const carriesRows = ({ kind }: Message) => kind === 'refillResponse' || kind === 'rowsResponse';
-const readDigest = (net: Net, pod: Pod) => net.ask(pod, read(net, { key: KEY, want: 'digest' }))[0];
+const readDigest = (net: Net, pod: Pod) =>
+  net.fromCoordinator(pod, read(net, { key: KEY, want: 'digest' }))[0];
 
 /** Returns a counter of the rows that the store's scans have returned. */
 function rowsReadOf(store: Store): () => number {
@@ -83,7 +84,7 @@ describe('replacing a lost disk (rule 13)', () => {
     expect(stateOfA(a)).toMatchObject({ disk: NEW_DISK, state: 'refilling' });
     expect(a.node.readiness.ready).toBe(true);
     expect(readDigest(net, a)).toMatchObject({ kind: 'readReply', role: 'owner', content: 'suspect' });
-    expect(net.ask(a, lead(net, copyOf(9), { key: KEY }))).toMatchObject([
+    expect(net.fromCoordinator(a, lead(net, copyOf(9), { key: KEY }))).toMatchObject([
       { kind: 'leadReply', outcome: 'minted' },
     ]);
     expect(readDigest(net, a)).toMatchObject({ content: 'suspect' });
@@ -202,7 +203,7 @@ describe('replacing a lost disk (rule 13)', () => {
     net.run(180_000);
     expect(stateOfA(a)).toMatchObject({ disk: NEW_DISK, state: 'active' });
     expect(rowsOf(a)).toEqual(rowsOf(net.pod('b')));
-    expect(net.notices.filter(({ level }) => level === 'alarm').map(({ event }) => event)).toEqual([
+    expect(net.logs.filter(({ level }) => level === 'alarm').map(({ event }) => event)).toEqual([
       'disk_not_in_topology',
     ]);
   });
@@ -229,7 +230,7 @@ it("a refill source responds once to each of a peer's last 256 requests, and rem
     net.run(100);
     const request = { kind: 'refillRequest', id, vnode: 0, first: 0, end: 1, rows: [], parts: [] } as const;
     net.sent.length = 0;
-    net.tell(b, { name: 'a', epoch, topology }, request);
+    net.fromPeer(b, { name: 'a', epoch, topology }, request);
     net.run(100);
     return net.messages('refillResponse').length > 0;
   };
@@ -243,7 +244,7 @@ describe('what may replace a member', () => {
     const b = net.pod('b');
     const { epoch, topology } = b;
     for (let i = 0; i < 30; i++) {
-      net.tell(b, { name: 'a', epoch, topology }, { kind: 'replace', disk: NEW_DISK });
+      net.fromPeer(b, { name: 'a', epoch, topology }, { kind: 'replace', disk: NEW_DISK });
       net.run(1_000);
     }
     expect(storedTopology(b).epoch).toBe(1);
@@ -253,7 +254,7 @@ describe('what may replace a member', () => {
     const net = withoutA();
     const b = net.pod('b');
     const { epoch, topology } = b;
-    net.tell(b, { name: 'x', epoch, topology }, { kind: 'replace', disk: NEW_DISK });
+    net.fromPeer(b, { name: 'x', epoch, topology }, { kind: 'replace', disk: NEW_DISK });
     net.run(10_000);
     expect(storedTopology(b).epoch).toBe(1);
   });

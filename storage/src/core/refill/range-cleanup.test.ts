@@ -18,6 +18,6 @@ describe('range cleanup', () => {
     const isKept = KEYS.filter((key) => ownersOf(ringOf(NAMES), key).includes('a'));
     expect(isKept.length).toBeLessThan(KEYS.length - 30);
     expect(KEYS.filter((key) => store.get('rows', locate(key)).kind === 'found')).toEqual(isKept);
-    expect(reads.mostInATurn).toBeLessThan(8_000_000);
+    expect(reads.mostInATransaction).toBeLessThan(8_000_000);
   });
 });

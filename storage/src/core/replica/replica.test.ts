@@ -32,8 +32,8 @@ const [X, Y, Z] = [copyOf(1), copyOf(2), copyOf(3)];
 const tombstone = (n: number) => copyOf(n, { deleted: true, body: new Uint8Array(0) });
 const actors = (replica: Replica) => replica.state.history.actors;
 
-describe('a lead', () => {
-  it('counts up within one actor while it keeps the row', () => {
+describe('minting dots', () => {
+  it('a lead counts up within one actor while it keeps the row', () => {
     const a = new Replica('a');
     const dots = [X, Y, Z].map((copy) => put(a, copy).dots);
     const actor = makeActor('a', a.boot, 1);
@@ -43,7 +43,7 @@ describe('a lead', () => {
   });
 
   // @rule 4
-  it('starts another actor for every key, so that no dot means two writes', () => {
+  it('a lead starts a new actor for each new row, so that no dot names two writes', () => {
     const a = new Replica('a');
     put(a, X);
     a.bytes = undefined;
@@ -51,7 +51,7 @@ describe('a lead', () => {
     expect(actors(a)).toEqual([makeActor('a', a.boot, 2)]);
   });
 
-  it('takes nothing from a context but the writes that it has seen', () => {
+  it('a put supersedes only the writes that its context has seen', () => {
     const [a, b] = [new Replica('a'), new Replica('b')];
     const x = put(a, X);
     put(a, Y, x.returned);
@@ -62,10 +62,10 @@ describe('a lead', () => {
   });
 });
 
-describe('law 3: no dot is issued twice', () => {
-  // A leads X and loses its row (a bad checksum, a truncated WAL). B still has X. If A counted from 1 again, Y would
-  // have X's dot: whoever has seen one would take the other for dead.
-  it('amnesiac owner: the row is lost, the next write gets another actor, and nothing that B has dies', () => {
+describe('design principle 3: no dot is issued twice', () => {
+  // A leads X and loses its row (a bad checksum, a truncated WAL). B still has X. If A counted from 1 again,
+  // Y would get X's dot, and a replica that had seen one write would treat the other as superseded.
+  it('an owner that lost its row mints with a new actor, so no write on another replica is superseded', () => {
     const [a, b] = [new Replica('a'), new Replica('b')];
     b.merge(put(a, X).delta);
     a.bytes = undefined;
@@ -77,7 +77,7 @@ describe('law 3: no dot is issued twice', () => {
     expect(y.dots).toEqual([{ actor: makeActor('a', a.boot, 2), counter: 1 }]);
   });
 
-  it('amnesiac owner: the row is corrupt, and X comes back from B beside Y', () => {
+  it('an owner with a corrupt row mints a new dot, and the lost write returns from a peer as a sibling', () => {
     const [a, b] = [new Replica('a'), new Replica('b')];
     const x = put(a, X);
     b.merge(x.delta);
@@ -89,8 +89,9 @@ describe('law 3: no dot is issued twice', () => {
     expect(y.dots).not.toEqual(x.dots);
   });
 
-  // F leads X for the absent A, hands it off, is acknowledged and drops the row. That is routine. F then leads Y.
-  it('routine fallback: it led, handed off and dropped the row, and the next write survives', () => {
+  // F leads X for the absent A, hands it off, gets the ack and deletes the row, which is routine. F then
+  // leads Y.
+  it('the next write of a fallback survives after it has led, handed off and deleted the row', () => {
     const [a, f] = [new Replica('a'), new Replica('f')];
     const x = put(f, X);
     a.merge(f.state, f.singleAttempt);
@@ -101,9 +102,10 @@ describe('law 3: no dot is issued twice', () => {
     expect(y.dots).not.toEqual(x.dots);
   });
 
-  // X is deleted with its context: tombstone T everywhere. A loses the row with T and leads Z, which nobody deleted. If A
-  // began again at its first dot, B, which has seen that dot die, would refuse Y for ever.
-  it('doomstone: a tombstone lost at one replica does not kill the next write', () => {
+  // X is deleted with its context, leaving tombstone T everywhere. A loses the row and leads Z. If A started
+  // again at its first dot, B, which has seen that dot superseded, would discard Z for ever (Riak's
+  // "doomstone").
+  it('a tombstone lost on one replica does not supersede the next write of that replica', () => {
     const [a, b] = [new Replica('a'), new Replica('b')];
     const x = put(a, X);
     const t = put(a, tombstone(2), x.returned);
@@ -115,8 +117,8 @@ describe('law 3: no dot is issued twice', () => {
     expect(writes(b.state)).toEqual([2, 3]);
   });
 
-  // Yesterday's file is put back under a pod that has issued dots 2 and 3 since.
-  it('a restored older row does not mint old dots again', () => {
+  // Yesterday's file is restored under a node that has since issued dots 2 and 3.
+  it('a replica restored to an older row does not mint old dots again', () => {
     const [a, b] = [new Replica('a'), new Replica('b')];
     put(a, X);
     const yesterday = a.bytes;
@@ -131,7 +133,7 @@ describe('law 3: no dot is issued twice', () => {
   });
 
   // @rule 4
-  it('a row that was kept across a restart is not extended: its end is not provably clean', () => {
+  it('a restarted replica does not continue the actor of its previous boot', () => {
     const a = new Replica('a');
     put(a, X);
     a.restart();
@@ -140,7 +142,7 @@ describe('law 3: no dot is issued twice', () => {
     expect(actors(a)).toHaveLength(2);
   });
 
-  it('two pods under one name never issue one dot, though one runs on a copy of the other’s disk', () => {
+  it('two processes with one name never issue the same dot, even if one runs on a copy of the disk of the other', () => {
     const [first, second] = [new Replica('a'), new Replica('a')];
     put(first, X);
     second.bytes = first.bytes;
@@ -150,9 +152,10 @@ describe('law 3: no dot is issued twice', () => {
     expect(writes(first.state)).toEqual([1, 2, 3]);
   });
 
-  // Rule 4c. The row says that it issued dot 1 last, yet contains 3: it looks intact and is not.
+  // Rule 4: the row records dot 1 as the last issued, yet its history contains dot 3. It looks intact and is
+  // not.
   // @rule 4
-  it('after the merge the row contains its own higher counter, and a new serial starts', () => {
+  it('a lead starts a new actor if the history of its row is ahead of the last counter it issued', () => {
     const a = new Replica('a');
     put(a, X);
     const { actor } = a.row.own ?? { actor: '' };
@@ -161,9 +164,9 @@ describe('law 3: no dot is issued twice', () => {
     expect(put(a, Y).dots).toEqual([{ actor: makeActor('a', a.boot, 2), counter: 1 }]);
   });
 
-  // The same, but it is the client's context that shows how far the actor had come.
+  // The same, but here the client's context shows how far the actor had counted.
   // @rule 4
-  it('a context in which its own actor is ahead of the row starts a new serial too', () => {
+  it('a lead starts a new actor if the context of the client is ahead of the last counter it issued', () => {
     const a = new Replica('a');
     const x = put(a, X);
     const stale = a.bytes;
@@ -172,9 +175,10 @@ describe('law 3: no dot is issued twice', () => {
     expect(put(a, Z, y.returned).dots).toEqual([{ actor: makeActor('a', a.boot, 2), counter: 1 }]);
   });
 
-  // Only a reap round may do that, and there are none yet. A dot of such an actor may be known anywhere, but not here.
+  // Only a reap round removes an actor. Other replicas or clients may still know dots of it that this row
+  // does not.
   // @rule 4
-  it('an actor that has left the history is never extended', () => {
+  it('a lead never continues an actor that has left the history', () => {
     const a = new Replica('a');
     put(a, X);
     a.bytes = encodeRow({ ...a.row, ...stateFields(DIGEST_KEY, emptyState, new Set()) });
@@ -182,14 +186,15 @@ describe('law 3: no dot is issued twice', () => {
   });
 
   // @rule 4
-  it('an actor on a row that was damaged is never extended, also when a merge brings its dots back', () => {
+  it('a lead never continues the actor of a corrupt row, even after a merge brings its dots back', () => {
     for (const isRepaired of [false, true]) {
       const a = new Replica('a');
       const x = put(a, X);
       a.bytes = 'corrupt';
       if (isRepaired) a.merge(x.delta);
       const dots = [put(a, Y), put(a, Z)].flatMap((each) => each.dots);
-      // The row in its place begins one, and extends that: it would else begin one with each write until it is healed.
+      // The replacement row starts one actor and continues it; otherwise every write until the repair would
+      // add an actor.
       const actor = makeActor('a', a.boot, 2);
       expect(dots).toEqual([
         { actor, counter: 1 },
@@ -199,20 +204,21 @@ describe('law 3: no dot is issued twice', () => {
     }
   });
 
-  it('nor is the actor that a suspect row began when it is damaged in its turn', () => {
+  it('a lead does not continue the actor of a suspect row that is corrupted again', () => {
     const a = new Replica('a');
     const dots = [X, Y, Z].flatMap((copy) => {
-      const { dots: its } = put(a, copy);
+      const { dots: minted } = put(a, copy);
       a.bytes = 'corrupt';
-      return its;
+      return minted;
     });
     expect(new Set(dots.map(({ actor }) => actor)).size).toBe(3);
   });
 });
 
-describe('law 4: a context covers exactly what its holder saw', () => {
-  // Client 2 never saw X. A context from its put that said "everything of a up to 2" would delete X with the next put.
-  it('over-covering put context: a put after a put of one’s own keeps the sibling that was never shown', () => {
+describe('design principle 4: a context covers exactly what its client saw', () => {
+  // The second client never saw X. If its put returned "everything of a up to 2", its next put would delete
+  // X.
+  it('a put with the context of a previous put keeps a sibling that the client never saw', () => {
     const a = new Replica('a');
     put(a, X);
     const mine = put(a, Y);
@@ -221,7 +227,7 @@ describe('law 4: a context covers exactly what its holder saw', () => {
     expect(lastCounter(mine.returned.history, makeActor('a', a.boot, 1))).toBe(2);
   });
 
-  it('a put with the context of a get replaces all that the get showed', () => {
+  it('a put with the context of a get supersedes everything that the get returned', () => {
     const a = new Replica('a');
     put(a, X);
     put(a, Y);
@@ -230,9 +236,9 @@ describe('law 4: a context covers exactly what its holder saw', () => {
   });
 });
 
-describe('law 5: a sibling is a write, not a dot', () => {
-  // P leads X through A, whose answer is lost, then through B. Both dots turn up everywhere.
-  it('a retry through another lead collapses to one write', () => {
+describe('design principle 5: a sibling is a write, not a dot', () => {
+  // A coordinator leads X through A, whose reply is lost, and then through B. Both dots reach every replica.
+  it('a retry through another lead collapses into one write', () => {
     const [a, b] = [new Replica('a'), new Replica('b')];
     const first = put(a, X);
     const second = put(b, X);
@@ -243,8 +249,8 @@ describe('law 5: a sibling is a write, not a dot', () => {
     }
   });
 
-  // The twin at A is behind a partition while X is read at B and deleted. Nothing that B has names A's dot.
-  it('a twin that turns up after the write was deleted stays dead', () => {
+  // The duplicate attempt at A is partitioned while X is read at B and deleted. Nothing on B names A's dot.
+  it('a duplicate attempt that appears after its write was deleted stays deleted', () => {
     const [a, b] = [new Replica('a'), new Replica('b')];
     put(a, X);
     put(b, X);
@@ -255,7 +261,7 @@ describe('law 5: a sibling is a write, not a dot', () => {
   });
 
   // @rule 1
-  it('a second attempt where the write is held mints nothing and says the dots there are', () => {
+  it('a lead that already holds a write mints nothing and returns the existing dots', () => {
     const a = new Replica('a');
     const { dots } = put(a, X);
     const before = a.bytes;
@@ -266,7 +272,7 @@ describe('law 5: a sibling is a write, not a dot', () => {
   });
 
   // @rule 1
-  it('a second attempt where the write is closed mints nothing and has no dot to say', () => {
+  it('a lead that knows a write as superseded mints nothing and returns no dots', () => {
     const a = new Replica('a');
     put(a, X);
     put(a, Y, seen(a));
@@ -276,12 +282,12 @@ describe('law 5: a sibling is a write, not a dot', () => {
   });
 });
 
-describe('rule 8: a write that was under way when a reap round began', () => {
+describe('rule 8: reconfirming a write that was in flight when a reap round began', () => {
   const again = (a: Replica, reconfirms: readonly Dot[]) => a.lead(leadOf(X, emptyContext, { reconfirms }));
-  /** Has it put, and says the dot that it got. */
+  /** Puts X and returns its dots. */
   const led = (a: Replica) => put(a, X).dots;
 
-  it('is superseded when the row that held it does not any more, and its name is kept from then on', () => {
+  it('an owner that no longer holds a write it led reconfirms it as superseded, and records its id', () => {
     const a = new Replica('a');
     const dots = led(a);
     put(a, Y, { ...seen(a), writes: [{ writeId: X.writeId, singleAttempt: true }] });
@@ -290,7 +296,7 @@ describe('rule 8: a write that was under way when a reap round began', () => {
     expect(a.state.supersededIds).toEqual([X.writeId]);
   });
 
-  it('is not taken for superseded by a row that stands for a damaged one', () => {
+  it('a row that replaces a corrupt one refuses to reconfirm a write', () => {
     const a = new Replica('a');
     const dots = led(a);
     a.bytes = 'corrupt';
@@ -298,14 +304,14 @@ describe('rule 8: a write that was under way when a reap round began', () => {
     expect(again(a, dots)).toEqual({ kind: 'refused', reason: 'not_owner' });
   });
 
-  it('nor by one that never had it: the disk of its lead is another since, or an older copy', () => {
+  it('a row that never saw a write refuses to reconfirm it, as on a replaced or restored disk', () => {
     const dots = led(new Replica('a'));
     const refilled = new Replica('a');
     put(refilled, Y);
     expect(again(refilled, dots)).toEqual({ kind: 'refused', reason: 'not_owner' });
   });
 
-  it('nor by a hint, as the one that held it went when it was delivered', () => {
+  it('a fallback refuses to reconfirm a write that its hint no longer holds', () => {
     const d = new Replica('d');
     d.lead(leadOf(Y), 0b010);
     const request = leadOf(X, emptyContext, { reconfirms: led(new Replica('d')) });
@@ -313,22 +319,22 @@ describe('rule 8: a write that was under way when a reap round began', () => {
   });
 });
 
-/** The first half of the id names the client's key, the second what was sent under it. */
+/** The first half of the id stands for the client's key, the second for the content sent under it. */
 const keyed = (key: string, content: string) =>
   copyOf(0, { writeId: key.padEnd(8, '-') + content.padEnd(8, '-') });
 
 const attempt = (a: Replica, key: string, content: string, isKeyed = true) =>
   a.lead(leadOf(keyed(key, content), emptyContext, { keyed: isKeyed }));
 
-describe('rule 2: an idempotency key', () => {
-  it('sent twice with one content is one write', () => {
+describe('rule 2: idempotency keys', () => {
+  it('an Idempotency-Key sent twice with the same content makes one write', () => {
     const a = new Replica('a');
     expect(attempt(a, '1', 'v1')).toMatchObject({ outcome: 'minted' });
     expect(attempt(a, '1', 'v1')).toMatchObject({ outcome: 'held' });
     expect(a.state.siblings).toHaveLength(1);
   });
 
-  it('sent with other content is a mismatch, and nothing is minted', () => {
+  it('an Idempotency-Key reused with other content is a mismatch, and mints nothing', () => {
     const a = new Replica('a');
     attempt(a, '1', 'v1');
     const before = a.bytes;
@@ -337,7 +343,7 @@ describe('rule 2: an idempotency key', () => {
   });
 
   // @rule 2
-  it('is still known after its write was overwritten', () => {
+  it('an Idempotency-Key is still recognised after its write was overwritten', () => {
     const a = new Replica('a');
     attempt(a, '1', 'v1');
     put(a, Y, seen(a));
@@ -345,20 +351,20 @@ describe('rule 2: an idempotency key', () => {
     expect(attempt(a, '1', 'v1')).toMatchObject({ outcome: 'closed' });
   });
 
-  it('of another name, or none at all, never collapses and never mismatches', () => {
+  it('writes with different Idempotency-Keys, or with none, never collapse and never mismatch', () => {
     const a = new Replica('a');
     attempt(a, '1', 'v1');
     expect(attempt(a, '2', 'v2')).toMatchObject({ outcome: 'minted' });
-    // Without the header ids are random; that two begin alike means nothing.
+    // Without the header, ids are random, so a shared first half means nothing.
     expect(attempt(a, '1', 'random', false)).toMatchObject({ outcome: 'minted' });
     expect(a.state.siblings).toHaveLength(3);
   });
 });
 
-describe('rule 19: the cap on siblings', () => {
+describe('rule 19: the sibling limit', () => {
   const capped = { siblingsMax: 2 };
 
-  it('refuses a put that adds one, and mints nothing for it', () => {
+  it('the sibling limit refuses a put that adds a sibling, and no dot is used up', () => {
     const a = new Replica('a');
     for (const copy of [X, Y]) put(a, copy);
     const before = a.bytes;
@@ -368,7 +374,7 @@ describe('rule 19: the cap on siblings', () => {
   });
 
   // @rule 19
-  it('lets a put pass that resolves as many as it adds, even far above the cap', () => {
+  it('the sibling limit allows a put that resolves as many siblings as it adds, even far above the limit', () => {
     const a = new Replica('a');
     for (let n = 1; n <= 9; n++) put(a, copyOf(n));
     const one = contextWith(
@@ -384,7 +390,7 @@ describe('rule 19: the cap on siblings', () => {
   });
 
   // @rule 19
-  it('never stops a merge', () => {
+  it('the sibling limit never refuses a merge', () => {
     const [a, b] = [new Replica('a'), new Replica('b')];
     for (let n = 1; n <= 5; n++) put(a, copyOf(n));
     for (let n = 6; n <= 10; n++) put(b, copyOf(n));
@@ -393,8 +399,8 @@ describe('rule 19: the cap on siblings', () => {
   });
 });
 
-/** A replica that knows this many closed writes. */
-function closing(count: number, first = 0): KeyState {
+/** Returns a state with this many superseded ids. */
+function withSupersededIds(count: number, first = 0): KeyState {
   const supersededIds = Array.from({ length: count }, (_, i) => String(first + i).padStart(16, '#'));
   return { ...emptyState, supersededIds };
 }
@@ -406,7 +412,7 @@ it('a lead stores a write that was delayed past its own TTL, and the next write 
       hintSlots: 0,
       wallMs: 60_000,
     });
-    assert(result.kind === 'led' && result.row !== undefined, 'it is led');
+    assert(result.kind === 'led' && result.row !== undefined, 'the lead mints the write');
     [a.bytes, a.serial] = [encodeRow(result.row), result.serial];
     return writes(a.state);
   };
@@ -415,16 +421,16 @@ it('a lead stores a write that was delayed past its own TTL, and the next write 
   expect(leads(Z, { writtenAtMs: 60_000 })).toEqual([1, 3]);
 });
 
-describe('the cap on closed writes', () => {
+describe('the limit on superseded ids', () => {
   const full = () => {
     const a = new Replica('a');
-    a.merge(closing(SUPERSEDED_IDS_MAX));
+    a.merge(withSupersededIds(SUPERSEDED_IDS_MAX));
     return a;
   };
 
   const plainKey = { keyed: true };
 
-  it('refuses a put under a plain key that would close one more, and mints nothing for it', () => {
+  it('a full history refuses a put under a plain Idempotency-Key that supersedes one more id, and mints nothing', () => {
     const a = full();
     put(a, X);
     const [before, serial] = [a.bytes, a.serial];
@@ -433,31 +439,31 @@ describe('the cap on closed writes', () => {
     expect(put(a, Z).dots[0]?.counter).toBe(2);
   });
 
-  it('lets any other put pass up to half the reserve, so that a writer can give up its plain keys', () => {
+  it('a full history accepts other puts up to half the reserve, so that a writer can stop using plain keys', () => {
     const a = full();
     put(a, X);
     expect(a.lead(leadOf(Y, seen(a)))).toMatchObject({ outcome: 'minted' });
-    a.merge(closing(SUPERSEDED_IDS_RESERVE / 2 - 1, SUPERSEDED_IDS_MAX));
+    a.merge(withSupersededIds(SUPERSEDED_IDS_RESERVE / 2 - 1, SUPERSEDED_IDS_MAX));
     expect(a.lead(leadOf(Z, seen(a)))).toEqual({ kind: 'refused', reason: 'history_full' });
     expect(a.lead(leadOf(tombstone(4), seen(a)))).toMatchObject({ outcome: 'minted' });
   });
 
-  it('lets a delete pass, up to a reserve: a value must not be there for good', () => {
+  it('a full history accepts deletes up to the whole reserve, so that a value can still be removed', () => {
     const a = full();
     put(a, X);
     expect(a.lead(leadOf(tombstone(2), seen(a)))).toMatchObject({ outcome: 'minted' });
     expect([writes(a.state), a.state.supersededIds.length]).toEqual([[2], SUPERSEDED_IDS_MAX + 1]);
-    // A tombstone that is known to have no twin closes nothing when the next put replaces it.
+    // A single-attempt tombstone leaves no superseded id when the next put replaces it.
     const { history } = seen(a);
     const singleAttempt = { history, writes: [{ writeId: tombstone(2).writeId, singleAttempt: true }] };
     expect(a.lead(leadOf(Z, singleAttempt))).toMatchObject({ outcome: 'minted' });
-    a.merge(closing(SUPERSEDED_IDS_RESERVE, SUPERSEDED_IDS_MAX));
+    a.merge(withSupersededIds(SUPERSEDED_IDS_RESERVE, SUPERSEDED_IDS_MAX));
     expect(a.lead(leadOf(tombstone(4), seen(a)))).toEqual({ kind: 'refused', reason: 'history_full' });
   });
 
-  it('lets the last one pass, and no two', () => {
+  it('a history with room for one id accepts a put that supersedes one write, and refuses one that supersedes two', () => {
     const a = new Replica('a');
-    a.merge(closing(SUPERSEDED_IDS_MAX - 1));
+    a.merge(withSupersededIds(SUPERSEDED_IDS_MAX - 1));
     put(a, X);
     const one = seen(a);
     put(a, Y);
@@ -467,7 +473,7 @@ describe('the cap on closed writes', () => {
     expect([writes(a.state), a.state.supersededIds.length]).toEqual([[2, 3], SUPERSEDED_IDS_MAX]);
   });
 
-  it('lets a put pass that closes no more: a blind one, one over sole writes, one over what is closed already', () => {
+  it('a full history accepts a put that adds no id: a blind one, or one over single-attempt or superseded writes', () => {
     const a = full();
     const x = put(a, X);
     expect(a.lead(leadOf(Y))).toMatchObject({ outcome: 'minted' });
@@ -480,7 +486,7 @@ describe('the cap on closed writes', () => {
     expect([writes(a.state), a.state.supersededIds.length]).toEqual([[2, 3, 4], SUPERSEDED_IDS_MAX]);
   });
 
-  it('is not used up by writes that have no twin, however many siblings were replaced at once', () => {
+  it('single-attempt writes do not fill the history, however many are superseded at once', () => {
     const a = new Replica('a');
     const copies = Array.from({ length: 100 }, (_, i) => copyOf(i));
     for (const copy of copies) {
@@ -491,7 +497,7 @@ describe('the cap on closed writes', () => {
     expect([writes(a.state), a.state.supersededIds]).toEqual([[200], []]);
   });
 
-  it('says what it knows of a write that it has met, however full it is', () => {
+  it('a lead with a full history still reports a write that it holds or knows as superseded', () => {
     const a = full();
     const x = put(a, X);
     expect(a.lead(leadOf(X, seen(a)))).toMatchObject({ outcome: 'held', dots: x.dots });
@@ -501,14 +507,16 @@ describe('the cap on closed writes', () => {
   });
 
   // @rule 1
-  it('never stops a merge, and a replica that merges made overfull takes what closes no more', () => {
+  it('a full history never refuses a merge, and an overfull one still accepts puts that add no id', () => {
     const a = full();
     const b = new Replica('b');
     put(b, X);
     put(b, Y, seen(b));
-    expect(a.merge(joined(closing(SUPERSEDED_IDS_MAX, SUPERSEDED_IDS_MAX), b.state))).toMatchObject({
-      kind: 'merged',
-    });
+    expect(a.merge(joined(withSupersededIds(SUPERSEDED_IDS_MAX, SUPERSEDED_IDS_MAX), b.state))).toMatchObject(
+      {
+        kind: 'merged',
+      },
+    );
     expect(a.state.supersededIds).toHaveLength(2 * SUPERSEDED_IDS_MAX + 1);
     expect(a.lead(leadOf(Z))).toMatchObject({ outcome: 'minted' });
     expect(a.lead(leadOf(copyOf(4), seen(a)))).toEqual({ kind: 'refused', reason: 'history_full' });
@@ -525,8 +533,8 @@ const suspect = () => {
   return { a, b };
 };
 
-describe('a suspect row', () => {
-  it('stays suspect through a lead and through a merge of less than everything', () => {
+describe('suspect rows', () => {
+  it('a row stays suspect through leads, partial merges and restarts', () => {
     const { a, b } = suspect();
     put(a, Y);
     expect(isSuspect(a)).toBe(true);
@@ -537,14 +545,14 @@ describe('a suspect row', () => {
     expect(isSuspect(a)).toBe(true);
   });
 
-  it('is made of a corrupt one by a merge, not healed by it', () => {
+  it('a merge turns a corrupt row into a suspect one, and does not repair it', () => {
     const { a, b } = suspect();
     a.merge(b.state);
     expect([isSuspect(a), writes(a.state)]).toEqual([true, [1]]);
     expect(a.row.suspectSince).toEqual({ boot: a.boot, monoMs: a.monoMs });
   });
 
-  it('is whole again after a merge of all that every other owner had when no write from before could be on its way', () => {
+  it('a suspect row is repaired by the states of all other owners, read after every earlier write has ended', () => {
     const { a, b } = suspect();
     const afterMs = a.monoMs + TIMEOUT_MS_MAX + CLOCK_ERROR_MS;
     a.merge(b.state, [], Number.POSITIVE_INFINITY);
@@ -557,7 +565,7 @@ describe('a suspect row', () => {
     expect([isSuspect(a), writes(a.state)]).toEqual([false, [1, 2]]);
   });
 
-  it('waits anew in each life, by whose clock it waits, and when it fails its checksum again', () => {
+  it('the wait of a suspect row starts again after a restart, and after another corruption', () => {
     const { a, b } = suspect();
     a.merge(b.state);
     a.restart();
@@ -570,7 +578,7 @@ describe('a suspect row', () => {
     expect(a.row.suspectSince).toEqual({ boot: a.boot, monoMs: 80 });
   });
 
-  it('is not made by a merge that says it heals into a row that is whole, or into none', () => {
+  it('a repairing merge does not make an intact or absent row suspect', () => {
     const [a, b] = [new Replica('a'), new Replica('b')];
     a.merge(put(b, X).delta, [], Number.POSITIVE_INFINITY);
     expect(isSuspect(a)).toBe(false);
@@ -578,7 +586,7 @@ describe('a suspect row', () => {
     expect(isSuspect(a)).toBe(false);
   });
 
-  it('is no row at all when it is healed and nobody has anything; until then it is one', () => {
+  it('an empty suspect row is kept until it is repaired, and then deleted', () => {
     const { a } = suspect();
     expect(a.merge(emptyState, [], Number.POSITIVE_INFINITY)).toHaveProperty('row');
     expect([isSuspect(a), writes(a.state)]).toEqual([true, []]);
@@ -589,7 +597,7 @@ describe('a suspect row', () => {
     expect(a.before).toBeUndefined();
   });
 
-  it('is written even when the merge brings nothing new but the healing', () => {
+  it('a merge that changes nothing but clears the suspect mark still writes the row', () => {
     const { a, b } = suspect();
     a.merge(b.state);
     expect(a.merge(b.state, [], Number.POSITIVE_INFINITY)).toHaveProperty('row');
@@ -604,7 +612,7 @@ const foreign = (actor: string, counter: number): KeyState => ({
 
 describe('the clone alarm', () => {
   // @rule 4
-  it('is raised for a dot of this very life that was never issued: by counter, by serial', () => {
+  it('a merge detects a clone by a counter or serial of this boot that was never issued', () => {
     const a = new Replica('a');
     put(a, X);
     const before = a.bytes;
@@ -615,7 +623,7 @@ describe('the clone alarm', () => {
   });
 
   // @rule 4
-  it('is not raised for dots of an earlier life, of another node, or that were issued in this one', () => {
+  it('a merge does not report a clone for dots of an earlier boot, of another node, or issued in this boot', () => {
     const [a, b] = [new Replica('a'), new Replica('b')];
     const old = a.boot;
     const x = put(a, X);
@@ -628,7 +636,7 @@ describe('the clone alarm', () => {
       y.delta,
     ];
     for (const state of fine) expect(a.merge(state)).toMatchObject({ kind: 'merged' });
-    // Issued, and the row lost since: the serial is known, the counter cannot be.
+    // The dot was issued and the row then lost: the serial can still be checked, but the counter cannot.
     a.bytes = undefined;
     expect(a.merge(y.delta)).toMatchObject({ kind: 'merged' });
     expect(b.merge(y.delta)).toMatchObject({ kind: 'merged' });
@@ -638,7 +646,7 @@ describe('the clone alarm', () => {
 const big = (n: number) => copyOf(n, { body: new Uint8Array(1000).fill(n) });
 
 describe('parts of a state', () => {
-  it('are merged in order, and the last only where the others have arrived', () => {
+  it('a replica merges the last part of a state only after the other parts have arrived', () => {
     const [a, b] = [new Replica('a'), new Replica('b')];
     for (const n of [1, 2, 3]) put(a, big(n));
     const parts = partsOf(a.state, 1500);
@@ -661,8 +669,8 @@ describe('parts of a state', () => {
   });
 });
 
-describe('a row', () => {
-  it('that a merge would not change is not written again', () => {
+describe('rows', () => {
+  it('a merge that changes nothing does not rewrite the row', () => {
     const [a, b] = [new Replica('a'), new Replica('b')];
     const { delta } = put(a, X);
     expect(b.merge(delta)).toHaveProperty('row');
@@ -670,7 +678,7 @@ describe('a row', () => {
     expect(a.merge(b.state)).not.toHaveProperty('row');
   });
 
-  it('keeps its own actor through merges, so that the next put extends it', () => {
+  it('a row keeps its own actor through merges, so that the next put continues it', () => {
     const [a, b] = [new Replica('a'), new Replica('b')];
     put(a, X);
     a.merge(put(b, Y).delta);
@@ -678,7 +686,7 @@ describe('a row', () => {
   });
 
   // @rule 1
-  it('keeps what is known to be sole through leads and merges, outside its digest', () => {
+  it('a row keeps its single-attempt flags through leads and merges, outside its digest', () => {
     const [a, b] = [new Replica('a'), new Replica('b')];
     const x = put(a, X);
     a.merge(x.delta, [X.writeId]);
@@ -688,20 +696,20 @@ describe('a row', () => {
     put(a, Y);
     a.merge(put(b, Z).delta);
     expect([...a.singleAttempt]).toEqual([X.writeId]);
-    // Sole, so it has no twin that could turn up: its id is not remembered when it dies.
+    // X is single-attempt, so no duplicate can appear, and its id is not kept when it is superseded.
     put(a, copyOf(4), seen(a));
     expect(a.state.supersededIds).not.toContain(X.writeId);
     expect(a.state.supersededIds).toContain(Y.writeId);
   });
 
-  it('learns that a write is sole although the merge brings nothing else', () => {
+  it('a merge that only marks a write as single-attempt still updates the row', () => {
     const a = new Replica('a');
     const { delta } = put(a, X);
     expect(a.merge(delta, [X.writeId])).toHaveProperty('row');
     expect([...a.singleAttempt]).toEqual([X.writeId]);
   });
 
-  it('of two replicas with one state has one digest, which only the cluster’s key gives', () => {
+  it('equal states have equal digests, which depend on the cluster key', () => {
     const [a, b] = [new Replica('a'), new Replica('b')];
     b.merge(put(a, X).delta);
     expect(b.row.digest).toBe(a.row.digest);
@@ -710,7 +718,7 @@ describe('a row', () => {
     expect(b.row.digest).not.toBe(a.row.digest);
   });
 
-  it('comes back from its bytes as it was', () => {
+  it('a row survives encoding and decoding', () => {
     const a = new Replica('a');
     put(a, X);
     const suspectSince = { boot: a.boot, monoMs: 2 ** 50 };
@@ -727,7 +735,7 @@ describe('a row', () => {
     expect(stateOf(decodeRow(encodeRow(a.row)))).toEqual(a.state);
   });
 
-  it('is young again only when nothing was owed: a hint has the age of its oldest write', () => {
+  it('a hint accumulates target slots and keeps the age of its oldest write', () => {
     const f = new Replica('f');
     f.lead(leadOf(X), 0b001);
     expect([f.row.hintSlots, f.row.hintedAtMs]).toEqual([0b001, 50]);

@@ -12,20 +12,21 @@ import { describe, expect, it } from 'vitest';
 import { type Copy, copyOf, joined, leadOf, Replica } from '../../../testing/one-key.ts';
 
 /**
- * Riak's kv679_eqc, with more ways to forget. Replicas of one key lead writes, exchange states and lose their memory in
- * every way there is, in random order; messages are kept for ever and arrive anywhere, any number of times.
+ * Riak's kv679_eqc, with more ways to lose state. Replicas of one key lead writes, exchange states and lose
+ * their rows in random order. Messages are kept for ever, and arrive at any replica any number of times.
  *
- * Two things must hold. No dot is ever given to two writes. And everything ever sent, merged, has exactly the siblings
- * that nothing supersedes, where a write supersedes what its context had seen: that needs no dots to say.
+ * Two properties must hold. No dot is ever given to two writes. And the merge of everything ever sent has
+ * exactly the writes that no other write supersedes, where a write supersedes what its context had seen. The
+ * model states that without dots.
  *
- * An older row comes back only to a process that starts. A disk that gives a running process an older page, with a
- * checksum that is right, could make it repeat a dot.
+ * An older row is restored only together with a restart. A disk that returns an older page with a valid
+ * checksum to a running process could make it repeat a dot.
  */
 interface Write {
   readonly copy: Copy;
   readonly context: Context;
   readonly supersedes: ReadonlySet<WriteId>;
-  /** One attempt was made and no other will be; the coordinator says so with the merge. */
+  /** The write has had its only attempt; the coordinator says so in the merge request. */
   readonly singleAttempt: boolean;
 }
 
@@ -57,11 +58,11 @@ type Loss =
   | { readonly kind: 'restore'; readonly at: number; readonly from: number; readonly age: number };
 
 class World {
-  /** The last two are pods under one name. */
+  /** The last two are processes with the same name. */
   readonly replicas = ['a', 'b', 'c', 'c'].map((node) => new Replica(node));
   readonly messages: KeyState[] = [];
   readonly issued = new Map<string, WriteId>();
-  readonly troubles: string[] = [];
+  readonly violations: string[] = [];
   private readonly writes: Write[] = [];
   private readonly clients: Client[] = [{ context: emptyContext, seen: new Set() }];
   private readonly singleAttempt = new Set<WriteId>();
@@ -102,7 +103,7 @@ class World {
     });
   }
 
-  /** The writes that nothing attempted has seen. */
+  /** Returns the writes that no other write's context has seen. */
   expected(): readonly WriteId[] {
     const superseded = new Set(this.writes.flatMap(({ supersedes }) => [...supersedes]));
     return this.writes.flatMap(({ copy }) => (superseded.has(copy.writeId) ? [] : [copy.writeId])).toSorted();
@@ -117,7 +118,7 @@ class World {
   private put({ at, client, deleted, singleAttempt }: Extract<Step, { kind: 'put' }>): void {
     const { context, seen } = must(
       this.clients.at(-1 - (client % this.clients.length)),
-      'there is always a blind one',
+      'the client with the empty context always exists',
     );
     const copy = copyOf(this.writes.length, deleted ? { deleted, body: new Uint8Array(0) } : {});
     const write = { copy, context, supersedes: seen, singleAttempt };
@@ -130,10 +131,10 @@ class World {
     const replica = this.replica(at);
     const led = replica.lead(leadOf(copy, context));
     if (led.kind === 'refused') {
-      this.troubles.push(`refused ${led.reason}`);
+      this.violations.push(`refused ${led.reason}`);
       return;
     }
-    if (led.doubleDots > 0) this.troubles.push('a lead met a dot under two writes');
+    if (led.doubleDots > 0) this.violations.push('a lead found one dot on two writes');
     if (led.outcome === 'closed') {
       this.messages.push(replica.state);
       return;
@@ -141,8 +142,8 @@ class World {
     for (const { actor, counter } of led.dots) {
       const dot = `${actor}:${counter}`;
       const owner = this.issued.get(dot) ?? copy.writeId;
-      if (owner !== copy.writeId) this.troubles.push(`${dot} was issued twice`);
-      if (led.outcome === 'minted' && this.issued.has(dot)) this.troubles.push(`${dot} was minted again`);
+      if (owner !== copy.writeId) this.violations.push(`${dot} was issued twice`);
+      if (led.outcome === 'minted' && this.issued.has(dot)) this.violations.push(`${dot} was minted again`);
       this.issued.set(dot, owner);
     }
     this.messages.push(delta(context, { ...copy, writtenAtMs: led.writtenAtMs, dots: led.dots }));
@@ -161,14 +162,15 @@ class World {
       clearsSuspect ? Number.POSITIVE_INFINITY : undefined,
     );
     if (result.kind === 'vacant') {
-      if (isCorrupt || (since !== undefined && !isHealed)) this.troubles.push('a suspect row is gone');
+      if (isCorrupt || (since !== undefined && !isHealed))
+        this.violations.push('a suspect row was deleted before its repair');
       return;
     }
-    if (result.kind !== 'merged') this.troubles.push(`a merge was ${result.kind}`);
-    else if (result.doubleDots > 0) this.troubles.push('a merge met a dot under two writes');
+    if (result.kind !== 'merged') this.violations.push(`a merge was ${result.kind}`);
+    else if (result.doubleDots > 0) this.violations.push('a merge found one dot on two writes');
     const isSuspect = (isCorrupt || since !== undefined) && !isHealed;
     if ((replica.row.suspectSince !== undefined) !== isSuspect)
-      this.troubles.push('a row is suspect, or not, for no reason');
+      this.violations.push('a row has the wrong suspect status');
   }
 
   private loseMemory(step: Loss): void {
@@ -197,7 +199,7 @@ class World {
 const replica = fc.nat({ max: 3 });
 const is = <const K extends string>(kind: K) => fc.constant(kind);
 const between = { from: replica, to: replica };
-// Mostly what the newest client saw, sometimes what an old one did.
+// Mostly use the newest client's context, and sometimes an old one.
 const client = fc.oneof({ weight: 3, arbitrary: fc.nat({ max: 2 }) }, fc.nat({ max: 40 }));
 const steps: fc.Arbitrary<readonly Step[]> = fc.array(
   fc.oneof(
@@ -231,15 +233,15 @@ const steps: fc.Arbitrary<readonly Step[]> = fc.array(
   { maxLength: 70, size: 'max' },
 );
 
-describe('replicas that lead, merge and forget in any order', () => {
-  it('never issue a dot twice, and lose and resurrect nothing that was sent', () => {
+describe('replicas that lead, merge and lose state in any order', () => {
+  it('replicas never issue a dot twice, and neither lose nor resurrect a write that was sent', () => {
     let minted = 0;
     fc.assert(
       fc.property(steps, (plan) => {
         const world = new World();
         for (const step of plan) world.run(step);
         minted += world.issued.size;
-        expect(world.troubles).toEqual([]);
+        expect(world.violations).toEqual([]);
         expect(world.everythingMerged()).toEqual(world.expected());
       }),
       { numRuns: 1500 },

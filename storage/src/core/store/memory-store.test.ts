@@ -4,7 +4,7 @@ import { MemoryStore } from './memory-store.ts';
 import { conforms } from '../../../testing/store-conformance.ts';
 import type { Locator, Store, Table } from './store.ts';
 
-/** As a failing disk does. */
+/** Corrupts an entry, as a failing disk would. */
 function damage(store: Store, table: Table, at: Locator): void {
   assert(store instanceof MemoryStore, 'a memory store');
   store.damage(table, at);
@@ -26,7 +26,7 @@ it('the memory store copies a Buffer, so that it does not share memory with a re
   expect(found).toEqual({ kind: 'found', value: new TextEncoder().encode('value') });
 });
 
-it('the memory store keeps its size and its listing right through a rollback', () => {
+it('a rollback restores the size and the key index of the memory store', () => {
   const store = new MemoryStore();
   const at = (byte: number) => ({ prefix: 9 - byte, key: Uint8Array.of(byte) });
   const state = () => [store.bytes(), store.scanKeys(Uint8Array.of(0), Uint8Array.of(9), 9), store.isWriting];
