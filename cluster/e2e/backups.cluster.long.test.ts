@@ -14,7 +14,7 @@ const STORAGE = ['storage-0', 'storage-1', 'storage-2'];
 
 let cluster: LocalCluster;
 let url: string;
-/** What was acknowledged of each key last: its value, or undefined when it was deleted. */
+/** The last acknowledged value of each key, or undefined if the key was deleted. */
 const acknowledged = new Map<string, string | undefined>();
 
 beforeAll(async () => {
@@ -32,7 +32,7 @@ async function backUp(...names: readonly string[]): Promise<string> {
   return stdout;
 }
 
-function lose(name: string): void {
+function loseDisk(name: string): void {
   const { dataDir } = must(
     cluster.layout.storage.find((plan) => plan.name === name),
     `${name} is planned`,
@@ -44,8 +44,11 @@ async function statesOf(): Promise<readonly string[]> {
   return (await nodes(url)).map(({ state }) => state);
 }
 
-/** Overwrites, deletes and adds at a quorum until it is told to stop; how many requests there were, and what failed. */
-function load(): () => Promise<{ readonly requests: number; readonly failed: readonly string[] }> {
+/**
+ * Overwrites, deletes and creates keys at quorum. The returned function stops the load and reports its
+ * requests and failures.
+ */
+function startLoad(): () => Promise<{ readonly requests: number; readonly failed: readonly string[] }> {
   const over = new AbortController();
   const failed: string[] = [];
   const work = async (worker: number): Promise<number> => {
@@ -68,7 +71,8 @@ function load(): () => Promise<{ readonly requests: number; readonly failed: rea
     }
     return n;
   };
-  // One has the even keys and one the odd: what was acknowledged last is what is to be found.
+  // One worker has the even keys and the other the odd ones, so the last acknowledged write of a key is its
+  // expected value.
   const workers = [0, 1].map(work);
   return async () => {
     over.abort();
@@ -77,7 +81,7 @@ function load(): () => Promise<{ readonly requests: number; readonly failed: rea
   };
 }
 
-/** What differs from what was acknowledged, as all three owners have it. */
+/** Reads every key from all three owners, and lists those that differ from the last acknowledged write. */
 async function differences(): Promise<readonly string[]> {
   const wrong: string[] = [];
   const left = acknowledged.entries();
@@ -92,28 +96,32 @@ async function differences(): Promise<readonly string[]> {
   return wrong;
 }
 
-it('a pod whose disk is lost under load gets an older backup, and every write and delete since is there', async () => {
-  const end = load();
+it('a pod that loses its disk under load is restored from an older backup, and no later write or delete is lost', async () => {
+  const end = startLoad();
   expect(await backUp('--all')).toMatch(/^storage-0 +done .*\nstorage-1 +done .*\nstorage-2 +done .*\n$/m);
-  await until('a good deal was written since', () => Promise.resolve(acknowledged.size > KEYS + 200));
+  await until('200 keys were added after the backup', () => Promise.resolve(acknowledged.size > KEYS + 200));
   await cluster.supervisor.kill('storage-1');
   await expect(cluster.supervisor.restore('storage-1')).rejects.toThrow('there is a store already');
-  lose('storage-1');
+  loseDisk('storage-1');
   await cluster.supervisor.restore('storage-1');
   await cluster.supervisor.start('storage-1');
-  await until('it is active', async () => (await statesOf()).every((state) => state === 'active'), 60_000);
+  await until(
+    'the restored pod is active',
+    async () => (await statesOf()).every((state) => state === 'active'),
+    60_000,
+  );
   const { requests, failed } = await end();
   expect(requests).toBeGreaterThan(1_000);
   expect(failed).toEqual([]);
   expect(await differences()).toEqual([]);
 }, 180_000);
 
-it('a cluster that lost every disk is founded anew on its backups, and has all that was in them', async () => {
+it('a cluster that lost every disk is founded again from its backups, with all their data', async () => {
   await backUp('--all');
   const coordinator = must(cluster.layout.coordinators[0], 'a coordinator').name;
   for (const name of [coordinator, ...STORAGE]) await cluster.supervisor.kill(name);
   for (const name of STORAGE) {
-    lose(name);
+    loseDisk(name);
     await cluster.supervisor.restore(name);
   }
   await Promise.all([...STORAGE, coordinator].map(async (name) => await cluster.supervisor.start(name)));
@@ -121,19 +129,19 @@ it('a cluster that lost every disk is founded anew on its backups, and has all t
   expect(await differences()).toEqual([]);
 }, 180_000);
 
-it('a cluster that lost two of three disks says so, and is founded anew on a backup of the one that is left', async () => {
+it('a cluster that lost two of three disks reports it, and is founded again from a backup of the remaining disk', async () => {
   const lost = ['storage-0', 'storage-1'];
   for (const name of lost) {
     await cluster.supervisor.kill(name);
-    lose(name);
+    loseDisk(name);
   }
-  // Nobody is left who could take them back, so they are never ready.
+  // No majority is left to admit the new disks, so these pods never become ready.
   const starts = Promise.allSettled(lost.map(async (name) => await cluster.supervisor.start(name)));
   const status = async () =>
     await promisify(execFile)(process.execPath, [CLI, 'status', '--url', url]).catch(
       (error: unknown) => error,
     );
-  await until('it is told', async () => {
+  await until('"circlet status" reports both pods', async () => {
     const { code, stderr } = (await status()) as { readonly code?: number; readonly stderr: string };
     return code === 6 && stderr.includes('2 nodes are up but not ready: storage-0, storage-1.');
   });
@@ -141,7 +149,7 @@ it('a cluster that lost two of three disks says so, and is founded anew on a bac
   const coordinator = must(cluster.layout.coordinators[0], 'a coordinator').name;
   for (const name of [coordinator, ...STORAGE]) await cluster.supervisor.kill(name);
   expect((await starts).map((start) => start.status)).toEqual(['rejected', 'rejected']);
-  for (const name of STORAGE) lose(name);
+  for (const name of STORAGE) loseDisk(name);
   await cluster.supervisor.restore('storage-2');
   await Promise.all([...STORAGE, coordinator].map(async (name) => await cluster.supervisor.start(name)));
   await until('all are active', async () => (await statesOf()).every((state) => state === 'active'), 60_000);

@@ -11,7 +11,7 @@ import { type LocalCluster, startLocalCluster } from '../src/local-cluster.ts';
 import { NatsClient } from '../testing/nats-client.ts';
 import { until, untilSucceeds } from '../testing/until.ts';
 
-/** The second table of invariants.md, section 5, against real processes over a real nats-server. */
+/** Malformed and misdirected NATS messages, sent to real processes over a real nats-server. */
 let cluster: LocalCluster;
 let stranger: NatsClient;
 beforeAll(async () => {
@@ -31,8 +31,8 @@ const subjects = [
   subjectOf('local', 'storage', { role: 'coordinator', name: 'coordinator-0' }),
 ];
 
-let numbered = 0;
-/** A frame that is in order, from somebody who knows the cluster's secret. */
+let nextFrameNumber = 0;
+/** Builds a valid frame from a sender that knows the cluster's secret. */
 function frame(message: Message, more: Partial<FrameHeader> = {}): Uint8Array {
   const { clusterKey } = readSecrets(cluster.layout.secretsFile);
   const { clusterMark, boot } = identityOf('local', clusterKey, 'coordinator', 'stranger');
@@ -43,7 +43,7 @@ function frame(message: Message, more: Partial<FrameHeader> = {}): Uint8Array {
     name: 'stranger',
     boot,
     toBoot: undefined,
-    number: numbered++,
+    number: nextFrameNumber++,
     epoch: 0,
     topology: NO_TOPOLOGY,
     ...more,
@@ -54,7 +54,7 @@ function frame(message: Message, more: Partial<FrameHeader> = {}): Uint8Array {
 
 const heartbeat: Message = { kind: 'heartbeat', id: 1, sentMs: 0 };
 
-async function counted(name: string, event: string): Promise<number> {
+async function eventCount(name: string, event: string): Promise<number> {
   const { storage, coordinators } = cluster.layout;
   const port = [...storage, ...coordinators].find((pod) => pod.name === name)?.metricsPort;
   const text = await (await fetch(`http://127.0.0.1:${port}/metrics`)).text();
@@ -65,8 +65,8 @@ async function keys(): Promise<number> {
   return (await nodes(cluster.urls[0])).reduce((sum, node) => sum + (node.keys ?? 0), 0);
 }
 
-/** A put and a get of somebody else, and how long the slower of them took. */
-async function othersWaitMs(n: number): Promise<number> {
+/** Does a put and a get as an ordinary client, and returns the latency of the slower one. */
+async function clientLatencyMs(n: number): Promise<number> {
   let slowest = 0;
   for (const [method, body, status] of [
     ['PUT', `value ${n}`, 204],
@@ -81,8 +81,8 @@ async function othersWaitMs(n: number): Promise<number> {
   return slowest;
 }
 
-describe('what a stranger on the bus publishes on the subjects of pods', () => {
-  it('and is no frame is dropped, counted and answered by nobody; the pods stay up and others are served', async () => {
+describe('messages from a NATS client that is not a pod', () => {
+  it('pods drop and count malformed frames without responding, stay up, and keep serving clients', async () => {
     const good = frame(heartbeat);
     const bad: readonly Uint8Array[] = [
       new Uint8Array(0),
@@ -95,30 +95,35 @@ describe('what a stranger on the bus publishes on the subjects of pods', () => {
       Uint8Array.of(...good, 8, 0xff, 0xff, 0xff, 0xff),
     ];
     const pids = cluster.pids();
-    // A coordinator is ready with a quorum; with three pods nobody would hold a hint for the one it does not know yet.
+    // A coordinator is ready with only a quorum, and three pods leave no fallback for an owner that it has
+    // not reached yet.
     await untilSucceeds('all three take writes', () =>
       clientAt(cluster.urls[0]).put('others', 'first', 'x', { w: 3, sloppy: false }),
     );
-    await until('and have said so', async () => (await keys()) === 3);
+    await until('all three report the key', async () => (await keys()) === 3);
     stranger.subscribe('stolen.>');
     for (let round = 0; round < 20; round++) {
       for (const subject of subjects) {
         for (const bytes of bad) stranger.publish(subject, bytes, 'stolen.reply');
       }
-      expect(await othersWaitMs(round)).toBeLessThan(1_000);
+      expect(await clientLatencyMs(round)).toBeLessThan(1_000);
     }
     await stranger.flush();
     for (const name of [...STORAGE, 'coordinator-0']) {
-      // The good beginning of a frame is used up by its first copy, so some are copies and not counted.
-      await until(`${name} has counted`, async () => (await counted(name, 'bad_frame')) >= 20 * 4);
+      // Some bad frames start with a valid frame header. Their repeats are dropped as duplicates and not
+      // counted.
+      await until(
+        `${name} has counted the bad frames`,
+        async () => (await eventCount(name, 'bad_frame')) >= 20 * 4,
+      );
     }
     expect(cluster.pids()).toEqual(pids);
     expect(stranger.heard).toEqual([]);
-    // Three copies of each key of the other client, and nothing else.
+    // Only the ordinary client's keys are stored, three copies of each.
     await until('all copies are there', async () => (await keys()) === 3 + 3 * 20);
   });
 
-  it('and names somebody else to answer to is answered where its sender listens, and nowhere else', async () => {
+  it("a pod responds on the sender's own subject and ignores the NATS reply subject", async () => {
     const own = subjectOf('local', 'storage', { role: 'coordinator', name: 'stranger' });
     stranger.subscribe(own);
     stranger.subscribe('victim.>');
@@ -134,10 +139,10 @@ describe('what a stranger on the bus publishes on the subjects of pods', () => {
     expect(new Set(stranger.heard)).toEqual(new Set([own]));
   });
 
-  it('and is larger than any message ends its own connection, and nobody else’s', async () => {
+  it('an oversized NATS message closes only the connection that sent it', async () => {
     const flooder = await NatsClient.open(cluster.layout.nats[0]?.ports.client ?? 0);
     flooder.publish(subjects[0] ?? '', new Uint8Array(3 * 1024 * 1024));
-    await until('the server has thrown it out', () => Promise.resolve(flooder.isClosed));
-    expect(await othersWaitMs(100)).toBeLessThan(1_000);
+    await until('the server has closed the connection', () => Promise.resolve(flooder.isClosed));
+    expect(await clientLatencyMs(100)).toBeLessThan(1_000);
   });
 });

@@ -43,7 +43,7 @@ const BAD: readonly Request[] = [
   () => send('DELETE', `${url}/v1/kv/flood/k`, undefined, { 'if-match': 'garbage' }),
   () => send('POST', `${url}/v1/admin`),
 ];
-/** As large a share of large bodies as among the bad ones: bytes cost what they cost. */
+/** Valid requests with as large a share of large bodies as the bad ones, so that the comparison is fair. */
 const good: Request = (n) => {
   if (n % BAD.length === 0) return send('PUT', `${url}/v1/kv/flood/${n}`, large);
   return n % 2 === 0
@@ -51,14 +51,17 @@ const good: Request = (n) => {
     : send('GET', `${url}/v1/kv/flood/${n - 1}`);
 };
 
-interface Flooded {
+interface FloodResult {
   readonly p99Ms: number;
   readonly sent: number;
   readonly statuses: ReadonlySet<number>;
 }
 
-/** What others see, who get and put keys of their own, while some send `request` as fast as it is answered. */
-async function othersUnder(request: Request): Promise<Flooded> {
+/**
+ * Measures the latency of ordinary clients, on their own keys, while other clients send `request` in a closed
+ * loop.
+ */
+async function measureUnderFlood(request: Request): Promise<FloodResult> {
   const endMs = performance.now() + FLOOD_MS;
   const statuses = new Set<number>();
   let sent = 0;
@@ -81,16 +84,16 @@ async function othersUnder(request: Request): Promise<Flooded> {
   return { p99Ms: tookMs[Math.floor(tookMs.length * 0.99)] ?? Number.POSITIVE_INFINITY, sent, statuses };
 }
 
-it('a flood of bad requests slows others no more than as many clients with good ones', async () => {
-  await othersUnder(good); // Until everything is compiled.
-  const beside = await othersUnder(good);
-  const under = await othersUnder((n) => (BAD[n % BAD.length] as Request)(n));
+it('a flood of bad requests slows other clients no more than a flood of valid ones', async () => {
+  await measureUnderFlood(good); // Warm up the JIT.
+  const baseline = await measureUnderFlood(good);
+  const flooded = await measureUnderFlood((n) => (BAD[n % BAD.length] as Request)(n));
   process.stdout.write(
-    `99th percentile of others: ${beside.p99Ms.toFixed(1)} ms beside ${beside.sent} good requests, ` +
-      `${under.p99Ms.toFixed(1)} ms beside ${under.sent} bad ones\n`,
+    `99th percentile of others: ${baseline.p99Ms.toFixed(1)} ms beside ${baseline.sent} good requests, ` +
+      `${flooded.p99Ms.toFixed(1)} ms beside ${flooded.sent} bad ones\n`,
   );
-  expect([...beside.statuses].every((status) => status < 500)).toBe(true);
-  expect(under.statuses).toEqual(new Set([400, 404, 413, 415]));
-  expect(under.sent).toBeGreaterThan(500);
-  expect(under.p99Ms).toBeLessThan(1.5 * beside.p99Ms + 10);
+  expect([...baseline.statuses].every((status) => status < 500)).toBe(true);
+  expect(flooded.statuses).toEqual(new Set([400, 404, 413, 415]));
+  expect(flooded.sent).toBeGreaterThan(500);
+  expect(flooded.p99Ms).toBeLessThan(1.5 * baseline.p99Ms + 10);
 });

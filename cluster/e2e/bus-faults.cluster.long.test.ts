@@ -1,5 +1,5 @@
 import { afterAll, beforeAll, expect, it } from 'vitest';
-import { freezeUnderLoad, replaceUnderLoad, type Request } from '../testing/bus-faults.ts';
+import { freezeUnderLoad, replaceUnderLoad, type RequestResult } from '../testing/bus-faults.ts';
 import { type LocalCluster, startLocalCluster } from '../src/local-cluster.ts';
 
 let cluster: LocalCluster;
@@ -10,9 +10,9 @@ beforeAll(async () => {
 afterAll(() => cluster.down());
 
 const PER_SECOND = 100;
-const failuresOf = (requests: readonly Request[]) => requests.flatMap(({ failure }) => failure ?? []);
+const failuresOf = (requests: readonly RequestResult[]) => requests.flatMap(({ failure }) => failure ?? []);
 
-// Pods choose their servers at random, so each server has its turn.
+// Pods choose their servers at random, so every server is frozen in turn.
 
 it('under 5 % of requests fail while one NATS server of three is frozen', async () => {
   for (const { name } of cluster.layout.nats) {

@@ -25,7 +25,7 @@ function serve(port: number, ...options: readonly string[]): ChildProcess {
   return child;
 }
 
-async function listens(port: number): Promise<void> {
+async function serveAndWait(port: number): Promise<void> {
   serve(port);
   await vi.waitFor(async () => {
     const socket = createConnection(port, '127.0.0.1');
@@ -35,11 +35,11 @@ async function listens(port: number): Promise<void> {
 
 type Connected = (up: boolean) => void;
 
-async function joined(ports: readonly number[]) {
+async function connectPod(ports: readonly number[]) {
   const connected = vi.fn<Connected>();
   const servers = ports.map((port) => `127.0.0.1:${port}`);
   const notices: LogEvent[] = [];
-  const notice = (noticed: LogEvent) => void notices.push(noticed);
+  const notice = (event: LogEvent) => void notices.push(event);
   const transport = await connectNats({ servers, cluster: 'c', role: 'storage', name: 'a', notice });
   await transport.reached;
   const frame = vi.fn<(bytes: Uint8Array) => void>();
@@ -57,11 +57,11 @@ async function joined(ports: readonly number[]) {
   return { transport, until, changed, hearsItself };
 }
 
-it('a pod whose NATS server hangs leaves it for another, though megabytes are on their way to it', async () => {
+it('a pod whose NATS server hangs moves to another, even with megabytes queued for the first', async () => {
   const [one = 0, other = 0] = await freePorts(2);
   const hanging = serve(one);
-  const { transport, until, changed, hearsItself } = await joined([one, other]);
-  await listens(other);
+  const { transport, until, changed, hearsItself } = await connectPod([one, other]);
+  await serveAndWait(other);
   hanging.kill('SIGSTOP');
   for (let i = 0; i < 80; i++) transport.send('x.nobody', new Uint8Array(256 * 1024), i);
   expect(await changed()).toEqual({ reason: 'stalled' });
@@ -73,8 +73,8 @@ it('a pod whose NATS server hangs leaves it for another, though megabytes are on
 it('a pod whose NATS server enters lame-duck mode moves to another and is never disconnected', async () => {
   const [one = 0, other = 0] = await freePorts(2);
   const leaving = serve(one);
-  const { transport, until, changed, hearsItself } = await joined([one, other]);
-  await listens(other);
+  const { transport, until, changed, hearsItself } = await connectPod([one, other]);
+  await serveAndWait(other);
   leaving.kill('SIGUSR2');
   expect(await changed()).toEqual({ reason: 'lame_duck' });
   const gone = once(leaving, 'exit');
@@ -88,7 +88,7 @@ it('a pod whose NATS server enters lame-duck mode moves to another and is never 
 it('a pod whose only NATS server enters lame-duck mode goes on using it', async () => {
   const [port = 0] = await freePorts(1);
   const leaving = serve(port);
-  const { transport, until, hearsItself } = await joined([port]);
+  const { transport, until, hearsItself } = await connectPod([port]);
   leaving.kill('SIGUSR2');
   await vi.waitUntil(() => isFree(port), 5_000);
   expect(await hearsItself()).toBe(true);
@@ -96,7 +96,7 @@ it('a pod whose only NATS server enters lame-duck mode goes on using it', async 
   await transport.close();
 });
 
-it('a pod whose subjects NATS refuses names the cluster id, stays down, and comes up when they are allowed', async () => {
+it('a pod whose subjects NATS refuses logs the cluster id, stays disconnected, and connects when they are allowed', async () => {
   const [port = 0] = await freePorts(1);
   const directory = mkdtempSync(join(tmpdir(), 'circlet-bus-'));
   onTestFinished(() => rmSync(directory, { recursive: true }));
@@ -135,10 +135,10 @@ it('a pod whose subjects NATS refuses names the cluster id, stays down, and come
   await transport.close();
 });
 
-it('a pod is connected once to a server that hung for a moment, and when it has left not at all', async () => {
+it('a pod has exactly one connection to a server that hung briefly, and none after it closes', async () => {
   const [port = 0, monitor = 0] = await freePorts(2);
   const server = serve(port, '-m', String(monitor));
-  const { transport, until } = await joined([port]);
+  const { transport, until } = await connectPod([port]);
   const connections = async () => {
     const answer = await fetch(`http://127.0.0.1:${monitor}/connz`);
     return ((await answer.json()) as { num_connections: number }).num_connections;
@@ -147,7 +147,7 @@ it('a pod is connected once to a server that hung for a moment, and when it has 
   await until(true, false);
   server.kill('SIGCONT');
   await until(true, false, true);
-  // Whoever else were to come would have come within this second.
+  // A duplicate connection would appear within this second.
   for (let i = 0; i < 10; i++) {
     await delay(100);
     expect(await connections()).toBe(1);
@@ -156,7 +156,7 @@ it('a pod is connected once to a server that hung for a moment, and when it has 
   expect(await vi.waitUntil(async () => (await connections()) === 0, { timeout: 5_000 })).toBe(true);
 });
 
-it('a pod that was told of one server of a cluster goes on with the others when that dies', async () => {
+it('a pod configured with one server of a NATS cluster moves to another when that server dies', async () => {
   const [one = 0, other = 0, route = 0, otherRoute = 0] = await freePorts(4);
   const clustered = (own: number, others: number) =>
     [
@@ -168,16 +168,16 @@ it('a pod that was told of one server of a cluster goes on with the others when 
       'c',
     ] as const;
   const seed = serve(one, ...clustered(route, otherRoute));
-  const { transport, until } = await joined([one]);
+  const { transport, until } = await connectPod([one]);
   serve(other, ...clustered(otherRoute, route));
-  // It says so when they have met, and nobody says when that is.
+  // The first server announces the second once they are connected, and the test has no event to wait for.
   await delay(2_000);
   seed.kill('SIGKILL');
   expect(await until(true, false, true)).toBe(true);
   await transport.close();
 });
 
-it('a pod that finds its server gone when it begins to listen comes back to the next one', async () => {
+it('a pod whose server died before it started listening connects when the server returns', async () => {
   const [port = 0] = await freePorts(1);
   const first = serve(port);
   const transport = await connectNats({
@@ -198,17 +198,17 @@ it('a pod that finds its server gone when it begins to listen comes back to the 
   await transport.close();
 });
 
-it('a pod that is told of no server that can be says so when it starts', async () => {
+it('a pod fails at startup on an invalid NATS address', async () => {
   for (const server of ['nats://localhost:port', 'ws://localhost:4222'])
     await expect(
       connectNats({ servers: [server], cluster: 'c', role: 'storage', name: 'a' }),
     ).rejects.toThrow('is no address of a NATS server');
 });
 
-it('a pod that the servers do not want says so when it starts', async () => {
+it('a pod fails at startup when NATS rejects its credentials', async () => {
   const [port = 0] = await freePorts(1);
   serve(port, '--user', 'somebody', '--pass', 'else');
-  await expect(joined([port])).rejects.toThrow(
+  await expect(connectPod([port])).rejects.toThrow(
     /^the NATS server 127\.0\.0\.1:\d+ refused .*Authorization Violation.*--nats-nkey-file/,
   );
 });
@@ -231,7 +231,7 @@ it('a pod can stop before it has reached any NATS server', async () => {
 it('a pod reports a stall of its only NATS server, then that it is recovering, then no fault', async () => {
   const [port = 0] = await freePorts(1);
   const server = serve(port);
-  const { transport } = await joined([port]);
+  const { transport } = await connectPod([port]);
   expect(transport.fault).toBeUndefined();
   server.kill('SIGSTOP');
   await vi.waitFor(() => expect(transport.fault).toBe('stalled'), 5_000);
@@ -241,20 +241,20 @@ it('a pod reports a stall of its only NATS server, then that it is recovering, t
   await transport.close();
 });
 
-it('a pod stops though there is no NATS server any more', async () => {
+it('a pod can stop after its NATS server has died', async () => {
   const [port = 0] = await freePorts(1);
   const server = serve(port);
-  const { transport, until } = await joined([port]);
+  const { transport, until } = await connectPod([port]);
   server.kill('SIGKILL');
   await until(true, false);
   await expect(transport.quiesce()).resolves.toBeUndefined();
   await expect(transport.close()).resolves.toBeUndefined();
 });
 
-it('and so it does when the server hangs', async () => {
+it('a pod can stop while its NATS server hangs', async () => {
   const [port = 0] = await freePorts(1);
   const server = serve(port);
-  const { transport } = await joined([port]);
+  const { transport } = await connectPod([port]);
   server.kill('SIGSTOP');
   const beganMs = performance.now();
   await transport.quiesce();
@@ -262,10 +262,10 @@ it('and so it does when the server hangs', async () => {
   expect(performance.now() - beganMs).toBeLessThan(10_000);
 });
 
-it('a pod whose clock was set back by an hour comes back to a server that was started anew at once', async () => {
+it('a pod whose clock was set back by an hour reconnects promptly to a restarted server', async () => {
   const [port = 0] = await freePorts(1);
   const first = serve(port);
-  const { transport, until } = await joined([port]);
+  const { transport, until } = await connectPod([port]);
   vi.useFakeTimers({ toFake: ['Date'], now: Date.now() - 3_600_000 });
   first.kill('SIGKILL');
   await until(true, false);

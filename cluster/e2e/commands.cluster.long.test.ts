@@ -73,7 +73,7 @@ interface ClusterFile {
   readonly partitions: number;
 }
 
-it('"cluster up" says ready, writes cluster.json, and follows start, stop and kill of single pods', async () => {
+it('"cluster up" prints ready, writes cluster.json, and updates it when single pods start, stop or are killed', async () => {
   const data = folder();
   const [port = 0] = await freePorts(1);
   const up = start(process.execPath, [
@@ -108,8 +108,8 @@ it('"cluster up" says ready, writes cluster.json, and follows start, stop and ki
 
   const control = (verb: string, name: string) =>
     run(process.execPath, [CLUSTER, verb, name, '--data', data]);
-  // A second one would take its files away.
-  await expect(run(process.execPath, [CLUSTER, 'up', '--data', data])).rejects.toThrow('is up in');
+  // A second "up" on the same directory would overwrite the files of the first.
+  await expect(run(process.execPath, [CLUSTER, 'up', '--data', data])).rejects.toThrow('is already up in');
   for (const [verb, name] of [
     ['kill', 'storage-1'],
     ['stop', 'storage-2'],
@@ -121,10 +121,12 @@ it('"cluster up" says ready, writes cluster.json, and follows start, stop and ki
     const { pid } = read().storage.find((pod) => pod.name === name) ?? {};
     expect(pid).toBeGreaterThan(0);
   }
-  await expect(control('start', 'storage-9')).rejects.toThrow('there is no storage-9');
-  // A pod that dies by other hands stays dead, and the file says so.
+  await expect(control('start', 'storage-9')).rejects.toThrow('there is no pod named storage-9');
+  // A pod that is killed from outside is not restarted, and cluster.json shows it.
   process.kill(read().storage[0]?.pid ?? 0, 'SIGKILL');
-  await until('the file knows', () => Promise.resolve(read().storage[0]?.pid === null));
+  await until('cluster.json shows the pod as stopped', () =>
+    Promise.resolve(read().storage[0]?.pid === null),
+  );
   await control('start', 'storage-0');
   await untilSucceeds('the value is read from all', () => textAt(url, 'b', 'k', { r: 'all', sloppy: false }));
 
@@ -135,7 +137,7 @@ it('"cluster up" says ready, writes cluster.json, and follows start, stop and ki
   for (const pid of pids) expect(existsSync(`/proc/${pid}`)).toBe(false);
 });
 
-it('"cluster add-storage" starts a pod that is no member, and the next "up" starts it again', async () => {
+it('"cluster add-storage" starts a pod that is not a member, and the next "up" starts it again', async () => {
   const data = folder();
   const [port = 0] = await freePorts(1);
   const args = [CLUSTER, 'up', '--data', data, '--port', String(port)];
@@ -143,8 +145,8 @@ it('"cluster add-storage" starts a pod that is no member, and the next "up" star
   await until('the cluster is ready', () => Promise.resolve(up.output().includes('ready\n')), 60_000);
   const add = (name: string) => run(process.execPath, [CLUSTER, 'add-storage', name, '--data', data]);
   await add('n4');
-  await expect(add('n4')).rejects.toThrow('there is a n4 already');
-  await expect(add('N4')).rejects.toThrow('a name has lower-case letters');
+  await expect(add('n4')).rejects.toThrow('n4 already exists');
+  await expect(add('N4')).rejects.toThrow('a name must be at most 63');
   const read = () => JSON.parse(readFileSync(join(data, 'cluster.json'), 'utf8')) as ClusterFile;
   expect(read().storage.find(({ name }) => name === 'n4')?.pid).toBeGreaterThan(0);
   const url = read().coordinators[0]?.url ?? '';
@@ -159,7 +161,7 @@ it('"cluster add-storage" starts a pod that is no member, and the next "up" star
   expect(read().storage.find(({ name }) => name === 'n4')?.pid).toBeGreaterThan(0);
 });
 
-it('"cluster up" brings up a cluster again that one of its founders has left', async () => {
+it('"cluster up" restarts a cluster that one of its founders has left', async () => {
   const data = folder();
   const [port = 0] = await freePorts(1);
   const args = [CLUSTER, 'up', '--data', data, '--port', String(port), '--replicas', '2', '--vnodes', '16'];
@@ -230,7 +232,7 @@ it('"npm start" answers within 5 s and its curl lines work when pasted', async (
   expect(outputs[2]).toContain('"storage-0"');
 });
 
-it('keeps its data over a restart', async () => {
+it('"npm start" keeps its data across a restart', async () => {
   const data = folder();
   const [port = 0] = await freePorts(1);
   const args = [join(ROOT, 'cluster/bin/start.mjs'), '--data', data, '--port', String(port)];
@@ -244,7 +246,7 @@ it('keeps its data over a restart', async () => {
   expect(await textAt(url, 'demo', 'kept')).toBe('kept');
 });
 
-it('shows the trace of a request on a page with --traces', async () => {
+it('"npm start -- --traces" shows the trace of a request on a page', async () => {
   const [port = 0] = await freePorts(1);
   start(process.execPath, [
     join(ROOT, 'cluster/bin/start.mjs'),
@@ -257,12 +259,12 @@ it('shows the trace of a request on a page with --traces', async () => {
   const url = `http://127.0.0.1:${port}`;
   await untilSucceeds('it serves', () => clientAt(url).put('b', 'k', 'v'));
   const page = async () => await (await fetch(`${url}/traces`)).text();
-  await until('the last hop is there', async () => (await page()).includes('commit'));
+  await until('the commit span is on the page', async () => (await page()).includes('commit'));
   expect(await page()).toContain('PUT /v1/kv/{bucket}/{key}');
   expect((await fetch(`${url}/traces`)).headers.get('circlet-trace-id')).toMatch(/^[0-9a-f]{32}$/);
 });
 
-it('says in one line what is wrong when the port is taken', async () => {
+it('"npm start" reports a port conflict in one line', async () => {
   const data = folder();
   const [port = 0] = await freePorts(1);
   start(process.execPath, [join(ROOT, 'cluster/bin/start.mjs'), '--data', data, '--port', String(port)]);

@@ -13,7 +13,7 @@ import { type LocalCluster, startLocalCluster } from '../src/local-cluster.ts';
 import { natsAuthorization } from '../src/nats-server.ts';
 import { until, untilSucceeds } from '../testing/until.ts';
 
-/** A cluster that lets in whom it knows: clients by tokens, pods by nkeys of their roles. */
+/** A cluster with authentication on: clients present tokens, and pods present the nkey of their role. */
 const folder = mkdtempSync(join(tmpdir(), 'circlet-credentials-'));
 const file = (name: string, text: string) => {
   const path = join(folder, name);
@@ -64,7 +64,7 @@ it('a client with a token reads and writes, and one without does neither', async
   await expect(clientAt(url).get('b', 'k')).rejects.toMatchObject({ code: 'unauthorized' });
 });
 
-it('the command line shows its token, and makes new ones', async () => {
+it('the CLI authenticates with CIRCLET_TOKEN, and creates a token that works once it is in the access file', async () => {
   const cli = join(import.meta.dirname, '../../cli/bin/circlet.mjs');
   const run = (args: readonly string[], token: string) =>
     promisify(execFile)(process.execPath, [cli, '--url', url, ...args], {
@@ -86,7 +86,7 @@ it('the command line shows its token, and makes new ones', async () => {
   await run(['put', 'b', 'by-cli', 'v'], 'secret');
   expect((await run(['get', 'b', 'by-cli'], 'secret')).stdout).toBe('v');
   await expect(run(['get', 'b', 'by-cli'], token)).rejects.toMatchObject({ code: 1 });
-  // Everybody who asks within two seconds of the change is let in or not; then everybody is.
+  // The coordinator picks up the changed file within two seconds.
   file('access.json', JSON.stringify({ tokens: [...access.tokens, { ...entry, name: 'shop' }] }));
   await until('the new token is known', async () => {
     await run(['ls', 'carts'], token);
@@ -94,30 +94,34 @@ it('the command line shows its token, and makes new ones', async () => {
   });
 });
 
-it('the admin listener is for those with "admin" of all buckets', async () => {
+it('the admin API rejects a request without a token, and a token without "admin" on all buckets', async () => {
   const admin = `http://127.0.0.1:${cluster.layout.coordinators[0]?.adminPort}`;
   const hints = { path: '/v1/hints' };
   await expect(clientAt(admin).request(hints)).rejects.toMatchObject({ code: 'unauthorized' });
   await expect(clientAt(admin, 'secret').request(hints)).rejects.toMatchObject({ code: 'forbidden' });
 });
 
-describe('on the bus', () => {
+describe('NATS permissions', () => {
   const at = () => `nats://127.0.0.1:${cluster.layout.nats[0]?.ports.client}`;
-  const as = (role: Role): Promise<NatsConnection> =>
+  const connectAs = (role: Role): Promise<NatsConnection> =>
     connect({
       servers: at(),
       authenticator: nkeyAuthenticator(new TextEncoder().encode(seeds[role])),
       maxReconnectAttempts: 0,
     });
 
-  /** Whether the server lets it be done. */
-  async function isLet(role: Role, what: 'publish' | 'subscribe', subject: string): Promise<boolean> {
-    const connection = await as(role);
+  /** Returns whether the server allows the operation. */
+  async function isAllowed(
+    role: Role,
+    operation: 'publish' | 'subscribe',
+    subject: string,
+  ): Promise<boolean> {
+    const connection = await connectAs(role);
     const refused = (async () => {
       for await (const status of connection.status()) if (status.type === 'error') return true;
       return false;
     })();
-    if (what === 'publish') connection.publish(subject, new Uint8Array(1));
+    if (operation === 'publish') connection.publish(subject, new Uint8Array(1));
     else connection.subscribe(subject, { callback: () => undefined });
     await connection.flush();
     await connection.close();
@@ -126,7 +130,7 @@ describe('on the bus', () => {
 
   const to = (from: Role, role: Role, name: string) => subjectOf('local', from, { role, name });
 
-  it('nobody is let in without a credential', async () => {
+  it('NATS rejects a connection without credentials', async () => {
     await expect(connect({ servers: at(), maxReconnectAttempts: 0 })).rejects.toThrow(/authorization/i);
   });
 
@@ -146,22 +150,27 @@ describe('on the bus', () => {
     ['coordinator', 'publish', to('storage', 'coordinator', 'coordinator-1'), false],
     ['coordinator', 'subscribe', to('coordinator', 'storage', 'storage-1'), false],
     ['coordinator', 'subscribe', 'circlet.>', false],
-  ] as const)('the credential of a %s may %s %s: %s', async (role, what, subject, may) => {
-    expect(await isLet(role, what, subject)).toBe(may);
+  ] as const)('the credential of a %s may %s %s: %s', async (role, operation, subject, may) => {
+    expect(await isAllowed(role, operation, subject)).toBe(may);
   });
 });
 
-it.each(['storage', 'coordinator'])('a %s pod without credentials says what it needs', async (role) => {
-  const entry = join(import.meta.dirname, `../../${role}/bin/${role}.mjs`);
-  const args = ['--name', 'x', '--secrets-file', cluster.layout.secretsFile, '--data-dir', folder];
-  const ran = promisify(execFile)(process.execPath, [entry, ...args.slice(0, role === 'storage' ? 6 : 4)]);
-  await expect(ran).rejects.toMatchObject({
-    code: 78,
-    stderr: expect.stringMatching(/^circlet-\w+: --nats-nkey-file is needed: .*--insecure-dev\n$/) as string,
-  });
-});
+it.each(['storage', 'coordinator'])(
+  'a %s pod without credentials exits and names the missing flag',
+  async (role) => {
+    const entry = join(import.meta.dirname, `../../${role}/bin/${role}.mjs`);
+    const args = ['--name', 'x', '--secrets-file', cluster.layout.secretsFile, '--data-dir', folder];
+    const ran = promisify(execFile)(process.execPath, [entry, ...args.slice(0, role === 'storage' ? 6 : 4)]);
+    await expect(ran).rejects.toMatchObject({
+      code: 78,
+      stderr: expect.stringMatching(
+        /^circlet-\w+: --nats-nkey-file is needed: .*--insecure-dev\n$/,
+      ) as string,
+    });
+  },
+);
 
-it('why a quorum was not met is explained to those with "admin" alone, and once in a batch', async () => {
+it('a failed quorum is explained only to a token with "admin", and only once per batch', async () => {
   const boss = {
     name: 'boss',
     sha256: hash('sha256', 'boss', 'hex'),

@@ -15,10 +15,10 @@ afterAll(() => cluster.down());
 const CLIENTS = 8;
 const UNDER_LOAD_MS = 30_000;
 const VICTIM = 'storage-2';
-/** An odd multiple of the clients: so every key is both put and got. */
+/** The number of keys is an odd multiple of the number of clients, so every key is both written and read. */
 const KEYS = Array.from({ length: 408 }, (_, i) => `k${i}`);
 
-interface Done {
+interface CompletedRequest {
   readonly key: string;
   readonly startedMs: number;
   readonly endedMs: number;
@@ -27,22 +27,26 @@ interface Done {
 }
 
 interface Failover {
-  readonly after: readonly Done[];
-  readonly failed: readonly Done[];
-  /** Until the first success of each affected key that was asked for within a second: from the kill, or from its asking. */
+  readonly after: readonly CompletedRequest[];
+  readonly failed: readonly CompletedRequest[];
+  /**
+   * For each affected key requested within a second of the kill, the time to its first success, from the kill
+   * or the request's start, whichever is later.
+   */
   readonly waitsMs: readonly number[];
-  /** How long requests on affected keys took from the kill on that were under way when it came. */
+  /** For requests on affected keys that were in flight at the kill, the time from the kill to their end. */
   readonly heldMs: readonly number[];
-  /** The slowest request of the second before the kill: what the machine makes everybody wait. */
+  /** The latency of the slowest request in the second before the kill: the machine's own noise. */
   readonly usualMs: number;
 }
 
-/** Kills a storage process while clients get and put, and goes on for `ms`. */
+/** Kills a storage process while clients get and put, and continues the load for `ms`. */
 async function killUnderLoad(affected: ReadonlySet<string>, ms: number): Promise<Failover> {
-  const done: Done[] = [];
+  const done: CompletedRequest[] = [];
   const written = new Set<string>();
   const load = { stopped: false };
-  // Both resolve to what went wrong, or to nothing. Blind puts would pile up siblings, so each put names what it replaces.
+  // Both resolve to an error description, or to '' on success. Blind puts would pile up siblings, so each put
+  // sends a context.
   const replace = async (key: string, value: string): Promise<string> => {
     const { context } = await clientAt(url).get('load', key, { r: 1 });
     await clientAt(url).put('load', key, value, { w: 2, context });
@@ -67,7 +71,11 @@ async function killUnderLoad(affected: ReadonlySet<string>, ms: number): Promise
   await until('the load is running', () => Promise.resolve(done.length > 2_000));
   const killedMs = performance.now();
   await cluster.supervisor.kill(VICTIM);
-  await until('enough has passed', () => Promise.resolve(performance.now() - killedMs > ms), ms + 10_000);
+  await until(
+    'the load has run long enough',
+    () => Promise.resolve(performance.now() - killedMs > ms),
+    ms + 10_000,
+  );
   load.stopped = true;
   await Promise.all(clients);
 
@@ -100,22 +108,24 @@ async function bringBack(): Promise<void> {
   );
 }
 
-it('goes on within 50 ms when a storage process is killed under load, and fails under 0.1 % of requests', async () => {
+it('requests continue within 50 ms when a storage process is killed under load, and under 0.1 % of them fail', async () => {
   const lists = await Promise.all(KEYS.map((key) => preferenceList(url, 'load', key)));
   const affected = new Set(KEYS.filter((_, i) => lists[i]?.slice(0, 3).includes(VICTIM)));
-  // A wait of ours would be in every one of them; a pause of a shared machine is not, and comes before a kill as well.
+  // The best of up to four runs counts. A delay in Circlet would show in every run; a pause of a shared
+  // machine would not.
   const added: number[] = [];
   for (const ms of [UNDER_LOAD_MS, 3_000, 3_000, 3_000]) {
     const { after, failed, waitsMs, heldMs, usualMs } = await killUnderLoad(affected, ms);
     await bringBack();
     const share = failed.length / after.length;
     const slowest = Math.max(...waitsMs, ...heldMs);
-    // A pod is taken for silent after 250 ms: where everybody waits for nearly that, nothing can be told.
+    // A pod counts as unresponsive after 250 ms. Noise close to that could hide such a timeout, so it is not
+    // subtracted.
     added.push(usualMs > 150 ? slowest : slowest - usualMs);
     process.stdout.write(
       `killed ${VICTIM}: ${after.length} requests in ${ms / 1000} s, ${failed.length} failed (${(share * 100).toFixed(3)} %); ` +
         `first success on ${waitsMs.length} affected keys after ${(waitsMs[Math.floor(waitsMs.length / 2)] ?? 0).toFixed(1)} ms (median), ` +
-        `${(waitsMs.at(-1) ?? 0).toFixed(1)} ms (worst); ${heldMs.length} under way at the kill held up for ${Math.max(0, ...heldMs).toFixed(1)} ms at most, and any before it for ${usualMs.toFixed(1)} ms\n`,
+        `${(waitsMs.at(-1) ?? 0).toFixed(1)} ms (worst); ${heldMs.length} in flight at the kill waited at most ${Math.max(0, ...heldMs).toFixed(1)} ms, and requests before it at most ${usualMs.toFixed(1)} ms\n`,
     );
     const reasons = failed.map(({ why }) => why);
     expect(share, reasons.slice(0, 10).join(', ')).toBeLessThan(0.001);
@@ -129,7 +139,7 @@ it('goes on within 50 ms when a storage process is killed under load, and fails 
   }
 });
 
-it('keeps taking sloppy writes with two of three owners dead, and refuses strict ones with what was needed and got', async () => {
+it('with two of three owners dead, sloppy writes succeed and a strict write fails with the needed and reached counts', async () => {
   const [first = '', second = '', third = ''] = await preferenceList(url, 'demo', 'dear');
   await cluster.supervisor.kill(first);
   await cluster.supervisor.kill(second);
@@ -148,7 +158,7 @@ it('keeps taking sloppy writes with two of three owners dead, and refuses strict
   });
   expect(await textAt(url, 'demo', 'dear')).toBe('value 49');
 
-  // Figures are up to a second old: "none" could still be from before the writes.
+  // Node stats are up to a second old, so "no hints" could still date from before the writes.
   await until('the hints are seen', async () =>
     (await nodes(url)).some(({ hints }) => (hints.held ?? 0) > 0),
   );

@@ -7,7 +7,7 @@ import { clientAt, textAt } from '../testing/client.ts';
 import { startLocalCluster } from '../src/local-cluster.ts';
 import { until, untilSucceeds } from '../testing/until.ts';
 
-it('the only founder, replaced and started again before all others, founds no second cluster', async () => {
+it("a cluster's only founder that was replaced founds no second cluster when it restarts before all other pods", async () => {
   const cluster = await startLocalCluster({ storage: 1, replicas: 1, vnodes: 16 });
   onTestFinished(async () => await cluster.down());
   const { supervisor, layout } = cluster;
@@ -22,7 +22,7 @@ it('the only founder, replaced and started again before all others, founds no se
       return true;
     });
   await change('replace', 'storage-0', 'n4');
-  await until('it has ended', () => Promise.resolve(!cluster.pids().includes(founder)), 60_000);
+  await until('the founder has exited', () => Promise.resolve(!cluster.pids().includes(founder)), 60_000);
 
   for (const name of ['coordinator-0', 'n4']) await supervisor.stop(name);
   const log = () => readFileSync(join(layout.shape.dataDir, 'logs', 'storage-0.log'), 'utf8');
@@ -30,16 +30,20 @@ it('the only founder, replaced and started again before all others, founds no se
   const servers = layout.nats.map(({ ports }) => `127.0.0.1:${ports.client}`);
   const bystander = await connectNats({ servers, cluster: 'local', role: 'storage', name: 'bystander' });
   onTestFinished(async () => await bystander.close());
-  let asked = 0;
-  bystander.listen({ frame: () => void asked++, undelivered: () => undefined, connected: () => undefined });
+  let broadcasts = 0;
+  bystander.listen({
+    frame: () => void broadcasts++,
+    undelivered: () => undefined,
+    connected: () => undefined,
+  });
   const started = supervisor.start('storage-0');
-  // One that may found does so when it has asked everybody five times in vain, and asks no more.
-  await until('it goes on asking for its cluster', () => Promise.resolve(asked > 12));
+  // A pod that is allowed to found does so after five unanswered broadcasts, and then stops sending them.
+  await until('the pod keeps looking for its cluster', () => Promise.resolve(broadcasts > 12));
   expect(log().slice(before)).toContain('founder_has_left');
   await Promise.all([started, supervisor.start('n4'), supervisor.start('coordinator-0')]);
   await until('the key is read', async () => (await textAt(url, 'b', 'k')) === 'kept');
 
   await change('join', 'storage-0');
   const ready = `http://127.0.0.1:${layout.storage[0]?.metricsPort}/healthz/ready`;
-  await until('it is a member again', async () => (await fetch(ready)).status === 200);
+  await until('the founder is a member again', async () => (await fetch(ready)).status === 200);
 }, 120_000);

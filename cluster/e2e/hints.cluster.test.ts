@@ -31,19 +31,19 @@ interface Pair {
 const held = async () => (await circlet<{ hints: readonly Pair[] }>(cluster, 'hints')).hints;
 const sum = (pairs: readonly Pair[]) => pairs.reduce((total, { keys }) => total + keys, 0);
 
-it('"circlet hints" lists what is held for a dead pod, and "lose-data" discards it for one holder and no other', async () => {
+it('"circlet hints" lists the hints for a dead pod, and "lose-data" discards those of one holder only', async () => {
   await cluster.supervisor.kill(DEAD);
-  await until('it is seen to be dead', async () =>
+  await until('the pod is reported down', async () =>
     (await nodes(url)).some(({ name, status }) => name === DEAD && status === 'down'),
   );
   await putValues(url, KEYS);
   let pairs: readonly Pair[] = [];
   let sinceMs = Date.now();
-  await until('nothing is added any more', async () => {
+  await until('the hint counts are stable', async () => {
     const before = sum(pairs);
     pairs = await held();
     if (sum(pairs) !== before) sinceMs = Date.now();
-    // Each pod tells what it holds once a second.
+    // Each pod reports its hints once a second.
     const isStill = before > 0 && Date.now() - sinceMs > 2_000;
     return isStill && pairs.every(({ lastError }) => lastError?.code === 'away');
   });
@@ -51,15 +51,17 @@ it('"circlet hints" lists what is held for a dead pod, and "lose-data" discards 
   expect(pairs.length).toBeGreaterThan(1);
 
   const [given, ...kept] = pairs;
-  const { holder, keys, bytes } = must(given, 'somebody holds some');
+  const { holder, keys, bytes } = must(given, 'at least one pod holds hints');
   const lost = await circlet(cluster, 'hints', 'lose-data', '--holder', holder, '--target', DEAD, '--yes');
   expect(lost).toMatchObject({ holder, target: DEAD, shown: { keys, bytes }, discarded: { keys, bytes } });
-  await until('it is seen', async () => (await held()).every((pair) => pair.holder !== holder));
+  await until('the holder reports no hints', async () =>
+    (await held()).every((pair) => pair.holder !== holder),
+  );
   expect(sum(await held())).toBe(sum(kept));
 
-  // What the others hold comes home; what is lost here, the other two owners have.
+  // The other holders deliver their hints. The discarded writes are still on the other two owners.
   await cluster.supervisor.start(DEAD);
-  await until('all is delivered', async () => (await held()).length === 0);
+  await until('all hints are delivered', async () => (await held()).length === 0);
   for (let i = 0; i < KEYS; i++) {
     expect(await textAt(url, 'b', `k${i}`)).toBe(`value ${i}`);
   }

@@ -31,10 +31,11 @@ const people = Array.from({ length: 3_000 }, (_, i) => ({
 }));
 const ids = people.map(({ id }) => id).toSorted();
 
-it('what was imported is listed and exported while a pod dies, and what was exported can be imported', async () => {
+it('imported keys are listed and exported while a pod is dead, and the export can be imported again', async () => {
   const file = join(folder, 'people.ndjson');
   writeFileSync(file, people.map((person) => `${JSON.stringify(person)}\n`).join(''));
-  // A listing asks one owner, and in a cluster that has just started one may be stood in for.
+  // A listing reads one owner per range, and a new cluster may still use a fallback, so write to all three
+  // owners.
   await circlet('import', 'people', file, '--key', 'id', '--w', '3', '--pw', '3');
   await cluster.supervisor.kill('storage-1');
   expect((await circlet('ls', 'people')).split('\n').slice(0, -1)).toEqual(ids);

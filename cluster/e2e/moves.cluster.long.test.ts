@@ -2,14 +2,14 @@ import { existsSync } from 'node:fs';
 import { join } from 'node:path';
 import { must } from '@circlet/shared/assert.ts';
 import { afterAll, beforeAll, expect, it } from 'vitest';
-import { circlet, circletSays } from '../testing/circlet.ts';
+import { circlet, circletOutput } from '../testing/circlet.ts';
 import { changeStatus, clientAt, nodes, putValues, textAt } from '../testing/client.ts';
 import { Load } from '../testing/load.ts';
 import { type LocalCluster, startLocalCluster } from '../src/local-cluster.ts';
 import { until, untilSucceeds } from '../testing/until.ts';
 
 const KEYS = 2_000;
-/** Of what is asked while members come and go, and of what is asked before. */
+/** The share of requests that may fail during a membership change. */
 const ERRORS_SHARE_MAX = 0.01;
 
 let cluster: LocalCluster;
@@ -48,17 +48,20 @@ async function post(path: string, body: unknown): Promise<Planned> {
   return JSON.parse(Buffer.from(answer.body).toString()) as Planned;
 }
 
-/** Plans the change, has it chosen, and waits until it is done; `meanwhile` as soon as it has begun. */
-async function change(what: object, meanwhile: () => Promise<void> = async () => {}): Promise<void> {
+/** Plans and commits a change, runs `meanwhile` as soon as it has begun, and waits until it is complete. */
+async function change(request: object, meanwhile: () => Promise<void> = async () => {}): Promise<void> {
   let planned: Planned | undefined;
-  await until('it can be planned', async () => {
-    planned = await post('/v1/changes', what);
+  await until('the change can be planned', async () => {
+    planned = await post('/v1/changes', request);
     return true;
   });
-  const { digest } = must(planned, 'it was planned');
-  await until('it is chosen', async () => (await post(`/v1/changes/${digest}`, what)).status === 'chosen');
+  const { digest } = must(planned, 'the change was planned');
+  await until(
+    'the change is chosen',
+    async () => (await post(`/v1/changes/${digest}`, request)).status === 'chosen',
+  );
   await meanwhile();
-  await until('it is done', async () => (await changeStatus(admin)).phase === null, 120_000);
+  await until('the change is complete', async () => (await changeStatus(admin)).phase === null, 120_000);
 }
 
 async function members(): Promise<readonly string[]> {
@@ -77,50 +80,50 @@ async function expectAll(): Promise<void> {
   await load.check();
 }
 
-/** Not more than one request in a hundred has failed since. */
-function expectFew(failedBefore: number, askedBefore: number): void {
+/** Throws if more than 1 % of the requests since the given counts have failed. */
+function expectFewFailures(failedBefore: number, sentBefore: number): void {
   const failed = load.failed.slice(failedBefore);
-  const asked = load.asked - askedBefore;
-  if (asked < 100 || failed.length > ERRORS_SHARE_MAX * asked)
-    throw new Error(`${failed.length} of ${asked} failed: ${failed.slice(0, 5).join(', ')}`);
+  const sent = load.sent - sentBefore;
+  if (sent < 100 || failed.length > ERRORS_SHARE_MAX * sent)
+    throw new Error(`${failed.length} of ${sent} failed: ${failed.slice(0, 5).join(', ')}`);
 }
 
-it('two pods join three, of which one is killed meanwhile, under a load: nothing is lost and hardly anything fails', async () => {
-  const before = [load.failed.length, load.asked] as const;
+it('two pods join under load while a member is killed and restarted: nothing is lost and under 1 % of requests fail', async () => {
+  const before = [load.failed.length, load.sent] as const;
   for (const name of ['n4', 'n5']) await cluster.supervisor.addStorage(name);
   await change({ verb: 'join', names: ['n4', 'n5'] }, async () => {
     await cluster.supervisor.kill('storage-1');
     await cluster.supervisor.start('storage-1');
   });
   expect(await members()).toEqual(['n4', 'n5', 'storage-0', 'storage-1', 'storage-2']);
-  expectFew(...before);
+  expectFewFailures(...before);
   await expectAll();
 }, 180_000);
 
-it('one that gets more weight is given more, and an operator sees it from the plan to the end', async () => {
+it('an operator plans, commits and watches a weight change to its end, and nothing is lost', async () => {
   const heavier = ['weight', 'n4=2'];
   const { digest } = await circlet<{ digest: string }>(cluster, 'cluster', 'plan', ...heavier);
   await circlet(cluster, 'cluster', 'commit', digest, ...heavier);
-  const seen = await circletSays(cluster, 'cluster', 'watch', '--every', '100ms');
+  const seen = await circletOutput(cluster, 'cluster', 'watch', '--every', '100ms');
   expect(seen).toMatch(/\bn4\b/);
   expect(seen).toMatch(/no move is under way\n$/);
   await expectAll();
 }, 180_000);
 
-it('one of five is drained: it leaves, ends by itself, and nothing is lost; one that only restarts moves nothing', async () => {
-  const before = [load.failed.length, load.asked] as const;
+it('a restart moves no data, and a drained pod leaves the cluster and exits without losing any', async () => {
+  const before = [load.failed.length, load.sent] as const;
   const epoch = await epochNow();
   await cluster.supervisor.stop('storage-2');
   await cluster.supervisor.start('storage-2');
   expect(await epochNow()).toBe(epoch);
-  // Rejects unless it ends with 0.
+  // Rejects unless the pod exits with 0.
   await cluster.supervisor.drain('n5');
   expect(await members()).toEqual(['n4', 'storage-0', 'storage-1', 'storage-2']);
-  expectFew(...before);
+  expectFewFailures(...before);
   await expectAll();
 }, 180_000);
 
-it('one of four leaves, though the bus and a coordinator die meanwhile, and what it had is with those who stay', async () => {
+it('a member leaves and hands over its data although NATS and a coordinator are killed meanwhile', async () => {
   const pid = cluster.supervisor.pidOf('storage-0');
   const store = join(must(cluster.layout.storage[0], 'there are three').dataDir, 'store.sqlite');
   expect(existsSync(store)).toBe(true);
@@ -129,39 +132,41 @@ it('one of four leaves, though the bus and a coordinator die meanwhile, and what
     for (const name of ['nats-0', 'coordinator-1']) await cluster.supervisor.start(name);
   });
   expect(await members()).toEqual(['n4', 'storage-1', 'storage-2']);
-  await until('it has ended', () => Promise.resolve(!cluster.supervisor.pids().includes(pid)));
+  await until('the pod has exited', () => Promise.resolve(!cluster.supervisor.pids().includes(pid)));
   expect(existsSync(store)).toBe(false);
   await expectAll();
 }, 180_000);
 
-it('one that is dead for good is replaced by an empty one, which is filled from the others', async () => {
+it('a permanently dead pod is replaced by an empty one, which is refilled from the other owners', async () => {
   await cluster.supervisor.kill('storage-2');
-  const before = [load.failed.length, load.asked] as const;
+  const before = [load.failed.length, load.sent] as const;
   await cluster.supervisor.addStorage('n6');
-  await until('it is seen to be dead', async () => {
+  await until('the pod is reported down', async () => {
     return (await nodes(url)).some(({ name, status }) => name === 'storage-2' && status === 'down');
   });
   await change({ verb: 'replace', names: ['storage-2', 'n6'] });
-  await until('it is one of three', async () => {
+  await until('the new pod is one of three members', async () => {
     const now = await members();
     return now.join() === 'n4,n6,storage-1';
   });
-  expectFew(...before);
-  await until('it is as good as the others', async () => {
+  expectFewFailures(...before);
+  await until('the new pod serves every value', async () => {
     await expectAll();
     return true;
   });
 }, 180_000);
 
-it('two of five leave at once, under a load: nothing is lost and hardly anything fails', async () => {
+it('two of five pods leave at once under load: nothing is lost and under 1 % of requests fail', async () => {
   for (const name of ['n7', 'n8']) await cluster.supervisor.addStorage(name);
   await change({ verb: 'join', names: ['n7', 'n8'] });
-  const before = [load.failed.length, load.asked] as const;
+  const before = [load.failed.length, load.sent] as const;
   const names = ['n4', 'storage-1'];
   const pids = names.map((name) => cluster.pid(name));
   await change({ verb: 'leave', names });
-  await until('both have ended', () => Promise.resolve(!cluster.pids().some((pid) => pids.includes(pid))));
+  await until('both pods have exited', () =>
+    Promise.resolve(!cluster.pids().some((pid) => pids.includes(pid))),
+  );
   expect(await members()).toEqual(['n6', 'n7', 'n8']);
-  expectFew(...before);
+  expectFewFailures(...before);
   await expectAll();
 }, 180_000);

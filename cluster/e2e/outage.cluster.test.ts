@@ -1,11 +1,11 @@
 import type { QuorumOptions } from '@circlet/client/index.ts';
 import { expect, it, onTestFinished, vi } from 'vitest';
-import { circletSays } from '../testing/circlet.ts';
+import { circletOutput } from '../testing/circlet.ts';
 import { clientAt, failureOf, textAt } from '../testing/client.ts';
 import { startLocalCluster } from '../src/local-cluster.ts';
 import { until } from '../testing/until.ts';
 
-async function started(shape: Parameters<typeof startLocalCluster>[0]) {
+async function startTestCluster(shape: Parameters<typeof startLocalCluster>[0]) {
   const cluster = await startLocalCluster(shape);
   onTestFinished(() => cluster.down());
   let keys = 0;
@@ -16,7 +16,7 @@ async function started(shape: Parameters<typeof startLocalCluster>[0]) {
 }
 
 it('the first request after a cluster, a storage pod or a coordinator is ready reaches every replica', async () => {
-  const { cluster, put } = await started({ nats: 2, coordinators: 2 });
+  const { cluster, put } = await startTestCluster({ nats: 2, coordinators: 2 });
   for (const url of cluster.urls) expect(await put({ w: 'all' }, url)).toBeUndefined();
   for (const name of ['storage-0', 'storage-1', 'coordinator-0', 'storage-2', 'coordinator-0']) {
     await cluster.supervisor.kill(name);
@@ -26,7 +26,7 @@ it('the first request after a cluster, a storage pod or a coordinator is ready r
 });
 
 it('a coordinator that starts while a storage pod is down becomes ready and takes writes', async () => {
-  const { cluster, put } = await started({});
+  const { cluster, put } = await startTestCluster({});
   await cluster.supervisor.kill('storage-1');
   await cluster.supervisor.kill('coordinator-0');
   await cluster.supervisor.start('coordinator-0');
@@ -37,28 +37,31 @@ it('a coordinator that starts while a storage pod is down becomes ready and take
   });
 });
 
-it('a pause of NATS does not fail the first write of a coordinator, and its death is named as the cause', async () => {
-  const { cluster, put } = await started({});
+it("a pause of NATS does not fail a coordinator's first write, and a dead NATS server is reported as bus_down", async () => {
+  const { cluster, put } = await startTestCluster({});
   const nats = cluster.pid('nats-0');
   process.kill(nats, 'SIGSTOP');
   setTimeout(() => process.kill(nats, 'SIGCONT'), 700);
   expect(await put()).toBeUndefined();
 
   await cluster.supervisor.kill('nats-0');
-  await until('a write names the bus', async () => (await put())?.problem?.reason === 'bus_down');
-  await expect(circletSays(cluster, 'status')).rejects.toMatchObject({
+  await until('a write fails with bus_down', async () => (await put())?.problem?.reason === 'bus_down');
+  await expect(circletOutput(cluster, 'status')).rejects.toMatchObject({
     code: 6,
     stderr: expect.stringMatching(/^circlet: Writes fail \(bus_down\)\. [^\n]*NATS[^\n]*\n$/),
   });
   await cluster.supervisor.start('nats-0');
-  await until('it is ready', async () => (await fetch(`${cluster.urls[0]}/healthz/ready`)).status === 200);
+  await until(
+    'the coordinator is ready',
+    async () => (await fetch(`${cluster.urls[0]}/healthz/ready`)).status === 200,
+  );
   expect(await put()).toBeUndefined();
 });
 
 it('one storage pod for three replicas is named as the cause by a write and by "circlet status"', async () => {
-  const { cluster, put } = await started({ storage: 1 });
+  const { cluster, put } = await startTestCluster({ storage: 1 });
   expect(await put()).toMatchObject({ code: 'quorum_unavailable', problem: { reason: 'too_few_members' } });
-  await expect(circletSays(cluster, 'status')).rejects.toMatchObject({
+  await expect(circletOutput(cluster, 'status')).rejects.toMatchObject({
     code: 6,
     stderr: expect.stringContaining('1 storage pod for 3 replicas'),
   });
@@ -66,7 +69,7 @@ it('one storage pod for three replicas is named as the cause by a write and by "
 });
 
 it('requests with a timeout of 5 s outlast a pause of 3 s of the only NATS server', async () => {
-  const { cluster, put } = await started({});
+  const { cluster, put } = await startTestCluster({});
   expect(await put()).toBeUndefined();
   const nats = cluster.pid('nats-0');
   process.kill(nats, 'SIGSTOP');
@@ -75,8 +78,8 @@ it('requests with a timeout of 5 s outlast a pause of 3 s of the only NATS serve
   expect(answers).toEqual([undefined, undefined, 'v']);
 });
 
-it('pods that start while NATS is down answer their probes, name NATS, and serve once it is there', async () => {
-  const { cluster, put } = await started({});
+it('pods that start while NATS is down respond to probes, report NATS as the cause, and serve once it is up', async () => {
+  const { cluster, put } = await startTestCluster({});
   const { supervisor, layout } = cluster;
   const pods = [layout.coordinators[0]!, layout.storage[0]!];
   for (const name of ['nats-0', ...pods.map((pod) => pod.name)]) await supervisor.kill(name);
@@ -90,7 +93,7 @@ it('pods that start while NATS is down answer their probes, name NATS, and serve
     expect(JSON.parse(await ready.text()).checks.bus).toBe('not connected to NATS');
   }
   expect(await put()).toMatchObject({ status: 503, problem: { reason: 'bus_down' } });
-  await expect(circletSays(cluster, 'status')).rejects.toMatchObject({
+  await expect(circletOutput(cluster, 'status')).rejects.toMatchObject({
     code: 5,
     stderr: expect.stringContaining('reaches no NATS server'),
   });

@@ -20,21 +20,28 @@ beforeAll(async () => {
 });
 afterAll(() => cluster.down());
 
-const reached = async (url: string) => (await nodes(url)).filter(({ status }) => status === 'alive').length;
+const aliveCount = async (url: string) =>
+  (await nodes(url)).filter(({ status }) => status === 'alive').length;
 
-/** Does the two at once on both sides of a partition, of which neither can see the other. */
+/** Partitions the cluster into two sides, runs both writes concurrently, and heals it. */
 async function onBothSides(writes: readonly [() => Promise<unknown>, () => Promise<unknown>]): Promise<void> {
-  await until('both see all', async () => (await reached(left)) === 4 && (await reached(right)) === 4);
+  await until('both see all', async () => (await aliveCount(left)) === 4 && (await aliveCount(right)) === 4);
   cluster.supervisor.partition();
   await until('neither sees more than its side', async () =>
-    (await Promise.all([left, right].map(reached))).every((n) => n === 2),
+    (await Promise.all([left, right].map(aliveCount))).every((n) => n === 2),
   );
   await Promise.all(writes.map((write) => write()));
   cluster.supervisor.heal();
-  await until('both see all again', async () => (await reached(left)) === 4 && (await reached(right)) === 4);
+  await until(
+    'both see all again',
+    async () => (await aliveCount(left)) === 4 && (await aliveCount(right)) === 4,
+  );
 }
 
-/** Both coordinators know what becomes of concurrent values in the bucket. One value twice is two of them. */
+/**
+ * Sets the bucket's reconciler, and waits until both coordinators use it: they then read two siblings as one
+ * value.
+ */
 async function reconcile(bucket: string, how: string, value: string): Promise<void> {
   for (const url of [left, right]) await put(url, `${bucket}/twice`, value);
   await clientAt(left).setBucket(bucket, { reconcile: how });
@@ -43,23 +50,23 @@ async function reconcile(bucket: string, how: string, value: string): Promise<vo
 }
 
 /** `path` is a bucket, a slash and a key. */
-const placeOf = (path: string) => path.split('/') as [bucket: string, key: string];
+const bucketAndKey = (path: string) => path.split('/') as [bucket: string, key: string];
 
 async function put(url: string, path: string, value: string, context?: string): Promise<void> {
-  await clientAt(url).put(...placeOf(path), value, { context });
+  await clientAt(url).put(...bucketAndKey(path), value, { context });
 }
 
-/** Through either side, from all owners. */
+/** Waits until a read of all owners returns `value` through either coordinator. */
 async function expectBoth(path: string, value: string): Promise<void> {
   for (const url of [left, right])
     await until(
       `${url} reads ${value}`,
-      async () => (await textAt(url, ...placeOf(path), { r: 'all' })) === value,
+      async () => (await textAt(url, ...bucketAndKey(path), { r: 'all' })) === value,
     );
 }
 
-describe('when both sides of a partition have written a key, both read', () => {
-  it('the last write where that is what the bucket says', async () => {
+describe('writes to one key on both sides of a partition', () => {
+  it('after a partition, both sides read the last write in a last-write-wins bucket', async () => {
     await reconcile('last', 'lww', 'v');
     await onBothSides([
       () => put(left, 'last/k', 'left'),
@@ -76,7 +83,7 @@ describe('when both sides of a partition have written a key, both read', () => {
 
   it.each<[string, object | number, object | number, object | number, string]>([
     [
-      'everything that was put into a shopping cart, and nothing that was taken out',
+      'every addition to and removal from a shopping cart',
       { tea },
       { tea: { ...device('laptop', 0, 1), ...tea } },
       { cup: device('phone', 1, 0), tea },
@@ -91,19 +98,19 @@ describe('when both sides of a partition have written a key, both read', () => {
     ],
     ['the greater of two numbers', 3, 12, 7, 'max-number'],
   ])(
-    '%s',
+    'after a partition, both sides read %s',
     async (_, before, onTheLeft, onTheRight, module) => {
       const path = `${module}/k`;
       await reconcile(module, module, JSON.stringify(before));
       await put(left, path, JSON.stringify(before));
-      const { context } = await clientAt(left).get(...placeOf(path));
+      const { context } = await clientAt(left).get(...bucketAndKey(path));
       await onBothSides([
         () => put(left, path, JSON.stringify(onTheLeft), context),
         () => put(right, path, JSON.stringify(onTheRight), context),
       ]);
       await expectBoth(path, MERGED[module] ?? '');
-      // Whoever writes next with what was read resolves it for good.
-      const merged = await clientAt(right).get(...placeOf(path));
+      // A write with the context of the merged read resolves the siblings permanently.
+      const merged = await clientAt(right).get(...bucketAndKey(path));
       await put(right, path, 'null', merged.context);
       await expectBoth(path, 'null');
     },

@@ -12,7 +12,7 @@ let cluster: LocalCluster;
 let url: string;
 
 beforeAll(async () => {
-  // Pods inherit it. No shorter time is taken.
+  // The pods inherit this. It is the shortest interval allowed.
   vi.stubEnv('CIRCLET_REAP_SECONDS', '60');
   cluster = await startLocalCluster({ storage: 3 });
   url = must(cluster.urls[0], 'a coordinator');
@@ -36,10 +36,11 @@ async function lastRound(): Promise<string | null> {
 }
 
 /**
- * Some three minutes, nearly all of them waiting. A deletion goes whole in the second round that finds it, and each round waits for
- * 70 s: as long as a request may take that was begun before the last one, or before its caller started.
+ * This takes about three minutes, nearly all of it waiting. A tombstone's row is removed by the second round
+ * that finds it. Each round waits 70 s, the longest that a request begun before the previous round, or before
+ * the proposer started, can still be in flight.
  */
-it('deleted keys are gone from all disks after two reap rounds, though a pod was away, and can be written anew', async () => {
+it('deleted keys leave all disks after two reap rounds although a pod missed some deletes, and can be written again', async () => {
   await until('all three serve', async () => {
     await putValues(url, KEYS);
     return true;
@@ -47,7 +48,7 @@ it('deleted keys are gone from all disks after two reap rounds, though a pod was
   for (let i = 0; i < LARGE; i++) {
     await clientAt(url).put('b', `large-${i}`, Buffer.alloc(MIB / 2, i), { w: 3 });
   }
-  await until('it is seen how large they are', async () =>
+  await until('the pods report the size of the large values', async () =>
     (await nodes(url)).every(({ bytes }) => (bytes ?? 0) > (LARGE / 2) * MIB),
   );
   for (let i = 0; i < LARGE; i++) await clientAt(url).delete('b', `large-${i}`);
@@ -67,7 +68,7 @@ it('deleted keys are gone from all disks after two reap rounds, though a pod was
     300_000,
   );
   expect(rounds.size).toBe(2);
-  await until('the space is given back', areSmall);
+  await until('the disk space is freed', areSmall);
   await putValues(url, 1);
   await until('all three have it', async () => (await keysOnEach()).every((keys) => keys === 1));
   expect(await textAt(url, 'b', 'k0', { r: 3 })).toBe('value 0');

@@ -17,7 +17,7 @@ const COORDINATOR = 'coordinator/bin/coordinator.mjs';
 const entryIn = (root: string) => ['--preload', join(root, REGISTER), join(root, COORDINATOR)];
 const POLL = { timeout: 30_000 };
 
-/** Passes the check of its samples, and never returns for the key `hangs`. */
+/** A reconciler that passes the check of its samples, and never returns for the key `hangs`. */
 const HANGS = `
 export const samples = [1, 2];
 export const merge = (siblings, { key }) => {
@@ -48,12 +48,12 @@ afterAll(async () => {
   for (const directory of [reconcilers, dist]) rmSync(directory, { recursive: true });
 });
 
-/** A connection that sends these bytes, and what has come back on it. */
+/** Opens a connection, sends `bytes`, and collects the response. */
 function raw(port: number, bytes: string) {
   const socket = connect(port, '127.0.0.1');
   const seen = { text: '', socket };
   socket.on('data', (chunk) => (seen.text += chunk.toString()));
-  // A reset is one way to be closed, which `socket.closed` shows.
+  // A reset also closes the socket, which the tests see in `socket.closed`.
   socket.on('error', () => undefined).write(bytes);
   return seen;
 }
@@ -92,7 +92,7 @@ describe.each([
 
     afterAll(() => edge.child.stop(0));
 
-    it('shows siblings, and accepts a context from a coordinator on Node', async () => {
+    it('the coordinator returns siblings, and accepts a context from a coordinator on Node', async () => {
       expect([await put(`${kv}/k`, '1'), await put(`${kv}/k`, '2')]).toEqual([204, 204]);
       const both = await at(`${kv}/k`, { headers: { accept: 'application/json' } });
       expect([both.status, await both.json()]).toMatchObject([300, { siblings: [{}, {}] }]);
@@ -103,21 +103,21 @@ describe.each([
       expect((await at(`${kv}/k`)).status).toBe(404);
     });
 
-    it('also runs from the sources of a checkout', async () => {
+    it('the coordinator also runs from the sources of a checkout', async () => {
       const commandLine = [program ?? '', ...flags, ...entryIn(ROOT)];
       const { child, url } = await startCoordinator(cluster, `${runtime}-sources`, commandLine, {});
       onTestFinished(() => child.stop(15_000));
       await expect.poll(async () => (await fetch(`${url}${kv}/missing`)).status, POLL).toBe(404);
     });
 
-    it('stores a value of 400 kB, and refuses one over the limit', async () => {
+    it('the coordinator stores a value of 400 kB, and rejects one over the limit', async () => {
       const value = Uint8Array.from({ length: 400_000 }, (_, i) => i % 251);
       expect(await put(`${kv}/large`, value)).toBe(204);
       expect(Buffer.from(value).equals(await (await at(`${kv}/large`)).bytes())).toBe(true);
       expect(await put(`${kv}/large`, new Uint8Array(600_000))).toBe(413);
     });
 
-    it('serves batches, listings, metrics and the admin listener', async () => {
+    it('the coordinator serves batches, listings, metrics and the admin API', async () => {
       const operations = ['b1', 'b2'].map((key) => ({
         op: 'put',
         bucket: runtime,
@@ -131,7 +131,7 @@ describe.each([
       expect(await (await fetch(`${edge.adminUrl}/v1/hints`)).json()).toMatchObject({ omitted: 0 });
     });
 
-    it('merges siblings with a reconciler, and restarts one that hangs', async () => {
+    it('the coordinator merges siblings with a reconciler, and restarts a reconciler that hangs', async () => {
       const read = async (reconcile: string, key: string) => {
         const bucket = `${runtime}-${reconcile}`;
         expect(await put(`/v1/buckets/${bucket}`, JSON.stringify({ reconcile }))).toBe(200);
@@ -144,7 +144,7 @@ describe.each([
       await expect.poll(() => read('hangs', 'k'), POLL).toBe('7');
     });
 
-    it('answers 400 to what is not HTTP and to a repeated header, and keeps serving', async () => {
+    it('the coordinator responds 400 to malformed HTTP and to a repeated header, and keeps serving', async () => {
       const repeated = `PUT ${kv}/ttl HTTP/1.1\r\nHost: x\r\nCirclet-TTL: 5\r\nCirclet-TTL: 6\r\nContent-Length: 1\r\n\r\n1`;
       for (const bytes of ['GET / HTTP/1.1\r\nno colon\r\n\r\n', repeated]) {
         const connection = raw(edge.port, bytes);
@@ -154,7 +154,7 @@ describe.each([
       expect((await at('/healthz/ready')).status).toBe(200);
     });
 
-    it('closes a silent connection and one whose body never ends, and keeps an older one that is in use', async () => {
+    it('the coordinator closes a silent connection and one whose body never ends, but keeps an older one that is in use', async () => {
       const request = 'GET /healthz/live HTTP/1.1\r\nHost: x\r\n\r\n';
       const used = raw(edge.port, request);
       const slow = [
@@ -169,7 +169,7 @@ describe.each([
       used.socket.destroy();
     });
 
-    it('finishes a write on SIGTERM, sends its last spans, and exits with 0 and a clean log', async () => {
+    it('on SIGTERM the coordinator finishes a write, sends its last spans, and exits with 0 and a clean log', async () => {
       const traceId = Buffer.from(runtime).toString('hex').padStart(32, '0');
       await put(`${kv}/traced`, '1', { traceparent: `00-${traceId}-00000000000000aa-01` });
       const write = raw(

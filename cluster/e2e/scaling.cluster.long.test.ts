@@ -1,18 +1,21 @@
 import { execFileSync } from 'node:child_process';
 import { join } from 'node:path';
 import { afterAll, beforeAll, expect, it } from 'vitest';
-import { circletSays } from '../testing/circlet.ts';
+import { circletOutput } from '../testing/circlet.ts';
 import { clientAt, nodes, textAt } from '../testing/client.ts';
 import { type LocalCluster, startLocalCluster } from '../src/local-cluster.ts';
 import { until } from '../testing/until.ts';
 
-/** What an orchestrator does that only starts pods, and tells them when they are to go: nobody plans or commits anything. */
+/**
+ * Scaling as an orchestrator does it: it only starts and drains pods, and no operator plans or commits a
+ * change.
+ */
 let cluster: LocalCluster;
 let url: string;
 
 beforeAll(async () => {
-  const itself = { CIRCLET_JOINS_BY_ITSELF: 'true' };
-  cluster = await startLocalCluster({ envOfRole: { storage: itself, coordinator: {} } });
+  const autoJoin = { CIRCLET_JOINS_BY_ITSELF: 'true' };
+  cluster = await startLocalCluster({ envOfRole: { storage: autoJoin, coordinator: {} } });
   [url = ''] = cluster.urls;
 });
 
@@ -22,14 +25,14 @@ const members = async () => (await nodes(url)).map(({ name }) => name).toSorted(
 
 async function untilMembers(...names: readonly string[]): Promise<void> {
   await until(`members are ${names.join()}`, async () => (await members()).join() === names.join(), 90_000);
-  await circletSays(cluster, 'cluster', 'watch', '--every', '100ms');
+  await circletOutput(cluster, 'cluster', 'watch', '--every', '100ms');
 }
 
 async function expectAll(): Promise<void> {
   for (let i = 0; i < 50; i++) expect(await textAt(url, 'b', `${i}`, { r: 'quorum' })).toBe(`v${i}`);
 }
 
-/** As the init container of the component `restore`. */
+/** Runs the command of the init container in the Kubernetes component `restore`. */
 function restoreIfAny(name: string): string {
   const { shape, secretsFile } = cluster.layout;
   const entry = join(import.meta.dirname, '../../storage/bin/storage.mjs');
@@ -45,12 +48,12 @@ function restoreIfAny(name: string): string {
   });
 }
 
-it('two pods that are started are taken in together, and one that is drained comes back when it is started', async () => {
+it('two new pods join automatically, and a drained pod joins again when it is restarted', async () => {
   for (let i = 0; i < 50; i++) await clientAt(url).put('b', `${i}`, `v${i}`);
   await Promise.all(['n4', 'n5'].map((name) => cluster.supervisor.addStorage(name)));
   await untilMembers('n4', 'n5', 'storage-0', 'storage-1', 'storage-2');
   await expectAll();
-  await circletSays(cluster, 'backup', '--all');
+  await circletOutput(cluster, 'backup', '--all');
   await cluster.supervisor.drain('n5');
   for (const name of ['n4', 'n5']) expect(restoreIfAny(name)).toContain('the data directory stays as it is');
   expect(await members()).toEqual(['n4', 'storage-0', 'storage-1', 'storage-2']);

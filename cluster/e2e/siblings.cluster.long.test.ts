@@ -29,14 +29,14 @@ it('n blind puts give exactly n siblings', async () => {
   await Promise.all(
     Array.from({ length: n }, (_, i) => clientAt(cluster.urls[i % 2]).put('blind', 'one', `value ${i}`)),
   );
-  await until('all of them are seen', async () => {
+  await until('all siblings are visible', async () => {
     const values = textsOf(await clientAt(url).get('blind', 'one', { r: 'all' }));
     expect(values.length).toBeLessThanOrEqual(n);
     return values.length === n && new Set(values).size === n;
   });
 });
 
-it('a client that sends its context with a read gets an answer at least that new through any coordinator', async () => {
+it('a read that sends a context returns a state at least that new through any coordinator', async () => {
   const [first = '', second = ''] = cluster.urls;
   let context: string | undefined;
   for (let i = 0; i < 100; i++) {
@@ -45,7 +45,7 @@ it('a client that sends its context with a read gets an answer at least that new
   }
 });
 
-it('a write that reads first may be sent again through another coordinator: it passes, and spares what was written since', async () => {
+it('a conditional put or a delete retried through another coordinator succeeds, and spares later writes', async () => {
   const [first, second] = [clientAt(cluster.urls[0]), clientAt(cluster.urls[1])];
   const key = ['again', 'one'] as const;
   const create = { ifAbsent: true, idempotencyKey: 'create' };

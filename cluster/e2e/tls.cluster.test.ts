@@ -11,7 +11,7 @@ import { afterAll, beforeAll, expect, it } from 'vitest';
 import { type LocalCluster, startLocalCluster } from '../src/local-cluster.ts';
 import { until } from '../testing/until.ts';
 
-/** As with the components `https` and `nats-tls`. */
+/** A cluster configured like the Kubernetes components `https` and `nats-tls`. */
 const folder = mkdtempSync(join(tmpdir(), 'circlet-tls-'));
 const { certFile, keyFile, cert, key } = selfSigned(folder);
 let cluster: LocalCluster;
@@ -58,17 +58,19 @@ it('a value is written and read with every hop encrypted', async () => {
   await expect.poll(() => logOf('coordinator-0'), { timeout: 10_000 }).toMatch(/url\.scheme.*https/);
 });
 
-it('who connects and never shakes hands is hung up on within 15 s', async () => {
+it('a connection that never starts the TLS handshake is closed within 15 s', async () => {
   const socket = connect(cluster.layout.shape.port, '127.0.0.1').resume();
   await once(socket, 'close', { signal: AbortSignal.timeout(15_000) });
   expect(socket.bytesRead).toBe(0);
 });
 
-it('a pod with the wrong certificate says so, and comes up when it has the right one', async () => {
+it('a pod with the wrong certificate logs the cause, and becomes ready when it gets the right one', async () => {
   await cluster.supervisor.stop('storage-0');
   selfSigned(folder);
   const started = cluster.supervisor.start('storage-0');
-  await until('it says why', () => Promise.resolve(/certificate.*nats_unreachable/.test(logOf('storage-0'))));
+  await until('the pod logs the certificate error', () =>
+    Promise.resolve(/certificate.*nats_unreachable/.test(logOf('storage-0'))),
+  );
   writeFileSync(certFile, cert);
   writeFileSync(keyFile, key);
   await expect(started).resolves.toBeUndefined();

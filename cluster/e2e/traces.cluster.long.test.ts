@@ -7,14 +7,14 @@ import { INSTRUMENTS, type Instrument } from '@circlet/otel/metrics/instruments.
 import { exportTo, type Receiver, startReceiver } from '../src/trace-viewer/receiver.ts';
 import { type StoredSpan, TraceStore } from '../src/trace-viewer/trace-store.ts';
 import { afterAll, beforeAll, beforeEach, describe, expect, it, onTestFinished } from 'vitest';
-import { circlet, circletSays } from '../testing/circlet.ts';
+import { circlet, circletOutput } from '../testing/circlet.ts';
 import { clientAt, failureOf, nodes, preferenceList, textAt } from '../testing/client.ts';
 import { type LocalCluster, startLocalCluster } from '../src/local-cluster.ts';
 import { until, untilSucceeds } from '../testing/until.ts';
 
 /** One trace from a client to SQLite, over real processes and a real bus. */
 const store = new TraceStore();
-/** All that exporters have sent, also what the store does not keep. */
+/** The raw exports, including the fields that the store drops. */
 const exported: string[] = [];
 let receiver: Receiver;
 let cluster: LocalCluster;
@@ -35,8 +35,9 @@ beforeAll(async () => {
 });
 
 beforeEach(async () => {
-  // The coordinator has heard of every pod that it is ready; and what is said of the bucket is read once, and kept.
-  await until('nobody is passed over', async () => {
+  // Wait until the coordinator knows that every pod is ready. The read also caches the bucket's properties,
+  // so that later traces lack that lookup.
+  await until('no replica is skipped', async () => {
     const { explanation } = await clientAt(url).get('b', 'first', { explain: true });
     return explanation !== undefined && !JSON.stringify(explanation).includes('skipped');
   });
@@ -47,15 +48,15 @@ afterAll(async () => {
   receiver.close();
 });
 
-let made = 0;
+let traceCount = 0;
 const CLIENT = '00000000000000aa';
-/** A client that traces: all that comes of its request has this id. */
+/** Returns a new trace id and its `traceparent` header, as a tracing client would send it. */
 function traced(): { readonly id: string; readonly traceparent: string } {
-  const id = (++made).toString(16).padStart(32, '0');
+  const id = (++traceCount).toString(16).padStart(32, '0');
   return { id, traceparent: `00-${id}-${CLIENT}-01` };
 }
 
-/** One line for each span below its parent: where, what, and what is special about it. */
+/** Renders a trace as an indented tree, one line per span: service, name, and hint or outcome. */
 function treeOf(id: string, parent = CLIENT, depth = 0): readonly string[] {
   return store
     .trace(id)
@@ -68,7 +69,7 @@ function lineOf({ service, name, attributes }: StoredSpan): string {
   return [service.replace('circlet-', ''), name, ...marks.map(String)].join(' ');
 }
 
-/** The tree when it has as many lines as are wanted; the one there is when it never does. */
+/** Waits until the tree has `lines` lines and returns it. On timeout it returns the tree as it is. */
 async function settled(id: string, lines: number): Promise<readonly string[]> {
   await until('the spans are there', () => Promise.resolve(treeOf(id).length >= lines), 10_000).catch(
     () => undefined,
@@ -76,12 +77,12 @@ async function settled(id: string, lines: number): Promise<readonly string[]> {
   return treeOf(id);
 }
 
-const isLinked = (what: string, id: string) =>
+const isLinked = (spanName: string, id: string) =>
   Promise.resolve(
     store
       .all()
       .flat()
-      .some(({ name, links }) => name.startsWith(what) && links.includes(id)),
+      .some(({ name, links }) => name.startsWith(spanName) && links.includes(id)),
   );
 
 const metrics = () =>
@@ -91,8 +92,8 @@ const metrics = () =>
     ),
   );
 
-describe('one trace', () => {
-  it('shows a put: the coordinator, each replica, and the commits there', async () => {
+describe('traces', () => {
+  it('the trace of a put shows the coordinator, each replica and their commits', async () => {
     const [lead, ...others] = (await preferenceList(url, 'b', 'k')).slice(0, 3);
     const { id, traceparent } = traced();
     expect((await clientAt(url).put('b', 'k', 'v', { traceparent })).traceId).toBe(id);
@@ -129,11 +130,11 @@ describe('one trace', () => {
       lead: { 'circlet.queue.duration': number },
       commit: { 'db.system.name': 'sqlite', 'circlet.commit.events': number },
     });
-    // Two copies are enough: the third answers when the client has gone, and is in the trace all the same.
+    // Two acknowledgements are enough. The third arrives after the response, and is still in the trace.
     expect(spans.filter(({ attributes }) => attributes['circlet.late'] === true)).toHaveLength(1);
   });
 
-  it('shows a get: one is asked for the value, the others for a digest', async () => {
+  it('the trace of a get shows one replica returning the state and the others a digest', async () => {
     const { id, traceparent } = traced();
     await clientAt(url).get('b', 'k', { traceparent });
     const lines = await settled(id, 8);
@@ -143,7 +144,7 @@ describe('one trace', () => {
     expect(lines.filter((line) => line === '      storage read')).toHaveLength(3);
   });
 
-  it('shows who stands in for a dead owner, and leads to the delivery of the hint', async () => {
+  it('the trace of a sloppy put shows the fallback, and the delivery of the hint links to it', async () => {
     const [, owner = '', , fallback = ''] = await preferenceList(url, 'b', 'sloppy');
     await cluster.supervisor.kill(owner);
     const { id, traceparent } = traced();
@@ -153,14 +154,14 @@ describe('one trace', () => {
     const isDelivery = (spans: readonly StoredSpan[]) =>
       spans.some(({ name, links }) => name === `hint handoff ${owner}` && links.includes(id));
     await until('the hint is delivered', () => Promise.resolve(store.all().some(isDelivery)));
-    const delivery = must(store.all().find(isDelivery), 'it is there');
-    await until('its owner has it', () => {
+    const delivery = must(store.all().find(isDelivery), 'the handoff trace is stored');
+    await until('the owner has committed the hint', () => {
       const names = store.trace(must(delivery[0], 'a span').traceId).map(({ name }) => name);
       return Promise.resolve(names.includes('hintPage') && names.includes('commit'));
     });
   });
 
-  it('shows what failed, and why', async () => {
+  it('the trace of a failed put shows its status and error type', async () => {
     const [owner = ''] = await preferenceList(url, 'b', 'strict');
     await cluster.supervisor.kill(owner);
     const { id, traceparent } = traced();
@@ -182,26 +183,33 @@ describe('one trace', () => {
     await cluster.supervisor.start(owner);
   });
 
-  it('shows who did not answer in time, and its answer of seconds later', async () => {
+  it('the trace of a timed-out put includes the reply that a frozen owner sent seconds later', async () => {
     const [owner = ''] = await preferenceList(url, 'b', 'frozen');
     const { id, traceparent } = traced();
     process.kill(cluster.pid(owner), 'SIGSTOP');
     try {
       const put = clientAt(url).put('b', 'frozen', 'v', { w: 3, sloppy: false, timeoutMs: 300, traceparent });
       await expect(put).rejects.toMatchObject({ status: 504, code: 'timeout' });
-      await until('the others have given it up', async () =>
+      await until('the owner is reported down', async () =>
         (await nodes(url)).some(({ name, status }) => name === owner && status === 'down'),
       );
     } finally {
       process.kill(cluster.pid(owner), 'SIGCONT');
     }
-    const isLate = ({ attributes: of }: StoredSpan) =>
-      of['circlet.node'] === owner && of['circlet.late'] === true && of['circlet.outcome'] !== 'none';
-    await until('its answer is in the trace', () => Promise.resolve(store.trace(id).some(isLate)), 10_000);
+    const isLate = ({ attributes: spanAttributes }: StoredSpan) =>
+      spanAttributes['circlet.node'] === owner &&
+      spanAttributes['circlet.late'] === true &&
+      spanAttributes['circlet.outcome'] !== 'none';
+    await until(
+      'the late reply is in the trace',
+      () => Promise.resolve(store.trace(id).some(isLate)),
+      10_000,
+    );
   });
 
-  it('of a read that finds an owner behind leads to its repair', async () => {
-    // Nobody can keep a hint there, and nothing else repairs.
+  it('a read repair links to the read that found the stale owner', async () => {
+    // Three pods leave no fallback for a hint, and anti-entropy is off, so only read repair can deliver the
+    // write.
     const three = await startLocalCluster({
       env: exportTo(receiver),
       envOfRole: { storage: { CIRCLET_ANTI_ENTROPY_SECONDS: '0' }, coordinator: {} },
@@ -219,9 +227,9 @@ describe('one trace', () => {
     await expect.poll(() => isLinked('read repair', id), { timeout: 10_000 }).toBe(true);
   });
 
-  it('of a write that an owner has missed leads to the anti-entropy that brings it there', async () => {
+  it('anti-entropy links to the write that it delivers to an owner', async () => {
     const [, owner = '', , fallback = ''] = await preferenceList(url, 'b', 'unread');
-    // Nobody can keep a hint.
+    // With the only fallback dead too, no hint is stored.
     await Promise.all([owner, fallback].map((name) => cluster.supervisor.kill(name)));
     const { id, traceparent } = traced();
     await clientAt(url).put('b', 'unread', 'v', { traceparent });
@@ -231,15 +239,15 @@ describe('one trace', () => {
   });
 });
 
-it('circlet explain draws who was asked, and what each said', async () => {
+it('"circlet explain" draws the replicas that were contacted and their replies', async () => {
   const [owner] = await preferenceList(url, 'b', 'drawn');
-  const put = await circletSays(cluster, 'explain', 'put', 'b', 'drawn', 'v');
+  const put = await circletOutput(cluster, 'explain', 'put', 'b', 'drawn', 'v');
   expect(put).toMatch(/^write: 2 of 3 needed[^]* lead .*=.* minted[^]*trace [0-9a-f]{32}/m);
-  const get = await circletSays(cluster, 'explain', 'get', 'b', 'drawn');
+  const get = await circletOutput(cluster, 'explain', 'get', 'b', 'drawn');
   expect(get).toMatch(new RegExp(`^${owner} +owner`, 'm'));
 });
 
-it('nothing that a client stores or names is in a span, a metric or a log line', async () => {
+it('no bucket, key, value, token or context appears in a span, a metric or a log line', async () => {
   const secret = 'planted-secret';
   const path = `${url}/v1/kv/${secret}-bucket/${secret}-key`;
   const { id, traceparent } = traced();
@@ -266,17 +274,17 @@ it('nothing that a client stores or names is in a span, a metric or a log line',
   await fetch(`${url}/v1/kv/${secret}-bucket?prefix=${secret}`, { headers });
   await settled(id, 20);
   expect(store.trace(id).length).toBeGreaterThan(15);
-  const told = [...exported, ...(await metrics())];
+  const outputs = [...exported, ...(await metrics())];
   const logs = join(cluster.layout.shape.dataDir, 'logs');
-  for (const file of readdirSync(logs)) told.push(readFileSync(join(logs, file), 'utf8'));
-  for (const text of told) {
+  for (const file of readdirSync(logs)) outputs.push(readFileSync(join(logs, file), 'utf8'));
+  for (const text of outputs) {
     expect(text.length).toBeGreaterThan(0);
     expect(text).not.toContain(secret);
     expect(text).not.toContain(context);
   }
 });
 
-it('requests are counted by operation, and no label has a value that the table of instruments lacks', async () => {
+it('requests are counted by operation, and every label value is declared in the table of instruments', async () => {
   for (let i = 0; i < 30; i++)
     await (i % 2 === 0
       ? clientAt(url).put(`bucket-${i}`, `key-${i}`, '')
@@ -291,7 +299,7 @@ it('requests are counted by operation, and no label has a value that the table o
     declared.some(([name, values]) => {
       if (name.replaceAll('.', '_') !== label) return false;
       if (typeof values !== 'string') return values.includes(value);
-      return (values === 'a storage pod' ? /^storage-\d$/ : /^[a-z_]+$/).test(value);
+      return (values === 'a storage node' ? /^storage-\d$/ : /^[a-z_]+$/).test(value);
     });
   const labels = [...text.replaceAll(/^target_info.*/gm, '').matchAll(/(\w+)="([^"]*)"/g)];
   const others = labels.filter(([, label = '', value = '']) => !isDeclared(label, value));
@@ -310,7 +318,7 @@ it('the handoff to a pod that joins is linked to the writes that it moves', asyn
   await expect.poll(() => isLinked('refill', id), { timeout: 60_000 }).toBe(true);
 });
 
-describe('a collector', () => {
+describe('a faulty collector', () => {
   let deaf: Server;
 
   afterAll(() => {
@@ -318,7 +326,7 @@ describe('a collector', () => {
     deaf.closeAllConnections();
   });
 
-  it('that never answers, and then refuses, holds up neither requests nor a stop', async () => {
+  it('a collector that hangs and then refuses connections delays neither requests nor shutdown', async () => {
     deaf = createServer(() => undefined);
     await new Promise<void>((resolve) => {
       deaf.listen(0, '127.0.0.1', resolve);
@@ -330,10 +338,12 @@ describe('a collector', () => {
     });
     const [at = ''] = other.urls;
     for (let i = 0; i < 50; i++) await clientAt(at).put('b', `${i}`, 'v');
-    // Calls that it has taken hang on.
+    // Connections that are already open keep hanging.
     deaf.close();
     const log = join(other.layout.shape.dataDir, 'logs/coordinator-0.log');
-    await until('it is said', () => Promise.resolve(readFileSync(log, 'utf8').includes('spans_not_sent')));
+    await until('the coordinator logs the unsent spans', () =>
+      Promise.resolve(readFileSync(log, 'utf8').includes('spans_not_sent')),
+    );
     for (let i = 0; i < 50; i++) expect(await textAt(at, 'b', `${i}`)).toBe('v');
     const beganMs = performance.now();
     await other.down();

@@ -18,7 +18,7 @@ const hasHistory = spawnSync('git', ['cat-file', '-e', commit], { cwd: ROOT }).s
 if (!hasHistory)
   process.stderr.write(`SKIPPED: the upgrade of real pods, as this checkout lacks commit ${commit}\n`);
 
-/** With its own workspaces, and our copies of everybody else's packages. */
+/** Unpacks the previous release. It uses its own workspaces and this checkout's third-party packages. */
 function previousReleaseIn(folder: string): string {
   const root = join(folder, 'previous');
   mkdirSync(join(root, 'node_modules/@circlet'), { recursive: true });
@@ -31,15 +31,15 @@ function previousReleaseIn(folder: string): string {
 }
 
 it.runIf(hasHistory)(
-  'a cluster is upgraded pod by pod, and taken back, while clients read and write',
+  'a cluster is upgraded pod by pod, and partly rolled back, while clients read and write',
   async () => {
     const folder = mkdtempSync(join(tmpdir(), 'circlet-upgrade-'));
     onTestFinished(() => rmSync(folder, { recursive: true }));
     const previous = previousReleaseIn(folder);
-    // As the tag of an image: a pod runs what this names when it starts.
+    // The symlink acts like an image tag: a pod runs the release that it points to when the pod starts.
     const root = join(folder, 'release');
     symlinkSync(previous, root);
-    // Everything is traced, so that older pods are sent a message which they do not know.
+    // Tracing is on, so that older pods receive a message type that they do not know.
     const env = { OTEL_EXPORTER_OTLP_ENDPOINT: 'http://127.0.0.1:1' };
     const cluster = await startLocalCluster({
       root,
@@ -64,9 +64,9 @@ it.runIf(hasHistory)(
           await untilSucceeds(`all three take a write after ${pod}`, () =>
             clientAt(url).put('b', pod, 'v', { pw: 3, w: 3 }),
           );
-        const { asked } = load;
-        await until('clients go on', async () => load.asked > asked + 100);
-        // These clients also ask a coordinator that is not ready, which a Service would not.
+        const { sent } = load;
+        await until('the load continues', async () => load.sent > sent + 100);
+        // These clients also use a coordinator that is not ready, which a Kubernetes Service would prevent.
         const failed = load.failed.splice(0);
         expect(pod.startsWith('storage') ? failed : [], pod).toEqual([]);
       }

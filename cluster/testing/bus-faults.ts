@@ -4,7 +4,7 @@ import type { LocalCluster } from '../src/local-cluster.ts';
 import { until } from './until.ts';
 
 /** Faults of one NATS server under load, for a test and a benchmark. */
-export interface Request {
+export interface RequestResult {
   /** Undefined when it succeeded. */
   readonly failure: string | undefined;
   readonly tookMs: number;
@@ -12,13 +12,13 @@ export interface Request {
 
 let lastKey = 0;
 
-/** The requests that began while the server was stopped with SIGSTOP. */
+/** Freezes the server with SIGSTOP, and returns the requests that began meanwhile. */
 export async function freezeUnderLoad(
   cluster: LocalCluster,
   server: string,
   forMs: number,
   perSecond: number,
-): Promise<readonly Request[]> {
+): Promise<readonly RequestResult[]> {
   const pid = cluster.pid(server);
   const requests = await underLoad(cluster, perSecond, async () => {
     process.kill(pid, 'SIGSTOP');
@@ -29,12 +29,15 @@ export async function freezeUnderLoad(
   return requests;
 }
 
-/** The requests that began while the server was replaced as its manifest does it: lame-duck mode, exit, a new process. */
+/**
+ * Replaces the server as its Kubernetes manifest does (lame-duck mode, exit, a new process), and returns the
+ * requests that began meanwhile.
+ */
 export async function replaceUnderLoad(
   cluster: LocalCluster,
   server: string,
   perSecond: number,
-): Promise<readonly Request[]> {
+): Promise<readonly RequestResult[]> {
   const pid = cluster.pid(server);
   const requests = await underLoad(cluster, perSecond, async () => {
     process.kill(pid, 'SIGUSR2');
@@ -50,13 +53,16 @@ export async function replaceUnderLoad(
 const ROUTES_MS = 1_500;
 const WARM_UP_MS = 500;
 
-/** Puts and gets in turn at a fixed rate, so that slow answers do not thin out the requests that meet the fault. */
+/**
+ * Alternates puts and gets at a fixed rate (open loop), so that slow responses do not reduce the number of
+ * requests that meet the fault.
+ */
 async function underLoad(
   { urls }: LocalCluster,
   perSecond: number,
   fault: () => Promise<void>,
-): Promise<readonly Request[]> {
-  const requests: Promise<Request>[] = [];
+): Promise<readonly RequestResult[]> {
+  const requests: Promise<RequestResult>[] = [];
   const beganMs = performance.now();
   const ticker = setInterval(() => {
     // Computed once a tick: on a machine too slow for the rate, the loop would never catch up with the clock.
@@ -77,7 +83,7 @@ async function underLoad(
   }
 }
 
-async function send(method: 'PUT' | 'GET', url: string, key: number): Promise<Request> {
+async function send(method: 'PUT' | 'GET', url: string, key: number): Promise<RequestResult> {
   const beganMs = performance.now();
   const client = clientAt(url);
   const error = await failureOf(

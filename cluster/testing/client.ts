@@ -72,7 +72,7 @@ export async function changeStatus(adminUrl: string | undefined): Promise<Change
 
 const numbers = (from: number, to: number): number[] => Array.from({ length: to - from }, (_, i) => from + i);
 
-/** Puts `value 0` at `k0` of bucket b, and so on, on all three owners. The keys before `from` are there already. */
+/** Writes `value <i>` to key `k<i>` of bucket b with w=3, for i from `from` up to `count`. */
 export async function putValues(url: string, count: number, from = 0): Promise<void> {
   const puts = numbers(from, count).map((i) => ({
     op: 'put' as const,
@@ -84,7 +84,7 @@ export async function putValues(url: string, count: number, from = 0): Promise<v
     if (result instanceof CircletError) throw result;
 }
 
-/** Throws unless all of them are read as they were put. */
+/** Throws unless the first `count` keys still have the values of `putValues`. */
 export async function checkValues(url: string, count: number): Promise<void> {
   const gets = numbers(0, count).map((i) => ({ op: 'get' as const, bucket: 'b', key: `k${i}` }));
   for (const [i, result] of (await clientAt(url).batch(gets)).entries()) {

@@ -4,15 +4,19 @@ import { clientAt, textsOf } from './client.ts';
 const WORKERS = 6;
 
 /**
- * Each worker counts up in a key of its own, reading before it writes, through one coordinator and then the other: what was
- * acknowledged must be there, and the counter never goes back. There are two ways to be promised that (docs/guarantees.md), and half
- * of the workers take each: strict quorums, or sloppy ones and a read that shows the context of the last write. A sloppy read without
- * it does go back, when one owner and a fallback were the first to return to a restarted bus.
+ * A background load that checks for lost and stale values. Each worker increments a counter in its own key by
+ * read-modify-write, alternating between the coordinators. A read must never return less than the last
+ * acknowledged value.
+ *
+ * Circlet promises that in two ways (docs/concepts/guarantees.md), and half of the workers use each: strict
+ * quorums, or sloppy quorums with reads that send the context of the last write. A sloppy read without that
+ * context can be stale, for example when one owner and a fallback are the first to reconnect to a restarted
+ * bus.
  */
 export class Load {
-  asked = 0;
+  sent = 0;
   readonly failed: string[] = [];
-  private readonly wentBack: string[] = [];
+  private readonly staleReads: string[] = [];
   private readonly urls: readonly string[];
   private isOver = false;
   private readonly acknowledged = new Map<string, number>();
@@ -29,9 +33,12 @@ export class Load {
     await Promise.all(this.workers);
   }
 
-  /** Throws unless every counter is where it was acknowledged last, on all three owners, or further, and none ever went back. */
+  /**
+   * Throws if a read was ever stale, or if reading all three owners returns less than a counter's last
+   * acknowledged value.
+   */
   async check(): Promise<void> {
-    if (this.wentBack.length > 0) throw new Error(this.wentBack.join(', '));
+    if (this.staleReads.length > 0) throw new Error(this.staleReads.join(', '));
     for (const [key, last] of this.acknowledged) {
       const read = await clientAt(this.urls[0]).get('load', key, { r: 3, pr: 3 });
       if (read.siblings.length === 0 || highestIn(read) < last)
@@ -45,22 +52,22 @@ export class Load {
       const client = clientAt(this.urls[n % this.urls.length]);
       const before = await this.counted('GET', client.get('load', key, { sloppy, r: 2, context: session }));
       if (before === undefined) continue;
-      const was = highestIn(before);
+      const current = highestIn(before);
       const last = this.acknowledged.get(key) ?? 0;
-      if (was < last) this.wentBack.push(`${key} from ${last} to ${was}`);
+      if (current < last) this.staleReads.push(`${key} from ${last} to ${current}`);
       const put = await this.counted(
         'PUT',
-        client.put('load', key, `${was + 1}`, { sloppy, w: 2, context: before.context }),
+        client.put('load', key, `${current + 1}`, { sloppy, w: 2, context: before.context }),
       );
       if (put === undefined) continue;
-      this.acknowledged.set(key, was + 1);
+      this.acknowledged.set(key, current + 1);
       if (sloppy) session = put.context;
     }
   }
 
-  /** Undefined when the call failed. */
+  /** Counts the call, and records its failure. Returns undefined if it failed. */
   private async counted<T>(method: string, call: Promise<T>): Promise<T | undefined> {
-    this.asked++;
+    this.sent++;
     try {
       return await call;
     } catch (error) {
@@ -71,7 +78,10 @@ export class Load {
   }
 }
 
-/** 0 for a missing key. There can be several values: a put whose coordinator died may be applied after the next one was sent. */
+/**
+ * Returns 0 for a missing key. There can be siblings: a put whose coordinator died may be applied after the
+ * next one was sent.
+ */
 function highestIn(read: ReadResult): number {
   return Math.max(0, ...textsOf(read).map(Number));
 }

@@ -1,9 +1,9 @@
 import { connect, type Socket } from 'node:net';
 import { until } from './until.ts';
 
-/** The NATS protocol as bytes on a socket: somebody on the bus who is no pod. */
+/** A minimal NATS client on a raw socket, for a test that acts as something other than a pod on the bus. */
 export class NatsClient {
-  /** The subjects of what arrived, in order. */
+  /** The subjects of the received messages, in order. */
   readonly heard: string[] = [];
   isClosed = false;
   private readonly socket: Socket;
@@ -17,7 +17,7 @@ export class NatsClient {
       this.received += chunk.toString('latin1');
       this.read();
     });
-    // A reset is a way to be closed.
+    // A reset is followed by `close`.
     socket.on('error', () => undefined);
     socket.on('close', () => (this.isClosed = true));
     socket.write('CONNECT {"verbose":false,"pedantic":false,"lang":"test","version":"0","headers":true}\r\n');
@@ -41,7 +41,7 @@ export class NatsClient {
     this.socket.write('\r\n');
   }
 
-  /** Until the server has taken all that was sent. */
+  /** Waits until the server has processed everything sent so far. */
   async flush(): Promise<void> {
     const pongs = this.pongs;
     this.socket.write('PING\r\n');

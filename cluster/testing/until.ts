@@ -1,5 +1,12 @@
-/** Polls until the condition holds; the error of the last try is the reason given when it never does. */
-export async function until(what: string, holds: () => Promise<boolean>, withinMs = 30_000): Promise<void> {
+/**
+ * Polls until the condition holds. An exception counts as "not yet", and the timeout error quotes the last
+ * one.
+ */
+export async function until(
+  description: string,
+  holds: () => Promise<boolean>,
+  withinMs = 30_000,
+): Promise<void> {
   const deadline = performance.now() + withinMs;
   let last = '';
   while (performance.now() < deadline) {
@@ -10,14 +17,14 @@ export async function until(what: string, holds: () => Promise<boolean>, withinM
     }
     await new Promise((wake) => setTimeout(wake, 50));
   }
-  throw new Error(`not within ${withinMs} ms: ${what}${last}`);
+  throw new Error(`not within ${withinMs} ms: ${description}${last}`);
 }
 
 /** Repeats a call until it no longer rejects. */
 export async function untilSucceeds(
-  what: string,
+  description: string,
   call: () => Promise<unknown>,
   withinMs?: number,
 ): Promise<void> {
-  await until(what, () => call().then(() => true), withinMs);
+  await until(description, () => call().then(() => true), withinMs);
 }

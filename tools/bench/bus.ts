@@ -1,5 +1,9 @@
 import { Command } from 'commander';
-import { freezeUnderLoad, replaceUnderLoad, type Request } from '@circlet/cluster/testing/bus-faults.ts';
+import {
+  freezeUnderLoad,
+  replaceUnderLoad,
+  type RequestResult,
+} from '@circlet/cluster/testing/bus-faults.ts';
 import { startLocalCluster } from '@circlet/cluster/local-cluster.ts';
 
 /**
@@ -12,7 +16,7 @@ const { rate, seconds } = new Command('bench:bus')
   .parse()
   .opts<{ rate: number; seconds: number }>();
 
-function report(what: string, requests: readonly Request[]): void {
+function report(what: string, requests: readonly RequestResult[]): void {
   const share = (count: number) => `${count} (${((100 * count) / requests.length).toFixed(1)} %)`;
   const failed = requests.filter(({ failure }) => failure !== undefined).length;
   const slow = requests.filter(({ tookMs }) => tookMs > 1_000).length;

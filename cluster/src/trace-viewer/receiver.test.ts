@@ -41,8 +41,8 @@ async function post(body: string, path = '/v1/traces'): Promise<number> {
   return status;
 }
 
-describe('the receiver of traces', () => {
-  it('keeps what exporters send, by trace, and the last ones only', async () => {
+describe('the trace receiver', () => {
+  it('the receiver groups spans by trace and keeps only the most recent traces', async () => {
     const more = {
       parentSpanId: at('a'),
       attributes: [
@@ -67,28 +67,28 @@ describe('the receiver of traces', () => {
     '[]',
     JSON.stringify(exportOf(span('"><meta http-equiv=refresh>', 'a'))),
     JSON.stringify(exportOf(span('1', 'a', { startTimeUnixNano: 'x' }))),
-  ])('refuses what is none: %j', async (body) => {
+  ])('the receiver responds 400 to a body that is not a valid trace export: %j', async (body) => {
     expect(await post(body)).toBe(400);
     expect(store.all()).toEqual([]);
   });
 
-  it('takes nothing that a web page can send without asking', async () => {
+  it('the receiver rejects a content type that a web page could send without a preflight', async () => {
     const body = JSON.stringify(exportOf(span('1', 'a')));
     expect((await fetch(`${receiver.endpoint}/v1/traces`, { method: 'POST', body })).status).toBe(404);
     expect(store.all()).toEqual([]);
   });
 
-  it('has nothing else', async () => {
+  it('the receiver responds 404 on other paths', async () => {
     expect(await post('{}', '/v1/logs')).toBe(404);
   });
 });
 
-describe('the page of traces', () => {
-  it('says so when there are none', () => {
+describe('the traces page', () => {
+  it('the traces page says when there are no traces', () => {
     expect(tracesPage(store)).toContain('Nothing yet');
   });
 
-  it('shows each with its spans below each other, and lets nothing be anything but text', () => {
+  it('the traces page indents child spans and escapes HTML in their names', () => {
     store.take(
       exportOf(
         span('1', 'a', { name: '<script>' }),
@@ -100,7 +100,7 @@ describe('the page of traces', () => {
     expect(page).toMatch(/padding-left:0em">&#60;script&#62;[^]*padding-left:1em">inner/);
   });
 
-  it('is there also when a span is its own ancestor', () => {
+  it('the traces page renders a trace in which a span is its own ancestor', () => {
     const [one, two] = [span('1', 'a', { parentSpanId: at('b') }), span('1', 'b', { parentSpanId: at('a') })];
     store.take(exportOf(span('1', 'c'), one, two, span('1', 'c', { parentSpanId: at('c') })));
     expect(tracesPage(store)).toContain('4 spans');

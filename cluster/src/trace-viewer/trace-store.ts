@@ -1,9 +1,6 @@
 import * as z from 'zod';
 
-/**
- * The last traces that were received, in memory. It takes what exporters send as OTLP in JSON (`POST /v1/traces`), as much of it as a
- * person looks at.
- */
+/** One span, reduced to the fields that the traces page shows. */
 export interface StoredSpan {
   readonly traceId: string;
   readonly spanId: string;
@@ -18,7 +15,7 @@ export interface StoredSpan {
   readonly attributes: Readonly<Record<string, unknown>>;
   readonly events: readonly { readonly name: string; readonly atMs: number }[];
   readonly links: readonly string[];
-  /** Of a span that failed. */
+  /** The status message, if the span failed. */
   readonly error: string | undefined;
 }
 
@@ -78,6 +75,7 @@ const exportRequest = z.object({
 const ERROR = 2;
 const SPANS_MAX = 1_000;
 
+/** Keeps the most recent traces in memory. */
 export class TraceStore {
   private readonly traces = new Map<string, StoredSpan[]>();
   private readonly tracesMax: number;
@@ -86,49 +84,52 @@ export class TraceStore {
     this.tracesMax = tracesMax;
   }
 
-  /** Throws ZodError on what is no export of traces. */
+  /** Adds the spans of an OTLP export request in JSON. Throws ZodError if `body` is not one. */
   take(body: unknown): void {
     for (const { resource, scopeSpans } of exportRequest.parse(body).resourceSpans) {
-      const of = recordOf(resource?.attributes ?? []);
-      const origin = { service: textOf(of['service.name']), instance: textOf(of['service.instance.id']) };
+      const resourceAttributes = recordOf(resource?.attributes ?? []);
+      const origin = {
+        service: textOf(resourceAttributes['service.name']),
+        instance: textOf(resourceAttributes['service.instance.id']),
+      };
       for (const { spans } of scopeSpans)
         for (const each of spans) this.add({ ...storedOf(each), ...origin });
     }
   }
 
-  /** Newest first. */
+  /** Returns all traces, newest first. */
   all(): readonly (readonly StoredSpan[])[] {
     return [...this.traces.values()].toReversed();
   }
 
-  /** By the time they began; empty when it is not here. */
+  /** Returns the spans of a trace by start time, or none if the trace is unknown. */
   trace(id: string): readonly StoredSpan[] {
     return (this.traces.get(id) ?? []).toSorted((a, b) => a.startMs - b.startMs);
   }
 
-  private add(of: StoredSpan): void {
-    let spans = this.traces.get(of.traceId);
+  private add(stored: StoredSpan): void {
+    let spans = this.traces.get(stored.traceId);
     if (spans === undefined) {
       spans = [];
-      this.traces.set(of.traceId, spans);
+      this.traces.set(stored.traceId, spans);
       const [oldest] = this.traces.keys();
       if (this.traces.size > this.tracesMax && oldest !== undefined) this.traces.delete(oldest);
     }
-    if (spans.length < SPANS_MAX) spans.push(of);
+    if (spans.length < SPANS_MAX) spans.push(stored);
   }
 }
 
-function storedOf(of: z.infer<typeof span>): Omit<StoredSpan, 'service' | 'instance'> {
-  const { spanId, parentSpanId, name, kind, events, links, status } = of;
+function storedOf(received: z.infer<typeof span>): Omit<StoredSpan, 'service' | 'instance'> {
+  const { spanId, parentSpanId, name, kind, events, links, status } = received;
   return {
-    traceId: of.traceId,
+    traceId: received.traceId,
     spanId,
     parentSpanId: parentSpanId === '' ? undefined : parentSpanId,
     name,
     kind: KINDS[kind] ?? 'unspecified',
-    startMs: of.startTimeUnixNano,
-    endMs: of.endTimeUnixNano,
-    attributes: recordOf(of.attributes),
+    startMs: received.startTimeUnixNano,
+    endMs: received.endTimeUnixNano,
+    attributes: recordOf(received.attributes),
     events: events.map((event) => ({ name: event.name, atMs: event.timeUnixNano })),
     links: links.map((link) => link.traceId),
     error: status?.code === ERROR ? (status.message ?? 'error') : undefined,

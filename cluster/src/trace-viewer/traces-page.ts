@@ -1,6 +1,9 @@
 import type { StoredSpan, TraceStore } from './trace-store.ts';
 
-/** The last traces as one page without scripts: a line for each, and behind it who did what when. */
+/**
+ * Renders the recent traces as one page without scripts: a line per trace, which expands to a timeline of its
+ * spans.
+ */
 export function tracesPage(store: TraceStore): string {
   const traces = store.all().map((spans) => traceHtml(store.trace(spans[0]?.traceId ?? '')));
   const none = '<p>Nothing yet: send a request, and load this page again.</p>';
@@ -11,7 +14,7 @@ export function tracesPage(store: TraceStore): string {
 <title>Circlet: traces</title>
 <style>${STYLE}</style>
 <h1>Last traces</h1>
-<p>Newest first. Each answer names its own in <code>Circlet-Trace-Id</code>. Open a line to see all hops; point at one for its details.</p>
+<p>Newest first. Each response names its trace in <code>Circlet-Trace-Id</code>. Open a line to see its spans; hover over a span for details.</p>
 ${traces.length === 0 ? none : traces.join('\n')}
 </html>
 `;
@@ -21,8 +24,8 @@ function traceHtml(spans: readonly StoredSpan[]): string {
   const [first] = spans;
   if (first === undefined) return '';
   const startMs = Math.min(...spans.map((span) => span.startMs));
-  const wholeMs = Math.max(...spans.map((span) => span.endMs)) - startMs;
-  const rows = inOrder(spans).map((row) => rowHtml(row, startMs, wholeMs));
+  const totalMs = Math.max(...spans.map((span) => span.endMs)) - startMs;
+  const rows = inOrder(spans).map((row) => rowHtml(row, startMs, totalMs));
   const failed = spans.some(({ error }) => error !== undefined) ? ' <b>failed in part</b>' : '';
   const root =
     spans.find(({ kind, parentSpanId }) => kind === 'server' && parentSpanId === undefined) ?? first;
@@ -37,7 +40,7 @@ interface Row {
   readonly depth: number;
 }
 
-/** Children below their parents; whoever has none here stands at the left. */
+/** Orders spans depth-first. A span whose parent is not in the trace becomes a root. */
 function inOrder(spans: readonly StoredSpan[]): readonly Row[] {
   const known = new Set(spans.map(({ spanId }) => spanId));
   const shown = new Set<StoredSpan>();
@@ -47,7 +50,7 @@ function inOrder(spans: readonly StoredSpan[]): readonly Row[] {
         parent === undefined ? !known.has(parentSpanId ?? '') : parentSpanId === parent,
       )
       .flatMap((span) => {
-        // Whoever sends them can make a span its own ancestor.
+        // Span ids are untrusted input, so a span may be its own ancestor.
         if (shown.has(span)) return [];
         shown.add(span);
         return [{ span, depth }, ...below(span.spanId, depth + 1)];
@@ -55,8 +58,8 @@ function inOrder(spans: readonly StoredSpan[]): readonly Row[] {
   return below(undefined, 0);
 }
 
-function rowHtml({ span, depth }: Row, startMs: number, wholeMs: number): string {
-  const percent = (ms: number) => ((100 * ms) / Math.max(wholeMs, 0.001)).toFixed(2);
+function rowHtml({ span, depth }: Row, startMs: number, totalMs: number): string {
+  const percent = (ms: number) => ((100 * ms) / Math.max(totalMs, 0.001)).toFixed(2);
   const left = percent(span.startMs - startMs);
   const width = percent(span.endMs - span.startMs);
   const marks = span.events.map(
@@ -67,8 +70,8 @@ function rowHtml({ span, depth }: Row, startMs: number, wholeMs: number): string
     [...details, ...(span.error === undefined ? [] : [`error: ${span.error}`])].join('\n'),
   );
   const node = span.kind === 'server' ? span.attributes['circlet.node'] : undefined;
-  const who = typeof node === 'string' ? ` <small>in ${escaped(node)}</small>` : '';
-  return `<li title="${title}"><span style="padding-left:${depth}em">${escaped(span.name)}${who}</span><span class="bar"><s class="${span.kind}${span.error === undefined ? '' : ' error'}" style="left:${left}%;width:${width}%"></s>${marks.join('')}</span><i>${inMs(span.endMs - span.startMs)}</i></li>`;
+  const location = typeof node === 'string' ? ` <small>in ${escaped(node)}</small>` : '';
+  return `<li title="${title}"><span style="padding-left:${depth}em">${escaped(span.name)}${location}</span><span class="bar"><s class="${span.kind}${span.error === undefined ? '' : ' error'}" style="left:${left}%;width:${width}%"></s>${marks.join('')}</span><i>${inMs(span.endMs - span.startMs)}</i></li>`;
 }
 
 function linksHtml(spans: readonly StoredSpan[]): string {
