@@ -97,7 +97,7 @@ async function main(): Promise<void> {
   telemetry.observe(() => pod.metrics);
   const auth = requiresAuth ? await setUpAuth(options, notice) : undefined;
   const api = await serveApi({
-    gate: auth?.gate,
+    authenticator: auth?.authenticator,
     tls,
     pod,
     secrets,
@@ -109,7 +109,9 @@ async function main(): Promise<void> {
     notice,
   });
   const admin =
-    adminAt === undefined ? undefined : await serveAdmin({ pod, ...adminAt, notice, gate: auth?.gate, tls });
+    adminAt === undefined
+      ? undefined
+      : await serveAdmin({ pod, ...adminAt, notice, authenticator: auth?.authenticator, tls });
   telemetry.observe(() => [{ name: 'circlet.ready', value: isHealthy(api.health.ready()) ? 1 : 0 }]);
   const health = await serveHealth(api.health, telemetry, options.metricsHost, options.metricsPort);
   tuneHeap();
@@ -135,15 +137,19 @@ type Options = OptionValues<typeof coordinatorOptions>;
 async function setUpAuth(
   options: Options,
   log: (notice: LogEvent) => void,
-): Promise<{ readonly gate: Authenticator; close(): void }> {
+): Promise<{ readonly authenticator: Authenticator; close(): void }> {
   const { oidcIssuer, oidcAudience, oidcRolesClaim, oidcJwks: jwks } = options;
   if (jwks !== '' && oidcIssuer === '') throw new OptionError('--oidc-jwks needs --oidc-issuer');
   const provider = { issuer: oidcIssuer, audience: oidcAudience, rolesClaim: oidcRolesClaim, jwks, log };
   // Load jose only if this coordinator accepts JWTs.
   const issuer = oidcIssuer === '' ? undefined : new (await import('./auth/issuer.ts')).Oidc(provider);
-  const gate = new Authenticator({ monotonicMs: () => performance.now(), wallClockMs: Date.now, issuer });
-  const watch = watchAccess(options.accessFile, log, (access) => gate.adopt(access));
-  return { gate, close: () => watch.close() };
+  const authenticator = new Authenticator({
+    monotonicMs: () => performance.now(),
+    wallClockMs: Date.now,
+    issuer,
+  });
+  const watch = watchAccess(options.accessFile, log, (access) => authenticator.adopt(access));
+  return { authenticator, close: () => watch.close() };
 }
 
 function tlsOf({ tlsCertFile, tlsKeyFile }: Options): Tls | undefined {

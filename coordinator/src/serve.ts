@@ -22,7 +22,7 @@ export interface ApiOptions {
   readonly reconcilers: Reconcilers;
   readonly notice: (notice: LogEvent) => void;
   /** Undefined disables authentication. */
-  readonly gate?: Authenticator | undefined;
+  readonly authenticator?: Authenticator | undefined;
   readonly tls?: Tls | undefined;
   /** Origins of web pages that may call the API. None by default. */
   readonly corsOrigins?: readonly string[] | undefined;
@@ -48,7 +48,7 @@ export async function serveApi({
   connectionsMax,
   reconcilers,
   notice,
-  gate,
+  authenticator,
   tls,
   corsOrigins,
   pages = {},
@@ -67,9 +67,9 @@ export async function serveApi({
     log: notice,
     reconcilers,
     tracer: processTracer(),
-    figures: pod.requestMetrics,
+    metrics: pod.requestMetrics,
     responses: pod.responses,
-    gate,
+    authenticator,
     corsOrigins,
   });
   for (const [path, page] of Object.entries(pages))
@@ -106,11 +106,11 @@ export async function serveAdmin({
   host,
   port,
   notice,
-  gate,
+  authenticator,
   tls,
-}: Pick<ApiOptions, 'pod' | 'host' | 'port' | 'notice' | 'gate' | 'tls'>): Promise<Admin> {
+}: Pick<ApiOptions, 'pod' | 'host' | 'port' | 'notice' | 'authenticator' | 'tls'>): Promise<Admin> {
   let isDraining = false;
-  const app = createAdminApp({ port: pod, draining: () => isDraining, log: notice, gate });
+  const app = createAdminApp({ port: pod, draining: () => isDraining, log: notice, authenticator });
   const bounds = { connectionsMax: ADMIN_CONNECTIONS_MAX };
   const server = await serveHttp(app, { host, port, log: notice, bounds, tls });
   return {

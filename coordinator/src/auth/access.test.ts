@@ -108,9 +108,9 @@ it('an allowance is for a second at most, and says how long to wait', () => {
 
 function guarded(): TestApp {
   const clock = { ms: 0 };
-  const gate = new Authenticator({ monotonicMs: () => clock.ms, wallClockMs: () => Date.now() });
-  gate.adopt(access());
-  return testApp({ gate });
+  const authenticator = new Authenticator({ monotonicMs: () => clock.ms, wallClockMs: () => Date.now() });
+  authenticator.adopt(access());
+  return testApp({ authenticator });
 }
 
 async function ask(test: TestApp, token: string | undefined, line: string, body?: string): Promise<number> {

@@ -24,10 +24,10 @@ async function coordinator(options: Partial<OidcOptions> & { readonly issuer: st
   const notices: LogEvent[] = [];
   const log = (notice: LogEvent) => void notices.push(notice);
   const issuer = new Oidc({ audience: 'circlet', rolesClaim: 'groups', fetchGapMs: 0, log, ...options });
-  const gate = new Authenticator({ monotonicMs: () => 0, wallClockMs: () => Date.now(), issuer });
+  const authenticator = new Authenticator({ monotonicMs: () => 0, wallClockMs: () => Date.now(), issuer });
   const roles = ROLES.map((name) => ({ name, grants: [{ buckets: ['carts'], may: ['read'] }] }));
-  gate.adopt(parseAccess(JSON.stringify({ tokens: [], roles })));
-  const server = await serveHttp(testApp({ gate, log }).app, { host: '127.0.0.1', port: 0, log });
+  authenticator.adopt(parseAccess(JSON.stringify({ tokens: [], roles })));
+  const server = await serveHttp(testApp({ authenticator, log }).app, { host: '127.0.0.1', port: 0, log });
   onTestFinished(() => server.close(0));
   const request = (token: string, method = 'GET') =>
     fetch(`http://127.0.0.1:${server.port}/v1/kv/carts/1`, {

@@ -14,7 +14,7 @@ export interface AdminAppOptions {
   readonly draining: () => boolean;
   readonly log: (event: LogEvent) => void;
   /** If undefined, requests need no credentials and have all rights. */
-  readonly gate?: Pick<Authenticator, 'admit'> | undefined;
+  readonly authenticator?: Pick<Authenticator, 'authenticate'> | undefined;
 }
 
 /** Builds the admin API. It has its own listener, so that it can be kept out of reach of ordinary clients. */
@@ -40,16 +40,18 @@ export function createAdminApp(options: AdminAppOptions): App {
     draining: options.draining,
     // Admin requests are rare, and their effects appear in the cluster's logs.
     tracer: undefined,
-    gate: options.gate && operatorsOnly(options.gate),
+    authenticator: options.authenticator && operatorsOnly(options.authenticator),
   });
 }
 
 const BODIES_IN_FLIGHT_MAX = 16;
 
-function operatorsOnly(gate: Pick<Authenticator, 'admit'>): Pick<Authenticator, 'admit'> {
+function operatorsOnly(
+  authenticator: Pick<Authenticator, 'authenticate'>,
+): Pick<Authenticator, 'authenticate'> {
   return {
     authenticate: async (authorization) => {
-      const principal = await gate.authenticate(authorization);
+      const principal = await authenticator.authenticate(authorization);
       principal.authorizeOperator();
       return principal;
     },

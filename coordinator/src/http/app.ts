@@ -53,12 +53,12 @@ export interface AppOptions {
   /** Modules that merge siblings, in addition to the built-in `siblings` and `lww`. Default: none. */
   readonly reconcilers?: Reconcilers;
   /** If undefined, requests need no credentials and have all rights. */
-  readonly gate?: Pick<Authenticator, 'admit'> | undefined;
+  readonly authenticator?: Pick<Authenticator, 'authenticate'> | undefined;
   /** Origins of web pages that may call the API. Default: none. */
   readonly corsOrigins?: readonly string[] | undefined;
   /** Undefined if tracing is off. */
   readonly tracer?: Tracer | undefined;
-  readonly figures?: RequestMetrics | undefined;
+  readonly metrics?: RequestMetrics | undefined;
 }
 
 /**
@@ -83,9 +83,9 @@ export function createApp(options: AppOptions): App {
     reporter,
     draining: options.draining,
     tracer: options.tracer,
-    gate: options.gate,
+    authenticator: options.authenticator,
     cors: corsOrigins.length === 0 ? undefined : new Cors(corsOrigins),
-    observer: options.figures && metricsObserver(options.figures, options.monotonicMs),
+    observer: options.metrics && metricsObserver(options.metrics, options.monotonicMs),
   });
 }
 
@@ -165,10 +165,10 @@ const OPERATIONS: Partial<Record<RouteId, OperationName>> = {
   batch: 'batch',
 };
 
-function metricsObserver(figures: RequestMetrics, monotonicMs: () => number): ResponseObserver {
+function metricsObserver(metrics: RequestMetrics, monotonicMs: () => number): ResponseObserver {
   return {
     nowMs: monotonicMs,
     served: (route, status, ms) =>
-      figures.recordDuration(OPERATIONS[route as RouteId] ?? 'other', status, ms / 1000),
+      metrics.recordDuration(OPERATIONS[route as RouteId] ?? 'other', status, ms / 1000),
   };
 }

@@ -16,9 +16,9 @@ const corsHeaders = ({ headers }: Response) =>
   Object.fromEntries([...headers].filter(([name]) => name.startsWith('access-control-')));
 
 function guarded() {
-  const gate = new Authenticator({ monotonicMs: () => 0, wallClockMs: () => 0 });
-  gate.adopt(parseAccess('{"tokens": []}'));
-  return testApp({ corsOrigins, gate }).app;
+  const authenticator = new Authenticator({ monotonicMs: () => 0, wallClockMs: () => 0 });
+  authenticator.adopt(parseAccess('{"tokens": []}'));
+  return testApp({ corsOrigins, authenticator }).app;
 }
 
 it('without --cors-origins a preflight is a 405 and no response is shared', async () => {

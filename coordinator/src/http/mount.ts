@@ -33,7 +33,7 @@ export interface MountOptions<Id extends string> {
   readonly tracer: Tracer | undefined;
   readonly observer?: ResponseObserver | undefined;
   /** If undefined, requests need no credentials and have all rights. */
-  readonly gate?: Pick<Authenticator, 'admit'> | undefined;
+  readonly authenticator?: Pick<Authenticator, 'authenticate'> | undefined;
   /** If undefined, cross-origin requests are not allowed. */
   readonly cors?: Cors | undefined;
 }
@@ -63,7 +63,7 @@ export function mount<Id extends string>({
   draining,
   tracer,
   observer,
-  gate,
+  authenticator,
   cors,
 }: MountOptions<Id>): App {
   const spans = tracer && new ServerSpans(tracer);
@@ -83,8 +83,8 @@ export function mount<Id extends string>({
     const clientTraceId = traceIdOf(traceparent);
     request.traceId = clientTraceId ?? newTraceId();
     const span = spans?.begin(request, route, clientTraceId === undefined ? undefined : traceparent);
-    const needsCredentials = gate !== undefined && route !== undefined && route.isOpen !== true;
-    const handle = needsCredentials ? withAuthentication(handler, gate) : handler;
+    const needsCredentials = authenticator !== undefined && route !== undefined && route.isOpen !== true;
+    const handle = needsCredentials ? withAuthentication(handler, authenticator) : handler;
     let result: HandlerResult;
     try {
       result = await (span === undefined ? handle(request) : serving.run(span, handle, request));
@@ -138,9 +138,9 @@ function problemFrom(error: unknown, { method, traceId }: HttpRequest, reporter:
 }
 
 /** Wraps a handler so that the client is authenticated before anything else is parsed. */
-function withAuthentication(handler: Handler, gate: Pick<Authenticator, 'admit'>): Handler {
+function withAuthentication(handler: Handler, authenticator: Pick<Authenticator, 'authenticate'>): Handler {
   return async (request) => {
-    request.principal = await gate.authenticate(request.header('authorization'));
+    request.principal = await authenticator.authenticate(request.header('authorization'));
     return await handler(request);
   };
 }

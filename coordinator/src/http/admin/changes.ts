@@ -109,7 +109,7 @@ export class ChangeRequests {
       .topology.members.filter(({ name }) => members.every((member) => member.name !== name))
       .map(({ name }) => {
         const held = cluster.node(name).lastReport?.hintsHeld;
-        const sum = (member: 'keys' | 'bytes') => held?.reduce((all, each) => all + each[member], 0) ?? null;
+        const sum = (field: 'keys' | 'bytes') => held?.reduce((all, each) => all + each[field], 0) ?? null;
         return { node: name, keys: sum('keys'), bytes: sum('bytes') };
       })
       .filter(({ keys }) => keys !== 0);

@@ -35,11 +35,14 @@ export class HintRequests {
   list(): Reply {
     const { cluster } = this.port;
     const ring = ringOf(cluster);
-    const members = ring.topology.members.map(({ name }) => ({ name, pulse: cluster.node(name).lastReport }));
+    const members = ring.topology.members.map(({ name }) => ({
+      name,
+      lastReport: cluster.node(name).lastReport,
+    }));
     const all = members
-      .flatMap(({ name, pulse }) => {
+      .flatMap(({ name, lastReport }) => {
         const holderStatus = livenessOf(cluster, ring, name);
-        return (pulse?.hintsHeld ?? []).map(({ target, keys, bytes, oldestAgeMs, lastFailure }) => ({
+        return (lastReport?.hintsHeld ?? []).map(({ target, keys, bytes, oldestAgeMs, lastFailure }) => ({
           holder: name,
           holderStatus,
           target,
@@ -52,7 +55,9 @@ export class HintRequests {
       .toSorted((a, b) => b.oldestAgeMs - a.oldestAgeMs);
     const hints = all.slice(0, HINTS_SHOWN_MAX);
     const isBusDown = busOutage(cluster) !== undefined;
-    const unheard = members.filter(({ pulse }) => isBusDown || pulse === undefined).map(({ name }) => name);
+    const unheard = members
+      .filter(({ lastReport }) => isBusDown || lastReport === undefined)
+      .map(({ name }) => name);
     return uncachedReply(200, { hints, omitted: all.length - hints.length, unheard } satisfies HintList);
   }
 

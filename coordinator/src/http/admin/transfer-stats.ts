@@ -15,7 +15,7 @@ export function transferStats(
   const pairs = new Map<string, TransferStats>();
   for (const { vnode, from, to } of copiesOf(topology)) {
     const sources = from === undefined ? (before[vnode] ?? []).filter((name) => name !== to) : [from];
-    const bytes = sources.map((name) => vnodeBytes.get(name)).find((of) => of !== undefined);
+    const bytes = sources.map((name) => vnodeBytes.get(name)).find((estimate) => estimate !== undefined);
     const key = `${to} ${from ?? ''}`;
     const pair = pairs.get(key) ?? { from: from ?? null, to, vnodes: 0, bytes: null };
     pair.vnodes++;

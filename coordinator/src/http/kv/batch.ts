@@ -223,7 +223,7 @@ class BatchRun {
     const { reconcile, isLastWriteWins, valueBytesMax } = rules;
     // Resolving siblings to one value needs all of them, so use the larger limit.
     const bytesMax = reconcile === undefined ? BATCH_SIBLINGS_BYTES_MAX : SIBLINGS_RESPONSE_BYTES_MAX;
-    const common = { key, quorum, sent: clientContext, bytesMax, reconcile };
+    const common = { key, quorum, clientContext, bytesMax, reconcile };
     if (operation.op === 'get') {
       if (this.responseBytes > BATCH_RESPONSE_BYTES_MAX)
         return { kind: 'failed', problem: RESPONSE_TOO_LARGE };

@@ -173,7 +173,7 @@ export class ObjectHandler {
     result: ObjectResult,
   ): HandlerResult | undefined {
     if (conditions === undefined || result.kind !== 'representation') return undefined;
-    const { status, etag, token, isOfNow: mayDifferUnderEtag = false } = result.representation;
+    const { status, etag, token, mayDifferUnderEtag = false } = result.representation;
     if (status === 404) return undefined;
     const headers = withToken({ ...etagHeader(etag), 'Cache-Control': 'no-cache' }, token);
     if (!isMatch(conditions, etag)) return { problem: NOT_MATCHED, headers };
