@@ -189,7 +189,7 @@ export const TOPOLOGY: Topology = {
     state: name === 'node-4' ? ('leaving' as const) : ('active' as const),
   })),
   owners: Array.from({ length: 8 }, (_, vnode) => [0, 1, 2, 3].filter((i) => i !== vnode % 4)),
-  moveSchema: undefined,
+  move: undefined,
   reaping: undefined,
   reaped: undefined,
   lost: [],

@@ -41,7 +41,7 @@ export const TOPOLOGY: Topology = {
     state: 'active' as const,
   })),
   owners: [[0, 1, 2]],
-  moveSchema: undefined,
+  move: undefined,
   reaping: undefined,
   reaped: undefined,
   lost: [],

@@ -46,7 +46,7 @@ const namesIn = ({ members }: Topology, row: readonly number[]) =>
   row.map((index) => (index === NO_NODE ? undefined : must(members[index], 'a member').name));
 export const ownersOf = (topology: Topology) => topology.owners.map((row) => namesIn(topology, row));
 export const secondsOf = (topology: Topology) =>
-  topology.moveSchema?.transitionReplicas.map((row) => namesIn(topology, row)) ?? [];
+  topology.move?.transitionReplicas.map((row) => namesIn(topology, row)) ?? [];
 export const membersOf = ({ members }: Topology) => members.map(({ name }) => name);
 
 /** A change from its beginning to its end. */
@@ -71,7 +71,7 @@ export function course(before: Topology, change: Change): Course {
   const first = waveOf(before, beginChange(before, change));
   const waves = [first];
   let last = first;
-  while (last.after.moveSchema !== undefined) {
+  while (last.after.move !== undefined) {
     last = waveOf(last.switching, last.after);
     waves.push(last);
   }
@@ -180,7 +180,7 @@ export function live({ cluster, changes }: { cluster: Topology; changes: readonl
       refusals.push(error.message);
       continue;
     }
-    if (first.moveSchema === undefined) {
+    if (first.move === undefined) {
       leaps.push({ change, before, after: first });
       topology = refilled(first);
     } else {

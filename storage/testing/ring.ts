@@ -21,7 +21,7 @@ export function topologyOf(names: readonly string[], epoch = 1): Topology {
     owners: placement.map((owners) =>
       owners.map((name) => members.findIndex((member) => member.name === name)),
     ),
-    moveSchema: undefined,
+    move: undefined,
     reaping: undefined,
     reaped: undefined,
     lost: [],

@@ -419,7 +419,7 @@ describe('the topology', () => {
     const rig = Rig.up();
     const id = rig.request(put);
     rig.led('a');
-    const moveSchema = {
+    const move = {
       phase: 'filling' as const,
       since: 2,
       transitionReplicas: [[NO_NODE, 3, NO_NODE]],
@@ -428,7 +428,7 @@ describe('the topology', () => {
     };
     rig.hear('a', {
       kind: 'topologyResponse',
-      document: encodeTopology({ ...TOPOLOGY, epoch: 2, moveSchema }),
+      document: encodeTopology({ ...TOPOLOGY, epoch: 2, move }),
     });
     const merged = (name: string) =>
       rig.hear(name, { kind: 'mergeReply', id: rig.lastTo(name, 'merge').id }, { epoch: 2 });
@@ -455,7 +455,7 @@ describe('the topology', () => {
       ...TOPOLOGY,
       epoch: 2,
       members,
-      moveSchema: { ...move, transitionReplicas },
+      move: { ...move, transitionReplicas },
     });
     rig.hear('a', { kind: 'topologyResponse', document });
     expect(rig.coordinator.clusterState.awaitsMembers).toBe(true);
@@ -468,7 +468,7 @@ describe('the topology', () => {
         ...TOPOLOGY,
         epoch: 4,
         members,
-        moveSchema: { ...move, transitionReplicas },
+        move: { ...move, transitionReplicas },
       }),
     });
     expect(rig.coordinator.clusterState.awaitsMembers).toBe(true);

@@ -59,7 +59,7 @@ describe('a cluster with fewer members than copies', () => {
   it('grows by several at once, by slots that are added and slots that are handed on', () => {
     const { filling, after } = course(clusterOf(2), { kind: 'join', members: [pod('c'), pod('d')] });
     const transfers = transfersOf(filling);
-    expect(filling.moveSchema?.transitionReplicas.every((row) => row.length === 3)).toBe(true);
+    expect(filling.move?.transitionReplicas.every((row) => row.length === 3)).toBe(true);
     expect(transfers.filter(({ from }) => from === undefined)).toHaveLength(16);
     expect(transfers.filter(({ from }) => from !== undefined).length).toBeGreaterThan(0);
     const held = membersOf(after).map((name) => ownersOf(after).filter((row) => row.includes(name)).length);
@@ -411,7 +411,7 @@ it('members that stand in other zones than was known: copies move only where the
   expect(shared).toBeGreaterThan(0);
   expect(moved).toHaveLength(shared);
   // They are all where they should be, or it would be asked for again.
-  expect(beginChange(after, { kind: 'zones', members }).moveSchema).toBeUndefined();
+  expect(beginChange(after, { kind: 'zones', members }).move).toBeUndefined();
   expect(
     reasonOf(() => beginChange(after, { kind: 'zones', members: [{ name: 'nobody', zone: 'x' }] })),
   ).toMatch(/not a member/);
@@ -464,7 +464,7 @@ function crowd(count: number, vnodes: number, nameOf = (i: number) => `node-${St
     owners: Array.from({ length: vnodes }, (_, vnode) =>
       Array.from({ length: REPLICAS_MAX }, (__, slot) => (vnode * REPLICAS_MAX + slot) % count),
     ),
-    moveSchema: undefined,
+    move: undefined,
     reaping: undefined,
     reaped: undefined,
     lost: [],

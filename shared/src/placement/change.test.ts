@@ -62,10 +62,7 @@ describe('any change of the members', { timeout: 30_000 }, () => {
       }
       expect(documents.map(({ epoch }) => epoch - before.epoch)).toEqual(documents.map((_, i) => i + 1));
       for (const { filling, switching } of waves)
-        expect([filling.moveSchema?.since, switching.moveSchema?.since]).toEqual([
-          filling.epoch,
-          filling.epoch,
-        ]);
+        expect([filling.move?.since, switching.move?.since]).toEqual([filling.epoch, filling.epoch]);
     });
   });
 
@@ -74,8 +71,8 @@ describe('any change of the members', { timeout: 30_000 }, () => {
       for (const { before, filling, switching, after } of waves) {
         expect(ownersOf(filling)).toEqual(ownersOf(before));
         expect(ownersOf(switching)).toEqual(ownersOf(after));
-        expect([filling.moveSchema?.phase, switching.moveSchema?.phase]).toEqual(['filling', 'switching']);
-        expect(after.moveSchema?.phase).toBe(after === end ? undefined : 'filling');
+        expect([filling.move?.phase, switching.move?.phase]).toEqual(['filling', 'switching']);
+        expect(after.move?.phase).toBe(after === end ? undefined : 'filling');
       }
     });
   });
@@ -179,7 +176,7 @@ describe('any change of the members', { timeout: 30_000 }, () => {
         }
         const made: Transfer[] = [];
         for (const wave of waves) {
-          const later = wave.after.moveSchema === undefined ? [] : transfersOf(wave.after);
+          const later = wave.after.move === undefined ? [] : transfersOf(wave.after);
           const all = transfersOf(wave.filling);
           const its = all.slice(0, all.length - later.length);
           made.push(...its);
@@ -207,7 +204,7 @@ describe('any change of the members', { timeout: 30_000 }, () => {
       for (const { filling } of waves.slice(1)) {
         seen++;
         const left = cancelChange(filling);
-        expect(left.moveSchema).toBeUndefined();
+        expect(left.move).toBeUndefined();
         expect(ownersOf(left)).toEqual(ownersOf(filling));
         expect(membersOf(left)).toEqual(membersOf(filling));
         expect(left.members.every(({ state }) => state === 'active')).toBe(true);
@@ -309,8 +306,8 @@ describe('anything that is asked', { timeout: 30_000 }, () => {
   const steps: readonly ((topology: Topology) => Topology)[] = [
     (topology) => topology,
     cancelChange,
-    (topology) => (topology.moveSchema?.phase === 'filling' ? switchReads(topology) : topology),
-    (topology) => (topology.moveSchema?.phase === 'switching' ? finishChange(topology) : topology),
+    (topology) => (topology.move?.phase === 'filling' ? switchReads(topology) : topology),
+    (topology) => (topology.move?.phase === 'switching' ? finishChange(topology) : topology),
     refilled,
   ];
 

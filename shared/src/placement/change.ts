@@ -44,10 +44,9 @@ export class ChangeRefused extends Error {
 export function beginChange(topology: Topology, change: Change): Topology {
   // Allowed during another change, which may be blocked on the dead member until it is replaced.
   if (change.kind === 'replace' && change.isDead) return replaceDead(topology, change);
-  const { moveSchema, members } = topology;
-  if (moveSchema?.phase === 'filling')
-    refuse('another change is under way: wait until it is done, or cancel it');
-  if (moveSchema !== undefined)
+  const { move, members } = topology;
+  if (move?.phase === 'filling') refuse('another change is under way: wait until it is done, or cancel it');
+  if (move !== undefined)
     refuse('another change is under way: wait until it is done, and replace whoever is down for good');
   const refilling = members.find(({ state }) => state === 'refilling');
   if (refilling !== undefined) refuse(`${refilling.name} is being refilled: wait until it is done`);
@@ -69,9 +68,9 @@ export function beginChange(topology: Topology, change: Change): Topology {
 
 /** Switches reads to the new owners, once they have all their data. The old owners still receive writes. */
 export function switchReads(topology: Topology): Topology {
-  const { moveSchema, owners } = topology;
-  assert(moveSchema?.phase === 'filling', 'reads switch only from the filling phase');
-  const pairs = moveSchema.transitionReplicas.map((replicas, vnode) =>
+  const { move, owners } = topology;
+  assert(move?.phase === 'filling', 'reads switch only from the filling phase');
+  const pairs = move.transitionReplicas.map((replicas, vnode) =>
     replicas.map((transition, slot) => ({ first: owners[vnode]?.[slot] ?? NO_NODE, second: transition })),
   );
   return {
@@ -82,8 +81,8 @@ export function switchReads(topology: Topology): Topology {
     owners: pairs.map((row) =>
       row.map(({ first: owner, second: transition }) => (transition === NO_NODE ? owner : transition)),
     ),
-    moveSchema: {
-      ...moveSchema,
+    move: {
+      ...move,
       phase: 'switching',
       transitionReplicas: pairs.map((row) =>
         row.map(({ first: owner, second: transition }) => (transition === NO_NODE ? NO_NODE : owner)),
@@ -94,23 +93,23 @@ export function switchReads(topology: Topology): Topology {
 
 /** Begins the next wave or, after the last one, removes the leaving members. */
 export function finishChange(topology: Topology): Topology {
-  const { members, moveSchema } = topology;
-  assert(moveSchema?.phase === 'switching', 'a change finishes only from the switching phase');
-  if (moveSchema.later.length === 0) return withoutMembers(topology, (member) => member.state === 'leaving');
+  const { members, move } = topology;
+  assert(move?.phase === 'switching', 'a change finishes only from the switching phase');
+  if (move.later.length === 0) return withoutMembers(topology, (member) => member.state === 'leaving');
   // A node that joined in an earlier wave stays a member even if the rest is cancelled.
-  const weights = members.map(({ weight }, i) => moveSchema.weights[i] || weight);
-  return beginWave(topology, moveSchema.later, weights);
+  const weights = members.map(({ weight }, i) => move.weights[i] || weight);
+  return beginWave(topology, move.later, weights);
 }
 
 /** Returns whether this member handed over all its data and left in the step from `before` to `after`. */
 export function hasLeft(name: string, before: Topology, after: Topology): boolean {
   const isLeaving = before.members.some((member) => member.name === name && member.state === 'leaving');
-  const isLast = before.moveSchema?.phase === 'switching' && before.moveSchema.later.length === 0;
+  const isLast = before.move?.phase === 'switching' && before.move.later.length === 0;
   return (
     isLeaving &&
     isLast &&
     after.epoch === before.epoch + 1 &&
-    after.moveSchema === undefined &&
+    after.move === undefined &&
     !after.members.some((member) => member.name === name)
   );
 }
@@ -120,16 +119,16 @@ export function hasLeft(name: string, before: Topology, after: Topology): boolea
  * where they are, and the next change rebalances them. Throws {@link ChangeRefused}.
  */
 export function cancelChange(topology: Topology): Topology {
-  const { moveSchema, members } = topology;
-  if (moveSchema === undefined) return refuse('no change is under way');
-  if (moveSchema.phase === 'switching')
+  const { move, members } = topology;
+  if (move === undefined) return refuse('no change is under way');
+  if (move.phase === 'switching')
     refuse('the new owners are read already: wait until it is done, and turn it back by another change');
   const lost = ownerWithoutCopy(topology);
   if (lost !== undefined)
     refuse(`${lost} lost its disk, and only the new owners have some of its keys: wait until it is refilled`);
   const before = members.map((member, i) => ({
     ...member,
-    weight: must(moveSchema.weights[i], 'each member has a weight'),
+    weight: must(move.weights[i], 'each member has a weight'),
     state: member.state === 'leaving' ? ('active' as const) : member.state,
   }));
   // A previous weight of 0 marks a node that was not a member.
@@ -142,30 +141,30 @@ export function cancelChange(topology: Topology): Topology {
  * coordinators that have not learned of the switch still read from it.
  */
 export function withDisk(topology: Topology, name: string, disk: string): Topology {
-  const { members, owners, moveSchema } = topology;
+  const { members, owners, move } = topology;
   const self = members.findIndex((member) => member.name === name);
-  const isTransitionReplica = moveSchema?.transitionReplicas.some((row) => row.includes(self)) === true;
+  const isTransitionReplica = move?.transitionReplicas.some((row) => row.includes(self)) === true;
   const isUnread = ({ state }: Member) =>
     state === 'joining' ||
     (state === 'leaving' && !isTransitionReplica && !owners.some((row) => row.includes(self)));
-  const isLeaving = members[self]?.state === 'leaving' && moveSchema?.phase === 'switching';
+  const isLeaving = members[self]?.state === 'leaving' && move?.phase === 'switching';
   const changed = withMember(topology, name, (member) => ({
     ...member,
     disk,
     state: isUnread(member) ? member.state : 'refilling',
   }));
   const next = { ...changed, lost: lostWith(topology, self) };
-  if (!isLeaving || moveSchema === undefined) return next;
+  if (!isLeaving || move === undefined) return next;
   // A weight of 0 records that the member is still leaving after its refill: see `markRefilled`.
-  return { ...next, moveSchema: { ...moveSchema, weights: moveSchema.weights.with(self, 0) } };
+  return { ...next, move: { ...move, weights: move.weights.with(self, 0) } };
 }
 
 /** Returns `lost` updated for the vnodes whose last complete copy was on this member's disk. */
 function lostWith(topology: Topology, index: number): Topology['lost'] {
-  const { moveSchema, lost, epoch } = topology;
+  const { move, lost, epoch } = topology;
   const isLost = dataHoldersOf(topology).map((holders, vnode) => {
     // A future owner may hold the last copy too.
-    const had = holders.includes(index) || moveSchema?.transitionReplicas[vnode]?.includes(index) === true;
+    const had = holders.includes(index) || move?.transitionReplicas[vnode]?.includes(index) === true;
     return had && !hasOther(topology, holders, index);
   });
   if (!isLost.includes(true)) return lost;
@@ -176,12 +175,10 @@ function lostWith(topology: Topology, index: number): Topology['lost'] {
  * Marks a member's refill as complete. Whether it was leaving is inferred from the slots that it will own.
  */
 export function markRefilled(topology: Topology, name: string): Topology {
-  const { members, owners, moveSchema } = topology;
+  const { members, owners, move } = topology;
   const self = members.findIndex((member) => member.name === name);
   const heirs =
-    moveSchema === undefined
-      ? []
-      : [moveSchema.later, moveSchema.phase === 'filling' ? moveSchema.transitionReplicas : []];
+    move === undefined ? [] : [move.later, move.phase === 'filling' ? move.transitionReplicas : []];
   const isKept = owners.some((row, vnode) =>
     row.some((owner, slot) => {
       const heir = heirs.map((rows) => rows[vnode]?.[slot] ?? NO_NODE).find((index) => index !== NO_NODE);
@@ -191,9 +188,9 @@ export function markRefilled(topology: Topology, name: string): Topology {
   // A member that owns nothing was not leaving, unless it is a former owner that `withDisk` marked.
   const owns = owners.some((row) => row.includes(self));
   const isLeaving =
-    moveSchema?.phase === 'switching' &&
-    moveSchema.weights[self] === 0 &&
-    moveSchema.transitionReplicas.some((row) => row.includes(self));
+    move?.phase === 'switching' &&
+    move.weights[self] === 0 &&
+    move.transitionReplicas.some((row) => row.includes(self));
   const state = isLeaving || (owns && !isKept) ? 'leaving' : 'active';
   return withMember(topology, name, (member) => ({ ...member, state }));
 }
@@ -212,8 +209,8 @@ export interface Transfer {
   readonly to: string;
 }
 
-export function transfersOf({ members, owners, moveSchema }: Topology): readonly Transfer[] {
-  if (moveSchema === undefined) return [];
+export function transfersOf({ members, owners, move }: Topology): readonly Transfer[] {
+  if (move === undefined) return [];
   const nameOf = (index: number | undefined) =>
     index === undefined || index === NO_NODE ? undefined : members[index]?.name;
   const between = (others: readonly (readonly number[])[], areOld: boolean) =>
@@ -224,10 +221,7 @@ export function transfersOf({ members, owners, moveSchema }: Topology): readonly
         return other === NO_NODE || to === undefined ? [] : [{ vnode, slot, from, to }];
       }),
     );
-  return [
-    ...between(moveSchema.transitionReplicas, moveSchema.phase === 'switching'),
-    ...between(moveSchema.later, false),
-  ];
+  return [...between(move.transitionReplicas, move.phase === 'switching'), ...between(move.later, false)];
 }
 
 // ---- the kinds of change ----
@@ -285,7 +279,7 @@ function replaceDead(topology: Topology, { name, by }: Change & { readonly kind:
   checkReplacement(topology, name, by);
   if (hasOnlyCopy(topology, indexOf(topology.members, name)))
     refuse(`${name} has the only copy of some keys, and is down: start it, and replace it while it is up`);
-  const { members: before, moveSchema, lost } = withDisk(topology, name, by.disk);
+  const { members: before, move, lost } = withDisk(topology, name, by.disk);
   const after = before.map((member) => (member.name === name ? { ...by, state: member.state } : member));
   const members = inOrder(after);
   const moveTo = (rows: readonly (readonly number[])[]) =>
@@ -294,7 +288,7 @@ function replaceDead(topology: Topology, { name, by }: Change & { readonly kind:
     );
   const { owners } = topology;
   const weightOf = (member: Member) => {
-    const weight = must(moveSchema?.weights[after.indexOf(member)], 'each member has a weight');
+    const weight = must(move?.weights[after.indexOf(member)], 'each member has a weight');
     return member.name === by.name && weight > 0 ? by.weight : weight;
   };
   return validated({
@@ -302,10 +296,10 @@ function replaceDead(topology: Topology, { name, by }: Change & { readonly kind:
     members,
     lost,
     owners: moveTo(owners),
-    moveSchema: moveSchema && {
-      ...moveSchema,
-      transitionReplicas: moveTo(moveSchema.transitionReplicas),
-      later: moveTo(moveSchema.later),
+    move: move && {
+      ...move,
+      transitionReplicas: moveTo(move.transitionReplicas),
+      later: moveTo(move.later),
       weights: members.map(weightOf),
     },
   });
@@ -321,9 +315,9 @@ function hasOnlyCopy(topology: Topology, index: number): boolean {
  * Returns, for each vnode, the nodes that should have all its data: the owners and, while switching, the
  * previous owners.
  */
-function dataHoldersOf({ owners, moveSchema }: Topology): readonly (readonly number[])[] {
-  if (moveSchema?.phase !== 'switching') return owners;
-  return owners.map((row, vnode) => [...row, ...(moveSchema.transitionReplicas[vnode] ?? [])]);
+function dataHoldersOf({ owners, move }: Topology): readonly (readonly number[])[] {
+  if (move?.phase !== 'switching') return owners;
+  return owners.map((row, vnode) => [...row, ...(move.transitionReplicas[vnode] ?? [])]);
 }
 
 /** Returns whether another of these nodes has a complete copy. A refilling member does not. */
@@ -335,10 +329,10 @@ function hasOther({ members }: Topology, holders: readonly number[], index: numb
  * Returns a refilling owner of a vnode that has no complete owner and therefore depends on its transition
  * replicas.
  */
-function ownerWithoutCopy({ members, owners, moveSchema }: Topology): string | undefined {
+function ownerWithoutCopy({ members, owners, move }: Topology): string | undefined {
   const isLost = (i: number) => members[i]?.state === 'refilling';
   const vnode = owners.findIndex(
-    (row, at) => row.every(isLost) && moveSchema?.transitionReplicas[at]?.some((i) => i !== NO_NODE) === true,
+    (row, at) => row.every(isLost) && move?.transitionReplicas[at]?.some((i) => i !== NO_NODE) === true,
   );
   return vnode < 0 ? undefined : members[owners[vnode]?.[0] ?? NO_NODE]?.name;
 }
@@ -403,8 +397,8 @@ function beginWave(
   weights: readonly number[],
 ): Topology {
   const since = topology.epoch + 1;
-  const moveSchema = { phase: 'filling' as const, since, ...nextWave(heirs, topology), weights };
-  return validated({ ...successorOf(topology), moveSchema });
+  const move = { phase: 'filling' as const, since, ...nextWave(heirs, topology), weights };
+  return validated({ ...successorOf(topology), move });
 }
 
 function planOwners(
@@ -420,7 +414,7 @@ function planOwners(
 function withoutMembers(topology: Topology, isGone: (member: Member) => boolean): Topology {
   const members = topology.members.filter((member) => !isGone(member));
   const owners = namesOf(topology).map((names) => names.map((owner) => indexOf(members, owner)));
-  return validated({ ...successorOf(topology), members, owners, moveSchema: undefined });
+  return validated({ ...successorOf(topology), members, owners, move: undefined });
 }
 
 function namesOf({ members, owners }: Topology): readonly (readonly string[])[] {

@@ -100,14 +100,14 @@ const TOPOLOGY: Topology = {
     [2, 0],
     [0, 2],
   ],
-  moveSchema: undefined,
+  move: undefined,
   reaping: undefined,
   reaped: undefined,
   lost: [],
 };
 const MOVING: Topology = {
   ...TOPOLOGY,
-  moveSchema: {
+  move: {
     phase: 'switching',
     since: 299,
     transitionReplicas: [

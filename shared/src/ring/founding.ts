@@ -93,7 +93,7 @@ export function foundTopology(key: SipKey, config: FoundingConfig, roster: Roste
       state,
     })),
     owners: placement.map((owners) => owners.map((name) => names.indexOf(name))),
-    moveSchema: undefined,
+    move: undefined,
     reaping: undefined,
     reaped: undefined,
     lost: [],

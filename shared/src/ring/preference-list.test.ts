@@ -25,7 +25,7 @@ const ring = new Ring(
     })),
     // All vnodes have the same owners, so what differs between their lists is their fallbacks.
     owners: Array.from({ length: VNODES }, () => OWNERS),
-    moveSchema: undefined,
+    move: undefined,
     reaping: undefined,
     reaped: undefined,
     lost: [],
@@ -99,7 +99,7 @@ const MOVING: Topology = {
         ? { ...of, state: 'leaving' as const }
         : of,
   ),
-  moveSchema: {
+  move: {
     phase: 'filling',
     since: 1,
     transitionReplicas: Array.from({ length: VNODES }, (_, vnode) => [

@@ -18,7 +18,7 @@ function cluster(generation: string, names: string): Topology {
     replicas: 1,
     members,
     owners: [[0]],
-    moveSchema: undefined,
+    move: undefined,
     reaping: undefined,
     reaped: undefined,
     lost: [],

@@ -36,7 +36,7 @@ const OWNED: Topology = {
     [2, 0],
     [3, 1],
   ],
-  moveSchema: undefined,
+  move: undefined,
   reaping: undefined,
   reaped: undefined,
   lost: [],
@@ -52,7 +52,7 @@ const FILLING: Topology = {
     [2, 0],
     [0, 1],
   ],
-  moveSchema: {
+  move: {
     phase: 'filling',
     since: 7,
     transitionReplicas: [
@@ -74,8 +74,8 @@ const SWITCHING: Topology = {
     [2, 0],
     [0, 3],
   ],
-  moveSchema: {
-    ...must(FILLING.moveSchema, 'a move'),
+  move: {
+    ...must(FILLING.move, 'a move'),
     phase: 'switching',
     transitionReplicas: [
       [0, _],
@@ -86,10 +86,10 @@ const SWITCHING: Topology = {
   },
 };
 function moving(of: Topology, change: Partial<NonNullable<Topology['moveSchema']>>): Topology {
-  return { ...of, moveSchema: { ...must(of.moveSchema, 'a move'), ...change } };
+  return { ...of, move: { ...must(of.move, 'a move'), ...change } };
 }
 const waiting = (vnode: number, its: readonly number[]) =>
-  moving(WAITING, { later: must(WAITING.moveSchema, 'a move').later.with(vnode, its) });
+  moving(WAITING, { later: must(WAITING.move, 'a move').later.with(vnode, its) });
 /** Two members that become three: a third copy of each key is made. */
 const GROWING: Topology = {
   ...FILLING,
@@ -99,7 +99,7 @@ const GROWING: Topology = {
     [0, 1],
     [1, 0],
   ],
-  moveSchema: {
+  move: {
     phase: 'filling',
     since: 7,
     transitionReplicas: [
@@ -122,7 +122,7 @@ const WAITING = moving(FILLING, {
 const SOUND = { OWNED, FILLING, SWITCHING, GROWING, WAITING };
 
 const row = (of: Topology, vnode: number, its: readonly number[]) =>
-  moving(of, { transitionReplicas: must(of.moveSchema, 'a move').transitionReplicas.with(vnode, its) });
+  moving(of, { transitionReplicas: must(of.move, 'a move').transitionReplicas.with(vnode, its) });
 const weighing = (...weights: number[]): Topology => ({
   ...OWNED,
   members: OWNED.members.map((each, i) => ({ ...each, weight: weights[i] ?? 1 })),
@@ -191,7 +191,7 @@ describe('a topology', () => {
     [
       'seconds of a vnode that is not there',
       moving(FILLING, {
-        transitionReplicas: [...must(FILLING.moveSchema, 'a move').transitionReplicas, [_, _]],
+        transitionReplicas: [...must(FILLING.move, 'a move').transitionReplicas, [_, _]],
       }),
       'not all vnodes have second nodes',
     ],

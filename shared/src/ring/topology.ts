@@ -49,7 +49,7 @@ export const NO_NODE = NODES_MAX;
  *
  *     stable  -->  filling: read old, write both  --new nodes filled-->  switching: read new, write both  -->  stable
  */
-const moveSchema = struct({
+const moveFields = struct({
   /**
    * The transition replicas are the future owners while `filling`, and the former owners while `switching`.
    */
@@ -107,7 +107,7 @@ const document = struct({
   members: list(member, NODES_MAX),
   /** For each vnode the indices of its owners among the members, in slot order. */
   owners: list(list(u8, REPLICAS_MAX), VNODES_MAX),
-  moveSchema: optional(moveSchema),
+  move: optional(moveFields),
   reaping: optional(reaping),
   reaped: optional(reaped),
   /**
@@ -163,7 +163,7 @@ export function successorOf(topology: Topology): Topology {
   return { ...topology, epoch: topology.epoch + 1, reaping: undefined };
 }
 
-function validateOwners({ members, owners, replicas, moveSchema: move }: Topology): string | undefined {
+function validateOwners({ members, owners, replicas, move }: Topology): string | undefined {
   if (owners.length < 1 || (owners.length & (owners.length - 1)) !== 0) return 'vnodes not a power of two';
   const most = Math.min(replicas, members.length);
   const copies = owners[0]?.length ?? 0;
@@ -175,7 +175,7 @@ function validateOwners({ members, owners, replicas, moveSchema: move }: Topolog
   return undefined;
 }
 
-function validateMove({ epoch, members, owners, replicas, moveSchema: move }: Topology): string | undefined {
+function validateMove({ epoch, members, owners, replicas, move }: Topology): string | undefined {
   if (move === undefined) return undefined;
   const { phase, since, transitionReplicas, later, weights } = move;
   if (since < 1 || since > epoch) return 'a move of another time';
@@ -205,14 +205,7 @@ function validateMove({ epoch, members, owners, replicas, moveSchema: move }: To
   return slots > owned && !areFilled ? 'a slot without an owner' : undefined;
 }
 
-function validateReaping({
-  epoch,
-  members,
-  owners,
-  moveSchema: move,
-  reaping: round,
-  reaped: rounds,
-}: Topology) {
+function validateReaping({ epoch, members, owners, move, reaping: round, reaped: rounds }: Topology) {
   if (round !== undefined && move !== undefined) return 'a reap round while vnodes move';
   if (round !== undefined && !members.some(({ name }) => name === round.by))
     return 'a reap round of no member';
@@ -293,7 +286,7 @@ export class Ring {
   }
 
   get isMoving(): boolean {
-    return this.topology.moveSchema !== undefined;
+    return this.topology.move !== undefined;
   }
 
   /** Returns the nodes that serve reads, in slot order. */
@@ -308,13 +301,13 @@ export class Ring {
    * is added.
    */
   transitionReplicas(vnode: number): readonly (string | undefined)[] {
-    const indices = this.topology.moveSchema?.transitionReplicas[vnode] ?? [];
+    const indices = this.topology.move?.transitionReplicas[vnode] ?? [];
     return indices.map((i) => (i === NO_NODE ? undefined : this.nameOf(i)));
   }
 
   /** Returns all nodes that keep rows of the vnode: its owners and transition replicas. */
   writeReplicas(vnode: number): readonly string[] {
-    const { moveSchema: move } = this.topology;
+    const { move } = this.topology;
     if (move === undefined) return this.owners(vnode);
     return [...this.owners(vnode), ...this.transitionReplicas(vnode).filter((name) => name !== undefined)];
   }
@@ -324,7 +317,7 @@ export class Ring {
     const i = this.index.get(name);
     if (i === undefined) return -1;
     const slot = this.topology.owners[vnode]?.indexOf(i) ?? -1;
-    return slot >= 0 ? slot : (this.topology.moveSchema?.transitionReplicas[vnode]?.indexOf(i) ?? -1);
+    return slot >= 0 ? slot : (this.topology.move?.transitionReplicas[vnode]?.indexOf(i) ?? -1);
   }
 
   isOwner(vnode: number, name: string): boolean {
@@ -334,7 +327,7 @@ export class Ring {
 
   /** The number of slots of every vnode, including any that are being added. */
   get slots(): number {
-    return this.topology.moveSchema?.transitionReplicas[0]?.length ?? this.topology.owners[0]?.length ?? 0;
+    return this.topology.move?.transitionReplicas[0]?.length ?? this.topology.owners[0]?.length ?? 0;
   }
 
   private nameOf(index: number): string {

@@ -65,7 +65,7 @@ export class Hints {
    */
   checkReadyReport(pod: string, epoch: number, sinceMs: number): void {
     const ring = this.copies.topologies.of(pod);
-    if (ring?.topology.epoch !== epoch || ring.topology.moveSchema?.phase !== 'filling') return;
+    if (ring?.topology.epoch !== epoch || ring.topology.move?.phase !== 'filling') return;
     const isLeaving = ring.member(pod)?.state === 'leaving';
     for (const [name, { hintSlots, covered }] of this.copies.diskOf(pod).hints) {
       if ((this.targetAddedMs.get(`${pod}/${name}`) ?? Number.POSITIVE_INFINITY) > sinceMs) continue;

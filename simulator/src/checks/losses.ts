@@ -208,7 +208,7 @@ export class Losses {
     const after = this.copies.spreadOf(key);
     // Other nodes may rely on what a new owner reported before it lost data, and read from it as it is.
     const remainingCopies = this.copyCounter(ledger, key, after, (second) => this.hasRecentLoss(second, key));
-    const isFilling = this.copies.topologies.newest?.topology.moveSchema?.phase === 'filling';
+    const isFilling = this.copies.topologies.newest?.topology.move?.phase === 'filling';
     const completeCopies = this.copyCounter(ledger, key, after, () => isFilling);
     const { omitted, returnedBy } = this.readResults(ledger, key, pod, staysAuthoritative);
     for (const record of ledger.writes) {

@@ -30,7 +30,7 @@ export class ReapRounds {
     // A future owner would need the complete state too (invariant 8), so no round may begin or end during a
     // move.
     const begins = next.topology.reaping !== undefined && last.topology.reaping === undefined;
-    if ((begins || next.lastReapEpoch !== last.lastReapEpoch) && next.topology.moveSchema !== undefined)
+    if ((begins || next.lastReapEpoch !== last.lastReapEpoch) && next.topology.move !== undefined)
       this.options.blame('I8', 'a reap round began or ended during a move');
     // Stale rows from a backup must be removed before the refill completes, and must not reach other nodes.
     const isRefilled = next.topology.members.some(

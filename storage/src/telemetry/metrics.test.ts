@@ -85,7 +85,7 @@ describe('the gauges of a storage pod', () => {
       'circlet.reap.blocked hints': 1,
     };
     expect(shown({ pulse, topology: reaped })).toEqual(waiting);
-    const moveSchema = {
+    const move = {
       phase: 'filling' as const,
       since: 8,
       transitionReplicas: topology.owners.map(() => []),
@@ -93,7 +93,7 @@ describe('the gauges of a storage pod', () => {
       weights: [1],
     };
     const moving = { ...pulse, filling: { left: 3, of: 4, bytes: 100 } };
-    expect(shown({ pulse: moving, topology: { ...reaped, moveSchema } })).toEqual({
+    expect(shown({ pulse: moving, topology: { ...reaped, move } })).toEqual({
       ...waiting,
       'circlet.reap.blocked change': 1,
       'circlet.transfer.count': 3,

@@ -31,9 +31,7 @@ export function readingsOf({ pulse, topology, figures, diskAvailable }: Watched)
     { name: 'circlet.reap.row.count', value: reaping.dead },
     ...OBSTACLES.map((obstacle) => ({
       name: 'circlet.reap.blocked' as const,
-      value: Number(
-        obstacle === 'change' ? topology?.moveSchema !== undefined : obstacle === reaping.waitsFor,
-      ),
+      value: Number(obstacle === 'change' ? topology?.move !== undefined : obstacle === reaping.waitsFor),
       attributes: { 'circlet.reap.obstacle': obstacle },
     })),
     ...(diskAvailable === undefined

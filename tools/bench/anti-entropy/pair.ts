@@ -131,7 +131,7 @@ export class Pair {
       replicas: 2,
       members: members.map((member) => ({ ...member, state: 'active' as const })),
       owners: placement.map((names) => names.map((name) => members.findIndex((of) => of.name === name))),
-      moveSchema: undefined,
+      move: undefined,
       reaping: undefined,
       reaped: undefined,
       lost: [],

@@ -1,5 +1,5 @@
 import { connect } from 'node:net';
-import { moveSchema, planSchema, progressSchema } from '@circlet/api/changes.ts';
+import { move, planSchema, progressSchema } from '@circlet/api/changes.ts';
 import { latin1 } from '@circlet/shared/codec/bytes.ts';
 import { beginChange, finishChange, switchReads, transfersOf } from '@circlet/shared/placement/change.ts';
 import type { Topology } from '@circlet/shared/ring/topology.ts';
@@ -244,7 +244,7 @@ describe('DELETE /v1/changes', () => {
 
 describe('GET /v1/changes', () => {
   const show = async (test: AdminTest) =>
-    moveSchema.strict().parse(await (await test.send('GET', '/v1/changes')).json());
+    move.strict().parse(await (await test.send('GET', '/v1/changes')).json());
 
   it('is empty while nothing moves', async () => {
     const test = new AdminTest();

@@ -64,9 +64,9 @@ export class ChangeRequests {
   move(): Reply {
     const { cluster } = this.port;
     const ring = ringOf(cluster);
-    const { epoch, moveSchema, members } = ring.topology;
+    const { epoch, move, members } = ring.topology;
     const isRefilling = members.some(({ state }) => state === 'refilling');
-    const phase = moveSchema?.phase ?? (isRefilling ? 'refilling' : null);
+    const phase = move?.phase ?? (isRefilling ? 'refilling' : null);
     const transfers = transferStats(ring.topology, this.bytesOf);
     const receivers = [...new Set(transfers.map(({ to }) => to))];
     return uncachedReply(200, {
@@ -75,7 +75,7 @@ export class ChangeRequests {
       waitsFor: this.membersNotAlive(members),
       full: receivers.filter((name) => cluster.node(name).lastReport?.writable === false),
       transfers,
-      later: moveSchema?.later.flat().filter((index) => index !== NO_NODE).length ?? 0,
+      later: move?.later.flat().filter((index) => index !== NO_NODE).length ?? 0,
       nodes: receivers.map((name) => {
         const filling = cluster.node(name).lastReport?.filling;
         return {

@@ -46,11 +46,11 @@ function copiesOf(topology: Topology): readonly VnodeCopy[] {
 
 /** Returns the owners of each vnode before the move. */
 function ownersBefore(topology: Topology): readonly (readonly string[])[] {
-  const { moveSchema, members } = topology;
+  const { move, members } = topology;
   const now = namesOf(topology);
-  if (moveSchema?.phase !== 'switching') return now;
+  if (move?.phase !== 'switching') return now;
   return now.map((names, vnode) =>
-    names.map((name, slot) => members[moveSchema.transitionReplicas[vnode]?.[slot] ?? NO_NODE]?.name ?? name),
+    names.map((name, slot) => members[move.transitionReplicas[vnode]?.[slot] ?? NO_NODE]?.name ?? name),
   );
 }
 

@@ -23,7 +23,7 @@ async function nodes(test: TestApp) {
 /** node-4 leaves: whoever is no owner yet gets its slot, the last. */
 const LEAVING: Topology = {
   ...TOPOLOGY,
-  moveSchema: {
+  move: {
     phase: 'filling',
     since: 2,
     transitionReplicas: TOPOLOGY.owners.map((_, vnode) => [

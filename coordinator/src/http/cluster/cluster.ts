@@ -105,7 +105,7 @@ function ringJson(ring: Ring): RingLayout {
  * not pending.
  */
 function pendingOf(ring: Ring, vnode: number): string[] {
-  if (ring.topology.moveSchema?.phase !== 'filling') return [];
+  if (ring.topology.move?.phase !== 'filling') return [];
   return ring.transitionReplicas(vnode).filter((name) => name !== undefined);
 }
 

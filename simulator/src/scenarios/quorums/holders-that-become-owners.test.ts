@@ -19,7 +19,7 @@ it('a write that only a holder of hints has is found also when the holder has co
   world.heal();
   world.run(4_000);
   expect(world.operator.change(D, { verb: 'weight', names: [D], weight: 3 })).toBeUndefined();
-  expect(world.until(() => world.newest?.moveSchema?.phase === 'switching', 60_000)).toBeDefined();
+  expect(world.until(() => world.newest?.move?.phase === 'switching', 60_000)).toBeDefined();
   world.run(5_000);
   const ring = must(world.coordinator('q').ring, 'q knows the cluster');
   const moved = keys.filter((key) => ring.isOwner(vnodeOf(positionOf(key), ring.vnodes), D));

@@ -97,7 +97,7 @@ describe('reap rounds (rule 8)', () => {
     }
     for (const node of world.storage) world.slow(node, 25);
     expect(world.operator.change(A, { verb: 'join', names: ['n5'] })).toBeUndefined();
-    expect(world.until(() => world.newest?.moveSchema === undefined, 600_000)).toBeDefined();
+    expect(world.until(() => world.newest?.move === undefined, 600_000)).toBeDefined();
     expect(keys.filter((key) => story.row('n5', 'rows', key) !== undefined)).toEqual([]);
   });
 
@@ -113,7 +113,7 @@ describe('reap rounds (rule 8)', () => {
     // Some are no longer A's: its backup has them for others.
     expect(world.operator.change(B, { verb: 'join', names: ['n4'] })).toBeUndefined();
     expect(
-      world.until(() => world.newest?.members.length === 4 && world.newest.moveSchema === undefined, 60_000),
+      world.until(() => world.newest?.members.length === 4 && world.newest.move === undefined, 60_000),
     ).toBeDefined();
     for (const { key, context } of written) story.written(story.remove('p', { key, context, w: 3 }));
     world.addStorage('waiting', A);

@@ -22,7 +22,7 @@ it('founders that were not told their zones end up with the copies of each key i
   for (const key of keys) story.written(story.put('p', 'V', { key }));
   const isArranged = (members: number) => () =>
     world.newest?.members.length === members &&
-    world.newest.moveSchema === undefined &&
+    world.newest.move === undefined &&
     world.newest.members.every(({ name, zone }) => zone === joins(name).zone);
   expect(world.until(isArranged(5), 120_000)).toBeDefined();
   expect(zonesOfEachVnode(story)).toEqual(new Set([3]));
@@ -37,7 +37,7 @@ it('founders that were not told their zones end up with the copies of each key i
   expect(world.until(isArranged(7), 120_000)).toBeDefined();
   expect(zonesOfEachVnode(story)).toEqual(new Set([3]));
   world.run(60_000);
-  expect(must(world.newest, 'a topology').moveSchema).toBeUndefined();
+  expect(must(world.newest, 'a topology').move).toBeUndefined();
   for (const key of keys) expect(story.found(story.get('q', { key, r: 3 })).values).toEqual(['V']);
 });
 
@@ -59,7 +59,7 @@ it('one that dies after it was told to go, and has forgotten it, goes all the sa
   world.wipe('n4');
   world.start('n4');
   expect(
-    world.until(() => world.newest?.members.length === 4 && world.newest.moveSchema === undefined, 120_000),
+    world.until(() => world.newest?.members.length === 4 && world.newest.move === undefined, 120_000),
   ).toBeDefined();
   for (const key of keys) expect(story.found(story.get('q', { key, r: 3 })).values).toEqual(['V']);
 });

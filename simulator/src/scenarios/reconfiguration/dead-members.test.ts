@@ -71,16 +71,16 @@ describe('two that join three and die both (rule 10)', () => {
       const { world } = story;
       const slow = world.tap({ kind: 'refillResponse' }, phase === 'filling' ? 'drop' : 'watch');
       expect(world.operator.change('n1', { verb: 'join', names: ['n4', 'n5'] })).toBeUndefined();
-      expect(world.until(() => world.newest?.moveSchema?.phase === phase, 60_000)).toBeDefined();
+      expect(world.until(() => world.newest?.move?.phase === phase, 60_000)).toBeDefined();
       for (const name of ['n4', 'n5']) world.crash(name);
       for (const forMs of [0, 20_000]) {
         world.run(forMs);
         expect([refused(story, true), refused(story, false)]).toEqual([0, 0]);
       }
-      expect(world.newest?.moveSchema?.phase).toBe(phase);
+      expect(world.newest?.move?.phase).toBe(phase);
       slow.stop();
       for (const name of ['n4', 'n5']) world.start(name);
-      expect(world.until(() => world.newest?.moveSchema === undefined, 120_000)).toBeDefined();
+      expect(world.until(() => world.newest?.move === undefined, 120_000)).toBeDefined();
       expect(world.newest?.members).toHaveLength(5);
     },
   );
@@ -91,7 +91,7 @@ describe('two that join three and die both (rule 10)', () => {
     const { world } = story;
     expect(world.operator.change('n1', { verb: 'join', names: ['n4', 'n5'] })).toBeUndefined();
     const since = world.newest?.epoch ?? 0;
-    const isLater = () => world.newest?.moveSchema?.phase === 'filling' && world.newest.epoch > since;
+    const isLater = () => world.newest?.move?.phase === 'filling' && world.newest.epoch > since;
     expect(world.until(isLater, 120_000)).toBeDefined();
     for (const name of ['n4', 'n5']) world.crash(name);
     world.run(20_000);
@@ -125,7 +125,7 @@ describe('one that joins and dies while it is filled', () => {
     expect(refused(story, true, w) === 0).toBe(takesAll);
     slow.stop();
     world.start('n4');
-    expect(world.until(() => world.newest?.moveSchema === undefined, 120_000)).toBeDefined();
+    expect(world.until(() => world.newest?.move === undefined, 120_000)).toBeDefined();
     expect(refused(story, true, w)).toBe(0);
   });
 });

@@ -50,7 +50,7 @@ describe('a cluster is founded once, by all of its initial members (rule 12)', (
     world.run(3_000);
     expect(world.operator.change('n1', { verb: 'join', names })).toBeUndefined();
     const isWhole = () => world.newest?.members.filter(({ state }) => state === 'active').length === 3;
-    expect(world.until(() => isWhole() && world.newest?.moveSchema === undefined, 60_000)).toBeDefined();
+    expect(world.until(() => isWhole() && world.newest?.move === undefined, 60_000)).toBeDefined();
     world.run(5_000);
     story.written(story.put('p', 'X', { w: 3 }));
     world.crash('n1');

@@ -25,7 +25,7 @@ describe('a fallback that becomes an owner of what it holds for others (rule 10)
     world.run(100);
     expect(world.operator.change('n3', { verb: 'weight', names: ['n4'], weight: 3 })).toBeUndefined();
     world.run(30_000);
-    expect(world.newest?.moveSchema?.phase).toBe('switching');
+    expect(world.newest?.move?.phase).toBe('switching');
     world.crash('n4');
     world.wipe('n4');
     undelivered.stop();

@@ -22,7 +22,7 @@ function newPods(story: Story, ...names: readonly string[]): void {
 function untilMoved(story: Story, meanwhile: (i: number) => void = () => undefined): void {
   const { world } = story;
   const endMs = world.nowMs + MOVE_MS_MAX;
-  for (let i = 0; world.newest?.moveSchema !== undefined; i++) {
+  for (let i = 0; world.newest?.move !== undefined; i++) {
     meanwhile(i);
     world.run(100);
     if (world.nowMs > endMs) throw new Error('the move never ended');
@@ -173,7 +173,7 @@ describe('members that come and go (rule 10)', () => {
     const story = new Story({ seed: 24, storage: 2, replicas: 1 });
     const { world } = story;
     world.drain('n1');
-    expect(world.until(() => world.newest?.moveSchema?.phase === 'switching', MOVE_MS_MAX)).toBeDefined();
+    expect(world.until(() => world.newest?.move?.phase === 'switching', MOVE_MS_MAX)).toBeDefined();
     world.run(100);
     const deaf = world.tap({ from: 'n1', to: 'n2', kind: ['epochChosen', 'topologyResponse'] }, 'drop');
     expect(world.until(() => world.newest?.members.length === 1, MOVE_MS_MAX)).toBeDefined();
@@ -283,14 +283,14 @@ describe('members that come and go (rule 10)', () => {
       const still = world.tap({ kind: 'moved' }, 'drop');
       expect(world.operator.change('n1', { verb: 'join', names: ['n5'] })).toBeUndefined();
       if (phase === 'switching') still.stop();
-      world.until(() => world.newest?.moveSchema?.phase === phase, MOVE_MS_MAX);
+      world.until(() => world.newest?.move?.phase === phase, MOVE_MS_MAX);
       world.crash('n3');
       still.stop();
       for (let i = 0; i < 60; i++) {
         world.run(1_000);
         load.step();
       }
-      expect(world.newest?.moveSchema?.phase).toBe(phase);
+      expect(world.newest?.move?.phase).toBe(phase);
       expect(world.operator.change('n1', { verb: 'replace', names: ['n3', 'n9'] })).toBeUndefined();
       untilMoved(story, () => load.step());
       expect(names(story)).toEqual(['n1', 'n2', 'n4', 'n5', 'n9'].map((name) => `${name} active`));
@@ -366,7 +366,7 @@ describe('members that come and go (rule 10)', () => {
       world.run(500);
       load.step();
     }
-    expect(world.newest?.moveSchema?.phase).toBe('filling');
+    expect(world.newest?.move?.phase).toBe('filling');
     world.start('n2');
     untilMoved(story, () => load.step());
     load.check();
@@ -382,7 +382,7 @@ describe('members that come and go (rule 10)', () => {
     expect(story.row(D, 'hints')).toBeDefined();
     expect(world.operator.change(A === 'n1' ? 'n2' : 'n1', { verb: 'leave', names: [D] })).toBeUndefined();
     world.run(30_000);
-    expect(world.newest?.moveSchema).toBeDefined();
+    expect(world.newest?.move).toBeDefined();
     world.start(A);
     untilMoved(story);
     expect(world.newest?.members).toHaveLength(4);
@@ -410,7 +410,7 @@ describe('members that come and go (rule 10)', () => {
     const { world, A, B, C, D } = story;
     const asked = A === 'n1' ? 'n2' : 'n1';
     expect(world.operator.change(asked, { verb: 'leave', names: [D] })).toBeUndefined();
-    world.until(() => world.newest?.moveSchema?.phase === 'switching', MOVE_MS_MAX);
+    world.until(() => world.newest?.move?.phase === 'switching', MOVE_MS_MAX);
     // The last step is not chosen for a while.
     const silent = world.tap({ kind: 'moved' }, 'drop');
     world.run(1_000);
@@ -442,7 +442,7 @@ describe('members that come and go (rule 10)', () => {
     world.heal();
     world.run(5_000);
     expect(world.operator.change(A, { verb: 'leave', names: [D] })).toBeUndefined();
-    world.until(() => world.newest?.moveSchema?.phase === 'switching', MOVE_MS_MAX);
+    world.until(() => world.newest?.move?.phase === 'switching', MOVE_MS_MAX);
     world.tap({ kind: 'moved' }, 'drop');
     world.isolate(C);
     world.run(3_000);
@@ -494,7 +494,7 @@ describe('members that come and go (rule 10)', () => {
       const slow = world.tap({ kind: phase === 'filling' ? 'refillResponse' : 'moved' }, 'drop');
       if (phase === 'switching') slow.stop();
       expect(world.operator.change('n1', { verb: 'leave', names: ['n3'] })).toBeUndefined();
-      world.until(() => world.newest?.moveSchema?.phase === phase, MOVE_MS_MAX);
+      world.until(() => world.newest?.move?.phase === phase, MOVE_MS_MAX);
       const still = world.tap({ kind: 'moved' }, 'drop');
       world.crash('n3');
       world.wipe('n3');
@@ -563,7 +563,7 @@ describe('members that come and go (rule 10)', () => {
     world.run(5_000);
     for (const key of keys) story.written(story.put('q', 'meanwhile', { key, w: 2 }));
     world.start('n4');
-    expect(world.until(() => world.newest?.moveSchema?.phase === 'switching', MOVE_MS_MAX)).toBeDefined();
+    expect(world.until(() => world.newest?.move?.phase === 'switching', MOVE_MS_MAX)).toBeDefined();
     const has = keys.filter((key) => story.holds('n4', key).includes('meanwhile'));
     world.run(1_000);
     expect(has).toEqual(keys.filter((key) => ownersNow(story, key).includes('n4')));

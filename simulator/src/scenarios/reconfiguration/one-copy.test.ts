@@ -26,7 +26,7 @@ function weigh({ world }: Story, weight: number): void {
 }
 
 function untilMoved({ world }: Story): void {
-  expect(world.until(() => world.newest?.moveSchema === undefined, MOVE_MS_MAX)).toBeDefined();
+  expect(world.until(() => world.newest?.move === undefined, MOVE_MS_MAX)).toBeDefined();
   world.run(5_000);
 }
 
@@ -62,7 +62,7 @@ describe('members that come and go while there is one copy of each key (rule 10)
     );
     const A = ownerIn(before, key);
     weigh(story, 8);
-    world.until(() => world.newest?.moveSchema?.phase === 'switching', MOVE_MS_MAX);
+    world.until(() => world.newest?.move?.phase === 'switching', MOVE_MS_MAX);
     const still = world.tap({ kind: 'moved' }, 'drop');
     world.run(3_000);
     world.partition(['p', 'q'], 'n1');
@@ -95,7 +95,7 @@ describe('members that come and go while there is one copy of each key (rule 10)
     world.start('n4');
     world.run(3_000);
     expect(world.operator.change('n1', { verb: 'join', names: ['n4'] })).toBeUndefined();
-    world.until(() => world.newest?.moveSchema?.phase === 'switching', MOVE_MS_MAX);
+    world.until(() => world.newest?.move?.phase === 'switching', MOVE_MS_MAX);
     const still = world.tap({ kind: 'moved' }, 'drop');
     const key = must(
       keys.find((each) => ownerIn(newest(story), each) === 'n4'),
@@ -139,7 +139,7 @@ describe('members that come and go while there is one copy of each key (rule 10)
     const story = withNewcomers(keys, 'n4');
     const { world } = story;
     expect(world.operator.change('n1', { verb: 'join', names: ['n4'] })).toBeUndefined();
-    expect(world.until(() => world.newest?.moveSchema?.phase === 'filling', 60_000)).toBeDefined();
+    expect(world.until(() => world.newest?.move?.phase === 'filling', 60_000)).toBeDefined();
     const given = () => keys.find((key) => story.holds('n4', key).includes('V'));
     expect(world.until(() => given() !== undefined, 60_000)).toBeDefined();
     const rest = world.tap({ to: 'n4', kind: 'refillResponse' }, 'drop');
@@ -151,7 +151,7 @@ describe('members that come and go while there is one copy of each key (rule 10)
       if (isRead) story.response(story.get('q', { key, ...strict }));
       world.run(5_000);
     }
-    expect(newest(story).moveSchema?.phase).toBe('filling');
+    expect(newest(story).move?.phase).toBe('filling');
     const deleted = story.response(story.remove('p', { key, sloppy: false }));
     rest.stop();
     world.heal();
@@ -186,7 +186,7 @@ describe('members that come and go while there is one copy of each key (rule 10)
     const story = withNewcomers(many, 'n4');
     const { world } = story;
     expect(world.operator.change('n1', { verb: 'join', names: ['n4'] })).toBeUndefined();
-    expect(world.until(() => world.newest?.moveSchema?.phase === 'switching', MOVE_MS_MAX)).toBeDefined();
+    expect(world.until(() => world.newest?.move?.phase === 'switching', MOVE_MS_MAX)).toBeDefined();
     const still = world.tap({ kind: 'moved' }, 'drop');
     world.run(10_000);
     const mine = many.filter((key) => ownerIn(newest(story), key) === 'n4');
@@ -209,8 +209,7 @@ describe('members that come and go while there is one copy of each key (rule 10)
       expect(world.operator.change('n1', { verb: 'replace', names: ['n3', 'n4'] })).toBeUndefined();
       if (phase === 'switching') still.stop();
       const isThere = () =>
-        mine.every((key) => story.holds('n4', key).includes('V')) &&
-        world.newest?.moveSchema?.phase === phase;
+        mine.every((key) => story.holds('n4', key).includes('V')) && world.newest?.move?.phase === phase;
       expect(world.until(isThere, MOVE_MS_MAX)).toBeDefined();
       const taps = [
         world.tap({ kind: 'moved' }, 'drop'),
@@ -252,7 +251,7 @@ describe('members that come and go while there is one copy of each key (rule 10)
     const { world } = story;
     const mine = keys.filter((key) => ownerIn(newest(story), key) === 'n3');
     expect(world.operator.change('n1', { verb: 'replace', names: ['n3', 'n4'] })).toBeUndefined();
-    expect(world.until(() => world.newest?.moveSchema?.phase === 'switching', MOVE_MS_MAX)).toBeDefined();
+    expect(world.until(() => world.newest?.move?.phase === 'switching', MOVE_MS_MAX)).toBeDefined();
     const taps = [
       world.tap({ kind: 'moved' }, 'drop'),
       world.tap({ to: 'n4', kind: 'refillResponse' }, 'drop'),

@@ -79,7 +79,7 @@ describe('a topology that was to be the next while there was no majority', () =>
     world.start('n3');
     world.run(3_000);
     expect(world.operator.change('n1', { verb: 'join', names: ['n3'] })).toBeUndefined();
-    expect(world.until(() => world.newest?.moveSchema?.phase === 'switching', 120_000)).toBeDefined();
+    expect(world.until(() => world.newest?.move?.phase === 'switching', 120_000)).toBeDefined();
     // n1 calls for the last step, and at that moment the other two are gone, one of them with its disk.
     const asked = world.tap({ from: 'n1', kind: 'epochPrepare' }, 'drop');
     expect(world.until(() => asked.seen > 0, 60_000)).toBeDefined();

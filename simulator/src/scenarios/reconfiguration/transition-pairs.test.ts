@@ -14,7 +14,7 @@ function stoppedIn(phase: 'filling' | 'switching') {
   world.start('n4');
   world.run(3_000);
   expect(world.operator.change('n1', { verb: 'join', names: ['n4'] })).toBeUndefined();
-  expect(world.until(() => world.newest?.moveSchema?.phase === phase, 60_000)).toBeDefined();
+  expect(world.until(() => world.newest?.move?.phase === phase, 60_000)).toBeDefined();
   const nextStep = world.tap({ kind: 'epochPrepare' }, 'drop');
   world.run(10_000);
   const ring = must(world.coordinator('p').ring, 'p knows the cluster');
@@ -41,9 +41,9 @@ describe('a write that the new owner of a slot misses after it was filled (rule 
     story.written(story.put('p', 'X', { key, ...strict }));
     world.crash('n3');
     world.wipe('n3');
-    expect(world.newest?.moveSchema?.phase).toBe('filling');
+    expect(world.newest?.move?.phase).toBe('filling');
     nextStep.stop();
-    expect(world.until(() => world.newest?.moveSchema?.phase === 'switching', 60_000)).toBeDefined();
+    expect(world.until(() => world.newest?.move?.phase === 'switching', 60_000)).toBeDefined();
 
     // Of those who are read, n2 alone has it now. The other two are no quorum that could say "not found".
     expect(story.row('n4', 'rows', key)).toBeUndefined();
@@ -55,7 +55,7 @@ describe('a write that the new owner of a slot misses after it was filled (rule 
     expect(story.response(story.get('q', { key, ...strict })).kind).toBe('failed');
 
     for (const tap of [unfed, unasked, unfilled]) tap.stop();
-    expect(world.until(() => world.newest?.moveSchema === undefined, 120_000)).toBeDefined();
+    expect(world.until(() => world.newest?.move === undefined, 120_000)).toBeDefined();
     for (const owner of ['n2', 'n3', 'n4']) expect(story.row(owner, 'rows', key)).toBeDefined();
     expect(story.found(story.get('q', { key, ...strict })).values).toEqual(['X']);
   });

@@ -206,16 +206,16 @@ describe('backups from before a reap round', () => {
       story.written(story.remove('p', { key, context: must(contexts[i], 'it was written'), w: 2 }));
     untilReaped(story);
     expect(world.operator.change('n2', { verb: 'weight', names: ['n1'], weight: 8 })).toBeUndefined();
-    expect(world.until(() => world.newest?.moveSchema?.phase === 'switching', 120_000)).toBeDefined();
+    expect(world.until(() => world.newest?.move?.phase === 'switching', 120_000)).toBeDefined();
     const moved = world.tap({ kind: 'moved' }, 'drop');
     world.run(5_000);
-    const { owners, members, moveSchema } = must(world.newest, 'a topology');
+    const { owners, members, move } = must(world.newest, 'a topology');
     // n1 has come to own it, and the other owner has a backup of it.
     const of = (key: FullKey) => {
       const vnode = vnodeOf(positionOf(key), owners.length);
       const its = (owners[vnode] ?? []).map((i) => members[i]?.name ?? '');
       const other = its.find((name) => name !== 'n1') ?? '';
-      const isMoved = moveSchema?.transitionReplicas[vnode]?.some((i) => i < members.length) === true;
+      const isMoved = move?.transitionReplicas[vnode]?.some((i) => i < members.length) === true;
       return its.includes('n1') && isMoved && story.preferences(key).owners.includes(other)
         ? other
         : undefined;

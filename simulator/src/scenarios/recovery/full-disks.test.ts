@@ -21,7 +21,7 @@ describe('a pod with a full disk (rule 20)', () => {
     world.run(60_000);
     expect(world.logCount('machine_discarded')).toBe(before);
     world.fill(A, false);
-    expect(world.until(() => world.newest?.moveSchema === undefined, 120_000)).toBeDefined();
+    expect(world.until(() => world.newest?.move === undefined, 120_000)).toBeDefined();
     expect(world.newest?.members).toHaveLength(6);
   });
 

@@ -84,7 +84,7 @@ describe('one that leaves and is taken for dead when its heir is read already', 
       }
       world.run(3_000);
       expect(world.operator.change('n1', { verb: 'replace', names: [A, 'n6'] })).toBeUndefined();
-      expect(world.until(() => world.newest?.moveSchema?.phase === 'switching', 120_000)).toBeDefined();
+      expect(world.until(() => world.newest?.move?.phase === 'switching', 120_000)).toBeDefined();
       // They have not heard that n6 is read now, and go on reading A.
       const apart = [A, C, 'q'];
       const isTwin = how.startsWith('another pod');
@@ -103,7 +103,7 @@ describe('one that leaves and is taken for dead when its heir is read already', 
       });
       expect(story.found(story.get('q', { ...strict, key })).values).toEqual(['V']);
       world.heal();
-      expect(world.until(() => world.newest?.moveSchema === undefined, 200_000)).toBeDefined();
+      expect(world.until(() => world.newest?.move === undefined, 200_000)).toBeDefined();
       expect(world.newest?.members.map(({ name, state }) => (state === 'active' ? name : state))).toEqual(
         ['n1', 'n2', 'n3', 'n4', 'n5', 'n6'].filter((name) => name !== A),
       );

@@ -134,7 +134,7 @@ describe('an owner whose log a flipped bit has cut short', () => {
     world.heal();
     world.run(4_000);
     expect(world.operator.change(D, { verb: 'weight', names: [D], weight: 3 })).toBeUndefined();
-    expect(world.until(() => world.newest?.moveSchema?.phase === 'switching', 60_000)).toBeDefined();
+    expect(world.until(() => world.newest?.move?.phase === 'switching', 60_000)).toBeDefined();
     world.run(5_000);
     const ring = must(world.coordinator('q').ring, 'q knows the cluster');
     const ownersOf = (key: Uint8Array) => ring.owners(vnodeOf(positionOf(key), ring.vnodes));

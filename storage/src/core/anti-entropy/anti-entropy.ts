@@ -118,7 +118,7 @@ export class AntiEntropy {
   get needsPreviousOwner(): boolean {
     const { repair, name } = this.options;
     const ring = this.state?.ring;
-    if (repair === undefined || ring?.topology.moveSchema?.phase !== 'switching') return false;
+    if (repair === undefined || ring?.topology.move?.phase !== 'switching') return false;
     return this.repairs.awaitsPreviousOwner((prefix) => {
       const { vnode } = rangeOf(prefix, 0, ring.vnodes);
       return ring.isOwner(vnode, name) ? ring.transitionReplicas(vnode)[ring.slotOf(vnode, name)] : undefined;

@@ -83,15 +83,15 @@ export class HintLedger {
    */
   blocksMove(self: string): boolean {
     const { ring } = this;
-    const { members, moveSchema } = ring.topology;
-    if (moveSchema === undefined) return false;
+    const { members, move } = ring.topology;
+    if (move === undefined) return false;
     const isSecondCopy = (slotId: SlotId) => {
       const [vnode, slot] = [Math.floor(slotId / REPLICAS_MAX), slotId % REPLICAS_MAX];
       const own = ring.slotOf(vnode, self);
       return slot !== own && ring.isOwner(vnode, self) && ring.transitionReplicas(vnode)[own] !== undefined;
     };
-    if (moveSchema.phase === 'switching') return this.tally.slotIds.some(isSecondCopy);
-    const transitionMembers = new Set(moveSchema.transitionReplicas.flat());
+    if (move.phase === 'switching') return this.tally.slotIds.some(isSecondCopy);
+    const transitionMembers = new Set(move.transitionReplicas.flat());
     return members.some(({ name }, i) => transitionMembers.has(i) && this.countFor(name) > 0);
   }
 

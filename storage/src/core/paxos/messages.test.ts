@@ -96,7 +96,7 @@ describe('the largest topology', () => {
       epochs: Array.from({ length: VNODES_MAX }, () => Number.MAX_SAFE_INTEGER - 1),
     },
     lost: new Array<number>(VNODES_MAX).fill(Number.MAX_SAFE_INTEGER),
-    moveSchema: {
+    move: {
       phase: 'switching',
       since: Number.MAX_SAFE_INTEGER,
       transitionReplicas: Array.from({ length: VNODES_MAX }, (_, vnode) =>

@@ -246,8 +246,7 @@ export class Reaper {
     const { topology } = ring;
     const { monoMs, wallMs } = step.now;
     const names = topology.members.map((member) => member.name);
-    const isStable =
-      topology.moveSchema === undefined && topology.members.every(({ state }) => state === 'active');
+    const isStable = topology.move === undefined && topology.members.every(({ state }) => state === 'active');
     const areAllAlive = names.every((other) => other === name || status(other) === 'alive');
     if (!isStable || !areAllAlive || names[0] !== name) return undefined;
     const { readyCheck } = this;

@@ -179,8 +179,8 @@ interface AdoptedTopology {
  * epochs it is unknown.
  */
 function cancelledMove(before: Topology | undefined, after: Topology): Topology['moveSchema'] {
-  const isOver = before?.moveSchema?.phase === 'filling' && after.moveSchema === undefined;
-  return isOver && after.epoch === before.epoch + 1 ? before.moveSchema : undefined;
+  const isOver = before?.move?.phase === 'filling' && after.move === undefined;
+  return isOver && after.epoch === before.epoch + 1 ? before.move : undefined;
 }
 
 type StatusOf = (name: string) => Liveness | undefined;

@@ -35,7 +35,7 @@ export class Drain {
   /** Runs once a second. Returns a topology that was chosen and must be adopted. */
   tick(step: Step, view: DrainView, reconfiguration: Reconfiguration): Topology | undefined {
     if (this.status === undefined || this.isOver) return undefined;
-    const { members, moveSchema } = view.ring.topology;
+    const { members, move } = view.ring.topology;
     const self = view.ring.member(this.name);
     if (self === undefined) {
       this.conclude(step, view);
@@ -49,7 +49,7 @@ export class Drain {
         `${down.length} of ${members.length} members are down, and most have to agree: start them`,
       );
     } else if (self.state === 'leaving') {
-      const phase = moveSchema?.phase === 'filling' ? 'others fetch what it has' : 'the others take over';
+      const phase = move?.phase === 'filling' ? 'others fetch what it has' : 'the others take over';
       this.report(step, down.length === 0 ? phase : `waits for ${down.join(', ')}: start what is down`);
     } else {
       return this.propose(step, reconfiguration);

@@ -34,7 +34,7 @@ export class MoveProgress {
   tick(step: Step, isDone: boolean, status: (name: string) => Liveness | undefined): Topology | undefined {
     const { name, ring } = this;
     const { topology } = ring;
-    if (topology.moveSchema === undefined) return undefined;
+    if (topology.move === undefined) return undefined;
     const first = topology.members.find(
       (member) => member.state !== 'joining' && (member.name === name || status(member.name) === 'alive'),
     );
@@ -48,7 +48,7 @@ export class MoveProgress {
       monoMs - (this.readyMs.get(each) ?? Number.NEGATIVE_INFINITY) < READY_MS;
     // A lost disk is refilled first, because its slots rely on the other replicas until then.
     if (!topology.members.every((each) => each.state !== 'refilling' && isReady(each.name))) return undefined;
-    return topology.moveSchema.phase === 'filling' ? switchReads(topology) : finishChange(topology);
+    return topology.move.phase === 'filling' ? switchReads(topology) : finishChange(topology);
   }
 }
 

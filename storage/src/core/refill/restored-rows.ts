@@ -115,7 +115,7 @@ export class RestoredRows {
   private intactOwners(vnode: number): readonly string[] {
     const { ring } = this;
     // While a move is switching, the previous owner still has everything.
-    const isSwitching = ring.topology.moveSchema?.phase === 'switching';
+    const isSwitching = ring.topology.move?.phase === 'switching';
     const owners = isSwitching ? ring.writeReplicas(vnode) : ring.owners(vnode);
     return owners.filter((owner) => owner !== this.name && ring.member(owner)?.state !== 'refilling');
   }

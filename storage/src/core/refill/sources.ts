@@ -33,7 +33,7 @@ function replicasToFetchFrom(ring: Ring, vnode: number, name: string, hasLost: b
   // writes.
   const isIntact = (owner: string | undefined): owner is string =>
     owner !== undefined && !isRefilling(ring, owner);
-  const phase = ring.topology.moveSchema?.phase;
+  const phase = ring.topology.move?.phase;
   if (owners[slot] === name)
     return [phase === 'switching' ? ring.transitionReplicas(vnode)[slot] : undefined].filter(isIntact);
   return phase === 'filling' ? [owners[slot], ...owners.toSpliced(slot, 1)].filter(isIntact) : [];

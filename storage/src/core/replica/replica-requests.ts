@@ -360,7 +360,7 @@ export class ReplicaRequests {
   private get mayLeaveSoon(): boolean {
     const { ring } = this.replicas;
     const state = ring?.member(this.options.name)?.state;
-    return state === 'joining' || (state === 'leaving' && ring?.topology.moveSchema?.phase === 'switching');
+    return state === 'joining' || (state === 'leaving' && ring?.topology.move?.phase === 'switching');
   }
 
   /**
