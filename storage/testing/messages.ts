@@ -59,7 +59,7 @@ export const senders = fc.record({
   role: fc.constantFrom('storage' as const, 'coordinator' as const),
   name,
   boot: fc.constantFrom('AAAAAAAAAAA', 'BBBBBBBBBBB'),
-  life: fc.oneof({ weight: 12, arbitrary: kind('this') }, fc.constantFrom('another', 'any')),
+  toBoot: fc.oneof({ weight: 12, arbitrary: kind('this') }, fc.constantFrom('another', 'any')),
   epoch: fc.oneof({ weight: 12, arbitrary: kind('this') }, fc.constantFrom('older', 'newer')),
 });
 

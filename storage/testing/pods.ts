@@ -157,7 +157,7 @@ export class Net {
   ): readonly Message[] {
     return this.fromCoordinator(pod, message, {
       role: 'storage',
-      boot: 'otherlife00',
+      boot: 'otherboot00',
       toBoot: undefined,
       ...from,
     });

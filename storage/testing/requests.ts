@@ -15,9 +15,9 @@ const NO_KEY = new Uint8Array(0);
 /** Keys owned by A, B and C, so that D and E are fallbacks. */
 export const [KEY = NO_KEY, OTHER = NO_KEY] = keysOwnedBy(ring(FIVE), ['a', 'b', 'c'], 2);
 
-export function five(): { readonly made: Net; readonly a: Pod; readonly e: Pod } {
-  const made = readyNet(FIVE);
-  return { made, a: made.pod('a'), e: made.pod('e') };
+export function five(): { readonly net: Net; readonly a: Pod; readonly e: Pod } {
+  const net = readyNet(FIVE);
+  return { net, a: net.pod('a'), e: net.pod('e') };
 }
 
 type Fields<K extends 'lead' | 'merge' | 'read'> = Partial<MessageOf<K>>;

@@ -63,7 +63,7 @@ export function putRow(store: Store, key: FullKey, state: KeyState, at = locate(
 
 /** Tracks the most value bytes that a memory store has read in one scan, and in one transaction. */
 export function readsOf(store: Store): { readonly mostAtOnce: number; readonly mostInATransaction: number } {
-  const reads = { mostAtOnce: 0, mostInATurn: 0 };
+  const reads = { mostAtOnce: 0, mostInATransaction: 0 };
   let inThisTransaction = 0;
   const [scanWithin, begin] = [store.scanWithin.bind(store), store.begin.bind(store)];
   store.begin = () => {
@@ -75,7 +75,7 @@ export function readsOf(store: Store): { readonly mostAtOnce: number; readonly m
     const bytes = valueBytes(part.entries);
     inThisTransaction += bytes;
     reads.mostAtOnce = Math.max(reads.mostAtOnce, bytes);
-    reads.mostInATurn = Math.max(reads.mostInATurn, inThisTransaction);
+    reads.mostInATransaction = Math.max(reads.mostInATransaction, inThisTransaction);
     return part;
   };
   return reads;

@@ -29,20 +29,20 @@ const gossip = (updates: Extract<Message, { kind: 'swim' }>['updates'], incarnat
 
 const headerLike = (of: Pod) => ({ epoch: of.epoch, topology: of.topology });
 
-function statuses(of: Pod, made = five().made): readonly string[] {
-  const [answer] = made.fromCoordinator(of, { kind: 'heartbeat', id: 1, sentMs: 0 });
-  return answer?.kind === 'heartbeatAck' ? answer.members.map(({ name, status }) => `${name} ${status}`) : [];
+function statuses(of: Pod, net = five().net): readonly string[] {
+  const [reply] = net.fromCoordinator(of, { kind: 'heartbeat', id: 1, sentMs: 0 });
+  return reply?.kind === 'heartbeatAck' ? reply.members.map(({ name, status }) => `${name} ${status}`) : [];
 }
 
 /** Bad input to the storage node that no other test in this directory covers. */
 describe('invalid messages from a peer', () => {
   it('a node does not believe gossip that all members are down without probing them itself', () => {
-    const { made, a } = five();
+    const { net, a } = five();
     const dead = MEMBERS.map((name) => ({ name, status: 'down' as const, incarnation: 0 }));
-    for (let i = 0; i < 20; i++) made.fromPeer(a, { name: 'e', ...headerLike(a) }, gossip(dead));
-    expect(statuses(a, made).filter((line) => line.endsWith('down'))).toEqual([]);
-    made.run(20_000);
-    expect(statuses(a, made)).toEqual(MEMBERS.map((name) => `${name} alive`));
+    for (let i = 0; i < 20; i++) net.fromPeer(a, { name: 'e', ...headerLike(a) }, gossip(dead));
+    expect(statuses(a, net).filter((line) => line.endsWith('down'))).toEqual([]);
+    net.run(20_000);
+    expect(statuses(a, net)).toEqual(MEMBERS.map((name) => `${name} alive`));
   });
 
   it.each<[string, Message]>([
@@ -50,59 +50,59 @@ describe('invalid messages from a peer', () => {
     ['of the receiver', gossip([{ name: 'a', status: 'suspect', incarnation: Number.MAX_SAFE_INTEGER }])],
     ['of the sender', gossip([], Number.MAX_SAFE_INTEGER)],
   ])('a node logs and ignores gossip with an absurd incarnation %s, and keeps serving', (_, message) => {
-    const { made, a } = five();
-    made.fromPeer(a, { name: 'e', ...headerLike(a) }, message);
-    expect(made.events('a')).toEqual(['bad_gossip']);
-    const [answer] = made.fromCoordinator(a, { kind: 'heartbeat', id: 1, sentMs: 0 });
-    const members = answer?.kind === 'heartbeatAck' ? answer.members : [];
+    const { net, a } = five();
+    net.fromPeer(a, { name: 'e', ...headerLike(a) }, message);
+    expect(net.events('a')).toEqual(['bad_gossip']);
+    const [reply] = net.fromCoordinator(a, { kind: 'heartbeat', id: 1, sentMs: 0 });
+    const members = reply?.kind === 'heartbeatAck' ? reply.members : [];
     expect(members.map(({ name, status }) => `${name} ${status}`)).toEqual(
       MEMBERS.map((name) => `${name} alive`),
     );
     expect(Math.max(...members.map(({ incarnation }) => incarnation))).toBeLessThanOrEqual(
       INCARNATION_JUMP_MAX + 1,
     );
-    made.run(30_000);
-    expect(made.fromCoordinator(a, lead(made, copyOf(1)))).toMatchObject([{ outcome: 'minted' }]);
-    expect(statuses(a, made).filter((line) => line.endsWith('down'))).toEqual([]);
+    net.run(30_000);
+    expect(net.fromCoordinator(a, lead(net, copyOf(1)))).toMatchObject([{ outcome: 'minted' }]);
+    expect(statuses(a, net).filter((line) => line.endsWith('down'))).toEqual([]);
   });
 
   it('a node ignores gossip from a non-member', () => {
-    const { made, a } = five();
-    made.fromPeer(
+    const { net, a } = five();
+    net.fromPeer(
       a,
       { name: 'stranger', ...headerLike(a) },
       gossip([{ name: 'b', status: 'down', incarnation: 0 }]),
     );
-    expect(made.events('a')).toEqual(['bad_gossip']);
-    expect(statuses(a, made)).toEqual(MEMBERS.map((name) => `${name} alive`));
+    expect(net.events('a')).toEqual(['bad_gossip']);
+    expect(statuses(a, net)).toEqual(MEMBERS.map((name) => `${name} alive`));
   });
 
   it('a node logs and ignores a message that the role of its sender may not send', () => {
-    const { made, a } = five();
+    const { net, a } = five();
     const ping = gossip([]);
-    expect(made.fromCoordinator(a, ping)).toEqual([]);
-    expect(made.fromCoordinator(a, { kind: 'hintAck', entries: [] })).toEqual([]);
-    expect(made.fromPeer(a, { name: 'b', ...headerLike(a) }, { kind: 'mergeReply', id: 1 })).toEqual([]);
-    expect(made.events('a')).toEqual(['unexpected_message', 'unexpected_message', 'unexpected_message']);
+    expect(net.fromCoordinator(a, ping)).toEqual([]);
+    expect(net.fromCoordinator(a, { kind: 'hintAck', entries: [] })).toEqual([]);
+    expect(net.fromPeer(a, { name: 'b', ...headerLike(a) }, { kind: 'mergeReply', id: 1 })).toEqual([]);
+    expect(net.events('a')).toEqual(['unexpected_message', 'unexpected_message', 'unexpected_message']);
   });
 
   it('a node logs and drops a request with a malformed key', () => {
-    const { made, a } = five();
+    const { net, a } = five();
     for (const key of [
       new Uint8Array(0),
       Uint8Array.of(0, 1),
       Uint8Array.of(200, 1),
       keyOf('x').subarray(0, 2),
     ]) {
-      expect(made.fromCoordinator(a, lead(made, copyOf(1), { key }))).toEqual([]);
-      expect(made.fromCoordinator(a, read(made, { key }))).toEqual([]);
+      expect(net.fromCoordinator(a, lead(net, copyOf(1), { key }))).toEqual([]);
+      expect(net.fromCoordinator(a, read(net, { key }))).toEqual([]);
     }
-    expect(new Set(made.events('a'))).toEqual(new Set(['bad_state']));
+    expect(new Set(net.events('a'))).toEqual(new Set(['bad_state']));
     expect(isUntouched(a)).toBe(true);
   });
 });
 
-function headerOf(to: Pod, { role, name, boot, life: bootChoice, epoch }: Sender): FrameHeader {
+function headerOf(to: Pod, { role, name, boot, toBoot: bootChoice, epoch }: Sender): FrameHeader {
   const shown = { this: to.epoch, older: 0, newer: to.epoch + 1 }[epoch] ?? 0;
   const topology = { this: to.topology, older: NO_TOPOLOGY, newer: 'x'.repeat(16) }[epoch] ?? NO_TOPOLOGY;
   const toBoot = { this: to.boot, another: 'CCCCCCCCCCC', any: undefined }[bootChoice];
@@ -128,15 +128,15 @@ describe('arbitrary messages', () => {
           size: 'max',
         }),
         (inputs) => {
-          const made = readyNet(FIVE, {}, ['a', 'b', 'c']);
-          const a = made.pod('a');
+          const net = readyNet(FIVE, {}, ['a', 'b', 'c']);
+          const a = net.pod('a');
           for (const { message, sender, waitMs } of inputs) {
-            made.handle(a, eventOf(a, message, sender));
-            made.run(waitMs);
+            net.handle(a, eventOf(a, message, sender));
+            net.run(waitMs);
           }
           expect(a.node.readiness.ready).toBe(true);
-          expect(made.fromCoordinator(a, lead(made, copyOf(200)))).toMatchObject([{ outcome: 'minted' }]);
-          expect(made.fromCoordinator(a, read(made))).toMatchObject([{ kind: 'readReply' }]);
+          expect(net.fromCoordinator(a, lead(net, copyOf(200)))).toMatchObject([{ outcome: 'minted' }]);
+          expect(net.fromCoordinator(a, read(net))).toMatchObject([{ kind: 'readReply' }]);
         },
       ),
       { numRuns: 150 },
@@ -239,7 +239,7 @@ describe('rule 20: a machine throws only before its first mutation, or reports t
         role: 'storage',
         name: target,
         boot: 'BBBBBBBBBBB',
-        life: 'this',
+        toBoot: 'this',
         epoch: 'this',
       } as const;
       const outcome = pair.handle({ kind: 'hintAck', entries }, peer, failAt);
@@ -305,9 +305,9 @@ class MachinePair {
 /** Returns a store for node a with the topology and some rows and hints. */
 function seeded(): FailingStore {
   const store = new FailingStore(FIVE.members.find(({ name }) => name === 'a')?.disk);
-  const { made, a } = five();
+  const { net, a } = five();
   for (let i = 0; i < 6; i++)
-    made.fromCoordinator(a, lead(made, copyOf(i), { key: keyOf(`key ${i}`), hintSlots: 3 }));
+    net.fromCoordinator(a, lead(net, copyOf(i), { key: keyOf(`key ${i}`), hintSlots: 3 }));
   store.begin();
   for (const table of ['rows', 'hints'] as const) {
     for (const entry of a.store.scan(table, undefined, 100)) {

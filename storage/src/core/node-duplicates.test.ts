@@ -73,7 +73,7 @@ class HostedPod {
       transaction: store,
       respond: () => undefined,
       log: () => undefined,
-      newBoot: () => 'anotherlife',
+      newBoot: () => 'anotherboot',
       isFatal: () => false,
       fatal: (error) => {
         throw error;
@@ -129,7 +129,7 @@ class HostedPod {
 describe('a lead request that the bus delivers twice (rule 14)', () => {
   // @rule 14
   it('a duplicate lead frame mints nothing, even if the write was superseded and its id forgotten', () => {
-    const a = new HostedPod('a', 'firstlife00', ALONE);
+    const a = new HostedPod('a', 'firstboot00', ALONE);
     const frame = a.frame(a.lead(copyOf(1)));
     expect(a.deliver(frame)).toMatchObject([{ kind: 'leadReply', outcome: 'minted' }]);
     const state = must(a.stored(), 'the key is stored');
@@ -146,7 +146,7 @@ describe('a lead request that the bus delivers twice (rule 14)', () => {
   // The first copy finds this fallback full of hints, so the client learns that nothing was written. Then one
   // hint is delivered, and the second copy arrives.
   it('a duplicate of a refused lead frame is dropped, even if the write could now succeed', () => {
-    const e = new HostedPod('e', 'firstlife00', FIVE);
+    const e = new HostedPod('e', 'firstboot00', FIVE);
     e.deliver(e.frame(e.lead(copyOf(1), { key: OTHER, hintSlots: 1 })));
     const frame = e.frame(e.lead(copyOf(2), { hintSlots: 1 }));
     expect(refusals(e.deliver(frame))).toEqual(['busy']);
@@ -163,16 +163,16 @@ describe('a lead request that the bus delivers twice (rule 14)', () => {
   });
 
   it('a restarted node refuses a duplicate lead frame as wrong_boot, and still holds the write', () => {
-    const first = new HostedPod('a', 'firstlife00', ALONE);
+    const first = new HostedPod('a', 'firstboot00', ALONE);
     const frame = first.frame(first.lead(copyOf(1)));
     first.deliver(frame);
-    const second = new HostedPod('a', 'secondlife0', ALONE, first.store);
+    const second = new HostedPod('a', 'secondboot0', ALONE, first.store);
     expect(refusals(second.deliver(frame))).toEqual(['wrong_boot']);
     expect(second.stored()).toEqual(first.stored());
   });
 
   it('a duplicate lead frame that arrives after its sender is forgotten is refused as expired', () => {
-    const a = new HostedPod('a', 'firstlife00', ALONE);
+    const a = new HostedPod('a', 'firstboot00', ALONE);
     const frame = a.frame(a.lead(copyOf(1), { deadlineMs: a.nowMs + TIMEOUT_MS_MAX }));
     a.deliver(frame);
     const after = a.stored();

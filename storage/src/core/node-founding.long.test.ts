@@ -41,10 +41,10 @@ interface PresenceOptions {
   readonly config?: FoundingConfig;
 }
 
-const foundingRequest = (name: string, said: PresenceOptions = {}) =>
-  ({ kind: 'foundingRequest', presence: presenceOf(name, said) }) as const;
-const foundingResponse = (name: string, said: PresenceOptions = {}) =>
-  ({ kind: 'foundingResponse', presence: presenceOf(name, said) }) as const;
+const foundingRequest = (name: string, options: PresenceOptions = {}) =>
+  ({ kind: 'foundingRequest', presence: presenceOf(name, options) }) as const;
+const foundingResponse = (name: string, options: PresenceOptions = {}) =>
+  ({ kind: 'foundingResponse', presence: presenceOf(name, options) }) as const;
 const isFounding = (message: Message) =>
   message.kind === 'foundingRequest' || message.kind === 'foundingResponse';
 
@@ -190,10 +190,10 @@ describe('signing the roster', () => {
     const presences = [0, 1, 2].map(() => {
       net.sent.length = 0;
       net.run(300);
-      const said = net.messages('foundingRequest', 'a').at(-1)?.presence;
+      const presence = net.messages('foundingRequest', 'a').at(-1)?.presence;
       // After a restart no other founder responds, and the signature stays the same.
       net.start('a', { founding: CONFIG, store });
-      return said;
+      return presence;
     });
     expect(presences[0]).toEqual(presenceOf('a', { roster: DISKS }));
     expect(presences).toEqual([presences[0], presences[0], presences[0]]);
@@ -251,8 +251,8 @@ describe('signing the roster', () => {
   it('founding needs the signatures of all members, for the same roster and from the same disks', () => {
     const net = new Net();
     const a = net.start('a', { founding: CONFIG });
-    const announce = (name: string, said: PresenceOptions) =>
-      net.fromPeer(a, { name, ...NO_RING }, foundingResponse(name, said));
+    const announce = (name: string, options: PresenceOptions) =>
+      net.fromPeer(a, { name, ...NO_RING }, foundingResponse(name, options));
     for (const name of ['b', 'c']) announce(name, {});
     announce('b', { roster: DISKS });
     announce('c', {});
@@ -269,8 +269,8 @@ describe('signing the roster', () => {
   it('a founder counts the signatures of others only once it has signed and can compare them', () => {
     const net = new Net();
     const a = net.start('a', { founding: CONFIG });
-    const announce = (name: string, said: PresenceOptions) =>
-      net.fromPeer(a, { name, ...NO_RING }, foundingResponse(name, said));
+    const announce = (name: string, options: PresenceOptions) =>
+      net.fromPeer(a, { name, ...NO_RING }, foundingResponse(name, options));
     announce('b', { roster: DISKS });
     const roster = [diskOf('a'), diskOf('b'), OTHER_DISK];
     announce('c', { disk: OTHER_DISK });
@@ -618,8 +618,8 @@ describe('founding under reordering, duplication, loss and crashes', () => {
           continue;
         }
         stalled++;
-        const said = NAMES.flatMap((by) => world.mismatches(by));
-        expect(said.some((reason) => reason === `${name}: other disk`)).toBe(true);
+        const mismatches = NAMES.flatMap((by) => world.mismatches(by));
+        expect(mismatches.some((reason) => reason === `${name}: other disk`)).toBe(true);
       }
     }
     expect(stalled).toBeGreaterThan(5);
@@ -745,7 +745,7 @@ describe('a founder beside an existing cluster', () => {
   it('a node ignores a topology addressed to an earlier boot, which may be of a cluster that no longer exists', () => {
     const net = new Net();
     const a = net.start('a');
-    for (const toBoot of [undefined, 'earlierlife']) {
+    for (const toBoot of [undefined, 'earlierboot']) {
       net.fromPeer(a, { name: 'c', ...NO_RING, toBoot }, topologyResponse(7));
     }
     expect([a.epoch, a.store.readMeta('topology')]).toEqual([0, undefined]);

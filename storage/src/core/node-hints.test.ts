@@ -33,10 +33,8 @@ function rowBytes(of: Pod): Uint8Array {
 }
 
 function held(net: Net, by: Pod): readonly string[] {
-  const [answer] = net.fromCoordinator(by, HEARTBEAT);
-  return answer?.kind === 'heartbeatAck'
-    ? answer.hintsHeld.map(({ target, keys }) => `${target} ${keys}`)
-    : [];
+  const [reply] = net.fromCoordinator(by, HEARTBEAT);
+  return reply?.kind === 'heartbeatAck' ? reply.hintsHeld.map(({ target, keys }) => `${target} ${keys}`) : [];
 }
 
 describe('hinted handoff', () => {
@@ -153,7 +151,7 @@ describe('the target of hints', () => {
     const hintHolders = () =>
       net
         .fromCoordinator(a, read(net))
-        .flatMap((answer) => (answer.kind === 'readReply' ? answer.hintHolders : ['no answer']));
+        .flatMap((reply) => (reply.kind === 'readReply' ? reply.hintHolders : ['no reply']));
     expect(hintHolders()).toEqual(['e']);
     net.loses = () => false;
     net.run(10_000);
@@ -269,8 +267,8 @@ describe('the holder of hints', () => {
     const { net, e } = withoutA();
     net.fromCoordinator(e, lead(net, copyOf(1, { body: new Uint8Array(5_000) }), { hintSlots: FOR_A }));
     const hintsHeld = () => {
-      const [answer] = net.fromCoordinator(e, HEARTBEAT);
-      return answer?.kind === 'heartbeatAck' ? answer.hintsHeld : [];
+      const [reply] = net.fromCoordinator(e, HEARTBEAT);
+      return reply?.kind === 'heartbeatAck' ? reply.hintsHeld : [];
     };
     net.run(10_000);
     expect(hintsHeld()).toMatchObject([{ target: 'a', keys: 1, lastFailure: { why: 'away' } }]);
@@ -341,8 +339,8 @@ describe('the holder of hints', () => {
     net.fromCoordinator(e, lead(net, copyOf(1), { hintSlots: FOR_A }));
     net.run(10 * 60_000);
     expect(held(net, e)).toEqual(['a 1']);
-    const [answer] = net.fromCoordinator(e, HEARTBEAT);
-    expect(answer?.kind === 'heartbeatAck' ? answer.hintsHeld[0]?.oldestAgeMs : 0).toBe(10 * 60_000);
+    const [reply] = net.fromCoordinator(e, HEARTBEAT);
+    expect(reply?.kind === 'heartbeatAck' ? reply.hintsHeld[0]?.oldestAgeMs : 0).toBe(10 * 60_000);
   });
 
   // @rule 6
@@ -572,7 +570,7 @@ describe('invalid hint messages', () => {
         net.fromPeer(a, { name: `stranger-${i}`, ...headerLike(a) }, { kind: 'hintOffer', keys: 1 }),
       ).toEqual([]);
     }
-    const [answer] = net.fromCoordinator(a, read(net));
-    expect(answer?.kind === 'readReply' ? answer.hintHolders : []).toEqual(['e']);
+    const [reply] = net.fromCoordinator(a, read(net));
+    expect(reply?.kind === 'readReply' ? reply.hintHolders : []).toEqual(['e']);
   });
 });

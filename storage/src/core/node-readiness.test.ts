@@ -36,8 +36,8 @@ class FullStore extends MemoryStore {
 describe('readiness at startup', () => {
   it('a node is not ready until its heartbeat to itself has come back through the bus', () => {
     const net = new Net();
-    let answersArrive = false;
-    net.loses = (from, to, message) => !answersArrive && message.kind === 'heartbeatAck' && from === to;
+    let acksArrive = false;
+    net.loses = (from, to, message) => !acksArrive && message.kind === 'heartbeatAck' && from === to;
     const a = start(net, 'a');
     start(net, 'b');
     net.run(10_000);
@@ -45,7 +45,7 @@ describe('readiness at startup', () => {
       ready: false,
       checks: { topology: true, member: true, bus: true, echo: false },
     });
-    answersArrive = true;
+    acksArrive = true;
     net.run(1500);
     expect(isReady(a)).toBe(true);
     expect(net.events('a').filter((event) => event === 'ready')).toHaveLength(1);
@@ -167,14 +167,14 @@ describe('heartbeats', () => {
       },
     ]);
     const other = readyNet(TOPOLOGY);
-    const [answer] = other.fromCoordinator(other.pod('b'), HEARTBEAT);
-    expect(answer).toMatchObject({
+    const [reply] = other.fromCoordinator(other.pod('b'), HEARTBEAT);
+    expect(reply).toMatchObject({
       kind: 'heartbeatAck',
       ready: true,
       monoMs: 3000,
       wallMs: 1_700_000_003_000,
     });
-    expect(answer).toHaveProperty('members.length', 3);
+    expect(reply).toHaveProperty('members.length', 3);
   });
 
   it('a heartbeat ack reports a disk that takes no writes', () => {
@@ -190,8 +190,8 @@ describe('topology exchange', () => {
 
   it('a node sends its topology to a peer at an older epoch, and ignores the message of that peer', () => {
     const net = readyNet(LATER);
-    const answers = net.fromPeer(net.pod('a'), { name: 'b', epoch: 4, topology: 'x'.repeat(16) }, PING);
-    expect(answers).toEqual([{ kind: 'topologyResponse', document: encodeTopology(LATER) }]);
+    const replies = net.fromPeer(net.pod('a'), { name: 'b', epoch: 4, topology: 'x'.repeat(16) }, PING);
+    expect(replies).toEqual([{ kind: 'topologyResponse', document: encodeTopology(LATER) }]);
     expect(net.events('a')).toEqual([]);
   });
 
@@ -252,7 +252,7 @@ describe('topology exchange', () => {
     const gone = topologyOf(['a', 'b', 'd']);
     for (const [toBoot, topology] of [
       [undefined, gone],
-      ['earlierlife', gone],
+      ['earlierboot', gone],
       [a.boot, { ...gone, generation: FORMER }],
     ] as const) {
       const from = { name: 'b', epoch: 1, topology: ring(topology).digest };
@@ -305,12 +305,12 @@ describe('topology exchange', () => {
 
   it('a node without a topology is at epoch 0, and a coordinator at epoch 0 gets the topology on request', () => {
     const net = readyNet(TOPOLOGY);
-    const answers = net.fromCoordinator(
+    const replies = net.fromCoordinator(
       net.pod('a'),
       { kind: 'topologyRequest' },
       { epoch: 0, topology: NO_TOPOLOGY, toBoot: undefined },
     );
-    expect(answers).toEqual([{ kind: 'topologyResponse', document: encodeTopology(TOPOLOGY) }]);
+    expect(replies).toEqual([{ kind: 'topologyResponse', document: encodeTopology(TOPOLOGY) }]);
     expect(new Net().start('a')).toMatchObject({ epoch: 0, topology: NO_TOPOLOGY });
   });
 });
@@ -352,7 +352,7 @@ describe('gossip', () => {
     const seen = () =>
       net
         .fromCoordinator(net.pod('a'), HEARTBEAT)
-        .flatMap((answer) => (answer.kind === 'heartbeatAck' ? answer.members : []));
+        .flatMap((reply) => (reply.kind === 'heartbeatAck' ? reply.members : []));
     expect(seen().map(({ name, status }) => `${name} ${status}`)).toEqual(['a alive', 'b alive', 'c down']);
     start(net, 'c');
     net.run(30_000);

@@ -35,10 +35,10 @@ const keyed = (content: string) => copyOf(1, { writeId: '--------'.concat(conten
 
 describe('lead requests', () => {
   it('a lead mints a dot, stores the write, and replies with the dot', () => {
-    const { made, a } = five();
-    const message = lead(made, copyOf(1));
+    const { net, a } = five();
+    const message = lead(net, copyOf(1));
     const dots = [{ actor: makeActor('a', a.boot, 1), counter: 1 }];
-    expect(made.fromCoordinator(a, message)).toEqual([
+    expect(net.fromCoordinator(a, message)).toEqual([
       {
         kind: 'leadReply',
         id: message.id,
@@ -55,34 +55,34 @@ describe('lead requests', () => {
   });
 
   it('a lead uses a separate actor for each key', () => {
-    const { made, a } = five();
-    made.fromCoordinator(a, lead(made, copyOf(1)));
-    made.fromCoordinator(a, lead(made, copyOf(2), { key: OTHER }));
+    const { net, a } = five();
+    net.fromCoordinator(a, lead(net, copyOf(1)));
+    net.fromCoordinator(a, lead(net, copyOf(2), { key: OTHER }));
     expect(stored(a, OTHER).history.actors).toEqual([makeActor('a', a.boot, 2)]);
   });
 
   // @rule 22
   it('a lead replies to a repeated write with its dots if it is held, and with the whole state if it is superseded', () => {
-    const { made, a } = five();
-    const [led] = made.fromCoordinator(a, lead(made, copyOf(1)));
-    const held = made.fromCoordinator(a, lead(made, copyOf(1)))[0];
+    const { net, a } = five();
+    const [led] = net.fromCoordinator(a, lead(net, copyOf(1)));
+    const held = net.fromCoordinator(a, lead(net, copyOf(1)))[0];
     expect(held).toMatchObject({ outcome: 'held', dots: led?.kind === 'leadReply' ? led.dots : [] });
-    made.fromCoordinator(a, lead(made, copyOf(2), { context: contextOf(stored(a), new Set()) }));
-    const [closed] = made.fromCoordinator(a, lead(made, copyOf(1)));
+    net.fromCoordinator(a, lead(net, copyOf(2), { context: contextOf(stored(a), new Set()) }));
+    const [closed] = net.fromCoordinator(a, lead(net, copyOf(1)));
     expect(closed).toMatchObject({ outcome: 'closed', dots: [], part: 0, parts: 1 });
     expect(closed?.kind === 'leadReply' && decodeState(closed.state)).toEqual(stored(a));
     expect(writes(stored(a))).toEqual([2]);
   });
 
   it('a lead sends the state for a superseded write in parts if it exceeds a frame', () => {
-    const { made, a } = five();
-    made.fromCoordinator(a, lead(made, copyOf(1)));
-    made.fromCoordinator(a, lead(made, copyOf(2), { context: contextOf(stored(a), new Set()) }));
+    const { net, a } = five();
+    net.fromCoordinator(a, lead(net, copyOf(1)));
+    net.fromCoordinator(a, lead(net, copyOf(2), { context: contextOf(stored(a), new Set()) }));
     for (const n of [3, 4, 5])
-      made.fromCoordinator(a, lead(made, copyOf(n, { body: new Uint8Array(500_000).fill(n) })));
-    const closed = made
-      .fromCoordinator(a, lead(made, copyOf(1)))
-      .flatMap((answer) => (answer.kind === 'leadReply' ? [answer] : []));
+      net.fromCoordinator(a, lead(net, copyOf(n, { body: new Uint8Array(500_000).fill(n) })));
+    const closed = net
+      .fromCoordinator(a, lead(net, copyOf(1)))
+      .flatMap((reply) => (reply.kind === 'leadReply' ? [reply] : []));
     expect(closed.length).toBeGreaterThan(1);
     expect(closed.map(({ part, parts }) => [part, parts])).toEqual(closed.map((_, i) => [i, closed.length]));
     const whole = assemble(closed.map(({ state }) => decodeState(state)));
@@ -90,12 +90,12 @@ describe('lead requests', () => {
   });
 
   it('a lead refuses a reused Idempotency-Key with other content, and a sibling beyond the limit', () => {
-    const { made, a } = five();
-    made.fromCoordinator(a, lead(made, keyed('v1'), { keyed: true }));
-    expect(refusals(made.fromCoordinator(a, lead(made, keyed('v2'), { keyed: true })))).toEqual([
+    const { net, a } = five();
+    net.fromCoordinator(a, lead(net, keyed('v1'), { keyed: true }));
+    expect(refusals(net.fromCoordinator(a, lead(net, keyed('v2'), { keyed: true })))).toEqual([
       'idempotency_mismatch',
     ]);
-    expect(refusals(made.fromCoordinator(a, lead(made, copyOf(3), { siblingsMax: 1 })))).toEqual([
+    expect(refusals(net.fromCoordinator(a, lead(net, copyOf(3), { siblingsMax: 1 })))).toEqual([
       'too_many_siblings',
     ]);
     expect(stored(a).siblings).toHaveLength(1);
@@ -104,53 +104,51 @@ describe('lead requests', () => {
 
 describe('merge requests', () => {
   it('a replica stores and acknowledges a merge, and a duplicate changes nothing', () => {
-    const { made, a } = five();
-    const message = merge(made, elsewhere(1, 2));
-    expect(made.fromCoordinator(a, message)).toEqual([{ kind: 'mergeReply', id: message.id }]);
+    const { net, a } = five();
+    const message = merge(net, elsewhere(1, 2));
+    expect(net.fromCoordinator(a, message)).toEqual([{ kind: 'mergeReply', id: message.id }]);
     const after = stored(a);
-    expect(made.fromCoordinator(a, message)).toEqual([{ kind: 'mergeReply', id: message.id }]);
+    expect(net.fromCoordinator(a, message)).toEqual([{ kind: 'mergeReply', id: message.id }]);
     expect(stored(a)).toEqual(after);
     expect(writes(after)).toEqual([1, 2]);
   });
 
   it('a replica refuses a last part without the earlier ones, and logs and drops an undecodable state', () => {
-    const { made, a } = five();
+    const { net, a } = five();
     const requires = [{ actor: makeActor('b', 'x'.repeat(11), 1), counter: 1 }];
-    expect(refusals(made.fromCoordinator(a, merge(made, elsewhere(1), { requires })))).toEqual([
-      'incomplete',
-    ]);
+    expect(refusals(net.fromCoordinator(a, merge(net, elsewhere(1), { requires })))).toEqual(['incomplete']);
     const good = encodeState(elsewhere(1));
     for (const state of [new Uint8Array(0), good.subarray(1), Uint8Array.of(...good, 0)]) {
-      expect(made.fromCoordinator(a, merge(made, emptyState, { state }))).toEqual([]);
+      expect(net.fromCoordinator(a, merge(net, emptyState, { state }))).toEqual([]);
     }
-    expect(made.events('a').filter((event) => event === 'bad_state')).toHaveLength(3);
+    expect(net.events('a').filter((event) => event === 'bad_state')).toHaveLength(3);
     expect(isUntouched(a)).toBe(true);
   });
 
   // Each state is valid, but their merge could be encoded and never decoded.
   it('a replica drops a merge that gives one write more dots than a row may hold, and the key stays usable', () => {
-    const { made, a } = five();
+    const { net, a } = five();
     const attempts = (first: number) => {
       const dots = Array.from({ length: 40 }, (_, i) => ({
         actor: makeActor('b', 'AAAAAAAAAAA', first + i),
         counter: 1,
       }));
       const sibling = { ...copyOf(1), dots: dots.toSorted(compareDots) };
-      return merge(made, { ...emptyState, siblings: [sibling], history: historyOf(dots) });
+      return merge(net, { ...emptyState, siblings: [sibling], history: historyOf(dots) });
     };
-    expect(made.fromCoordinator(a, attempts(100))).toMatchObject([{ kind: 'mergeReply' }]);
-    expect(made.fromCoordinator(a, attempts(200))).toEqual([]);
-    expect(made.events('a')).toEqual(['bad_state']);
-    expect(made.fromCoordinator(a, lead(made, copyOf(2)))).toMatchObject([{ outcome: 'minted' }]);
+    expect(net.fromCoordinator(a, attempts(100))).toMatchObject([{ kind: 'mergeReply' }]);
+    expect(net.fromCoordinator(a, attempts(200))).toEqual([]);
+    expect(net.events('a')).toEqual(['bad_state']);
+    expect(net.fromCoordinator(a, lead(net, copyOf(2)))).toMatchObject([{ outcome: 'minted' }]);
     expect(writes(stored(a))).toEqual([1, 2]);
   });
 
   // @rule 4
   it('a replica refuses a state with an unissued dot of its own boot, and raises an alarm', () => {
-    const { made, a } = five();
+    const { net, a } = five();
     const state = { ...emptyState, history: historyOf([{ actor: makeActor('a', a.boot, 9), counter: 1 }]) };
-    expect(refusals(made.fromCoordinator(a, merge(made, state)))).toEqual(['internal']);
-    expect(made.logs.filter(({ level }) => level === 'alarm').map(({ event }) => event)).toEqual([
+    expect(refusals(net.fromCoordinator(a, merge(net, state)))).toEqual(['internal']);
+    expect(net.logs.filter(({ level }) => level === 'alarm').map(({ event }) => event)).toEqual([
       'identity_clone',
     ]);
     expect(isUntouched(a)).toBe(true);
@@ -158,53 +156,51 @@ describe('merge requests', () => {
 
   // @rule 1
   it('a replica that finds one dot on two writes keeps both, and raises an alarm', () => {
-    const { made, a } = five();
+    const { net, a } = five();
     const state = elsewhere(1);
-    made.fromCoordinator(a, merge(made, state));
-    made.fromCoordinator(
+    net.fromCoordinator(a, merge(net, state));
+    net.fromCoordinator(
       a,
-      merge(made, {
+      merge(net, {
         ...state,
         siblings: state.siblings.map((sibling) => ({ ...sibling, writeId: copyOf(9).writeId })),
       }),
     );
     expect(writes(stored(a))).toEqual([1, 9]);
-    expect(made.events('a')).toContain('dot_issued_twice');
+    expect(net.events('a')).toContain('dot_issued_twice');
   });
 });
 
-const readReplies = (made: Net, of: Pod, more: Partial<MessageOf<'read'>> = {}) =>
-  made
-    .fromCoordinator(of, read(made, more))
-    .flatMap((answer) => (answer.kind === 'readReply' ? [answer] : []));
+const readReplies = (net: Net, of: Pod, more: Partial<MessageOf<'read'>> = {}) =>
+  net.fromCoordinator(of, read(net, more)).flatMap((reply) => (reply.kind === 'readReply' ? [reply] : []));
 
 describe('read requests', () => {
   it('an owner replies to a read with "absent", the digest or the state', () => {
-    const { made, a } = five();
-    expect(readReplies(made, a)).toMatchObject([
+    const { net, a } = five();
+    expect(readReplies(net, a)).toMatchObject([
       { role: 'owner', content: 'absent', digest: NO_DIGEST, part: 0, parts: 1, hintHolders: [] },
     ]);
-    made.fromCoordinator(a, lead(made, copyOf(1)));
-    const [whole] = readReplies(made, a);
+    net.fromCoordinator(a, lead(net, copyOf(1)));
+    const [whole] = readReplies(net, a);
     expect(whole).toMatchObject({ role: 'owner', content: 'state', singleAttempt: '' });
     expect(writes(decodeState(whole?.state ?? new Uint8Array(0)))).toEqual([1]);
-    expect(readReplies(made, a, { want: 'digest' })).toMatchObject([
+    expect(readReplies(net, a, { want: 'digest' })).toMatchObject([
       { content: 'digest', digest: whole?.digest, state: new Uint8Array(0) },
     ]);
   });
 
   it('a fallback replies to a read as a holder if it has a hint, and otherwise as a stranger', () => {
-    const { made, e } = five();
-    expect(readReplies(made, e)).toMatchObject([{ role: 'stranger', content: 'absent' }]);
-    made.fromCoordinator(e, lead(made, copyOf(1), { hintSlots: 0b001 }));
-    expect(readReplies(made, e)).toMatchObject([{ role: 'holder', content: 'state' }]);
+    const { net, e } = five();
+    expect(readReplies(net, e)).toMatchObject([{ role: 'stranger', content: 'absent' }]);
+    net.fromCoordinator(e, lead(net, copyOf(1), { hintSlots: 0b001 }));
+    expect(readReplies(net, e)).toMatchObject([{ role: 'holder', content: 'state' }]);
   });
 
   it('a replica sends a state larger than a frame in parts', () => {
-    const { made, a } = five();
+    const { net, a } = five();
     for (const n of [1, 2, 3])
-      made.fromCoordinator(a, lead(made, copyOf(n, { body: new Uint8Array(500_000).fill(n) })));
-    const parts = readReplies(made, a);
+      net.fromCoordinator(a, lead(net, copyOf(n, { body: new Uint8Array(500_000).fill(n) })));
+    const parts = readReplies(net, a);
     expect(parts.length).toBeGreaterThan(1);
     expect(parts.map(({ part, parts: of }) => [part, of])).toEqual(parts.map((_, i) => [i, parts.length]));
     const whole = assemble(parts.map(({ state }) => decodeState(state)));
@@ -212,42 +208,42 @@ describe('read requests', () => {
   });
 
   it('a read reply says which writes are single-attempt', () => {
-    const { made, a } = five();
-    made.fromCoordinator(a, lead(made, copyOf(1)));
-    made.fromCoordinator(a, merge(made, stored(a), { singleAttempt: [copyOf(1).writeId] }));
-    expect(readReplies(made, a)).toMatchObject([{ singleAttempt: '\x01' }]);
-    expect(readReplies(made, a, { want: 'digest' })).toMatchObject([{ singleAttempt: '\x01' }]);
+    const { net, a } = five();
+    net.fromCoordinator(a, lead(net, copyOf(1)));
+    net.fromCoordinator(a, merge(net, stored(a), { singleAttempt: [copyOf(1).writeId] }));
+    expect(readReplies(net, a)).toMatchObject([{ singleAttempt: '\x01' }]);
+    expect(readReplies(net, a, { want: 'digest' })).toMatchObject([{ singleAttempt: '\x01' }]);
   });
 
   it('a read of a corrupt row raises an alarm, and is suspect until a late enough merge from all owners repairs it', () => {
-    const { made, a } = five();
-    made.fromCoordinator(a, lead(made, copyOf(1)));
+    const { net, a } = five();
+    net.fromCoordinator(a, lead(net, copyOf(1)));
     const before = stored(a);
     damage(a, 'rows', locate(KEY));
     const suspect = [{ role: 'owner', content: 'suspect', digest: NO_DIGEST, state: new Uint8Array(0) }];
-    expect(readReplies(made, a)).toMatchObject(suspect);
-    expect(readReplies(made, a, { want: 'digest' })).toMatchObject(suspect);
-    expect(made.events('a')).toContain('row_suspect');
+    expect(readReplies(net, a)).toMatchObject(suspect);
+    expect(readReplies(net, a, { want: 'digest' })).toMatchObject(suspect);
+    expect(net.events('a')).toContain('row_suspect');
     // Neither a lead nor a partial merge repairs the row: acknowledged writes may still be missing. Reads
     // still return its state.
     const contents = () =>
-      readReplies(made, a).map((reply) => [reply.content, writes(decodeState(reply.state))]);
-    expect(made.fromCoordinator(a, lead(made, copyOf(2)))).toMatchObject([{ outcome: 'minted' }]);
+      readReplies(net, a).map((reply) => [reply.content, writes(decodeState(reply.state))]);
+    expect(net.fromCoordinator(a, lead(net, copyOf(2)))).toMatchObject([{ outcome: 'minted' }]);
     expect(contents()).toEqual([['suspect', [2]]]);
-    expect(readReplies(made, a, { want: 'digest' })).toMatchObject([{ content: 'suspect' }]);
-    made.fromCoordinator(a, merge(made, elsewhere(3)));
+    expect(readReplies(net, a, { want: 'digest' })).toMatchObject([{ content: 'suspect' }]);
+    net.fromCoordinator(a, merge(net, elsewhere(3)));
     expect(contents()).toEqual([['suspect', [2, 3]]]);
-    const repair = () => made.fromCoordinator(a, merge(made, before, { clearsSuspect: true }));
+    const repair = () => net.fromCoordinator(a, merge(net, before, { clearsSuspect: true }));
     repair();
     expect(contents()).toEqual([['suspect', [1, 2, 3]]]);
     // The wait is two timeouts: one for the last write before the corruption, and one for the read, which may
     // have begun that long ago.
-    made.run(130_000);
+    net.run(130_000);
     repair();
     expect(contents()).toEqual([['suspect', [1, 2, 3]]]);
-    made.run(10_000);
+    net.run(10_000);
     repair();
-    expect(readReplies(made, a)).toMatchObject([{ content: 'state' }]);
+    expect(readReplies(net, a)).toMatchObject([{ content: 'state' }]);
     expect(writes(stored(a))).toEqual([1, 2, 3]);
   });
 });
@@ -275,33 +271,33 @@ describe('a key with a full history and a value of the largest size', () => {
 
   // These messages pass through real frames, which throw if a message does not fit.
   it('a key with a full history and the largest value fits one frame in a merge, a read, a lead reply and a handoff', () => {
-    const { made, a, e } = five();
-    expect(made.fromCoordinator(a, merge(made, state))).toMatchObject([{ kind: 'mergeReply' }]);
+    const { net, a, e } = five();
+    expect(net.fromCoordinator(a, merge(net, state))).toMatchObject([{ kind: 'mergeReply' }]);
     expect(encodeState(stored(a))).toEqual(encodeState(state));
-    const whole = readReplies(made, a);
+    const whole = readReplies(net, a);
     expect(whole).toMatchObject([{ content: 'state', part: 0, parts: 1 }]);
     expect(decodeState(whole[0]?.state ?? new Uint8Array(0))).toEqual(state);
 
-    const again = made.fromCoordinator(a, lead(made, copyOf(9, { writeId: state.supersededIds[5] ?? '' })));
+    const again = net.fromCoordinator(a, lead(net, copyOf(9, { writeId: state.supersededIds[5] ?? '' })));
     expect(again).toMatchObject([{ kind: 'leadReply', outcome: 'closed', part: 0, parts: 1 }]);
     expect(again[0]?.kind === 'leadReply' && decodeState(again[0].state)).toEqual(state);
 
-    made.fromCoordinator(e, merge(made, state, { key: OTHER, hintSlots: 0b001 }));
-    made.run(5000);
+    net.fromCoordinator(e, merge(net, state, { key: OTHER, hintSlots: 0b001 }));
+    net.run(5000);
     expect(e.store.count('hints')).toBe(0);
     expect(encodeState(stored(a, OTHER))).toEqual(encodeState(state));
   });
 
   it('a key with a full history refuses a keyed put that supersedes its value, and accepts a concurrent one', () => {
-    const { made, a } = five();
-    made.fromCoordinator(a, merge(made, state));
+    const { net, a } = five();
+    net.fromCoordinator(a, merge(net, state));
     const context = contextOf(stored(a), new Set());
-    expect(refusals(made.fromCoordinator(a, lead(made, copyOf(2), { context, keyed: true })))).toEqual([
+    expect(refusals(net.fromCoordinator(a, lead(net, copyOf(2), { context, keyed: true })))).toEqual([
       'history_full',
     ]);
     expect(writes(stored(a))).toEqual([1]);
-    expect(made.fromCoordinator(a, lead(made, copyOf(2)))).toMatchObject([{ outcome: 'minted' }]);
-    expect(readReplies(made, a)).toMatchObject([{ content: 'state' }]);
+    expect(net.fromCoordinator(a, lead(net, copyOf(2)))).toMatchObject([{ outcome: 'minted' }]);
+    expect(readReplies(net, a)).toMatchObject([{ content: 'state' }]);
     // A single-attempt value needs no superseded id, so it can be replaced.
     const singleAttempt = contextOf(stored(a), new Set(state.siblings.map(({ writeId }) => writeId)));
     const writesSeen = singleAttempt.writes.filter(({ writeId }) => writeId === copyOf(1).writeId);
@@ -310,7 +306,7 @@ describe('a key with a full history and a value of the largest size', () => {
       writes: writesSeen,
       history: historyOf(state.siblings[0]?.dots ?? []),
     };
-    expect(made.fromCoordinator(a, lead(made, copyOf(3), { context: replacing }))).toMatchObject([
+    expect(net.fromCoordinator(a, lead(net, copyOf(3), { context: replacing }))).toMatchObject([
       { outcome: 'minted' },
     ]);
     expect(writes(stored(a))).toEqual([2, 3]);
@@ -319,12 +315,12 @@ describe('a key with a full history and a value of the largest size', () => {
 
 describe('restarts', () => {
   it('a restarted node keeps acknowledged writes and starts new actors', () => {
-    const made = readyNet(topologyOf(['a']));
-    const a = made.pod('a');
-    made.fromCoordinator(a, lead(made, copyOf(1)));
-    const next = made.start('a', { store: a.store });
-    made.run(100);
-    made.fromCoordinator(next, lead(made, copyOf(2)));
+    const net = readyNet(topologyOf(['a']));
+    const a = net.pod('a');
+    net.fromCoordinator(a, lead(net, copyOf(1)));
+    const next = net.start('a', { store: a.store });
+    net.run(100);
+    net.fromCoordinator(next, lead(net, copyOf(2)));
     expect(stored(next).history.actors).toEqual(
       [makeActor('a', a.boot, 1), makeActor('a', next.boot, 1)].toSorted(),
     );
@@ -347,21 +343,21 @@ describe('a key whose history was filled on several sides of a partition', () =>
 
   // @rule 3
   it('a history beyond the limit travels in parts in a read, a lead reply and a handoff', () => {
-    const { made, a, e } = five();
+    const { net, a, e } = five();
     for (const side of sides()) {
-      expect(made.fromCoordinator(a, merge(made, side))).toMatchObject([{ kind: 'mergeReply' }]);
-      expect(made.fromCoordinator(e, merge(made, side, { key: OTHER, hintSlots: 0b001 }))).toMatchObject([
+      expect(net.fromCoordinator(a, merge(net, side))).toMatchObject([{ kind: 'mergeReply' }]);
+      expect(net.fromCoordinator(e, merge(net, side, { key: OTHER, hintSlots: 0b001 }))).toMatchObject([
         { kind: 'mergeReply' },
       ]);
     }
     const whole = encodeState(stored(a));
     expect(whole.length).toBeGreaterThan(FRAME_BYTES_MAX);
-    const readParts = readReplies(made, a).map(({ state }) => decodeState(state));
+    const readParts = readReplies(net, a).map(({ state }) => decodeState(state));
     expect(Buffer.compare(encodeState(assemble(readParts)), whole)).toBe(0);
 
-    const again = made.fromCoordinator(
+    const again = net.fromCoordinator(
       a,
-      lead(made, copyOf(9, { writeId: sides()[1]?.supersededIds[5] ?? '' })),
+      lead(net, copyOf(9, { writeId: sides()[1]?.supersededIds[5] ?? '' })),
     );
     expect(again.length).toBeGreaterThan(1);
     const leadParts = again.map((led) =>
@@ -369,7 +365,7 @@ describe('a key whose history was filled on several sides of a partition', () =>
     );
     expect(Buffer.compare(encodeState(assemble(leadParts)), whole)).toBe(0);
 
-    made.run(5_000);
+    net.run(5_000);
     expect(e.store.count('hints')).toBe(0);
     expect(Buffer.compare(encodeState(stored(a, OTHER)), whole)).toBe(0);
   });

@@ -27,9 +27,9 @@ function request(net: Net, e: Pod, previewId?: number, target = 'a'): DiscardRes
   return response;
 }
 
-function discardAll(net: Net, e: Pod, look: number): DiscardResponse {
+function discardAll(net: Net, e: Pod, previewId: number): DiscardResponse {
   for (;;) {
-    const response = request(net, e, look);
+    const response = request(net, e, previewId);
     if (response.status !== 'losing') return response;
   }
 }
@@ -159,7 +159,7 @@ it('a holder discards no hints on a full disk, or at the request of a storage no
   const { net, e } = holding(KEYS.slice(0, 1));
   const { previewId } = request(net, e);
   const { epoch, topology } = e;
-  const message = { kind: 'discardRequest', id: 1, target: 'a', look: previewId } as const;
+  const message = { kind: 'discardRequest', id: 1, target: 'a', previewId } as const;
   expect(net.fromPeer(e, { name: 'c', epoch, topology }, message)).toEqual([]);
   Object.assign(e.store, { readOnly: true });
   expect(request(net, e, previewId)).toMatchObject({ status: 'read_only', keys: 0 });

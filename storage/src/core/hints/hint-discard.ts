@@ -33,7 +33,7 @@ export class HintDiscard {
    */
   onRequest(step: Step, { id, target, previewId }: DiscardRequest): DiscardResponse {
     const { hints, preview } = this;
-    const response = { id, look: previewId ?? 0, keys: 0, bytes: 0, oldestAgeMs: 0 };
+    const response = { id, previewId: previewId ?? 0, keys: 0, bytes: 0, oldestAgeMs: 0 };
     if (hints === undefined) return { ...response, status: 'outdated' };
     if (previewId === undefined) return { ...response, ...this.startPreview(step, hints, target) };
     if (preview?.id !== previewId || preview.target !== target || preview.isOverfull)

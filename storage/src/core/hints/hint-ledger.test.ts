@@ -278,7 +278,7 @@ describe('hint pages', () => {
     fc.assert(
       fc.property(sizes, (hints) => {
         const holder = new Holder();
-        hints.forEach(({ owed, bytes }, i) => holder.take(keyOf(`k${i}`), owed, large(i, bytes)));
+        hints.forEach(({ hintSlots, bytes }, i) => holder.take(keyOf(`k${i}`), hintSlots, large(i, bytes)));
         for (const target of ['a', 'b', 'c', 'd', 'e']) {
           const keys = holder.sent(target).map((key) => Buffer.from(key).toString());
           expect(new Set(keys).size).toBe(keys.length);
@@ -286,7 +286,7 @@ describe('hint pages', () => {
         }
         const total = holder.backlogs.reduce((sum, { keys }) => sum + keys, 0);
         expect(total).toBe(
-          hints.reduce((sum, { owed }) => sum + owed.toString(2).replaceAll('0', '').length, 0),
+          hints.reduce((sum, { hintSlots }) => sum + hintSlots.toString(2).replaceAll('0', '').length, 0),
         );
       }),
       { numRuns: 40 },
@@ -298,9 +298,9 @@ it('hints that a new owner holds for other slots block a move, and hints for its
   const [key] = keysOwnedBy(RING, ['a'], 1);
   const at = must(key, 'a owns a key');
   const own = ownersOf(RING, at).indexOf('a');
-  const holds = (owed: number, self: string) => {
+  const holds = (hintSlots: number, self: string) => {
     const holder = new Holder();
-    holder.take(at, owed);
+    holder.take(at, hintSlots);
     holder.adopt(new Ring(switchReads(FILLING), DIGEST_KEY));
     return holder.ledger.blocksMove(self);
   };
@@ -344,7 +344,7 @@ describe('hint totals after a restart', () => {
       for (const [n, [i, bytes, action]] of all.entries()) {
         const key = must(keys[i], 'a key');
         const target = must(targets['of' in action ? action.of : 0], 'a target');
-        if ('owed' in action) holder.take(key, action.owed, large(n, bytes));
+        if ('hintSlots' in action) holder.take(key, action.hintSlots, large(n, bytes));
         else if (action.does === 'discharge') holder.acknowledge(target, key, holder.row(key)?.digest ?? '');
         else if (action.does === 'discard') holder.ledger.discard(target, undefined, () => false);
         else if (action.does === 'damage') store.damage('hints', locate(key));
