@@ -101,7 +101,7 @@ export function kindsOf(of: Ingredients): Kinds {
   const choice = { epoch: of.number, topology: digest };
   const ballot = fc.record({ round: fc.integer({ min: 1, max: 2 ** 32 }), node: of.name });
   const accepted = fc.option(fc.record({ ballot, document: of.document }), { nil: undefined });
-  const reconfiguration = fc.record(choice);
+  const instance = fc.record(choice);
   const stretch = { vnode: of.number, first: of.number, end: of.number };
   const reapReady = {
     waitsFor: fc.constantFrom('nothing', 'start', 'hints', 'space', 'clock'),
@@ -175,7 +175,7 @@ export function kindsOf(of: Ingredients): Kinds {
           keys: of.number,
           bytes: of.number,
           oldestAgeMs: of.number,
-          setback: fc.option(
+          lastFailure: fc.option(
             fc.record({
               why: fc.constantFrom('away', 'silent', 'full', 'unmerged', 'holder_full'),
               agoMs: of.number,
@@ -186,14 +186,14 @@ export function kindsOf(of: Ingredients): Kinds {
         { maxLength: 4 },
       ),
       members,
-      filling: fc.record({ left: of.number, of: of.number, bytes: of.number }),
+      filling: fc.record({ left: of.number, total: of.number, bytes: of.number }),
       backup: fc.record({
         status: fc.constantFrom('off', 'none', 'running', 'done', 'failed'),
-        begunMs: of.number,
+        startedMs: of.number,
         copied: of.number,
-        of: of.number,
+        total: of.number,
         reason: fc.constantFrom('', 'ENOSPC: no space left on device, write'),
-        wholeMs: of.number,
+        lastCompleteMs: of.number,
       }),
       reaping: fc.record(reapReady),
     }),
@@ -248,28 +248,28 @@ export function kindsOf(of: Ingredients): Kinds {
     }),
     rowsResponse: fc.record({
       kind: fc.constant('rowsResponse'),
-      answers: id,
+      requestId: id,
       page: of.number,
       pages: of.number,
       more: fc.boolean(),
       entries,
     }),
-    epochPrepare: fc.record({ kind: fc.constant('epochPrepare'), of: reconfiguration, ballot }),
-    epochPromise: fc.record({ kind: fc.constant('epochPromise'), of: reconfiguration, ballot, accepted }),
+    epochPrepare: fc.record({ kind: fc.constant('epochPrepare'), instance, ballot }),
+    epochPromise: fc.record({ kind: fc.constant('epochPromise'), instance, ballot, accepted }),
     epochAccept: fc.record({
       kind: fc.constant('epochAccept'),
-      of: reconfiguration,
+      instance,
       ballot,
       document: of.document,
     }),
-    epochAccepted: fc.record({ kind: fc.constant('epochAccepted'), of: reconfiguration, ballot }),
+    epochAccepted: fc.record({ kind: fc.constant('epochAccepted'), instance, ballot }),
     epochRefused: fc.record({
       kind: fc.constant('epochRefused'),
-      of: reconfiguration,
+      instance,
       ballot,
       promised: ballot,
     }),
-    epochChosen: fc.record({ kind: fc.constant('epochChosen'), of: reconfiguration, document: of.document }),
+    epochChosen: fc.record({ kind: fc.constant('epochChosen'), instance, document: of.document }),
     replace: fc.record({ kind: fc.constant('replace'), disk: fc.stringMatching(/^[0-9a-f]{32}$/) }),
     refillRequest: fc.record({
       kind: fc.constant('refillRequest'),
@@ -322,7 +322,7 @@ export function kindsOf(of: Ingredients): Kinds {
       from: of.key,
       end: of.key,
       vnodes: fc.uint8Array({ maxLength: 512 }),
-      withDead: fc.boolean(),
+      withDeleted: fc.boolean(),
     }),
     listReply: fc.record({
       kind: fc.constant('listReply'),
@@ -331,8 +331,8 @@ export function kindsOf(of: Ingredients): Kinds {
         fc.record({
           key: of.key,
           digest: of.digest,
-          lives: fc.constantFrom('no', 'yes', 'unsure'),
-          untilMs: of.number,
+          isLive: fc.constantFrom('no', 'yes', 'unsure'),
+          expiresAtMs: of.number,
         }),
         { maxLength: 4 },
       ),
@@ -361,13 +361,13 @@ export function kindsOf(of: Ingredients): Kinds {
       kind: fc.constant('discardRequest'),
       id,
       target: of.name,
-      look: fc.option(of.number, { nil: undefined }),
+      previewId: fc.option(of.number, { nil: undefined }),
     }),
     discardResponse: fc.record({
       kind: fc.constant('discardResponse'),
       id,
       status: fc.constantFrom('shown', 'losing', 'lost', 'outdated', 'read_only'),
-      look: of.number,
+      previewId: of.number,
       keys: of.number,
       bytes: of.number,
       oldestAgeMs: of.number,

@@ -20,7 +20,7 @@ it('a turn of slow events ends after 25 ms, and an echo behind them is handled f
 it('a pod that is behind drops pushed repairs beyond two, but no requested rows, and takes all again once it has caught up', () => {
   const rows = (answers: number) => ({
     kind: 'rowsResponse' as const,
-    answers,
+    requestId: answers,
     page: 0,
     pages: 1,
     more: false,

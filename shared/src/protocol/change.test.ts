@@ -46,7 +46,7 @@ const TOLD: ChangeResponse = {
   document: Uint8Array.of(1, 2, 3),
   reason: 'n is a member already',
 };
-const FILLING = { left: 300, of: 2 ** 40, bytes: Number.MAX_SAFE_INTEGER };
+const FILLING = { left: 300, total: 2 ** 40, bytes: Number.MAX_SAFE_INTEGER };
 
 const MESSAGES: readonly (readonly [string, Schema<unknown>, unknown])[] = [
   ['candidate', candidate, CANDIDATE],

@@ -82,7 +82,7 @@ describe('readiness at startup', () => {
       bytes: 0,
       hintsHeld: [],
       members: [],
-      filling: { left: 0, of: 0, bytes: 0 },
+      filling: { left: 0, total: 0, bytes: 0 },
       backup: NO_BACKUPS,
       reaping: { waitsFor: 'nothing' as const, dead: 0 },
     };

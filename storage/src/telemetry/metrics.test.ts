@@ -38,7 +38,7 @@ function shown(watched: Partial<Watched>): Readonly<Record<string, unknown>> {
 
 describe('the gauges of a storage pod', () => {
   it('add up what it holds for others, and show the oldest', () => {
-    const hint = { setback: undefined };
+    const hint = { lastFailure: undefined };
     const hintsHeld = [
       { target: 'b', keys: 2, bytes: 300, oldestAgeMs: 1_500, ...hint },
       { target: 'c', keys: 5, bytes: 700, oldestAgeMs: 90_000, ...hint },
@@ -92,7 +92,7 @@ describe('the gauges of a storage pod', () => {
       later: [],
       weights: [1],
     };
-    const moving = { ...pulse, filling: { left: 3, of: 4, bytes: 100 } };
+    const moving = { ...pulse, filling: { left: 3, total: 4, bytes: 100 } };
     expect(shown({ pulse: moving, topology: { ...reaped, move } })).toEqual({
       ...waiting,
       'circlet.reap.blocked change': 1,

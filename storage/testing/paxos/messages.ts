@@ -53,12 +53,12 @@ const kind = <const K extends EpochMessage['kind']>(is: K) => fc.constant(is);
 /** Generators of small messages that cover everything the schemas allow. */
 export const ANY_OF_KIND: { readonly [K in EpochMessage['kind']]: fc.Arbitrary<EpochMessage & { kind: K }> } =
   {
-    epochPrepare: fc.record({ kind: kind('epochPrepare'), of, ballot }),
-    epochPromise: fc.record({ kind: kind('epochPromise'), of, ballot, accepted }),
-    epochAccept: fc.record({ kind: kind('epochAccept'), of, ballot, document }),
-    epochAccepted: fc.record({ kind: kind('epochAccepted'), of, ballot }),
-    epochRefused: fc.record({ kind: kind('epochRefused'), of, ballot, promised: ballot }),
-    epochChosen: fc.record({ kind: kind('epochChosen'), of, document }),
+    epochPrepare: fc.record({ kind: kind('epochPrepare'), instance: of, ballot }),
+    epochPromise: fc.record({ kind: kind('epochPromise'), instance: of, ballot, accepted }),
+    epochAccept: fc.record({ kind: kind('epochAccept'), instance: of, ballot, document }),
+    epochAccepted: fc.record({ kind: kind('epochAccepted'), instance: of, ballot }),
+    epochRefused: fc.record({ kind: kind('epochRefused'), instance: of, ballot, promised: ballot }),
+    epochChosen: fc.record({ kind: kind('epochChosen'), instance: of, document }),
   };
 
 /** One message of each kind, with every optional field present. */

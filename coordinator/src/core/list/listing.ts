@@ -257,7 +257,7 @@ export class ListOperation implements Operation {
     const { end, r } = this.request;
     const vnodes = new Uint8Array(Math.ceil(env.ring.vnodes / 8));
     for (const vnode of source.vnodes) vnodes[vnode >> 3] = (vnodes[vnode >> 3] ?? 0) | (1 << (vnode & 7));
-    const request = { kind: 'list' as const, from: source.reached, end, vnodes, withDead: r > 1 };
+    const request = { kind: 'list' as const, from: source.reached, end, vnodes, withDeleted: r > 1 };
     source.pending = {
       id: env.sendRequest(this, source.node, request, this.deadlineMs),
       sentMs: env.nowMs,

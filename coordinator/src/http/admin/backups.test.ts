@@ -7,7 +7,14 @@ import { problemOfResponse } from '../../../testing/app.ts';
 import { pulse, TOPOLOGY } from '../../../testing/memory-port.ts';
 
 const BEGUN_MS = Date.parse('2026-12-17T06:00:00Z');
-const RUNNING = { status: 'running', begunMs: BEGUN_MS, copied: 5, of: 9, reason: '', wholeMs: 0 } as const;
+const RUNNING = {
+  status: 'running',
+  startedMs: BEGUN_MS,
+  copied: 5,
+  total: 9,
+  reason: '',
+  lastCompleteMs: 0,
+} as const;
 const ACTIVE: Topology = {
   ...TOPOLOGY,
   members: TOPOLOGY.members.map((of) => ({ ...of, state: 'active' as const })),

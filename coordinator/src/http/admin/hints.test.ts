@@ -75,7 +75,7 @@ describe('GET /v1/hints', () => {
 });
 
 const PAIR = { holder: 'node-1', target: 'node-2' };
-const TOLD = { kind: 'loss', look: 5, keys: 3, bytes: 30, oldestAgeMs: 300 } as const;
+const TOLD = { kind: 'loss', previewId: 5, keys: 3, bytes: 30, oldestAgeMs: 300 } as const;
 
 describe('POST /v1/hints/losses', () => {
   it('shows what would be lost, and then discards what was shown', async () => {

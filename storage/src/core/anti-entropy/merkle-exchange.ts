@@ -403,7 +403,7 @@ export class MerkleExchange {
 
   private pushRows(step: Step, peer: string, entries: readonly WireStatePart[], more: boolean): void {
     if (entries.length === 0) return;
-    const header = { answers: 0, page: 0, pages: 1, more: more && !this.store.readOnly };
+    const header = { requestId: 0, page: 0, pages: 1, more: more && !this.store.readOnly };
     for (const each of inFrames(entries))
       this.send(step, peer, { kind: 'rowsResponse', ...header, entries: each });
   }
@@ -429,7 +429,7 @@ export class MerkleExchange {
     } else {
       const frames = inFrames(entries);
       frames.forEach((each, page) => {
-        const of = { answers: id, page, pages: frames.length, more: false };
+        const of = { requestId: id, page, pages: frames.length, more: false };
         this.send(step, peer, { kind: 'rowsResponse', ...of, entries: each });
       });
     }

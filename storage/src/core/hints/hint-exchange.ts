@@ -80,7 +80,7 @@ export class HintExchange {
       keys,
       bytes,
       oldestAgeMs: Math.max(0, Math.floor(now.wallMs - oldestAtMs)),
-      setback: this.errors.lastFor(target, now.monoMs),
+      lastFailure: this.errors.lastFor(target, now.monoMs),
     }));
   }
 

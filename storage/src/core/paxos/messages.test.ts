@@ -61,7 +61,7 @@ describe('encoding of Paxos messages', () => {
   });
 
   it('an oversized document is neither encoded nor decoded', () => {
-    const chosen = { kind: 'epochChosen' as const, of: { epoch: 1, topology: '0'.repeat(16) } };
+    const chosen = { kind: 'epochChosen' as const, instance: { epoch: 1, topology: '0'.repeat(16) } };
     expect(() => encode({ ...chosen, document: new Uint8Array(DOCUMENT_BYTES_MAX + 1) })).toThrow(RangeError);
     const largest = encode({ ...chosen, document: new Uint8Array(DOCUMENT_BYTES_MAX) });
     expect(decode('epochChosen', largest)).toMatchObject(chosen);

@@ -210,10 +210,15 @@ describe('the Paxos proposer', () => {
     const of = instanceOf(five);
     const node = new Node('a', five);
     const firstBallot = ballotIn(node.paxos.propose(topologyOf(['a', 'b', 'c', 'd', 'e', 'f'], 2), 0));
-    const promises = { kind: 'epochPromise', of, ballot: firstBallot, accepted: undefined } as const;
+    const promises = {
+      kind: 'epochPromise',
+      instance: of,
+      ballot: firstBallot,
+      accepted: undefined,
+    } as const;
     for (let i = 0; i < 5; i++) expect(node.receive('b', promises).outbound).toEqual([]);
     node.receive('c', promises);
-    const votes = { kind: 'epochAccepted', of, ballot: firstBallot } as const;
+    const votes = { kind: 'epochAccepted', instance: of, ballot: firstBallot } as const;
     for (let i = 0; i < 5; i++) expect(node.receive('b', votes).chosen).toBeUndefined();
     expect(node.receive('c', votes).chosen).toBeDefined();
   });

@@ -76,7 +76,7 @@ describe('who may vote', () => {
     const behind = new Node('c', topologyOf(NAMES, 1));
     const of = instanceOf(topologyOf(NAMES, 2));
     const document = encodeTopology(topologyOf(NAMES, 3));
-    for (const request of requests.map((message) => ({ ...message, of, document }))) {
+    for (const request of requests.map((message) => ({ ...message, instance: of, document }))) {
       expect(behind.receive('a', request as EpochMessage)).toMatchObject({ verdict: 'ahead', outbound: [] });
     }
     expect(behind.store.writes).toBe(0);
