@@ -93,7 +93,7 @@ async function start(
       founding: founders.includes(name) ? founding : undefined,
       engine: engineOf(name),
       version,
-      notice: (event) => options.notice(name, event),
+      log: (event) => options.notice(name, event),
       fatal,
     });
     replica.start();

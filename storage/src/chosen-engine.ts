@@ -3,7 +3,10 @@ import type { OpenEngine } from './engines/engine.ts';
 import { memoryEngine } from './engines/memory.ts';
 import { DATA_DIR_HELP, type storageOptions } from './options.ts';
 
-/** The engine that the options name. Throws {@link OptionError} if they do not suit it. Loads `node:sqlite` only if it is needed. */
+/**
+ * Returns the engine that the options select, loading `node:sqlite` only if needed. Throws
+ * {@link OptionError} if the engine lacks an option.
+ */
 export async function chosenEngine({
   engine,
   dataDir,

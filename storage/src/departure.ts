@@ -4,16 +4,18 @@ import { STORE_FILE } from './sqlite/store-file.ts';
 import { syncDirectory } from './sync-directory.ts';
 
 /**
- * What stays in the data directory of a pod that has left. Only its store kept a founder from signing once more (protocol.md,
- * rule 12): founders that have all left would found a second, empty cluster beside the one that has their rows.
+ * The marker that stays in the data directory of a node that has left. Only its store kept a founder from
+ * signing a founding again (rule 12). Without the marker, founders that have all left would found a second,
+ * empty cluster next to the one that holds their data.
  */
 export const DEPARTED_FILE = 'has-left';
 
 export const hasDeparted = (dataDir: string) => existsSync(join(dataDir, DEPARTED_FILE));
 
-/** Removes the store, with its log and whatever was set aside; nothing else that is in the directory. */
+/** Removes the store, its side files and any quarantined copy, and nothing else in the directory. */
 export function depart(dataDir: string): void {
-  // Durable before the store goes: no crash leaves neither. Empty, as the disk may be full.
+  // Make the marker durable first, so that a crash leaves at least one of the two. It is empty because the
+  // disk may be full.
   writeFileSync(join(dataDir, DEPARTED_FILE), '', { flush: true });
   syncDirectory(dataDir);
   for (const name of readdirSync(dataDir)) if (name.startsWith(STORE_FILE)) rmSync(join(dataDir, name));

@@ -17,7 +17,7 @@ type GivenOptions = Given<typeof storageOptions>;
 /** The manifests give these to both roles, in one ConfigMap. */
 const SHARED_WITH_COORDINATORS = ['oidcIssuer', 'oidcAudience', 'oidcRolesClaim', 'oidcJwks'];
 
-/** What can be told from the settings alone. */
+/** Returns the settings that are evidently without effect from the options alone. */
 export function ignoredAtStart(options: Options, given: GivenOptions, env: Environment): readonly Ignored[] {
   const known = [...Object.keys(storageOptions), ...SHARED_WITH_COORDINATORS];
   const ignored = [
@@ -40,7 +40,9 @@ export function ignoredAtStart(options: Options, given: GivenOptions, env: Envir
   return ignored;
 }
 
-/** What the first topology that a process acts on overrules, or cannot do. */
+/**
+ * Returns warnings about settings that the node's first topology overrides, and about having too few members.
+ */
 export function topologyWarnings(
   options: Options,
   given: GivenOptions,
@@ -61,11 +63,11 @@ export function topologyWarnings(
   if (self !== undefined) {
     const change = 'change it with "circlet cluster"';
     overruled('weight', self.weight, `this pod is a member with weight ${self.weight}: ${change}`);
-    // One that joins by itself has the cluster take its zone over.
+    // With --joins-by-itself, the cluster adopts the node's zone instead.
     if (!options.joinsByItself) overruled('zone', self.zone, `this pod is a member in zone ${self.zone}`);
   }
-  const notices = ignored.map(ignoredNotice);
+  const warnings = ignored.map(ignoredNotice);
   const why = tooFewMembers(members.length, replicas);
-  if (why !== undefined) notices.push({ level: 'warn', event: 'too_few_members', fields: { why } });
-  return notices;
+  if (why !== undefined) warnings.push({ level: 'warn', event: 'too_few_members', fields: { why } });
+  return warnings;
 }

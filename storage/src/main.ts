@@ -21,9 +21,12 @@ import { StoragePod } from './pod.ts';
 import { StoreUnusable } from './sqlite/errors.ts';
 import { VERSION } from './version.ts';
 
-/** The storage process: options, bus, pod, signals. */
+/**
+ * The entry point of the storage process: reads the options, connects to the bus, starts the pod and handles
+ * signals.
+ */
 const STOP_WITHIN_MS = 20_000;
-/** What a collector that does not answer may cost a stop. */
+/** The longest that an unresponsive trace collector may delay a stop. */
 const LAST_SPANS_MS = 1_000;
 
 async function main(): Promise<void> {
@@ -38,9 +41,9 @@ async function main(): Promise<void> {
     return;
   }
   exitOnSignal();
-  let isToGo = false;
+  let isDrainRequested = false;
   let drain = () => {
-    isToGo = true;
+    isDrainRequested = true;
   };
   process.on('SIGUSR2', () => drain());
   const options = readOptions(storageOptions, process.argv.slice(2), process.env);
@@ -51,18 +54,19 @@ async function main(): Promise<void> {
   const founders = foundingConfig(options.cluster, options.initialMembers, options.vnodes, options.replicas);
   const isFounder = founders?.members.some(({ name }) => name === options.name) === true;
   const logger = createLogger({ role: 'storage', name: options.name, level: options.logLevel });
-  const isFormer = isFounder && hasDisk && hasDeparted(options.dataDir);
-  if (isFormer) logger.info({ toFoundAnewRemove: join(options.dataDir, DEPARTED_FILE) }, 'founder_has_left');
-  // The pods of a StatefulSet all have the same list, and those that came later are not on it.
-  const founding = !isFormer && (isFounder || !options.joinsByItself) ? founders : undefined;
+  const isFormerFounder = isFounder && hasDisk && hasDeparted(options.dataDir);
+  if (isFormerFounder)
+    logger.info({ toFoundAnewRemove: join(options.dataDir, DEPARTED_FILE) }, 'founder_has_left');
+  // All pods of a StatefulSet get the same list of founders, and pods added later are not on it.
+  const founding = !isFormerFounder && (isFounder || !options.joinsByItself) ? founders : undefined;
   let hasLeft = false;
   const telemetry = new Telemetry();
-  const notice = (noticed: LogEvent) => {
-    telemetry.count(noticed);
-    logNotice(logger, noticed);
+  const log = (entry: LogEvent) => {
+    telemetry.count(entry);
+    logNotice(logger, entry);
   };
   const given = givenOptions(storageOptions, process.argv.slice(2), process.env);
-  for (const ignored of ignoredAtStart(options, given, process.env)) notice(ignoredNotice(ignored));
+  for (const ignored of ignoredAtStart(options, given, process.env)) log(ignoredNotice(ignored));
   let hasTopology = false;
   const transport = await connectNats({
     servers: options.natsServers,
@@ -70,7 +74,7 @@ async function main(): Promise<void> {
     role: 'storage',
     name: options.name,
     credentials,
-    notice,
+    notice: log,
   });
   const pod: StoragePod = new StoragePod({
     name: options.name,
@@ -100,14 +104,15 @@ async function main(): Promise<void> {
           },
     version: VERSION,
     transport,
-    notice: (noticed) => {
-      notice(noticed);
-      if (hasTopology || noticed.event !== 'topology_adopted' || pod.topology === undefined) return;
+    log: (entry) => {
+      log(entry);
+      if (hasTopology || entry.event !== 'topology_adopted' || pod.topology === undefined) return;
       hasTopology = true;
-      for (const warning of topologyWarnings(options, given, pod.topology)) notice(warning);
+      for (const warning of topologyWarnings(options, given, pod.topology)) log(warning);
     },
     fatal: (error) => {
-      // Nothing after the failed commit was acknowledged; a restart finds out what the disk really holds.
+      // Nothing from the failed commit onwards was acknowledged. A restart finds out what the disk really
+      // holds.
       logger.fatal({ error: String(error) }, 'store_failed');
       process.exit(70);
     },
@@ -118,7 +123,7 @@ async function main(): Promise<void> {
   });
   const leftFile = leftFileOf(options.backupDir, options.name);
   if (hasDisk && existsSync(leftFile)) rmSync(leftFile);
-  telemetry.observe(() => pod.readings);
+  telemetry.observe(() => pod.metrics);
   const ready = () => ({
     ...(pod.draining !== undefined && { draining: pod.draining }),
     checks: Object.fromEntries(
@@ -135,7 +140,7 @@ async function main(): Promise<void> {
   const stop = stopOnSignal(async () => {
     await transport.quiesce();
     pod.stop();
-    // Others have what it had, and it can only come back with an empty disk.
+    // The other nodes now hold its data, and it can only rejoin with an empty disk.
     if (hasLeft && hasDisk) depart(options.dataDir);
     if (hasLeft && hasDisk && existsSync(options.backupDir)) writeFileSync(leftFile, '');
     await transport.close();
@@ -144,8 +149,8 @@ async function main(): Promise<void> {
     logger.info('stopped');
   }, STOP_WITHIN_MS);
   drain = () => pod.drain();
-  if (isToGo) drain();
-  // A NATS server that comes up later and refuses the pod ends it too.
+  if (isDrainRequested) drain();
+  // Exit if a NATS server that comes up later rejects this pod's credentials.
   await transport.reached;
 }
 
@@ -153,7 +158,7 @@ function failureOf(check: string): string {
   return check === 'bus' ? 'not connected to NATS' : 'not yet';
 }
 
-/** That it answers is the check. */
+/** Responding at all is the check. */
 function isRunning(): HealthReport {
   return { checks: { process: OK } };
 }

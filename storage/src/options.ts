@@ -103,7 +103,7 @@ export const storageOptions = {
   }),
 } as const;
 
-/** What `restore` has to be told. */
+/** The options of the `restore` command. */
 export const restoreOptions = {
   name: podName,
   cluster: clusterOptions.cluster,

@@ -30,17 +30,20 @@ afterEach(() => {
   running = [];
 });
 
-interface Started {
+interface StartedPod {
   readonly pod: StoragePod;
-  readonly notices: LogEvent[];
+  readonly logged: LogEvent[];
   readonly fatal: unknown[];
-  readonly asker: Asker;
+  readonly coordinator: FakeCoordinator;
 }
 
-/** A pod on a bus of its own, alone in its cluster, ready, with somebody to ask it. */
-async function started(dataDir: string, options: Partial<StoragePodOptions> = {}): Promise<Started> {
+/**
+ * Starts a single-node cluster on its own bus, waits until it is ready, and returns it with a fake
+ * coordinator.
+ */
+async function startPod(dataDir: string, options: Partial<StoragePodOptions> = {}): Promise<StartedPod> {
   const bus = new MemoryBus();
-  const notices: LogEvent[] = [];
+  const logged: LogEvent[] = [];
   const fatal: unknown[] = [];
   const pod = new StoragePod({
     name: 'a',
@@ -54,24 +57,27 @@ async function started(dataDir: string, options: Partial<StoragePodOptions> = {}
     repair: undefined,
     version: '1.0.0',
     transport: bus.connect('test', 'storage', 'a'),
-    notice: (notice) => notices.push(notice),
+    log: (entry) => logged.push(entry),
     fatal: (error) => fatal.push(error),
     ...options,
   });
   running.push(pod);
   await vi.waitUntil(() => pod.readiness.ready, { timeout: 5000, interval: 5 });
-  return { pod, notices, fatal, asker: new Asker(bus) };
+  return { pod, logged, fatal, coordinator: new FakeCoordinator(bus) };
 }
 
-function stop({ pod }: Started): void {
+function stop({ pod }: StartedPod): void {
   pod.stop();
   running = running.filter((other) => other !== pod);
 }
 
-/** What a coordinator needs to ask a pod: a place on the bus, the pod's boot and the topology. */
-class Asker {
+/**
+ * The minimum of a coordinator needed to send requests to a pod: a bus connection, the pod's boot id and its
+ * topology.
+ */
+class FakeCoordinator {
   private readonly outbox: Outbox;
-  private readonly heard: { readonly header: FrameHeader; readonly message: Message }[] = [];
+  private readonly received: { readonly header: FrameHeader; readonly message: Message }[] = [];
   private lastId = 0;
   private pod: FrameHeader | undefined;
 
@@ -80,7 +86,7 @@ class Asker {
     transport.listen({
       frame: (bytes) => {
         const { header, messages } = decodeFrame(bytes);
-        this.heard.push(...messages.map((message) => ({ header, message })));
+        this.received.push(...messages.map((message) => ({ header, message })));
       },
       undelivered: () => undefined,
       connected: () => undefined,
@@ -92,72 +98,81 @@ class Asker {
     );
   }
 
-  /** Learns the pod's present life and epoch; needed again after each of its restarts. */
-  async meet(): Promise<Extract<Message, { kind: 'heartbeatAck' }>> {
+  /** Learns the pod's current boot and epoch. Needed again after each restart. */
+  async handshake(): Promise<Extract<Message, { kind: 'heartbeatAck' }>> {
     this.pod = undefined;
-    const heartbeatAck = await this.ask({ kind: 'heartbeat', id: ++this.lastId, sentMs: 0 });
-    return must(heartbeatAck.kind === 'heartbeatAck' ? heartbeatAck : undefined, 'an echo is echoed');
+    const heartbeatAck = await this.request({ kind: 'heartbeat', id: ++this.lastId, sentMs: 0 });
+    return must(
+      heartbeatAck.kind === 'heartbeatAck' ? heartbeatAck : undefined,
+      'a heartbeat is acknowledged',
+    );
   }
 
   async lead(n: number, bytes = 100): Promise<Message> {
-    const deadlineMs = must(this.clockMs, 'the pod was met') + 5000;
+    const deadlineMs = must(this.clockMs, 'a heartbeat was exchanged') + 5000;
     const copy = copyOf(n, { body: new Uint8Array(bytes).fill(n) });
-    return this.ask({ kind: 'lead', ...leadOf(copy, undefined, { id: ++this.lastId, deadlineMs }) });
+    return this.request({ kind: 'lead', ...leadOf(copy, undefined, { id: ++this.lastId, deadlineMs }) });
   }
 
   async writes(): Promise<readonly number[]> {
-    const deadlineMs = must(this.clockMs, 'the pod was met') + 5000;
-    const found = await this.ask({ kind: 'read', id: ++this.lastId, deadlineMs, key: KEY, want: 'state' });
+    const deadlineMs = must(this.clockMs, 'a heartbeat was exchanged') + 5000;
+    const found = await this.request({
+      kind: 'read',
+      id: ++this.lastId,
+      deadlineMs,
+      key: KEY,
+      want: 'state',
+    });
     return found.kind === 'readReply' && found.content === 'state' ? writes(decodeState(found.state)) : [];
   }
 
   private clockMs: number | undefined;
 
-  private async ask(message: Message & { readonly id: number }): Promise<Message> {
+  private async request(message: Message & { readonly id: number }): Promise<Message> {
     if (this.pod !== undefined) this.outbox.setEpoch(this.pod.epoch, this.pod.topology);
     this.outbox.add({ role: 'storage', name: 'a', boot: this.pod?.boot }, message);
     this.outbox.flush();
-    const answer = () => this.heard.find((each) => 'id' in each.message && each.message.id === message.id);
-    await vi.waitUntil(() => answer() !== undefined, { timeout: 5000, interval: 1 });
-    const { header, message: answered } = must(answer(), 'waited for');
+    const reply = () => this.received.find((each) => 'id' in each.message && each.message.id === message.id);
+    await vi.waitUntil(() => reply() !== undefined, { timeout: 5000, interval: 1 });
+    const { header, message: response } = must(reply(), 'waited for');
     this.pod = header;
-    if (answered.kind === 'heartbeatAck' || answered.kind === 'refused') this.clockMs = answered.monoMs;
-    return answered;
+    if (response.kind === 'heartbeatAck' || response.kind === 'refused') this.clockMs = response.monoMs;
+    return response;
   }
 }
 
 describe('a storage pod', () => {
-  it('keeps what it acknowledged over a graceful stop, which leaves one file', async () => {
+  it('a storage pod keeps acknowledged writes across a graceful stop, which leaves no WAL', async () => {
     const dataDir = join(directory, 'stop');
-    const first = await started(dataDir);
-    await first.asker.meet();
+    const first = await startPod(dataDir);
+    await first.coordinator.handshake();
     for (const n of [1, 2])
-      expect(await first.asker.lead(n)).toMatchObject({ kind: 'leadReply', outcome: 'minted' });
+      expect(await first.coordinator.lead(n)).toMatchObject({ kind: 'leadReply', outcome: 'minted' });
     stop(first);
     expect([
       existsSync(join(dataDir, 'store.sqlite')),
       existsSync(join(dataDir, 'store.sqlite-wal')),
     ]).toEqual([true, false]);
-    const second = await started(dataDir);
-    expect(await second.asker.meet()).toMatchObject({ ready: true, writable: true, keys: 1 });
-    expect(await second.asker.lead(3)).toMatchObject({ outcome: 'minted' });
-    expect(await second.asker.writes()).toEqual([1, 2, 3]);
-    expect(second.notices.filter(({ level }) => level === 'alarm')).toEqual([]);
+    const second = await startPod(dataDir);
+    expect(await second.coordinator.handshake()).toMatchObject({ ready: true, writable: true, keys: 1 });
+    expect(await second.coordinator.lead(3)).toMatchObject({ outcome: 'minted' });
+    expect(await second.coordinator.writes()).toEqual([1, 2, 3]);
+    expect(second.logged.filter(({ level }) => level === 'alarm')).toEqual([]);
   });
 
-  it('answers what it had already taken when it is stopped', async () => {
-    const one = await started(join(directory, 'queued'));
-    await one.asker.meet();
-    const answer = one.asker.lead(1);
+  it('a stopping storage pod responds to the requests it has already received', async () => {
+    const node = await startPod(join(directory, 'queued'));
+    await node.coordinator.handshake();
+    const reply = node.coordinator.lead(1);
     await sleep(0);
-    stop(one);
-    expect(await answer).toMatchObject({ kind: 'leadReply' });
+    stop(node);
+    expect(await reply).toMatchObject({ kind: 'leadReply' });
   });
 
-  it('tells operators how it and its cluster are, whenever its metrics are asked for', async () => {
-    const { pod } = await started(join(directory, 'metrics'));
+  it('a storage pod exports metrics about itself and its cluster', async () => {
+    const { pod } = await startPod(join(directory, 'metrics'));
     const telemetry = new Telemetry();
-    telemetry.observe(() => pod.readings);
+    telemetry.observe(() => pod.metrics);
     const text = await telemetry.prometheus();
     expect(text).toContain('\ncirclet_member_count{circlet_member_state="active"} 1\n');
     expect(text).toContain('\ncirclet_member_count{circlet_member_state="down"} 0\n');
@@ -165,10 +180,10 @@ describe('a storage pod', () => {
     expect(text).toContain('\ncirclet_hint_count 0\n');
   });
 
-  it('will not start on the directory of one that runs', async () => {
+  it('a storage pod refuses to start on the data directory of a running one', async () => {
     const dataDir = join(directory, 'twice');
-    await started(dataDir);
-    await expect(started(dataDir)).rejects.toThrow('another process has this store open');
+    await startPod(dataDir);
+    await expect(startPod(dataDir)).rejects.toThrow('another process has this store open');
   });
 });
 
@@ -181,40 +196,43 @@ afterAll(() => {
 
 describe.skipIf(!canMount)('a storage pod whose disk is full', () => {
   // @rule 20
-  it('goes on reading, refuses to write, and writes again when there is room, in the same process', async () => {
+  it('a storage pod with a full disk serves reads, refuses writes, and resumes writing without a restart once there is space', async () => {
     vi.useFakeTimers({ toFake: ['setInterval', 'clearInterval'] });
-    const one = await started(join(small, 'data'));
-    await one.asker.meet();
+    const node = await startPod(join(small, 'data'));
+    await node.coordinator.handshake();
     writeFileSync(join(small, 'ballast'), new Uint8Array(1_500_000));
     const acked: number[] = [];
-    let answer: Message | undefined;
-    for (let n = 1; answer === undefined; n++) {
-      const led = await Promise.race([one.asker.lead(n, 50_000).catch(() => undefined), discarded(one)]);
-      if (led !== undefined && led.kind === 'leadReply') acked.push(n);
-      else answer = await one.asker.meet();
+    let reply: Message | undefined;
+    for (let n = 1; reply === undefined; n++) {
+      const leadReply = await Promise.race([
+        node.coordinator.lead(n, 50_000).catch(() => undefined),
+        discarded(node),
+      ]);
+      if (leadReply !== undefined && leadReply.kind === 'leadReply') acked.push(n);
+      else reply = await node.coordinator.handshake();
     }
     expect(acked.length).toBeGreaterThan(3);
-    expect(one.notices.map(({ event }) => event)).toContain('machine_discarded');
-    expect(one.fatal).toEqual([]);
+    expect(node.logged.map(({ event }) => event)).toContain('machine_discarded');
+    expect(node.fatal).toEqual([]);
 
-    await vi.waitUntil(() => one.pod.readiness.ready, { timeout: 5000, interval: 5 });
-    expect(await one.asker.meet()).toMatchObject({ ready: true, writable: false });
-    expect(await one.asker.writes()).toEqual(acked);
-    expect(await one.asker.lead(200)).toMatchObject({ kind: 'refused', reason: 'read_only' });
+    await vi.waitUntil(() => node.pod.readiness.ready, { timeout: 5000, interval: 5 });
+    expect(await node.coordinator.handshake()).toMatchObject({ ready: true, writable: false });
+    expect(await node.coordinator.writes()).toEqual(acked);
+    expect(await node.coordinator.lead(200)).toMatchObject({ kind: 'refused', reason: 'read_only' });
     vi.advanceTimersByTime(60_000);
-    expect(await one.asker.lead(201)).toMatchObject({ kind: 'refused', reason: 'read_only' });
+    expect(await node.coordinator.lead(201)).toMatchObject({ kind: 'refused', reason: 'read_only' });
 
     rmSync(join(small, 'ballast'));
     vi.advanceTimersByTime(5_000);
-    expect(one.notices.at(-1)).toMatchObject({ event: 'disk_has_room' });
-    expect(await one.asker.lead(202)).toMatchObject({ kind: 'leadReply', outcome: 'minted' });
-    expect(await one.asker.writes()).toEqual([...acked, 202]);
+    expect(node.logged.at(-1)).toMatchObject({ event: 'disk_has_room' });
+    expect(await node.coordinator.lead(202)).toMatchObject({ kind: 'leadReply', outcome: 'minted' });
+    expect(await node.coordinator.writes()).toEqual([...acked, 202]);
   });
 });
 
-/** Resolves when the pod's machine was discarded: the request that did it is not answered. */
-async function discarded({ notices }: Started): Promise<undefined> {
-  await vi.waitUntil(() => notices.some(({ event }) => event === 'machine_discarded'), {
+/** Resolves when the pod has discarded its machine. The request that caused this gets no reply. */
+async function discarded({ logged }: StartedPod): Promise<undefined> {
+  await vi.waitUntil(() => logged.some(({ event }) => event === 'machine_discarded'), {
     timeout: 20_000,
     interval: 5,
   });

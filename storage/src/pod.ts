@@ -10,16 +10,15 @@ import { Host } from '@circlet/shared/host/host.ts';
 import type { Transport } from '@circlet/shared/host/ports.ts';
 import type { LogEvent } from '@circlet/shared/host/machine.ts';
 import type { FoundingConfig } from '@circlet/shared/ring/founding.ts';
-import { markOf } from './backup/manifest.ts';
+import { clusterMarkOf } from './backup/manifest.ts';
 import { PodBackups, type PodBackupsOptions } from './backup/pod-backups.ts';
 import type { RepairOptions } from './core/anti-entropy/anti-entropy.ts';
 import type { StorageEvent, StorageTimer } from './core/effects.ts';
 import { StorageNode } from './core/node.ts';
 import type { Engine, OpenEngine } from './engines/engine.ts';
-import { readingsOf } from './telemetry/metrics.ts';
+import { nodeMetrics } from './telemetry/metrics.ts';
 import { ReplicaTraces } from './telemetry/replica-traces.ts';
 
-/** A storage pod: the machine, its storage engine and the bus, wired together. `main.ts` runs one in a process of its own. */
 export interface StoragePodOptions {
   readonly name: string;
   readonly cluster: string;
@@ -28,22 +27,30 @@ export interface StoragePodOptions {
   readonly engine: OpenEngine;
   readonly hintKeysMax: number;
   readonly hintBytesMax: number;
-  /** Where it stands and how much it is to have, when it is to join. */
+  /**
+   * The zone and weight with which the node joins. With `isEager`, it joins without an operator's command.
+   */
   readonly joins: { readonly zone: string; readonly weight: number; readonly isEager?: boolean };
   readonly repair: RepairOptions | undefined;
   /** Where backups go; undefined when none are made. */
   readonly backups?: Pick<PodBackupsOptions, 'directory' | 'keep' | 'everyMs'> | undefined;
-  /** How long the pod waits to hear a peer before it is ready anyway: 2 s by default. */
+  /** How long the node waits to hear from a peer before it becomes ready anyway. The default is 2 s. */
   readonly peerWaitMs?: number;
   readonly version: string;
   readonly transport: Transport;
-  readonly notice: (notice: LogEvent) => void;
-  /** The store cannot be trusted any more: acknowledging stops, and so must the process. */
+  readonly log: (entry: LogEvent) => void;
+  /**
+   * Called when the store can no longer be trusted. The pod stops acknowledging, and the process must exit.
+   */
   readonly fatal: (error: unknown) => void;
-  /** It was told to drain, and nothing needs it any more. */
+  /** Called when a drain has finished and the cluster no longer needs the node. */
   readonly drained?: () => void;
 }
 
+/**
+ * A storage pod wires together the node's state machine, its storage engine and the bus. `main.ts` runs one
+ * per process.
+ */
 export class StoragePod {
   /** Undefined when this process traces nothing. */
   private readonly traces: ReplicaTraces | undefined;
@@ -54,18 +61,18 @@ export class StoragePod {
   private isDraining = false;
   private readonly commits = { durations: new Histogram(DURATIONS), events: new Histogram(AMOUNTS) };
 
-  /** Opens the engine, which may throw, and begins to find its cluster. */
+  /** Opens the engine, which may throw, and starts looking for the cluster. */
   constructor(options: StoragePodOptions) {
     const { name, cluster, secrets, transport } = options;
     const { clusterKey } = secrets;
-    const engine = options.engine(options.notice);
+    const engine = options.engine(options.log);
     this.engine = engine;
     const { store } = engine;
     const identity = identityOf(cluster, clusterKey, 'storage', name);
-    const clusterMark = markOf(identity);
+    const clusterMark = clusterMarkOf(identity);
     const origin = { cluster, clusterMark, node: name };
     const backups =
-      options.backups && new PodBackups({ ...options.backups, store, origin, notice: options.notice });
+      options.backups && new PodBackups({ ...options.backups, store, origin, log: options.log });
     this.backups = backups;
     const fatal = (error: unknown) => {
       engine.onFatalError(error);
@@ -94,7 +101,7 @@ export class StoragePod {
     try {
       this.node = build(identity.boot);
     } catch (error) {
-      // Damage that is met here would be met by every life.
+      // Report corruption found here, or every later boot would fail in the same way.
       engine.onFatalError(error);
       throw error;
     }
@@ -102,8 +109,8 @@ export class StoragePod {
     this.traces = tracer && new ReplicaTraces(tracer, name, engine.name);
     this.host = new Host<StorageEvent, StorageTimer, never>({
       identity,
-      build: (life) => {
-        if (life !== identity.boot) this.node = build(life);
+      build: (boot) => {
+        if (boot !== identity.boot) this.node = build(boot);
         return this.node;
       },
       transport,
@@ -115,9 +122,9 @@ export class StoragePod {
         rollback: () => store.rollback(),
       },
       respond: () => undefined,
-      log: (notice) => {
-        options.notice(notice);
-        if (notice.event === 'drained') options.drained?.();
+      log: (entry) => {
+        options.log(entry);
+        if (entry.event === 'drained') options.drained?.();
       },
       newBoot,
       observer: this.traces,
@@ -148,24 +155,24 @@ export class StoragePod {
     return this.node.pulse.hintsHeld.some(({ target, keys }) => target === name && keys > 0);
   }
 
-  /** For the metrics port. */
-  get readings(): readonly Reading[] {
-    const { pulse, topology, figures } = this.node;
+  /** The current metrics, for a scrape. */
+  get metrics(): readonly Reading[] {
+    const { pulse: report, topology, figures: stats } = this.node;
     return [
-      ...readingsOf({ pulse, topology, figures, diskAvailable: this.engine.availableBytes() }),
+      ...nodeMetrics({ report, topology, stats, diskAvailable: this.engine.availableBytes() }),
       { name: 'circlet.commit.duration', value: this.commits.durations },
       { name: 'circlet.commit.events', value: this.commits.events },
       ...trafficReadings(this.host.traffic.sent),
     ];
   }
 
-  /** Has the pod leave the cluster; it serves until `drained`. */
+  /** Starts leaving the cluster. The node keeps serving until `drained` is called. */
   drain(): void {
     this.isDraining = true;
     this.host.deliver({ kind: 'drain' });
   }
 
-  /** What has arrived is finished and answered; then the engine is closed. */
+  /** Handles and responds to the messages already received, then closes the engine. */
   stop(): void {
     this.backups?.stop();
     this.host.stop();
@@ -173,7 +180,10 @@ export class StoragePod {
     this.engine.close();
   }
 
-  /** Turns that only read are none: they wait for no disk. */
+  /**
+   * Commits the store. Groups that only read are left out of the metrics, since they do not wait for the
+   * disk.
+   */
   private commit(events: number): void {
     const { engine, commits } = this;
     const { isWriting } = engine;

@@ -1,6 +1,8 @@
 import { closeSync, fsyncSync, openSync } from 'node:fs';
 
-/** A file that was made or renamed is there after a power cut only when its directory has been synced. */
+/**
+ * Syncs a directory. A file that was created or renamed only survives a power cut once this has been done.
+ */
 export function syncDirectory(path: string): void {
   const directory = openSync(path, 'r');
   fsyncSync(directory);

@@ -13,7 +13,7 @@ import { scratch, works } from '../../testing/sqlite/scratch.ts';
 import { corruptMarkerPathOf } from '../sqlite/integrity/quarantine.ts';
 import { SqliteStore } from '../sqlite/sqlite-store.ts';
 import { STORE_FILE } from '../sqlite/store-file.ts';
-import { backupsIn, fullerOf, newestIn } from './backup-directory.ts';
+import { backupsIn, findLargerBackup, newestIn } from './backup-directory.ts';
 import { BackupUnusable, type Manifest, MANIFEST_FILE, ROWS_FILE } from './manifest.ts';
 import { PodBackups, type PodBackupsOptions } from './pod-backups.ts';
 import { restoreBackup } from './restore-backup.ts';
@@ -39,12 +39,12 @@ const KEYS = keysOf(2_000);
 let runs = 0;
 let base: string;
 let store: SqliteStore;
-let notices: LogEvent[];
+let logged: LogEvent[];
 
 beforeEach(() => {
   base = join(root, String(++runs));
   store = open(join(base, 'data'));
-  notices = [];
+  logged = [];
   fill(store, KEYS);
 });
 afterEach(() => {
@@ -63,51 +63,53 @@ function backups(options: Partial<PodBackupsOptions> = {}): PodBackups {
     everyMs: 0,
     store,
     origin: { cluster: 'test', clusterMark: 'ab', node: 'a' },
-    notice: (notice) => notices.push(notice),
+    log: (entry) => logged.push(entry),
     ...options,
   });
 }
 
-const ended = async (of: PodBackups) =>
-  await vi.waitUntil(() => of.state.status !== 'running', { timeout: 10_000, interval: 5 });
+const waitForEnd = async (podBackups: PodBackups) =>
+  await vi.waitUntil(() => podBackups.state.status !== 'running', { timeout: 10_000, interval: 5 });
 
-async function made(of = backups()): Promise<{ readonly path: string; readonly manifest: Manifest }> {
-  of.begin(7);
-  await ended(of);
-  expect(of.state).toMatchObject({ status: 'done', reason: '' });
+async function makeBackup(
+  podBackups = backups(),
+): Promise<{ readonly path: string; readonly manifest: Manifest }> {
+  podBackups.begin(7);
+  await waitForEnd(podBackups);
+  expect(podBackups.state).toMatchObject({ status: 'done', reason: '' });
   const found = (await backupsIn(join(base, 'backups'), 'a')).at(-1);
   if (found === undefined) throw new Error('there is no backup');
   return found;
 }
 
-const restored = async (from: string, to = join(base, 'new'), clusterMark = 'ab') =>
+const restore = async (from: string, to = join(base, 'new'), clusterMark = 'ab') =>
   await restoreBackup({ from, dataDir: to, clusterMark, clusterKey: DIGEST_KEY });
 
-describe('a backup', () => {
-  it('is restored to another disk with the same states and nothing else of the old life', async () => {
+describe('restoring a backup', () => {
+  it('a restored store has the same key states, a new disk id, and no topology', async () => {
     store.begin();
     store.writeMeta('topology', encodeTopology(topologyOf(['a'])));
     store.commit();
-    const { path, manifest } = await made();
+    const { path, manifest } = await makeBackup();
     expect(manifest).toMatchObject({ node: 'a', epoch: 7, disk: store.disk, rows: KEYS.length, hints: 0 });
-    await restored(path);
+    await restore(path);
     const copy = open(join(base, 'new'));
     expect(copy.disk).not.toBe(store.disk);
     expect(copy.disk.startsWith(RESTORED_DISK)).toBe(true);
     expect(copy.readMeta('topology')).toBeUndefined();
     expect(rowsOf({ store: copy })).toEqual(rowsOf({ store }));
     copy.close();
-    // There was a damaged one before.
+    // The target directory has the marker of an earlier corrupt store.
     mkdirSync(join(base, 'twin'));
     writeFileSync(corruptMarkerPathOf(join(base, 'twin', STORE_FILE)), '');
-    await restored(path, join(base, 'twin'));
+    await restore(path, join(base, 'twin'));
     expect(readdirSync(join(base, 'twin'))).toEqual([STORE_FILE, `${STORE_FILE}.lock`]);
-    const twin = open(join(base, 'twin'));
-    expect(twin.disk).not.toBe(copy.disk);
-    twin.close();
+    const second = open(join(base, 'twin'));
+    expect(second.disk).not.toBe(copy.disk);
+    second.close();
   });
 
-  it('has every row that was there when it was begun, as it was then or later', async () => {
+  it('a backup taken during writes holds every row that existed when it began', async () => {
     const pod = backups();
     pod.begin(1);
     let written = 0;
@@ -120,16 +122,16 @@ describe('a backup', () => {
       { timeout: 10_000, interval: 1 },
     );
     const [found] = await backupsIn(join(base, 'backups'), 'a');
-    await restored(found?.path ?? '');
+    await restore(found?.path ?? '');
     const copy = open(join(base, 'new'));
     expect(copy.count('rows')).toBe(KEYS.length);
     copy.close();
   });
 
-  it('has what the pod held for others, merged with what it had itself', async () => {
+  it('a restore turns hints into rows, merging them with the rows of the same keys', async () => {
     const [key, other] = keysOf(2) as [Uint8Array, Uint8Array];
     store.begin();
-    for (const of of [key, keysOf(3_000).at(-1) ?? other]) {
+    for (const hintedKey of [key, keysOf(3_000).at(-1) ?? other]) {
       const hint = {
         own: undefined,
         suspectSince: undefined,
@@ -140,13 +142,13 @@ describe('a backup', () => {
       };
       store.put(
         'hints',
-        locate(of),
+        locate(hintedKey),
         encodeRow({ ...stateFields(DIGEST_KEY, stateWith(3), new Set()), ...hint }),
       );
     }
     store.commit();
-    const { path } = await made();
-    await restored(path);
+    const { path } = await makeBackup();
+    await restore(path);
     const copy = open(join(base, 'new'));
     copy.countMoreRows();
     expect([copy.count('rows'), copy.count('hints')]).toEqual([KEYS.length + 1, 0]);
@@ -158,55 +160,56 @@ describe('a backup', () => {
     copy.close();
   });
 
-  it('that is damaged or cut short in any place is refused, and leaves nothing behind', async () => {
-    const { path } = await made();
+  it('a corrupt or truncated backup is refused and leaves no files behind', async () => {
+    const { path } = await makeBackup();
     const rows = readFileSync(join(path, ROWS_FILE));
-    const tried = async (change: () => Buffer) => {
+    const expectRefused = async (change: () => Buffer) => {
       writeFileSync(join(path, ROWS_FILE), change());
-      await expect(restored(path)).rejects.toThrow(/is damaged .*: take another backup/);
+      await expect(restore(path)).rejects.toThrow(/is damaged .*: use another backup/);
       expect(readdirSync(join(base, 'new'))).toEqual([`${STORE_FILE}.lock`]);
     };
     for (let i = 0; i < 20; i++) {
-      await tried(() => {
+      await expectRefused(() => {
         const flipped = Buffer.from(rows);
         const at = Math.floor((i * (rows.length - 1)) / 19);
         flipped.writeUInt8(flipped.readUInt8(at) ^ (1 << (i % 8)), at);
         return flipped;
       });
     }
-    await tried(() => rows.subarray(0, -1));
-    await tried(() => Buffer.alloc(0));
+    await expectRefused(() => rows.subarray(0, -1));
+    await expectRefused(() => Buffer.alloc(0));
     rmSync(join(path, MANIFEST_FILE));
-    await expect(restored(path)).rejects.toThrow('is no whole backup');
+    await expect(restore(path)).rejects.toThrow('is not a complete backup');
   });
 
-  it('of another cluster, of a later version or with a manifest that says nothing is refused', async () => {
-    const { path, manifest } = await made();
-    await expect(restored(path, join(base, 'new'), 'cd')).rejects.toThrow(
+  it('a backup of another cluster, of a later format, or with an invalid manifest is refused', async () => {
+    const { path, manifest } = await makeBackup();
+    await expect(restore(path, join(base, 'new'), 'cd')).rejects.toThrow(
       'a backup of another cluster ("test")',
     );
-    const says = (said: unknown) => writeFileSync(join(path, MANIFEST_FILE), JSON.stringify(said));
-    says({ ...manifest, format: 3 });
-    await expect(restored(path)).rejects.toThrow('restore it with the version that made it');
+    const writeManifest = (content: unknown) =>
+      writeFileSync(join(path, MANIFEST_FILE), JSON.stringify(content));
+    writeManifest({ ...manifest, format: 3 });
+    await expect(restore(path)).rejects.toThrow('restore it with the version that made it');
     for (const wrong of [null, [], { ...manifest, rows: -1 }, { ...manifest, clusterMark: undefined }]) {
-      says(wrong);
-      await expect(restored(path)).rejects.toThrow('is damaged');
+      writeManifest(wrong);
+      await expect(restore(path)).rejects.toThrow('is damaged');
     }
-    says({ ...manifest, rows: manifest.rows + 1 });
-    await expect(restored(path)).rejects.toThrow('not as many rows');
+    writeManifest({ ...manifest, rows: manifest.rows + 1 });
+    await expect(restore(path)).rejects.toThrow('row count differs');
   });
 
-  it.skipIf(!canMount)('is restored whole or refused, however much room there is', async () => {
-    const { path } = await made();
+  it.skipIf(!canMount)('a restore either completes or is refused, for any amount of free space', async () => {
+    const { path } = await makeBackup();
     const outcomes = new Set<string>();
     for (let kiB = 200; kiB <= 1_000; kiB += 50) {
       spawnSync('mount', ['-o', `remount,size=${kiB}k`, small]);
-      const outcome = await restored(path, small).then(
-        () => 'whole',
+      const outcome = await restore(path, small).then(
+        () => 'restored',
         (error: unknown) => (error instanceof BackupUnusable ? 'refused' : String(error)),
       );
       outcomes.add(outcome);
-      if (outcome === 'whole') {
+      if (outcome === 'restored') {
         const restoredStore = open(small);
         expect(restoredStore.count('rows')).toBe(KEYS.length);
         restoredStore.close();
@@ -216,21 +219,24 @@ describe('a backup', () => {
       if (outcome === 'refused') expect(files).toEqual([`${STORE_FILE}.lock`]);
     }
     spawnSync('mount', ['-o', 'remount,size=256k', small]);
-    expect([...outcomes]).toEqual(['refused', 'whole']);
+    expect([...outcomes]).toEqual(['refused', 'restored']);
   });
 
-  it.each([STORE_FILE, `${STORE_FILE}-wal`])('is not restored where there is a %s', async (file) => {
-    const { path } = await made();
-    const dataDir = join(base, 'new');
-    mkdirSync(dataDir);
-    writeFileSync(join(dataDir, file), 'old');
-    await expect(restored(path)).rejects.toThrow('there is a store already');
-    expect(readdirSync(dataDir)).toEqual([file, `${STORE_FILE}.lock`].toSorted());
-  });
+  it.each([STORE_FILE, `${STORE_FILE}-wal`])(
+    'a restore is refused if the data directory contains %s',
+    async (file) => {
+      const { path } = await makeBackup();
+      const dataDir = join(base, 'new');
+      mkdirSync(dataDir);
+      writeFileSync(join(dataDir, file), 'old');
+      await expect(restore(path)).rejects.toThrow('a store already exists');
+      expect(readdirSync(dataDir)).toEqual([file, `${STORE_FILE}.lock`].toSorted());
+    },
+  );
 });
 
-describe('the backups of a pod', () => {
-  it('are as many as are kept, and those of other pods are left alone', async () => {
+describe('scheduling and retention of backups', () => {
+  it('retention keeps the newest backups and leaves other nodes’ backups alone', async () => {
     const directory = join(base, 'backups');
     const others = ['a-b-2026-12-17T060000Z', 'notes'];
     for (const other of others) mkdirSync(join(directory, other), { recursive: true });
@@ -239,7 +245,7 @@ describe('the backups of a pod', () => {
     const pod = backups();
     for (let day = 1; day <= 4; day++) {
       vi.setSystemTime(new Date(`2026-12-0${day}T06:00:00Z`));
-      await made(pod);
+      await makeBackup(pod);
     }
     await vi.waitUntil(() => readdirSync(directory).length === 4, { timeout: 5_000, interval: 5 });
     expect(readdirSync(directory).toSorted()).toEqual(
@@ -247,26 +253,26 @@ describe('the backups of a pod', () => {
     );
   });
 
-  it('may be begun in one second: each is whole, and the newest is the last', async () => {
+  it('backups started within one second are all complete and correctly ordered', async () => {
     vi.useFakeTimers({ toFake: ['Date'] });
     vi.setSystemTime(new Date('2026-12-17T06:00:00Z'));
     const pod = backups({ keep: 3 });
     for (const epoch of [1, 2, 3]) {
       pod.begin(epoch);
-      await ended(pod);
+      await waitForEnd(pod);
     }
     const found = await backupsIn(join(base, 'backups'), 'a');
     expect(found.map(({ manifest }) => manifest.epoch)).toEqual([1, 2, 3]);
-    expect(notices.map(({ event }) => event)).toEqual(['backup_done', 'backup_done', 'backup_done']);
+    expect(logged.map(({ event }) => event)).toEqual(['backup_done', 'backup_done', 'backup_done']);
   });
 
-  it('are due when the last whole one is old enough, whoever made it', async () => {
+  it('a backup is due when the last complete one is old enough, even after a restart', async () => {
     vi.useFakeTimers({ toFake: ['Date'] });
     vi.setSystemTime(new Date('2026-12-17T06:00:00Z'));
     const everyMs = 3_600_000;
     const first = backups({ everyMs });
     await vi.waitUntil(() => first.isDue, { timeout: 5_000, interval: 5 });
-    await made(first);
+    await makeBackup(first);
     const next = backups({ everyMs });
     await vi.waitUntil(() => next.state.lastCompleteMs > 0, { timeout: 5_000, interval: 5 });
     expect([first.isDue, next.isDue]).toEqual([false, false]);
@@ -274,7 +280,7 @@ describe('the backups of a pod', () => {
     expect([first.isDue, next.isDue]).toEqual([true, true]);
   });
 
-  it('of earlier disks are kept, the last one of each, and of as many disks as backups are kept', async () => {
+  it('retention keeps the last backup of a limited number of earlier disks', async () => {
     vi.useFakeTimers({ toFake: ['Date'] });
     const directory = join(base, 'backups');
     for (let disk = 1; disk <= 5; disk++) {
@@ -283,7 +289,7 @@ describe('the backups of a pod', () => {
       for (const hour of [1, 2]) {
         vi.setSystemTime(new Date(`2026-12-0${disk}T0${hour}:00:00Z`));
         pod.begin(1);
-        await ended(pod);
+        await waitForEnd(pod);
       }
       another.close();
     }
@@ -292,37 +298,37 @@ describe('the backups of a pod', () => {
     expect(readdirSync(directory).toSorted()).toEqual(left);
   });
 
-  it('are restored from the newest, and when that cannot be read nobody chooses an older one', async () => {
+  it('a restore picks the newest backup, and does not fall back to an older one if it is unreadable', async () => {
     const directory = join(base, 'backups');
     expect(await newestIn(directory, 'a')).toBeUndefined();
     vi.useFakeTimers({ toFake: ['Date'] });
-    await made();
+    await makeBackup();
     vi.setSystemTime(Date.now() + 5_000);
-    const { path } = await made();
+    const { path } = await makeBackup();
     expect(await newestIn(directory, 'a')).toMatchObject({ path });
     writeFileSync(join(path, MANIFEST_FILE), JSON.stringify({ format: 1 }));
     await expect(newestIn(directory, 'a')).rejects.toThrow('restore it with the version that made it');
   });
 
-  it('of an earlier disk are named when they have more keys than those of a disk that came up empty', async () => {
-    const full = await made();
+  it('a backup of an earlier disk is suggested if it has more keys than the newest one', async () => {
+    const full = await makeBackup();
     const empty = open(join(base, 'empty'));
-    const { path, manifest } = await made(backups({ store: empty }));
+    const { path, manifest } = await makeBackup(backups({ store: empty }));
     empty.close();
     expect([manifest.rows, (await newestIn(join(base, 'backups'), 'a'))?.path]).toEqual([0, path]);
-    expect(await fullerOf(join(base, 'backups'), manifest)).toMatchObject({ path: full.path });
-    expect(await fullerOf(join(base, 'backups'), full.manifest)).toBeUndefined();
+    expect(await findLargerBackup(join(base, 'backups'), manifest)).toMatchObject({ path: full.path });
+    expect(await findLargerBackup(join(base, 'backups'), full.manifest)).toBeUndefined();
   });
 
-  it('go on when the clock was ahead at the last one, and the newest is the one that is kept', async () => {
+  it('backups continue after the clock is set back, and retention keeps the one made last', async () => {
     vi.useFakeTimers({ toFake: ['Date'] });
     vi.setSystemTime(new Date('2027-12-17T06:00:00Z'));
     const everyMs = 3_600_000;
-    await made(backups({ everyMs, keep: 1 }));
+    await makeBackup(backups({ everyMs, keep: 1 }));
     vi.setSystemTime(new Date('2026-12-17T06:00:00Z'));
     const next = backups({ everyMs, keep: 1 });
     await vi.waitUntil(() => next.isDue, { timeout: 5_000, interval: 5 });
-    const { manifest } = await made(next);
+    const { manifest } = await makeBackup(next);
     expect([manifest.begun.slice(0, 10), next.isDue]).toEqual(['2026-12-17', false]);
     await vi.waitUntil(() => readdirSync(join(base, 'backups')).length === 1, {
       timeout: 5_000,
@@ -331,7 +337,7 @@ describe('the backups of a pod', () => {
     expect(await backupsIn(join(base, 'backups'), 'a')).toMatchObject([{ manifest }]);
   });
 
-  it('that are cut short by the end of the pod are none, and the next one is whole', async () => {
+  it('a backup interrupted by a stop leaves nothing behind, and the next one completes', async () => {
     const pod = backups();
     pod.begin(1);
     await vi.waitUntil(() => pod.state.copied > 0, { timeout: 5_000, interval: 1 });
@@ -340,31 +346,31 @@ describe('the backups of a pod', () => {
       timeout: 5_000,
       interval: 5,
     });
-    expect(notices).toEqual([]);
-    expect((await made()).manifest.rows).toBe(KEYS.length);
+    expect(logged).toEqual([]);
+    expect((await makeBackup()).manifest.rows).toBe(KEYS.length);
   });
 
   it.skipIf(!canMount)(
-    'fail when their volume is full: it is told why, nothing is left, and there is room again',
+    'a backup on a full volume fails, reports the reason, and frees its space',
     async () => {
       store.begin();
       for (const key of keysOf(6_000)) putRow(store, key, stateWith(4));
       store.commit();
       const pod = backups({ directory: small });
       pod.begin(1);
-      await ended(pod);
+      await waitForEnd(pod);
       expect(pod.state).toMatchObject({ status: 'failed', lastCompleteMs: 0 });
       expect(pod.state.reason).toContain('ENOSPC');
-      expect(notices).toMatchObject([{ level: 'alarm', event: 'backup_failed' }]);
+      expect(logged).toMatchObject([{ level: 'alarm', event: 'backup_failed' }]);
       expect(readdirSync(small)).toEqual([]);
     },
   );
 
-  it('fail when there is no such place, and the pod does not mind', async () => {
+  it('a backup to an impossible directory fails without affecting the pod', async () => {
     const directory = join(base, 'data', STORE_FILE, 'no');
     const pod = backups({ directory });
     pod.begin(1);
-    await ended(pod);
+    await waitForEnd(pod);
     expect(pod.state).toMatchObject({ status: 'failed' });
     expect(existsSync(directory)).toBe(false);
   });

@@ -2,36 +2,38 @@ import type { LogEvent } from '@circlet/shared/host/machine.ts';
 import { type BackupState, NO_BACKUPS } from '@circlet/shared/protocol/backup.ts';
 import type { Backups } from '../core/backup/backups.ts';
 import type { Store } from '../core/store/store.ts';
-import { backupsIn, deleteCutShort, deleteOld, placeFor } from './backup-directory.ts';
+import { backupsIn, deleteIncomplete, deleteOld, newBackupPath } from './backup-directory.ts';
 import type { Manifest } from './manifest.ts';
 import { writeBackup } from './write-backup.ts';
 
-/** The backups of one storage pod: when operators ask, and when the last one has become too old. One at a time. */
 export interface PodBackupsOptions {
   readonly directory: string;
-  /** Whole ones that are kept. */
+  /** The number of complete backups to keep. */
   readonly keep: number;
-  /** How old the last one may become; 0 when they are made only when somebody asks. */
+  /** The maximum age of the last backup. With 0, backups are only made on request. */
   readonly everyMs: number;
   readonly store: Store;
   readonly origin: Pick<Manifest, 'cluster' | 'clusterMark' | 'node'>;
-  readonly notice: (notice: LogEvent) => void;
+  readonly log: (entry: LogEvent) => void;
 }
 
-/** After one that failed: the volume may be back. */
+/** The delay before retrying a failed backup. */
 const RETRY_MS = 5 * 60_000;
 const REASON_MAX = 200;
 
+/**
+ * Runs a storage pod's backups, one at a time: on an operator's request, and when the last one is too old.
+ */
 export class PodBackups implements Backups {
   private readonly options: PodBackupsOptions;
   private readonly closing = new AbortController();
   private current: BackupState = { ...NO_BACKUPS, status: 'none' };
-  /** Until it is known how old the last one is, none is due. */
-  private isKnown = false;
+  /** No backup is due until the age of the last one is known. */
+  private isLastBackupKnown = false;
 
   constructor(options: PodBackupsOptions) {
     this.options = options;
-    void this.look();
+    void this.findLastBackup();
   }
 
   get state(): BackupState {
@@ -41,9 +43,9 @@ export class PodBackups implements Backups {
   get isDue(): boolean {
     const { status, lastCompleteMs, startedMs } = this.current;
     const { everyMs } = this.options;
-    if (everyMs === 0 || !this.isKnown || status === 'running') return false;
+    if (everyMs === 0 || !this.isLastBackupKnown || status === 'running') return false;
     const nowMs = Date.now();
-    // A clock that was ahead has left times of the future, which say nothing.
+    // A time in the future was left by a clock that was ahead, and is ignored.
     const isOver = (sinceMs: number, ms: number) => nowMs - sinceMs >= ms || nowMs < sinceMs;
     return isOver(lastCompleteMs, everyMs) && (status !== 'failed' || isOver(startedMs, RETRY_MS));
   }
@@ -61,59 +63,59 @@ export class PodBackups implements Backups {
       total,
       reason: '',
     };
-    void this.make(begun, epoch);
+    void this.run(begun, epoch);
   }
 
-  /** The store is about to be closed: what is being made is given up. */
+  /** Aborts the running backup, because the store is about to be closed. */
   stop(): void {
     this.closing.abort();
   }
 
-  private async look(): Promise<void> {
+  private async findLastBackup(): Promise<void> {
     const { directory, origin } = this.options;
     try {
       const last = (await backupsIn(directory, origin.node)).at(-1);
       if (last !== undefined && this.current.lastCompleteMs === 0)
-        this.now({ lastCompleteMs: Date.parse(last.manifest.begun) });
+        this.update({ lastCompleteMs: Date.parse(last.manifest.begun) });
     } catch (error) {
-      this.failed(error);
+      this.onFailure(error);
     }
-    this.isKnown = true;
+    this.isLastBackupKnown = true;
   }
 
-  /** Settles always: what goes wrong is told. */
-  private async make(begun: Date, epoch: number): Promise<void> {
-    const { directory, keep, store, origin, notice } = this.options;
+  /** Writes a backup and deletes old ones. Never rejects: failures are logged and shown in `state`. */
+  private async run(begun: Date, epoch: number): Promise<void> {
+    const { directory, keep, store, origin, log } = this.options;
     const { node } = origin;
     try {
-      await deleteCutShort(directory, node);
+      await deleteIncomplete(directory, node);
       const { rows, hints, bytes, damaged } = await writeBackup({
         store,
-        directory: await placeFor(directory, node, begun),
+        directory: await newBackupPath(directory, node, begun),
         origin: { ...origin, epoch },
         begun,
-        progress: (copied) => this.now({ copied }),
+        progress: (copied) => this.update({ copied }),
         signal: this.closing.signal,
       });
-      this.now({ status: 'done', lastCompleteMs: begun.getTime() });
-      notice({ level: 'info', event: 'backup_done', fields: { rows, hints, bytes, damaged } });
-      // The next one may have begun.
+      this.update({ status: 'done', lastCompleteMs: begun.getTime() });
+      log({ level: 'info', event: 'backup_done', fields: { rows, hints, bytes, damaged } });
+      // The status is already `done`, so the next backup may start meanwhile.
       await deleteOld(directory, node, keep);
     } catch (error) {
       if (this.closing.signal.aborted) return;
-      this.failed(error);
+      this.onFailure(error);
     }
   }
 
-  private failed(error: unknown): void {
+  private onFailure(error: unknown): void {
     const reason = error instanceof Error ? error.message : String(error);
-    // What is whole is whole, though an older one could not be deleted.
+    // A complete backup stays `done` even if deleting an older one failed.
     if (this.current.status !== 'done')
-      this.now({ status: 'failed', reason: reason.replaceAll(/[^ -~]/g, '?').slice(0, REASON_MAX) });
-    this.options.notice({ level: 'alarm', event: 'backup_failed', fields: { reason } });
+      this.update({ status: 'failed', reason: reason.replaceAll(/[^ -~]/g, '?').slice(0, REASON_MAX) });
+    this.options.log({ level: 'alarm', event: 'backup_failed', fields: { reason } });
   }
 
-  private now(changed: Partial<BackupState>): void {
+  private update(changed: Partial<BackupState>): void {
     this.current = { ...this.current, ...changed };
   }
 }

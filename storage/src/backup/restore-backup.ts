@@ -18,8 +18,9 @@ import { BackupUnusable, type Manifest, readManifest, ROWS_FILE } from './manife
 import { HEADER_BYTES } from './write-backup.ts';
 
 /**
- * Makes a new store of a backup: another disk, which has been in no topology, has voted on nothing and signed nothing, with the
- * states that the old one had. Its pod is taken back as one that lost its disk (`core/membership/restored-rows.ts`).
+ * Restoring creates a new store with the key states of a backup. The store has a new disk id, no topology, no
+ * vote and no founding signature. The cluster takes the node back as one that lost its disk
+ * (`core/refill/restored-rows.ts`).
  *
  *     backup  --every byte verified-->  store.sqlite.restoring  --renamed-->  store.sqlite
  */
@@ -34,22 +35,25 @@ export interface RestoreOptions {
 const CACHE_KIB = 64 * 1024;
 const PIECES_PER_COMMIT = 32;
 
-/** Throws {@link BackupUnusable}, and leaves the data directory as it was. Meanwhile no pod can start there, and no other restore. */
+/**
+ * Restores a backup, holding the store lock against nodes and other restores. On {@link BackupUnusable}, the
+ * data directory is unchanged.
+ */
 export async function restoreBackup(options: RestoreOptions): Promise<Manifest> {
   mkdirSync(options.dataDir, { recursive: true });
   const lock = new StoreLock(join(options.dataDir, STORE_FILE));
   try {
-    return await restored(options);
+    return await restoreLocked(options);
   } finally {
     lock.release();
   }
 }
 
-async function restored({ from, dataDir, clusterMark, clusterKey }: RestoreOptions): Promise<Manifest> {
+async function restoreLocked({ from, dataDir, clusterMark, clusterKey }: RestoreOptions): Promise<Manifest> {
   const path = join(dataDir, STORE_FILE);
   const found = [path, `${path}-wal`].find((each) => existsSync(each));
   if (found !== undefined)
-    throw new BackupUnusable(`there is a store already (${found}): restore to an empty data directory`);
+    throw new BackupUnusable(`a store already exists (${found}): restore to an empty data directory`);
   const manifest = await readManifest(from);
   if (manifest.clusterMark !== clusterMark)
     throw new BackupUnusable(
@@ -67,17 +71,17 @@ async function restored({ from, dataDir, clusterMark, clusterKey }: RestoreOptio
     ])
       rmSync(file, { force: true });
   };
-  // Of a restore that was killed.
+  // Clean up after a restore that was killed.
   remove();
   try {
     fill(unfinished, from, manifest, clusterKey);
-    // Rows go by way of the log, which is gone when the file itself has them all.
-    if (existsSync(`${unfinished}-wal`)) throw noRoom(dataDir, from, manifest);
+    // If the WAL remains after closing, there was no space to checkpoint it.
+    if (existsSync(`${unfinished}-wal`)) throw noSpaceError(dataDir, from, manifest);
   } catch (error) {
     remove();
-    throw isDiskFull(asStoreError(error, unfinished)) ? noRoom(dataDir, from, manifest) : error;
+    throw isDiskFull(asStoreError(error, unfinished)) ? noSpaceError(dataDir, from, manifest) : error;
   }
-  // What was noted of a store before is not true of this one.
+  // Side files of an earlier store do not apply to this one.
   for (const file of [watermarkPathOf(path), mirrorPathOf(path), corruptMarkerPathOf(path)])
     rmSync(file, { force: true });
   renameSync(unfinished, path);
@@ -101,9 +105,10 @@ function fill(path: string, from: string, manifest: Manifest, clusterKey: SipKey
       store.begin();
     }
     store.commit();
-    if (entries !== manifest.rows + manifest.hints) throw damaged(from, 'it has not as many rows as it says');
+    if (entries !== manifest.rows + manifest.hints)
+      throw corruptBackupError(from, 'its row count differs from the manifest');
   } catch (error) {
-    throw error instanceof DecodeError ? damaged(from, error.message) : error;
+    throw error instanceof DecodeError ? corruptBackupError(from, error.message) : error;
   } finally {
     store.close();
   }
@@ -112,14 +117,15 @@ function fill(path: string, from: string, manifest: Manifest, clusterKey: SipKey
 function* piecesIn(path: string, bytes: number): Generator<Uint8Array, void> {
   const file = openSync(path, 'r');
   try {
-    if (fstatSync(file).size !== bytes) throw damaged(path, 'it is not as long as it was');
+    if (fstatSync(file).size !== bytes)
+      throw corruptBackupError(path, 'its length differs from the manifest');
     for (let at = 0; at < bytes; ) {
       const header = readAt(file, at, HEADER_BYTES);
       const length = header.readUInt32LE(0);
       at += HEADER_BYTES;
-      if (at + length > bytes) throw damaged(path, `at byte ${at}`);
+      if (at + length > bytes) throw corruptBackupError(path, `at byte ${at}`);
       const piece = readAt(file, at, length);
-      if (crc32(piece) !== header.readUInt32LE(4)) throw damaged(path, `at byte ${at}`);
+      if (crc32(piece) !== header.readUInt32LE(4)) throw corruptBackupError(path, `at byte ${at}`);
       yield piece;
       at += length;
     }
@@ -130,18 +136,19 @@ function* piecesIn(path: string, bytes: number): Generator<Uint8Array, void> {
 
 function readAt(file: number, at: number, length: number): Buffer {
   const bytes = Buffer.alloc(length);
-  if (readSync(file, bytes, 0, length, at) !== length) throw damaged('the file of rows', `at byte ${at}`);
+  if (readSync(file, bytes, 0, length, at) !== length)
+    throw corruptBackupError('the rows file', `at byte ${at}`);
   return bytes;
 }
 
-function noRoom(dataDir: string, from: string, { bytes }: Manifest): BackupUnusable {
+function noSpaceError(dataDir: string, from: string, { bytes }: Manifest): BackupUnusable {
   return new BackupUnusable(
-    `there is no room in ${dataDir} for ${from}: that has ${bytes} bytes, and takes two or three times as many while it is restored`,
+    `not enough space in ${dataDir} to restore ${from}: the backup has ${bytes} bytes, and restoring needs two to three times that`,
   );
 }
 
-function damaged(what: string, how: string): BackupUnusable {
+function corruptBackupError(subject: string, detail: string): BackupUnusable {
   return new BackupUnusable(
-    `${what} is damaged (${how}): take another backup, or start the pod with an empty directory if others have its keys`,
+    `${subject} is damaged (${detail}): use another backup, or start the node with an empty directory if other replicas have its keys`,
   );
 }

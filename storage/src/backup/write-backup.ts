@@ -7,31 +7,32 @@ import type { Store } from '../core/store/store.ts';
 import { FORMAT, type Manifest, MANIFEST_FILE, ROWS_FILE } from './manifest.ts';
 
 /**
- * Writes what a store holds to a new directory while its pod serves. The rows are read on the thread that serves, a piece at a
- * time, for a tenth of it; everything else is done by others, so a backup volume that is slow, full or gone costs the pod
- * nothing. (SQLite's own backup would hold the connection while it writes, and stall every request with such a volume.)
+ * A backup is written to a new directory while the node keeps serving. Rows are read on the serving thread,
+ * one piece at a time, using at most a tenth of its time. All file I/O is asynchronous, so a slow, full or
+ * missing backup volume does not stall the node. SQLite's own backup holds the connection while it writes,
+ * and would block every request on such a volume.
  *
- *     .NAME.part  --rows, then the manifest, synced--  renamed-->  NAME
+ *     .NAME.part  --write rows, write manifest, sync, rename-->  NAME
  */
 export interface BackupOptions {
   readonly store: Store;
   readonly directory: string;
   readonly origin: Pick<Manifest, 'cluster' | 'clusterMark' | 'node' | 'epoch'>;
   readonly begun: Date;
-  /** How many rows and hints are in it so far. */
+  /** Called with the number of rows and hints written so far. */
   readonly progress: (entries: number) => void;
-  /** Between two pieces: the store is about to be closed. */
+  /** Aborts the backup between two pieces. */
   readonly signal: AbortSignal;
 }
 
 const BUSY_SHARE = 0.1;
 const PAUSE_MS_MIN = 1;
-/** What is not synced yet comes all at once in the end, and then takes everybody's disk. */
+/** Sync this often, because one large flush at the end would saturate the disk for other users. */
 const SYNC_BYTES = 32 * 1024 * 1024;
 
 export async function writeBackup(options: BackupOptions): Promise<Manifest> {
   const { directory, begun, origin, store } = options;
-  const part = partOf(directory);
+  const part = partialPathOf(directory);
   await mkdir(part, { recursive: true });
   try {
     const file = await open(join(part, ROWS_FILE), 'wx', 0o600);
@@ -49,14 +50,17 @@ export async function writeBackup(options: BackupOptions): Promise<Manifest> {
   }
 }
 
-/** Hidden, and without a manifest until it is whole. */
-export function partOf(directory: string): string {
+/** Returns the hidden directory in which a backup is written until it is complete. */
+export function partialPathOf(directory: string): string {
   return join(dirname(directory), `.${basename(directory)}.part`);
 }
 
-type Copied = Pick<Manifest, 'rows' | 'hints' | 'damaged' | 'bytes'>;
+type BackupCounts = Pick<Manifest, 'rows' | 'hints' | 'damaged' | 'bytes'>;
 
-async function writeRows(file: FileHandle, { store, signal, progress }: BackupOptions): Promise<Copied> {
+async function writeRows(
+  file: FileHandle,
+  { store, signal, progress }: BackupOptions,
+): Promise<BackupCounts> {
   const copied = { rows: 0, hints: 0, damaged: 0, bytes: 0 };
   const pieces = piecesOf(store);
   for (let unsynced = 0; ; ) {

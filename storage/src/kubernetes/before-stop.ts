@@ -2,28 +2,32 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { isScaledAway } from './scale.ts';
 
 /**
- * What Kubernetes runs in a storage container before it tells it to stop (`preStop`). One that comes back is stopped at once. One that is
- * scaled away is told to drain, and this waits with it: the container ends when it has left, and this with it.
+ * The `preStop` hook of a storage container. For a restart, it returns at once. If the pod is being scaled
+ * away, it signals the node to drain and keeps running, which holds off SIGTERM. The container, and this hook
+ * with it, ends when the node has left the cluster.
  */
 const { env } = process;
-/** The pod's own process. */
-const POD = 1;
+/** The process id of the storage node in its container. */
+const NODE_PID = 1;
 const TRIES = 12;
-const TRY_AGAIN_MS = 5_000;
+const RETRY_MS = 5_000;
 
 function drain(): void {
-  process.kill(POD, 'SIGUSR2');
+  process.kill(NODE_PID, 'SIGUSR2');
 }
 
 async function main(): Promise<void> {
-  if (!(await isGoing())) return;
+  if (!(await isLeaving())) return;
   drain();
-  // One that has only begun may not hear the first.
+  // Repeat the signal, because a node that is still starting may miss it.
   setInterval(drain, 60_000);
 }
 
-/** The API may be away for a moment, and a pod that stops without handing over takes one copy of its keys along. */
-async function isGoing(): Promise<boolean> {
+/**
+ * Returns whether the pod is being scaled away. Retries, because a pod that stops without draining takes one
+ * replica of its keys with it.
+ */
+async function isLeaving(): Promise<boolean> {
   for (let left = TRIES; ; left--) {
     try {
       return await isScaledAway(env['CIRCLET_NAME'] ?? '', {
@@ -33,13 +37,13 @@ async function isGoing(): Promise<boolean> {
       });
     } catch (error) {
       if (left === 1) throw error;
-      await sleep(TRY_AGAIN_MS);
+      await sleep(RETRY_MS);
     }
   }
 }
 
 main().catch((error: unknown) => {
-  // It stops as if it came back: nothing is lost by that, and an operator can have it leave.
+  // Stop as for a restart. No data is lost, and an operator can still remove the member.
   process.stderr.write(`before-stop: ${error instanceof Error ? error.message : String(error)}\n`);
   process.exitCode = 1;
 });

@@ -7,18 +7,18 @@ import { selfSigned } from '@circlet/shared/testing/certificate.ts';
 import { afterAll, beforeAll, expect, it } from 'vitest';
 import { isScaledAway } from './scale.ts';
 
-/** An API server of our own, with a certificate that only the account's file vouches for. */
+/** The service account for a mock API server, whose certificate only this account's `ca.crt` trusts. */
 const account = mkdtempSync(join(tmpdir(), 'circlet-account-'));
 let server: Server;
-let answer: { status: number; body: unknown };
-const asked: string[] = [];
+let nextResponse: { status: number; body: unknown };
+const requests: string[] = [];
 
 beforeAll(async () => {
   writeFileSync(join(account, 'token'), 'the-token\n');
   writeFileSync(join(account, 'namespace'), 'shop');
   server = createServer(selfSigned(account), (request, response) => {
-    asked.push(`${request.headers.authorization} ${request.url}`);
-    response.writeHead(answer.status).end(JSON.stringify(answer.body));
+    requests.push(`${request.headers.authorization} ${request.url}`);
+    response.writeHead(nextResponse.status).end(JSON.stringify(nextResponse.body));
   });
   await new Promise<void>((resolve) => {
     server.listen(0, '127.0.0.1', resolve);
@@ -30,8 +30,8 @@ afterAll(() => {
   rmSync(account, { recursive: true });
 });
 
-const ask = (pod: string, status: number, body: unknown) => {
-  answer = { status, body };
+const check = (pod: string, status: number, body: unknown) => {
+  nextResponse = { status, body };
   const port = `${(server.address() as AddressInfo).port}`;
   return isScaledAway(pod, { host: '127.0.0.1', port, account });
 };
@@ -44,13 +44,13 @@ it.each([
   ['storage-4', { spec: { replicas: 3, ordinals: { start: 2 } } }, false],
   ['storage-5', { spec: { replicas: 3, ordinals: { start: 2 } } }, true],
   ['storage-3', { metadata: { deletionTimestamp: '2026-12-23T00:00:00Z' }, spec: { replicas: 3 } }, false],
-])('%s is scaled away by %j: %s', async (pod, body, isGone) => {
-  expect(await ask(pod, 200, body)).toBe(isGone);
-  expect(asked.at(-1)).toBe('Bearer the-token /apis/apps/v1/namespaces/shop/statefulsets/storage');
+])('pod %s with StatefulSet %j counts as scaled away: %s', async (pod, body, isGone) => {
+  expect(await check(pod, 200, body)).toBe(isGone);
+  expect(requests.at(-1)).toBe('Bearer the-token /apis/apps/v1/namespaces/shop/statefulsets/storage');
 });
 
-it('what the API does not say is not guessed', async () => {
-  await expect(ask('storage-1', 403, {})).rejects.toThrow('answered 403');
-  await expect(ask('storage-1', 200, {})).rejects.toThrow('how many');
-  await expect(ask('lonely', 200, {})).rejects.toThrow('no name of a pod');
+it('the scale check throws rather than guessing when the API gives no replica count', async () => {
+  await expect(check('storage-1', 403, {})).rejects.toThrow('answered 403');
+  await expect(check('storage-1', 200, {})).rejects.toThrow('no replica count');
+  await expect(check('lonely', 200, {})).rejects.toThrow('not the name of a StatefulSet pod');
 });

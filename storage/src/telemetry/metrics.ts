@@ -4,17 +4,22 @@ import type { Obstacle } from '@circlet/shared/protocol/reaping.ts';
 import type { Member, Topology } from '@circlet/shared/ring/topology.ts';
 import type { Figures, NodeReport } from '../core/node.ts';
 
-/** What operators watch of a pod, from what it says of itself anyway. */
-export interface Watched {
-  readonly pulse: NodeReport;
+/** The inputs for a storage node's metrics. The node already maintains all of them. */
+export interface NodeMetricsInput {
+  readonly report: NodeReport;
   readonly topology: Topology | undefined;
-  readonly figures: Figures;
+  readonly stats: Figures;
   /** Undefined with an engine that uses no disk. */
   readonly diskAvailable: number | undefined;
 }
 
-export function readingsOf({ pulse, topology, figures, diskAvailable }: Watched): readonly Reading[] {
-  const { hintsHeld, filling, reaping } = pulse;
+export function nodeMetrics({
+  report,
+  topology,
+  stats,
+  diskAvailable,
+}: NodeMetricsInput): readonly Reading[] {
+  const { hintsHeld, filling, reaping } = report;
   return [
     { name: 'circlet.hint.count', value: sum(hintsHeld.map(({ keys }) => keys)) },
     { name: 'circlet.hint.size', value: sum(hintsHeld.map(({ bytes }) => bytes)) },
@@ -22,11 +27,11 @@ export function readingsOf({ pulse, topology, figures, diskAvailable }: Watched)
       name: 'circlet.hint.age',
       value: Math.max(0, ...hintsHeld.map(({ oldestAgeMs }) => oldestAgeMs)) / 1000,
     },
-    { name: 'circlet.hint.holder.count', value: figures.hintHolders },
-    { name: 'circlet.repair.compared', value: figures.compared },
-    { name: 'circlet.repair.repaired', value: figures.repaired },
-    { name: 'circlet.store.size', value: pulse.bytes },
-    { name: 'circlet.store.keys', value: pulse.keys },
+    { name: 'circlet.hint.holder.count', value: stats.hintHolders },
+    { name: 'circlet.repair.compared', value: stats.compared },
+    { name: 'circlet.repair.repaired', value: stats.repaired },
+    { name: 'circlet.store.size', value: report.bytes },
+    { name: 'circlet.store.keys', value: report.keys },
     { name: 'circlet.transfer.count', value: filling.left },
     { name: 'circlet.reap.row.count', value: reaping.dead },
     ...OBSTACLES.map((obstacle) => ({
@@ -37,26 +42,26 @@ export function readingsOf({ pulse, topology, figures, diskAvailable }: Watched)
     ...(diskAvailable === undefined
       ? []
       : [{ name: 'circlet.disk.available' as const, value: diskAvailable }]),
-    ...(topology === undefined ? [] : readingsOfCluster(topology, pulse)),
+    ...(topology === undefined ? [] : clusterMetrics(topology, report)),
   ];
 }
 
-function readingsOfCluster({ members, reaped }: Topology, pulse: NodeReport): readonly Reading[] {
-  const verdicts = new Map(pulse.members.map(({ name, status }) => [name, status]));
-  // That a member cannot be reached is worse than whatever it was about.
+function clusterMetrics({ members, reaped }: Topology, report: NodeReport): readonly Reading[] {
+  const liveness = new Map(report.members.map(({ name, status }) => [name, status]));
+  // A member that is suspect or down is counted as that, whatever its state in the topology.
   const states = members.map(({ name, state }): MemberState => {
-    const verdict = verdicts.get(name) ?? 'alive';
-    return verdict === 'alive' ? state : verdict;
+    const status = liveness.get(name) ?? 'alive';
+    return status === 'alive' ? state : status;
   });
   return [
     ...MEMBER_STATES.map((state) => ({
       name: 'circlet.member.count' as const,
-      value: states.filter((of) => of === state).length,
+      value: states.filter((each) => each === state).length,
       attributes: { 'circlet.member.state': state },
     })),
     ...(reaped === undefined
       ? []
-      : [{ name: 'circlet.reap.age' as const, value: Math.max(0, pulse.wallMs - reaped.atMs) / 1000 }]),
+      : [{ name: 'circlet.reap.age' as const, value: Math.max(0, report.wallMs - reaped.atMs) / 1000 }]),
   ];
 }
 
@@ -66,7 +71,7 @@ function sum(numbers: readonly number[]): number {
 
 type MemberState = Member['state'] | Exclude<HeartbeatAck['members'][number]['status'], 'alive'>;
 
-/** All of them are told each time, so that an alert needs no rule for what is missing. */
+/** Every state is exported on each scrape, so that alerts need no rule for missing series. */
 const MEMBER_STATES = Object.keys({
   active: true,
   joining: true,
@@ -76,8 +81,11 @@ const MEMBER_STATES = Object.keys({
   down: true,
 } satisfies Record<MemberState, true>) as readonly MemberState[];
 
-/** `change`: members or their weights are being changed. No pod waits for that alone, and no round begins meanwhile. */
-type Blocking = Exclude<Obstacle, 'nothing'> | 'change';
+/**
+ * `change`: a membership or weight change is running. It blocks rounds for the whole cluster, so no single
+ * node reports it.
+ */
+type ReapBlocker = Exclude<Obstacle, 'nothing'> | 'change';
 
 const OBSTACLES = Object.keys({
   start: true,
@@ -85,4 +93,4 @@ const OBSTACLES = Object.keys({
   space: true,
   clock: true,
   change: true,
-} satisfies Record<Blocking, true>) as readonly Blocking[];
+} satisfies Record<ReapBlocker, true>) as readonly ReapBlocker[];

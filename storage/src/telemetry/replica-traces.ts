@@ -19,27 +19,29 @@ import { type Attributes, SpanKind } from '@opentelemetry/api';
 import type { StorageEffect, StorageEvent } from '../core/effects.ts';
 
 /**
- * Makes spans of what a storage pod does for requests that are traced, when the turn is durable that did it:
+ * Creates spans for a storage node's work on traced requests, once the commit group that did the work is
+ * durable:
  *
- *     merge                      from the arrival of the message to the commit after which it is answered
- *       commit                   of SQLite, with all else that was in the turn
- *     hint handoff storage-2     a trace of its own, linked to the write that the hint is of; its target goes on with it
+ *     merge                      from the arrival of the message to the commit that precedes the reply
+ *       commit                   the store's commit, shared by the whole commit group
+ *     hint handoff storage-2     a separate trace, linked to the hinted write and continued by the target
  *
- * What was written under a trace is remembered for a while by its key, in memory alone, so that what sends it on later can be linked.
+ * Keys written under a trace are remembered for a while, in memory only, so that later transfers of them can
+ * link to that trace.
  */
 export class ReplicaTraces implements HostObserver<StorageEvent, StorageEffect> {
   private readonly tracer: Tracer;
   private readonly node: string;
   private readonly engine: string;
-  /** Traced messages that wait for their turn. */
+  /** Traced messages that have arrived but are not yet handled. */
   private arrived = new Map<Message, Arrival>();
-  /** By key, what has last written it under a trace. */
+  /** The span of the last traced write of each key. */
   private readonly writers = new Map<string, SpanRef>();
-  /** The same of hints, until their target has them: that can take as long as an outage. */
-  private readonly owed = new Map<string, SpanRef>();
-  /** Pages of keys that were sent on, by target, until it says that it has them. */
-  private readonly underWay = new Map<string, Span>();
-  private readonly leaving = new Map<Message, Span>();
+  /** The same for hints, kept until the target has them, which can take as long as an outage. */
+  private readonly hintWriters = new Map<string, SpanRef>();
+  /** The span of the unacknowledged hint page for each target. */
+  private readonly openHandoffs = new Map<string, Span>();
+  private readonly outgoing = new Map<Message, Span>();
 
   constructor(tracer: Tracer, node: string, engine: string) {
     this.engine = engine;
@@ -48,69 +50,71 @@ export class ReplicaTraces implements HostObserver<StorageEvent, StorageEffect> 
   }
 
   get isInterested(): boolean {
-    return this.arrived.size > 0 || this.writers.size > 0 || this.owed.size > 0;
+    return this.arrived.size > 0 || this.writers.size > 0 || this.hintWriters.size > 0;
   }
 
   onTraced(message: Message, span: MessageOf<'traced'>): void {
     const parent = remoteParent(span);
     if (this.tracer.sampler.takes(parent.traceId, true))
-      keep(this.arrived, message, { parent, atMs: performance.now() }, ARRIVED_MAX);
+      setBounded(this.arrived, message, { parent, atMs: performance.now() }, ARRIVED_MAX);
   }
 
-  /** What had arrived is gone with the machine. */
+  /** Forgets pending messages, which were dropped with the discarded machine. */
   discarded(): void {
     this.arrived.clear();
-    this.leaving.clear();
+    this.outgoing.clear();
   }
 
-  /** What is under way is told as far as it got. */
+  /** Ends the spans that are still open. */
   stop(): void {
-    for (const span of this.underWay.values()) this.tracer.end(span);
-    this.underWay.clear();
+    for (const span of this.openHandoffs.values()) this.tracer.end(span);
+    this.openHandoffs.clear();
   }
 
   traceFor(message: Message): MessageOf<'traced'> | undefined {
-    const span = this.leaving.size === 0 ? undefined : this.leaving.get(message);
+    const span = this.outgoing.size === 0 ? undefined : this.outgoing.get(message);
     if (span === undefined) return undefined;
-    this.leaving.delete(message);
+    this.outgoing.delete(message);
     return { kind: 'traced', ...carried(span) };
   }
 
   onCommit(turn: CommitGroup<StorageEvent, StorageEffect>): void {
-    if (this.arrived.size + this.owed.size + this.underWay.size > 0) this.heard(turn);
-    if (this.leaving.size > 0) this.leaving.clear();
-    if (this.writers.size + this.owed.size === 0) return;
+    if (this.arrived.size + this.hintWriters.size + this.openHandoffs.size > 0) this.traceReceived(turn);
+    if (this.outgoing.size > 0) this.outgoing.clear();
+    if (this.writers.size + this.hintWriters.size === 0) return;
     for (const effect of turn.effects)
-      if (effect.kind === 'send' && effect.to.role === 'storage') this.sentOn(effect.to.name, effect.message);
+      if (effect.kind === 'send' && effect.to.role === 'storage')
+        this.traceTransfer(effect.to.name, effect.message);
   }
 
-  private heard(turn: CommitGroup<StorageEvent, StorageEffect>): void {
+  private traceReceived(turn: CommitGroup<StorageEvent, StorageEffect>): void {
     for (const event of turn.events) {
       if (event.kind !== 'message') continue;
       const { from, message } = event;
-      if (message.kind === 'hintAck') this.delivered(from.name, message);
+      if (message.kind === 'hintAck') this.onHintAck(from.name, message);
       const arrival = this.arrived.size === 0 ? undefined : this.arrived.get(message);
       if (arrival === undefined) continue;
       this.arrived.delete(message);
-      this.served(turn, from, message, arrival);
+      this.traceRequest(turn, from, message, arrival);
     }
-    // The tables that an old Map leaves behind would keep the messages, and their frames, from dying young.
+    // Replace the empty Map: its old hash tables would keep messages and their frames alive past
+    // young-generation GC.
     if (this.arrived.size === 0) this.arrived = new Map();
   }
 
-  private served(
+  private traceRequest(
     turn: CommitGroup<StorageEvent, StorageEffect>,
     from: FrameHeader,
     message: Message,
     { parent, atMs }: Arrival,
   ): void {
-    const owed = 'hintSlots' in message && message.hintSlots !== 0;
+    const isHint = 'hintSlots' in message && message.hintSlots !== 0;
     const attributes: Attributes = {
       'rpc.system.name': 'circlet',
       'rpc.method': message.kind,
       'circlet.node': this.node,
       'circlet.queue.duration': Math.max(0, turn.beganMs - atMs) / 1000,
-      'circlet.hint': owed || undefined,
+      'circlet.hint': isHint || undefined,
     };
     const span = begin(message.kind, SpanKind.SERVER, parent, attributes, atMs);
     const refusal = 'id' in message ? refusalOf(turn.effects, from, message.id) : undefined;
@@ -118,16 +122,16 @@ export class ReplicaTraces implements HostObserver<StorageEvent, StorageEffect> 
       span.attributes['circlet.outcome'] = refusal;
       span.error = refusal;
     } else if (message.kind !== 'read' && message.kind !== 'list') {
-      this.committed(turn, span);
+      this.traceCommit(turn, span);
       if ('key' in message) {
-        const [map, max] = owed ? [this.owed, OWED_MAX] : [this.writers, WRITERS_MAX];
-        keep(map, latin1(message.key), refOf(span), max);
+        const [map, max] = isHint ? [this.hintWriters, HINT_WRITERS_MAX] : [this.writers, WRITERS_MAX];
+        setBounded(map, latin1(message.key), refOf(span), max);
       }
     }
     this.tracer.end(span, turn.committedMs);
   }
 
-  private committed({ events, handledMs, committedMs }: CommitGroup<unknown, unknown>, parent: Span): void {
+  private traceCommit({ events, handledMs, committedMs }: CommitGroup<unknown, unknown>, parent: Span): void {
     const attributes: Attributes = {
       'db.system.name': this.engine,
       'db.operation.name': 'COMMIT',
@@ -136,9 +140,9 @@ export class ReplicaTraces implements HostObserver<StorageEvent, StorageEffect> 
     this.tracer.end(begin('commit', SpanKind.CLIENT, parent, attributes, handledMs), committedMs);
   }
 
-  /** A page with something that was written under a trace. */
-  private sentOn(to: string, message: Message): void {
-    const name = SENT_ON[message.kind];
+  /** Starts a linked span if `message` is a page that carries a key written under a trace. */
+  private traceTransfer(to: string, message: Message): void {
+    const name = TRANSFER_SPANS[message.kind];
     if (name === undefined || !('entries' in message)) return;
     const links: SpanRef[] = [];
     for (const entry of message.entries) {
@@ -148,28 +152,28 @@ export class ReplicaTraces implements HostObserver<StorageEvent, StorageEffect> 
     if (links.length === 0) return;
     const attributes: Attributes = { 'circlet.node': to, 'circlet.keys': message.entries.length };
     const span = beginLinked(nameOf(name, to), SpanKind.PRODUCER, links, attributes);
-    this.leaving.set(message, span);
+    this.outgoing.set(message, span);
     if (message.kind !== 'hintPage') {
-      // Nobody acknowledges these.
+      // Only hint pages are acknowledged.
       this.tracer.end(span);
       return;
     }
-    const unanswered = this.underWay.get(to);
-    if (unanswered !== undefined) this.tracer.end(unanswered);
-    this.underWay.set(to, span);
+    const unacknowledged = this.openHandoffs.get(to);
+    if (unacknowledged !== undefined) this.tracer.end(unacknowledged);
+    this.openHandoffs.set(to, span);
   }
 
   private writerOf(key: string): SpanRef | undefined {
-    return this.owed.get(key) ?? this.writers.get(key);
+    return this.hintWriters.get(key) ?? this.writers.get(key);
   }
 
-  private delivered(target: string, { entries }: MessageOf<'hintAck'>): void {
-    for (const { key } of entries) this.owed.delete(latin1(key));
-    const span = this.underWay.get(target);
+  private onHintAck(target: string, { entries }: MessageOf<'hintAck'>): void {
+    for (const { key } of entries) this.hintWriters.delete(latin1(key));
+    const span = this.openHandoffs.get(target);
     if (span === undefined) return;
     addEvent(span, 'acknowledged');
     this.tracer.end(span);
-    this.underWay.delete(target);
+    this.openHandoffs.delete(target);
   }
 }
 
@@ -178,8 +182,8 @@ interface Arrival {
   readonly atMs: number;
 }
 
-/** What carries states from one storage pod to another, and what for. */
-const SENT_ON: Partial<Record<Message['kind'], string>> = {
+/** The messages that carry states between storage nodes, with their span names. */
+const TRANSFER_SPANS: Partial<Record<Message['kind'], string>> = {
   hintPage: 'hint handoff',
   rowsResponse: 'anti-entropy',
   refillResponse: 'refill',
@@ -187,13 +191,16 @@ const SENT_ON: Partial<Record<Message['kind'], string>> = {
 
 const ARRIVED_MAX = 4_096;
 const WRITERS_MAX = 1_024;
-/** Some 10 MB, when everything is traced. */
-const OWED_MAX = 32_768;
-/** Of one span: as many as exporters take. */
+/** About 10 MB if every request is traced. */
+const HINT_WRITERS_MAX = 32_768;
+/** The number of links per span that exporters accept. */
 const LINKS_MAX = 128;
 
-/** The oldest make room, an eighth at a time: the way to the oldest leads over all that were deleted. */
-function keep<K, T>(map: Map<K, T>, name: K, value: T, max: number): void {
+/**
+ * Sets an entry in a bounded map. Evicts the oldest eighth at once, because finding the oldest entry walks
+ * over all deleted ones.
+ */
+function setBounded<K, T>(map: Map<K, T>, name: K, value: T, max: number): void {
   map.delete(name);
   map.set(name, value);
   if (map.size <= max + max / 8) return;
