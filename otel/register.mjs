@@ -1,8 +1,10 @@
 /**
- * Traces for one process: `node --import @circlet/otel/register.mjs ...`, or `--import ./otel/register.mjs` in a checkout. The standard
- * OTEL_* variables say where they go and how many; without any that says so this file does nothing, and costs nothing.
+ * Enables tracing for a process: `node --import @circlet/otel/register.mjs ...`, or `--import
+ * ./otel/register.mjs` in a checkout. The standard OTEL_* variables choose the exporter and the sampling
+ * rate.
  *
- * It is on when one of these is set, and OTEL_SDK_DISABLED is not "true".
+ * Tracing is on if one of the variables below is set and OTEL_SDK_DISABLED is not "true". Otherwise this file
+ * does nothing.
  */
 import { isMainThread } from 'node:worker_threads';
 
@@ -13,7 +15,7 @@ const SWITCHES = [
 ];
 
 const { env } = process;
-// From NODE_OPTIONS it is imported in the SDK's own thread too.
+// When given in NODE_OPTIONS, this file is also imported in the SDK's worker thread.
 if (isMainThread && env.OTEL_SDK_DISABLED !== 'true' && SWITCHES.some((name) => (env[name] ?? '') !== '')) {
   const { startTraces } = await import('./src/traces/start-traces.ts');
   await startTraces();

@@ -6,7 +6,7 @@ import { ignoredNotice, unknownVariables } from '@circlet/shared/config/ignored-
 import { OptionError } from '@circlet/shared/config/options.ts';
 import { stopOnSignal } from '@circlet/shared/adapters/signals.ts';
 import { sendLastSpans } from '@circlet/otel/traces/tracing.ts';
-import { createLogger, logNotice, terminalDestination } from '@circlet/otel/log.ts';
+import { createLogger, writeLog, terminalDestination } from '@circlet/otel/log.ts';
 import { banner } from './banner.ts';
 import { startEmbedded } from './embedded.ts';
 import { isFree } from './free-ports.ts';
@@ -65,7 +65,7 @@ async function main(): Promise<void> {
   });
   const why = 'a development cluster does not read it: see --help';
   for (const ignored of unknownVariables(process.env, ['logLevel', 'corsOrigins'], why))
-    logNotice(logger, ignoredNotice(ignored));
+    writeLog(logger, ignoredNotice(ignored));
   // Tracing starts before the pods, which check only once whether it is enabled.
   const traced = traces && (await (await import('./local-traces.ts')).startLocalTraces());
   const starting = startEmbedded({
@@ -76,7 +76,7 @@ async function main(): Promise<void> {
     ...(reconcilers === undefined ? {} : { reconcilers: resolve(reconcilers) }),
     corsOrigins,
     pages: traced?.page === undefined ? {} : { '/traces': traced.page },
-    notice: (pod, notice) => logNotice(logger.child({ node: pod }), notice),
+    notice: (pod, notice) => writeLog(logger.child({ node: pod }), notice),
     fatal: (error) => {
       logger.fatal({ error: String(error) }, 'store_failed');
       process.exit(70);

@@ -13,7 +13,7 @@ import {
 } from '@circlet/shared/config/options.ts';
 import { isHealthy, serveHealth } from '@circlet/otel/health-server.ts';
 import { sendLastSpans } from '@circlet/otel/traces/tracing.ts';
-import { createLogger, logNotice } from '@circlet/otel/log.ts';
+import { createLogger, writeLog } from '@circlet/otel/log.ts';
 import { LogFloods } from '@circlet/otel/log-floods.ts';
 import { Telemetry } from '@circlet/otel/metrics/telemetry.ts';
 import { AccessError, watchAccess } from './auth/access-file.ts';
@@ -56,9 +56,9 @@ async function main(): Promise<void> {
   const logger = createLogger({ role: 'coordinator', name: options.name, level: options.logLevel });
   const telemetry = new Telemetry();
   const floods = new LogFloods(() => performance.now());
-  const notice = (event: Parameters<typeof logNotice>[1]) => {
+  const notice = (event: Parameters<typeof writeLog>[1]) => {
     telemetry.count(event);
-    logNotice(logger, floods.thinned(event));
+    writeLog(logger, floods.throttle(event));
   };
   const given = givenOptions(coordinatorOptions, process.argv.slice(2), process.env);
   for (const ignored of ignoredAtStart(options, given, process.env)) notice(ignoredNotice(ignored));

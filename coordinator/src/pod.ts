@@ -1,9 +1,9 @@
 import { identityOf, newBoot } from '@circlet/shared/adapters/identity.ts';
 import type { Secrets } from '@circlet/shared/adapters/secrets.ts';
 import { systemClock, systemScheduler } from '@circlet/shared/adapters/system-clock.ts';
-import type { Reading } from '@circlet/otel/metrics/instruments.ts';
-import { processTracer, serving } from '@circlet/otel/traces/tracing.ts';
-import { trafficReadings } from '@circlet/otel/metrics/traffic-metrics.ts';
+import type { MetricSample } from '@circlet/otel/metrics/instruments.ts';
+import { processTracer, requestSpan } from '@circlet/otel/traces/tracing.ts';
+import { trafficMetrics } from '@circlet/otel/metrics/traffic-metrics.ts';
 import { Host } from '@circlet/shared/host/host.ts';
 import type { Transport } from '@circlet/shared/host/ports.ts';
 import type { LogEvent } from '@circlet/shared/host/machine.ts';
@@ -131,7 +131,7 @@ export class CoordinatorPod implements CoordinatorPort, AdminPort {
   }
 
   /** The samples for the metrics port. */
-  get metrics(): readonly Reading[] {
+  get metrics(): readonly MetricSample[] {
     const { clusterState, active } = this.machine;
     const members = clusterState.ring?.topology.members ?? [];
     return [
@@ -155,7 +155,7 @@ export class CoordinatorPod implements CoordinatorPort, AdminPort {
           attributes: { 'circlet.node': name, 'circlet.call': call },
         }));
       }),
-      ...trafficReadings(this.host.traffic.sent),
+      ...trafficMetrics(this.host.traffic.sent),
     ];
   }
 
@@ -167,7 +167,7 @@ export class CoordinatorPod implements CoordinatorPort, AdminPort {
     return new Promise((resolve) => {
       const begun = request.isExplained === true ? [] : undefined;
       this.pending.set({ id, isInternal, begun, resolve });
-      const serverSpan = this.traces && serving.getStore();
+      const serverSpan = this.traces && requestSpan.getStore();
       const isSampled = serverSpan !== undefined && !isInternal;
       if (isSampled) this.traces?.follow(id, serverSpan);
       const isTraced = isSampled || begun !== undefined;
@@ -216,8 +216,8 @@ export class CoordinatorPod implements CoordinatorPort, AdminPort {
   private deliver(event: Parameters<typeof this.host.deliver>[0]): void {
     // Node copies a map on entering and on leaving an AsyncLocalStorage scope. An unsampled request has no
     // scope and skips both.
-    if (this.traces === undefined || serving.getStore() === undefined) this.host.deliver(event);
-    else serving.run(undefined, () => this.host.deliver(event));
+    if (this.traces === undefined || requestSpan.getStore() === undefined) this.host.deliver(event);
+    else requestSpan.run(undefined, () => this.host.deliver(event));
   }
 
   /**

@@ -2,25 +2,22 @@ import { createServer, type Server } from 'node:http';
 import type { AddressInfo } from 'node:net';
 import type { Telemetry } from './metrics/telemetry.ts';
 
-/**
- * The pod's own small port: health for Kubernetes, counts for Prometheus. It shares nothing with the public one, so it
- * answers when that is full.
- */
+/** The result of a health probe. */
 export interface HealthReport {
-  /** `ok` by name, or what is missing. All must be ok. */
+  /** For each check, `ok` or a description of what is wrong. The probe passes only if all are `ok`. */
   readonly checks: Readonly<Record<string, string>>;
-  /** Of a pod that is to go for good: how far it is. It serves meanwhile. */
+  /** The progress of a storage node that is leaving the cluster. It keeps serving meanwhile. */
   readonly draining?: string;
-  /** Of a coordinator: the members that it cannot send work to. It serves without them. */
+  /** On a coordinator: the members to which it cannot send requests. It serves without them. */
   readonly unusable?: readonly string[];
 }
 
 export interface Health {
-  /** Opened what it needs to begin. */
+  /** Reports whether the process has opened what it needs to start. */
   startup(): HealthReport;
-  /** The process answers at all; never depends on the bus or on other pods. */
+  /** Reports whether the process responds at all. Never depends on the bus or on other pods. */
   live(): HealthReport;
-  /** Should be sent work now. */
+  /** Reports whether the pod should receive work now. */
   ready(): HealthReport;
 }
 
@@ -35,6 +32,10 @@ export interface HealthServer {
   close(): void;
 }
 
+/**
+ * Serves health probes and Prometheus metrics on a separate port, so that they still work when the public
+ * listener is saturated.
+ */
 export async function serveHealth(
   health: Health,
   telemetry: Telemetry,
@@ -56,14 +57,14 @@ export async function serveHealth(
       });
       response.end(JSON.stringify({ status: healthy ? OK : 'failing', ...report }));
     } else if (request.url === '/metrics') {
-      const answer = (status: number, text: string) => {
+      const respond = (status: number, text: string) => {
         response.writeHead(status, { 'content-type': 'text/plain; version=0.0.4' });
         response.end(text);
       };
       telemetry.prometheus().then(
-        (text) => answer(200, text),
-        // Whoever only watches a pod must not end it.
-        (error: unknown) => answer(500, `${String(error)}\n`),
+        (text) => respond(200, text),
+        // A failed scrape must not crash the pod.
+        (error: unknown) => respond(500, `${String(error)}\n`),
       );
     } else {
       response.writeHead(404).end();
@@ -71,7 +72,7 @@ export async function serveHealth(
   });
   server.headersTimeout = 5_000;
   server.requestTimeout = 5_000;
-  await listening(server, host, port);
+  await listen(server, host, port);
   return {
     port: (server.address() as AddressInfo).port,
     close: () => {
@@ -81,7 +82,7 @@ export async function serveHealth(
   };
 }
 
-function listening(server: Server, host: string, port: number): Promise<void> {
+function listen(server: Server, host: string, port: number): Promise<void> {
   return new Promise((resolve, reject) => {
     server.once('error', reject);
     server.listen(port, host, () => resolve());

@@ -1,9 +1,10 @@
-import type { Noticed } from './log.ts';
+import type { LogEntry } from './log.ts';
 
 /**
- * Keeps an overload or an outage, in which every request fails for the same reason, from filling the log. Beyond a burst, one line
- * a second is kept for each event and code, with the number of lines left out before it as `suppressed`. The others become debug
- * lines. Metrics count all of them, because they are counted before this.
+ * Rate-limits the log during an overload or outage, when every request fails for the same reason. After a
+ * burst, it keeps one line per second for each event and code, and adds the number of omitted lines as
+ * `suppressed`. The other lines are demoted to debug level. Metrics still include every event, because they
+ * are counted first.
  */
 export class LogFloods {
   private readonly monotonicMs: () => number;
@@ -13,9 +14,9 @@ export class LogFloods {
     this.monotonicMs = monotonicMs;
   }
 
-  thinned(noticed: Noticed): Noticed {
-    const kind = kindOf(noticed);
-    if (kind === undefined) return noticed;
+  throttle(entry: LogEntry): LogEntry {
+    const kind = kindOf(entry);
+    if (kind === undefined) return entry;
     const atMs = this.monotonicMs();
     const flood = this.floods.get(kind) ?? { lines: BURST_LINES, atMs, suppressed: 0 };
     this.floods.set(kind, flood);
@@ -23,19 +24,19 @@ export class LogFloods {
     flood.atMs = atMs;
     if (flood.lines < 1) {
       flood.suppressed++;
-      return { ...noticed, level: 'debug' };
+      return { ...entry, level: 'debug' };
     }
     const { suppressed } = flood;
     flood.lines--;
     flood.suppressed = 0;
-    return suppressed === 0 ? noticed : { ...noticed, fields: { ...noticed.fields, suppressed } };
+    return suppressed === 0 ? entry : { ...entry, fields: { ...entry.fields, suppressed } };
   }
 }
 
 const BURST_LINES = 20;
 
-/** Undefined for a line that is always kept. */
-function kindOf({ level, event, fields }: Noticed): string | undefined {
+/** Returns the key by which a line is rate-limited, or undefined if the line is always kept. */
+function kindOf({ level, event, fields }: LogEntry): string | undefined {
   if (level === 'debug' || level === 'alarm') return undefined;
   if (event === 'http_connection_dropped') return event;
   if (event === 'http_batch_problems') return `${event} ${level}`;

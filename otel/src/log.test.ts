@@ -8,7 +8,7 @@ const TWO_LINES = `
   await serving.run({ traceId: 't', spanId: 's' }, () => Promise.resolve().then(() => logger.info('within')));
   logger.info('outside');`;
 
-it('a line that is logged for a sampled request names its trace, and no other does', {
+it('only lines logged for a sampled request carry its trace id', {
   timeout: 30_000,
 }, () => {
   const printed = execFileSync(process.execPath, ['--input-type=module', '--eval', TWO_LINES], {

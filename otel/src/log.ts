@@ -1,15 +1,15 @@
 import { type DestinationStream, type Logger, pino } from 'pino';
-import { serving } from './traces/tracing.ts';
+import { requestSpan } from './traces/tracing.ts';
 
 /**
- * Structured logs: one JSON line for each notable thing. Never keys, values or tokens: the fields are those of a
- * notice, which the machines make from names, reasons and counts only.
+ * Structured logging, with one JSON line per event. Lines never contain keys, values or tokens: the state
+ * machines build log fields only from names, reasons and counts.
  */
 export type { Logger };
 
 export interface LogOptions {
   readonly role: string;
-  /** Left out where one process runs several pods: each has a child that names it. */
+  /** Omitted when one process runs several pods. Each pod then has a child logger with its name. */
   readonly name?: string;
   readonly level: string;
   /** Default: JSON lines on stdout. */
@@ -27,27 +27,30 @@ export function createLogger({ role, name, level, destination }: LogOptions): Lo
   return pino(options, destination);
 }
 
-/** Lines for a person at a terminal instead of JSON. Pods never load the formatter. */
+/**
+ * Returns a destination that prints readable lines instead of JSON. The formatter is imported lazily, so pods
+ * never load it.
+ */
 export async function terminalDestination(): Promise<DestinationStream> {
   const { default: pretty } = await import('pino-pretty');
   return pretty({ ignore: 'role,node', messageFormat: '{node} {msg}', singleLine: true, sync: true });
 }
 
-/** Of the request that a line is about, where it is traced. */
+/** Returns the trace and span ids of the current request, if it is traced. */
 function traceOf(): Record<string, string> {
-  const span = serving.getStore();
+  const span = requestSpan.getStore();
   return span === undefined ? {} : { traceId: span.traceId, spanId: span.spanId };
 }
 
-/** What our levels are called in the log. */
+/** Maps Circlet's log levels to the names used in the output. */
 export const LEVELS = { debug: 'debug', info: 'info', warn: 'warn', alarm: 'error' } as const;
 
-export interface Noticed {
+export interface LogEntry {
   readonly level: keyof typeof LEVELS;
   readonly event: string;
   readonly fields?: Readonly<Record<string, string | number | boolean>>;
 }
 
-export function logNotice(logger: Logger, { level, event, fields }: Noticed): void {
+export function writeLog(logger: Logger, { level, event, fields }: LogEntry): void {
   logger[LEVELS[level]](fields ?? {}, event);
 }

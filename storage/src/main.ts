@@ -9,7 +9,7 @@ import type { LogEvent } from '@circlet/shared/host/machine.ts';
 import { givenOptions, helpText, OptionError, readOptions } from '@circlet/shared/config/options.ts';
 import { type HealthReport, OK, serveHealth } from '@circlet/otel/health-server.ts';
 import { sendLastSpans } from '@circlet/otel/traces/tracing.ts';
-import { createLogger, logNotice } from '@circlet/otel/log.ts';
+import { createLogger, writeLog } from '@circlet/otel/log.ts';
 import { Telemetry } from '@circlet/otel/metrics/telemetry.ts';
 import { BackupUnusable } from './backup/manifest.ts';
 import { leftFileOf, restore, RESTORE_HELP } from './backup/restore-command.ts';
@@ -63,7 +63,7 @@ async function main(): Promise<void> {
   const telemetry = new Telemetry();
   const log = (entry: LogEvent) => {
     telemetry.count(entry);
-    logNotice(logger, entry);
+    writeLog(logger, entry);
   };
   const given = givenOptions(storageOptions, process.argv.slice(2), process.env);
   for (const ignored of ignoredAtStart(options, given, process.env)) log(ignoredNotice(ignored));

@@ -1,7 +1,7 @@
 import { randomInt } from 'node:crypto';
-import type { Reading } from '@circlet/otel/metrics/instruments.ts';
+import type { MetricSample } from '@circlet/otel/metrics/instruments.ts';
 import { processTracer } from '@circlet/otel/traces/tracing.ts';
-import { trafficReadings } from '@circlet/otel/metrics/traffic-metrics.ts';
+import { trafficMetrics } from '@circlet/otel/metrics/traffic-metrics.ts';
 import { identityOf, newBoot } from '@circlet/shared/adapters/identity.ts';
 import { systemClock, systemScheduler } from '@circlet/shared/adapters/system-clock.ts';
 import type { Secrets } from '@circlet/shared/adapters/secrets.ts';
@@ -156,13 +156,13 @@ export class StoragePod {
   }
 
   /** The current metrics, for a scrape. */
-  get metrics(): readonly Reading[] {
+  get metrics(): readonly MetricSample[] {
     const { pulse: report, topology, figures: stats } = this.node;
     return [
       ...nodeMetrics({ report, topology, stats, diskAvailable: this.engine.availableBytes() }),
       { name: 'circlet.commit.duration', value: this.commits.durations },
       { name: 'circlet.commit.events', value: this.commits.events },
-      ...trafficReadings(this.host.traffic.sent),
+      ...trafficMetrics(this.host.traffic.sent),
     ];
   }
 

@@ -1,5 +1,5 @@
 import { newTraceId } from '@circlet/otel/traces/span.ts';
-import { serving, type Tracer } from '@circlet/otel/traces/tracing.ts';
+import { requestSpan, type Tracer } from '@circlet/otel/traces/tracing.ts';
 import { type Context, Hono } from 'hono';
 import { NO_ROOM_FOR_RESPONSE } from '../service/byte-budget.ts';
 import { type Bindings, type HttpRequest, requestOf, routedPath } from './request.ts';
@@ -87,7 +87,7 @@ export function mount<Id extends string>({
     const handle = needsCredentials ? withAuthentication(handler, authenticator) : handler;
     let result: HandlerResult;
     try {
-      result = await (span === undefined ? handle(request) : serving.run(span, handle, request));
+      result = await (span === undefined ? handle(request) : requestSpan.run(span, handle, request));
     } catch (error) {
       result = { problem: problemFrom(error, request, reporter), headers: {} };
     }

@@ -25,7 +25,12 @@ export class ServerSpans {
     traceparent: string | undefined,
   ): Span | undefined {
     const { traceId } = request;
-    if (!this.tracer.sampler.takes(traceId, traceparent === undefined ? undefined : isSampled(traceparent)))
+    if (
+      !this.tracer.sampler.shouldSample(
+        traceId,
+        traceparent === undefined ? undefined : isSampled(traceparent),
+      )
+    )
       return undefined;
     const method = METHODS.has(request.method) ? request.method : '_OTHER';
     return begin(

@@ -1,4 +1,4 @@
-import type { Reading } from '@circlet/otel/metrics/instruments.ts';
+import type { MetricSample } from '@circlet/otel/metrics/instruments.ts';
 import { AMOUNTS, DURATIONS, Histogram } from '@circlet/shared/histogram.ts';
 import type { Failure } from '../core/client.ts';
 import type { ClientResponse } from '../core/responses.ts';
@@ -39,7 +39,7 @@ export class RequestMetrics {
     if (response.kind === 'read') this.siblings.add(response.read.state.siblings.length);
   }
 
-  samples(): readonly Reading[] {
+  samples(): readonly MetricSample[] {
     return [
       ...Object.entries(this.durations).flatMap(([operation, outcomes]) =>
         Object.entries(outcomes).map(([outcome, histogram]) => ({

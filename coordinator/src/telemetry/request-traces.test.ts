@@ -1,4 +1,4 @@
-import { AS_NOTED, replay } from '@circlet/otel/traces/replay.ts';
+import { REPLAY_OPTIONS, replay } from '@circlet/otel/traces/replay.ts';
 import { Sampler } from '@circlet/otel/traces/sampler.ts';
 import { begin } from '@circlet/otel/traces/span.ts';
 import type { Tracer } from '@circlet/otel/traces/tracing.ts';
@@ -10,7 +10,10 @@ import type { OutgoingRequest } from '../core/rpc/operation.ts';
 import { RequestTraces } from './request-traces.ts';
 
 const exporter = new InMemorySpanExporter();
-const provider = new TracerProvider({ ...AS_NOTED, spanProcessors: [new SimpleSpanProcessor({ exporter })] });
+const provider = new TracerProvider({
+  ...REPLAY_OPTIONS,
+  spanProcessors: [new SimpleSpanProcessor({ exporter })],
+});
 const tracer: Tracer = {
   sampler: new Sampler({}),
   end: (span) => replay(provider.getTracer('test'), span, performance.timeOrigin),

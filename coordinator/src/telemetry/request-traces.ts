@@ -1,4 +1,4 @@
-import { addEvent, begin, beginLinked, carried, nameOf, type Span } from '@circlet/otel/traces/span.ts';
+import { addEvent, begin, beginLinked, toWireIds, nameOf, type Span } from '@circlet/otel/traces/span.ts';
 import type { Tracer } from '@circlet/otel/traces/tracing.ts';
 import type { HostObserver } from '@circlet/shared/host/observer.ts';
 import type { Message, MessageOf } from '@circlet/shared/protocol/message.ts';
@@ -106,7 +106,7 @@ export class RequestTraces implements HostObserver<unknown, unknown> {
     const { nextCall } = this;
     if (nextCall === undefined || !('id' in message) || message.id !== nextCall.id) return undefined;
     this.nextCall = undefined;
-    return { kind: 'traced', ...carried(nextCall.span) };
+    return { kind: 'traced', ...toWireIds(nextCall.span) };
   }
 
   /** Storage nodes attach no trace to what they send to coordinators. */

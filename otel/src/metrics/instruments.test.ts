@@ -5,9 +5,9 @@ const ALL: readonly (readonly [string, Instrument])[] = Object.entries(INSTRUMEN
 
 it('no instrument has more than a hundred series, whatever the size of the store', () => {
   for (const [name, { attributes = {} }] of ALL) {
-    // As many storage pods as a cluster has in practice; the largest ones have 255.
+    // A realistic number of storage nodes. The limit is 255.
     const values = Object.entries(attributes).map(([attribute, each]) => {
-      // Hardly any event has more than one.
+      // Almost every event has a single level.
       if (attribute === 'level') return 1;
       return typeof each === 'string' ? 48 : each.length;
     });

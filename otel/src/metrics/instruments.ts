@@ -288,7 +288,7 @@ export const INSTRUMENTS = {
 
 export type InstrumentName = keyof typeof INSTRUMENTS;
 
-/** Values by how large they were: `counts[i]` of them up to `bounds[i]`, and the last of them above all. */
+/** A histogram. `counts[i]` is the size of the bucket that ends at `bounds[i]`; the last count is the overflow. */
 export interface Distribution {
   readonly bounds: readonly number[];
   readonly counts: readonly number[];
@@ -296,8 +296,8 @@ export interface Distribution {
   readonly count: number;
 }
 
-/** What an instrument shows at this moment. Of counters and histograms, all since the process began. */
-export interface Reading {
+/** The current value of one series. Counters and histograms are cumulative since the process started. */
+export interface MetricSample {
   readonly name: InstrumentName;
   readonly value: number | Distribution;
   readonly attributes?: Readonly<Record<string, string>>;

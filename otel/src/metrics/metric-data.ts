@@ -9,11 +9,11 @@ import {
   type ResourceMetrics,
 } from '@opentelemetry/sdk-metrics';
 import { hrTime } from '../traces/hr-time.ts';
-import { INSTRUMENTS, type Instrument, type InstrumentName, type Reading } from './instruments.ts';
+import { INSTRUMENTS, type Instrument, type InstrumentName, type MetricSample } from './instruments.ts';
 
-/** Readings in the terms of OpenTelemetry. Counters count from `beganMs`. */
-export function resourceMetricsOf(readings: readonly Reading[], beganMs: number): ResourceMetrics {
-  const scopeMetrics = [{ scope: { name: 'circlet' }, metrics: metricsOf(readings, beganMs) }];
+/** Converts samples to OpenTelemetry's data model. `beganMs` is the start time of the counters. */
+export function resourceMetricsOf(samples: readonly MetricSample[], beganMs: number): ResourceMetrics {
+  const scopeMetrics = [{ scope: { name: 'circlet' }, metrics: metricsOf(samples, beganMs) }];
   return { resource: resourceFromAttributes({}), scopeMetrics };
 }
 
@@ -23,16 +23,16 @@ export function prometheusText(metrics: ResourceMetrics): string {
   return serializer.serialize(metrics);
 }
 
-function metricsOf(readings: readonly Reading[], beganMs: number): MetricData[] {
-  const byName = new Map<InstrumentName, Reading[]>();
-  for (const reading of readings) {
-    const of = byName.get(reading.name);
-    if (of === undefined) byName.set(reading.name, [reading]);
-    else of.push(reading);
+function metricsOf(samples: readonly MetricSample[], beganMs: number): MetricData[] {
+  const byName = new Map<InstrumentName, MetricSample[]>();
+  for (const sample of samples) {
+    const series = byName.get(sample.name);
+    if (series === undefined) byName.set(sample.name, [sample]);
+    else series.push(sample);
   }
   const endMs = Date.now();
-  return [...byName].map(([name, of]) => {
-    const points = of.map(({ value, attributes = {} }) => ({
+  return [...byName].map(([name, series]) => {
+    const points = series.map(({ value, attributes = {} }) => ({
       startTime: hrTime(beganMs),
       endTime: hrTime(endMs),
       attributes,
@@ -45,7 +45,7 @@ function metricsOf(readings: readonly Reading[], beganMs: number): MetricData[] 
 function metricOf(
   name: string,
   { kind, description, unit }: Instrument,
-  points: readonly DataPoint<Reading['value']>[],
+  points: readonly DataPoint<MetricSample['value']>[],
 ): MetricData {
   const common = {
     descriptor: { name, description, unit, valueType: ValueType.DOUBLE },

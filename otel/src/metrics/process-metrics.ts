@@ -1,11 +1,11 @@
 import { monitorEventLoopDelay } from 'node:perf_hooks';
-import type { Reading } from './instruments.ts';
+import type { MetricSample } from './instruments.ts';
 
-/** What every process has. */
-export class ProcessReadings {
+/** The metrics that every process exports: CPU, memory, start time and event loop delay. */
+export class ProcessMetrics {
   private readonly delay = monitorEventLoopDelay({ resolution: DELAY_RESOLUTION_MS });
 
-  read(): readonly Reading[] {
+  read(): readonly MetricSample[] {
     const { user, system } = process.cpuUsage();
     const { rss, heapTotal, heapUsed, external, arrayBuffers } = process.memoryUsage();
     const memory = { heap_total: heapTotal, heap_used: heapUsed, external, array_buffers: arrayBuffers };
@@ -22,23 +22,26 @@ export class ProcessReadings {
     ];
   }
 
-  /** Since the last look. A timer that comes when it should is as late as its resolution, which is taken off. */
-  private delays(): readonly Reading[] {
+  /**
+   * Returns the delays since the previous scrape, less the sampling interval, which even a punctual timer
+   * shows.
+   */
+  private delays(): readonly MetricSample[] {
     const { delay } = this;
     const quantiles = { '0.5': delay.percentile(50), '0.99': delay.percentile(99), '1': delay.max };
-    const readings = Object.entries(quantiles).map(([quantile, nanos]) => ({
+    const samples = Object.entries(quantiles).map(([quantile, nanos]) => ({
       name: 'nodejs_eventloop_lag_seconds' as const,
       value: delay.count === 0 ? 0 : seconds(nanos),
-      attributes: { quantile: quantile },
+      attributes: { quantile },
     }));
     delay.reset();
-    // From the first look on: it wakes the process fifty times a second, which is for nothing where nobody reads metrics.
+    // Enabled at the first scrape, because the monitor wakes the process fifty times a second.
     delay.enable();
-    return readings;
+    return samples;
   }
 }
 
-/** A stall can look shorter than it was by so much. */
+/** A stall can appear shorter than it was by up to this much. */
 const DELAY_RESOLUTION_MS = 20;
 const BEGAN_S = performance.timeOrigin / 1000;
 const seconds = (nanos: number) => Math.max(0, nanos / 1e9 - DELAY_RESOLUTION_MS / 1e3);

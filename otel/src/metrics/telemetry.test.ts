@@ -9,11 +9,11 @@ let server: HealthServer;
 afterEach(() => server.close());
 
 async function scrape(): Promise<{ readonly status: number; readonly text: string }> {
-  const answer = await fetch(`http://127.0.0.1:${server.port}/metrics`);
-  return { status: answer.status, text: await answer.text() };
+  const response = await fetch(`http://127.0.0.1:${server.port}/metrics`);
+  return { status: response.status, text: await response.text() };
 }
 
-it('the metrics port shows events by name, and gauges as they are at that moment', async () => {
+it('the metrics port exports event counts by name and the current values of gauges', async () => {
   const telemetry = new Telemetry();
   let hints = 3;
   telemetry.observe(() => [
@@ -35,7 +35,7 @@ it('the metrics port shows events by name, and gauges as they are at that moment
   expect((await scrape()).text).toContain('\ncirclet_hint_count 0\n');
 });
 
-it('gauges that cannot be read take nothing else with them, and are counted', async () => {
+it('an unreadable gauge is counted and does not affect the other metrics', async () => {
   const telemetry = new Telemetry();
   telemetry.observe(() => {
     throw new Error('the store is closed');
@@ -48,7 +48,7 @@ it('gauges that cannot be read take nothing else with them, and are counted', as
   expect((await scrape()).text).toContain('circlet_events_total{event="gauges_unreadable",level="warn"} 1');
 });
 
-it('an error while metrics are collected is a 500, and the pod goes on', async () => {
+it('an error during metric collection returns 500 and does not crash the pod', async () => {
   const broken = Object.assign(new Telemetry(), { prometheus: () => Promise.reject(new Error('no reader')) });
   server = await serveHealth(HEALTH, broken, '127.0.0.1', 0);
   expect(await scrape()).toEqual({ status: 500, text: 'Error: no reader\n' });

@@ -1,51 +1,60 @@
 import type { CollectionResult, MetricProducer } from '@opentelemetry/sdk-metrics';
-import type { Reading } from './instruments.ts';
-import { LEVELS, type Noticed } from '../log.ts';
-import { ProcessReadings } from './process-metrics.ts';
+import type { MetricSample } from './instruments.ts';
+import { LEVELS, type LogEntry } from '../log.ts';
+import { ProcessMetrics } from './process-metrics.ts';
 
 /**
- * Where pods report what is worth measuring. Everything is counted where it happens, in plain numbers, and only read when somebody
- * looks: then it is put into the terms of OpenTelemetry, as a producer of metrics for any of its exporters.
+ * Collects a pod's metrics. Components count in plain numbers, which are only read and converted to
+ * OpenTelemetry's data model on a scrape. As a `MetricProducer`, the class works with any OpenTelemetry
+ * exporter.
  */
 export class Telemetry implements MetricProducer {
-  /** By level and name. Names are ours, so there are as many series as in the code, and a few more. */
+  /**
+   * Log event counts, by level and name. The names come from the code, so the number of series is bounded.
+   */
   private readonly events = new Map<
     string,
     { count: number; readonly event: string; readonly level: string }
   >();
-  private readonly readers: (() => readonly Reading[])[] = [];
+  private readonly readers: (() => readonly MetricSample[])[] = [];
   private readonly beganMs = Date.now();
   private alarmedMs = 0;
 
   constructor() {
-    const process = new ProcessReadings();
+    const process = new ProcessMetrics();
     this.observe(() => process.read());
   }
 
-  count({ event, level }: Pick<Noticed, 'event' | 'level'>): void {
+  count({ event, level }: Pick<LogEntry, 'event' | 'level'>): void {
     if (level === 'alarm') this.alarmedMs = Date.now();
     const known = this.events.get(`${level} ${event}`);
     if (known === undefined) this.events.set(`${level} ${event}`, { count: 1, event, level: LEVELS[level] });
     else known.count++;
   }
 
-  /** `read` is called for each scrape, in the thread of the pod: it looks at what is known, and searches nothing. */
-  observe(read: () => readonly Reading[]): void {
+  /**
+   * Registers a source of samples. `read` runs on the pod's main thread at every scrape, so it must only
+   * return values already at hand.
+   */
+  observe(read: () => readonly MetricSample[]): void {
     this.readers.push(read);
   }
 
-  /** What cannot be read is missing, and counted the next time. */
+  /**
+   * Collects all samples. A source that throws is left out, and the next scrape counts it as
+   * `gauges_unreadable`.
+   */
   async collect(): Promise<CollectionResult> {
     const errors: unknown[] = [];
     const events = [...this.events.values()].map(
-      ({ count, event, level }): Reading => ({
+      ({ count, event, level }): MetricSample => ({
         name: 'circlet.events',
         value: count,
         attributes: { event, level },
       }),
     );
     events.push({ name: 'circlet.alarm.time', value: this.alarmedMs / 1000 });
-    const readings = this.readers.flatMap((read) => {
+    const samples = this.readers.flatMap((read) => {
       try {
         return read();
       } catch (error) {
@@ -55,15 +64,15 @@ export class Telemetry implements MetricProducer {
       }
     });
     const { resourceMetricsOf } = await metricData();
-    return { resourceMetrics: resourceMetricsOf([...events, ...readings], this.beganMs), errors };
+    return { resourceMetrics: resourceMetricsOf([...events, ...samples], this.beganMs), errors };
   }
 
-  /** Prometheus text exposition. */
+  /** Returns the metrics in the Prometheus text format. */
   async prometheus(): Promise<string> {
     const { resourceMetrics } = await this.collect();
     return (await metricData()).prometheusText(resourceMetrics);
   }
 }
 
-/** Loaded at the first scrape: OpenTelemetry's libraries would be the largest part of a pod's start. */
+/** Loaded at the first scrape, because OpenTelemetry's libraries would dominate a pod's startup time. */
 const metricData = () => import('./metric-data.ts');

@@ -1,9 +1,9 @@
-import type { Reading } from './instruments.ts';
+import type { MetricSample } from './instruments.ts';
 
-/** Of what a pod has sent, by what for. */
-export function trafficReadings(
+/** Returns the counters of messages and bytes sent, by purpose. */
+export function trafficMetrics(
   sent: Readonly<Record<string, { readonly messages: number; readonly bytes: number }>>,
-): readonly Reading[] {
+): readonly MetricSample[] {
   return Object.entries(sent).flatMap(([name, { messages, bytes }]) => {
     const attributes = { 'circlet.traffic': name };
     return [

@@ -12,26 +12,37 @@ const idGenerator: IdGenerator = {
   generateSpanId: () => replayed.spanId,
 };
 
-/** For the SDK that {@link replay} is used with: what is sampled, and under which ids, other pods have been told long ago. */
-export const AS_NOTED = { idGenerator, sampler: new AlwaysOnSampler() };
+/**
+ * SDK options for {@link replay}. The sampling decision and the ids have already been sent to other pods, so
+ * the SDK must keep them.
+ */
+export const REPLAY_OPTIONS = { idGenerator, sampler: new AlwaysOnSampler() };
 
-/** Makes a span of the SDK of what a pod has noted. `originMs`: what the wall clock said at the pod's `performance.now()` of 0. */
-export function replay(tracer: Tracer, noted: Span, originMs: number): void {
-  const { traceId, parentId: spanId, kind } = noted;
+/**
+ * Turns a recorded span into an SDK span. `originMs` is the wall-clock time at which the pod's
+ * `performance.now()` was 0.
+ */
+export function replay(tracer: Tracer, recorded: Span, originMs: number): void {
+  const { traceId, parentId: spanId, kind } = recorded;
   const traceFlags = TraceFlags.SAMPLED;
-  const isRemote = noted.isParentRemote === true;
+  const isRemote = recorded.isParentRemote === true;
   const parent =
     spanId === undefined
       ? ROOT_CONTEXT
       : trace.setSpanContext(ROOT_CONTEXT, { traceId, spanId, traceFlags, isRemote });
-  replayed = noted;
-  const span = tracer.startSpan(noted.name, { kind, startTime: hrTime(originMs + noted.beganMs) }, parent);
-  // The SDK checks and copies each value, a tenth of what a span costs. Ours are few, plain, and nobody else's.
-  if (HAS_LIMITS) span.setAttributes(noted.attributes);
-  else Object.assign(span, { attributes: noted.attributes } satisfies Partial<ReadableSpan>);
-  for (const { name, attributes, atMs } of noted.events ?? [])
+  replayed = recorded;
+  const span = tracer.startSpan(
+    recorded.name,
+    { kind, startTime: hrTime(originMs + recorded.beganMs) },
+    parent,
+  );
+  // `setAttributes` validates and copies each value, a tenth of the cost of a span. Circlet's values are
+  // plain and unshared, so skip it unless limits are set.
+  if (HAS_LIMITS) span.setAttributes(recorded.attributes);
+  else Object.assign(span, { attributes: recorded.attributes } satisfies Partial<ReadableSpan>);
+  for (const { name, attributes, atMs } of recorded.events ?? [])
     span.addEvent(name, attributes, hrTime(originMs + atMs));
-  for (const link of noted.links ?? []) span.addLink({ context: { ...link, traceFlags } });
-  if (noted.error !== undefined) span.setStatus({ code: SpanStatusCode.ERROR, message: noted.error });
-  span.end(hrTime(originMs + noted.endedMs));
+  for (const link of recorded.links ?? []) span.addLink({ context: { ...link, traceFlags } });
+  if (recorded.error !== undefined) span.setStatus({ code: SpanStatusCode.ERROR, message: recorded.error });
+  span.end(hrTime(originMs + recorded.endedMs));
 }

@@ -3,11 +3,11 @@ import { describe, expect, it } from 'vitest';
 import { Sampler } from './sampler.ts';
 
 const isSampled = (env: NodeJS.ProcessEnv, parent?: boolean) =>
-  new Sampler(env).takes('f'.repeat(32), parent);
+  new Sampler(env).shouldSample('f'.repeat(32), parent);
 
 const OFF = { OTEL_TRACES_SAMPLER: 'parentbased_always_off' };
 
-describe('what is sampled', () => {
+describe('the trace sampler', () => {
   it.each([
     [{}, true],
     [OFF, false],
@@ -16,7 +16,7 @@ describe('what is sampled', () => {
     [{ OTEL_TRACES_SAMPLER: 'parentbased_traceidratio', OTEL_TRACES_SAMPLER_ARG: '0' }, false],
     [{ OTEL_TRACES_SAMPLER: 'parentbased_traceidratio', OTEL_TRACES_SAMPLER_ARG: '1' }, true],
     [{ OTEL_TRACES_SAMPLER: 'traceidratio', OTEL_TRACES_SAMPLER_ARG: 'nonsense' }, true],
-  ])('is what the environment says: %j', (env, wanted) => {
+  ])('the sampler follows the environment %j', (env, wanted) => {
     expect(isSampled(env)).toBe(wanted);
   });
 
@@ -27,7 +27,7 @@ describe('what is sampled', () => {
     ['parentbased_always_on', false, false],
     ['parentbased_traceidratio', false, false],
     ['nonsense', false, false],
-  ])('by %s, under a parent that is sampled (%s): %s', (name, parent, wanted) => {
+  ])('sampler %s, with a parent whose sampled flag is %s, decides %s', (name, parent, wanted) => {
     expect(isSampled({ OTEL_TRACES_SAMPLER: name }, parent)).toBe(wanted);
   });
 
@@ -36,16 +36,16 @@ describe('what is sampled', () => {
     ['traceidratio', '0.01', true],
     ['traceidratio', '1%', false],
     ['nonsense', '0.01', false],
-  ])('by "%s" with "%s" is understood: %s', (name, ratio, wanted) => {
-    expect(new Sampler({ OTEL_TRACES_SAMPLER: name, OTEL_TRACES_SAMPLER_ARG: ratio }).isUnderstood).toBe(
-      wanted,
-    );
+  ])('sampler "%s" with argument "%s" is valid: %s', (name, ratio, wanted) => {
+    expect(new Sampler({ OTEL_TRACES_SAMPLER: name, OTEL_TRACES_SAMPLER_ARG: ratio }).isValid).toBe(wanted);
   });
 
-  it('is what a client wants, and of the other requests as many as the ratio says', () => {
+  it('the sampler honours a client’s sampled flag, and samples other requests at the configured ratio', () => {
     expect(isSampled(OFF, true)).toBe(true);
     const sampler = new Sampler({ OTEL_TRACES_SAMPLER: 'traceidratio', OTEL_TRACES_SAMPLER_ARG: '0.1' });
     const ids = Array.from({ length: 10_000 }, () => randomBytes(16).toString('hex'));
-    expect(Math.abs(ids.filter((id) => sampler.takes(id, undefined)).length - 1_000)).toBeLessThan(200);
+    expect(Math.abs(ids.filter((id) => sampler.shouldSample(id, undefined)).length - 1_000)).toBeLessThan(
+      200,
+    );
   });
 });

@@ -7,7 +7,7 @@ import { begin } from './span.ts';
 
 const WITHIN_MS = 20_000;
 
-/** It sends when a batch is full or it is stopped. */
+/** Starts an SDK thread that exports only when a batch is full or the thread is stopped. */
 async function started(env: NodeJS.ProcessEnv = {}) {
   const store = new TraceStore(10_000);
   const receiver = await startReceiver(store);
@@ -41,8 +41,8 @@ async function started(env: NodeJS.ProcessEnv = {}) {
   };
 }
 
-describe('the thread of the SDK', { timeout: 3 * WITHIN_MS }, () => {
-  it('sends all of a burst, and the rest when it stops', async () => {
+describe('the SDK thread', { timeout: 3 * WITHIN_MS }, () => {
+  it('the SDK thread exports a whole burst, and flushes the remainder when it stops', async () => {
     const { thread, end, arrived, warned } = await started();
     end(6_000);
     expect(await thread.isOn).toBe(true);
@@ -50,14 +50,14 @@ describe('the thread of the SDK', { timeout: 3 * WITHIN_MS }, () => {
     expect([arrived().length, warned()]).toEqual([6_000, []]);
   });
 
-  it('is given no more than its queue holds while it is busy, which is said once', async () => {
+  it('spans beyond the queue limit are dropped with a single warning', async () => {
     const { thread, end, arrived, warned } = await started({ OTEL_BSP_MAX_QUEUE_SIZE: '10' });
     end(100);
     await thread.stop(WITHIN_MS);
     expect([arrived().length, warned()]).toEqual([10, ['spans_not_sent']]);
   });
 
-  it('has room again for as many as it has sent', async () => {
+  it('exported spans free their space in the queue', async () => {
     const { end, arrived } = await started({ OTEL_BSP_MAX_QUEUE_SIZE: '40' });
     for (const total of [40, 80, 120]) {
       end(40);
@@ -65,7 +65,7 @@ describe('the thread of the SDK', { timeout: 3 * WITHIN_MS }, () => {
     }
   });
 
-  it('tells times by the wall clock, also when that was set', async () => {
+  it('span times follow the wall clock, even after it is stepped', async () => {
     const { thread, end, arrived } = await started();
     const wallMs = Date.now() + 3_600_000;
     const now = vi.spyOn(Date, 'now').mockReturnValue(wallMs);
@@ -77,7 +77,7 @@ describe('the thread of the SDK', { timeout: 3 * WITHIN_MS }, () => {
   });
 
   it.each([{ OTEL_TRACES_EXPORTER: 'none' }, { OTEL_SDK_DISABLED: 'TRUE' }])(
-    'is off with %j',
+    'tracing is off with %j',
     async (env) => {
       const { thread } = await started(env);
       expect(await thread.isOn).toBe(false);
@@ -87,14 +87,14 @@ describe('the thread of the SDK', { timeout: 3 * WITHIN_MS }, () => {
   it.each([
     [{}, 'whole'],
     [{ OTEL_ATTRIBUTE_VALUE_LENGTH_LIMIT: '3' }, 'who'],
-  ])('sends the attributes that are defined, within the limits %j', async (env, word) => {
+  ])('only defined attributes are exported, within the limits %j', async (env, word) => {
     const { thread, end, arrived } = await started(env);
     end(1);
     await thread.stop(WITHIN_MS);
     expect(arrived()[0]?.attributes).toStrictEqual({ word });
   });
 
-  it('warns of a sampler that it does not know', async () => {
+  it('an unknown sampler causes a warning', async () => {
     const { warned } = await started({ OTEL_TRACES_SAMPLER: 'sometimes' });
     expect(warned()).toEqual(['sampler_not_understood']);
   });

@@ -5,32 +5,36 @@ import type { Span } from './span.ts';
 import type { Tracer } from './tracing.ts';
 
 export interface Batch {
-  /** Arrays of spans as JSON, which leaves out the attributes that are undefined: `replay` relies on that. */
+  /** JSON arrays of spans. JSON omits undefined attributes, and `replay` relies on that. */
   readonly chunks: readonly string[];
   readonly originMs: number;
 }
 
-/** `stopped` asks to be terminated. Only Deno and Bun send it: Deno cannot close the thread's port. */
-export type Report = 'ready' | 'failed' | 'stopped';
+/**
+ * A message from the SDK thread. `stopped` requests termination, and is sent only under Deno and Bun: Deno
+ * cannot close the thread's port.
+ */
+export type WorkerStatus = 'ready' | 'failed' | 'stopped';
 
 /**
- * Hands spans in batches to OpenTelemetry's SDK, which has a thread and a heap of its own (docs/decisions/0009-traces.md). Whatever
- * happens to that thread costs spans and a warning, and no request waits for it.
+ * Passes spans in batches to the OpenTelemetry SDK, which runs in a worker thread with its own heap
+ * (docs/internals/decisions.md). No request waits for that thread, and its failure only costs spans and a
+ * warning.
  */
 export class SdkThread implements Tracer {
   readonly sampler: Sampler;
-  /** When the SDK is loaded: whether it sends spans anywhere. */
+  /** Resolves once the SDK has loaded, to whether it exports spans anywhere. */
   readonly isOn: Promise<boolean>;
   private readonly exited: Promise<false>;
   private readonly logger: Pick<Logger, 'warn'>;
   private readonly worker: Worker;
-  /** Spans that the thread has not got through yet. */
+  /** The number of spans that the worker has not processed yet, in shared memory. */
   private readonly waiting = new Int32Array(new SharedArrayBuffer(4));
   private readonly delayMs: number;
   private readonly batchMax: number;
   private readonly queueMax: number;
   private hasFailed = false;
-  /** The next batch: how many spans it has, those that are text already, and the last few. */
+  /** The next batch: its span count, the spans already serialised, and the latest few. */
   private count = 0;
   private chunks: string[] = [];
   private spans: Span[] = [];
@@ -41,20 +45,21 @@ export class SdkThread implements Tracer {
   constructor(env: NodeJS.ProcessEnv, logger: Pick<Logger, 'warn'>) {
     this.logger = logger;
     this.sampler = new Sampler(env);
-    if (!this.sampler.isUnderstood) {
+    if (!this.sampler.isValid) {
       const todo =
         'everything is traced; for one in a hundred: OTEL_TRACES_SAMPLER=parentbased_traceidratio OTEL_TRACES_SAMPLER_ARG=0.01';
       logger.warn({ todo }, 'sampler_not_understood');
     }
-    // The defaults of "General SDK configuration", but for a longer queue: a thread that was held up gets several batches at once.
+    // The defaults of "General SDK configuration", except for a longer queue: a delayed worker receives
+    // several batches at once.
     this.delayMs = wholeNumber(env['OTEL_BSP_SCHEDULE_DELAY']) ?? 5_000;
     this.queueMax = wholeNumber(env['OTEL_BSP_MAX_QUEUE_SIZE']) ?? 8_192;
     this.batchMax = Math.min(wholeNumber(env['OTEL_BSP_MAX_EXPORT_BATCH_SIZE']) ?? 512, this.queueMax);
     const worker = new Worker(new URL('sdk.ts', import.meta.url), {
-      // Spans have waited here.
+      // Spans have already been batched in this thread.
       env: { ...env, OTEL_BSP_SCHEDULE_DELAY: '1', OTEL_BSP_MAX_QUEUE_SIZE: `${this.queueMax}` },
       execArgv: [],
-      // Room for a batch to die young. Left to itself the heap takes 80 MB more, and is no quicker.
+      // Enough for a batch to be collected young. The default heap takes 80 MB more and is no faster.
       resourceLimits: { maxYoungGenerationSizeMb: 24 },
       workerData: this.waiting,
     });
@@ -63,30 +68,30 @@ export class SdkThread implements Tracer {
       worker.once('exit', () => resolve(false));
     });
     const loaded = new Promise<true>((resolve) => {
-      worker.on('message', (report: Report) => {
-        if (report === 'ready') resolve(true);
-        else if (report === 'stopped') void worker.terminate();
-        else this.warn('see to the collector; OTEL_LOG_LEVEL=error says more');
+      worker.on('message', (status: WorkerStatus) => {
+        if (status === 'ready') resolve(true);
+        else if (status === 'stopped') void worker.terminate();
+        else this.warn('check the collector; OTEL_LOG_LEVEL=error shows details');
       });
     });
     worker.on('error', (error) => {
       this.hasFailed = true;
-      const said = (env['OTEL_LOG_LEVEL'] ?? '') === '' ? {} : { error: String(error) };
-      logger.warn({ todo: SDK_FAILED, ...said }, 'spans_not_sent');
+      const details = (env['OTEL_LOG_LEVEL'] ?? '') === '' ? {} : { error: String(error) };
+      logger.warn({ todo: SDK_FAILED, ...details }, 'spans_not_sent');
     });
     this.isOn = Promise.race([loaded, this.exited]).finally(() => worker.unref());
   }
 
   end(span: Span, endedMs = performance.now()): void {
     span.endedMs = endedMs;
-    if (this.spans.push(span) >= CHUNK_SPANS) this.seal();
-    if (++this.count >= this.batchMax) this.handOver();
-    else this.timer ??= setTimeout(() => this.handOver(), this.delayMs).unref();
+    if (this.spans.push(span) >= CHUNK_SPANS) this.serializeChunk();
+    if (++this.count >= this.batchMax) this.flush();
+    else this.timer ??= setTimeout(() => this.flush(), this.delayMs).unref();
   }
 
-  /** Has what is left sent, and waits for that no longer than `withinMs`. */
+  /** Flushes the remaining spans, waiting at most `withinMs`. */
   async stop(withinMs: number): Promise<void> {
-    this.handOver();
+    this.flush();
     this.worker.postMessage('stop', []);
     let timer: NodeJS.Timeout | undefined;
     const late = new Promise((resolve) => {
@@ -96,13 +101,13 @@ export class SdkThread implements Tracer {
     clearTimeout(timer);
   }
 
-  private seal(): void {
+  private serializeChunk(): void {
     this.chunks.push(JSON.stringify(this.spans));
     this.spans = [];
   }
 
-  private handOver(): void {
-    this.seal();
+  private flush(): void {
+    this.serializeChunk();
     const { chunks, count } = this;
     clearTimeout(this.timer);
     this.timer = undefined;
@@ -112,7 +117,7 @@ export class SdkThread implements Tracer {
       this.warn(this.hasFailed ? SDK_FAILED : 'the SDK does not keep up: sample fewer requests');
       return;
     }
-    // The origin is finer than `Date.now()`, and good until the wall clock is set.
+    // `performance.timeOrigin` is more precise than `Date.now()`, so keep it until the wall clock is stepped.
     const originMs = Date.now() - performance.now();
     if (Math.abs(originMs - this.originMs) > 2) this.originMs = originMs;
     Atomics.add(this.waiting, 0, count);
@@ -129,7 +134,10 @@ export class SdkThread implements Tracer {
 const wholeNumber = (text = '') => (/^\s*\d{1,9}\s*$/.test(text) ? Number(text) : undefined);
 
 const SDK_FAILED =
-  'the SDK has failed: check the OTEL_* variables and restart; OTEL_LOG_LEVEL=error says more';
-/** So few are still in the caches when they are written, and when they are read; and the garbage collector need not look into text. */
+  'the SDK has failed: check the OTEL_* variables and restart; OTEL_LOG_LEVEL=error shows details';
+/**
+ * A chunk this small is still in the CPU cache when it is serialised or parsed, and the garbage collector
+ * need not scan strings.
+ */
 const CHUNK_SPANS = 32;
 const WARN_EVERY_MS = 60_000;

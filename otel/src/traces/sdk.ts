@@ -1,23 +1,24 @@
-/** What runs in the thread of `sdk-thread.ts`: OpenTelemetry's SDK, as the OTEL_* variables say. */
+/** The worker of `sdk-thread.ts`: runs the OpenTelemetry SDK, configured by the OTEL_* variables. */
 import { parentPort, workerData } from 'node:worker_threads';
 import { diag, DiagLogLevel, trace } from '@opentelemetry/api';
 import { NodeSDK } from '@opentelemetry/sdk-node';
 import manifest from '../../package.json' with { type: 'json' };
-import { AS_NOTED, replay } from './replay.ts';
-import type { Batch, Report } from './sdk-thread.ts';
+import { REPLAY_OPTIONS, replay } from './replay.ts';
+import type { Batch, WorkerStatus } from './sdk-thread.ts';
 import type { Span } from './span.ts';
 
-const report = (what: Report) => parentPort?.postMessage(what, []);
+const report = (status: WorkerStatus) => parentPort?.postMessage(status, []);
 const isNode = !('deno' in process.versions) && !('bun' in process.versions);
-/** Closing the port lets an export that is still under way finish, which `shutdown` does not wait for. */
+/** Closing the port lets a running export finish. `shutdown` does not wait for that. */
 const end = () => (isNode ? parentPort?.close() : report('stopped'));
 const waiting = workerData as Int32Array;
 
-const sdk = new NodeSDK(AS_NOTED);
+const sdk = new NodeSDK(REPLAY_OPTIONS);
 sdk.start();
 const tracer = trace.getTracer('circlet', manifest.version);
 
-// The SDK is silent about a collector that it cannot reach. Its own words may have the address, with credentials in it.
+// By default the SDK does not report an unreachable collector. Its messages are not logged, because they may
+// contain a URL with credentials.
 const error = () => report('failed');
 const warn = (message: string) => /^Dropped \d+ spans/.test(message) && error();
 if ((process.env['OTEL_LOG_LEVEL'] ?? '') === '')
@@ -35,6 +36,7 @@ parentPort?.on('message', (batch: Batch | 'stop') => {
   }
 });
 
-// It records nothing when it is disabled, or has no exporter. A span that is never ended is not sent.
+// A disabled SDK, or one without an exporter, records nothing. The probe span is never ended, so it is not
+// exported.
 if (tracer.startSpan('probe').isRecording()) report('ready');
 else end();

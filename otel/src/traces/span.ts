@@ -1,32 +1,35 @@
 import { randomFillSync } from 'node:crypto';
 import type { Attributes, SpanKind } from '@opentelemetry/api';
 
-/** Names a sampled span, in hex. */
+/** The ids of a sampled span, in hex. */
 export interface SpanRef {
   readonly traceId: string;
   readonly spanId: string;
 }
 
-/** Where a span begins: below another, which may be of another process, or at the top of a trace. */
+/**
+ * The parent of a new span, possibly in another process. Without `spanId`, the new span is the root of its
+ * trace.
+ */
 export interface Parent {
   readonly traceId: string;
   readonly spanId?: string | undefined;
   readonly isRemote?: true;
 }
 
-/** What a pod notes of a span: plain data, of which the SDK makes one in its own thread. Times are of `performance.now()`. */
+/** A span as plain data, which the SDK thread turns into a real span. Times are from `performance.now()`. */
 export interface Span extends SpanRef {
   readonly parentId: string | undefined;
   readonly isParentRemote: true | undefined;
   readonly name: string;
   readonly kind: SpanKind;
-  /** Those that are undefined are left out. */
+  /** Undefined values are not exported. */
   readonly attributes: Attributes;
   readonly beganMs: number;
   endedMs: number;
   events: SpanEvent[] | undefined;
   links: readonly SpanRef[] | undefined;
-  /** It has failed, and why. */
+  /** The reason, if the operation failed. */
   error: string | undefined;
 }
 
@@ -36,7 +39,7 @@ interface SpanEvent {
   readonly attributes: Attributes | undefined;
 }
 
-/** Nobody sees it before it is given to `Tracer.end`. */
+/** Starts a span. It is only exported once it is passed to `Tracer.end`. */
 export function begin(
   name: string,
   kind: SpanKind,
@@ -60,7 +63,10 @@ export function begin(
   };
 }
 
-/** A trace of its own for work that sampled requests have caused. No sampler is asked: it would leave one in a hundred of one in a hundred. */
+/**
+ * Starts a new trace for work caused by sampled requests. It bypasses the sampler, which would apply its
+ * ratio a second time.
+ */
 export function beginLinked(
   name: string,
   kind: SpanKind,
@@ -72,7 +78,9 @@ export function beginLinked(
   return span;
 }
 
-/** Joined, since one string that V8 has in two pieces takes all of `JSON.stringify` off its fast path. */
+/**
+ * Uses `join` to get a flat string: a single V8 rope takes a whole `JSON.stringify` call off its fast path.
+ */
 export const nameOf = (operation: string, target: string) => [operation, target].join(' ');
 
 export function addEvent(span: Span, name: string, attributes?: Attributes): void {
@@ -81,29 +89,29 @@ export function addEvent(span: Span, name: string, attributes?: Attributes): voi
 
 export const refOf = ({ traceId, spanId }: SpanRef): SpanRef => ({ traceId, spanId });
 
-/** As our frames carry it: ids as strings of bytes. */
-export function carried({ traceId, spanId }: SpanRef): SpanRef {
+/** Converts the ids to the byte strings that frames carry. */
+export function toWireIds({ traceId, spanId }: SpanRef): SpanRef {
   return { traceId: bytesOf(traceId), spanId: bytesOf(spanId) };
 }
 
-/** What a frame has carried, as the parent of what is begun here. */
+/** Converts the ids from a frame into a parent for local spans. */
 export function remoteParent({ traceId, spanId }: SpanRef): Parent {
   return { traceId: hexOf(traceId), spanId: hexOf(spanId), isRemote: true };
 }
 
-/** As long as the id of a trace. */
+/** The size of a trace id. */
 const SCRATCH = Buffer.alloc(16);
 const bytesOf = (hex: string) => SCRATCH.toString('latin1', 0, SCRATCH.write(hex, 'hex'));
 const hexOf = (bytes: string) => SCRATCH.toString('hex', 0, SCRATCH.write(bytes, 'latin1'));
 
 export const newTraceId = () => randomId(16);
 
-/** For many ids at once: a draw costs as much as a hundred of them. */
-const DRAWN = Buffer.alloc(4_096);
+/** A pool of random bytes, because one call to the generator costs as much as a hundred ids. */
+const RANDOM_POOL = Buffer.alloc(4_096);
 let unused = 0;
 
 function randomId(bytes: number): string {
-  if (unused < bytes) unused = randomFillSync(DRAWN).length;
+  if (unused < bytes) unused = randomFillSync(RANDOM_POOL).length;
   unused -= bytes;
-  return DRAWN.toString('hex', unused, unused + bytes);
+  return RANDOM_POOL.toString('hex', unused, unused + bytes);
 }

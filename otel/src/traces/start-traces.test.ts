@@ -16,7 +16,7 @@ it.each([
   [{ OTEL_SERVICE_NAME: 'mine' }, /'service.name': 'mine'/],
   [{ OTEL_TRACES_EXPORTER: 'none' }, /^$/],
   [{ OTEL_TRACES_EXPORTER: 'otpl' }, /there is no exporter/],
-  [{ OTEL_TRACES_EXPORTER: 'otlp', OTEL_LOG_LEVEL: '', ...NOWHERE }, /see to the collector/],
+  [{ OTEL_TRACES_EXPORTER: 'otlp', OTEL_LOG_LEVEL: '', ...NOWHERE }, /check the collector/],
 ])('a process with %j prints %s', { timeout: 30_000 }, async (env, printed) => {
   const { stdout } = await promisify(execFile)(
     process.execPath,

@@ -3,14 +3,15 @@ import { SdkThread } from './sdk-thread.ts';
 import { traceWith } from './tracing.ts';
 
 /**
- * Starts the OpenTelemetry SDK as the OTEL_* variables say, for traces alone: metrics are read from the metrics port, and logs are
- * lines on stdout. Once in a process, before its pods.
+ * Starts the OpenTelemetry SDK from the OTEL_* variables, for traces only: metrics are scraped from the
+ * metrics port, and logs go to stdout. Call it once per process, before starting any pod.
  */
 export async function startTraces(env: NodeJS.ProcessEnv = process.env): Promise<void> {
   const logger = createLogger({ role: 'traces', level: 'warn' });
   const thread = new SdkThread(
     {
-      // The other detectors and signals would send more than was asked for, the command line of the process among it.
+      // Other detectors and signals would export more than the operator expects, including the process's
+      // command line.
       OTEL_NODE_RESOURCE_DETECTORS: 'env,host',
       ...env,
       OTEL_METRICS_EXPORTER: 'none',
@@ -27,13 +28,19 @@ export async function startTraces(env: NodeJS.ProcessEnv = process.env): Promise
     );
 }
 
-/** `circlet-storage` for what runs `storage.mjs`: each role is a service of its own, as tracing tools see it. */
+/**
+ * Returns the service name for an entry script, such as `circlet-storage` for `storage.mjs`. Tracing tools
+ * show each role as a service.
+ */
 function serviceOf(entry: string): string {
   const [, role] = /(coordinator|storage)\.mjs$/.exec(entry) ?? [];
   return role === undefined ? 'circlet' : `circlet-${role}`;
 }
 
-/** With the pod's role and name. Of two values the later counts, and OTEL_SERVICE_NAME before both. */
+/**
+ * Adds the pod's role and name to the resource attributes. The operator's values come later and win, and
+ * OTEL_SERVICE_NAME overrides both.
+ */
 function resourceOf({
   OTEL_RESOURCE_ATTRIBUTES: given = '',
   CIRCLET_NAME: name = '',

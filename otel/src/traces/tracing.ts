@@ -2,32 +2,38 @@ import { AsyncLocalStorage } from 'node:async_hooks';
 import type { Sampler } from './sampler.ts';
 import type { Span } from './span.ts';
 
-/** What hosts need for traces: which requests to follow, and where to leave a span. */
+/** The tracing interface for hosts: decides which requests to trace, and accepts finished spans. */
 export interface Tracer {
   readonly sampler: Sampler;
-  /** Once for each span, which must not be changed afterwards. `endedMs`: of `performance.now()`, and now unless it is given. */
+  /**
+   * Ends a span, which must not be changed or ended again. `endedMs` is from `performance.now()`, and
+   * defaults to now.
+   */
   end(span: Span, endedMs?: number): void;
 }
 
-interface Started extends Tracer {
+interface StoppableTracer extends Tracer {
   stop(withinMs: number): Promise<void>;
 }
 
-let started: Started | undefined;
+let started: StoppableTracer | undefined;
 
-export function traceWith(tracer: Started): void {
+export function traceWith(tracer: StoppableTracer): void {
   started = tracer;
 }
 
-/** Undefined when traces are off, and then nobody does anything for them. */
+/** Returns undefined if tracing is off, in which case callers skip all tracing work. */
 export function processTracer(): Tracer | undefined {
   return started;
 }
 
-/** Sends what is left, for as long as `withinMs`. Never fails: whoever cannot be reached must not keep a pod from stopping. */
+/**
+ * Flushes the remaining spans for at most `withinMs`. Never rejects, because an unreachable collector must
+ * not keep a pod from stopping.
+ */
 export async function sendLastSpans(withinMs: number): Promise<void> {
   await started?.stop(withinMs);
 }
 
-/** The span of the HTTP server, for all that is done on behalf of a sampled request. */
-export const serving = new AsyncLocalStorage<Span | undefined>();
+/** The HTTP server span of the sampled request on whose behalf the current code runs. */
+export const requestSpan = new AsyncLocalStorage<Span | undefined>();

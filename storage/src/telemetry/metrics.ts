@@ -1,4 +1,4 @@
-import type { Reading } from '@circlet/otel/metrics/instruments.ts';
+import type { MetricSample } from '@circlet/otel/metrics/instruments.ts';
 import type { HeartbeatAck } from '@circlet/shared/protocol/heartbeat.ts';
 import type { Obstacle } from '@circlet/shared/protocol/reaping.ts';
 import type { Member, Topology } from '@circlet/shared/ring/topology.ts';
@@ -18,7 +18,7 @@ export function nodeMetrics({
   topology,
   stats,
   diskAvailable,
-}: NodeMetricsInput): readonly Reading[] {
+}: NodeMetricsInput): readonly MetricSample[] {
   const { hintsHeld, filling, reaping } = report;
   return [
     { name: 'circlet.hint.count', value: sum(hintsHeld.map(({ keys }) => keys)) },
@@ -46,7 +46,7 @@ export function nodeMetrics({
   ];
 }
 
-function clusterMetrics({ members, reaped }: Topology, report: NodeReport): readonly Reading[] {
+function clusterMetrics({ members, reaped }: Topology, report: NodeReport): readonly MetricSample[] {
   const liveness = new Map(report.members.map(({ name, status }) => [name, status]));
   // A member that is suspect or down is counted as that, whatever its state in the topology.
   const states = members.map(({ name, state }): MemberState => {

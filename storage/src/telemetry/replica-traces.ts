@@ -2,7 +2,7 @@ import {
   addEvent,
   begin,
   beginLinked,
-  carried,
+  toWireIds,
   nameOf,
   type Parent,
   refOf,
@@ -55,7 +55,7 @@ export class ReplicaTraces implements HostObserver<StorageEvent, StorageEffect> 
 
   onTraced(message: Message, span: MessageOf<'traced'>): void {
     const parent = remoteParent(span);
-    if (this.tracer.sampler.takes(parent.traceId, true))
+    if (this.tracer.sampler.shouldSample(parent.traceId, true))
       setBounded(this.arrived, message, { parent, atMs: performance.now() }, ARRIVED_MAX);
   }
 
@@ -75,7 +75,7 @@ export class ReplicaTraces implements HostObserver<StorageEvent, StorageEffect> 
     const span = this.outgoing.size === 0 ? undefined : this.outgoing.get(message);
     if (span === undefined) return undefined;
     this.outgoing.delete(message);
-    return { kind: 'traced', ...carried(span) };
+    return { kind: 'traced', ...toWireIds(span) };
   }
 
   onCommit(turn: CommitGroup<StorageEvent, StorageEffect>): void {
