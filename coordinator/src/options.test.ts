@@ -5,7 +5,7 @@ import { adminAddress, checkLoopback, coordinatorOptions } from './options.ts';
 const read = (env: Readonly<Record<string, string>>) =>
   readOptions(coordinatorOptions, ['--name', 'c', '--secrets-file', 'f'], env).adminListen;
 
-it('there is no admin listener unless one is asked for', () => {
+it('the admin listener is off by default', () => {
   expect(adminAddress(read({}))).toBeUndefined();
   expect(adminAddress(read({ CIRCLET_ADMIN_LISTEN: '' }))).toBeUndefined();
 });

@@ -11,18 +11,18 @@ import { hostFakeNode, podOn, type FakeNode } from '../testing/pod.ts';
 
 const document = encodeTopology(TOPOLOGY);
 
-/** A member that answers echoes, and questions about changes if it does not break on them. */
+/** A member that responds to heartbeats, topology requests and operator requests. */
 class Member implements FakeNode {
   readonly mutations = 0;
-  readonly asked: MessageOf<'changeRequest'>[] = [];
+  readonly changeRequests: MessageOf<'changeRequest'>[] = [];
 
   handle(event: HostEvent<never>, now: Now): readonly HostEffect<never, never>[] {
     if (event.kind !== 'message') return [];
-    const answer = this.answer(event.message, now);
-    return answer === undefined ? [] : [{ kind: 'send', to: addressOf(event.from), message: answer }];
+    const respondTo = this.respondTo(event.message, now);
+    return respondTo === undefined ? [] : [{ kind: 'send', to: addressOf(event.from), message: respondTo }];
   }
 
-  private answer(message: Message, now: Now): Message | undefined {
+  private respondTo(message: Message, now: Now): Message | undefined {
     if (message.kind === 'topologyRequest') return { kind: 'topologyResponse', document };
     if (message.kind === 'heartbeat')
       return { kind: 'heartbeatAck', ...pulse({ sentMs: message.sentMs, monoMs: Math.floor(now.monoMs) }) };
@@ -31,7 +31,7 @@ class Member implements FakeNode {
       return { kind: 'discardResponse', id, status: 'shown', previewId, keys: 1, bytes: 2, oldestAgeMs: 3 };
     }
     if (message.kind !== 'changeRequest') return undefined;
-    this.asked.push(message);
+    this.changeRequests.push(message);
     return {
       kind: 'changeResponse',
       id: message.id,
@@ -48,7 +48,7 @@ afterEach(() => {
   for (const cleanup of cleanups.splice(0)) cleanup();
 });
 
-it('carries what operators ask to a member and its answer back, over the bus', async () => {
+it('a coordinator pod carries operator requests to a member over the bus, and returns the responses', async () => {
   const bus = new MemoryBus();
   const member = new Member();
   const host = hostFakeNode(bus, 'b', member);
@@ -60,11 +60,11 @@ it('carries what operators ask to a member and its answer back, over the bus', a
   const change = { verb: 'weight', names: ['a'], weight: 2 } as const;
   expect(await pod.change(change, undefined)).toEqual({ kind: 'untold', why: 'not_ready' });
   await vi.waitFor(() => expect(pod.cluster.node('b').lastReport).toBeDefined(), 5_000);
-  const loss = { holder: 'b', target: 'a', look: undefined };
-  expect(await pod.discardHints(loss)).toMatchObject({ kind: 'loss', status: 'shown', keys: 1 });
-  expect(await pod.discardHints({ ...loss, holder: 'c' })).toEqual({ kind: 'untold', why: 'unreachable' });
+  const discard = { holder: 'b', target: 'a', look: undefined };
+  expect(await pod.discardHints(discard)).toMatchObject({ kind: 'loss', status: 'shown', keys: 1 });
+  expect(await pod.discardHints({ ...discard, holder: 'c' })).toEqual({ kind: 'untold', why: 'unreachable' });
   const [first, second] = await Promise.all([pod.change(change, undefined), pod.change(change, undefined)]);
   expect(first).toMatchObject({ kind: 'told', status: 'planned', document: TOPOLOGY });
   expect(second).toEqual({ kind: 'untold', why: 'overloaded' });
-  expect(member.asked).toMatchObject([{ ...change, commits: undefined }]);
+  expect(member.changeRequests).toMatchObject([{ ...change, commits: undefined }]);
 });

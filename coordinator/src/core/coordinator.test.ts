@@ -28,13 +28,13 @@ import type { CoordinatorEffect, CoordinatorTimer } from './step.ts';
 type Of<K extends MessageKind> = Extract<Message, { kind: K }>;
 type Sent = Extract<CoordinatorEffect, { kind: 'send' }>;
 
-/** A coordinator on its own: the test is the storage pods, the clock and the clients. */
+/** A coordinator in isolation: the test plays the storage nodes, the clock and the clients. */
 class Rig {
   nowMs = 100;
   readonly coordinator: Coordinator;
   readonly sent: Sent[] = [];
-  readonly answers = new Map<number, CoordinatorResponse>();
-  readonly notices: string[] = [];
+  readonly responses = new Map<number, CoordinatorResponse>();
+  readonly logEvents: string[] = [];
   private requests = 0;
   private timers: { readonly atMs: number; readonly timer: CoordinatorTimer }[] = [];
 
@@ -50,12 +50,12 @@ class Rig {
     this.handle({ kind: 'start' });
   }
 
-  /** With bus and topology, and a pulse of every pod. */
+  /** Returns a coordinator with a bus, a topology, and a heartbeat ack from every node. */
   static up(options: { requestsMax?: number; bytesMax?: number } = {}): Rig {
     const rig = new Rig(options);
     rig.handle({ kind: 'bus', up: true });
-    rig.hear('a', { kind: 'topologyResponse', document: encodeTopology(TOPOLOGY) });
-    for (const { name } of TOPOLOGY.members) rig.pulse(name);
+    rig.receive('a', { kind: 'topologyResponse', document: encodeTopology(TOPOLOGY) });
+    for (const { name } of TOPOLOGY.members) rig.ackHeartbeat(name);
     rig.sent.length = 0;
     return rig;
   }
@@ -63,15 +63,15 @@ class Rig {
   handle(event: CoordinatorEvent): void {
     for (const effect of this.coordinator.handle(event, { monoMs: this.nowMs, wallMs: 0 })) {
       if (effect.kind === 'send') this.sent.push(effect);
-      else if (effect.kind === 'respond') this.answers.set(effect.id, effect.answer);
-      else if (effect.kind === 'log') this.notices.push(effect.entry.event);
+      else if (effect.kind === 'respond') this.responses.set(effect.id, effect.answer);
+      else if (effect.kind === 'log') this.logEvents.push(effect.entry.event);
       else if (effect.kind === 'schedule') {
         this.timers.push({ atMs: this.nowMs + effect.afterMs, timer: effect.timer });
       }
     }
   }
 
-  pass(ms: number): void {
+  advance(ms: number): void {
     const untilMs = this.nowMs + ms;
     for (;;) {
       const due = this.timers.filter((timer) => timer.atMs <= untilMs).toSorted((a, b) => a.atMs - b.atMs)[0];
@@ -83,7 +83,7 @@ class Rig {
     this.nowMs = untilMs;
   }
 
-  hear(name: string, message: Message, header: Partial<FrameHeader> = {}): void {
+  receive(name: string, message: Message, header: Partial<FrameHeader> = {}): void {
     const ring = new Ring(TOPOLOGY, DIGEST_KEY);
     const from: FrameHeader = {
       cluster: 'whatever',
@@ -99,9 +99,9 @@ class Rig {
     this.handle({ kind: 'message', from, message });
   }
 
-  pulse(name: string, header: Partial<FrameHeader> = {}, clockMs = 50_000): void {
+  ackHeartbeat(name: string, header: Partial<FrameHeader> = {}, clockMs = 50_000): void {
     const clocks = { sentMs: this.nowMs - 2, monoMs: this.nowMs + clockMs };
-    this.hear(name, { kind: 'heartbeatAck', ...nodeReport(clocks) }, header);
+    this.receive(name, { kind: 'heartbeatAck', ...nodeReport(clocks) }, header);
   }
 
   request(request: Omit<GetRequest, 'id'> | Omit<WriteRequest, 'id'>): number {
@@ -113,7 +113,7 @@ class Rig {
     return id;
   }
 
-  /** Questions of this kind sent to a node. */
+  /** Returns the messages of this kind that were sent to a node. */
   to<K extends MessageKind>(name: string, kind: K): readonly Of<K>[] {
     const isOfKind = (message: Message): message is Of<K> => message.kind === kind;
     return this.sent.flatMap(({ to, message }) => (to.name === name && isOfKind(message) ? [message] : []));
@@ -125,7 +125,7 @@ class Rig {
     return last;
   }
 
-  absent(name: string): void {
+  replyAbsent(name: string): void {
     const { id } = this.lastTo(name, 'read');
     const nothing = {
       content: 'absent',
@@ -135,10 +135,17 @@ class Rig {
       parts: 1,
       state: NO_STATE,
     } as const;
-    this.hear(name, { kind: 'readReply', id, role: 'owner', ...nothing, contextEpoch: 1, hintHolders: [] });
+    this.receive(name, {
+      kind: 'readReply',
+      id,
+      role: 'owner',
+      ...nothing,
+      contextEpoch: 1,
+      hintHolders: [],
+    });
   }
 
-  led(name: string, header: Partial<FrameHeader> = {}): void {
+  replyToLead(name: string, header: Partial<FrameHeader> = {}): void {
     const { id } = this.lastTo('a', 'lead');
     const rest = {
       context: undefined,
@@ -150,7 +157,7 @@ class Rig {
       parts: 1,
       state: NO_STATE,
     };
-    this.hear(name, { kind: 'leadReply', id, outcome: 'minted', ...rest }, header);
+    this.receive(name, { kind: 'leadReply', id, outcome: 'minted', ...rest }, header);
   }
 
   refuse(
@@ -160,7 +167,7 @@ class Rig {
     header: Partial<FrameHeader> = {},
     clockMs = 50_000,
   ): void {
-    this.hear(name, { kind: 'refused', id, reason, monoMs: this.nowMs + clockMs }, header);
+    this.receive(name, { kind: 'refused', id, reason, monoMs: this.nowMs + clockMs }, header);
   }
 }
 
@@ -184,54 +191,57 @@ const put: Omit<WriteRequest, 'id'> = {
 };
 const remove = { ...put, write: { ...put.write, deleted: true, body: new Uint8Array(0) } };
 
-describe('a coordinator that has learnt nothing yet', () => {
+describe('startup', () => {
   // @rule 12
-  it('refuses what it is asked, and asks everybody for the topology', () => {
+  it('a coordinator without a topology refuses requests, and broadcasts a topology request', () => {
     const rig = new Rig();
     const id = rig.request(put);
-    expect(rig.answers.get(id)).toMatchObject({
+    expect(rig.responses.get(id)).toMatchObject({
       failure: { code: 'quorum_unavailable', got: 0, outcome: 'none' },
     });
-    expect(rig.answers.get(rig.request(get))).toMatchObject({ failure: { outcome: undefined } });
+    expect(rig.responses.get(rig.request(get))).toMatchObject({ failure: { outcome: undefined } });
     rig.handle({ kind: 'bus', up: true });
     expect(rig.sent).toEqual([{ kind: 'send', to: EVERY_STORAGE, message: { kind: 'topologyRequest' } }]);
-    // A bus is not enough: whom to ask is in the topology alone (rule 12).
-    expect(rig.answers.get(rig.request(put))).toMatchObject({ failure: { got: 0, outcome: 'none' } });
+    // A bus is not enough: only the topology names the replicas (rule 12).
+    expect(rig.responses.get(rig.request(put))).toMatchObject({ failure: { got: 0, outcome: 'none' } });
     expect(rig.sent).toHaveLength(1);
   });
 
-  it('asks again until it is told, by a pod that belongs to its cluster', () => {
+  it('a coordinator repeats its topology request until a node of its own cluster responds', () => {
     const rig = new Rig();
     rig.handle({ kind: 'bus', up: true });
-    rig.pass(1_000);
+    rig.advance(1_000);
     expect(rig.sent.length).toBeGreaterThanOrEqual(5);
-    rig.hear('a', { kind: 'topologyResponse', document: encodeTopology({ ...TOPOLOGY, cluster: 'other' }) });
+    rig.receive('a', {
+      kind: 'topologyResponse',
+      document: encodeTopology({ ...TOPOLOGY, cluster: 'other' }),
+    });
     expect(rig.coordinator.clusterState.ring).toBeUndefined();
-    rig.hear('a', { kind: 'topologyResponse', document: Uint8Array.of(1, 2, 3) });
+    rig.receive('a', { kind: 'topologyResponse', document: Uint8Array.of(1, 2, 3) });
     expect(rig.coordinator.clusterState.ring).toBeUndefined();
-    expect(rig.notices).toContain('bad_state');
-    rig.hear('a', { kind: 'topologyResponse', document: encodeTopology(TOPOLOGY) });
+    expect(rig.logEvents).toContain('bad_state');
+    rig.receive('a', { kind: 'topologyResponse', document: encodeTopology(TOPOLOGY) });
     expect(rig.coordinator.clusterState.ring?.topology).toEqual(TOPOLOGY);
   });
 
-  it('refuses also when the bus is gone', () => {
+  it('a coordinator refuses requests while the bus is down', () => {
     const rig = Rig.up();
     rig.handle({ kind: 'bus', up: false });
-    expect(rig.answers.get(rig.request(get))).toMatchObject({ failure: { code: 'quorum_unavailable' } });
+    expect(rig.responses.get(rig.request(get))).toMatchObject({ failure: { code: 'quorum_unavailable' } });
     expect(rig.sent).toEqual([]);
   });
 });
 
-describe('what a coordinator has under way', () => {
-  it('is bounded in number', () => {
+describe('request limits', () => {
+  it('a coordinator limits the number of requests in flight', () => {
     const rig = Rig.up({ requestsMax: 2 });
     const ids = [1, 2, 3].map((n) => {
       const id = 2_000 + n;
       rig.handle({ kind: 'request', request: { ...get, id } });
       return id;
     });
-    expect(ids.map((id) => rig.answers.get(id)?.kind)).toEqual([undefined, undefined, 'failed']);
-    expect(rig.answers.get(2_003)).toMatchObject({ failure: { code: 'overloaded', outcome: undefined } });
+    expect(ids.map((id) => rig.responses.get(id)?.kind)).toEqual([undefined, undefined, 'failed']);
+    expect(rig.responses.get(2_003)).toMatchObject({ failure: { code: 'overloaded', outcome: undefined } });
     for (const name of ['a', 'b']) {
       for (const { id } of rig.to(name, 'read')) {
         const nothing = {
@@ -242,7 +252,7 @@ describe('what a coordinator has under way', () => {
           parts: 1,
           state: NO_STATE,
         } as const;
-        rig.hear(name, {
+        rig.receive(name, {
           kind: 'readReply',
           id,
           role: 'owner',
@@ -252,51 +262,51 @@ describe('what a coordinator has under way', () => {
         });
       }
     }
-    expect(rig.answers.get(2_001)?.kind).toBe('read');
+    expect(rig.responses.get(2_001)?.kind).toBe('read');
     rig.handle({ kind: 'request', request: { ...get, id: 2_004 } });
-    expect(rig.answers.get(2_004)).toBeUndefined();
+    expect(rig.responses.get(2_004)).toBeUndefined();
   });
 
-  it('is bounded in bytes, which are held until the last copy is placed', () => {
+  it('a coordinator limits the bytes of writes in flight, and frees them when a write ends', () => {
     const rig = Rig.up({ bytesMax: 700 });
     for (const id of [1, 2]) rig.handle({ kind: 'request', request: { ...put, id } });
     rig.handle({ kind: 'request', request: { ...put, id: 3 } });
-    expect(rig.answers.get(3)).toMatchObject({
+    expect(rig.responses.get(3)).toMatchObject({
       failure: { code: 'overloaded', outcome: 'none', retryAfterMs: 1_000 },
     });
-    // Reads hold nothing.
+    // Small reads reserve no bytes.
     rig.handle({ kind: 'request', request: { ...get, id: 4 } });
-    expect(rig.answers.get(4)).toBeUndefined();
+    expect(rig.responses.get(4)).toBeUndefined();
     for (const { id } of rig.to('a', 'lead')) rig.refuse('a', id, 'too_many_siblings');
     rig.handle({ kind: 'request', request: { ...put, id: 5 } });
-    expect(rig.answers.get(5)).toBeUndefined();
+    expect(rig.responses.get(5)).toBeUndefined();
   });
 });
 
-describe('an answer', () => {
+describe('routing of replies', () => {
   // @rule 14
-  it('counts only from the node that was asked, and only once', () => {
+  it('a reply counts only from the node that was sent the request, and only once', () => {
     const rig = Rig.up();
     const id = rig.request({ ...put, quorum: { ...QUORUM, w: 1 } });
-    rig.led('b');
-    expect(rig.answers.get(id)).toBeUndefined();
-    rig.led('a');
-    expect(rig.answers.get(id)?.kind).toBe('written');
+    rig.replyToLead('b');
+    expect(rig.responses.get(id)).toBeUndefined();
+    rig.replyToLead('a');
+    expect(rig.responses.get(id)?.kind).toBe('written');
     const before = rig.sent.length;
-    rig.led('a');
+    rig.replyToLead('a');
     expect(rig.sent).toHaveLength(before);
   });
 
-  it('from another coordinator, or of a kind that none should send, changes nothing', () => {
+  it('a message from another coordinator, or of an unexpected kind, is ignored', () => {
     const rig = Rig.up();
     const id = rig.request({ ...put, quorum: { ...QUORUM, w: 1 } });
-    rig.led('a', { role: 'coordinator' });
-    expect(rig.answers.get(id)).toBeUndefined();
-    rig.hear('a', { kind: 'hintOffer', keys: 3 });
-    expect(rig.notices).toContain('unexpected_message');
+    rig.replyToLead('a', { role: 'coordinator' });
+    expect(rig.responses.get(id)).toBeUndefined();
+    rig.receive('a', { kind: 'hintOffer', keys: 3 });
+    expect(rig.logEvents).toContain('unexpected_message');
   });
 
-  it('that cannot be decoded is noted and taken for no answer', () => {
+  it('a reply that cannot be decoded is logged and does not count', () => {
     const rig = Rig.up();
     const id = rig.request({ ...get, quorum: { ...QUORUM, r: 1 } });
     const request = rig.lastTo('a', 'read');
@@ -308,7 +318,7 @@ describe('an answer', () => {
       parts: 1,
       state: Uint8Array.of(9),
     } as const;
-    rig.hear('a', {
+    rig.receive('a', {
       kind: 'readReply',
       id: request.id,
       role: 'owner',
@@ -316,15 +326,15 @@ describe('an answer', () => {
       contextEpoch: 1,
       hintHolders: [],
     });
-    expect(rig.notices).toContain('bad_state');
-    rig.absent('b');
-    expect(rig.answers.get(id)?.kind).toBe('read');
+    expect(rig.logEvents).toContain('bad_state');
+    rig.replyAbsent('b');
+    expect(rig.responses.get(id)?.kind).toBe('read');
   });
 });
 
-describe('a refusal for a clock or a life that we had wrong (rule 15)', () => {
+describe('refusals for a wrong clock or boot (rule 15)', () => {
   // @rule 15
-  it('is followed by the same request once more, with the deadline in the clock that it named', () => {
+  it('a request refused as expired is resent with its deadline in the clock that the refusal reported', () => {
     const rig = Rig.up();
     rig.request(put);
     const first = rig.lastTo('a', 'lead');
@@ -334,11 +344,11 @@ describe('a refusal for a clock or a life that we had wrong (rule 15)', () => {
     expect(rig.to('a', 'lead')).toHaveLength(2);
     expect(second.id).toBe(first.id);
     expect(second.deadlineMs).toBeGreaterThan(9_000_000);
-    expect(rig.notices).toContain('clock_jump');
+    expect(rig.logEvents).toContain('clock_jump');
   });
 
   // @rule 15
-  it('but only once more', () => {
+  it('a request refused as expired is resent only once', () => {
     const rig = Rig.up();
     rig.request(put);
     for (let i = 0; i < 2; i++) rig.refuse('a', rig.lastTo('a', 'lead').id, 'expired');
@@ -346,7 +356,7 @@ describe('a refusal for a clock or a life that we had wrong (rule 15)', () => {
     expect(rig.to('b', 'lead')).toHaveLength(1);
   });
 
-  it('goes to the new life, by its boot', () => {
+  it('a request refused for a wrong boot is resent to the new boot', () => {
     const rig = Rig.up();
     rig.request(put);
     rig.refuse('a', rig.lastTo('a', 'lead').id, 'wrong_boot', { boot: 'boot-next' }, 7);
@@ -355,30 +365,30 @@ describe('a refusal for a clock or a life that we had wrong (rule 15)', () => {
     expect(rig.lastTo('a', 'lead').deadlineMs).toBeLessThan(5_000 + 200);
   });
 
-  it('is not followed by anything when the time is over', () => {
+  it('a request refused after its deadline is not resent', () => {
     const rig = Rig.up();
     rig.request(put);
     const { id } = rig.lastTo('a', 'lead');
-    rig.pass(4_100);
+    rig.advance(4_100);
     rig.refuse('a', id, 'expired');
     expect(rig.to('a', 'lead')).toHaveLength(1);
   });
 });
 
-describe('a clock that jumps', () => {
+describe('clock jumps', () => {
   // @rule 15
-  it('is alarmed about with the next echo, whether anything was refused or not (rule 15)', () => {
+  it('a heartbeat ack that shows a clock jump raises an alarm, even if no request was refused (rule 15)', () => {
     const rig = Rig.up();
-    rig.pass(1_000);
-    rig.pulse('a', {}, 50_900);
-    expect(rig.notices).not.toContain('clock_jump');
-    rig.pulse('a', {}, 40_000);
-    expect(rig.notices.filter((event) => event === 'clock_jump')).toHaveLength(1);
+    rig.advance(1_000);
+    rig.ackHeartbeat('a', {}, 50_900);
+    expect(rig.logEvents).not.toContain('clock_jump');
+    rig.ackHeartbeat('a', {}, 40_000);
+    expect(rig.logEvents.filter((event) => event === 'clock_jump')).toHaveLength(1);
   });
 });
 
-describe('a pod that the bus cannot find', () => {
-  it('is asked nothing more until it is heard, and others stand in for it at once', () => {
+describe('undeliverable requests', () => {
+  it('a node without a subscriber is replaced at once, and skipped until it acknowledges a heartbeat', () => {
     const rig = Rig.up();
     const id = rig.request({ ...put, quorum: { ...QUORUM, w: 1 } });
     rig.handle({
@@ -388,37 +398,37 @@ describe('a pod that the bus cannot find', () => {
     });
     expect(rig.to('b', 'lead')).toHaveLength(1);
     rig.refuse('b', rig.lastTo('b', 'lead').id, 'too_many_siblings');
-    expect(rig.answers.get(id)?.kind).toBe('failed');
+    expect(rig.responses.get(id)?.kind).toBe('failed');
     rig.request(put);
     expect(rig.to('a', 'lead')).toHaveLength(1);
-    rig.pulse('a');
+    rig.ackHeartbeat('a');
     rig.request(put);
     expect(rig.to('a', 'lead')).toHaveLength(2);
   });
 
-  it('does not say so of a call to everybody', () => {
+  it('an undeliverable broadcast does not mark any node as missing', () => {
     const rig = Rig.up();
     rig.handle({ kind: 'undelivered', to: EVERY_STORAGE, ids: [] });
     expect(rig.coordinator.clusterState.statusOf('a').reachable).toBe(true);
   });
 });
 
-describe('the topology', () => {
+describe('topology changes', () => {
   const next: Topology = { ...TOPOLOGY, epoch: 2, owners: [[2, 3, 4]] };
 
-  it('of a later epoch makes operations start again with the new owners', () => {
+  it('a later epoch restarts operations with the new owners', () => {
     const rig = Rig.up();
     const id = rig.request(get);
-    rig.hear('a', { kind: 'topologyResponse', document: encodeTopology(next) });
+    rig.receive('a', { kind: 'topologyResponse', document: encodeTopology(next) });
     for (const name of ['c', 'd', 'e']) expect(rig.to(name, 'read').length).toBeGreaterThan(0);
-    for (const name of ['d', 'e']) rig.absent(name);
-    expect(rig.answers.get(id)?.kind).toBe('read');
+    for (const name of ['d', 'e']) rig.replyAbsent(name);
+    expect(rig.responses.get(id)?.kind).toBe('read');
   });
 
-  it('that begins a move makes writes start again with the second nodes too', () => {
+  it('a topology that begins a move restarts writes with the transition replicas included', () => {
     const rig = Rig.up();
     const id = rig.request(put);
-    rig.led('a');
+    rig.replyToLead('a');
     const move = {
       phase: 'filling' as const,
       since: 2,
@@ -426,20 +436,20 @@ describe('the topology', () => {
       later: [],
       weights: [1, 1, 1, 1, 1],
     };
-    rig.hear('a', {
+    rig.receive('a', {
       kind: 'topologyResponse',
       document: encodeTopology({ ...TOPOLOGY, epoch: 2, move }),
     });
     const merged = (name: string) =>
-      rig.hear(name, { kind: 'mergeReply', id: rig.lastTo(name, 'merge').id }, { epoch: 2 });
+      rig.receive(name, { kind: 'mergeReply', id: rig.lastTo(name, 'merge').id }, { epoch: 2 });
     for (const name of ['a', 'b']) merged(name);
-    expect(rig.answers.size).toBe(0);
+    expect(rig.responses.size).toBe(0);
     merged('d');
-    expect(rig.answers.get(id)?.kind).toBe('written');
+    expect(rig.responses.get(id)?.kind).toBe('written');
     expect(rig.to('e', 'merge')).toEqual([]);
   });
 
-  it('that brings a member has writes wait until that is ready, for a moment', () => {
+  it('a coordinator awaits a new member until it is ready, for at most 3 s', () => {
     const rig = Rig.up();
     const [first] = TOPOLOGY.members;
     const members = [...TOPOLOGY.members, { ...must(first, 'a member'), name: 'z', disk: 'f'.repeat(32) }];
@@ -457,12 +467,12 @@ describe('the topology', () => {
       members,
       move: { ...move, transitionReplicas },
     });
-    rig.hear('a', { kind: 'topologyResponse', document });
+    rig.receive('a', { kind: 'topologyResponse', document });
     expect(rig.coordinator.clusterState.awaitsMembers).toBe(true);
-    rig.pulse('z', { epoch: 2 });
+    rig.ackHeartbeat('z', { epoch: 2 });
     expect(rig.coordinator.clusterState.awaitsMembers).toBe(false);
-    rig.hear('a', { kind: 'topologyResponse', document: encodeTopology({ ...TOPOLOGY, epoch: 3 }) });
-    rig.hear('a', {
+    rig.receive('a', { kind: 'topologyResponse', document: encodeTopology({ ...TOPOLOGY, epoch: 3 }) });
+    rig.receive('a', {
       kind: 'topologyResponse',
       document: encodeTopology({
         ...TOPOLOGY,
@@ -472,103 +482,104 @@ describe('the topology', () => {
       }),
     });
     expect(rig.coordinator.clusterState.awaitsMembers).toBe(true);
-    rig.pass(3_001);
-    rig.pulse('a', { epoch: 4 });
+    rig.advance(3_001);
+    rig.ackHeartbeat('a', { epoch: 4 });
     expect(rig.coordinator.clusterState.awaitsMembers).toBe(false);
   });
 
-  // One old disk must not take a coordinator away, and one that outlived its cluster must find the new one.
+  // One old disk must not draw a coordinator away, but a coordinator that outlives its cluster must find the
+  // new one.
   // @rule 11
-  it('of another incarnation is taken when a majority acts on it, and more pods than on ours: its epoch says nothing', () => {
+  it('a coordinator adopts another cluster generation, whatever its epoch, once a majority and more nodes use it', () => {
     for (const epoch of [1, 9]) {
       const rig = Rig.up();
       const other = { ...next, epoch, generation: 'incarnation-0002' };
       const from = { epoch, topology: new Ring(other, DIGEST_KEY).digest };
-      const told = { kind: 'topologyResponse', document: encodeTopology(other) } as const;
-      // Of five, two and then three.
-      for (const name of ['a', 'b', 'a', 'b']) rig.hear(name, told, from);
-      rig.pass(1_000);
+      const response = { kind: 'topologyResponse', document: encodeTopology(other) } as const;
+      // Two of the five nodes first, then a third.
+      for (const name of ['a', 'b', 'a', 'b']) rig.receive(name, response, from);
+      rig.advance(1_000);
       expect(rig.coordinator.clusterState.ring?.topology).toEqual(TOPOLOGY);
-      rig.hear('c', told, from);
+      rig.receive('c', response, from);
       expect(rig.coordinator.clusterState.ring?.topology).toEqual(other);
-      rig.hear('d', { kind: 'topologyResponse', document: encodeTopology(TOPOLOGY) });
-      rig.hear('e', { kind: 'topologyResponse', document: encodeTopology({ ...TOPOLOGY, epoch: 10 }) });
+      rig.receive('d', { kind: 'topologyResponse', document: encodeTopology(TOPOLOGY) });
+      rig.receive('e', { kind: 'topologyResponse', document: encodeTopology({ ...TOPOLOGY, epoch: 10 }) });
       expect(rig.coordinator.clusterState.ring?.topology).toEqual(other);
-      expect(rig.notices.filter((event) => event === 'topology_replaced')).toHaveLength(1);
+      expect(rig.logEvents.filter((event) => event === 'topology_replaced')).toHaveLength(1);
     }
   });
 
-  it('of another incarnation, told by too few, is not taken though nobody acts on ours: they may be cut off', () => {
+  it('a coordinator does not adopt another cluster generation from a minority, even if its own nodes are silent', () => {
     const rig = Rig.up();
     const other = { ...next, epoch: 9, generation: 'incarnation-0002' };
     const from = { epoch: 9, topology: new Ring(other, DIGEST_KEY).digest };
     for (let i = 0; i < 20; i++) {
-      rig.pass(1_000);
-      rig.pulse('a', from);
-      rig.hear('a', { kind: 'topologyResponse', document: encodeTopology(other) }, from);
+      rig.advance(1_000);
+      rig.ackHeartbeat('a', from);
+      rig.receive('a', { kind: 'topologyResponse', document: encodeTopology(other) }, from);
     }
     expect(rig.coordinator.clusterState.ring?.topology).toEqual(TOPOLOGY);
   });
 
-  it('is asked of everybody when no majority acts on ours: another cluster may have other names', () => {
+  it('a coordinator broadcasts a topology request when no majority uses its topology, to find nodes with other names', () => {
     const rig = Rig.up();
     rig.sent.length = 0;
     for (let i = 0; i < 10; i++) {
-      rig.pass(1_000);
-      for (const name of ['a', 'b', 'c']) rig.pulse(name);
+      rig.advance(1_000);
+      for (const name of ['a', 'b', 'c']) rig.ackHeartbeat(name);
     }
     expect(rig.to('*', 'topologyRequest')).toEqual([]);
-    rig.pass(10_000);
+    rig.advance(10_000);
     expect(rig.to('*', 'topologyRequest')).toHaveLength(1);
     const members = ['x', 'y', 'z'].map((name, i) => ({ ...must(next.members[i], 'a member'), name }));
     const other = { ...next, epoch: 1, generation: 'incarnation-0002', members, owners: [[0, 1, 2]] };
     const from = { epoch: 1, topology: new Ring(other, DIGEST_KEY).digest };
     for (const name of ['x', 'y']) {
       expect(rig.coordinator.clusterState.ring?.topology).toEqual(TOPOLOGY);
-      rig.hear(name, { kind: 'topologyResponse', document: encodeTopology(other) }, from);
+      rig.receive(name, { kind: 'topologyResponse', document: encodeTopology(other) }, from);
     }
     expect(rig.coordinator.clusterState.ring?.topology).toEqual(other);
   });
 
-  // Found by the simulator (seed 2136 of 83c98fb): a coordinator cut off from who had gone on went back to those who had not.
-  it('of an earlier epoch of our cluster is never taken, whoever acts on it', () => {
+  // A coordinator partitioned from the up-to-date nodes must not fall back to the lagging ones.
+  it('a coordinator never adopts an earlier epoch of its cluster', () => {
     const rig = Rig.up();
-    rig.hear('a', { kind: 'topologyResponse', document: encodeTopology(next) });
+    rig.receive('a', { kind: 'topologyResponse', document: encodeTopology(next) });
     const from = { epoch: 1, topology: new Ring(TOPOLOGY, DIGEST_KEY).digest };
     for (let i = 0; i < 20; i++) {
-      rig.pass(1_000);
-      rig.pulse('a', from);
-      rig.hear('a', { kind: 'topologyResponse', document: encodeTopology(TOPOLOGY) }, from);
+      rig.advance(1_000);
+      rig.ackHeartbeat('a', from);
+      rig.receive('a', { kind: 'topologyResponse', document: encodeTopology(TOPOLOGY) }, from);
       expect(rig.coordinator.clusterState.ring?.topology).toEqual(next);
     }
   });
 
-  it('that nobody acts on is still ours while nobody acts on another', () => {
+  it('a coordinator keeps a topology that no node uses while no node uses another', () => {
     const rig = Rig.up();
-    rig.pass(60_000);
-    rig.pulse('a', { epoch: 0, topology: NO_TOPOLOGY });
+    rig.advance(60_000);
+    rig.ackHeartbeat('a', { epoch: 0, topology: NO_TOPOLOGY });
     expect(rig.coordinator.clusterState.ring?.topology).toEqual(TOPOLOGY);
     expect(rig.to('a', 'topologyRequest')).toEqual([]);
   });
 
-  it('is fetched from a pod that is ahead, and told to one that asks', () => {
+  it('a coordinator fetches the topology from a node that is ahead, and sends its own on request', () => {
     const rig = Rig.up();
-    rig.pulse('b', { epoch: 2, topology: 'x'.repeat(16) });
+    rig.ackHeartbeat('b', { epoch: 2, topology: 'x'.repeat(16) });
     expect(rig.to('b', 'topologyRequest')).toHaveLength(1);
-    rig.hear('b', { kind: 'topologyRequest' });
+    rig.receive('b', { kind: 'topologyRequest' });
     expect(rig.lastTo('b', 'topologyResponse').document).toEqual(encodeTopology(TOPOLOGY));
   });
 
-  it('decides who is known: a pod outside it is not taken note of', () => {
+  it('a coordinator ignores heartbeat acks from nodes outside the topology', () => {
     const rig = Rig.up();
-    rig.pulse('stranger');
+    rig.ackHeartbeat('stranger');
     expect(rig.coordinator.clusterState.statusOf('stranger').lastReport).toBeUndefined();
     expect(rig.coordinator.clusterState.statusOf('a').lastReport).toBeDefined();
   });
 });
 
-describe('a write that reads first', () => {
-  it('is one with a condition, and a delete that does not say what it deletes', () => {
+describe('writes that read first', () => {
+  it('only conditional writes and deletes without a context read first', () => {
     for (const [request, reads] of [
       [put, 0],
       [{ ...put, condition: { kind: 'absent' as const } }, 1],
@@ -582,32 +593,32 @@ describe('a write that reads first', () => {
     }
   });
 
-  it('that cannot be read was not written either', () => {
+  it('a write whose preceding read fails has the outcome none', () => {
     const rig = Rig.up();
     for (const { name } of TOPOLOGY.members) {
       rig.handle({ kind: 'undelivered', to: { role: 'storage', name }, ids: [] });
     }
     const id = rig.request(remove);
     for (const name of ['a', 'b', 'c', 'd', 'e']) {
-      for (const { id: ask } of rig.to(name, 'read')) {
-        rig.handle({ kind: 'undelivered', to: { role: 'storage', name }, ids: [ask] });
+      for (const { id: requestId } of rig.to(name, 'read')) {
+        rig.handle({ kind: 'undelivered', to: { role: 'storage', name }, ids: [requestId] });
       }
     }
-    expect(rig.answers.get(id)).toMatchObject({ failure: { code: 'quorum_unavailable', outcome: 'none' } });
+    expect(rig.responses.get(id)).toMatchObject({ failure: { code: 'quorum_unavailable', outcome: 'none' } });
     expect(rig.to('a', 'lead')).toEqual([]);
   });
 
-  it('and whose read took too long was not written: that is no timeout, which would leave it open', () => {
+  it('a write whose preceding read times out fails as quorum_unavailable with the outcome none', () => {
     const rig = Rig.up();
     const id = rig.request(remove);
-    rig.absent('a');
-    rig.pass(4_100);
-    expect(rig.answers.get(id)).toMatchObject({ failure: { code: 'quorum_unavailable', outcome: 'none' } });
+    rig.replyAbsent('a');
+    rig.advance(4_100);
+    expect(rig.responses.get(id)).toMatchObject({ failure: { code: 'quorum_unavailable', outcome: 'none' } });
     expect(rig.to('a', 'lead')).toEqual([]);
   });
 
   // @rule 17
-  it('takes the context of what it read, unless the client sent one', () => {
+  it('a conditional write uses the context of its read, unless the client sent one', () => {
     const state = stateWith(sibling('Y', 'b'));
     const read = {
       content: 'state',
@@ -621,7 +632,7 @@ describe('a write that reads first', () => {
       const condition = { kind: 'matches' as const, etags: [etagOf(DIGEST_KEY, [idOf('Y')])] };
       rig.request({ ...put, context, condition, quorum: { ...QUORUM, r: 1 } });
       const { id } = rig.lastTo('a', 'read');
-      rig.hear('a', {
+      rig.receive('a', {
         kind: 'readReply',
         id,
         role: 'owner',
@@ -638,47 +649,48 @@ describe('a write that reads first', () => {
   });
 });
 
-describe('a node that the bus does not know any more', () => {
+describe('a node that leaves the bus', () => {
   const lost = (rig: Rig, ids: readonly number[]) =>
     rig.handle({ kind: 'undelivered', to: { role: 'storage', name: 'a' }, ids });
 
   // @rule 14
-  it('is not waited for by a write that was sent while it was there, nor is that write called undone', () => {
+  it('a write stops waiting for a lead that has left the bus, and reports the outcome unknown', () => {
     const rig = Rig.up();
     const first = rig.request(put);
     const second = rig.request(put);
     const { id: later } = rig.lastTo('a', 'lead');
     lost(rig, [later]);
     expect(rig.to('b', 'lead')).toHaveLength(2);
-    // Nobody else takes them. The second one never arrived; the first may have been done, and its answer be on its way.
+    // No other node leads them. The second write never arrived; the first may have been applied, with its
+    // reply in flight.
     for (const { id } of rig.to('b', 'lead')) rig.refuse('b', id, 'busy');
     for (const { id } of rig.to('c', 'lead')) rig.refuse('c', id, 'busy');
     for (const name of ['d', 'e']) for (const { id } of rig.to(name, 'lead')) rig.refuse(name, id, 'busy');
-    expect(rig.answers.get(second)).toMatchObject({ failure: { outcome: 'none' } });
-    expect(rig.answers.get(first)).toBeUndefined();
-    rig.pass(5_000);
-    expect(rig.answers.get(first)).toMatchObject({ failure: { outcome: 'unknown' } });
+    expect(rig.responses.get(second)).toMatchObject({ failure: { outcome: 'none' } });
+    expect(rig.responses.get(first)).toBeUndefined();
+    rig.advance(5_000);
+    expect(rig.responses.get(first)).toMatchObject({ failure: { outcome: 'unknown' } });
   });
 
-  it('is not waited for by a read that was sent while it was there', () => {
+  it('a read stops waiting for a node that has left the bus', () => {
     const rig = Rig.up();
     const id = rig.request({ ...get, quorum: { ...QUORUM, r: 3 } });
-    rig.absent('b');
-    rig.absent('c');
+    rig.replyAbsent('b');
+    rig.replyAbsent('c');
     lost(rig, []);
     expect([...rig.to('d', 'read'), ...rig.to('e', 'read')].length).toBeGreaterThan(0);
-    expect(rig.answers.get(id)).toBeUndefined();
+    expect(rig.responses.get(id)).toBeUndefined();
   });
 });
 
-describe('a coordinator that has just connected', () => {
-  function hearing(names: readonly string[], forMs: number): Rig {
+describe('settling after a connection', () => {
+  function connectedTo(names: readonly string[], forMs: number): Rig {
     const rig = new Rig();
     rig.handle({ kind: 'bus', up: true });
-    rig.hear('a', { kind: 'topologyResponse', document: encodeTopology(TOPOLOGY) });
+    rig.receive('a', { kind: 'topologyResponse', document: encodeTopology(TOPOLOGY) });
     for (let ms = 0; ms <= forMs; ms += 500) {
-      if (ms > 0) rig.pass(500);
-      for (const name of names) rig.pulse(name);
+      if (ms > 0) rig.advance(500);
+      for (const name of names) rig.ackHeartbeat(name);
     }
     return rig;
   }
@@ -690,72 +702,75 @@ describe('a coordinator that has just connected', () => {
     ['a', 9_500, false],
     ['a', 10_000, true],
     ['', 20_000, false],
-  ])('and has heard the pods "%s" for %i ms is settled: %s', (names, forMs, isSettled) => {
-    expect(hearing(names.split(''), forMs).coordinator.clusterState.isSettled).toBe(isSettled);
-  });
+  ])(
+    'a coordinator that has heard from the nodes "%s" for %i ms is settled: %s',
+    (names, forMs, isSettled) => {
+      expect(connectedTo(names.split(''), forMs).coordinator.clusterState.isSettled).toBe(isSettled);
+    },
+  );
 
-  it('stays settled when pods go away, and meets them anew after a reconnection', () => {
+  it('a coordinator stays settled when nodes go away, and settles again after a reconnection', () => {
     const rig = Rig.up();
     rig.handle({ kind: 'undelivered', to: { role: 'storage', name: 'a' }, ids: [] });
-    rig.pass(300);
+    rig.advance(300);
     expect(rig.coordinator.clusterState.isSettled).toBe(true);
-    rig.pulse('a');
+    rig.ackHeartbeat('a');
     rig.handle({ kind: 'bus', up: false });
-    rig.pass(100);
+    rig.advance(100);
     rig.handle({ kind: 'bus', up: true });
     expect(rig.coordinator.clusterState.isSettled).toBe(false);
-    for (const { name } of TOPOLOGY.members) rig.pulse(name);
+    for (const { name } of TOPOLOGY.members) rig.ackHeartbeat(name);
     expect(rig.coordinator.clusterState.isSettled).toBe(true);
   });
 });
 
-describe('a pod that leaves a read with a short timeout unanswered', () => {
+describe('reads with a short timeout', () => {
   // @rule 17
   it.each([
-    ['is skipped while other pods answer', false, true, false],
-    ['is still used when the read was the coordinator’s own', true, true, true],
-    ['is still used when no other pod answers either, as in a pause of the bus', false, false, true],
-  ])('%s', (_, isInternal, isOtherHeard, isUsed) => {
+    ['is skipped while other nodes respond', false, true, false],
+    ['is still used if the read was the coordinator’s own', true, true, true],
+    ['is still used if no other node responds either, as when the bus stalls', false, false, true],
+  ])('a node that lets a short read time out %s', (_, isInternal, isOtherHeard, isUsed) => {
     const rig = Rig.up();
-    rig.pass(10);
+    rig.advance(10);
     rig.request({ ...get, isInternal, quorum: { ...QUORUM, timeoutMs: 1_000 } });
-    rig.pass(600);
-    if (isOtherHeard) rig.pulse('e');
+    rig.advance(600);
+    if (isOtherHeard) rig.ackHeartbeat('e');
     expect(rig.coordinator.clusterState.isUsable('a')).toBe(isUsed);
   });
 });
 
-it('a pod that answers from a new process is asked for its pulse at once', () => {
+it('a node that replies from a new boot gets a heartbeat at once', () => {
   const rig = Rig.up();
   rig.request(get);
   rig.refuse('a', rig.lastTo('a', 'read').id, 'wrong_boot', { boot: 'boot-a2' });
   expect(rig.to('a', 'heartbeat')).toHaveLength(1);
 });
 
-describe('a request that was lost with a stalled NATS server', () => {
-  it('is sent again under a new id if it is a read, to the pod that was rerouted and no other', () => {
+describe('requests lost with a stalled NATS server', () => {
+  it('a lost read is resent under a new id, only to the node that was rerouted', () => {
     const rig = Rig.up();
     const id = rig.request(get);
-    rig.hear('c', { kind: 'rerouted' });
+    rig.receive('c', { kind: 'rerouted' });
     expect(['a', 'b', 'c'].map((name) => new Set(rig.to(name, 'read').map((read) => read.id)).size)).toEqual([
       1, 1, 2,
     ]);
-    rig.absent('a');
-    rig.absent('c');
-    expect(rig.answers.get(id)).toMatchObject({ kind: 'read' });
+    rig.replyAbsent('a');
+    rig.replyAbsent('c');
+    expect(rig.responses.get(id)).toMatchObject({ kind: 'read' });
   });
 
-  it('is sent again if it is a merge, and the answer to that acknowledges the write', () => {
+  it('a lost merge is resent, and the reply to it acknowledges the write', () => {
     const rig = Rig.up();
     const id = rig.request(put);
-    rig.led('a');
+    rig.replyToLead('a');
     rig.handle({ kind: 'rerouted' });
     expect([rig.to('b', 'merge').length, rig.to('c', 'merge').length]).toEqual([2, 2]);
-    rig.hear('b', { kind: 'mergeReply', id: rig.lastTo('b', 'merge').id });
-    expect(rig.answers.get(id)).toMatchObject({ kind: 'written' });
+    rig.receive('b', { kind: 'mergeReply', id: rig.lastTo('b', 'merge').id });
+    expect(rig.responses.get(id)).toMatchObject({ kind: 'written' });
   });
 
-  it('is not sent again if it is a lead (rule 14)', () => {
+  it('a lost lead request is not resent (rule 14)', () => {
     const rig = Rig.up();
     rig.request(put);
     rig.handle({ kind: 'rerouted' });
@@ -763,14 +778,14 @@ describe('a request that was lost with a stalled NATS server', () => {
   });
 });
 
-describe('a write that reads first and is sent again, because the reply to it was lost', () => {
+describe('retries of a write that reads first, after a lost response', () => {
   const keyed = { ...put, write: { ...put.write, keyed: true } };
   const absent = { ...keyed, condition: { kind: 'absent' as const } };
   const matching = { ...keyed, condition: { kind: 'matches' as const, etags: ['"what was there before"'] } };
   const removal = { ...remove, write: { ...remove.write, keyed: true } };
   const own = sibling('X', 'a', 2);
   const tombstone = { ...own, deleted: true, body: new Uint8Array(0) };
-  /** The first attempt replaced what dot 1 of A was. */
+  /** The first attempt replaced the write with dot a:1. */
   const after = (...siblings: readonly Sibling[]): KeyState => ({
     ...stateWith(...siblings),
     history: historyOf([dotOf('a'), dotOf('a', 2), ...siblings.flatMap(({ dots }) => dots)]),
@@ -788,15 +803,15 @@ describe('a write that reads first and is sent again, because the reply to it wa
       contextEpoch: 1,
       hintHolders: [],
     } as const;
-    const { id: asked } = rig.lastTo('a', 'read');
-    rig.hear('a', { kind: 'readReply', id: asked, role: 'owner', ...read, state: encodeState(state) });
+    const { id: requestId } = rig.lastTo('a', 'read');
+    rig.receive('a', { kind: 'readReply', id: requestId, role: 'owner', ...read, state: encodeState(state) });
     return { rig, id };
   }
 
-  const held = (mine: Sibling) => ({
+  const held = (ownSibling: Sibling) => ({
     context: {
       history: historyOf([dotOf('a'), dotOf('a', 2)]),
-      writes: [{ writeId: mine.writeId, singleAttempt: false }],
+      writes: [{ writeId: ownSibling.writeId, singleAttempt: false }],
     },
   });
 
@@ -804,70 +819,83 @@ describe('a write that reads first and is sent again, because the reply to it wa
     ['If-None-Match: *', absent, own],
     ['If-Match', matching, own],
     ['a delete without context', removal, tombstone],
-  ])('%s: is not led again: what was read is brought to W owners', (_, request, mine) => {
-    const { rig, id } = resent(request, after(mine));
-    for (const name of ['a', 'b', 'c']) {
-      expect(rig.to(name, 'lead')).toEqual([]);
-      expect(decodeState(rig.lastTo(name, 'merge').state)).toEqual(after(mine));
-    }
-    // What was read is no proof: it takes W copies, as the first attempt did (rule 22).
-    rig.hear('a', { kind: 'mergeReply', id: rig.lastTo('a', 'merge').id });
-    expect(rig.answers.get(id)).toBeUndefined();
-    rig.hear('b', { kind: 'mergeReply', id: rig.lastTo('b', 'merge').id });
-    expect(rig.answers.get(id)).toMatchObject({ kind: 'written', writeId: idOf('X'), ...held(mine) });
-  });
+  ])(
+    'a retried write (%s) that finds itself is not led again, and the state read is replicated to W owners',
+    (_, request, ownSibling) => {
+      const { rig, id } = resent(request, after(ownSibling));
+      for (const name of ['a', 'b', 'c']) {
+        expect(rig.to(name, 'lead')).toEqual([]);
+        expect(decodeState(rig.lastTo(name, 'merge').state)).toEqual(after(ownSibling));
+      }
+      // The read proves nothing: the write needs W copies, as the first attempt did (rule 22).
+      rig.receive('a', { kind: 'mergeReply', id: rig.lastTo('a', 'merge').id });
+      expect(rig.responses.get(id)).toBeUndefined();
+      rig.receive('b', { kind: 'mergeReply', id: rig.lastTo('b', 'merge').id });
+      expect(rig.responses.get(id)).toMatchObject({
+        kind: 'written',
+        writeId: idOf('X'),
+        ...held(ownSibling),
+      });
+    },
+  );
 
   it.each([
     ['If-None-Match: *', absent, own],
     ['If-Match', matching, own],
     ['a delete without context', removal, tombstone],
-  ])('%s: covers nothing that was written beside it since', (_, request, mine) => {
-    const { rig, id } = resent(request, after(mine, sibling('Y', 'b')));
-    for (const name of ['a', 'b']) rig.hear(name, { kind: 'mergeReply', id: rig.lastTo(name, 'merge').id });
-    expect(rig.answers.get(id)).toMatchObject({
-      kind: 'written',
-      context: { history: historyOf(mine.dots) },
-    });
-  });
+  ])(
+    'the context of a retried write (%s) covers no sibling that was written since',
+    (_, request, ownSibling) => {
+      const { rig, id } = resent(request, after(ownSibling, sibling('Y', 'b')));
+      for (const name of ['a', 'b'])
+        rig.receive(name, { kind: 'mergeReply', id: rig.lastTo(name, 'merge').id });
+      expect(rig.responses.get(id)).toMatchObject({
+        kind: 'written',
+        context: { history: historyOf(ownSibling.dots) },
+      });
+    },
+  );
 
   it.each([
     ['If-None-Match: *', absent],
     ['If-Match', matching],
     ['a delete without context', removal],
-  ])('%s: names itself alone when it was superseded since', (_, request) => {
+  ])('the context of a retried write (%s) that was superseded names only that write', (_, request) => {
     const { rig, id } = resent(request, { ...after(sibling('Z', 'b')), supersededIds: [idOf('X')] });
-    for (const name of ['a', 'b']) rig.hear(name, { kind: 'mergeReply', id: rig.lastTo(name, 'merge').id });
-    expect(rig.answers.get(id)).toMatchObject({
+    for (const name of ['a', 'b'])
+      rig.receive(name, { kind: 'mergeReply', id: rig.lastTo(name, 'merge').id });
+    expect(rig.responses.get(id)).toMatchObject({
       kind: 'written',
       context: { history: historyOf([]), superseded: idOf('X') },
     });
   });
 
-  it('is answered with the context that the client sent, if it sent one', () => {
+  it('a retried write that finds itself extends the context that the client sent', () => {
     const context = { history: historyOf([dotOf('c', 9)]), writes: [] };
     const { rig, id } = resent({ ...absent, context }, after(own));
-    for (const name of ['a', 'b']) rig.hear(name, { kind: 'mergeReply', id: rig.lastTo(name, 'merge').id });
-    expect(rig.answers.get(id)).toMatchObject({
+    for (const name of ['a', 'b'])
+      rig.receive(name, { kind: 'mergeReply', id: rig.lastTo(name, 'merge').id });
+    expect(rig.responses.get(id)).toMatchObject({
       context: { history: historyOf([dotOf('a', 2), dotOf('c', 9)]) },
     });
   });
 
-  it('is never called undone when W owners cannot be reached', () => {
+  it('a retried write that finds itself but cannot reach W owners has the outcome unknown', () => {
     const { rig, id } = resent(absent, after(own));
-    rig.pass(5_000);
-    expect(rig.answers.get(id)).toMatchObject({ kind: 'failed', failure: { outcome: 'unknown' } });
+    rig.advance(5_000);
+    expect(rig.responses.get(id)).toMatchObject({ kind: 'failed', failure: { outcome: 'unknown' } });
   });
 
-  it('and is refused all the same when what is there is not its own', () => {
+  it('a retried conditional write that finds only another write fails its precondition', () => {
     for (const request of [absent, matching]) {
       const { rig, id } = resent(request, after(sibling('Y', 'b')));
-      expect(rig.answers.get(id)).toMatchObject({ failure: { code: 'precondition_failed' } });
+      expect(rig.responses.get(id)).toMatchObject({ failure: { code: 'precondition_failed' } });
       expect(rig.to('a', 'lead')).toEqual([]);
     }
   });
 });
 
-describe('a condition (rule 17)', () => {
+describe('conditions (rule 17)', () => {
   const found = {
     kind: 'readReply',
     role: 'owner',
@@ -875,15 +903,15 @@ describe('a condition (rule 17)', () => {
     digest: 'd'.repeat(16),
     singleAttempt: '',
   } as const;
-  const whole = { part: 0, parts: 1, contextEpoch: 1, hintHolders: [] };
-  const reading = (rig: Rig, ...siblings: readonly Sibling[]) => {
+  const onePart = { part: 0, parts: 1, contextEpoch: 1, hintHolders: [] };
+  const replyWith = (rig: Rig, ...siblings: readonly Sibling[]) => {
     const { id } = rig.lastTo('a', 'read');
-    rig.hear('a', { ...found, ...whole, id, state: encodeState(stateWith(...siblings)) });
+    rig.receive('a', { ...found, ...onePart, id, state: encodeState(stateWith(...siblings)) });
   };
   const quorum = { ...QUORUM, r: 1 };
   const tombstone = { ...sibling('T', 'b', 1, 0), deleted: true };
 
-  it('is checked against the tag of all siblings, tombstones too', () => {
+  it('a condition is checked against the ETag of all siblings, including tombstones', () => {
     for (const [ids, isMet] of [
       [[idOf('T'), idOf('Y')], true],
       [[idOf('Y')], false],
@@ -891,32 +919,32 @@ describe('a condition (rule 17)', () => {
       const rig = Rig.up();
       const condition = { kind: 'matches' as const, etags: [etagOf(DIGEST_KEY, ids)] };
       const id = rig.request({ ...put, condition, quorum });
-      reading(rig, sibling('Y', 'a'), tombstone);
+      replyWith(rig, sibling('Y', 'a'), tombstone);
       expect(rig.to('a', 'lead')).toHaveLength(isMet ? 1 : 0);
       if (!isMet) {
         const etag = etagOf(DIGEST_KEY, [idOf('T'), idOf('Y')]);
-        expect(rig.answers.get(id)).toMatchObject({ failure: { code: 'precondition_failed', etag } });
+        expect(rig.responses.get(id)).toMatchObject({ failure: { code: 'precondition_failed', etag } });
       }
     }
   });
 
-  it('that passed lets a delete with a context write its tombstone, though nothing is there', () => {
+  it('a conditional delete with a context writes its tombstone even if the key has no value', () => {
     const rig = Rig.up();
     const context = { history: historyOf([dotOf('c', 9)]), writes: [] };
     const id = rig.request({ ...remove, context, condition: { kind: 'absent' }, quorum });
-    reading(rig, tombstone);
-    expect(rig.answers.get(id)).toBeUndefined();
+    replyWith(rig, tombstone);
+    expect(rig.responses.get(id)).toBeUndefined();
     expect(rig.lastTo('a', 'lead')).toMatchObject({ deleted: true, context });
   });
 });
 
 describe('returnvalue=1', () => {
-  it('falls back to what is known of the write when it cannot be read back', () => {
+  it('a write with returnvalue=1 is reported as written if it cannot be read back', () => {
     const rig = Rig.up();
     const id = rig.request({ ...put, returnValue: true, quorum: { ...QUORUM, w: 1 } });
-    rig.led('a');
-    expect(rig.answers.get(id)).toBeUndefined();
-    rig.pass(4_100);
-    expect(rig.answers.get(id)).toMatchObject({ kind: 'written', writeId: idOf('X') });
+    rig.replyToLead('a');
+    expect(rig.responses.get(id)).toBeUndefined();
+    rig.advance(4_100);
+    expect(rig.responses.get(id)).toMatchObject({ kind: 'written', writeId: idOf('X') });
   });
 });

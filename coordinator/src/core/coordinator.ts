@@ -193,7 +193,7 @@ export class Coordinator implements Machine<CoordinatorEvent, CoordinatorEffect>
         this.tick();
         break;
       case 'change':
-        this.changes.onTimer(onTimer.step);
+        this.changes.onTimer(onTimer.number);
         break;
       case 'loss':
         this.hintDiscards.expire(onTimer.messageId);

@@ -6,7 +6,7 @@ import type { CoordinatorResponse } from './responses.ts';
 export type CoordinatorTimer =
   | { readonly kind: 'heartbeat' }
   | { readonly kind: 'admission'; readonly id: number }
-  | { readonly kind: 'change'; readonly step: number }
+  | { readonly kind: 'change'; readonly number: number }
   | { readonly kind: 'loss'; readonly messageId: number }
   | { readonly kind: 'operations'; readonly atMs: number };
 

@@ -108,7 +108,7 @@ function handlersOf(
   };
   const requests = new ObjectRequests(requestOptions);
   const reconcilers = options.reconcilers ?? NO_RECONCILERS;
-  const registryRequests = new ObjectRequests({ ...requestOptions, isOwn: true });
+  const registryRequests = new ObjectRequests({ ...requestOptions, isInternal: true });
   const buckets = new Buckets({ ...options, requests: registryRequests, replicas, reconcilers });
   const properties = new BucketPropertiesHandler({ buckets, reconcilers, limits, replicas });
   const objects = new ObjectHandler({ requests, buckets, clock, limits, replicas, randomBytes });

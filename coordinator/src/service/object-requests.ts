@@ -101,7 +101,7 @@ export interface ObjectRequestsOptions extends Presenter {
   /** Logs an error that indicates a bug or corrupt data. */
   readonly alarm: (event: string, error: unknown) => void;
   /** Marks the requests as the coordinator's own (for the bucket registry) rather than a client's. */
-  readonly isOwn?: true;
+  readonly isInternal?: true;
 }
 
 /** Runs gets, puts and deletes of single keys, independently of HTTP. */
@@ -345,7 +345,7 @@ export class ObjectRequests {
    */
   private async submit(request: Submission, { reports }: Explainable): Promise<ClientResponse> {
     try {
-      const { port, isOwn: isInternal } = this.options;
+      const { port, isInternal } = this.options;
       const isExplained = reports !== undefined;
       const answer = await port.submit(
         isExplained || isInternal

@@ -247,8 +247,8 @@ function quorumAttributes({ does, epoch, vnode, replicas, quorum, nodes }: Opera
   };
 }
 
-function callAttributes({ report, isMet }: TracedOperation, asked: SentRequest, attempt: number): Attributes {
-  const { node, request, deadlineMs, sentMs } = asked;
+function callAttributes({ report, isMet }: TracedOperation, sent: SentRequest, attempt: number): Attributes {
+  const { node, request, deadlineMs, sentMs } = sent;
   const isHint = (request.kind === 'lead' || request.kind === 'merge') && request.hintSlots !== 0;
   return {
     'rpc.system.name': 'circlet',

@@ -13,32 +13,32 @@ import { type CoordinatorTimer, Step } from '../step.ts';
 const JOIN: TopologyChange = { verb: 'join', names: ['f'], weight: 0 };
 const DIGEST = 'd'.repeat(16);
 
-/** The test is the members, the clock and the operators. */
-class OperationEnv extends Step {
+/** A step in which the test plays the members, the clock and the operators. */
+class FakeStep extends Step {
   readonly cluster = 'test';
   proposers: string[] | undefined = ['a', 'b', 'c'];
-  readonly sent: { readonly to: string; readonly ask: ChangeRequestMessage }[] = [];
-  readonly answers = new Map<number, CoordinatorResponse>();
+  readonly sent: { readonly to: string; readonly request: ChangeRequestMessage }[] = [];
+  readonly responses = new Map<number, CoordinatorResponse>();
   readonly changes = new TopologyChanges(this, this);
   private timers: { readonly atMs: number; readonly step: number }[] = [];
 
-  override send({ name: to }: Address, ask: Message): void {
-    if (ask.kind === 'changeRequest') this.sent.push({ to, ask });
+  override send({ name: to }: Address, request: Message): void {
+    if (request.kind === 'changeRequest') this.sent.push({ to, request });
   }
 
   override wake(afterMs: number, timer: CoordinatorTimer): void {
-    if (timer.kind === 'change') this.timers.push({ atMs: this.nowMs + afterMs, step: timer.step });
+    if (timer.kind === 'change') this.timers.push({ atMs: this.nowMs + afterMs, step: timer.number });
   }
 
-  override respond(id: number, answer: CoordinatorResponse): void {
-    this.answers.set(id, answer);
+  override respond(id: number, response: CoordinatorResponse): void {
+    this.responses.set(id, response);
   }
 
   at(monoMs: number): void {
     this.now = { monoMs, wallMs: 0 };
   }
 
-  pass(ms: number): void {
+  advance(ms: number): void {
     const untilMs = this.nowMs + ms;
     for (;;) {
       const due = this.timers.filter(({ atMs }) => atMs <= untilMs).toSorted((a, b) => a.atMs - b.atMs)[0];
@@ -50,37 +50,37 @@ class OperationEnv extends Step {
     this.at(untilMs);
   }
 
-  get asked(): readonly string[] {
+  get recipients(): readonly string[] {
     return this.sent.map(({ to }) => to);
   }
 
   get messageId(): number {
-    return this.sent.at(-1)?.ask.id ?? -1;
+    return this.sent.at(-1)?.request.id ?? -1;
   }
 
-  tell(from: string, parts: Partial<ChangeResponse>): boolean {
-    const told = { status: 'refused', digest: DIGEST, document: new Uint8Array(0), reason: '' } as const;
-    return this.changes.onResponse(from, 1, { ...told, id: this.messageId, ...parts });
+  respondFrom(from: string, parts: Partial<ChangeResponse>): boolean {
+    const defaults = { status: 'refused', digest: DIGEST, document: new Uint8Array(0), reason: '' } as const;
+    return this.changes.onResponse(from, 1, { ...defaults, id: this.messageId, ...parts });
   }
 }
 
-function asking(commits?: string): OperationEnv {
-  const env = new OperationEnv();
-  env.changes.begin({ id: 7, change: JOIN, commits });
-  return env;
+function startChange(commits?: string): FakeStep {
+  const step = new FakeStep();
+  step.changes.begin({ id: 7, change: JOIN, commits });
+  return step;
 }
 
 const NEXT = { ...TOPOLOGY, epoch: 2 };
 const planned = { status: 'planned', document: encodeTopology(NEXT) } as const;
 
-describe('a plan', () => {
-  it('is asked of one member, and its answer is the answer', () => {
-    const env = asking();
-    expect(env.sent).toEqual([
-      { to: 'a', ask: { kind: 'changeRequest', id: 1, ...JOIN, commits: undefined } },
+describe('planning a topology change', () => {
+  it('a coordinator forwards a plan request to one member and returns its response', () => {
+    const step = startChange();
+    expect(step.sent).toEqual([
+      { to: 'a', request: { kind: 'changeRequest', id: 1, ...JOIN, commits: undefined } },
     ]);
-    expect(env.tell('a', planned)).toBe(true);
-    expect(env.answers.get(7)).toEqual({
+    expect(step.respondFrom('a', planned)).toBe(true);
+    expect(step.responses.get(7)).toEqual({
       kind: 'told',
       status: 'planned',
       digest: DIGEST,
@@ -88,117 +88,122 @@ describe('a plan', () => {
       reason: '',
       epoch: 1,
     });
-    env.pass(60_000);
-    expect(env.asked).toEqual(['a']);
+    step.advance(60_000);
+    expect(step.recipients).toEqual(['a']);
   });
 
-  it('is asked of another member when one is silent for 2 s, and either may answer', () => {
-    const env = asking();
-    env.pass(1_999);
-    expect(env.asked).toEqual(['a']);
-    env.pass(1);
-    expect(env.asked).toEqual(['a', 'b']);
-    env.tell('a', { status: 'refused', reason: 'no' });
-    expect(env.answers.get(7)).toMatchObject({ status: 'refused', reason: 'no' });
+  it('a coordinator tries another member after 2 s without a response, and accepts a response from either', () => {
+    const step = startChange();
+    step.advance(1_999);
+    expect(step.recipients).toEqual(['a']);
+    step.advance(1);
+    expect(step.recipients).toEqual(['a', 'b']);
+    step.respondFrom('a', { status: 'refused', reason: 'no' });
+    expect(step.responses.get(7)).toMatchObject({ status: 'refused', reason: 'no' });
   });
 
-  it('is asked of another member at once when one is gone', () => {
-    const env = asking();
-    env.changes.onUndelivered('a', [99, env.messageId]);
-    expect(env.asked).toEqual(['a', 'b']);
-    env.changes.onUndelivered('b', [98]);
-    expect(env.asked).toEqual(['a', 'b']);
-    // The timer of the first question is none of the second one.
-    env.at(1_000);
-    env.changes.onTimer(1);
-    expect(env.asked).toEqual(['a', 'b']);
+  it('a coordinator tries another member at once when the first is gone', () => {
+    const step = startChange();
+    step.changes.onUndelivered('a', [99, step.messageId]);
+    expect(step.recipients).toEqual(['a', 'b']);
+    step.changes.onUndelivered('b', [98]);
+    expect(step.recipients).toEqual(['a', 'b']);
+    // The first request's timer must not count against the second.
+    step.at(1_000);
+    step.changes.onTimer(1);
+    expect(step.recipients).toEqual(['a', 'b']);
   });
 
-  it('fails when all are gone, when nobody is there, and after 10 s of silence', () => {
-    const gone = asking();
+  it('a change request fails when all members are gone, when none is usable, and after 10 s without a response', () => {
+    const gone = startChange();
     for (const name of ['a', 'b', 'c']) gone.changes.onUndelivered(name, [gone.messageId]);
-    expect(gone.answers.get(7)).toEqual({ kind: 'untold', why: 'unreachable' });
+    expect(gone.responses.get(7)).toEqual({ kind: 'untold', why: 'unreachable' });
 
-    const alone = new OperationEnv();
+    const alone = new FakeStep();
     alone.proposers = [];
     alone.changes.begin({ id: 7, change: JOIN, commits: undefined });
-    expect(alone.answers.get(7)).toEqual({ kind: 'untold', why: 'unreachable' });
+    expect(alone.responses.get(7)).toEqual({ kind: 'untold', why: 'unreachable' });
 
-    const silent = asking();
-    silent.pass(9_999);
-    expect([silent.asked, silent.answers.size]).toEqual([['a', 'b', 'c'], 0]);
-    silent.pass(1);
-    expect(silent.answers.get(7)).toEqual({ kind: 'untold', why: 'silent' });
+    const silent = startChange();
+    silent.advance(9_999);
+    expect([silent.recipients, silent.responses.size]).toEqual([['a', 'b', 'c'], 0]);
+    silent.advance(1);
+    expect(silent.responses.get(7)).toEqual({ kind: 'untold', why: 'silent' });
   });
 
-  it('waits for whom it has asked, and asks who comes back meanwhile', () => {
-    const env = new OperationEnv();
-    env.proposers = ['a'];
-    env.changes.begin({ id: 7, change: JOIN, commits: undefined });
-    env.pass(4_500);
-    env.proposers = ['a', 'b'];
-    env.pass(1_500);
-    expect(env.asked).toEqual(['a', 'b']);
+  it('a pending change request is also sent to a member that comes back meanwhile', () => {
+    const step = new FakeStep();
+    step.proposers = ['a'];
+    step.changes.begin({ id: 7, change: JOIN, commits: undefined });
+    step.advance(4_500);
+    step.proposers = ['a', 'b'];
+    step.advance(1_500);
+    expect(step.recipients).toEqual(['a', 'b']);
   });
 
-  it('is not begun while no topology is known', () => {
-    const env = new OperationEnv();
-    env.proposers = undefined;
-    env.changes.begin({ id: 7, change: JOIN, commits: undefined });
-    expect(env.answers.get(7)).toEqual({ kind: 'untold', why: 'not_ready' });
-  });
-});
-
-describe('one at a time', () => {
-  it('a second request is refused, and is taken when the first is over', () => {
-    const env = asking();
-    env.changes.begin({ id: 8, change: JOIN, commits: undefined });
-    expect(env.answers.get(8)).toEqual({ kind: 'untold', why: 'overloaded' });
-    env.tell('a', planned);
-    env.changes.begin({ id: 9, change: JOIN, commits: DIGEST });
-    expect(env.answers.has(9)).toBe(false);
-    expect(env.sent.at(-1)?.ask.commits).toBe(DIGEST);
-  });
-
-  it('whoever answered before is asked again, so that no two members propose one change', () => {
-    const env = asking();
-    env.changes.onUndelivered('a', [env.messageId]);
-    env.tell('b', planned);
-    env.changes.begin({ id: 8, change: JOIN, commits: DIGEST });
-    expect(env.asked).toEqual(['a', 'b', 'b']);
+  it('a change request is refused while no topology is known', () => {
+    const step = new FakeStep();
+    step.proposers = undefined;
+    step.changes.begin({ id: 7, change: JOIN, commits: undefined });
+    expect(step.responses.get(7)).toEqual({ kind: 'untold', why: 'not_ready' });
   });
 });
 
-describe('an answer is not taken', () => {
-  it('from a pod that was not asked, or to another question', () => {
-    const env = asking();
-    env.tell('b', planned);
-    env.tell('a', { ...planned, id: 55 });
-    expect(env.answers.size).toBe(0);
+describe('concurrent topology changes', () => {
+  it('a second change request is refused until the first has ended', () => {
+    const step = startChange();
+    step.changes.begin({ id: 8, change: JOIN, commits: undefined });
+    expect(step.responses.get(8)).toEqual({ kind: 'untold', why: 'overloaded' });
+    step.respondFrom('a', planned);
+    step.changes.begin({ id: 9, change: JOIN, commits: DIGEST });
+    expect(step.responses.has(9)).toBe(false);
+    expect(step.sent.at(-1)?.request.commits).toBe(DIGEST);
   });
 
-  it('when it answers something else', () => {
-    const plan = asking();
-    expect(plan.tell('a', { status: 'chosen' })).toBe(false);
-    const commit = asking(DIGEST);
-    expect(commit.tell('a', planned)).toBe(false);
+  it('the member that responded last gets the next request, so that two members do not propose one change', () => {
+    const step = startChange();
+    step.changes.onUndelivered('a', [step.messageId]);
+    step.respondFrom('b', planned);
+    step.changes.begin({ id: 8, change: JOIN, commits: DIGEST });
+    expect(step.recipients).toEqual(['a', 'b', 'b']);
+  });
+});
+
+describe('invalid change responses', () => {
+  it('a change response from a member that was not tried, or with another id, is ignored', () => {
+    const step = startChange();
+    step.respondFrom('b', planned);
+    step.respondFrom('a', { ...planned, id: 55 });
+    expect(step.responses.size).toBe(0);
+  });
+
+  it('a change response that does not fit the request is rejected', () => {
+    const plan = startChange();
+    expect(plan.respondFrom('a', { status: 'chosen' })).toBe(false);
+    const commit = startChange(DIGEST);
+    expect(commit.respondFrom('a', planned)).toBe(false);
     const other = { status: 'planned', document: encodeTopology({ ...NEXT, cluster: 'other' }) } as const;
-    expect(plan.tell('a', other)).toBe(false);
-    expect([plan.answers.size, commit.answers.size]).toEqual([0, 0]);
+    expect(plan.respondFrom('a', other)).toBe(false);
+    expect([plan.responses.size, commit.responses.size]).toEqual([0, 0]);
   });
 
-  it('when its document is damaged: then another member is asked', () => {
-    const env = asking();
-    expect(() => env.tell('a', { ...planned, document: planned.document.subarray(1) })).toThrow(DecodeError);
-    env.pass(2_000);
-    expect(env.asked).toEqual(['a', 'b']);
-    env.tell('b', planned);
-    expect(env.answers.get(7)?.kind).toBe('told');
+  it('a change response with a corrupt topology is rejected, and another member is tried', () => {
+    const step = startChange();
+    expect(() => step.respondFrom('a', { ...planned, document: planned.document.subarray(1) })).toThrow(
+      DecodeError,
+    );
+    step.advance(2_000);
+    expect(step.recipients).toEqual(['a', 'b']);
+    step.respondFrom('b', planned);
+    expect(step.responses.get(7)?.kind).toBe('told');
   });
 });
 
-it.each(['proposed', 'chosen', 'refused'] as const)('a commit may be told %s, by a later epoch', (status) => {
-  const env = asking(DIGEST);
-  env.tell('a', { status });
-  expect(env.answers.get(7)).toMatchObject({ kind: 'told', status, document: undefined, epoch: 1 });
-});
+it.each(['proposed', 'chosen', 'refused'] as const)(
+  'a commit may get the status %s, with the member’s epoch',
+  (status) => {
+    const step = startChange(DIGEST);
+    step.respondFrom('a', { status });
+    expect(step.responses.get(7)).toMatchObject({ kind: 'told', status, document: undefined, epoch: 1 });
+  },
+);

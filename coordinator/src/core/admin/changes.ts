@@ -102,7 +102,7 @@ export class TopologyChanges {
         { kind: 'changeRequest', id: pending.messageId, ...change, commits },
       );
     }
-    step.wake(Math.min(MEMBER_TIMEOUT_MS, leftMs), { kind: 'change', step: ++this.timer });
+    step.wake(Math.min(MEMBER_TIMEOUT_MS, leftMs), { kind: 'change', number: ++this.timer });
   }
 
   private end({ request }: PendingChange, response: TopologyChangeResponse): void {

@@ -7,12 +7,12 @@ import type { CoordinatorEffect } from '../step.ts';
 import { nodeReport } from '../../../testing/node-report.ts';
 import { DIGEST_KEY, TOPOLOGY } from '../../../testing/scripted-env.ts';
 
-/** a, b and c are active, d is on its way out. */
+/** a, b and c are active, and d is leaving. */
 const LEAVING: Topology = {
   ...TOPOLOGY,
   members: TOPOLOGY.members
     .slice(0, 4)
-    .map((of) => ({ ...of, state: of.name === 'd' ? ('leaving' as const) : ('active' as const) })),
+    .map((each) => ({ ...each, state: each.name === 'd' ? ('leaving' as const) : ('active' as const) })),
 };
 let coordinator: Coordinator;
 let effects: CoordinatorEffect[];
@@ -30,8 +30,8 @@ beforeEach(() => {
   });
   handle({ kind: 'start' });
   handle({ kind: 'bus', up: true });
-  hear('a', { kind: 'topologyResponse', document: encodeTopology(LEAVING) });
-  for (const name of ['a', 'c', 'd']) beat(name);
+  receive('a', { kind: 'topologyResponse', document: encodeTopology(LEAVING) });
+  for (const name of ['a', 'c', 'd']) ackHeartbeat(name);
   effects = [];
 });
 
@@ -39,75 +39,75 @@ function handle(event: CoordinatorEvent): void {
   effects.push(...coordinator.handle(event, { monoMs: nowMs, wallMs: 0 }));
 }
 
-function hear(name: string, message: Message): void {
+function receive(name: string, message: Message): void {
   const { digest } = new Ring(LEAVING, DIGEST_KEY);
   const frame = { cluster: 'x', toBoot: undefined, number: 0, epoch: 9, topology: digest };
   const from: FrameHeader = { ...frame, role: 'storage', name, boot: `boot-${name}` };
   handle({ kind: 'message', from, message });
 }
 
-function beat(name: string, writable = true): void {
-  hear(name, { kind: 'heartbeatAck', ...nodeReport({ sentMs: nowMs, monoMs: 5_000, writable }) });
+function ackHeartbeat(name: string, writable = true): void {
+  receive(name, { kind: 'heartbeatAck', ...nodeReport({ sentMs: nowMs, monoMs: 5_000, writable }) });
 }
 
-function ask(): void {
+function requestChange(): void {
   const change = { verb: 'leave', names: ['b'], weight: 0 } as const;
   handle({ kind: 'change', request: { id: 7, change, commits: 'd'.repeat(16) } });
 }
 
-const asked = () =>
+const sentRequests = () =>
   effects.flatMap((effect) =>
     effect.kind === 'send' && effect.message.kind === 'changeRequest'
       ? [{ name: effect.to.name, id: effect.message.id }]
       : [],
   );
-const answers = () => effects.flatMap((effect) => (effect.kind === 'respond' ? [effect.answer] : []));
+const responses = () => effects.flatMap((effect) => (effect.kind === 'respond' ? [effect.answer] : []));
 
-it('asks active members that can be used, and those alone', () => {
-  ask();
-  expect(asked().map(({ name }) => name)).toEqual(['a']);
-  const { id = -1 } = asked()[0] ?? {};
+it('a coordinator sends a change request only to usable, active members', () => {
+  requestChange();
+  expect(sentRequests().map(({ name }) => name)).toEqual(['a']);
+  const { id = -1 } = sentRequests()[0] ?? {};
   handle({ kind: 'undelivered', to: { role: 'storage', name: 'a' }, ids: [id] });
-  expect(asked().map(({ name }) => name)).toEqual(['a', 'c']);
+  expect(sentRequests().map(({ name }) => name)).toEqual(['a', 'c']);
   handle({ kind: 'undelivered', to: { role: 'storage', name: 'c' }, ids: [id] });
-  expect(answers()).toEqual([{ kind: 'untold', why: 'unreachable' }]);
+  expect(responses()).toEqual([{ kind: 'untold', why: 'unreachable' }]);
 });
 
-// It said that it had proposed the change, could not, and was asked again and again.
-it('asks none whose disk is full', () => {
-  beat('a', false);
-  ask();
-  expect(asked().map(({ name }) => name)).toEqual(['c']);
+// Such a member cannot persist a proposal, so retrying it would never succeed.
+it('a coordinator sends no change request to a member whose disk is full', () => {
+  ackHeartbeat('a', false);
+  requestChange();
+  expect(sentRequests().map(({ name }) => name)).toEqual(['c']);
 });
 
-it('asks the next when its timer comes', () => {
-  ask();
+it('a coordinator tries the next member when the change timer fires', () => {
+  requestChange();
   nowMs += 2_000;
   for (const effect of effects.slice())
     if (effect.kind === 'schedule' && effect.timer.kind === 'change')
       handle({ kind: 'timer', timer: effect.timer });
-  expect(asked().map(({ name }) => name)).toEqual(['a', 'c']);
+  expect(sentRequests().map(({ name }) => name)).toEqual(['a', 'c']);
 });
 
-it('answers what a member says, with the epoch that it is in, and says when it is no answer', () => {
-  ask();
-  const { id = -1 } = asked()[0] ?? {};
-  const told = {
+it('a coordinator returns a member’s response with its epoch, and logs a response that does not fit', () => {
+  requestChange();
+  const { id = -1 } = sentRequests()[0] ?? {};
+  const response = {
     kind: 'changeResponse',
     id,
     digest: 'd'.repeat(16),
     document: new Uint8Array(0),
     reason: '',
   } as const;
-  hear('a', { ...told, status: 'planned' });
-  expect(answers()).toEqual([]);
-  expect(effects.some((of) => of.kind === 'log' && of.entry.event === 'unexpected_answer')).toBe(true);
-  hear('a', { ...told, status: 'chosen' });
-  expect(answers()).toMatchObject([{ kind: 'told', status: 'chosen', epoch: 9 }]);
+  receive('a', { ...response, status: 'planned' });
+  expect(responses()).toEqual([]);
+  expect(effects.some((each) => each.kind === 'log' && each.entry.event === 'unexpected_answer')).toBe(true);
+  receive('a', { ...response, status: 'chosen' });
+  expect(responses()).toMatchObject([{ kind: 'told', status: 'chosen', epoch: 9 }]);
 });
 
-it('reaches no member while the bus is away', () => {
+it('a change request fails as unreachable while the bus is down', () => {
   handle({ kind: 'bus', up: false });
-  ask();
-  expect(answers()).toEqual([{ kind: 'untold', why: 'unreachable' }]);
+  requestChange();
+  expect(responses()).toEqual([{ kind: 'untold', why: 'unreachable' }]);
 });

@@ -8,78 +8,87 @@ import { HintDiscards } from './hint-discards.ts';
 import { DIGEST_KEY, TOPOLOGY } from '../../../testing/scripted-env.ts';
 import { type CoordinatorTimer, Step } from '../step.ts';
 
-/** The test is the holders, the clock and the operators. */
-class OperationEnv extends Step {
+/** A step in which the test plays the hint holders, the clock and the operators. */
+class FakeStep extends Step {
   ring: Ring | undefined = new Ring(TOPOLOGY, DIGEST_KEY);
   readonly gone = new Set<string>();
-  readonly sent: { readonly to: string; readonly ask: Message }[] = [];
+  readonly sent: { readonly to: string; readonly request: Message }[] = [];
   readonly woken: number[] = [];
-  readonly answers: [number, CoordinatorResponse][] = [];
+  readonly responses: [number, CoordinatorResponse][] = [];
 
   isUsable(name: string): boolean {
     return !this.gone.has(name);
   }
 
-  override send({ name: to }: Address, ask: Message): void {
-    this.sent.push({ to, ask });
+  override send({ name: to }: Address, request: Message): void {
+    this.sent.push({ to, request });
   }
 
   override wake(_: number, timer: CoordinatorTimer): void {
     if (timer.kind === 'loss') this.woken.push(timer.messageId);
   }
 
-  override respond(id: number, answer: CoordinatorResponse): void {
-    this.answers.push([id, answer]);
+  override respond(id: number, response: CoordinatorResponse): void {
+    this.responses.push([id, response]);
   }
 }
 
-let env: OperationEnv;
-let losses: HintDiscards;
+let step: FakeStep;
+let discards: HintDiscards;
 beforeEach(() => {
-  env = new OperationEnv();
-  losses = new HintDiscards(env, env);
+  step = new FakeStep();
+  discards = new HintDiscards(step, step);
 });
 
-const TOLD: DiscardResponse = { id: 1, status: 'shown', previewId: 5, keys: 3, bytes: 30, oldestAgeMs: 300 };
-const ask = (id = 1, look?: number) => losses.begin({ id, holder: 'd', target: 'a', look });
+const RESPONSE: DiscardResponse = {
+  id: 1,
+  status: 'shown',
+  previewId: 5,
+  keys: 3,
+  bytes: 30,
+  oldestAgeMs: 300,
+};
+const ask = (id = 1, previewId?: number) => discards.begin({ id, holder: 'd', target: 'a', previewId });
 
-it('asks the holder alone, and its answer is the answer', () => {
+it('a hint discard request goes only to the holder, whose response is returned once', () => {
   ask(1, 5);
-  expect(env.sent).toEqual([{ to: 'd', ask: { kind: 'discardRequest', id: 1, target: 'a', previewId: 5 } }]);
-  losses.onResponse('e', TOLD);
-  losses.onResponse('d', { ...TOLD, id: 0 });
-  expect(env.answers).toEqual([]);
-  losses.onResponse('d', TOLD);
-  losses.onResponse('d', TOLD);
-  losses.expire(1);
-  const { id: _, ...told } = TOLD;
-  expect(env.answers).toEqual([[1, { kind: 'loss', ...told }]]);
+  expect(step.sent).toEqual([
+    { to: 'd', request: { kind: 'discardRequest', id: 1, target: 'a', previewId: 5 } },
+  ]);
+  discards.onResponse('e', RESPONSE);
+  discards.onResponse('d', { ...RESPONSE, id: 0 });
+  expect(step.responses).toEqual([]);
+  discards.onResponse('d', RESPONSE);
+  discards.onResponse('d', RESPONSE);
+  discards.expire(1);
+  const { id: _, ...fields } = RESPONSE;
+  expect(step.responses).toEqual([[1, { kind: 'loss', ...fields }]]);
 });
 
-it('says why there is no answer', () => {
-  const { ring } = env;
-  env.ring = undefined;
+it('a hint discard request that gets no response reports why', () => {
+  const { ring } = step;
+  step.ring = undefined;
   ask(1);
-  env.ring = ring;
-  env.gone.add('d');
+  step.ring = ring;
+  step.gone.add('d');
   ask(2);
-  env.gone.clear();
-  expect(env.sent).toEqual([]);
+  step.gone.clear();
+  expect(step.sent).toEqual([]);
   ask(3);
-  losses.onUndelivered('e', [1]);
-  losses.onUndelivered('d', [0, 1]);
+  discards.onUndelivered('e', [1]);
+  discards.onUndelivered('d', [0, 1]);
   ask(4);
-  expect(env.woken).toEqual([1, 2]);
-  losses.expire(2);
-  expect(env.answers).toEqual(
+  expect(step.woken).toEqual([1, 2]);
+  discards.expire(2);
+  expect(step.responses).toEqual(
     ['not_ready', 'unreachable', 'unreachable', 'silent'].map((why, i) => [i + 1, { kind: 'untold', why }]),
   );
 });
 
-it('has so many questions under way and no more', () => {
+it('a coordinator has at most 16 hint discard requests in flight', () => {
   for (let id = 0; id < 17; id++) ask(id);
-  expect(env.answers).toEqual([[16, { kind: 'untold', why: 'overloaded' }]]);
-  losses.onResponse('d', TOLD);
+  expect(step.responses).toEqual([[16, { kind: 'untold', why: 'overloaded' }]]);
+  discards.onResponse('d', RESPONSE);
   ask(17);
-  expect(env.sent).toHaveLength(17);
+  expect(step.sent).toHaveLength(17);
 });

@@ -25,7 +25,7 @@ export class HintDiscards {
     this.clusterState = clusterState;
   }
 
-  begin({ id, holder, target, look: previewId }: HintDiscardRequest): void {
+  begin({ id, holder, target, previewId }: HintDiscardRequest): void {
     const { step } = this;
     const why = this.refusalReason(holder);
     if (why !== undefined) {

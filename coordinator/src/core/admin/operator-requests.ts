@@ -43,7 +43,7 @@ export interface HintDiscardRequest {
   readonly holder: string;
   readonly target: string;
   /** The preview to discard. Undefined requests a preview. */
-  readonly look: number | undefined;
+  readonly previewId: number | undefined;
 }
 
 export type HintDiscardResponse = ({ readonly kind: 'loss' } & Omit<DiscardResponse, 'id'>) | NoResponse;

@@ -2,8 +2,8 @@ import * as fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { ClockOffset } from './clock-offset.ts';
 
-describe('the offset of another clock', () => {
-  it('is unknown before anything was heard, and after it was forgotten', () => {
+describe('clock offset estimation', () => {
+  it('the clock offset is unknown before the first sample and after a reset', () => {
     const clock = new ClockOffset();
     expect(clock.best).toBeUndefined();
     clock.add(0, 5_000, 2);
@@ -12,7 +12,7 @@ describe('the offset of another clock', () => {
     expect(clock.best).toBeUndefined();
   });
 
-  it('is always right to within the error that it states', () => {
+  it('the estimated clock offset is always within its stated error', () => {
     const hop = fc.double({ min: 0, max: 400, noNaN: true });
     const trips = fc.array(fc.tuple(hop, hop), { minLength: 1, maxLength: 30 });
     fc.assert(
@@ -31,7 +31,7 @@ describe('the offset of another clock', () => {
     );
   });
 
-  it('is taken from the shortest of the last ten round trips', () => {
+  it('the clock offset comes from the shortest of the last ten round trips', () => {
     const clock = new ClockOffset();
     clock.add(0, 1_000, 2);
     for (let i = 1; i <= 9; i++) clock.add(i * 1_000, i * 1_000 + 1_100, i * 1_000 + 200);
@@ -40,7 +40,7 @@ describe('the offset of another clock', () => {
     expect(clock.best?.errorMs).toBe(100.5);
   });
 
-  it('has jumped when it disagrees by more than a second beyond the errors, and then the past is forgotten', () => {
+  it('a sample off by more than a second beyond the errors is a clock jump, and discards earlier samples', () => {
     const clock = new ClockOffset();
     expect(clock.add(0, 1_000, 2)).toBe(false);
     expect(clock.add(1_000, 2_900, 1_002)).toBe(false);
@@ -49,7 +49,7 @@ describe('the offset of another clock', () => {
     expect(clock.add(3_000, 64_000, 3_002)).toBe(false);
   });
 
-  it('has not jumped when the answer was only late', () => {
+  it('a delayed heartbeat ack is not a clock jump', () => {
     const clock = new ClockOffset();
     clock.add(0, 1_000, 2);
     expect(clock.add(1_000, 2_000, 9_000)).toBe(false);

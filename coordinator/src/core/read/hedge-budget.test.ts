@@ -7,15 +7,15 @@ const spendAll = (hedges: HedgeBudget) => {
   return n;
 };
 
-describe('the budget for hedged reads', () => {
-  it('allows a burst, and then one for every ten reads', () => {
+describe('the hedge budget', () => {
+  it('the hedge budget allows a burst, and then one hedge per ten reads', () => {
     const hedges = new HedgeBudget();
     expect(spendAll(hedges)).toBe(16);
     for (let i = 0; i < 101; i++) hedges.earn();
     expect(spendAll(hedges)).toBe(10);
   });
 
-  it('saves no more than the burst', () => {
+  it('the hedge budget saves up no more than one burst', () => {
     const hedges = new HedgeBudget();
     for (let i = 0; i < 10_000; i++) hedges.earn();
     expect(spendAll(hedges)).toBe(16);

@@ -15,105 +15,105 @@ import { dotOf, FALLBACKS, OWNERS, ScriptedEnv, sibling } from '../../../testing
 
 const ALL = [...OWNERS, ...FALLBACKS];
 const TIMEOUT_MS = 4_000;
-const SILENT_MS = 1_000;
+const NODE_TIMEOUT_MS = 1_000;
 
-/** Everybody was asked and given up by now, and nobody has said a word. */
-function silentSoFar(quorum: Partial<Quorum> = {}, atLeast?: Context): ScriptedRead {
-  const reading = begin(quorum, new ScriptedEnv(), atLeast);
-  reading.env.advance(reading.operation, 2.5 * SILENT_MS);
-  expect(reading.env.requests().filter((question) => question.endsWith('state'))).toHaveLength(4);
-  expect(reading.env.counted.filter((event) => event === 'read_unanswered')).toHaveLength(5);
-  expect(answers(reading)).toEqual([]);
-  return reading;
+/** Returns a read whose requests to all five nodes have timed out. */
+function allTimedOut(quorum: Partial<Quorum> = {}, atLeast?: Context): ScriptedRead {
+  const read = begin(quorum, new ScriptedEnv(), atLeast);
+  read.env.advance(read.operation, 2.5 * NODE_TIMEOUT_MS);
+  expect(read.env.requests().filter((request) => request.endsWith('state'))).toHaveLength(4);
+  expect(read.env.counted.filter((event) => event === 'read_unanswered')).toHaveLength(5);
+  expect(answers(read)).toEqual([]);
+  return read;
 }
 
-describe('a read whose replicas are all slow', () => {
-  it('is answered when R of them have come, however long ago they were given up', () => {
+describe('reads with slow replicas', () => {
+  it('a read succeeds once R replies arrive, however long ago their requests timed out', () => {
     for (const rIsExplicit of [false, true]) {
-      const reading = silentSoFar({ rIsExplicit });
-      const { env, operation } = reading;
+      const read = allTimedOut({ rIsExplicit });
+      const { env, operation } = read;
       env.advance(operation, 1_400);
       env.replyToRead(operation, 'a', X);
-      expect(answers(reading)).toEqual([]);
+      expect(answers(read)).toEqual([]);
       env.replyToRead(operation, 'c', X);
-      expect(answers(reading)).toEqual(['X']);
+      expect(answers(read)).toEqual(['X']);
     }
   });
 
-  it('takes those who stood in for them as well, if they hold the key', () => {
-    const reading = silentSoFar({ rIsExplicit: true });
-    const { env, operation } = reading;
+  it('a late reply from a fallback counts only if the fallback holds the key', () => {
+    const read = allTimedOut({ rIsExplicit: true });
+    const { env, operation } = read;
     env.replyToRead(operation, 'd', undefined);
     env.replyToRead(operation, 'e', X);
-    expect(answers(reading)).toEqual([]);
+    expect(answers(read)).toEqual([]);
     env.replyToRead(operation, 'c', X);
-    expect(answers(reading)).toEqual(['X']);
+    expect(answers(read)).toEqual(['X']);
   });
 
-  it('fetches what a digest stands for that came late', () => {
-    const reading = begin({ sloppy: false });
-    const { env, operation } = reading;
+  it('a read fetches the state behind a digest that arrives late', () => {
+    const read = begin({ sloppy: false });
+    const { env, operation } = read;
     env.hedges = 0;
-    env.advance(operation, 2 * SILENT_MS);
+    env.advance(operation, 2 * NODE_TIMEOUT_MS);
     env.replyToRead(operation, 'c', Y);
     expect(env.requests(3)).toEqual(['c state']);
     env.replyToRead(operation, 'c', Y);
     env.replyToRead(operation, 'a', X);
-    expect(answers(reading)).toEqual(['XY']);
+    expect(answers(read)).toEqual(['XY']);
   });
 
-  it('gives up also the one that came back, when it hangs again', () => {
-    const reading = begin({ sloppy: false });
-    const { env, operation } = reading;
+  it('a node that replied late can time out again on the next request', () => {
+    const read = begin({ sloppy: false });
+    const { env, operation } = read;
     env.hedges = 0;
     env.refuse(operation, 'b', 'read', 'unreachable');
-    env.advance(operation, 2 * SILENT_MS);
+    env.advance(operation, 2 * NODE_TIMEOUT_MS);
     env.replyToRead(operation, 'c', Y);
-    env.advance(operation, SILENT_MS);
+    env.advance(operation, NODE_TIMEOUT_MS);
     expect(env.counted.filter((event) => event === 'read_unanswered')).toHaveLength(3);
     operation.onNodeGone(env, 'a');
-    expect(answers(reading)).toEqual(['quorum_unavailable']);
+    expect(answers(read)).toEqual(['quorum_unavailable']);
   });
 
-  it('gives up each a quarter of the timeout after it was asked, whoever was asked before', () => {
-    const reading = begin({ r: 3 });
-    const { env, operation } = reading;
+  it('each request of a read times out a quarter of the timeout after it was sent', () => {
+    const read = begin({ r: 3 });
+    const { env, operation } = read;
     for (const node of ['a', 'b']) env.replyToRead(operation, node, X);
     env.advance(operation, 600);
     env.refuse(operation, 'c', 'read', 'busy');
     expect(env.requests(3)).toEqual(['d state']);
-    env.advance(operation, SILENT_MS - 1);
+    env.advance(operation, NODE_TIMEOUT_MS - 1);
     expect(env.requests(4)).toEqual([]);
     env.advance(operation, 1);
     expect(env.requests(4)).toEqual(['e state']);
   });
 
-  it('repairs the owner that comes after the answer', () => {
-    const reading = silentSoFar();
-    const { env, operation } = reading;
-    // One of them was asked twice.
+  it('a read repairs an owner that replies after the client was answered', () => {
+    const read = allTimedOut();
+    const { env, operation } = read;
+    // b was sent two requests.
     for (const node of ['a', 'b', 'b']) env.replyToRead(operation, node, X);
-    expect(answers(reading)).toEqual(['X']);
+    expect(answers(read)).toEqual(['X']);
     expect(env.finishedAtMs).toBeUndefined();
     env.replyToRead(operation, 'c', undefined);
-    expect(repaired(reading)).toEqual(['c X']);
+    expect(repaired(read)).toEqual(['c X']);
     expect(env.finishedAtMs).toBe(env.nowMs);
   });
 
-  it('begins anew with the topology, and owes nothing to what came before', () => {
-    const reading = silentSoFar();
-    const { env, operation } = reading;
+  it('a read restarted by a topology change forgets earlier late replies', () => {
+    const read = allTimedOut();
+    const { env, operation } = read;
     env.replyToRead(operation, 'a', X);
     operation.restart(env);
     for (const node of ['b', 'c', 'd', 'e']) env.refuse(operation, node, 'read', 'unreachable');
     env.replyToRead(operation, 'a', X);
-    expect(answers(reading)).toEqual(['X']);
+    expect(answers(read)).toEqual(['X']);
   });
 });
 
-describe('a read of which too few come', () => {
-  it('is a timeout at the deadline, which says what is missing, and not before', () => {
-    for (const [quorum, short] of [
+describe('reads with too few replies', () => {
+  it('a read with too few replies times out at its deadline, not before, and reports the shortfall', () => {
+    for (const [quorum, shortfall] of [
       [{}, { need: 2, got: 0, from: 'any' }],
       [
         { r: 3, rIsExplicit: true, sloppy: false },
@@ -124,177 +124,177 @@ describe('a read of which too few come', () => {
         { need: 3, got: 2, from: 'owners' },
       ],
     ] as const) {
-      const reading = begin(quorum);
-      const { env, operation } = reading;
-      for (const node of ['a', 'b'].slice(0, short.got)) env.replyToRead(operation, node, X);
+      const read = begin(quorum);
+      const { env, operation } = read;
+      for (const node of ['a', 'b'].slice(0, shortfall.got)) env.replyToRead(operation, node, X);
       env.advance(operation, TIMEOUT_MS - 1);
-      expect(answers(reading)).toEqual([]);
+      expect(answers(read)).toEqual([]);
       env.advance(operation, 1);
-      expect(failures(reading)).toEqual([{ code: 'timeout', ...short, outcome: undefined }]);
+      expect(failures(read)).toEqual([{ code: 'timeout', ...shortfall, outcome: undefined }]);
       expect(env.finishedAtMs).toBe(TIMEOUT_MS);
     }
   });
 
   // @rule 7
-  it('fails as soon as nobody is left who could answer: the last is gone', () => {
-    const reading = silentSoFar();
-    const { env, operation } = reading;
+  it('a read fails as soon as the last node that could reply leaves the bus', () => {
+    const read = allTimedOut();
+    const { env, operation } = read;
     for (const node of ALL) {
-      expect(answers(reading)).toEqual([]);
+      expect(answers(read)).toEqual([]);
       operation.onNodeGone(env, node);
     }
-    expect(failures(reading)).toMatchObject([{ code: 'quorum_unavailable', need: 2, got: 0 }]);
+    expect(failures(read)).toMatchObject([{ code: 'quorum_unavailable', need: 2, got: 0 }]);
   });
 
-  it('fails as soon as nobody is left who could answer: the last refuses late', () => {
-    const reading = silentSoFar({ r: 5, rIsExplicit: true });
-    const { env, operation } = reading;
+  it('a read fails as soon as the last node that could reply sends a late refusal', () => {
+    const read = allTimedOut({ r: 5, rIsExplicit: true });
+    const { env, operation } = read;
     for (const node of ['a', 'b', 'c', 'd']) env.replyToRead(operation, node, X);
     for (const _ of [1, 2]) env.replyToRead(operation, 'b', X);
-    expect(answers(reading)).toEqual([]);
+    expect(answers(read)).toEqual([]);
     env.refuse(operation, 'e', 'read', 'not_ready');
-    expect(failures(reading)).toMatchObject([{ code: 'quorum_unavailable', need: 5, got: 4 }]);
+    expect(failures(read)).toMatchObject([{ code: 'quorum_unavailable', need: 5, got: 4 }]);
   });
 
-  it('does not wait for those who would be too few', () => {
-    for (const [quorum, short] of [
+  it('a read does not wait for late replies that could not meet the quorum anyway', () => {
+    for (const [quorum, shortfall] of [
       [
         { r: 3, sloppy: false },
         { need: 3, got: 1 },
       ],
-      // Two who stand in cannot be owners.
+      // The two fallbacks do not count towards pr.
       [
         { r: 2, pr: 3 },
         { need: 3, got: 1 },
       ],
     ] as const) {
-      const reading = begin({ ...quorum, rIsExplicit: true });
-      const { env, operation } = reading;
+      const read = begin({ ...quorum, rIsExplicit: true });
+      const { env, operation } = read;
       env.replyToRead(operation, 'a', X);
       env.refuse(operation, 'b', 'read', 'unreachable');
-      env.advance(operation, 2 * SILENT_MS);
-      expect(failures(reading)).toMatchObject([{ code: 'quorum_unavailable', ...short }]);
+      env.advance(operation, 2 * NODE_TIMEOUT_MS);
+      expect(failures(read)).toMatchObject([{ code: 'quorum_unavailable', ...shortfall }]);
     }
   });
 });
 
-describe('a read that asked a silent one again, because it was heard since', () => {
-  function askedAgain(): ScriptedRead {
-    const reading = begin({ r: 3, rIsExplicit: true, sloppy: false });
-    const { env, operation } = reading;
+describe('retried read requests', () => {
+  function retriedRead(): ScriptedRead {
+    const read = begin({ r: 3, rIsExplicit: true, sloppy: false });
+    const { env, operation } = read;
     for (const node of ['a', 'b']) env.replyToRead(operation, node, X);
     env.node('c').heardMs = 1;
-    env.advance(operation, SILENT_MS);
+    env.advance(operation, NODE_TIMEOUT_MS);
     expect(env.requests(3)).toEqual(['c digest']);
-    expect(answers(reading)).toEqual([]);
-    return reading;
+    expect(answers(read)).toEqual([]);
+    return read;
   }
 
-  it('fails when it refuses one of the two requests, and does not wait for the other', () => {
-    const reading = askedAgain();
-    const { env, operation } = reading;
+  it('a read fails when a retried node refuses one of its two requests, without waiting for the other', () => {
+    const read = retriedRead();
+    const { env, operation } = read;
     env.refuse(operation, 'c', 'read', 'not_ready');
-    expect(failures(reading)).toMatchObject([{ code: 'quorum_unavailable', need: 3, got: 2 }]);
+    expect(failures(read)).toMatchObject([{ code: 'quorum_unavailable', need: 3, got: 2 }]);
   });
 
-  it('repairs it when it answers one of the two requests, and does not wait for the other', () => {
-    const reading = askedAgain();
-    const { env, operation } = reading;
+  it('a read repairs a retried node once it replies to one of its two requests', () => {
+    const read = retriedRead();
+    const { env, operation } = read;
     env.replyToRead(operation, 'c', undefined);
-    expect(answers(reading)).toEqual(['X']);
-    expect(repaired(reading)).toEqual(['c X']);
+    expect(answers(read)).toEqual(['X']);
+    expect(repaired(read)).toEqual(['c X']);
     expect(env.finishedAtMs).toBe(env.nowMs);
   });
 });
 
-describe('a default R', () => {
-  it('gives way at once to what there is when the others are given up', () => {
-    const reading = begin();
-    const { env, operation } = reading;
+describe('degrading a default R', () => {
+  it('a default R degrades as soon as the other owners have timed out and the fallbacks have replied', () => {
+    const read = begin();
+    const { env, operation } = read;
     env.replyToRead(operation, 'a', X);
-    env.advance(operation, SILENT_MS + 100);
+    env.advance(operation, NODE_TIMEOUT_MS + 100);
     for (const node of FALLBACKS) env.replyToRead(operation, node, undefined);
-    expect(answers(reading)).toEqual(['X']);
+    expect(answers(read)).toEqual(['X']);
   });
 
-  it('waits for one that may have something to show, also when there can be no R', () => {
-    const reading = begin();
-    const { env, operation } = reading;
+  it('a read with a default R waits for a node that may have a value, even if R cannot be met', () => {
+    const read = begin();
+    const { env, operation } = read;
     for (const node of ['a', 'b']) env.refuse(operation, node, 'read', 'unreachable');
     for (const node of FALLBACKS) env.replyToRead(operation, node, undefined);
-    env.advance(operation, 3 * SILENT_MS);
-    expect(answers(reading)).toEqual([]);
+    env.advance(operation, 3 * NODE_TIMEOUT_MS);
+    expect(answers(read)).toEqual([]);
     env.replyToRead(operation, 'c', X);
-    expect(answers(reading)).toEqual(['X']);
+    expect(answers(read)).toEqual(['X']);
   });
 
   // @rule 7
-  it('does not give way to the first that comes back: the others have as long again', () => {
-    const reading = silentSoFar();
-    const { env, operation } = reading;
+  it('a default R does not degrade on the first late reply, and the other nodes get one more node timeout', () => {
+    const read = allTimedOut();
+    const { env, operation } = read;
     env.replyToRead(operation, 'a', X);
-    env.advance(operation, SILENT_MS - 1);
-    expect(answers(reading)).toEqual([]);
+    env.advance(operation, NODE_TIMEOUT_MS - 1);
+    expect(answers(read)).toEqual([]);
     env.replyToRead(operation, 'b', Y);
-    expect(answers(reading)).toEqual(['XY']);
+    expect(answers(read)).toEqual(['XY']);
   });
 
-  it('gives way when they do not use it, and at the deadline', () => {
+  it('a default R degrades one node timeout after a late reply, or at the deadline', () => {
     for (const [cameMs, answeredMs] of [
       [2_500, 3_500],
       [3_600, TIMEOUT_MS],
     ] as const) {
-      const reading = silentSoFar();
-      const { env, operation } = reading;
+      const read = allTimedOut();
+      const { env, operation } = read;
       env.advance(operation, cameMs - env.nowMs);
       env.replyToRead(operation, 'a', X);
       env.advance(operation, answeredMs - env.nowMs - 1);
-      expect(answers(reading)).toEqual([]);
+      expect(answers(read)).toEqual([]);
       env.advance(operation, 1);
-      expect(answers(reading)).toEqual(['X']);
+      expect(answers(read)).toEqual(['X']);
     }
   });
 });
 
-describe('a read that cannot take what it has', () => {
+describe('reads whose replies are not acceptable yet', () => {
   const seen: Context = { history: historyOf([dotOf('b')]), writes: [] };
 
-  it('waits for the owner that may have what the client has seen', () => {
-    const reading = begin({ r: 1 }, new ScriptedEnv(), seen);
-    const { env, operation } = reading;
+  it('a session read waits for a slow owner that may have what the client has seen', () => {
+    const read = begin({ r: 1 }, new ScriptedEnv(), seen);
+    const { env, operation } = read;
     for (const node of ['a', 'c']) env.replyToRead(operation, node, X);
     for (const node of FALLBACKS) env.replyToRead(operation, node, undefined);
-    env.advance(operation, 3 * SILENT_MS);
-    expect(answers(reading)).toEqual([]);
+    env.advance(operation, 3 * NODE_TIMEOUT_MS);
+    expect(answers(read)).toEqual([]);
     env.replyToRead(operation, 'b', Y);
     if (env.requests().at(-1) === 'b state') env.replyToRead(operation, 'b', Y);
-    expect(answers(reading)).toEqual(['XY']);
+    expect(answers(read)).toEqual(['XY']);
   });
 
-  it('says at the deadline that the replicas are stale: enough of them have answered', () => {
-    const reading = begin({ r: 1 }, new ScriptedEnv(), seen);
-    const { env, operation } = reading;
+  it('a session read with enough replies, all too old, fails as stale_replicas at the deadline', () => {
+    const read = begin({ r: 1 }, new ScriptedEnv(), seen);
+    const { env, operation } = read;
     env.replyToRead(operation, 'a', X);
     env.advance(operation, TIMEOUT_MS - 1);
-    expect(answers(reading)).toEqual([]);
+    expect(answers(read)).toEqual([]);
     env.advance(operation, 1);
-    expect(answers(reading)).toEqual(['stale_replicas']);
+    expect(answers(read)).toEqual(['stale_replicas']);
   });
 
-  it('waits for the owners without whom it must not say "not found", and says at the deadline that they are missing', () => {
+  it('a read waits for R owners before it reports "not found", and times out if they do not reply', () => {
     const tombstone = { ...sibling('T', 'a'), deleted: true };
     const dead = { siblings: [tombstone], history: historyOf([dotOf('a')]), supersededIds: [] };
-    const readings = [1, 2].map(() => {
-      const reading = begin();
-      const { env, operation } = reading;
+    const reads = [1, 2].map(() => {
+      const read = begin();
+      const { env, operation } = read;
       env.replyToRead(operation, 'a', dead);
-      env.advance(operation, 1.1 * SILENT_MS);
+      env.advance(operation, 1.1 * NODE_TIMEOUT_MS);
       for (const node of FALLBACKS) env.replyToRead(operation, node, dead);
-      env.advance(operation, SILENT_MS);
-      expect(answers(reading)).toEqual([]);
-      return reading;
+      env.advance(operation, NODE_TIMEOUT_MS);
+      expect(answers(read)).toEqual([]);
+      return read;
     });
-    const [late, never] = readings as [ScriptedRead, ScriptedRead];
+    const [late, never] = reads as [ScriptedRead, ScriptedRead];
     late.env.replyToRead(late.operation, 'c', undefined);
     expect(answers(late)).toEqual(['T']);
     never.env.advance(never.operation, TIMEOUT_MS);

@@ -13,8 +13,8 @@ const bodies = fc.record({
   value: fc.uint8Array({ maxLength: 500 }),
 });
 
-/** As a body, or refused as one should be. */
-const isTaken = (bytes: Uint8Array) => {
+/** Whether the bytes either decode or throw a DecodeError. */
+const decodesOrRejects = (bytes: Uint8Array) => {
   try {
     return decodeBody(bytes) !== undefined;
   } catch (error) {
@@ -22,8 +22,8 @@ const isTaken = (bytes: Uint8Array) => {
   }
 };
 
-describe('a body', () => {
-  it('comes back as it went in', () => {
+describe('body encoding', () => {
+  it('a body survives encoding and decoding', () => {
     fc.assert(
       fc.property(bodies, (body) => {
         expect(decodeBody(encodeBody(body))).toEqual(body);
@@ -31,13 +31,15 @@ describe('a body', () => {
     );
   });
 
-  it('may be nothing but an empty value', () => {
+  it('a body may have an empty value, content type and metadata', () => {
     const empty = { contentType: '', meta: [], value: new Uint8Array(0) };
     expect(decodeBody(encodeBody(empty))).toEqual(empty);
   });
 
-  it('that was cut short or came from elsewhere is a decode error or another body, never a crash', () => {
-    expect(fc.check(fc.property(fc.uint8Array({ maxLength: 40 }), isTaken))).toMatchObject({ failed: false });
+  it('truncated or arbitrary bytes decode to a body or throw a DecodeError', () => {
+    expect(fc.check(fc.property(fc.uint8Array({ maxLength: 40 }), decodesOrRejects))).toMatchObject({
+      failed: false,
+    });
     expect(() => decodeBody(new Uint8Array(0))).toThrow(DecodeError);
     expect(() => decodeBody(Uint8Array.of(2, 0, 0))).toThrow('unknown body version 2');
     expect(() => decodeBody(Uint8Array.of(1, 200))).toThrow(DecodeError);

@@ -14,7 +14,7 @@ function rig(bytesMax: number) {
       {
         bytes,
         deadlineMs: step.nowMs + 5_000,
-        start: (finished) => running.set(name, finished),
+        start: (onFinish) => running.set(name, onFinish),
         refuse: () => refused.push(name),
       },
       otherBytes,
@@ -24,11 +24,11 @@ function rig(bytesMax: number) {
     running.delete(name);
   };
   const at = (monoMs: number) => step.begin({ monoMs, wallMs: 0 });
-  return { turn: step, admission, running, refused, enter, finish, at };
+  return { step, admission, running, refused, enter, finish, at };
 }
 
-describe('the admission of large transfers', () => {
-  it('starts those that fit the window, queues the rest of the budget in order, and refuses the others at once', () => {
+describe('admission of large transfers', () => {
+  it('admission starts transfers that fit the window, queues those within the budget in order, and refuses the rest', () => {
     const { admission, running, refused, enter, finish } = rig(2 * WINDOW_BYTES);
     for (const name of 'abcde') enter(name, WINDOW_BYTES / 2);
     expect([[...running.keys()], refused]).toEqual([['a', 'b'], ['e']]);
@@ -38,22 +38,22 @@ describe('the admission of large transfers', () => {
     expect(admission.bytes).toBe(0);
   });
 
-  it('counts bytes that are held elsewhere against the budget', () => {
+  it('admission counts bytes held elsewhere against the budget', () => {
     const { refused, enter } = rig(2 * MIB);
     enter('a', MIB, MIB + 1);
     enter('b', MIB, MIB);
     expect(refused).toEqual(['a']);
   });
 
-  it('admits a transfer that is larger than the whole budget when it is alone', () => {
+  it('a transfer larger than the whole budget is admitted if it is alone', () => {
     const { running, refused, enter } = rig(MIB);
     enter('a', 8 * MIB);
     enter('b', 8 * MIB);
     expect([[...running.keys()], refused]).toEqual([['a'], ['b']]);
   });
 
-  it('refuses a transfer that has waited for half of its time, and gives its bytes back', () => {
-    const { turn: step, admission, running, refused, enter, finish, at } = rig(64 * MIB);
+  it('a transfer that has queued for half of its time is refused, and its bytes are freed', () => {
+    const { step, admission, running, refused, enter, finish, at } = rig(64 * MIB);
     enter('a', WINDOW_BYTES);
     enter('b', MIB);
     const [wake] = step.effects;
@@ -65,7 +65,7 @@ describe('the admission of large transfers', () => {
     expect([running.size, refused, admission.bytes]).toEqual([0, ['b'], 0]);
   });
 
-  it('refuses at once behind a queue that does not move', () => {
+  it('a transfer is refused at once behind a stalled queue', () => {
     const { refused, enter, at } = rig(64 * MIB);
     enter('a', WINDOW_BYTES);
     enter('b', MIB);
@@ -76,7 +76,7 @@ describe('the admission of large transfers', () => {
     expect(refused).toEqual(['d']);
   });
 
-  it('gets through a long queue of operations that fail as they start', () => {
+  it('admission drains a long queue of operations that fail as they start', () => {
     const { admission, enter, finish } = rig(1024 * MIB);
     enter('a', WINDOW_BYTES);
     const failing = {

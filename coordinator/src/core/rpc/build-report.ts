@@ -7,7 +7,7 @@ export function buildReport(
   env: OperationEnv,
   { does, key, quorum }: OperationSubject,
   beganMs: number,
-  asked: readonly SentRequest[],
+  sent: readonly SentRequest[],
   repairs: readonly string[],
 ): OperationReport {
   const vnode = vnodeOf(positionOf(key), env.ring.vnodes);
@@ -29,7 +29,7 @@ export function buildReport(
       role: roleOf(node),
       skipped: env.node(node).skipReason(env.nowMs, isWrite),
     })),
-    calls: asked.flatMap((each) => callOf(each, roleOf(each.node), beganMs) ?? []),
+    calls: sent.flatMap((each) => callOf(each, roleOf(each.node), beganMs) ?? []),
     repairs,
   };
 }

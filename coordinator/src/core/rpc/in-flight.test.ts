@@ -4,10 +4,10 @@ import { InFlight } from './in-flight.ts';
 
 interface Item {
   readonly id: number;
-  readonly what: string;
+  readonly label: string;
 }
 
-/** Few enough ids that they come again, and steps that make two meet in one slot. */
+/** Few enough ids that they repeat, spaced so that they collide in a slot. */
 const id = fc.tuple(fc.nat(1), fc.constantFrom(0, 4_096, 8_192, 3)).map(([low, step]) => low + step);
 const command = fc.oneof(
   { arbitrary: fc.record({ do: fc.constant('begin' as const), id }), weight: 9 },
@@ -15,7 +15,7 @@ const command = fc.oneof(
   { arbitrary: fc.record({ do: fc.constant('clear' as const), id }), weight: 1 },
 );
 
-it('is a map of ids to what waits under them, in the order of the ids, whichever share a slot', () => {
+it('InFlight behaves like a map ordered by id, even when ids share a slot', () => {
   fc.assert(
     fc.property(fc.array(command, { minLength: 40, maxLength: 60 }), (commands) => {
       const table = new InFlight<Item>();

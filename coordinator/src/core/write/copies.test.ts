@@ -4,22 +4,25 @@ import { type Copy, tallyOf } from './copies.ts';
 import type { Tally } from '../request/quorum.ts';
 
 const OWNERS = ['a', 'b', 'c'];
-const STILL = { owners: OWNERS, transitionReplicas: [] };
+const STABLE = { owners: OWNERS, transitionReplicas: [] };
 const MOVING = { owners: OWNERS, transitionReplicas: [undefined, 'f', undefined, 'g'] };
 
-/** `b acked` is the copy of the owner b, `b* acked` while b is refilled, `f open` that of the second f, `d for f failed` a hint. */
+/**
+ * Parses copies: `b acked` is owner b's, `b* acked` the same while b refills, `f open` transition replica
+ * f's, and `d for f failed` a hint.
+ */
 function copies(...texts: readonly string[]): readonly Copy[] {
   return texts.map((text) => {
     const words = text.split(' ');
     const named = words.at(-2) ?? '';
-    const of = named.replace('*', '');
-    const role = OWNERS.includes(of) ? 'owner' : 'transition';
-    const slot = role === 'owner' ? OWNERS.indexOf(of) : MOVING.transitionReplicas.indexOf(of);
+    const name = named.replace('*', '');
+    const role = OWNERS.includes(name) ? 'owner' : 'transition';
+    const slot = role === 'owner' ? OWNERS.indexOf(name) : MOVING.transitionReplicas.indexOf(name);
     return {
       slot,
       role,
       isHint: words.length > 2,
-      isRefilling: named !== of,
+      isRefilling: named !== name,
       status: words.at(-1) as Copy['status'],
     };
   });
@@ -28,32 +31,32 @@ function copies(...texts: readonly string[]): readonly Copy[] {
 const counts = ({ owners, others, ownersOpen, othersOpen }: Tally) =>
   `${owners} ${others} ${ownersOpen} ${othersOpen}`;
 
-describe('the copies of a slot that stays', () => {
+describe('copies of a slot that is not moving', () => {
   it.each([
     [[], '0 0 0 0'],
     [['a acked', 'b open', 'c failed'], '1 0 1 0'],
     [['a idle', 'b idle', 'c idle'], '0 0 3 0'],
-    // An owner and those who stand in for it are one.
+    // An owner and its fallbacks count as one copy.
     [['b failed', 'd for b open'], '0 0 0 1'],
     [['b failed', 'd for b acked'], '0 1 0 0'],
     [['b acked', 'd for b acked'], '1 0 0 0'],
     [['b failed', 'd for b failed', 'e for b acked'], '0 1 0 0'],
-  ])('%j count %s', (texts, expected) => {
-    expect(counts(tallyOf(copies(...texts), STILL))).toBe(expected);
+  ])('the copies %j of a stable slot give the tally %s', (texts, expected) => {
+    expect(counts(tallyOf(copies(...texts), STABLE))).toBe(expected);
   });
 });
 
-describe('the copies of a slot that moves', () => {
+describe('copies of a moving slot', () => {
   it.each([
     [['b acked', 'f acked'], '1 0 0 0'],
-    // One of its nodes alone is nothing, and while the other may follow it is open.
+    // One of the two nodes alone does not count, and the slot is open while the other can still acknowledge.
     [['b acked'], '0 0 0 0'],
     [['f acked'], '0 0 0 0'],
     [['b acked', 'f failed'], '0 0 0 0'],
     [['b failed', 'f acked'], '0 0 0 0'],
     [['b acked', 'f open'], '0 0 1 0'],
     [['b idle', 'f acked'], '0 0 1 0'],
-    // Hints complete it, as what they are.
+    // A hint completes the pair, but the slot then counts as a fallback's.
     [['b acked', 'f failed', 'd for f acked'], '0 1 0 0'],
     [['b failed', 'd for b acked', 'f acked'], '0 1 0 0'],
     [['b failed', 'd for b acked', 'f failed', 'e for f acked'], '0 1 0 0'],
@@ -61,21 +64,21 @@ describe('the copies of a slot that moves', () => {
     [['b open', 'f failed', 'd for f acked'], '0 0 0 1'],
     [['b failed', 'd for b acked', 'f failed'], '0 0 0 0'],
     [['b failed', 'd for b acked', 'f failed', 'e for f open'], '0 0 0 1'],
-    // One that was only late is as good as if it had not been.
+    // A node that was only late counts in full.
     [['b acked', 'f acked', 'd for f acked'], '1 0 0 0'],
-  ])('%j count %s', (texts, expected) => {
+  ])('the copies %j of a moving slot give the tally %s', (texts, expected) => {
     expect(counts(tallyOf(copies(...texts), MOVING))).toBe(expected);
   });
 });
 
-describe('the copy of a member that is refilled counts as a hint does (rule 13)', () => {
+describe('copies on a refilling member (rule 13)', () => {
   it.each([
     [['b* acked'], '0 1 0 0'],
     [['b* open'], '0 0 0 1'],
     [['b* failed', 'd for b acked'], '0 1 0 0'],
     [['b* acked', 'd for b acked'], '0 1 0 0'],
-  ])('%j count %s', (texts, expected) => {
-    expect(counts(tallyOf(copies(...texts), STILL))).toBe(expected);
+  ])('a refilling member counts like a fallback: the copies %j give the tally %s', (texts, expected) => {
+    expect(counts(tallyOf(copies(...texts), STABLE))).toBe(expected);
   });
 
   it.each([
@@ -83,27 +86,30 @@ describe('the copy of a member that is refilled counts as a hint does (rule 13)'
     [['b acked', 'f* acked'], '0 1 0 0'],
     [['b* open', 'f acked'], '0 0 0 1'],
     [['b* acked'], '0 0 0 0'],
-  ])('%j of a slot that moves count %s', (texts, expected) => {
-    expect(counts(tallyOf(copies(...texts), MOVING))).toBe(expected);
-  });
+  ])(
+    'a refilling member of a moving slot counts like a fallback: the copies %j give the tally %s',
+    (texts, expected) => {
+      expect(counts(tallyOf(copies(...texts), MOVING))).toBe(expected);
+    },
+  );
 });
 
-it('the copy of a slot that is being added counts for nothing', () => {
+it('the copy for a slot that is being added does not count', () => {
   expect(counts(tallyOf(copies('a acked', 'g acked'), MOVING))).toBe('1 0 0 0');
   expect(counts(tallyOf(copies('a acked', 'g open'), MOVING))).toBe('1 0 0 0');
 });
 
-describe('whatever has become of the copies', () => {
+describe('tally properties', () => {
   const status = fc.constantFrom<Copy['status']>('idle', 'open', 'acked', 'failed');
-  /** That of the node itself, if it could be reached, and those of its hints. */
+  /** The status of the node's own copy, if it was reachable, and of its hints. */
   const forOne = fc.record({ own: fc.option(status), hints: fc.array(status, { maxLength: 2 }) });
   const slots = fc.array(fc.record({ owner: forOne, second: fc.option(forOne) }), { maxLength: 4 });
   type Slots = typeof slots extends fc.Arbitrary<infer S> ? S : never;
 
-  function copiesOf(of: Slots): readonly Copy[] {
-    return of.flatMap(({ owner, second }, slot) =>
+  function copiesOf(slotList: Slots): readonly Copy[] {
+    return slotList.flatMap(({ owner, second: transition }, slot) =>
       (['owner', 'transition'] as const).flatMap((role) => {
-        const node = role === 'owner' ? owner : second;
+        const node = role === 'owner' ? owner : transition;
         if (node === null) return [];
         const hints = node.hints.map((each) => ({
           slot,
@@ -119,18 +125,20 @@ describe('whatever has become of the copies', () => {
     );
   }
 
-  const isWaited = (of: Copy['status'] | null) => of === 'idle' || of === 'open';
+  const isWaited = (copyStatus: Copy['status'] | null) => copyStatus === 'idle' || copyStatus === 'open';
 
-  function naive(of: Slots): Tally {
-    const nodes = of.map(({ owner, second }) => (second === null ? [owner] : [owner, second]));
-    const have = nodes.filter((its) => its.every(({ own }) => own === 'acked'));
-    const covered = nodes.filter((its) => its.every(({ own, hints }) => [own, ...hints].includes('acked')));
-    const possible = nodes.filter((its) =>
-      its.every(({ own, hints }) => [own, ...hints].some((each) => each === 'acked' || isWaited(each))),
+  function naive(slotList: Slots): Tally {
+    const nodes = slotList.map(({ owner, second: transition }) =>
+      transition === null ? [owner] : [owner, transition],
     );
-    const open = possible.filter((its) => !covered.includes(its));
-    const ofOwners = open.filter((its) =>
-      its.every(({ own, hints }) => own === 'acked' || (isWaited(own) && !hints.includes('acked'))),
+    const have = nodes.filter((pair) => pair.every(({ own }) => own === 'acked'));
+    const covered = nodes.filter((pair) => pair.every(({ own, hints }) => [own, ...hints].includes('acked')));
+    const possible = nodes.filter((pair) =>
+      pair.every(({ own, hints }) => [own, ...hints].some((each) => each === 'acked' || isWaited(each))),
+    );
+    const open = possible.filter((pair) => !covered.includes(pair));
+    const ofOwners = open.filter((pair) =>
+      pair.every(({ own, hints }) => own === 'acked' || (isWaited(own) && !hints.includes('acked'))),
     );
     return {
       owners: have.length,
@@ -140,18 +148,20 @@ describe('whatever has become of the copies', () => {
     };
   }
 
-  it('they count as they do when each slot is looked at by itself', () => {
+  it('the tally of any copies, in any order, matches a naive count per slot', () => {
     fc.assert(
-      fc.property(slots, fc.infiniteStream(fc.nat()), (of, order) => {
-        const shuffled = copiesOf(of)
+      fc.property(slots, fc.infiniteStream(fc.nat()), (slotList, order) => {
+        const shuffled = copiesOf(slotList)
           .map((copy) => ({ copy, rank: order.next().value as number }))
           .toSorted((a, b) => a.rank - b.rank)
           .map(({ copy }) => copy);
         const nodes = {
-          owners: of.map((_, slot) => `owner ${slot}`),
-          transitionReplicas: of.map(({ second }, slot) => (second === null ? undefined : `second ${slot}`)),
+          owners: slotList.map((_, slot) => `owner ${slot}`),
+          transitionReplicas: slotList.map(({ second: transition }, slot) =>
+            transition === null ? undefined : `second ${slot}`,
+          ),
         };
-        expect(tallyOf(shuffled, nodes)).toEqual(naive(of));
+        expect(tallyOf(shuffled, nodes)).toEqual(naive(slotList));
       }),
       { numRuns: 2_000 },
     );

@@ -17,26 +17,26 @@ import {
 } from '../../../testing/scripted-env.ts';
 import { begin, contexts, failure, merges, type ScriptedWrite } from '../../../testing/scripted-write.ts';
 
-type Seconds = ScriptedEnv['transitionReplicas'];
+type TransitionReplicas = ScriptedEnv['transitionReplicas'];
 
 /** The slot of b moves to f. */
-const B_TO_F: Seconds = [undefined, 'f', undefined];
-/** There is to be a fourth copy, on f. */
-const FOURTH: Seconds = [undefined, undefined, undefined, 'f'];
+const B_TO_F: TransitionReplicas = [undefined, 'f', undefined];
+/** A fourth slot is being added, on f. */
+const FOURTH: TransitionReplicas = [undefined, undefined, undefined, 'f'];
 
-function deskWith(seconds: Seconds, up?: readonly string[]): ScriptedEnv {
+function envWith(transitionReplicas: TransitionReplicas, up?: readonly string[]): ScriptedEnv {
   const env = new ScriptedEnv(up);
-  env.transitionReplicas = seconds;
+  env.transitionReplicas = transitionReplicas;
   return env;
 }
 
-const owed = (writing: ScriptedWrite) => merges(writing).map(({ node, hintSlots }) => [node, hintSlots]);
+const hintSlotsSent = (write: ScriptedWrite) => merges(write).map(({ node, hintSlots }) => [node, hintSlots]);
 
-describe('a write while a slot moves', () => {
-  it('goes to its second node too, as a copy of its own', () => {
-    const writing = begin({}, deskWith(['g', 'f', undefined]));
-    writing.env.replyToLead(writing.operation, 'a');
-    expect(owed(writing)).toEqual([
+describe('writes during a move', () => {
+  it('a write also goes to the transition replicas, as a copy and not a hint', () => {
+    const write = begin({}, envWith(['g', 'f', undefined]));
+    write.env.replyToLead(write.operation, 'a');
+    expect(hintSlotsSent(write)).toEqual([
       ['b', 0],
       ['c', 0],
       ['g', 0],
@@ -48,68 +48,68 @@ describe('a write while a slot moves', () => {
   it.each([
     ['b', 'f'],
     ['f', 'b'],
-  ])('counts it once, when %s has it and %s too', (first, then) => {
-    const writing = begin({}, deskWith(B_TO_F));
-    const { env, operation } = writing;
+  ])('a moving slot counts once, when %s and then %s have the write', (first, then) => {
+    const write = begin({}, envWith(B_TO_F));
+    const { env, operation } = write;
     env.replyToLead(operation, 'a');
     env.replyToMerges(operation, first);
-    expect(writing.results).toEqual([]);
+    expect(write.results).toEqual([]);
     env.replyToMerges(operation, then);
-    expect(contexts(writing)).toHaveLength(1);
-    // Its owner and its second are one copy of three.
-    const all = begin({ w: 3 }, deskWith(B_TO_F));
+    expect(contexts(write)).toHaveLength(1);
+    // The owner and the transition replica are one copy of three.
+    const all = begin({ w: 3 }, envWith(B_TO_F));
     all.env.replyToLead(all.operation, 'a');
     for (const node of ['b', 'f']) all.env.replyToMerges(all.operation, node);
     expect(all.results).toEqual([]);
   });
 
   // @rule 10
-  it('does not count a lead whose second has not got it', () => {
-    const writing = begin({ w: 1 }, deskWith(['f', undefined, undefined]));
-    writing.env.replyToLead(writing.operation, 'a');
-    expect(writing.results).toEqual([]);
-    writing.env.replyToMerges(writing.operation, 'f');
-    expect(contexts(writing)).toHaveLength(1);
+  it('a lead’s slot does not count until its transition replica has the write', () => {
+    const write = begin({ w: 1 }, envWith(['f', undefined, undefined]));
+    write.env.replyToLead(write.operation, 'a');
+    expect(write.results).toEqual([]);
+    write.env.replyToMerges(write.operation, 'f');
+    expect(contexts(write)).toHaveLength(1);
   });
 
-  it('waits for the second that is late, and counts it when it comes', () => {
-    const writing = begin({ w: 3, sloppy: false }, deskWith(B_TO_F));
-    const { env, operation } = writing;
+  it('a write counts a transition replica that replies late', () => {
+    const write = begin({ w: 3, sloppy: false }, envWith(B_TO_F));
+    const { env, operation } = write;
     env.replyToLead(operation, 'a');
     for (const node of ['b', 'c']) env.replyToMerges(operation, node);
     env.advance(operation, 1_600);
     expect(env.requests(4)).toEqual(['d merge']);
     env.replyToMerges(operation, 'f');
-    expect(contexts(writing)).toHaveLength(1);
+    expect(contexts(write)).toHaveLength(1);
   });
 
-  it('asks for both nodes of an owner that must have it', () => {
-    const writing = begin({ w: 1, pw: 2 }, deskWith(B_TO_F));
-    const { env, operation } = writing;
+  it('pw needs both nodes of a moving slot', () => {
+    const write = begin({ w: 1, pw: 2 }, envWith(B_TO_F));
+    const { env, operation } = write;
     env.replyToLead(operation, 'a');
     env.replyToMerges(operation, 'b');
-    expect(writing.results).toEqual([]);
+    expect(write.results).toEqual([]);
     env.replyToMerges(operation, 'f');
-    expect(contexts(writing)).toHaveLength(1);
+    expect(contexts(write)).toHaveLength(1);
   });
 });
 
-describe('a node of a slot that moves and cannot be reached', () => {
+describe('unreachable nodes of a moving slot', () => {
   it.each([
     ['f', ['a', 'b', 'c', 'd', 'e']],
     ['b', ['a', 'c', 'd', 'e', 'f']],
-  ])('has a fallback like any other: %s', (_, up) => {
-    const writing = begin({ w: 3 }, deskWith(B_TO_F, up));
-    const { env, operation } = writing;
+  ])('an unreachable node of a moving slot gets a fallback: %s', (_, up) => {
+    const write = begin({ w: 3 }, envWith(B_TO_F, up));
+    const { env, operation } = write;
     env.replyToLead(operation, 'a');
-    expect(owed(writing)).toContainEqual(['d', 0b010]);
+    expect(hintSlotsSent(write)).toContainEqual(['d', 0b010]);
     for (const node of ['b', 'c', 'f']) if (up.includes(node)) env.replyToMerges(operation, node);
-    expect(writing.results).toEqual([]);
+    expect(write.results).toEqual([]);
     env.replyToMerges(operation, 'd');
-    expect(contexts(writing)).toHaveLength(1);
+    expect(contexts(write)).toHaveLength(1);
   });
 
-  it('makes the slot count for W, and never for PW nor where only owners do', () => {
+  it('a moving slot with an unreachable node does not count towards pw or a strict quorum', () => {
     const up = ['a', 'b', 'c', 'd', 'e'];
     const cases: readonly (readonly [Partial<Quorum>, object])[] = [
       [
@@ -122,21 +122,21 @@ describe('a node of a slot that moves and cannot be reached', () => {
       ],
     ];
     for (const [quorum, expected] of cases) {
-      const writing = begin(quorum, deskWith(B_TO_F, up));
-      expect(failure(writing)).toMatchObject([{ ...expected, outcome: 'none' }]);
-      expect(writing.env.sent).toEqual([]);
+      const write = begin(quorum, envWith(B_TO_F, up));
+      expect(failure(write)).toMatchObject([{ ...expected, outcome: 'none' }]);
+      expect(write.env.sent).toEqual([]);
     }
   });
 
-  it('has one also when it refuses, whose copy makes the slot count for W and not for PW', () => {
+  it('a transition replica that refuses gets a fallback, whose copy counts towards W but not pw', () => {
     const refused = (quorum: Partial<Quorum>) => {
-      const writing = begin({ w: 3, ...quorum }, deskWith(B_TO_F));
-      const { env, operation } = writing;
+      const write = begin({ w: 3, ...quorum }, envWith(B_TO_F));
+      const { env, operation } = write;
       env.replyToLead(operation, 'a');
       for (const node of ['b', 'c']) env.replyToMerges(operation, node);
       env.refuse(operation, 'f', 'merge', 'busy');
-      expect(owed(writing).at(-1)).toEqual(['d', 0b010]);
-      return writing;
+      expect(hintSlotsSent(write).at(-1)).toEqual(['d', 0b010]);
+      return write;
     };
     const any = refused({});
     expect(any.results).toEqual([]);
@@ -147,25 +147,25 @@ describe('a node of a slot that moves and cannot be reached', () => {
     expect(failure(refused({ sloppy: false }))).toMatchObject([owners]);
   });
 
-  it('has one of its own when the other cannot be reached either', () => {
-    const writing = begin({ w: 3 }, deskWith(B_TO_F, ['a', 'c', 'd', 'e']));
-    const { env, operation } = writing;
+  it('each node of a moving slot gets its own fallback when both are unreachable', () => {
+    const write = begin({ w: 3 }, envWith(B_TO_F, ['a', 'c', 'd', 'e']));
+    const { env, operation } = write;
     env.replyToLead(operation, 'a');
-    expect(owed(writing)).toEqual([
+    expect(hintSlotsSent(write)).toEqual([
       ['d', 0b010],
       ['c', 0],
       ['e', 0b010],
     ]);
     for (const node of ['c', 'd']) env.replyToMerges(operation, node);
-    expect(writing.results).toEqual([]);
+    expect(write.results).toEqual([]);
     env.replyToMerges(operation, 'e');
-    expect(contexts(writing)).toHaveLength(1);
+    expect(contexts(write)).toHaveLength(1);
   });
 
-  it('makes the slot count for nothing when nobody stands in for it', () => {
-    const early = begin({ w: 3 }, deskWith(B_TO_F, ['a', 'b', 'c']));
+  it('a moving slot does not count if one of its nodes has neither a copy nor a fallback', () => {
+    const early = begin({ w: 3 }, envWith(B_TO_F, ['a', 'b', 'c']));
     expect(failure(early)).toMatchObject([{ need: 3, got: 2, outcome: 'none' }]);
-    const late = begin({ w: 3 }, deskWith(B_TO_F, ['a', 'b', 'c', 'd', 'f']));
+    const late = begin({ w: 3 }, envWith(B_TO_F, ['a', 'b', 'c', 'd', 'f']));
     const { env, operation } = late;
     env.replyToLead(operation, 'a');
     for (const node of ['b', 'c']) env.replyToMerges(operation, node);
@@ -176,30 +176,30 @@ describe('a node of a slot that moves and cannot be reached', () => {
   });
 });
 
-describe('a slot that is being added', () => {
-  it('gets its copy, and neither counts nor keeps anybody waiting', () => {
-    const writing = begin({ w: 3 }, deskWith(FOURTH));
-    const { env, operation } = writing;
+describe('slots that are being added', () => {
+  it('a slot that is being added gets a copy, but neither counts nor delays the write', () => {
+    const write = begin({ w: 3 }, envWith(FOURTH));
+    const { env, operation } = write;
     env.replyToLead(operation, 'a');
-    expect(owed(writing)).toContainEqual(['f', 0]);
+    expect(hintSlotsSent(write)).toContainEqual(['f', 0]);
     for (const node of ['f', 'b']) env.replyToMerges(operation, node);
-    expect(writing.results).toEqual([]);
+    expect(write.results).toEqual([]);
     env.replyToMerges(operation, 'c');
-    expect(contexts(writing)).toHaveLength(1);
-    const without = begin({ w: 3 }, deskWith(FOURTH));
+    expect(contexts(write)).toHaveLength(1);
+    const without = begin({ w: 3 }, envWith(FOURTH));
     without.env.replyToLead(without.operation, 'a');
     for (const node of ['b', 'c']) without.env.replyToMerges(without.operation, node);
     expect(contexts(without)).toHaveLength(1);
     expect(without.env.finishedAtMs).toBe(0);
   });
 
-  it('has nobody to stand in for it', () => {
-    const away = begin({}, deskWith(FOURTH, ['a', 'b', 'c', 'd', 'e']));
+  it('a slot that is being added gets no fallback', () => {
+    const away = begin({}, envWith(FOURTH, ['a', 'b', 'c', 'd', 'e']));
     away.env.replyToLead(away.operation, 'a');
-    const refused = begin({}, deskWith(FOURTH));
+    const refused = begin({}, envWith(FOURTH));
     refused.env.replyToLead(refused.operation, 'a');
     refused.env.refuse(refused.operation, 'f', 'merge', 'busy');
-    const silent = begin({ w: 3 }, deskWith(FOURTH));
+    const silent = begin({ w: 3 }, envWith(FOURTH));
     silent.env.replyToLead(silent.operation, 'a');
     silent.env.replyToMerges(silent.operation, 'b');
     silent.operation.onNodeGone(silent.env, 'f');
@@ -207,78 +207,78 @@ describe('a slot that is being added', () => {
       for (const node of FALLBACKS) expect(env.sent.map((each) => each.node)).not.toContain(node);
   });
 
-  it('is not waited for when it is silent and W cannot be met', () => {
-    const writing = begin({ w: 3, sloppy: false }, deskWith(FOURTH));
-    const { env, operation } = writing;
+  it('a write that cannot meet W does not wait for a slot that is being added', () => {
+    const write = begin({ w: 3, sloppy: false }, envWith(FOURTH));
+    const { env, operation } = write;
     env.replyToLead(operation, 'a');
     operation.onNodeGone(env, 'f');
     env.replyToMerges(operation, 'b');
     env.refuse(operation, 'c', 'merge', 'not_ready');
-    expect(failure(writing)).toMatchObject([{ need: 3, got: 2, from: 'owners', outcome: 'unknown' }]);
+    expect(failure(write)).toMatchObject([{ need: 3, got: 2, from: 'owners', outcome: 'unknown' }]);
   });
 });
 
-describe('the second node of a slot', () => {
-  it('never leads, however fast it is and whoever is gone', () => {
-    const fast = deskWith(['f', undefined, undefined]);
+describe('transition replicas and the lead', () => {
+  it('a transition replica never leads, however fast it is and even if all owners are down', () => {
+    const fast = envWith(['f', undefined, undefined]);
     for (let i = 0; i < 20; i++) {
       for (const node of OWNERS) fast.node(node).writes.add(40);
       fast.node('f').writes.add(1);
     }
     expect(begin({}, fast).env.requests()).toEqual(['a lead']);
-    const alone = begin({ w: 1 }, deskWith(['f', 'g', undefined], ['f', 'g', 'd', 'e']));
+    const alone = begin({ w: 1 }, envWith(['f', 'g', undefined], ['f', 'g', 'd', 'e']));
     expect(alone.env.requests()).toEqual(['d lead']);
-    const none = begin({ w: 1 }, deskWith(['f', undefined, undefined], ['f']));
+    const none = begin({ w: 1 }, envWith(['f', undefined, undefined], ['f']));
     expect(none.env.requests()).toEqual([]);
     expect(failure(none)).toMatchObject([{ code: 'quorum_unavailable', outcome: 'none' }]);
   });
 
-  it('is passed over for a fallback when all owners have refused, and then for nobody', () => {
-    const sloppy = begin({ w: 1 }, deskWith(['f', undefined, undefined]));
+  it('a write that all owners refuse to lead tries the fallbacks, but no transition replica', () => {
+    const sloppy = begin({ w: 1 }, envWith(['f', undefined, undefined]));
     for (const node of [...OWNERS, ...FALLBACKS])
       sloppy.env.refuse(sloppy.operation, node, 'lead', 'not_ready');
     expect(sloppy.env.requests()).toEqual(['a lead', 'b lead', 'c lead', 'd lead', 'e lead']);
     expect(failure(sloppy)).toMatchObject([{ code: 'quorum_unavailable', outcome: 'none' }]);
-    const strict = begin({ w: 1, sloppy: false }, deskWith(['f', undefined, undefined]));
+    const strict = begin({ w: 1, sloppy: false }, envWith(['f', undefined, undefined]));
     for (const node of OWNERS) strict.env.refuse(strict.operation, node, 'lead', 'not_ready');
     expect(strict.env.requests()).toEqual(['a lead', 'b lead', 'c lead']);
     expect(failure(strict)).toMatchObject([{ code: 'quorum_unavailable', outcome: 'none' }]);
   });
 });
 
-describe('a write under which a move begins', () => {
-  it('is sent to everybody again, the second nodes among them, and counts by the new rule', () => {
-    const writing = begin({ w: 3 });
-    const { env, operation } = writing;
+describe('moves that begin or end during a write', () => {
+  it('a move that begins during a write resends it to all replicas, and both nodes of the slot must acknowledge', () => {
+    const write = begin({ w: 3 });
+    const { env, operation } = write;
     env.replyToLead(operation, 'a');
     env.replyToMerges(operation, 'b');
     env.transitionReplicas = B_TO_F;
     operation.restart(env);
     expect(env.requests(3)).toEqual(['a merge', 'b merge', 'c merge', 'f merge']);
     for (const node of OWNERS) env.replyToMerges(operation, node);
-    expect(writing.results).toEqual([]);
+    expect(write.results).toEqual([]);
     env.replyToMerges(operation, 'f');
-    expect(contexts(writing)).toHaveLength(1);
+    expect(contexts(write)).toHaveLength(1);
   });
 
-  it('counts by the old rule again when it ends', () => {
-    const writing = begin({ w: 3 }, deskWith(B_TO_F));
-    const { env, operation } = writing;
+  it('a write no longer needs the transition replica once the move has ended', () => {
+    const write = begin({ w: 3 }, envWith(B_TO_F));
+    const { env, operation } = write;
     env.replyToLead(operation, 'a');
     env.transitionReplicas = [];
     operation.restart(env);
     expect(env.requests(4)).toEqual(['a merge', 'b merge', 'c merge']);
     for (const node of OWNERS) env.replyToMerges(operation, node);
-    expect(contexts(writing)).toHaveLength(1);
+    expect(contexts(write)).toHaveLength(1);
     expect(env.finishedAtMs).toBe(0);
   });
 });
 
-describe('whoever is there, answers and refuses, in any order', () => {
+describe('write properties during moves', () => {
   const node = fc.constantFrom(undefined, ...TRANSITION_REPLICAS);
-  const seconds = fc
+  const transitionReplicas = fc
     .array(node, { maxLength: 4 })
-    .filter((its) => new Set(its.filter(Boolean)).size === its.filter(Boolean).length);
+    .filter((names) => new Set(names.filter(Boolean)).size === names.filter(Boolean).length);
   const quorums = fc.record({
     w: fc.integer({ min: 1, max: 3 }),
     pw: fc.nat({ max: 3 }),
@@ -287,35 +287,35 @@ describe('whoever is there, answers and refuses, in any order', () => {
   const up = fc.subarray([...OWNERS, ...FALLBACKS, ...TRANSITION_REPLICAS], { minLength: 1 });
   const steps = fc.array(fc.record({ pick: fc.nat(), isRefused: fc.boolean() }), { maxLength: 30 });
 
-  /** Every node of the slot has it, or a fallback does in its stead: as many copies as the slot has nodes. */
+  /** A slot counts if each of its nodes, or a fallback in its place, has the write. */
   function isMet(env: ScriptedEnv, acked: ReadonlySet<string>, { w, pw, sloppy }: Quorum): boolean {
     const slots = OWNERS.map((owner, slot) => {
-      const its = [owner, env.transitionReplicas[slot]].filter((name) => name !== undefined);
+      const names = [owner, env.transitionReplicas[slot]].filter((name) => name !== undefined);
       const hints = env.sent.filter(
         ({ request }) =>
           (request.kind === 'lead' || request.kind === 'merge') && request.hintSlots === 1 << slot,
       );
-      const own = its.filter((name) => acked.has(name)).length;
-      const stoodIn = FALLBACKS.filter(
+      const own = names.filter((name) => acked.has(name)).length;
+      const hinted = FALLBACKS.filter(
         (name) => acked.has(name) && hints.some((each) => each.node === name),
       ).length;
-      return { isOwn: own === its.length, isWhole: own + stoodIn >= its.length };
+      return { isOwn: own === names.length, isWhole: own + hinted >= names.length };
     });
     const own = slots.filter(({ isOwn }) => isOwn).length;
-    const whole = slots.filter(({ isWhole }) => isWhole).length;
-    return own >= pw && (sloppy ? whole : own) >= w;
+    const covered = slots.filter(({ isWhole: isCovered }) => isCovered).length;
+    return own >= pw && (sloppy ? covered : own) >= w;
   }
 
-  it('a write is done exactly when enough slots have it on all their nodes, and fails only when they never will', () => {
+  it('a write succeeds exactly when enough slots have it on all their nodes, whatever the order of replies', () => {
     fc.assert(
-      fc.property(seconds, quorums, up, steps, (moving, quorum, reachable, script) => {
-        const writing = begin(quorum, deskWith(moving, reachable));
-        const { env, operation, results } = writing;
+      fc.property(transitionReplicas, quorums, up, steps, (moving, quorum, reachable, script) => {
+        const write = begin(quorum, envWith(moving, reachable));
+        const { env, operation, results } = write;
         const acked = new Set<string>();
         const refused = new Set<string>();
         for (let i = 0; ; i++) {
           const open = env.sent.filter(({ node: name }) => !acked.has(name) && !refused.has(name));
-          // When the script is over, whoever is still asked has it.
+          // After the script, every pending request succeeds.
           const { pick, isRefused } = script[i] ?? { pick: 0, isRefused: false };
           const next = open[pick % Math.max(1, open.length)];
           if (next === undefined) break;
@@ -331,34 +331,34 @@ describe('whoever is there, answers and refuses, in any order', () => {
         env.advance(operation, 1_000);
         expect(env.finishedAtMs).toBeDefined();
         const leads = env.requests().filter((each) => each.endsWith('lead'));
-        for (const second of TRANSITION_REPLICAS) expect(leads).not.toContain(`${second} lead`);
+        for (const replica of TRANSITION_REPLICAS) expect(leads).not.toContain(`${replica} lead`);
       }),
       { numRuns: 2_000 },
     );
   });
 });
 
-describe('a write when a topology has just brought members that are not ready yet', () => {
+describe('writes while new members are not ready', () => {
   const upTo = (up: readonly string[]) => {
-    const env = deskWith(['f', 'g', undefined], up);
+    const env = envWith(['f', 'g', undefined], up);
     env.awaitsMembers = true;
     return begin({ sloppy: false }, env);
   };
 
-  it('waits for them, and is done when they are', () => {
-    const writing = upTo(['a', 'b', 'c']);
-    const { env, operation } = writing;
-    expect([env.sent, writing.results]).toEqual([[], []]);
+  it('a write waits for new members, and succeeds once they are ready', () => {
+    const write = upTo(['a', 'b', 'c']);
+    const { env, operation } = write;
+    expect([env.sent, write.results]).toEqual([[], []]);
     for (const node of ['f', 'g']) env.bringUp(node);
     env.awaitsMembers = false;
     env.advance(operation, 20);
     env.replyToLead(operation, 'a');
     for (const node of ['b', 'c', 'f', 'g']) env.replyToMerges(operation, node);
-    expect(contexts(writing)).toHaveLength(1);
+    expect(contexts(write)).toHaveLength(1);
   });
 
-  it('waits for them, though it was found to be done already and there have been reap rounds', () => {
-    const env = deskWith(['f', 'g', undefined], ['a', 'b', 'c']);
+  it('a retried write that found itself also waits for new members, after reap rounds too', () => {
+    const env = envWith(['f', 'g', undefined], ['a', 'b', 'c']);
     env.awaitsMembers = true;
     env.ring = new Ring(
       { ...TOPOLOGY, epoch: 3, reaped: { atMs: 0, expiredMs: 0, epochs: [1] } },
@@ -370,28 +370,28 @@ describe('a write when a topology has just brought members that are not ready ye
       writes: [{ writeId: idOf('X'), singleAttempt: false }],
       epoch: 3,
     };
-    const writing = begin({ sloppy: false }, env, {}, emptyContext, { state, context, atMs: 0 });
+    const write = begin({ sloppy: false }, env, {}, emptyContext, { state, context, atMs: 0 });
     for (const node of ['f', 'g']) env.bringUp(node);
-    env.advance(writing.operation, 20);
-    for (const node of [...OWNERS, 'f', 'g']) env.replyToMerges(writing.operation, node);
-    expect(contexts(writing)).toMatchObject([{ epoch: 3 }]);
+    env.advance(write.operation, 20);
+    for (const node of [...OWNERS, 'f', 'g']) env.replyToMerges(write.operation, node);
+    expect(contexts(write)).toMatchObject([{ epoch: 3 }]);
   });
 
-  it('is refused when nobody waits for them any more, and nothing of it has been sent', () => {
-    const writing = upTo(['a', 'b', 'c']);
-    const { env, operation } = writing;
+  it('a write fails with the outcome none when the wait for new members ends', () => {
+    const write = upTo(['a', 'b', 'c']);
+    const { env, operation } = write;
     env.advance(operation, 20);
-    expect(writing.results).toEqual([]);
+    expect(write.results).toEqual([]);
     env.awaitsMembers = false;
     env.advance(operation, 20);
-    expect(failure(writing)).toMatchObject([{ code: 'quorum_unavailable', outcome: 'none' }]);
+    expect(failure(write)).toMatchObject([{ code: 'quorum_unavailable', outcome: 'none' }]);
     expect(env.sent).toEqual([]);
   });
 
-  it('is refused at its deadline', () => {
-    const writing = upTo(['a', 'b', 'c']);
-    writing.env.advance(writing.operation, QUORUM.timeoutMs);
-    expect(failure(writing)).toMatchObject([{ outcome: 'none' }]);
-    expect(writing.env.sent).toEqual([]);
+  it('a write that waits for new members fails at its deadline with the outcome none', () => {
+    const write = upTo(['a', 'b', 'c']);
+    write.env.advance(write.operation, QUORUM.timeoutMs);
+    expect(failure(write)).toMatchObject([{ outcome: 'none' }]);
+    expect(write.env.sent).toEqual([]);
   });
 });

@@ -6,7 +6,7 @@ import { describe, expect, it } from 'vitest';
 import type { ClientResponse } from '../responses.ts';
 import { WriteNumbers } from './write-numbers.ts';
 
-const SOLE: ClientResponse = { kind: 'written', context: emptyContext, writeId: '' };
+const SINGLE_ATTEMPT: ClientResponse = { kind: 'written', context: emptyContext, writeId: '' };
 const KEY = fullKey(Buffer.from('b'), Buffer.from('k'));
 
 function numbers() {
@@ -15,14 +15,14 @@ function numbers() {
 }
 
 // @rule 2
-describe('the id of a write without an Idempotency-Key', () => {
-  it('says that earlier writes are settled only up to the first that is still under way', () => {
+describe('ids of writes without an Idempotency-Key', () => {
+  it('the watermark in a write id stops at the first write that is still in flight', () => {
     const ids = numbers();
     const [first, second, third] = [ids.issue(KEY), ids.issue(KEY), ids.issue(KEY)];
-    first.complete(SOLE);
-    third.complete(SOLE);
+    first.complete(SINGLE_ATTEMPT);
+    third.complete(SINGLE_ATTEMPT);
     const fourth = ids.issue(KEY);
-    second.complete(SOLE);
+    second.complete(SINGLE_ATTEMPT);
     expect(
       [fourth, ids.issue(KEY)].map(({ writeId: id }) => [id.length, numberOf(id), settledBelowOf(id)]),
     ).toEqual([
@@ -32,29 +32,29 @@ describe('the id of a write without an Idempotency-Key', () => {
   });
 
   it.each<[string, ClientResponse]>([
-    ['may have a second dot', { ...SOLE, mayHaveDuplicateAttempt: true }],
+    ['may have a second dot', { ...SINGLE_ATTEMPT, mayHaveDuplicateAttempt: true }],
     ['ended in an internal error', { kind: 'failed', failure: { code: 'internal', outcome: 'unknown' } }],
-  ])('is of a new issuer after a write that %s, which is therefore never settled', (_, answer) => {
+  ])('a write that %s never falls below a watermark, and a new issuer takes over', (_, response) => {
     const ids = numbers();
     const [unclear, other] = [ids.issue(KEY), ids.issue(KEY)];
-    unclear.complete(answer);
+    unclear.complete(response);
     const next = ids.issue(KEY);
-    other.complete(SOLE);
+    other.complete(SINGLE_ATTEMPT);
     expect(sourceOf(next.writeId)).not.toBe(sourceOf(unclear.writeId));
     expect(settledBelowOf(ids.issue(KEY).writeId)).toBe(0);
   });
 
-  it('is not held back by a slow write elsewhere on the ring', () => {
+  it('a slow write does not hold back the watermark of another ring range', () => {
     const ids = numbers();
     ids.issue(fullKey(Buffer.from('b'), Buffer.from('slow')));
-    ids.issue(KEY).complete(SOLE);
+    ids.issue(KEY).complete(SINGLE_ATTEMPT);
     expect(settledBelowOf(ids.issue(KEY).writeId)).toBe(1);
   });
 
-  it('is of a new issuer when one write holds up thousands', () => {
+  it('a new issuer takes over when one write holds back the watermark for thousands', () => {
     const ids = numbers();
     const stuck = ids.issue(KEY);
-    for (let i = 0; i < 10_000; i++) ids.issue(KEY).complete(SOLE);
+    for (let i = 0; i < 10_000; i++) ids.issue(KEY).complete(SINGLE_ATTEMPT);
     const next = ids.issue(KEY);
     expect(sourceOf(next.writeId)).not.toBe(sourceOf(stuck.writeId));
     expect(settledBelowOf(next.writeId)).toBe(numberOf(next.writeId));

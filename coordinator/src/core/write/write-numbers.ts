@@ -34,7 +34,7 @@ export class WriteNumbers {
 export interface WriteTicket {
   readonly writeId: WriteId;
   /** Reports the write's result to the issuer. Call it exactly once. */
-  readonly complete: (answer: ClientResponse) => void;
+  readonly complete: (response: ClientResponse) => void;
 }
 
 class Issuer {
@@ -60,15 +60,15 @@ class Issuer {
     const number = this.next++;
     return {
       writeId: numberedId(this.name, number, this.watermark),
-      complete: (answer) => this.complete(number, answer),
+      complete: (response) => this.complete(number, response),
     };
   }
 
-  private complete(number: number, answer: ClientResponse): void {
+  private complete(number: number, response: ClientResponse): void {
     // After an internal error the number of attempts is unknown.
     if (
-      answer.mayHaveDuplicateAttempt === true ||
-      (answer.kind === 'failed' && answer.failure.code === 'internal')
+      response.mayHaveDuplicateAttempt === true ||
+      (response.kind === 'failed' && response.failure.code === 'internal')
     )
       this.hasDuplicateAttempt = true;
     else if (number > this.watermark) this.completedAhead.add(number);

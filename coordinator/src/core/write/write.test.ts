@@ -14,28 +14,28 @@ import {
 } from '../../../testing/scripted-env.ts';
 import { begin, contexts, failure, merges } from '../../../testing/scripted-write.ts';
 
-/** What every context says of where it was given. */
-const GIVEN = { epoch: 1, generation: TOPOLOGY.generation };
+/** The epoch and cluster generation that every returned context carries. */
+const STAMP = { epoch: 1, generation: TOPOLOGY.generation };
 
-describe('a write', () => {
-  it('is led by the first owner, copied to the others, and answered when W have it', () => {
-    const writing = begin();
-    const { env, operation } = writing;
+describe('quorum writes', () => {
+  it('a write is led by the first owner, copied to the others, and answered once W have it', () => {
+    const write = begin();
+    const { env, operation } = write;
     expect(env.requests()).toEqual(['a lead']);
     env.replyToLead(operation, 'a');
     expect(env.requests()).toEqual(['a lead', 'b merge', 'c merge']);
-    expect(writing.results).toEqual([]);
+    expect(write.results).toEqual([]);
     env.replyToMerges(operation, 'b');
-    expect(contexts(writing)).toEqual([
-      { ...GIVEN, history: historyOf([dotOf('a')]), writes: [{ writeId: idOf('X'), singleAttempt: true }] },
+    expect(contexts(write)).toEqual([
+      { ...STAMP, history: historyOf([dotOf('a')]), writes: [{ writeId: idOf('X'), singleAttempt: true }] },
     ]);
-    // The last copy is still worth waiting for.
+    // The operation still waits for the last copy.
     expect(env.finishedAtMs).toBeUndefined();
     env.replyToMerges(operation, 'c');
     expect(env.finishedAtMs).toBe(0);
   });
 
-  it('tells the others its dot, its context, and that it is sole', () => {
+  it('the merge requests of a write carry its dot, its context and its single-attempt flag', () => {
     const context = {
       history: historyOf([dotOf('b', 4)]),
       writes: [
@@ -43,9 +43,9 @@ describe('a write', () => {
         { writeId: idOf('T'), singleAttempt: false },
       ],
     };
-    const writing = begin({}, new ScriptedEnv(), {}, context);
-    writing.env.replyToLead(writing.operation, 'a');
-    for (const { hintSlots, clearsSuspect, singleAttempt, state } of merges(writing)) {
+    const write = begin({}, new ScriptedEnv(), {}, context);
+    write.env.replyToLead(write.operation, 'a');
+    for (const { hintSlots, clearsSuspect, singleAttempt, state } of merges(write)) {
       expect([hintSlots, clearsSuspect]).toEqual([0, false]);
       expect(singleAttempt).toEqual([idOf('S'), idOf('X')]);
       expect(state.supersededIds).toEqual([idOf('T')]);
@@ -54,7 +54,7 @@ describe('a write', () => {
     }
   });
 
-  it('goes to the owner that is clearly the fastest, and to the first when there is only noise between them', () => {
+  it('a write is led by a clearly faster owner, and otherwise by the first', () => {
     const env = new ScriptedEnv();
     for (let i = 0; i < 20; i++) {
       env.node('a').writes.add(3);
@@ -62,29 +62,29 @@ describe('a write', () => {
       env.node('c').writes.add(1.5);
     }
     expect(begin({}, env).env.requests()).toEqual(['a lead']);
-    const hurt = new ScriptedEnv();
+    const slowLead = new ScriptedEnv();
     for (let i = 0; i < 20; i++) {
-      hurt.node('a').writes.add(40);
-      hurt.node('b').writes.add(2);
-      hurt.node('c').writes.add(1.5);
+      slowLead.node('a').writes.add(40);
+      slowLead.node('b').writes.add(2);
+      slowLead.node('c').writes.add(1.5);
     }
-    expect(begin({}, hurt).env.requests()).toEqual(['b lead']);
+    expect(begin({}, slowLead).env.requests()).toEqual(['b lead']);
   });
 });
 
-describe('a write with owners missing', () => {
-  it('has a fallback for each, which owes the slot of the one it stands in for', () => {
-    const writing = begin({}, new ScriptedEnv(['b', 'd', 'e']));
-    const { env, operation } = writing;
+describe('writes with unavailable owners', () => {
+  it('each unavailable owner gets a fallback, which stores a hint for its slot', () => {
+    const write = begin({}, new ScriptedEnv(['b', 'd', 'e']));
+    const { env, operation } = write;
     expect(env.requests()).toEqual(['b lead']);
     env.replyToLead(operation, 'b');
-    expect(merges(writing).map(({ node, hintSlots }) => [node, hintSlots])).toEqual([
+    expect(merges(write).map(({ node, hintSlots }) => [node, hintSlots])).toEqual([
       ['d', 0b001],
       ['e', 0b100],
     ]);
   });
 
-  it('is led by a fallback when there is no owner, and only in sloppy mode', () => {
+  it('a fallback leads a write when no owner is available, but only in sloppy mode', () => {
     const { env } = begin({}, new ScriptedEnv(['d', 'e']));
     expect(env.requests()).toEqual(['d lead']);
     const { request } = env.lastRequest('d', 'lead');
@@ -95,38 +95,38 @@ describe('a write with owners missing', () => {
     expect(strict.env.finishedAtMs).toBe(0);
   });
 
-  it('passes the slots of a fallback that fails on to the next, and then to nobody', () => {
-    const writing = begin({ w: 3 }, new ScriptedEnv(['a', 'b', 'd', 'e']));
-    const { env, operation } = writing;
+  it('the hint of a fallback that fails goes to the next fallback, until none is left', () => {
+    const write = begin({ w: 3 }, new ScriptedEnv(['a', 'b', 'd', 'e']));
+    const { env, operation } = write;
     env.replyToLead(operation, 'a');
     env.refuse(operation, 'd', 'merge', 'busy');
-    expect(merges(writing).map(({ node, hintSlots }) => [node, hintSlots])).toEqual([
+    expect(merges(write).map(({ node, hintSlots }) => [node, hintSlots])).toEqual([
       ['b', 0],
       ['d', 0b100],
       ['e', 0b100],
     ]);
     env.replyToMerges(operation, 'b');
     env.refuse(operation, 'e', 'merge', 'unreachable');
-    expect(failure(writing)).toMatchObject([
+    expect(failure(write)).toMatchObject([
       { code: 'quorum_unavailable', need: 3, got: 2, outcome: 'unknown' },
     ]);
   });
 
-  it('goes on placing copies after it was answered, also as a failure', () => {
-    const writing = begin({ w: 3, sloppy: false });
-    const { env, operation } = writing;
+  it('a write continues to place copies after it has failed', () => {
+    const write = begin({ w: 3, sloppy: false });
+    const { env, operation } = write;
     env.replyToLead(operation, 'a');
     env.refuse(operation, 'c', 'merge', 'not_ready');
-    expect(failure(writing)).toMatchObject([{ need: 3, got: 1, outcome: 'unknown' }]);
+    expect(failure(write)).toMatchObject([{ need: 3, got: 1, outcome: 'unknown' }]);
     expect(env.requests(3)).toEqual(['d merge']);
     env.replyToMerges(operation, 'd');
     env.replyToMerges(operation, 'b');
     env.advance(operation, 600);
     expect(env.finishedAtMs).toBeDefined();
-    expect(writing.results).toHaveLength(1);
+    expect(write.results).toHaveLength(1);
   });
 
-  it('says what there was before anything is sent', () => {
+  it('a write that cannot meet its quorum fails before sending anything, and reports the available replicas', () => {
     const cases: readonly (readonly [Partial<Quorum>, object])[] = [
       [
         { w: 3, sloppy: false },
@@ -139,87 +139,85 @@ describe('a write with owners missing', () => {
       [{ w: 3 }, { need: 3, got: 2, from: 'any' }],
     ];
     for (const [quorum, expected] of cases) {
-      const writing = begin(quorum, new ScriptedEnv(['b', 'd']));
-      expect(failure(writing)).toEqual([{ code: 'quorum_unavailable', outcome: 'none', ...expected }]);
-      expect(writing.env.sent).toEqual([]);
+      const write = begin(quorum, new ScriptedEnv(['b', 'd']));
+      expect(failure(write)).toEqual([{ code: 'quorum_unavailable', outcome: 'none', ...expected }]);
+      expect(write.env.sent).toEqual([]);
     }
   });
 });
 
-describe('a lead that refuses', () => {
+describe('leads that refuse', () => {
   // @rule 1, 14
-  it('is followed by the next at once, and its slot goes to a fallback', () => {
-    const writing = begin();
-    const { env, operation } = writing;
+  it('after a lead refuses, the next owner leads at once and a fallback takes the slot', () => {
+    const write = begin();
+    const { env, operation } = write;
     env.refuse(operation, 'a', 'lead', 'expired');
     expect(env.requests()).toEqual(['a lead', 'b lead']);
     env.replyToLead(operation, 'b');
     expect(env.requests(2)).toEqual(['c merge', 'd merge']);
     env.replyToMerges(operation, 'c');
-    // Two were asked, so there may be a twin.
-    expect(contexts(writing)).toMatchObject([{ writes: [{ singleAttempt: false }] }]);
+    // Two leads were tried, so there may be a duplicate attempt.
+    expect(contexts(write)).toMatchObject([{ writes: [{ singleAttempt: false }] }]);
   });
 
-  it('means `none` when all of them do, and `overloaded` when all were busy', () => {
-    const writing = begin({ sloppy: false });
-    const { env, operation } = writing;
+  it('a write that every lead refuses has the outcome none, and fails as overloaded if all were busy', () => {
+    const write = begin({ sloppy: false });
+    const { env, operation } = write;
     env.refuse(operation, 'a', 'lead', 'busy');
     env.refuse(operation, 'b', 'lead', 'not_ready');
     env.refuse(operation, 'c', 'lead', 'unreachable');
-    expect(failure(writing)).toMatchObject([
-      { code: 'quorum_unavailable', outcome: 'none', need: 2, got: 0 },
-    ]);
+    expect(failure(write)).toMatchObject([{ code: 'quorum_unavailable', outcome: 'none', need: 2, got: 0 }]);
     expect(env.finishedAtMs).toBe(0);
     const busy = begin();
     for (const node of ['a', 'b', 'c', 'd', 'e']) busy.env.refuse(busy.operation, node, 'lead', 'busy');
     expect(failure(busy)).toEqual([{ code: 'overloaded', outcome: 'none', retryAfterMs: 1_000 }]);
   });
 
-  it('for a reason that no other lead would see differently is the answer', () => {
+  it('a refusal that every lead would repeat fails the write at once', () => {
     for (const code of ['too_many_siblings', 'idempotency_mismatch'] as const) {
-      const writing = begin();
-      writing.env.refuse(writing.operation, 'a', 'lead', code);
-      expect(failure(writing)).toEqual([{ code }]);
-      expect(writing.env.requests()).toEqual(['a lead']);
+      const write = begin();
+      write.env.refuse(write.operation, 'a', 'lead', code);
+      expect(failure(write)).toEqual([{ code }]);
+      expect(write.env.requests()).toEqual(['a lead']);
     }
   });
 
   // @rule 14
-  it('but not when an attempt before was silent: that one may have been done', () => {
-    const writing = begin();
-    const { env, operation } = writing;
+  it('a final refusal after an attempt that timed out leaves the outcome unknown', () => {
+    const write = begin();
+    const { env, operation } = write;
     env.advance(operation, 1_100);
     expect(env.requests()).toEqual(['a lead', 'b lead']);
     env.refuse(operation, 'b', 'lead', 'too_many_siblings');
-    expect(failure(writing)).toMatchObject([{ code: 'quorum_unavailable', outcome: 'unknown' }]);
+    expect(failure(write)).toMatchObject([{ code: 'quorum_unavailable', outcome: 'unknown' }]);
   });
 
   // @rule 14
-  it('nor when one before had an error of its own, which may have done anything', () => {
-    const writing = begin();
-    writing.env.refuse(writing.operation, 'a', 'lead', 'internal');
-    writing.env.refuse(writing.operation, 'b', 'lead', 'too_many_siblings');
-    expect(failure(writing)).toMatchObject([{ code: 'quorum_unavailable', outcome: 'unknown' }]);
+  it('a final refusal after a lead’s internal error leaves the outcome unknown', () => {
+    const write = begin();
+    write.env.refuse(write.operation, 'a', 'lead', 'internal');
+    write.env.refuse(write.operation, 'b', 'lead', 'too_many_siblings');
+    expect(failure(write)).toMatchObject([{ code: 'quorum_unavailable', outcome: 'unknown' }]);
   });
 
   // @rule 14, 20
-  it('with an error of its own may have done anything, and a third is not tried after two', () => {
-    const writing = begin();
-    const { env, operation } = writing;
+  it('a write tries no third lead after two internal errors, and its outcome is unknown', () => {
+    const write = begin();
+    const { env, operation } = write;
     env.refuse(operation, 'a', 'lead', 'internal');
     env.refuse(operation, 'b', 'lead', 'internal');
     expect(env.requests()).toEqual(['a lead', 'b lead']);
-    expect(failure(writing)).toEqual([{ code: 'internal', outcome: 'unknown' }]);
+    expect(failure(write)).toEqual([{ code: 'internal', outcome: 'unknown' }]);
   });
 
   // @rule 1
-  it('in a later life than it was asked in may have done it before', () => {
-    const writing = begin({ sloppy: false, w: 1 }, new ScriptedEnv(['a']));
-    const { env, operation } = writing;
+  it('a refusal by a restarted lead leaves the outcome unknown, because its earlier boot may have led the write', () => {
+    const write = begin({ sloppy: false, w: 1 }, new ScriptedEnv(['a']));
+    const { env, operation } = write;
     operation.markPossiblyDone(env.lastRequest('a', 'lead').id);
     env.refuse(operation, 'a', 'lead', 'not_ready');
-    expect(failure(writing)).toMatchObject([{ outcome: 'unknown' }]);
-    // Nor does a later life that is only busy undo what the one before may have committed.
+    expect(failure(write)).toMatchObject([{ outcome: 'unknown' }]);
+    // A `busy` from the new boot does not undo what the earlier boot may have committed either.
     const busy = begin({ sloppy: false, w: 1 }, new ScriptedEnv(['a']));
     busy.operation.markPossiblyDone(busy.env.lastRequest('a', 'lead').id);
     busy.env.refuse(busy.operation, 'a', 'lead', 'busy');
@@ -231,9 +229,9 @@ describe('a lead that refuses', () => {
   });
 });
 
-describe('every attempt at a write', () => {
+describe('repeated attempts', () => {
   // @rule 1
-  it('says the same of it, for all of that was fixed before the first (rule 1)', () => {
+  it('every attempt at a write sends an identical lead request (rule 1)', () => {
     const { env, operation } = begin({}, new ScriptedEnv(), { writtenAtMs: 1_234 });
     env.refuse(operation, 'a', 'lead', 'busy');
     env.advance(operation, 1_100);
@@ -243,9 +241,9 @@ describe('every attempt at a write', () => {
   });
 });
 
-describe('a lead that is silent', () => {
+describe('leads that time out', () => {
   // @rule 14
-  it('is given up after a quarter of the timeout, or what it took at worst, and never after more than half', () => {
+  it('a lead times out after its worst latency, but within a quarter to a half of the timeout', () => {
     for (const [worstMs, expectedMs] of [
       [1, 1_000],
       [1_400, 1_500],
@@ -261,29 +259,29 @@ describe('a lead that is silent', () => {
     }
   });
 
-  it('is followed by one other, and then nobody: the write itself may be what breaks them', () => {
-    const writing = begin();
-    writing.env.advance(writing.operation, 4_000);
-    expect(writing.env.requests()).toEqual(['a lead', 'b lead']);
-    expect(failure(writing)).toEqual([{ code: 'timeout', need: 2, got: 0, from: 'any', outcome: 'unknown' }]);
-    expect(writing.env.finishedAtMs).toBe(4_000);
+  it('a write tries no third lead after two timeouts, because the write itself may be what breaks them', () => {
+    const write = begin();
+    write.env.advance(write.operation, 4_000);
+    expect(write.env.requests()).toEqual(['a lead', 'b lead']);
+    expect(failure(write)).toEqual([{ code: 'timeout', need: 2, got: 0, from: 'any', outcome: 'unknown' }]);
+    expect(write.env.finishedAtMs).toBe(4_000);
   });
 
   // @rule 14
-  it('may still answer: both dots are in the context, and each node counts once', () => {
-    const writing = begin({ w: 3, sloppy: false });
-    const { env, operation } = writing;
+  it('a late reply from a lead adds its dot to the context, and each node counts once', () => {
+    const write = begin({ w: 3, sloppy: false });
+    const { env, operation } = write;
     env.advance(operation, 1_100);
     env.replyToLead(operation, 'b');
     env.replyToMerges(operation, 'c');
-    expect(writing.results).toEqual([]);
+    expect(write.results).toEqual([]);
     env.replyToLead(operation, 'a');
-    expect(contexts(writing)).toMatchObject([
+    expect(contexts(write)).toMatchObject([
       { history: historyOf([dotOf('a'), dotOf('b')]), writes: [{ singleAttempt: false }] },
     ]);
   });
 
-  it('and then refuses does not set another one off while its successor is at work', () => {
+  it('a late refusal from a lead starts no new attempt while another is open', () => {
     const { env, operation } = begin();
     env.advance(operation, 1_100);
     env.refuse(operation, 'a', 'lead', 'wrong_boot');
@@ -292,28 +290,28 @@ describe('a lead that is silent', () => {
     expect(env.requests()).toEqual(['a lead', 'b lead', 'c lead']);
   });
 
-  it('and whose successor does not want to lead any more has that one sent its copy', () => {
+  it('a second lead that refuses after the first has led is sent its copy', () => {
     const { env, operation } = begin({ w: 3, sloppy: false });
     env.advance(operation, 1_100);
     expect(env.requests()).toEqual(['a lead', 'b lead']);
     env.replyToLead(operation, 'a');
-    const asked = env.requests().length;
+    const sentBefore = env.requests().length;
     env.refuse(operation, 'b', 'lead', 'too_many_siblings');
-    expect(env.requests().slice(asked)).toEqual(['b merge']);
+    expect(env.requests().slice(sentBefore)).toEqual(['b merge']);
   });
 
   // @rule 14
-  it('makes the outcome unknown for good, also when it refuses in the end (rule 14)', () => {
-    const writing = begin({ sloppy: false, w: 1 }, new ScriptedEnv(['a', 'b']));
-    const { env, operation } = writing;
+  it('a lead’s timeout leaves the outcome unknown, even if that lead refuses later (rule 14)', () => {
+    const write = begin({ sloppy: false, w: 1 }, new ScriptedEnv(['a', 'b']));
+    const { env, operation } = write;
     env.advance(operation, 1_100);
     expect(env.requests()).toEqual(['a lead', 'b lead']);
     env.refuse(operation, 'a', 'lead', 'busy');
     env.refuse(operation, 'b', 'lead', 'busy');
-    expect(failure(writing)).toMatchObject([{ outcome: 'unknown' }]);
+    expect(failure(write)).toMatchObject([{ outcome: 'unknown' }]);
   });
 
-  it('is remembered by the coordinator', () => {
+  it('a lead that times out is marked unusable', () => {
     const env = new ScriptedEnv();
     env.nowMs = 10;
     const { operation } = begin({}, env);
@@ -322,45 +320,45 @@ describe('a lead that is silent', () => {
     expect(env.node('c').isUsable(env.nowMs)).toBe(true);
   });
 
-  it('that answers when all is over changes nothing', () => {
-    const writing = begin();
-    const { env, operation } = writing;
+  it('a lead’s reply after the write has ended is ignored', () => {
+    const write = begin();
+    const { env, operation } = write;
     env.advance(operation, 4_000);
     env.replyToLead(operation, 'a');
     env.replyToMerges(operation, 'b');
-    expect(writing.results).toHaveLength(1);
+    expect(write.results).toHaveLength(1);
     expect(env.requests()).toEqual(['a lead', 'b lead']);
   });
 });
 
-describe('a lead that holds the write already', () => {
-  it('tells its dots and its time, which the others get', () => {
-    const writing = begin({}, new ScriptedEnv(), { keyed: true });
-    const { env, operation } = writing;
+describe('leads that already know the write', () => {
+  it('the dots and write time of a lead that already holds the write go to the other replicas', () => {
+    const write = begin({}, new ScriptedEnv(), { keyed: true });
+    const { env, operation } = write;
     env.replyToLead(operation, 'a', { outcome: 'held', dots: [dotOf('a'), dotOf('c', 5)], writtenAtMs: 3 });
-    for (const { state, singleAttempt } of merges(writing)) {
+    for (const { state, singleAttempt } of merges(write)) {
       expect(state.siblings).toMatchObject([{ dots: [dotOf('a'), dotOf('c', 5)], writtenAtMs: 3 }]);
       expect(singleAttempt).toEqual([]);
     }
     env.replyToMerges(operation, 'c');
-    expect(contexts(writing)).toMatchObject([{ history: historyOf([dotOf('a'), dotOf('c', 5)]) }]);
+    expect(contexts(write)).toMatchObject([{ history: historyOf([dotOf('a'), dotOf('c', 5)]) }]);
   });
 
   // @rule 1
-  it('is one copy of it: the write is answered when W have what that lead holds (rule 1)', () => {
-    const writing = begin();
-    const { env, operation } = writing;
+  it('a lead that already holds the write is one copy, and the write still needs W (rule 1)', () => {
+    const write = begin();
+    const { env, operation } = write;
     env.replyToLead(operation, 'a', { outcome: 'held' });
-    expect(writing.results).toEqual([]);
+    expect(write.results).toEqual([]);
     env.replyToMerges(operation, 'b');
-    // Held there before it was asked: another attempt was made, so there may be a twin.
-    expect(contexts(writing)).toMatchObject([{ writes: [{ writeId: idOf('X'), singleAttempt: false }] }]);
+    // The lead already held the write, so there was another attempt and there may be a second dot.
+    expect(contexts(write)).toMatchObject([{ writes: [{ writeId: idOf('X'), singleAttempt: false }] }]);
   });
 
   // @rule 22
-  it('or has closed it sends its whole state, which must reach W before the write is answered (rule 22)', () => {
-    const writing = begin();
-    const { env, operation } = writing;
+  it('a lead that has superseded the write sends its whole state, which must reach W replicas (rule 22)', () => {
+    const write = begin();
+    const { env, operation } = write;
     const alive = stateWith(sibling('Y', 'a', 2), sibling('Z', 'b'));
     const superseder = {
       ...alive,
@@ -368,33 +366,34 @@ describe('a lead that holds the write already', () => {
       supersededIds: [idOf('X')],
     };
     const parts = [stateOfOnly([sibling('Y', 'a', 2)]), { ...superseder, siblings: [sibling('Z', 'b')] }];
-    const closed = { outcome: 'closed' as const, dots: [], parts: 2 };
-    // A part that comes out of order is not taken; in order they make the whole.
-    env.replyToLead(operation, 'a', { ...closed, part: 1, state: encodeState(parts[1] ?? superseder) });
+    const superseded = { outcome: 'closed' as const, dots: [], parts: 2 };
+    // A part that arrives out of order is ignored. In order, the parts form the state.
+    env.replyToLead(operation, 'a', { ...superseded, part: 1, state: encodeState(parts[1] ?? superseder) });
     expect(env.sent).toHaveLength(1);
     parts.forEach((part, i) =>
-      env.replyToLead(operation, 'a', { ...closed, part: i, state: encodeState(part) }),
+      env.replyToLead(operation, 'a', { ...superseded, part: i, state: encodeState(part) }),
     );
     expect(env.requests(1)).toEqual(['b merge', 'c merge']);
-    for (const { state } of merges(writing)) expect(state).toEqual(superseder);
-    expect(writing.results).toEqual([]);
+    for (const { state } of merges(write)) expect(state).toEqual(superseder);
+    expect(write.results).toEqual([]);
     env.replyToMerges(operation, 'c');
-    // It names the write, and covers nothing that the client was not shown: neither what superseded it nor what died with it.
-    expect(contexts(writing)).toEqual([
+    // The context names the write and covers nothing that the client has not seen: neither its successors nor
+    // what they superseded.
+    expect(contexts(write)).toEqual([
       {
         history: historyOf([]),
         writes: [{ writeId: idOf('X'), singleAttempt: false }],
         superseded: idOf('X'),
-        ...GIVEN,
+        ...STAMP,
       },
     ]);
   });
 });
 
-describe('a copy in several parts', () => {
-  it('counts when all of them are acknowledged', () => {
-    const writing = begin({}, new ScriptedEnv(['a', 'b']));
-    const { env, operation } = writing;
+describe('copies in several parts', () => {
+  it('a copy in several parts counts once every part is acknowledged', () => {
+    const write = begin({}, new ScriptedEnv(['a', 'b']));
+    const { env, operation } = write;
     const large = Array.from({ length: 4 }, (_, i) => sibling('ABCD'.charAt(i), 'c', i + 1, 400_000));
     const state = { ...stateWith(...large), supersededIds: [idOf('X')] };
     const parts = [...large.map((each) => stateOfOnly([each])), { ...state, siblings: [] }];
@@ -410,96 +409,96 @@ describe('a copy in several parts', () => {
     const sent = env.sent.filter(({ node }) => node === 'b');
     expect(sent.length).toBeGreaterThan(1);
     for (const { id } of sent.slice(1)) operation.onReply(env, 'b', id, { kind: 'mergeReply', id });
-    expect(writing.results).toEqual([]);
+    expect(write.results).toEqual([]);
     operation.onReply(env, 'b', sent[0]?.id ?? 0, { kind: 'mergeReply', id: sent[0]?.id ?? 0 });
-    expect(writing.results).toHaveLength(1);
+    expect(write.results).toHaveLength(1);
   });
 });
 
-describe('a copy', () => {
+describe('counting copies', () => {
   // @rule 14
-  it('counts once, however often it is acknowledged', () => {
-    const writing = begin({ w: 3 });
-    const { env, operation } = writing;
+  it('a copy counts once, however often it is acknowledged', () => {
+    const write = begin({ w: 3 });
+    const { env, operation } = write;
     env.replyToLead(operation, 'a');
     for (let i = 0; i < 5; i++) env.replyToMerges(operation, 'b');
     env.replyToLead(operation, 'a');
-    expect(writing.results).toEqual([]);
+    expect(write.results).toEqual([]);
   });
 
-  it('that is silent is given to a fallback, and counts if it comes after all', () => {
-    const writing = begin({ w: 3, sloppy: false });
-    const { env, operation } = writing;
+  it('a copy that times out goes to a fallback, and still counts if it is acknowledged late', () => {
+    const write = begin({ w: 3, sloppy: false });
+    const { env, operation } = write;
     env.replyToLead(operation, 'a');
     env.replyToMerges(operation, 'b');
     env.advance(operation, 1_600);
     expect(env.requests(3)).toEqual(['d merge']);
-    expect(writing.results).toEqual([]);
+    expect(write.results).toEqual([]);
     env.replyToMerges(operation, 'c');
-    expect(contexts(writing)).toHaveLength(1);
+    expect(contexts(write)).toHaveLength(1);
   });
 
-  it('that is missing at the deadline makes it a timeout, of which nothing is known', () => {
-    const writing = begin({ w: 3, sloppy: false });
-    const { env, operation } = writing;
+  it('a write that lacks a copy at its deadline times out with the outcome unknown', () => {
+    const write = begin({ w: 3, sloppy: false });
+    const { env, operation } = write;
     env.replyToLead(operation, 'a');
     env.replyToMerges(operation, 'b');
     env.advance(operation, 4_000);
-    expect(failure(writing)).toEqual([
+    expect(failure(write)).toEqual([
       { code: 'timeout', need: 3, got: 2, from: 'owners', outcome: 'unknown' },
     ]);
     expect(env.finishedAtMs).toBe(4_000);
   });
 
-  // It stood still, and its messages are handled before its timers.
-  it('that is handled past the deadline is not counted, though it came in time', () => {
-    const writing = begin({ sloppy: false });
-    const { env, operation } = writing;
+  // The process was paused, and handles its messages before its timers.
+  it('an acknowledgement handled after the deadline does not count, even if it arrived in time', () => {
+    const write = begin({ sloppy: false });
+    const { env, operation } = write;
     env.replyToLead(operation, 'a');
     env.nowMs = 4_001;
     env.replyToMerges(operation, 'b');
-    expect(failure(writing)).toMatchObject([{ code: 'timeout', outcome: 'unknown' }]);
+    expect(failure(write)).toMatchObject([{ code: 'timeout', outcome: 'unknown' }]);
   });
 });
 
-describe('a write under which the topology changes', () => {
-  it('is led by the same owner as before, which may have done it and will say so', () => {
-    const writing = begin();
-    const { env, operation } = writing;
+describe('writes during a topology change', () => {
+  it('a restarted write uses the same lead, which may already have applied it', () => {
+    const write = begin();
+    const { env, operation } = write;
     operation.restart(env);
     operation.restart(env);
     expect(env.requests()).toEqual(['a lead', 'a lead', 'a lead']);
     env.replyToLead(operation, 'a');
     env.replyToMerges(operation, 'c');
-    expect(contexts(writing)).toMatchObject([{ writes: [{ singleAttempt: false }] }]);
+    expect(contexts(write)).toMatchObject([{ writes: [{ singleAttempt: false }] }]);
   });
 
-  it('sends its state to everybody again once it has a dot', () => {
-    const writing = begin({ w: 3 });
-    const { env, operation } = writing;
+  it('a restarted write that has a dot resends its state to all replicas', () => {
+    const write = begin({ w: 3 });
+    const { env, operation } = write;
     env.replyToLead(operation, 'a');
     env.replyToMerges(operation, 'b');
     operation.restart(env);
     expect(env.requests(3)).toEqual(['a merge', 'b merge', 'c merge']);
     for (const node of ['a', 'b', 'c']) env.replyToMerges(operation, node);
-    expect(writing.results).toHaveLength(1);
+    expect(write.results).toHaveLength(1);
   });
 
-  it('sends its state once to whoever stands in', () => {
-    const writing = begin({ w: 3 });
-    const { env, operation } = writing;
+  it('a restarted write sends its state to a fallback only once', () => {
+    const write = begin({ w: 3 });
+    const { env, operation } = write;
     env.replyToLead(operation, 'a');
     env.node('c').markMissing();
     operation.restart(env);
     expect(env.requests(3).toSorted()).toEqual(['a merge', 'b merge', 'd merge']);
   });
 
-  it('is over when it was answered before', () => {
-    const writing = begin({ w: 1 });
-    const { env, operation } = writing;
+  it('a topology change ends a write whose client was already answered', () => {
+    const write = begin({ w: 1 });
+    const { env, operation } = write;
     env.replyToLead(operation, 'a');
     operation.restart(env);
     expect(env.finishedAtMs).toBe(0);
-    expect(writing.results).toHaveLength(1);
+    expect(write.results).toHaveLength(1);
   });
 });

@@ -62,12 +62,14 @@ export class HintRequests {
   }
 
   async preview(request: HttpRequest): Promise<HandlerResult> {
-    return respond(await this.port.discardHints({ ...(await this.parsePair(request)), look: undefined }));
+    return respond(
+      await this.port.discardHints({ ...(await this.parsePair(request)), previewId: undefined }),
+    );
   }
 
   async discard(request: HttpRequest): Promise<HandlerResult> {
-    const look = parsePreviewId(request.path);
-    return respond(await this.port.discardHints({ ...(await this.parsePair(request)), look }));
+    const previewId = parsePreviewId(request.path);
+    return respond(await this.port.discardHints({ ...(await this.parsePair(request)), previewId }));
   }
 
   private async parsePair(request: HttpRequest): Promise<Pick<HintDiscardRequest, 'holder' | 'target'>> {
