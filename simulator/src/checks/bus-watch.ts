@@ -42,12 +42,12 @@ export class BusWatch {
    */
   toCoordinator(message: Message, { from, header }: Frame): void {
     if (message.kind !== 'readReply' && message.kind !== 'leadReply' && message.kind !== 'mergeReply') return;
-    const requests = this.requests.get(header.toBoot, message.id);
+    const request = this.requests.get(header.toBoot, message.id);
     this.requests.delete(header.toBoot, message.id);
-    if (requests === undefined) return;
-    if (requests.boot !== header.boot)
+    if (request === undefined) return;
+    if (request.boot !== header.boot)
       this.blame('I11', `${from} served a request that was sent to an earlier boot`);
-    if (requests.topology !== header.topology)
+    if (request.topology !== header.topology)
       this.blame(
         'I10',
         `${from} served a request under another topology (epoch ${header.epoch}) than it was sent under`,

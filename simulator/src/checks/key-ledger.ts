@@ -416,8 +416,8 @@ export class KeyLedger {
    * expired or not.
    */
   recordReaped(dead: readonly WriteRecord[], history: History, kept: readonly WriteRecord[]): void {
-    const deadByOwners = this.closure(dead, history).removeAll(Bits.of(...kept.map(({ index }) => index)));
-    this.reaped.addAll(deadByOwners).addAll(this.closure(dead));
+    const removed = this.closure(dead, history).removeAll(Bits.of(...kept.map(({ index }) => index)));
+    this.reaped.addAll(removed).addAll(this.closure(dead));
   }
 
   recordsOf(ids: readonly WriteId[], source: string): readonly WriteRecord[] {

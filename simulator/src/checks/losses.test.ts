@@ -36,12 +36,12 @@ function written(...holders: readonly string[]) {
     keyAt: () => KEY,
     blame: (invariant: string, what: string) => void blamed.push(`${invariant} ${what}`),
     nowMs: () => clock.ms,
-    lifeOf: (pod: string) => pod,
+    bootOf: (pod: string) => pod,
     leadsUntilMs: () => 0,
     monoMs: () => 0,
     transfers: new StateTransfers(new Map([[0, KEY]])),
     coordinators: () => [],
-    gaveUpDisk: () => undefined,
+    onDiskAbandoned: () => undefined,
   };
   const copies = new Copies(options);
   const losses = new Losses(copies, options);
