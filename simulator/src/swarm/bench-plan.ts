@@ -4,7 +4,10 @@ import type { ClientStep, Plan } from './plan.ts';
 const PER_SECOND = 10;
 const MINUTES = 10;
 
-/** A plan for measuring: five storage pods, two coordinators, ten client operations a second, a crash a minute. */
+/**
+ * Returns the benchmark plan: five storage pods, two coordinators, ten operations a second, and one crash a
+ * minute.
+ */
 export function benchPlan(seed: number): Plan {
   const busyMs = MINUTES * 60_000;
   const steps: ClientStep[] = Array.from({ length: MINUTES * 60 * PER_SECOND }, (_, id) => ({

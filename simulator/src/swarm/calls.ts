@@ -2,24 +2,27 @@ import { WINDOW_BYTES } from '@circlet/coordinator/core/rpc/admission.ts';
 import { must } from '@circlet/shared/assert.ts';
 import type { ClientCall } from '../world/call.ts';
 import type { RequestOptions } from '../scenarios/story.ts';
-import { nameOf } from './in-words.ts';
+import { responseName } from './describe.ts';
 import { mustSucceed } from './must-succeed.ts';
 import type { ClientsOptions, Operation } from './operation.ts';
 import { type ClientStep, hasRoomForHints, type Plan } from './plan.ts';
 import type { Tally } from './tally.ts';
 
-/** A client gives up when there can be no answer any more. */
-const PATIENCE_MS = 200;
-/** No machine throws, and no key has as many closed writes. */
-const NEVER_SAID = /^(?:internal|history_full)/;
-/** More than ever are under way. */
+/** How long a client waits beyond the request's timeout before it gives up. */
+const GRACE_MS = 200;
+/** Failures that no run may produce: no state machine throws, and no key has that many superseded writes. */
+const IMPOSSIBLE_RESULTS = /^(?:internal|history_full)/;
+/** More requests than any plan has in flight. */
 const MANY_REQUESTS = 1_000;
 
-/** Calls to coordinators and the patience of those who make them: each is answered in time, and refused for a reason. */
+/**
+ * Sends client requests to coordinators, and checks that each gets a response in time and fails only for a
+ * valid reason.
+ */
 export class Calls {
   private readonly options: ClientsOptions;
   private readonly tally: Tally;
-  private underWay = 0;
+  private inFlight = 0;
   private planned = 0;
 
   constructor(options: ClientsOptions, tally: Tally) {
@@ -27,9 +30,9 @@ export class Calls {
     this.tally = tally;
   }
 
-  /** Nobody waits for an answer or for the time to ask again. */
+  /** Whether no request is in flight and no retry is scheduled. */
   get isIdle(): boolean {
-    return this.underWay === 0 && this.planned === 0;
+    return this.inFlight === 0 && this.planned === 0;
   }
 
   later(ms: number, act: () => void): void {
@@ -40,77 +43,80 @@ export class Calls {
     });
   }
 
-  /** A retry goes through the next one. */
+  /** Returns the coordinator for an attempt. Each retry uses the next one. */
   coordinator({ via }: ClientStep, attempt: number): string {
     const { coordinators } = this.options.story.world;
     return must(coordinators[(via + attempt) % coordinators.length], 'there is a coordinator');
   }
 
-  asking({ key, step }: Operation): RequestOptions {
+  optionsFor({ key, step }: Operation): RequestOptions {
     return { key: key.key, ...step.quorum };
   }
 
-  tell({ client }: Operation, what: string): void {
-    this.options.tell(`${client.name} ${what}`);
+  narrate({ client }: Operation, line: string): void {
+    this.options.narrate(`${client.name} ${line}`);
   }
 
-  /** Waits for the answer as long as there can be one, and says what came of it. */
-  patiently(
+  /** Sends a request and calls `done` when the response arrives or the client gives up. */
+  sendAndWait(
     operation: Operation,
     via: string,
-    ask: (answered: (call: ClientCall) => void) => ClientCall,
+    send: (onResponse: (call: ClientCall) => void) => ClientCall,
     done: (call: ClientCall) => void,
   ): void {
     const { world } = this.options.story;
     const { step } = operation;
-    let isOver = false;
-    const over = (call: ClientCall) => {
-      if (isOver) return;
-      isOver = true;
-      this.underWay--;
+    let isFinished = false;
+    const finish = (call: ClientCall) => {
+      if (isFinished) return;
+      isFinished = true;
+      this.inFlight--;
       this.check(operation, call);
       done(call);
     };
-    // An answer that comes before `ask` has returned would find no call to speak of.
-    const answered = (call: ClientCall) => world.time.after(0, () => over(call));
-    this.underWay++;
-    const call = ask(answered);
-    world.time.after(step.quorum.timeoutMs + PATIENCE_MS, () => {
-      if (isOver) return;
+    // Deferred, because a response can arrive before `send` has returned the call.
+    const onResponse = (call: ClientCall) => world.time.after(0, () => finish(call));
+    this.inFlight++;
+    const call = send(onResponse);
+    world.time.after(step.quorum.timeoutMs + GRACE_MS, () => {
+      if (isFinished) return;
       if (
         !this.options.faults.isDisturbedSince(via, call.sentMs) &&
         world.isRunning(via) &&
         !world.isFrozen(via)
       )
-        this.options.blame('liveness', `${via} never answered ${step.verb} ${step.id}`);
-      over(call);
+        this.options.blame('liveness', `${via} never responded to ${step.verb} ${step.id}`);
+      finish(call);
     });
   }
 
   private check(operation: Operation, call: ClientCall): void {
     const { client, step, key } = operation;
     const { blame, plan } = this.options;
-    const said = nameOf(call.response);
-    this.tally.answer(said);
+    const result = responseName(call.response);
+    this.tally.countResponse(result);
     const { shape } = plan;
     if (
-      said.startsWith('overloaded') &&
+      result.startsWith('overloaded') &&
       shape.requestsMax > MANY_REQUESTS &&
       hasRoomForHints(shape) &&
       !canFillWindow(plan)
     )
-      blame('liveness', `${call.coordinator} is overloaded by ${this.underWay + 1} requests`);
-    if (NEVER_SAID.test(said)) blame('sound', `${key.name}: ${step.verb} ${step.id}: "${said}"`);
+      blame('liveness', `${call.coordinator} reported overload with only ${this.inFlight + 1} requests`);
+    if (IMPOSSIBLE_RESULTS.test(result)) blame('sound', `${key.name}: ${step.verb} ${step.id}: "${result}"`);
     if (mustSucceed({ ...this.options, key, step, call }))
       blame(
         'liveness',
-        `${key.name}: ${client.name}'s ${step.verb} ${step.id} came to "${said}" in a calm cluster`,
+        `${key.name}: ${client.name}'s ${step.verb} ${step.id} failed with "${result}" in a calm cluster`,
       );
-    this.tell(operation, `${step.verb} ${step.id}: ${said}`);
+    this.narrate(operation, `${step.verb} ${step.id}: ${result}`);
   }
 }
 
-/** Large transfers whose messages are lost stay in the coordinator's window until they time out, and those behind them get a 429. */
+/**
+ * Returns whether large values can fill the coordinator's window. Transfers with lost messages hold it until
+ * they time out, and later ones get a 429.
+ */
 function canFillWindow({ steps }: Plan): boolean {
   return steps.reduce((sum, step) => sum + (step.kind === 'client' ? step.bytes : 0), 0) > WINDOW_BYTES;
 }

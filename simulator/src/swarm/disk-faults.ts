@@ -9,32 +9,34 @@ import type { Frame } from '../world/tap.ts';
 import type { World } from '../world/world.ts';
 import type { FaultStep, Plan } from './plan.ts';
 
-type Step<Name> = FaultStep & { readonly fault: Name };
-export type DiskStep = Step<'wipe' | 'restore' | 'flipRow' | 'flipLog'>;
+type StepOf<Name> = FaultStep & { readonly fault: Name };
+export type DiskStep = StepOf<'wipe' | 'restore' | 'flipRow' | 'flipLog'>;
 
-/** Disks that lose what is on them, all of it or a row: never faster than the others can make it good. */
+/** Injects the loss of whole disks and of single rows, but never faster than the cluster can repair it. */
 export class DiskFaults {
-  /** Pods whose disk was wiped, or given up by themselves: each is replaced by itself on an empty one, and refilled. */
+  /** Pods whose disk was wiped or abandoned. Each rejoins with an empty disk and is refilled. */
   readonly wiped = new Set<string>();
-  /** A row was damaged: what replaces it does not vouch for a while. */
-  hasDamage = false;
-  /** A log was cut short: its pod asks the others for what it lacks, and counts for nothing until then. */
-  hasCutLog = false;
-  /** A hint was: it stays as it is. */
-  hasHintDamage = false;
+  /** Whether a row was corrupted. Its replacement is not authoritative for a while. */
+  hasCorruptRow = false;
+  /**
+   * Whether a WAL was truncated. Its node is not authoritative until it has recovered from the other owners.
+   */
+  hasTruncatedWal = false;
+  /** Whether a hint was corrupted. Hints are not repaired. */
+  hasCorruptHint = false;
   private readonly world: World;
   private readonly watch: ReplicaWatch;
-  private readonly tell: (line: string) => void;
+  private readonly narrate: (line: string) => void;
   private readonly older = new Map<FaultStep, { readonly disk: Disk; readonly epoch: number }>();
   private readonly backups = new Map<FaultStep, readonly Uint8Array[]>();
 
-  constructor(world: World, watch: ReplicaWatch, tell: (line: string) => void) {
+  constructor(world: World, watch: ReplicaWatch, narrate: (line: string) => void) {
     this.world = world;
     this.watch = watch;
-    this.tell = tell;
+    this.narrate = narrate;
   }
 
-  /** What a step needs before its time: the disk or the backup that it will restore. */
+  /** Schedules the snapshots and backups that later steps will restore. */
   prepare({ steps }: Plan, startMs: number): void {
     const { world } = this;
     for (const step of steps) {
@@ -48,33 +50,46 @@ export class DiskFaults {
         });
       if (step.fault === 'wipe' && step.backupAgeMs !== undefined)
         before(step.backupAgeMs, () => {
-          // No pod makes one of rows that it has not sorted: it would not say how old they are.
+          // A node refuses to back up restored rows that it has not checked yet, because the backup would
+          // misstate their age.
           if (!RestoredRows.areIn(world.store(step.pod), true))
             this.backups.set(step, world.takeBackup(step.pod));
         });
     }
   }
 
-  /** One at a time, and not while another is refilled: disks are lost faster than they are refilled by nobody's fault but ours. */
+  /**
+   * Whether a disk may be lost now. Losing one before the previous one is refilled would lose data through no
+   * fault of the product.
+   */
   get canLoseOne(): boolean {
-    return this.staying >= MEMBERS_MIN && this.areWhole;
+    return this.staying >= MEMBERS_MIN && this.areComplete;
   }
 
-  /** A disk that was replaced is fenced for good, and one from before a reap round is as good as lost. */
-  canRestore(step: Step<'restore'>): boolean {
+  /**
+   * Returns whether the old disk may be reattached. A replaced disk is fenced for good, and one from before a
+   * reap round counts as lost.
+   */
+  canRestore(step: StepOf<'restore'>): boolean {
     const older = this.older.get(step);
     if (older === undefined || this.wiped.has(step.pod)) return false;
-    const isOfToday = older.epoch >= (this.watch.topologies.newest?.fence ?? 0);
-    return isOfToday || (this.canLoseOne && !this.wouldUndoDeletes);
+    const isCurrent = older.epoch >= (this.watch.topologies.newest?.fence ?? 0);
+    return isCurrent || (this.canLoseOne && !this.wouldUndoDeletes);
   }
 
-  /** With one copy of each key there is nobody to ask: what is from before a reap round is all there is, and is gone on with. */
+  /**
+   * With one replica, data from before a reap round is the only copy, so the node keeps it and deleted values
+   * return.
+   */
   private get wouldUndoDeletes(): boolean {
     const { newest } = this.watch.topologies;
     return newest !== undefined && newest.topology.replicas === 1 && newest.fence > 0;
   }
 
-  /** When one of two loses its disk, there is no majority that could name another. */
+  /**
+   * Returns whether that many members may leave. If one of only two loses its disk, no majority remains to
+   * accept a new disk.
+   */
   canLeave(pods: number): boolean {
     return this.staying - pods >= MEMBERS_MIN;
   }
@@ -84,8 +99,8 @@ export class DiskFaults {
     return members.filter(({ state }) => state !== 'leaving').length;
   }
 
-  /** Whether each member is on the disk that it is known by, and has on it what it should. */
-  get areWhole(): boolean {
+  /** Whether every member has the disk that the topology names, with complete data. */
+  get areComplete(): boolean {
     const members = this.watch.topologies.newest?.topology.members ?? [];
     return members.every(
       ({ name, disk, state }) =>
@@ -96,7 +111,7 @@ export class DiskFaults {
     );
   }
 
-  /** The pod is down. Whether anything came of it. */
+  /** Applies the fault to the disk of a stopped pod. Returns whether it took effect. */
   change(step: DiskStep): boolean {
     const { world, watch } = this;
     const { pod, fault } = step;
@@ -115,34 +130,37 @@ export class DiskFaults {
         });
     };
     watch.withDataLoss(pod, change, fault === 'restore');
-    if (fault === 'flipLog' && isDone) this.mayHaveCutLog(pod);
+    if (fault === 'flipLog' && isDone) this.onWalTruncated(pod);
     if (step.fault === 'wipe') {
-      const deaf = world.tap({ to: pod, kind: 'refillResponse' }, 'drop');
-      world.time.after(step.refillMs, () => deaf.stop());
-      this.isWiped(pod);
+      const dropRefills = world.tap({ to: pod, kind: 'refillResponse' }, 'drop');
+      world.time.after(step.refillMs, () => dropRefills.stop());
+      this.onWiped(pod);
       watch.refills.onWiped(pod);
     }
-    if (fault === 'flipRow' && isDone) this.hasDamage = true;
+    if (fault === 'flipRow' && isDone) this.hasCorruptRow = true;
     return isDone;
   }
 
-  /** From now on the pod's disk is an empty one. */
-  isWiped(pod: string): void {
-    if (!this.wiped.has(pod)) this.watchVouching(pod, () => this.world.memberState(pod) === 'refilling');
+  /** Records that the pod's disk is empty from now on. */
+  onWiped(pod: string): void {
+    if (!this.wiped.has(pod)) this.watchReplies(pod, () => this.world.memberState(pod) === 'refilling');
     this.wiped.add(pod);
   }
 
-  private mayHaveCutLog(pod: string): void {
-    this.hasCutLog = true;
-    this.watchVouching(pod, () => this.world.store(pod).mayHaveLostCommits);
+  private onWalTruncated(pod: string): void {
+    this.hasTruncatedWal = true;
+    this.watchReplies(pod, () => this.world.store(pod).mayHaveLostCommits);
   }
 
-  /** Rule 13: what a pod has that lacks some of it, and knows so, counts for nothing. */
-  private watchVouching(pod: string, lacks: () => boolean): void {
+  /** Checks that a node sends no authoritative reply while it knows that its data is incomplete (rule 13). */
+  private watchReplies(pod: string, isIncomplete: () => boolean): void {
     const isEarly = (message: Message) =>
-      message.kind === 'readReply' && message.role === 'owner' && message.content !== 'suspect' && lacks();
+      message.kind === 'readReply' &&
+      message.role === 'owner' &&
+      message.content !== 'suspect' &&
+      isIncomplete();
     const where = (message: Message, { header }: Frame) => {
-      // What a process said before it died can still be on its way.
+      // A reply from an earlier boot may still be in flight.
       if (!isEarly(message) || header.boot !== this.world.bootOf(pod)) return false;
       this.watch.refills.onEarlyReply(pod);
       return true;
@@ -150,8 +168,11 @@ export class DiskFaults {
     this.world.tap({ from: pod, kind: 'readReply', where }, 'watch');
   }
 
-  /** The plan does not know who holds the key: the pod it names, or one that does in its place. Whether anybody does. */
-  rot(step: Step<'rot'>): boolean {
+  /**
+   * Corrupts the key's entry on the step's pod or, since a plan does not know the placement, on one that
+   * holds it. Returns false if none does.
+   */
+  rot(step: StepOf<'rot'>): boolean {
     const at = locate(keyNamed(`key-${step.key}`));
     const { world, watch } = this;
     const holders =
@@ -163,20 +184,23 @@ export class DiskFaults {
       : holders[Number(step.pod.slice(1)) % Math.max(1, holders.length)];
     if (pod === undefined || !world.corrupt(pod, step.of, at)) return false;
     watch.onCorrupted(pod, step.of, at);
-    if (step.of === 'rows') this.hasDamage = true;
-    else this.hasHintDamage = true;
+    if (step.of === 'rows') this.hasCorruptRow = true;
+    else this.hasCorruptHint = true;
     return true;
   }
 
-  /** When nobody will read any more, a row of the key goes bad at its first owner or at all: only the scrub can find it. */
-  rotUnread(key: FullKey, isEverywhere: boolean): void {
+  /**
+   * Corrupts the key's row on its first owner, or on all, after the last client read. Only the scrub can find
+   * it.
+   */
+  corruptUnread(key: FullKey, isEverywhere: boolean): void {
     const at = locate(key);
     const owners = this.watch.copies.ownersOf(key);
     for (const owner of isEverywhere ? owners : owners.slice(0, 1)) {
       if (!this.world.corrupt(owner, 'rows', at)) continue;
-      this.tell(`a row of ${owner} goes bad, and nobody reads it`);
+      this.narrate(`a row on ${owner} becomes corrupt, and no client reads it`);
       this.watch.onCorrupted(owner, 'rows', at);
-      this.hasDamage = true;
+      this.hasCorruptRow = true;
     }
   }
 }

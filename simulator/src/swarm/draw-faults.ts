@@ -4,7 +4,7 @@ import { DAY_MS } from '../world/world.ts';
 import type { Draw } from './draw.ts';
 import type { Fault, FaultName, FaultStep, Network, Shape } from './plan.ts';
 
-/** How often each comes at the most, a minute; how long it lasts at the most, milliseconds; how likely a seed has it. */
+/** For each fault: its highest rate, its longest duration, and the probability that a seed includes it. */
 const FAULTS: Record<FaultName, { perMinute: number; forMs: number; has: number }> = {
   crash: { perMinute: 12, forMs: 30_000, has: 0.5 },
   crashInTurn: { perMinute: 12, forMs: 10_000, has: 0.5 },
@@ -30,10 +30,13 @@ const FAULTS: Record<FaultName, { perMinute: number; forMs: number; has: number 
   drain: { perMinute: 1, forMs: 60_000, has: 0.15 },
 };
 
-/** Most seeds have faults of all kinds; some are about one kind of trouble, which others meet by rare chance. */
+/**
+ * A family of seeds. Most seeds mix all kinds of faults; the other themes focus on a situation that a mix
+ * would rarely produce.
+ */
 export interface Theme {
   readonly faults: (draw: Draw, shape: Shape, busyMs: number) => FaultStep[];
-  /** Where it needs one of its own. */
+  /** Overrides the duration and the request rate. */
   readonly pace?: (draw: Draw) => {
     readonly busyMs: number;
     readonly perSecond: number;
@@ -45,48 +48,55 @@ export interface Theme {
 }
 
 export function themeAt(share: number): Theme {
-  if (share < 0.1) return DECAY;
+  if (share < 0.1) return CORRUPTION;
   if (share < 0.18) return MOVES;
   return share < 0.28 ? REAPING : { faults: drawFaults };
 }
 
 const LONG_MS = 200_000;
 
-const SURE = ['crash', 'freeze', 'partition', 'stop'] as const;
+const CERTAIN = ['crash', 'freeze', 'partition', 'stop'] as const;
 
-/** In some seeds nothing happens but that few pods are dead for long: whoever is left has to do what they are enough for. */
+/**
+ * Some seeds have only a few long outages, in which the remaining pods must serve every request that they
+ * suffice for.
+ */
 const OUTAGES: readonly FaultName[] = ['crash', 'stop'];
 
 function drawFaults(draw: Draw, shape: Shape, busyMs: number): FaultStep[] {
   if (draw.chance(0.08)) return drawOutages(draw, shape, busyMs);
   if (draw.chance(0.03)) return drawChanges(draw, shape, busyMs);
   const names = Object.keys(FAULTS) as FaultName[];
-  // Some seeds have nearly everything, some a kind or two: then it is calm long enough to see what must work.
+  // Some seeds have nearly every kind of fault. Others have one or two, and stay calm long enough to check
+  // availability.
   const density = draw.pick([0.1, 0.4, 1, 1.3]);
-  // Some outages last for minutes, where a run does.
+  // In long runs, some outages last for minutes.
   const isLong = busyMs > LONG_MS;
-  const patience = draw.pick(isLong ? [1, 5, 20] : [1, 1, 1, 5]);
+  const durationFactor = draw.pick(isLong ? [1, 5, 20] : [1, 1, 1, 5]);
   const chosen = names.filter((name) => draw.chance(FAULTS[name].has * density));
-  // Something goes wrong in every seed.
-  const kinds = chosen.some((name) => SURE.some((one) => one === name))
+  // Every seed needs a fault that is certain to take effect.
+  const kinds = chosen.some((name) => CERTAIN.some((one) => one === name))
     ? chosen
-    : [...chosen, draw.pick(SURE)];
-  // A run of hours has as many faults as one of minutes, and fewer when each is long: something must work in between.
-  const minutes = Math.min(busyMs / 60_000, 10) / (isLong ? patience : 1);
+    : [...chosen, draw.pick(CERTAIN)];
+  // A run of hours gets no more faults than one of minutes, and fewer if they are long, so that some requests
+  // succeed.
+  const minutes = Math.min(busyMs / 60_000, 10) / (isLong ? durationFactor : 1);
   const steps = kinds.flatMap((name) => {
     const { perMinute, forMs } = FAULTS[name];
     const times = Math.max(1, Math.round(draw.scale(0.1, 1) * perMinute * minutes * draw.share() * 2));
     const lasts = draw.scale(0.05, 1);
-    // A pod that is killed before others have what it had has not left.
+    // A drain needs time: a pod that is killed before it has handed off its data has not left.
     const leastMs = name === 'drain' ? 15_000 : 20;
     return Array.from({ length: times }, () => {
       const atMs = draw.share() * busyMs;
       return {
         kind: 'fault' as const,
         atMs,
-        // One that lasts for the whole run shows nothing else.
+        // A fault that lasted for the whole run would hide everything else.
         forMs:
-          forMs === 0 ? 0 : Math.min(0.4 * busyMs, draw.scale(leastMs, leastMs + forMs * lasts * patience)),
+          forMs === 0
+            ? 0
+            : Math.min(0.4 * busyMs, draw.scale(leastMs, leastMs + forMs * lasts * durationFactor)),
         ...drawFault(draw, shape, name, busyMs),
       };
     });
@@ -97,28 +107,32 @@ function drawFaults(draw: Draw, shape: Shape, busyMs: number): FaultStep[] {
 const podsOf = ({ storage }: Shape) => Array.from({ length: storage }, (_, i) => `n${i + 1}`);
 const coordinatorsOf = ({ coordinators }: Shape) => ['p', 'q', 'r'].slice(0, coordinators);
 
-/** Takes effect whatever else is so. */
-const isSure = ({ fault }: FaultStep) => fault === 'unplug' || SURE.some((one) => one === fault);
+/** Returns whether the fault takes effect in any state of the cluster. */
+const isCertain = ({ fault }: FaultStep) => fault === 'unplug' || CERTAIN.some((one) => one === fault);
 
-/** What happens to spares alone is felt by nobody: then it happens to a member. */
-export function felt(steps: readonly FaultStep[], shape: Shape): readonly FaultStep[] {
+/**
+ * Redirects the faults to member n1 if all the certain ones hit only spares, where they would have no effect.
+ */
+export function avoidSparesOnly(steps: readonly FaultStep[], shape: Shape): readonly FaultStep[] {
   const spares = podsOf(shape).slice(shape.storage - shape.spares);
   const needed = (pods: readonly string[]) => pods.filter((pod) => !spares.includes(pod));
-  const isUnfelt = (of: FaultStep) => {
-    if (of.fault !== 'partition') return 'pod' in of && spares.includes(of.pod);
-    const right = needed(of.right);
-    return needed(of.left).every((pod) => right.every((other) => other === pod));
+  const hitsOnlySpares = (faultStep: FaultStep) => {
+    if (faultStep.fault !== 'partition') return 'pod' in faultStep && spares.includes(faultStep.pod);
+    const right = needed(faultStep.right);
+    return needed(faultStep.left).every((pod) => right.every((other) => other === pod));
   };
-  const sure = steps.filter(isSure);
-  if (sure.length === 0 || !sure.every(isUnfelt)) return steps;
+  const certain = steps.filter(isCertain);
+  if (certain.length === 0 || !certain.every(hitsOnlySpares)) return steps;
   const others = needed([...podsOf(shape), ...coordinatorsOf(shape)]).filter((pod) => pod !== 'n1');
-  return steps.map((of) => {
-    if (!isSure(of)) return of;
-    return of.fault === 'partition' ? { ...of, left: ['n1'], right: others } : { ...of, pod: 'n1' };
+  return steps.map((faultStep) => {
+    if (!isCertain(faultStep)) return faultStep;
+    return faultStep.fault === 'partition'
+      ? { ...faultStep, left: ['n1'], right: others }
+      : { ...faultStep, pod: 'n1' };
   });
 }
 
-/** Nothing is wrong but that an operator changes the members: one weight at least, which can always be. */
+/** Draws only topology changes. The first changes a weight, which is always possible. */
 function drawChanges(draw: Draw, shape: Shape, busyMs: number): FaultStep[] {
   const storage = podsOf(shape);
   const first = { fault: 'change', verb: 'weight', names: ['n1'], weight: 2, pod: 'n1' } as const;
@@ -138,15 +152,18 @@ function drawOutages(draw: Draw, shape: Shape, busyMs: number): FaultStep[] {
   }));
 }
 
-/** Longer than a damaged row takes to heal, which is two minutes when reads have to do it. */
-const DECAY: Theme = {
-  faults: drawDecay,
+/**
+ * Corruption, in runs that outlast the two minutes that read repair needs to make a corrupt row authoritative
+ * again.
+ */
+const CORRUPTION: Theme = {
+  faults: drawCorruption,
   pace: (draw) => ({ busyMs: draw.scale(180_000, 500_000), perSecond: draw.scale(0.2, 1) }),
 };
 
 /**
- * Reap rounds come a minute and more apart, when nobody is away: what is repeated is repeated sooner than that, clocks agree, and
- * there are few faults.
+ * Reap rounds. They are more than a minute apart and need all members, so retries are quick, clocks agree and
+ * faults are few.
  */
 const REAPING: Theme = {
   faults: drawReaping,
@@ -157,7 +174,7 @@ const REAPING: Theme = {
     retries: 0.8,
   }),
   shape: (draw) => ({
-    // Rounds go by wall clocks, and wait while those are too far apart.
+    // Reap rounds use wall clocks, and wait while those are too far apart.
     wallSkewMs: draw.chance(0.9) ? draw.scale(1, 3_000) : draw.scale(3_000, 90 * DAY_MS),
     repair: {
       everyMs: draw.pick([1_000, 3_000, 8_000]),
@@ -166,18 +183,21 @@ const REAPING: Theme = {
       reapEveryMs: draw.scale(80_000, 150_000),
     },
   }),
-  // So that owners differ now and then when a round begins.
+  // Frame loss makes owners differ at the start of some rounds.
   network: (draw) => ({ loss: draw.pick([0, 0.02, 0.1]) }),
 };
 
-/** In some of these seeds a disk or a backup comes back from near the beginning, with what was forgotten since. */
+/**
+ * Draws a few faults. Half of the seeds also bring back an early disk or backup, with data that has been
+ * reaped since.
+ */
 function drawReaping(draw: Draw, shape: Shape, busyMs: number): FaultStep[] {
   const often = ['crash', 'stop', 'freeze', 'partition', 'replay', 'restore', 'wipe', 'change'] as const;
   const seldom = ['crashInTurn', 'writeError', 'diskFull', 'rot', 'flipRow', 'drain', 'clockStep'] as const;
   const names: readonly FaultName[] = draw.chance(0.5) ? often : [...often, ...seldom];
   const steps = Array.from({ length: draw.between(2, 10) }, (_, i) => {
-    // Whatever the others meet, one takes effect.
-    const name = i === 0 ? draw.pick(SURE) : draw.pick(names);
+    // The first fault is certain to take effect.
+    const name = i === 0 ? draw.pick(CERTAIN) : draw.pick(names);
     return step(draw.share() * busyMs, draw.scale(20, 20_000), drawFault(draw, shape, name, busyMs));
   });
   if (draw.chance(0.5)) return steps;
@@ -192,8 +212,9 @@ function drawReaping(draw: Draw, shape: Shape, busyMs: number): FaultStep[] {
 }
 
 /**
- * In some seeds with reap rounds an owner misses writes for a moment, and who holds them for it cannot reach it for minutes. All of them
- * reach the first member, who calls for rounds: only the hints stand in the way of one.
+ * In some seeds with reap rounds, makes an owner miss writes briefly and then partitions it from the hint
+ * holders for minutes. All of them can reach the first member, which starts the rounds, so only the hints
+ * block a round.
  */
 export function strandedHints(draw: Draw, shape: Shape, busyMs: number): FaultStep[] {
   const others = podsOf(shape).slice(1, shape.storage - shape.spares);
@@ -201,19 +222,22 @@ export function strandedHints(draw: Draw, shape: Shape, busyMs: number): FaultSt
     return [];
   const owner = draw.pick(others);
   const atMs = 0.1 * draw.share() * busyMs;
-  const cut = (left: readonly string[]): Fault => ({
+  const partitionFrom = (left: readonly string[]): Fault => ({
     fault: 'partition',
     left,
     right: [owner],
     oneWay: false,
   });
   return [
-    step(atMs, 10_000, cut(coordinatorsOf(shape))),
-    step(atMs, 0.7 * busyMs, cut(others.filter((pod) => pod !== owner))),
+    step(atMs, 10_000, partitionFrom(coordinatorsOf(shape))),
+    step(atMs, 0.7 * busyMs, partitionFrom(others.filter((pod) => pod !== owner))),
   ];
 }
 
-/** In some seeds with reap rounds one pod after the other comes back from an early backup: it has what was forgotten for a second only. */
+/**
+ * In some seeds with reap rounds, restores several pods in turn from early backups. Each holds reaped data
+ * for only about a second.
+ */
 export function oldBackups(draw: Draw, shape: Shape, busyMs: number): FaultStep[] {
   if (shape.repair?.reapEveryMs === undefined || draw.chance(0.7)) return [];
   return [0.5, 0.6, 0.7, 0.8, 0.9].map((share) => {
@@ -228,7 +252,10 @@ export function oldBackups(draw: Draw, shape: Shape, busyMs: number): FaultStep[
   });
 }
 
-/** Keys move that are written again meanwhile, and others that are not: what is owed to those comes as hints or never. */
+/**
+ * Moves, with enough keys that some are not written again during a move. Those get a missed write from a hint
+ * or not at all.
+ */
 const MOVES: Theme = {
   faults: drawMoves,
   pace: (draw) => ({ busyMs: draw.scale(40_000, 120_000), perSecond: draw.scale(1, 8) }),
@@ -236,29 +263,29 @@ const MOVES: Theme = {
 };
 
 /**
- * In some seeds rows go bad while a pod is dead that has them too, and it may be replaced before it is back: what heals a row has
- * to wait for those who are away, and not for those who are gone.
+ * Corrupts rows while another owner is down, and may replace that owner. A repair must wait for owners that
+ * are down, but not for those that were removed.
  */
-function drawDecay(draw: Draw, shape: Shape, busyMs: number): FaultStep[] {
+function drawCorruption(draw: Draw, shape: Shape, busyMs: number): FaultStep[] {
   const pod = `n${draw.between(1, shape.storage - shape.spares)}`;
   const diesMs = draw.share() * 0.3 * busyMs;
-  // Of two copies both are needed by whoever asks strictly, and some do nothing else.
-  const isForGood = draw.chance(0.5) && shape.replicas > 2;
-  const backMs = isForGood ? busyMs : diesMs + draw.scale(0.1, 0.7) * busyMs;
+  // With two replicas a strict request needs both, and some seeds send only strict requests.
+  const isPermanent = draw.chance(0.5) && shape.replicas > 2;
+  const backMs = isPermanent ? busyMs : diesMs + draw.scale(0.1, 0.7) * busyMs;
   const rots = Array.from({ length: draw.between(5, 24) }, () =>
     step(diesMs + draw.share() * (busyMs - diesMs), 0, drawFault(draw, shape, 'rot', busyMs)),
   );
   const outage = step(diesMs, backMs - diesMs, { fault: 'crash', pod });
   if (shape.spares === 0 || draw.chance(0.15)) return [outage, ...rots];
   const names = [pod, `n${shape.storage}`];
-  // Rather late: the longer it has been dead, the more waits for it.
+  // Biased late, so that more repairs are waiting for the dead owner.
   const firstMs = diesMs + Math.sqrt(draw.share()) * (backMs - diesMs);
-  const asked = [0, 5_000, 10_000].map((laterMs) => {
-    const whom = `n${draw.between(1, shape.storage - shape.spares)}`;
-    const ask = { fault: 'change', verb: 'replace', names, weight: 1, pod: whom } as const;
-    return step(Math.min(firstMs + laterMs, backMs), 0, ask);
+  const replacements = [0, 5_000, 10_000].map((laterMs) => {
+    const via = `n${draw.between(1, shape.storage - shape.spares)}`;
+    const request = { fault: 'change', verb: 'replace', names, weight: 1, pod: via } as const;
+    return step(Math.min(firstMs + laterMs, backMs), 0, request);
   });
-  return [outage, ...rots, ...asked];
+  return [outage, ...rots, ...replacements];
 }
 
 function step(atMs: number, forMs: number, fault: Fault): FaultStep {
@@ -266,17 +293,17 @@ function step(atMs: number, forMs: number, fault: Fault): FaultStep {
 }
 
 /**
- * In some seeds members change again and again. Whoever may have to take something over is away soon after it began, and what is
- * written then reaches it as hints; or somebody has been away for some time, and who has its hints is to have its rows.
+ * Draws repeated topology changes, each with an outage. Either a future owner goes down early in the move and
+ * gets the writes as hints, or a node is already down and the holder of its hints may take over its rows.
  */
 function drawMoves(draw: Draw, shape: Shape, busyMs: number): FaultStep[] {
-  if (draw.chance(0.5)) return drawFarewells(draw, shape, busyMs);
+  if (draw.chance(0.5)) return drawLeaves(draw, shape, busyMs);
   const storage = podsOf(shape);
   const times = Math.ceil(busyMs / draw.scale(10_000, 40_000));
   return Array.from({ length: times }, (_, i): FaultStep[] => {
     const atMs = ((i + 0.5 * draw.share()) * busyMs) / times;
     const drawn = drawChange(draw, shape, storage);
-    // Others have to be there, or not: weights can always change.
+    // Other changes depend on the current members, but a weight can always change.
     const change = draw.chance(0.5)
       ? drawn
       : { ...drawn, verb: 'weight' as const, names: [draw.pick(storage)] };
@@ -291,10 +318,10 @@ function drawMoves(draw: Draw, shape: Shape, busyMs: number): FaultStep[] {
 }
 
 /**
- * Somebody leaves who holds hints, because their owner is down; or because he is out of reach of all coordinators and of most others,
- * and then it is he who leaves.
+ * Draws leaves while hints are held. Either an owner is down and another member, which may hold its hints,
+ * leaves; or the owner is partitioned from all coordinators and most nodes, and leaves itself.
  */
-function drawFarewells(draw: Draw, shape: Shape, busyMs: number): FaultStep[] {
+function drawLeaves(draw: Draw, shape: Shape, busyMs: number): FaultStep[] {
   const members = podsOf(shape).slice(0, shape.storage - shape.spares);
   const times = draw.between(1, 3);
   return Array.from({ length: times }, (_, i): FaultStep[] => {
@@ -317,8 +344,11 @@ function drawFarewells(draw: Draw, shape: Shape, busyMs: number): FaultStep[] {
   }).flat();
 }
 
-/** What kills a turn in the middle: whatever a storage pod commits for, and what a coordinator waits for. */
-const STORAGE_TURNS: readonly MessageKind[] = [
+/**
+ * The messages on which `crashInTurn` kills a pod: those that make a storage node commit, and those that a
+ * coordinator waits for.
+ */
+const STORAGE_TRIGGERS: readonly MessageKind[] = [
   'lead',
   'lead',
   'merge',
@@ -338,7 +368,7 @@ const STORAGE_TURNS: readonly MessageKind[] = [
   'epochChosen',
   'topologyResponse',
 ];
-const COORDINATOR_TURNS: readonly MessageKind[] = ['leadReply', 'leadReply', 'mergeReply', 'readReply'];
+const COORDINATOR_TRIGGERS: readonly MessageKind[] = ['leadReply', 'leadReply', 'mergeReply', 'readReply'];
 
 function drawFault(draw: Draw, shape: Shape, fault: FaultName, busyMs: number): Fault {
   const storage = podsOf(shape);
@@ -357,10 +387,10 @@ function drawFault(draw: Draw, shape: Shape, fault: FaultName, busyMs: number): 
         ? {
             fault,
             pod: node(),
-            on: draw.pick(STORAGE_TURNS),
+            on: draw.pick(STORAGE_TRIGGERS),
             point: draw.pick(['beforeCommit', 'afterCommit', 'inCommit']),
           }
-        : { fault, pod: draw.pick(coordinators), on: draw.pick(COORDINATOR_TURNS), point: 'beforeCommit' };
+        : { fault, pod: draw.pick(coordinators), on: draw.pick(COORDINATOR_TRIGGERS), point: 'beforeCommit' };
     case 'slow':
       return { fault, pod: anyone(), turnMs: draw.scale(1, 1_000) };
     case 'partition':
@@ -411,9 +441,9 @@ function drawFault(draw: Draw, shape: Shape, fault: FaultName, busyMs: number): 
   }
 }
 
-type Change = Extract<Fault, { readonly fault: 'change' }>;
+type ChangeFault = Extract<Fault, { readonly fault: 'change' }>;
 
-function drawChange(draw: Draw, { spares }: Shape, storage: readonly string[]): Change {
+function drawChange(draw: Draw, { spares }: Shape, storage: readonly string[]): ChangeFault {
   const verb = draw.pick([
     'join',
     'join',
@@ -441,7 +471,10 @@ function drawClog(draw: Draw, everyone: readonly string[]): Fault {
   return { fault: 'clog', from, to: draw.pick(everyone.filter((pod) => pod !== from)) };
 }
 
-/** One alone, two halves, or two sides between which others still reach both: all coordinators and one owner, say. */
+/**
+ * Draws a partition: one isolated pod, two halves, or a partial one that other pods bridge, such as all
+ * coordinators against one node.
+ */
 function drawPartition(draw: Draw, everyone: readonly string[]): Fault {
   const oneWay = draw.chance(0.3);
   if (draw.chance(0.4)) {

@@ -1,43 +1,46 @@
 import { DAY_MS } from '../world/world.ts';
 import { Draw } from './draw.ts';
-import { felt, oldBackups, strandedHints, themeAt } from './draw-faults.ts';
+import { avoidSparesOnly, oldBackups, strandedHints, themeAt } from './draw-faults.ts';
 import type { BucketWorkload, ClientStep, FaultStep, Network, Plan, Shape, Verb } from './plan.ts';
 
 /**
- * A seed's plan, swarm style (Groce et al., ISSTA 2012): every seed draws which faults there are at all and how often each
- * comes, how the network is, what the clients like to do. A seed with everything at once hides what needs a quiet moment,
- * and one with a little of everything never meets what needs a lot.
+ * Draws a seed's plan by swarm testing (Groce et al., ISSTA 2012): each seed chooses which faults exist at
+ * all, their rates, the network and the workload. Enabling everything at once would hide the bugs that need a
+ * quiet period, and a little of everything would miss those that need a lot of one thing.
  */
 export function drawPlan(seed: number): Plan {
   const draw = new Draw(seed ^ 0x5eed);
-  // From a draw of its own: what other seeds are does not depend on how many these are.
+  // Separate generators keep each part of a plan independent of how many draws the others take.
   const theme = themeAt(new Draw(seed ^ 0xdecaf).share());
   const shape = {
     ...drawShape(draw),
     hintBytesMax: drawHintBytes(new Draw(seed ^ 0xb17e5)),
     ...theme.shape?.(draw),
   };
-  const habits = { ...drawHabits(draw, shape), ...theme.pace?.(draw) };
-  const faults = felt(theme.faults(draw, shape, habits.busyMs), shape);
-  const clients = drawClients(draw, shape, habits);
-  const encore = drawEncore(new Draw(seed ^ 0xe2c02e), shape, habits, clients.length);
-  const lasting = withListings(new Draw(seed ^ 0x1157), [...clients, ...encore]);
-  const operations = withSequences(new Draw(seed ^ 0x5e9), withTtls(new Draw(seed ^ 0x771), shape, lasting));
-  const replays = oldFrames(new Draw(seed ^ 0x01d), habits.busyMs);
-  const stranded = strandedHints(new Draw(seed ^ 0x57a9d), shape, habits.busyMs);
-  const backups = oldBackups(new Draw(seed ^ 0xbac4), shape, habits.busyMs);
+  const workload = { ...drawWorkload(draw, shape), ...theme.pace?.(draw) };
+  const faults = avoidSparesOnly(theme.faults(draw, shape, workload.busyMs), shape);
+  const clients = drawClients(draw, shape, workload);
+  const afterFaults = drawAfterFaults(new Draw(seed ^ 0xe2c02e), shape, workload, clients.length);
+  const withoutTtls = withListings(new Draw(seed ^ 0x1157), [...clients, ...afterFaults]);
+  const operations = withSequences(
+    new Draw(seed ^ 0x5e9),
+    withTtls(new Draw(seed ^ 0x771), shape, withoutTtls),
+  );
+  const replays = oldFrames(new Draw(seed ^ 0x01d), workload.busyMs);
+  const stranded = strandedHints(new Draw(seed ^ 0x57a9d), shape, workload.busyMs);
+  const backups = oldBackups(new Draw(seed ^ 0xbac4), shape, workload.busyMs);
   const steps = [...operations, ...faults, ...replays, ...stranded, ...backups].toSorted(
     (a, b) => a.atMs - b.atMs,
   );
   const network = { ...drawNetwork(draw), ...theme.network?.(draw) };
-  const buckets = drawBuckets(new Draw(seed ^ 0xb0c4e7), habits.busyMs);
+  const buckets = drawBuckets(new Draw(seed ^ 0xb0c4e7), workload.busyMs);
   const admission = new Draw(seed ^ 0xad317).chance(0.2) && { smallBytesMax: 150 };
   return {
     seed,
     shape: { ...shape, ...admission },
     network,
     steps,
-    busyMs: habits.busyMs,
+    busyMs: workload.busyMs,
     ...(buckets && { buckets }),
   };
 }
@@ -59,12 +62,12 @@ function withSequences(draw: Draw, steps: readonly ClientStep[]): readonly Clien
   );
 }
 
-/** Draws of its own, so that seeds from before it are what they were. */
+/** Draws the limit on hint bytes, which is small in one seed in ten. */
 function drawHintBytes(draw: Draw): number {
   return draw.chance(0.1) ? Math.round(draw.scale(100, 10_000)) : 2 ** 40;
 }
 
-/** Runs that last for hours are there so that frames can be hours old. */
+/** Adds replays to runs that last for hours. Such runs exist to test frames that are hours old. */
 function oldFrames(draw: Draw, busyMs: number): readonly FaultStep[] {
   if (busyMs < HOUR_MS) return [];
   return Array.from({ length: 5 }, () => ({
@@ -78,7 +81,7 @@ function oldFrames(draw: Draw, busyMs: number): readonly FaultStep[] {
 
 const HOUR_MS = 3_600_000;
 
-/** Bytes a second. */
+/** The throttled anti-entropy rate, in bytes per second. */
 const REPAIR_SLOW = 20_000;
 
 function drawShape(draw: Draw): Omit<Shape, 'hintBytesMax'> {
@@ -90,7 +93,7 @@ function drawShape(draw: Draw): Omit<Shape, 'hintBytesMax'> {
     coordinators: draw.between(1, 3),
     zones: draw.chance(0.3) ? draw.between(2, 3) : 1,
     replicas: draw.chance(0.8) ? 3 : draw.between(1, Math.min(5, members)),
-    // Few, and several keys share one.
+    // Few vnodes, so that several keys share one.
     vnodes: draw.chance(0.3) ? 2 : 8,
     keys: draw.between(1, draw.chance(0.8) ? 6 : 16),
     clients: draw.between(2, 10),
@@ -110,8 +113,8 @@ function drawShape(draw: Draw): Omit<Shape, 'hintBytesMax'> {
 }
 
 function drawNetwork(draw: Draw): Network {
-  const isRough = draw.chance(0.4);
-  const rare = (most: number) => (isRough && draw.chance(0.6) ? draw.scale(0.0005, most) : 0);
+  const isLossy = draw.chance(0.4);
+  const rare = (most: number) => (isLossy && draw.chance(0.6) ? draw.scale(0.0005, most) : 0);
   return {
     hopMs: draw.pick([0.3, 0.3, 1, 5]),
     loss: rare(0.05),
@@ -123,10 +126,10 @@ function drawNetwork(draw: Draw): Network {
 
 // ---- clients ----
 
-interface Habits {
+interface Workload {
   readonly busyMs: number;
   readonly perSecond: number;
-  /** By key: what is done to it, each as often as it is named. */
+  /** The verbs used on each key. Repeating a verb raises its weight. */
   readonly verbs: readonly (readonly Verb[])[];
   readonly hotShare: number;
   readonly strict: number;
@@ -137,7 +140,7 @@ interface Habits {
   readonly large: number;
 }
 
-/** What is done to one key: sets to which is only added, blind writes only, and everything at once. */
+/** The workloads for one key, such as grow-only sets, only blind writes, or everything mixed. */
 const MIXES: readonly (readonly Verb[])[] = [
   ['get', 'add', 'add'],
   ['get', 'put', 'put'],
@@ -147,12 +150,11 @@ const MIXES: readonly (readonly Verb[])[] = [
   ['get', 'get', 'put', 'put', 'blindPut', 'delete', 'blindDelete'],
 ];
 
-function drawHabits(draw: Draw, shape: Shape): Habits {
-  // Most runs are short and full. Some are minutes long, so that something can be away for longer than damaged rows take to
-  // heal; one in two hundred is hours long, so that something can be hours old.
+function drawWorkload(draw: Draw, shape: Shape): Workload {
+  // Most runs are short and busy. Some last minutes, so that an outage can outlast the repair of a corrupt
+  // row. One in 200 lasts hours, so that frames and hints can be hours old.
   const isLong = draw.chance(0.005);
   const isSlow = draw.chance(0.06);
-  // A coordinator that takes one request at a time, and that one for a minute, answers nobody else.
   return {
     ...(isLong
       ? { busyMs: draw.scale(3_600_000, 4 * 3_600_000), perSecond: draw.scale(0.05, 0.3) }
@@ -165,39 +167,39 @@ function drawHabits(draw: Draw, shape: Shape): Habits {
     sized: draw.pick([0, 0.3, 0.8]),
     retries: draw.pick([0, 0.3, 0.8]),
     conditions: draw.pick([0, 0, 0.1, 0.4]),
-    timeouts: draw.pick([
+    /*TO*/ timeouts: draw.pick([
       [1_000],
       [300, 1_000, 4_000],
       [4_000],
       [50, shape.requestsMax < 10 ? 4_000 : 60_000],
     ]),
-    // Now and then so much that a state comes in several parts (rule 3).
+    // Sometimes values are so large that a state is sent in several parts (rule 3).
     large: draw.chance(0.1) ? draw.pick([0.03, 0.03, 0.25]) : 0,
   };
 }
 
-/** Fewer show nothing. */
+/** A run with fewer operations proves nothing. */
 const OPERATIONS_MIN = 30;
-/** Pods find each other again within a second or two. */
-const ENCORE_MS = 2_500;
+/** The time that pods need to reconnect after the last fault. */
+const RECONNECT_MS = 2_500;
 
-function drawClients(draw: Draw, shape: Shape, habits: Habits): ClientStep[] {
+function drawClients(draw: Draw, shape: Shape, workload: Workload): ClientStep[] {
   const steps: ClientStep[] = [];
-  const perMs = Math.max(habits.perSecond / 1000, (2 * OPERATIONS_MIN) / habits.busyMs);
+  const perMs = Math.max(workload.perSecond / 1000, (2 * OPERATIONS_MIN) / workload.busyMs);
   let id = 0;
   for (let atMs = 0; ; ) {
     atMs += draw.waitMs(perMs);
-    if (atMs >= habits.busyMs && steps.length >= OPERATIONS_MIN) return steps;
-    // Whoever is that short of luck starts over.
-    if (atMs >= habits.busyMs) atMs = 0;
-    // Sometimes a client sends many at once, and one coordinator has too much to do.
+    if (atMs >= workload.busyMs && steps.length >= OPERATIONS_MIN) return steps;
+    // Too few operations were drawn, so make another pass over the run.
+    if (atMs >= workload.busyMs) atMs = 0;
+    // Sometimes a client sends a batch, which may overload its coordinator.
     const count = draw.chance(0.005) ? draw.between(5, 40) : 1;
-    const drawn = Array.from({ length: count }, () => drawClient(draw, shape, habits, atMs, id++));
+    const drawn = Array.from({ length: count }, () => drawClient(draw, shape, workload, atMs, id++));
     steps.push(...(count === 1 ? drawn : asBatch(drawn)));
   }
 }
 
-/** In some seeds clients want to know which keys there are, now and then. */
+/** In some seeds, turns some gets into key listings. */
 function withListings(draw: Draw, steps: readonly ClientStep[]): readonly ClientStep[] {
   if (draw.chance(0.7)) return steps;
   return steps.map((step) =>
@@ -207,9 +209,12 @@ function withListings(draw: Draw, steps: readonly ClientStep[]): readonly Client
   );
 }
 
-/** In some seeds values expire, most of them while clients are still there. Sets lose no element. */
+/**
+ * In some seeds, gives puts a TTL that usually ends within the run. Sets get none, because they must not lose
+ * elements.
+ */
 function withTtls(draw: Draw, { repair }: Shape, steps: readonly ClientStep[]): readonly ClientStep[] {
-  // Where there are reap rounds, more often: they are what takes them away.
+  // TTLs are more likely with reap rounds, which are what removes expired values.
   if (draw.chance(repair?.reapEveryMs === undefined ? 0.7 : 0.3)) return steps;
   const share = draw.pick([0.1, 0.5, 1]);
   const mostSeconds = draw.scale(1, 300);
@@ -220,7 +225,9 @@ function withTtls(draw: Draw, { repair }: Shape, steps: readonly ClientStep[]): 
   );
 }
 
-/** What a batch can do: it reads no set to add to it, and has one coordinator and one quorum for all. */
+/**
+ * Restricts steps to what a batch allows: no read-modify-write, and one coordinator and one quorum for all.
+ */
 function asBatch(steps: readonly ClientStep[]): readonly ClientStep[] {
   const [first] = steps;
   return steps.map((step) => ({
@@ -235,17 +242,20 @@ function asBatch(steps: readonly ClientStep[]): readonly ClientStep[] {
   }));
 }
 
-/** Clients go on for a moment when all faults are over: one that lasts as long as a run would show nothing else. */
-function drawEncore(draw: Draw, shape: Shape, habits: Habits, before: number): ClientStep[] {
+/**
+ * Draws a few operations after the last fault, so that a run that is faulty throughout still has some that
+ * succeed.
+ */
+function drawAfterFaults(draw: Draw, shape: Shape, workload: Workload, before: number): ClientStep[] {
   return Array.from({ length: Math.max(OPERATIONS_MIN / 3, Math.ceil(before / 10)) }, (_, i) =>
-    drawClient(draw, shape, habits, habits.busyMs + ENCORE_MS * (1 + draw.share()), before + i),
+    drawClient(draw, shape, workload, workload.busyMs + RECONNECT_MS * (1 + draw.share()), before + i),
   );
 }
 
-function drawClient(draw: Draw, shape: Shape, habits: Habits, atMs: number, id: number): ClientStep {
-  const key = draw.chance(habits.hotShare) ? 0 : draw.between(0, shape.keys - 1);
-  const verb: Verb = draw.pick(habits.verbs[key] ?? (['get'] as const));
-  const isKept = verb !== 'add' && draw.chance(habits.conditions);
+function drawClient(draw: Draw, shape: Shape, workload: Workload, atMs: number, id: number): ClientStep {
+  const key = draw.chance(workload.hotShare) ? 0 : draw.between(0, shape.keys - 1);
+  const verb: Verb = draw.pick(workload.verbs[key] ?? (['get'] as const));
+  const hasCondition = verb !== 'add' && draw.chance(workload.conditions);
   return {
     kind: 'client',
     atMs,
@@ -254,22 +264,27 @@ function drawClient(draw: Draw, shape: Shape, habits: Habits, atMs: number, id: 
     key,
     via: draw.between(0, shape.coordinators - 1),
     verb,
-    quorum: drawQuorum(draw, shape, habits),
+    quorum: drawQuorum(draw, shape, workload),
     session: draw.chance(0.5),
-    ...drawRepeats(draw, habits),
-    condition: isKept ? draw.pick(['absent', 'exists'] as const) : undefined,
+    ...drawRepeats(draw, workload),
+    condition: hasCondition ? draw.pick(['absent', 'exists'] as const) : undefined,
     returnValue: draw.chance(0.1),
-    bytes: draw.chance(habits.large) ? draw.between(50_000, 400_000) : draw.between(0, smallBytesMax(shape)),
+    bytes: draw.chance(workload.large)
+      ? draw.between(50_000, 400_000)
+      : draw.between(0, smallBytesMax(shape)),
     tampered: draw.chance(0.01),
   };
 }
 
-/** Where repair is slow, a few rows are more than an answer has: what goes on from there has to go on from there. */
+/**
+ * With throttled anti-entropy, values are large enough that a few rows overflow one response, which tests
+ * continuation.
+ */
 function smallBytesMax({ repair }: Shape): number {
   return repair?.bytesPerSecond === REPAIR_SLOW ? 600 : 60;
 }
 
-function drawRepeats(draw: Draw, { retries }: Habits): Pick<ClientStep, 'retries' | 'repeatMs'> {
+function drawRepeats(draw: Draw, { retries }: Workload): Pick<ClientStep, 'retries' | 'repeatMs'> {
   if (!draw.chance(retries)) return { retries: 0, repeatMs: undefined };
   return { retries: draw.between(1, 3), repeatMs: draw.chance(0.3) ? draw.scale(1, 20_000) : undefined };
 }
@@ -277,7 +292,7 @@ function drawRepeats(draw: Draw, { retries }: Habits): Pick<ClientStep, 'retries
 function drawQuorum(
   draw: Draw,
   { replicas }: Shape,
-  { strict, sized, timeouts }: Habits,
+  { strict, sized, timeouts }: Workload,
 ): ClientStep['quorum'] {
   const size = () => draw.between(1, replicas);
   const isSized = draw.chance(sized);

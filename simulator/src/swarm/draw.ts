@@ -1,7 +1,7 @@
 import { must } from '@circlet/shared/assert.ts';
 import { Prng } from '@circlet/shared/prng.ts';
 
-/** Draws of a plan, all from one seed. */
+/** The random distributions from which a plan is drawn, all from one seed. */
 export class Draw {
   private readonly prng: Prng;
 
@@ -9,7 +9,7 @@ export class Draw {
     this.prng = new Prng(seed);
   }
 
-  /** Uniform in [0, 1). */
+  /** Returns a uniform number in [0, 1). */
   share(): number {
     return this.prng.next();
   }
@@ -18,7 +18,7 @@ export class Draw {
     return this.prng.next() < p;
   }
 
-  /** A whole number from `least` to `most`. */
+  /** Returns an integer from `least` to `most`, inclusive. */
   between(least: number, most: number): number {
     return least + Math.floor(this.prng.next() * (most - least + 1));
   }
@@ -27,17 +27,17 @@ export class Draw {
     return must(from[Math.floor(this.prng.next() * from.length)], 'something to pick from');
   }
 
-  /** From `least` to `most`, as often between 1 and 10 as between 10 and 100. */
+  /** Returns a log-uniform number from `least` to `most`. */
   scale(least: number, most: number): number {
     return least * (most / least) ** this.prng.next();
   }
 
-  /** Waiting times of something that happens `perMs` times a millisecond on average. */
+  /** Returns an exponentially distributed wait, for a mean rate of `perMs` events per millisecond. */
   waitMs(perMs: number): number {
     return -Math.log(1 - this.prng.next()) / perMs;
   }
 
-  /** Some of them, at least one and not all if there are two. */
+  /** Returns a random non-empty subset, which is a proper one if there are at least two items. */
   some<T>(from: readonly T[]): readonly T[] {
     const shuffled = from.map((item) => ({ item, at: this.prng.next() })).toSorted((a, b) => a.at - b.at);
     return shuffled.slice(0, this.between(1, Math.max(1, from.length - 1))).map(({ item }) => item);

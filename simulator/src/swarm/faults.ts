@@ -6,8 +6,8 @@ import { DiskFaults, type DiskStep } from './disk-faults.ts';
 import type { FaultName, FaultStep, Plan } from './plan.ts';
 
 /**
- * Makes the faults of a plan happen and ends them. Several may hold the same pod down or the same link cut: it comes back
- * when the last of them is over.
+ * Starts and ends the faults of a plan. When several faults hold the same pod down or the same link
+ * partitioned, it recovers when the last of them ends.
  */
 export class Faults {
   /** Faults that took effect, by kind. */
@@ -15,71 +15,76 @@ export class Faults {
   readonly disks: DiskFaults;
   private readonly world: World;
   private readonly plan: Plan;
-  private readonly tell: (line: string) => void;
+  private readonly narrate: (line: string) => void;
   private readonly watch: ReplicaWatch;
   private readonly holds = new Map<string, number>();
   private readonly storms: Weather[] = [];
   private readonly full = new Set<string>();
-  /** Pods that get little CPU, and how much later each turn of theirs comes: in the next life too. */
+  /** The extra delay of each slowed pod, which also applies after a restart. */
   private readonly slowed = new Map<string, number>();
   private readonly disturbedMs = new Map<string, number>();
-  /** Faults under way, and when the last one began or ended: a pod that has been dead for long is none. */
-  private restless = 0;
-  private lastRestlessMs: number;
+  /**
+   * The number of active faults, not counting pods that are simply down, and when the last fault began or
+   * ended.
+   */
+  private activeFaults = 0;
+  private lastActivityMs: number;
 
   constructor(options: {
     readonly world: World;
     readonly plan: Plan;
     readonly watch: ReplicaWatch;
-    readonly tell: (line: string) => void;
+    readonly narrate: (line: string) => void;
   }) {
     this.world = options.world;
     this.plan = options.plan;
-    this.disks = new DiskFaults(options.world, options.watch, options.tell);
-    this.tell = options.tell;
+    this.disks = new DiskFaults(options.world, options.watch, options.narrate);
+    this.narrate = options.narrate;
     this.watch = options.watch;
     this.world.bus.weather = this.plan.network;
     const { loss, duplicate, delay } = this.plan.network;
-    this.lastRestlessMs = loss + duplicate + delay > 0 ? Number.POSITIVE_INFINITY : this.world.nowMs;
+    this.lastActivityMs = loss + duplicate + delay > 0 ? Number.POSITIVE_INFINITY : this.world.nowMs;
   }
 
-  /** The step's time has come: it begins, and its end is put on the clock. */
+  /** Starts a fault that is due, and schedules its end. */
   act(step: FaultStep, startMs: number): void {
     if (!this.isPossible(step)) return;
     const endMs = Math.min(step.atMs + step.forMs, this.plan.busyMs);
-    this.tell(`${describeFault(step)}, for ${((endMs - step.atMs) / 1000).toFixed(1)} s`);
+    this.narrate(`${describeFault(step)}, for ${((endMs - step.atMs) / 1000).toFixed(1)} s`);
     const end = this.begin(step);
     const isDeath = step.fault === 'crash' || step.fault === 'stop';
-    this.stir(isDeath ? 0 : 1);
+    this.recordActivity(isDeath ? 0 : 1);
     this.world.time.at(startMs + endMs, () => {
       end();
-      this.stir(isDeath ? 0 : -1, step.fault === 'slow' ? step.turnMs : 0);
+      this.recordActivity(isDeath ? 0 : -1, step.fault === 'slow' ? step.turnMs : 0);
     });
   }
 
-  /** Whether the pod was down, hung, slow or cut off by us at any time since. */
+  /** Returns whether a fault has killed, frozen, slowed or unplugged the pod at any time since `sinceMs`. */
   isDisturbedSince(pod: string, sinceMs: number): boolean {
-    const isNow = [pod, `freeze ${pod}`, `slow ${pod}`, `plug ${pod}`].some((what) => this.isHeld(what));
+    const isNow = [pod, `freeze ${pod}`, `slow ${pod}`, `plug ${pod}`].some((resource) =>
+      this.isHeld(resource),
+    );
     return isNow || (this.disturbedMs.get(pod) ?? Number.NEGATIVE_INFINITY) >= sinceMs;
   }
 
   /**
-   * Whether nothing but dead pods has been wrong since: then whoever is left must do what is asked of it. A fault that is
-   * over goes on for a while in what pods believe of each other.
+   * Returns whether the only faults since `sinceMs` were pods that stayed down, so that the others must serve
+   * requests. A fault that has ended still counts for a while, until the failure detectors have caught up.
    */
   isCalmSince(sinceMs: number): boolean {
-    return this.restless === 0 && this.lastRestlessMs < sinceMs - CALM_MS;
+    return this.activeFaults === 0 && this.lastActivityMs < sinceMs - CALM_MS;
   }
 
-  /** Everything is over: the network is fair, and pods that died of what was done to them start again. */
+  /** Ends the network faults and restarts every pod that faults have killed. */
   restartAll(): void {
     this.world.bus.weather = { loss: 0, duplicate: 0, delay: 0, delayMs: 0 };
     for (const pod of [...this.world.storage, ...this.world.coordinators]) this.ensureUp(pod);
   }
 
-  private stir(by: number, afterMs = 0): void {
-    this.restless += by;
-    this.lastRestlessMs = Math.max(this.lastRestlessMs, this.world.nowMs + afterMs);
+  private recordActivity(delta: number, afterMs = 0): void {
+    this.activeFaults += delta;
+    this.lastActivityMs = Math.max(this.lastActivityMs, this.world.nowMs + afterMs);
   }
 
   private isPossible(step: FaultStep): boolean {
@@ -87,15 +92,15 @@ export class Faults {
     if (step.fault === 'wipe') return disks.canLoseOne;
     if (step.fault === 'restore') return disks.canRestore(step);
     if (step.fault === 'change' && step.verb === 'leave') return disks.canLeave(step.names.length);
-    // A dead one may be the last to have what the disk had that is being refilled.
-    if (step.fault === 'change' && step.verb === 'replace') return disks.areWhole;
+    // A dead member may hold the last copy of what a refilling disk had.
+    if (step.fault === 'change' && step.verb === 'replace') return disks.areComplete;
     if (step.fault === 'drain') return disks.canLeave(1) && world.isRunning(step.pod);
     if (step.fault === 'slow' || step.fault === 'freeze' || step.fault === 'clockStep')
       return world.isRunning(step.pod);
     return step.fault !== 'clog' || step.from !== step.to;
   }
 
-  /** Begins a fault; what ends it. */
+  /** Starts a fault and returns the function that ends it. */
   private begin(step: FaultStep): () => void {
     const { world } = this;
     switch (step.fault) {
@@ -116,14 +121,14 @@ export class Faults {
         return this.partition(step);
       case 'clog':
         world.bus.clog(step.from, step.to);
-        if (this.isMissed(step.from, step.to)) this.count(step);
-        return this.once(`clog ${step.from}>${step.to}`, () => world.bus.unclog(step.from, step.to));
+        if (this.isLinkUsed(step.from, step.to)) this.count(step);
+        return this.hold(`clog ${step.from}>${step.to}`, () => world.bus.unclog(step.from, step.to));
       case 'unplug':
         return this.unplug(step, step.pod);
       case 'busFreeze':
         world.bus.freeze();
         this.count(step);
-        return this.once('busFreeze', () => world.bus.thaw());
+        return this.hold('busFreeze', () => world.bus.thaw());
       case 'busDeath':
         return this.busDeath(step);
       case 'storm':
@@ -161,17 +166,17 @@ export class Faults {
       this.count(step);
     }
     this.disturb(pod);
-    return this.once(pod, () => this.ensureUp(pod));
+    return this.hold(pod, () => this.ensureUp(pod));
   }
 
-  /** It will die, or not, at a moment of its own choice; `disarm` says whether that has come. */
+  /** Tracks a fault that kills the pod only if its trigger occurs. `disarm` returns whether it did. */
   private mayDie(step: FaultStep, pod: string, disarm: () => boolean): () => void {
     const deaths = this.world.deathsOf(pod);
     this.disturb(pod);
     return () => {
-      const hasCome = disarm();
+      const wasTriggered = disarm();
       this.disturb(pod);
-      if (hasCome && this.world.deathsOf(pod) > deaths) this.count(step);
+      if (wasTriggered && this.world.deathsOf(pod) > deaths) this.count(step);
       this.ensureUp(pod);
     };
   }
@@ -188,7 +193,7 @@ export class Faults {
     this.world.freeze(pod);
     this.count(step);
     this.disturb(pod);
-    return this.once(`freeze ${pod}`, () => {
+    return this.hold(`freeze ${pod}`, () => {
       this.world.thaw(pod);
       this.disturb(pod);
     });
@@ -199,10 +204,10 @@ export class Faults {
     this.world.slow(pod, turnMs);
     this.disturb(pod);
     this.count(step);
-    return this.once(`slow ${pod}`, () => {
+    return this.hold(`slow ${pod}`, () => {
       this.slowed.delete(pod);
       this.world.slow(pod, 0);
-      // A turn that was put off before comes as late as it was to.
+      // Work that was already delayed still runs late.
       this.disturb(pod, turnMs);
     });
   }
@@ -221,10 +226,10 @@ export class Faults {
                 ]) as [string, string][],
         ),
     );
-    if (links.some(([from, to]) => this.isMissed(from, to))) this.count(step);
+    if (links.some(([from, to]) => this.isLinkUsed(from, to))) this.count(step);
     const ends = links.map(([from, to]) => {
       this.world.partitionOneWay(from, to);
-      return this.once(`cut ${from}>${to}`, () => this.world.bus.healOneWay(from, to));
+      return this.hold(`cut ${from}>${to}`, () => this.world.bus.healOneWay(from, to));
     });
     return () => {
       for (const end of ends) end();
@@ -235,7 +240,7 @@ export class Faults {
     const { world } = this;
     world.drain(pod);
     this.count(step);
-    return this.once(`drain ${pod}`, () => {
+    return this.hold(`drain ${pod}`, () => {
       if (!world.isRunning(pod)) this.ensureUp(pod);
       else if (world.node(pod).draining !== undefined) world.restart(pod);
       this.disturb(pod);
@@ -246,7 +251,7 @@ export class Faults {
     if (this.world.bus.isPlugged(pod)) this.count(step);
     this.world.bus.unplug(pod);
     this.disturb(pod);
-    return this.once(`plug ${pod}`, () => {
+    return this.hold(`plug ${pod}`, () => {
       this.disturb(pod);
       if (this.world.isRunning(pod)) this.world.bus.plug(pod);
     });
@@ -255,7 +260,7 @@ export class Faults {
   private busDeath(step: FaultStep): () => void {
     this.world.bus.killServer();
     this.count(step);
-    return this.once('busDeath', () => this.world.bus.restartServer((pod) => !this.isHeld(`plug ${pod}`)));
+    return this.hold('busDeath', () => this.world.bus.restartServer((pod) => !this.isHeld(`plug ${pod}`)));
   }
 
   private storm(step: FaultStep & { readonly fault: 'storm' }): () => void {
@@ -263,16 +268,16 @@ export class Faults {
     const storm = { loss, duplicate, delay, delayMs: Math.max(50, this.plan.network.delayMs) };
     this.storms.push(storm);
     this.count(step);
-    this.weather();
+    this.updateWeather();
     return () => {
       this.storms.splice(this.storms.indexOf(storm), 1);
-      this.weather();
+      this.updateWeather();
     };
   }
 
-  private weather(): void {
+  private updateWeather(): void {
     const all = [this.plan.network, ...this.storms];
-    const worst = (of: keyof Weather) => Math.max(...all.map((each) => each[of]));
+    const worst = (field: keyof Weather) => Math.max(...all.map((each) => each[field]));
     this.world.bus.weather = {
       loss: worst('loss'),
       duplicate: worst('duplicate'),
@@ -285,7 +290,7 @@ export class Faults {
     this.full.add(pod);
     this.world.fill(pod, true);
     this.count(step);
-    return this.once(`full ${pod}`, () => {
+    return this.hold(`full ${pod}`, () => {
       this.full.delete(pod);
       this.world.fill(pod, false);
     });
@@ -295,69 +300,72 @@ export class Faults {
     const { world } = this;
     const { pod } = step;
     this.disturb(pod);
-    const back = this.once(pod, () => this.ensureUp(pod));
+    const restart = this.hold(pod, () => this.ensureUp(pod));
     const wasRunning = world.isRunning(pod);
     if (wasRunning && step.fault === 'flipLog') world.crash(pod);
     else if (wasRunning) world.stop(pod);
     if (this.disks.change(step)) this.count(step);
     else if (wasRunning) this.count({ ...step, fault: 'stop' });
-    return back;
+    return restart;
   }
 
-  /** Its process has ended of that, and whoever looks after pods starts the next one. */
-  gaveUpDisk(pod: string): void {
-    this.tell(`${pod} gives up a disk from before a reap round`);
-    this.disks.isWiped(pod);
+  /** Restarts a pod that exited to abandon its disk, as its supervisor would. */
+  onDiskAbandoned(pod: string): void {
+    this.narrate(`${pod} abandons a disk from before a reap round`);
+    this.disks.onWiped(pod);
     this.disturb(pod, RESTART_MS);
     this.world.time.after(RESTART_MS, () => this.ensureUp(pod));
   }
 
-  /** As an operator does who plans a change, looks at it, has it chosen, and asks again until it is. */
+  /** Acts like an operator: plans a change, commits it, and retries until it is chosen. */
   private change(step: FaultStep & { readonly fault: 'change' }): void {
     const { world } = this;
     const { pod, verb, names, weight } = step;
-    const ask = { verb, names, weight };
+    const request = { verb, names, weight };
     const commit = (digest: string, tries: number) => {
-      world.operator.sendChange(pod, { ...ask, commits: digest }, ({ status }) => {
+      world.operator.sendChange(pod, { ...request, commits: digest }, ({ status }) => {
         if (status === 'chosen') this.count(step);
         if (status === 'proposed' && tries > 0) world.time.after(500, () => commit(digest, tries - 1));
       });
     };
-    world.operator.sendChange(pod, { ...ask, commits: undefined }, ({ status, digest }) => {
+    world.operator.sendChange(pod, { ...request, commits: undefined }, ({ status, digest }) => {
       if (status === 'planned') world.time.after(50, () => commit(digest, 10));
     });
   }
 
-  // ---- several faults at once ----
+  // ---- overlapping faults ----
 
-  /** Holds `what` until the returned function is called; `release` when nobody holds it any more. */
-  private once(what: string, release: () => void): () => void {
-    this.holds.set(what, (this.holds.get(what) ?? 0) + 1);
+  /**
+   * Takes a reference on `resource` and returns the function that drops it. Dropping the last one calls
+   * `release`.
+   */
+  private hold(resource: string, release: () => void): () => void {
+    this.holds.set(resource, (this.holds.get(resource) ?? 0) + 1);
     return () => {
-      const left = (this.holds.get(what) ?? 1) - 1;
-      if (left > 0) this.holds.set(what, left);
-      else this.holds.delete(what);
+      const left = (this.holds.get(resource) ?? 1) - 1;
+      if (left > 0) this.holds.set(resource, left);
+      else this.holds.delete(resource);
       if (left === 0) release();
     };
   }
 
-  private isHeld(what: string): boolean {
-    return this.holds.has(what);
+  private isHeld(resource: string): boolean {
+    return this.holds.has(resource);
   }
 
   private disturb(pod: string, forMs = 0): void {
     this.disturbedMs.set(pod, Math.max(this.disturbedMs.get(pod) ?? 0, this.world.nowMs + forMs));
   }
 
-  /** What happens to a pod that nobody needs is no fault. */
+  /** Counts a fault as having taken effect, unless it hit a spare. */
   private count(step: FaultStep): void {
     const { fault } = step;
     if (fault !== 'change' && 'pod' in step && this.isSpare(step.pod)) return;
     this.fired[fault] = (this.fired[fault] ?? 0) + 1;
   }
 
-  /** Whether anybody needs the link. */
-  private isMissed(from: string, to: string): boolean {
+  /** Returns whether the cluster uses the link. */
+  private isLinkUsed(from: string, to: string): boolean {
     return !this.isSpare(from) && !this.isSpare(to);
   }
 
@@ -367,7 +375,7 @@ export class Faults {
   }
 }
 
-/** Echoes and connections have settled by then. */
+/** The time after which heartbeats and connections have recovered from a fault. */
 const CALM_MS = 6_000;
 const RESTART_MS = 1_000;
 const nothing = () => undefined;

@@ -22,42 +22,44 @@ export interface FinaleOptions {
   readonly clients: Clients;
   readonly keys: readonly PlanKey[];
   readonly repair: RepairOptions | undefined;
-  /** Looks for as long as it takes whether owners that are equal leave each other in peace. */
-  readonly isWatchedLong: boolean;
-  /** Rows of a key go bad when all clients are done: at one owner, or at all, so that nobody has what was there. */
-  readonly lateDamage: 'none' | 'one' | 'all';
+  /** Whether to spend the time to check that anti-entropy goes quiet once owners are equal. */
+  readonly checksQuiescence: boolean;
+  /** Corrupts one key's row after the clients are done: on one owner, or on all, so that no copy is left. */
+  readonly lateCorruption: 'none' | 'one' | 'all';
   readonly blame: (invariant: Invariant, what: string) => void;
 }
 
-/** How often everything is looked at. */
+/** How often conditions are polled. */
 const POLL_MS = 50;
-/** Connections are made anew, and what pods believe of each other is corrected, in seconds. */
+/** Reconnection and failure detection take only seconds. */
 const SERVING_MS_MAX = 60_000;
-/** A timeout of a minute, three retries, and what waited behind them. */
+/** Covers a timeout of one minute, three retries, and the steps queued behind them. */
 const CALLS_MS_MAX = 900_000;
-/** Large values at some kilobytes a second. */
+/** Covers large values at a few kilobytes per second. */
 const REFILL_MS_MAX = 900_000;
-const LEFTOVERS_MS_MAX = 10_000;
+const CLEANUP_MS_MAX = 10_000;
 const DRAIN_MS_MAX = 180_000;
-/** A read repairs until a second after its answer. */
+/** Read repair continues for up to a second after the response. */
 const REPAIR_MS = 1_500;
-/** A pod whose disk was full has seen by then that there is room. */
+/** The time in which a pod with a full disk finds the free space. */
 const FULL_MS = 10_000;
-/** All rows have been met by then that a round has to fold. */
-const FOLDED_MS = 10_000;
-/** One read of all owners makes them equal; the first may fail, or meet what a client has left under way. */
+/** The time in which nodes prune all rows after a reap round. */
+const PRUNE_MS = 10_000;
+/** One read of all owners repairs them, but the first may fail or overlap a client's last write. */
 const READS_MAX = 6;
-/** What a round waits for: a pass of the scrub, and that whoever calls for it has been there for a while. */
+/**
+ * A reap round waits for a pass of the scrub, and for the node that starts it to have been up for a while.
+ */
 const REAP_MS_MAX = 400_000;
-/** A pass of the scrub begins a minute after the one before. */
+/** The pause between passes of the scrub. */
 const SCRUB_MS = 60_000;
 const SET_BYTES_MAX = 1_000_000;
 const NOTHING = new Uint8Array(0);
 
 /**
- * What has to be true when all faults are over: everybody serves, hints come home, replicas become equal, and what they
- * hold is what the ledger says. Where there is no background repair, one read of each key at r=all is what brings its
- * owners together.
+ * The last phase of a run. It checks that, once all faults have ended, every node serves, hints are
+ * delivered, owners converge, and their data matches the ledger. Without anti-entropy, a read of each key at
+ * r=all makes the owners converge.
  */
 export class Finale {
   private readonly options: FinaleOptions;
@@ -66,7 +68,10 @@ export class Finale {
     this.options = options;
   }
 
-  /** Virtual milliseconds from the end of all faults until everybody served, nobody waited, and all owners were equal. */
+  /**
+   * Runs the checks. Returns the virtual time from the end of the faults until the cluster had settled and
+   * all owners were equal.
+   */
   play(): number {
     const { story, faults, keys } = this.options;
     const { world } = story;
@@ -74,86 +79,97 @@ export class Finale {
     faults.restartAll();
     this.settle();
     const [first] = keys;
-    const { repair, lateDamage } = this.options;
-    if (repair !== undefined && lateDamage !== 'none' && first !== undefined)
-      faults.disks.rotUnread(first.key, lateDamage === 'all');
-    const repairedMs = repair === undefined ? undefined : this.repairThemselves(repair);
+    const { repair, lateCorruption } = this.options;
+    if (repair !== undefined && lateCorruption !== 'none' && first !== undefined)
+      faults.disks.corruptUnread(first.key, lateCorruption === 'all');
+    const repairedMs = repair === undefined ? undefined : this.checkBackgroundRepair(repair);
     for (const key of keys) this.converge(key);
     let readMs = world.nowMs;
     world.run(REPAIR_MS);
-    // The last repair of a client's own read may have reached some owners only since.
-    const undone = keys.filter(({ key }) => !this.isEqual(key));
-    if (undone.length > 0) {
-      for (const key of undone) this.converge(key);
+    // A late repair from a client's read may have reached only some owners in the meantime.
+    const unequal = keys.filter(({ key }) => !this.isEqual(key));
+    if (unequal.length > 0) {
+      for (const key of unequal) this.converge(key);
       readMs = world.nowMs;
       world.run(REPAIR_MS);
     }
-    if (keys.some(({ key }) => this.readable(key).length < this.healthy(key).length)) this.heal();
-    for (const key of keys) this.conclude(key);
+    if (keys.some(({ key }) => this.authoritative(key).length < this.owners(key).length))
+      this.repairByReading();
+    for (const key of keys) this.checkKey(key);
     const stray = this.strayRows();
     if (stray !== undefined) this.options.blame('I3', `${stray} holds rows that it does not own`);
     return (repairedMs ?? readMs) - startMs;
   }
 
-  /** Everybody serves, every call and its repeats have ended, and every hint is home: all of it at the same time. */
+  /**
+   * Waits until refills and moves are complete, every node serves, all clients are done, and all hints are
+   * delivered.
+   */
   private settle(): void {
     const { clients, blame } = this.options;
-    this.refills();
-    this.moves();
-    this.serves();
+    this.awaitRefills();
+    this.awaitMoves();
+    this.awaitServing();
     if (!this.poll(() => clients.isIdle, CALLS_MS_MAX))
       blame('liveness', 'clients are still waiting, long after all faults');
-    this.drains();
-    // Somebody may have been thought of as he was before.
-    this.serves();
+    this.awaitHints();
+    // Check again, because the first check may have seen a stale view of a restarted node.
+    this.awaitServing();
   }
 
   /**
-   * Without a read: anti-entropy makes owners equal, and the scrub has damaged rows repaired until they vouch again. When they were first
-   * equal: what is waited for after that, for minutes, is no part of the time to converge.
+   * Checks, without any read, that anti-entropy makes the owners equal and the scrub repairs corrupt rows.
+   * Returns when the owners first became equal: the later waits take minutes and are not part of the
+   * convergence time.
    */
-  private repairThemselves(options: RepairOptions): number {
+  private checkBackgroundRepair(options: RepairOptions): number {
     const { everyMs, scrubRowsPerSecond, bytesPerSecond, reapEveryMs } = options;
     const { keys, blame, story } = this.options;
     const areEqual = () => keys.every(({ key }) => this.isEqual(key));
-    // Large rows take their time at some kilobytes a second, from each owner, and twice; what else differs waits behind them.
+    // At a few kilobytes per second, large rows are slow. They may be sent twice by each owner, and other
+    // differences queue behind them.
     const { watch } = this.options;
     const rows = keys.flatMap(({ key }) =>
-      this.healthy(key).map((owner) => watch.copies.rowOf(owner, key)?.bytes.length ?? 0),
+      this.owners(key).map((owner) => watch.copies.rowOf(owner, key)?.bytes.length ?? 0),
     );
     const bytesMs = (4_000 * rows.reduce((sum, bytes) => sum + bytes, 0)) / bytesPerSecond;
-    // Each of the others in its turn, twice, and a rest for what is under way between them.
-    const turnsMs = 2 * story.world.storage.length * everyMs + 20_000;
-    const roundsMs = turnsMs + bytesMs;
+    // Two exchanges with each peer, plus slack for transfers in flight.
+    const exchangesMs = 2 * story.world.storage.length * everyMs + 20_000;
+    const roundsMs = exchangesMs + bytesMs;
     if (!this.poll(areEqual, roundsMs))
-      blame('I3', `owners differ ${roundsMs} ms after all faults, and repair is on`);
+      blame('I3', `owners still differ ${roundsMs} ms after all faults, despite anti-entropy`);
     const equalMs = story.world.nowMs;
-    // The only copy has nobody to be repaired from.
+    // A single replica has no peer to be repaired from.
     if (keys.some(({ owners }) => owners === 1)) return equalMs;
-    const isWhole = () => keys.every(({ key }) => this.readable(key).length === this.healthy(key).length);
-    const healMs =
+    const isRepaired = () =>
+      keys.every(({ key }) => this.authoritative(key).length === this.owners(key).length);
+    const repairMs =
       bytesMs + SCRUB_MS + (keys.length / scrubRowsPerSecond) * 1000 + 3 * IN_FLIGHT_MS_MAX + FULL_MS;
-    if (!this.poll(isWhole, healMs)) blame('I14', 'a damaged row was not repaired, and nobody read it');
-    if (!this.poll(areEqual, roundsMs)) blame('I3', 'what healed made owners differ, and repair is on');
-    if (reapEveryMs !== undefined) this.forgets(reapEveryMs);
-    // Rows are folded one by one behind a round, and a tree that was not saved is summed from them.
-    if (this.poll(() => areEqual() && this.roots().every((of) => !of.includes(undefined)), roundsMs))
+    if (!this.poll(isRepaired, repairMs)) blame('I14', 'the scrub did not repair a corrupt row');
+    if (!this.poll(areEqual, roundsMs))
+      blame('I3', 'owners differ after the repair of a corrupt row, despite anti-entropy');
+    if (reapEveryMs !== undefined) this.checkReaped(reapEveryMs);
+    // Rows are pruned one by one after a round, and a Merkle tree that was not saved is rebuilt from them.
+    if (this.poll(() => areEqual() && this.roots().every((roots) => !roots.includes(undefined)), roundsMs))
       this.compareRoots();
-    else blame('I3', 'owners are not equal with all their rows in trees, and repair is on');
-    // A window is as long as a run; one in three is enough to find who goes on for ever.
-    if (this.options.isWatchedLong) this.rests(turnsMs, bytesMs);
+    else blame('I3', 'owners did not become equal with all Merkle trees built, despite anti-entropy');
+    // This takes as long as a whole run, so only one seed in three does it.
+    if (this.options.checksQuiescence) this.checkQuiescence(exchangesMs, bytesMs);
     return equalMs;
   }
 
-  /** Trees are in step with rows at any time: where rows are equal, roots are, and nobody has to mend a tree first. */
+  /**
+   * Checks that equal rows give equal roots. Merkle trees must match their rows at all times, without being
+   * repaired first.
+   */
   private compareRoots(): void {
-    this.roots().forEach((of, vnode) => {
-      if (new Set(of).size > 1)
-        this.options.blame('I3', `the trees of vnode ${vnode} have other roots, and its rows are equal`);
+    this.roots().forEach((roots, vnode) => {
+      if (new Set(roots).size > 1)
+        this.options.blame('I3', `the Merkle roots of vnode ${vnode} differ, although its rows are equal`);
     });
   }
 
-  /** By vnode, those of its owners. */
+  /** Returns the Merkle roots of each vnode's owners. */
   private roots(): readonly (readonly (string | undefined)[])[] {
     const { story, watch } = this.options;
     const { newest } = watch.topologies;
@@ -162,11 +178,14 @@ export class Finale {
     );
   }
 
-  /** The second round from now at the latest takes away what was deleted; there is none while clocks are too far apart. */
-  private forgets(everyMs: number): void {
+  /**
+   * Checks that deleted and expired keys are reaped by the second round from now. Skipped if the clocks are
+   * too far apart for a round.
+   */
+  private checkReaped(everyMs: number): void {
     const { keys, watch, blame, story } = this.options;
     const clocks = this.members.map((pod) => story.world.wallMs(pod));
-    // They drift on.
+    // Leave a margin, because the clocks keep drifting.
     if (Math.max(...clocks) - Math.min(...clocks) > CLOCK_ERROR_MS / 2) return;
     const expiredMs = Math.min(...clocks) - CLOCK_ERROR_MS;
     const isDeleted = ({ key }: PlanKey) =>
@@ -174,25 +193,25 @@ export class Finale {
         .merged(key)
         ?.siblings.every((sibling) => sibling.deleted || hasExpired(sibling, expiredMs)) === true;
     if (!this.poll(() => !keys.some(isDeleted), 3 * everyMs + REAP_MS_MAX))
-      blame('I8', `${keys.find(isDeleted)?.name} was deleted or has expired, and is not forgotten`);
+      blame('I8', `${keys.find(isDeleted)?.name} is deleted or expired, but was never reaped`);
   }
 
-  /** Equal owners have equal trees and nothing to tell each other, when what they had begun to tell has been told. */
-  private rests(forMs: number, bytesMs: number): void {
+  /** Checks that equal owners stop exchanging differences once the exchanges in progress have finished. */
+  private checkQuiescence(forMs: number, bytesMs: number): void {
     const { blame, story } = this.options;
-    let told = 0;
-    // What they had begun to send of large rows takes its time, though it is there by now.
+    let frames = 0;
+    // Transfers of large rows may still be running, although the receiver has the data by now.
     for (let windows = 0; windows < 5 + bytesMs / forMs; windows++) {
       const tap = story.world.tap({ where: isAboutDifferences }, 'watch');
       story.world.run(forMs);
       tap.stop();
-      told = tap.seen;
-      if (told === 0) return;
+      frames = tap.seen;
+      if (frames === 0) return;
     }
-    blame('I3', `equal owners go on telling each other what they have: ${told} times in ${forMs} ms`);
+    blame('I3', `equal owners keep exchanging differences: ${frames} frames in ${forMs} ms`);
   }
 
-  /** Looks every so often, and says whether it came to be. */
+  /** Runs until the condition holds, for at most `forMs`. Returns whether it did. */
   private poll(holds: () => boolean, forMs: number): boolean {
     const { world } = this.options.story;
     const endMs = world.nowMs + forMs;
@@ -203,12 +222,12 @@ export class Finale {
     return true;
   }
 
-  /** Whoever lost its disk has been named on the new one, refilled, and is as good as the others. */
-  private refills(): void {
+  /** Waits until every member that lost data has been refilled or has recovered. */
+  private awaitRefills(): void {
     const { story, faults, watch, blame } = this.options;
     const outdated = () => this.members.find((pod) => watch.outdated.isOutdated(pod));
     if (!this.poll(() => outdated() === undefined, SERVING_MS_MAX))
-      blame('I8', `${outdated()} goes on with a disk from before a reap round`);
+      blame('I8', `${outdated()} keeps using a disk from before a reap round`);
     const waiting = () =>
       [...faults.disks.wiped].find(
         (pod) => this.members.includes(pod) && story.world.memberState(pod) !== 'active',
@@ -217,23 +236,23 @@ export class Finale {
       blame('liveness', `${waiting()} is not refilled, long after all faults`);
     const lacking = () => this.members.find((pod) => story.world.store(pod).mayHaveLostCommits);
     if (!this.poll(() => lacking() === undefined, IN_FLIGHT_MS_MAX + REFILL_MS_MAX))
-      blame('liveness', `${lacking()} does not count again, long after its log was cut short`);
+      blame('liveness', `${lacking()} is not authoritative again, long after its WAL was truncated`);
   }
 
-  /** Every move has ended, everybody knows it, and rows are with owners and nowhere else. */
-  private moves(): void {
+  /** Waits until every move has ended, every member has the newest topology, and only owners have rows. */
+  private awaitMoves(): void {
     const { watch, blame } = this.options;
     if (!this.poll(() => !watch.topologies.isMoving, REFILL_MS_MAX))
-      blame('liveness', `vnodes still move, long after all faults`);
-    if (!this.poll(() => this.strayRows() === undefined, LEFTOVERS_MS_MAX))
-      blame('I3', `${this.strayRows()} holds rows that it does not keep`);
+      blame('liveness', `a move is still in progress, long after all faults`);
+    if (!this.poll(() => this.strayRows() === undefined, CLEANUP_MS_MAX))
+      blame('I3', `${this.strayRows()} still holds rows that it does not own`);
   }
 
   private get members(): readonly string[] {
     return this.options.watch.topologies.newest?.topology.members.map(({ name }) => name) ?? [];
   }
 
-  private serves(): void {
+  private awaitServing(): void {
     const { story, blame } = this.options;
     const { world } = story;
     const expected = this.members.length;
@@ -246,13 +265,13 @@ export class Finale {
     );
   }
 
-  private drains(): void {
+  private awaitHints(): void {
     const { watch, blame } = this.options;
     const isDrained = () => watch.hints.held === 0;
     if (!this.poll(isDrained, DRAIN_MS_MAX)) blame('I7', `${watch.hints.held} hints were never delivered`);
   }
 
-  /** Reads the key until its owners are equal; what is left unequal is blamed at the end. */
+  /** Reads the key until its owners are equal. A remaining difference is reported by the final check. */
   private converge(key: PlanKey): void {
     for (let reads = 0; reads < READS_MAX; reads++) {
       this.readAll(key);
@@ -260,18 +279,18 @@ export class Finale {
     }
   }
 
-  /** Reads until everybody who can vouch has. A read that fails repairs what it failed for, even where nobody can. */
+  /** Reads the key from all authoritative owners, with retries. Even a failed read triggers read repair. */
   private readAll({ key }: PlanKey): void {
     const { story } = this.options;
     for (let tries = 0; tries < 3; tries++) {
-      const r = Math.max(1, this.readable(key).length);
+      const r = Math.max(1, this.authoritative(key).length);
       const { kind } = story.response(story.get('p', { key, r, sloppy: false }));
       if (kind === 'read') return;
       story.world.run(2_000);
     }
   }
 
-  /** By their digests: it is looked very often, and rows can have megabytes. */
+  /** Compares digests, because this is polled often and rows can have megabytes. */
   private isEqual(key: PlanKey['key']): boolean {
     return new Set(this.rows(key).map((row) => row?.digest)).size <= 1;
   }
@@ -282,76 +301,81 @@ export class Finale {
   }
 
   private rows(key: PlanKey['key']) {
-    return this.readable(key).map((owner) => this.options.watch.copies.rowOf(owner, key));
+    return this.authoritative(key).map((owner) => this.options.watch.copies.rowOf(owner, key));
   }
 
-  /** The wait begins with what replaces a damaged row, and a disk that was full to the last takes nothing for a while. */
-  private heal(): void {
+  /**
+   * Repairs corrupt rows by reading. The repair delay starts when the replacement row is written, and a disk
+   * that was full until the end rejects writes for a while.
+   */
+  private repairByReading(): void {
     const { story, keys } = this.options;
     story.world.run(FULL_MS);
     for (const key of keys) this.readAll(key);
     story.untilRepairable();
-    // One read heals a damaged row, and the next one brings what only that row had to the others.
+    // One read repairs a corrupt row, and the next spreads what only that row had.
     for (const key of [...keys, ...keys]) this.readAll(key);
     story.world.run(REPAIR_MS);
   }
 
-  private healthy(key: PlanKey['key']): readonly string[] {
+  private owners(key: PlanKey['key']): readonly string[] {
     return this.options.watch.copies.ownersOf(key);
   }
 
-  /** Owners whose row may be counted. */
-  private readable(key: PlanKey['key']): readonly string[] {
+  /** Returns the owners whose row is authoritative. */
+  private authoritative(key: PlanKey['key']): readonly string[] {
     const { watch, story } = this.options;
-    const isInDoubt = (owner: string) => watch.corruptRows.isSuspectSince(owner, key, story.world.nowMs);
-    return this.healthy(key).filter((owner) => !isInDoubt(owner));
+    const isSuspect = (owner: string) => watch.corruptRows.isSuspectSince(owner, key, story.world.nowMs);
+    return this.owners(key).filter((owner) => !isSuspect(owner));
   }
 
-  private conclude({ key, name, ledger }: PlanKey): void {
+  private checkKey({ key, name, ledger }: PlanKey): void {
     const { watch, blame } = this.options;
     const slots = watch.copies.slots(key);
     for (const record of ledger.writes) {
       if (record.outcome !== 'ok') continue;
       const copies = slots.filter((slot) => slot.has(record.index)).length;
       if (copies < record.copies)
-        blame('I1', `${name}: ${record.name} has ${copies} copies of ${record.copies}`);
+        blame('I1', `${name}: ${record.name} has ${copies} of ${record.copies} copies`);
     }
-    const whole = watch.copies.merged(key);
-    const siblings = whole?.siblings ?? [];
-    ledger.checkFinalState(idsOf(siblings), whole?.history);
-    this.keepsElements(
+    const merged = watch.copies.merged(key);
+    const siblings = merged?.siblings ?? [];
+    ledger.checkFinalState(idsOf(siblings), merged?.history);
+    this.checkSet(
       ledger,
       siblings.flatMap((s) => (s.deleted ? [] : [valueOf(s, SET_BYTES_MAX)])),
     );
-    const readable = this.readable(key);
-    if (readable.length < this.healthy(key).length)
-      blame('I14', `${name}: a damaged row does not vouch again`);
-    if (readable.length === 0) return;
-    // A reap round that has just ended is met row by row.
-    const patienceMs = this.options.repair?.reapEveryMs === undefined ? 0 : FOLDED_MS;
-    if (!this.poll(() => this.areSameBytes(key), patienceMs)) blame('I3', `${name}: its owners differ`);
-    this.readsWhatIsThere({ key, name, readable: readable.length });
+    const authoritative = this.authoritative(key);
+    if (authoritative.length < this.owners(key).length)
+      blame('I14', `${name}: a corrupt row did not become authoritative again`);
+    if (authoritative.length === 0) return;
+    // After a reap round, nodes prune their rows one by one.
+    const waitMs = this.options.repair?.reapEveryMs === undefined ? 0 : PRUNE_MS;
+    if (!this.poll(() => this.areSameBytes(key), waitMs)) blame('I3', `${name}: its owners differ`);
+    this.checkLastRead({ key, name, authoritative: authoritative.length });
   }
 
-  /** The last read shows what the disks hold. */
-  private readsWhatIsThere(of: {
+  /** Checks that a final read returns what the disks hold. */
+  private checkLastRead(target: {
     readonly key: PlanKey['key'];
     readonly name: string;
-    readonly readable: number;
+    readonly authoritative: number;
   }): void {
     const { story, blame, watch } = this.options;
     const via = story.world.coordinators.at(-1) ?? 'p';
-    const answer = story.response(story.get(via, { key: of.key, r: of.readable, sloppy: false }));
-    // By now: what the last reap round has to take away goes when it is met.
-    const there = () => idsOf(watch.copies.merged(of.key)?.siblings ?? []);
-    if (answer.kind !== 'read')
-      blame('liveness', `${of.name}: the last read failed: ${JSON.stringify(answer)}`);
-    else if (idsOf(answer.read.state.siblings).join('') !== there().join(''))
-      blame('I3', `${of.name}: the last read shows other siblings than the disks hold`);
+    const response = story.response(
+      story.get(via, { key: target.key, r: target.authoritative, sloppy: false }),
+    );
+    // Evaluated after the read, because a row is pruned when it is accessed.
+    const storedIds = () => idsOf(watch.copies.merged(target.key)?.siblings ?? []);
+    if (response.kind !== 'read')
+      blame('liveness', `${target.name}: the last read failed: ${JSON.stringify(response)}`);
+    else if (idsOf(response.read.state.siblings).join('') !== storedIds().join(''))
+      blame('I3', `${target.name}: the last read returned different siblings from those on the disks`);
   }
 
-  /** A set to which clients only ever added has every element whose adding was acknowledged. */
-  private keepsElements(ledger: KeyLedger, values: readonly string[]): void {
+  /** Checks that a grow-only set has every element whose addition was acknowledged. */
+  private checkSet(ledger: KeyLedger, values: readonly string[]): void {
     const acknowledged = ledger.writes.filter(({ outcome }) => outcome === 'ok');
     if (!this.isSet(ledger)) return;
     const elements = new Set(unionOf(values.map(elementsOf)));
@@ -363,7 +387,7 @@ export class Finale {
     return writes.length > 0 && writes.every((write) => write.isElement);
   }
 
-  /** A member that holds a row which it does not own. */
+  /** Returns a member that holds a row which it does not own. */
   private strayRows(): string | undefined {
     const { story, watch, keys } = this.options;
     const strays = keys.map(({ key }) => ({ at: locate(key), owners: watch.copies.ownersOf(key) }));
@@ -378,7 +402,10 @@ export class Finale {
 
 const idsOf = (siblings: readonly Sibling[]) => siblings.map(({ writeId }) => writeId);
 
-/** What owners say to each other when they differ. A question with a number is about a row that was damaged. */
+/**
+ * Returns whether a message belongs to an anti-entropy exchange of differences. Requests with an id repair a
+ * corrupt row instead.
+ */
 function isAboutDifferences(message: Message): boolean {
   if (message.kind === 'rowsRequest') return message.id === 0;
   if (message.kind === 'rowsResponse') return message.requestId === 0;

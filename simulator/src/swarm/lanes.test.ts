@@ -2,19 +2,19 @@ import { describe, expect, it } from 'vitest';
 import { fakeClientStep } from '../../testing/fakes.ts';
 import { inLanes } from './lanes.ts';
 
-describe('what is sent together', () => {
-  it('is begun at once for different keys, in order for one key, and ends with the last of all', () => {
+describe('batch lanes', () => {
+  it('a batch runs different keys concurrently and one key in order, and ends with its last step', () => {
     const steps = [1, 2, 1, 1].map((key, id) => fakeClientStep(id, { key }));
     const log: string[] = [];
-    const underWay = new Map<number, () => void>();
+    const inFlight = new Map<number, () => void>();
     const act = ({ id }: { readonly id: number }, done: () => void) => {
       log.push(`begin ${id}`);
-      underWay.set(id, done);
+      inFlight.set(id, done);
     };
     inLanes(steps, act, () => log.push('over'));
     for (const id of [0, 1, 2, 3]) {
       log.push(`end ${id}`);
-      underWay.get(id)?.();
+      inFlight.get(id)?.();
     }
     expect(log).toEqual([
       'begin 0',
@@ -29,7 +29,7 @@ describe('what is sent together', () => {
     ]);
   });
 
-  it('ends once also when all of it ends at once', () => {
+  it('a batch whose steps complete synchronously ends exactly once', () => {
     let ended = 0;
     const steps = [1, 2].map((key, id) => fakeClientStep(id, { key }));
     inLanes(

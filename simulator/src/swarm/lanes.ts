@@ -1,8 +1,8 @@
 import type { ClientStep } from './plan.ts';
 
 /**
- * Does what is sent together as the coordinator does a batch (`http/batch.ts`): steps on one key in order, different keys at
- * once. No plan has as many keys as a batch has lanes.
+ * Runs steps as the coordinator runs a batch: steps on one key in order, different keys concurrently. No plan
+ * has enough keys to reach a batch's concurrency limit.
  */
 export function inLanes(
   steps: readonly ClientStep[],
@@ -11,9 +11,9 @@ export function inLanes(
 ): void {
   const lanes = [...Map.groupBy(steps, ({ key }) => key).values()];
   let busy = lanes.length;
-  const goOn = ([step, ...others]: readonly ClientStep[]) => {
-    if (step !== undefined) act(step, () => goOn(others));
+  const runLane = ([step, ...others]: readonly ClientStep[]) => {
+    if (step !== undefined) act(step, () => runLane(others));
     else if (--busy === 0) ended();
   };
-  for (const lane of lanes) goOn(lane);
+  for (const lane of lanes) runLane(lane);
 }

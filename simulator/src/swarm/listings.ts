@@ -5,23 +5,23 @@ import { latin1 } from '@circlet/shared/codec/bytes.ts';
 import { keyAfter, prefixEnd } from '@circlet/shared/protocol/listing.ts';
 import { fullKey } from '@circlet/shared/ring/key.ts';
 import { positionOf, vnodeOf } from '@circlet/shared/ring/position.ts';
-import type { AnswerChecks, Claims } from './answer-checks.ts';
+import type { ResponseChecks, Claims } from './response-checks.ts';
 import type { Calls } from './calls.ts';
 import type { ClientsOptions, Operation, PlanKey } from './operation.ts';
 import type { Tally } from './tally.ts';
 
-/** All keys are in one bucket. */
+/** The start of the one bucket that holds all keys. */
 const FIRST = fullKey(Buffer.from('bucket'), new Uint8Array(0));
 const GIVE_UP_MS = 200;
 
-/** Clients that list all keys: what is there is listed, once and in order, and what is gone is not. */
+/** Lists keys and checks the result: every live key appears once and in order, and no deleted key appears. */
 export class Listings {
   private readonly options: ClientsOptions;
   private readonly calls: Calls;
-  private readonly checks: AnswerChecks;
+  private readonly checks: ResponseChecks;
   private readonly tally: Tally;
 
-  constructor(options: ClientsOptions, calls: Calls, checks: AnswerChecks, tally: Tally) {
+  constructor(options: ClientsOptions, calls: Calls, checks: ResponseChecks, tally: Tally) {
     this.options = options;
     this.calls = calls;
     this.checks = checks;
@@ -38,20 +38,20 @@ export class Listings {
     const claims = keys.map((key) =>
       this.checks.claimsFor({ ...operation, key, step: { ...step, quorum } }, undefined),
     );
-    let isOver = false;
-    const over = (answer: ListResponse | NoResponse | undefined) => {
-      if (isOver) return;
-      isOver = true;
-      this.tally.answer(answer?.kind ?? 'no answer');
-      this.calls.tell(operation, `list ${step.id}: ${answer?.kind ?? 'no answer'}`);
-      if (answer?.kind === 'listed') {
-        this.tally.success(step);
-        this.check(`${operation.client.name}'s list ${step.id}`, answer, from, claims);
+    let isFinished = false;
+    const finish = (response: ListResponse | NoResponse | undefined) => {
+      if (isFinished) return;
+      isFinished = true;
+      this.tally.countResponse(response?.kind ?? 'no answer');
+      this.calls.narrate(operation, `list ${step.id}: ${response?.kind ?? 'no answer'}`);
+      if (response?.kind === 'listed') {
+        this.tally.countSuccess(step);
+        this.check(`${operation.client.name}'s list ${step.id}`, response, from, claims);
       }
       ended();
     };
-    this.calls.tell(operation, `lists all keys through ${via} r=${r}`);
-    // Some go on from where a page could have ended.
+    this.calls.narrate(operation, `lists all keys through ${via} r=${r}`);
+    // Some listings start after a key, as a later page would.
     const from = step.id % 3 === 0 ? FIRST : keyAfter(must(keys[step.id % keys.length], 'a key').key);
     const request = {
       from,
@@ -60,14 +60,14 @@ export class Listings {
       r,
       timeoutMs,
     };
-    story.world.list(via, { ...request, atMs: story.wallMs }, (answer) =>
-      this.calls.later(0, () => over(answer)),
+    story.world.list(via, { ...request, atMs: story.wallMs }, (response) =>
+      this.calls.later(0, () => finish(response)),
     );
-    this.calls.later(timeoutMs + GIVE_UP_MS, () => over(undefined));
+    this.calls.later(timeoutMs + GIVE_UP_MS, () => finish(undefined));
   }
 
   private check(
-    who: string,
+    source: string,
     { names, next, missing }: ListResponse,
     from: Uint8Array,
     claims: readonly Claims[],
@@ -75,10 +75,11 @@ export class Listings {
     const { keys, blame, watch } = this.options;
     const listed = names.map(({ key }) => latin1(key));
     if (listed.some((name, i) => i > 0 && name <= (listed[i - 1] ?? '')))
-      blame('I6', `${who} is not in order`);
-    if (names.some(({ key }) => Buffer.compare(key, from) < 0)) blame('I6', `${who} has what is before it`);
+      blame('I6', `${source} is not in order`);
+    if (names.some(({ key }) => Buffer.compare(key, from) < 0))
+      blame('I6', `${source} has a key before its start`);
     const vnodes = watch.topologies.newest?.vnodes ?? 1;
-    const isTold = ({ key }: PlanKey) =>
+    const isInPage = ({ key }: PlanKey) =>
       Buffer.compare(key, from) >= 0 &&
       (next === undefined || Buffer.compare(key, next) < 0) &&
       !missing.includes(vnodeOf(positionOf(key), vnodes));
@@ -86,11 +87,11 @@ export class Listings {
       const claim = claims[i]?.absent;
       const name = names.find((each) => Buffer.compare(each.key, key.key) === 0);
       if (claim === undefined) return;
-      const there = key.ledger.certainlyLive(claim, undefined);
-      if (name === undefined && there !== undefined && isTold(key))
-        blame('I6', `${who} lacks ${key.name}, where ${there} is`);
+      const live = key.ledger.certainlyLive(claim, undefined);
+      if (name === undefined && live !== undefined && isInPage(key))
+        blame('I6', `${source} lacks ${key.name}, although ${live} exists`);
       if (name?.isUnsure === false && key.ledger.isCertainlyGone(claim, undefined))
-        blame('I2', `${who} has ${key.name}, where nothing can be`);
+        blame('I2', `${source} has ${key.name}, although no value can exist`);
     });
   }
 }

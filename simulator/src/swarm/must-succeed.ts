@@ -6,16 +6,19 @@ import type { PlanKey } from './operation.ts';
 import type { Faults } from './faults.ts';
 import { type ClientStep, hasRoomForHints, type Plan } from './plan.ts';
 
-/** What pods believe of each other is as old as this at the most. */
+/** The longest time for which a pod's view of the others can be stale. */
 const SETTLED_MS = 6_000;
-/** Hints of an outage have come home by then, of which a session may have seen one. */
+/**
+ * The time in which the hints of an outage are delivered. A session may have seen a write that is only in a
+ * hint.
+ */
 const DRAINED_MS = 20_000;
 
 /**
- * Whether a call that failed should not have: nothing has been wrong for a while but dead pods, and those that are left
- * are enough for what was asked. Availability is a promise too: a store that refuses everything loses nothing.
+ * Returns whether a failed call should have succeeded: for a while the only faults were dead pods, and the
+ * remaining ones suffice for the request. Without this check, a store that refuses everything would pass.
  */
-export function mustSucceed(of: {
+export function mustSucceed(input: {
   readonly plan: Plan;
   readonly story: Story;
   readonly faults: Faults;
@@ -24,12 +27,12 @@ export function mustSucceed(of: {
   readonly step: ClientStep;
   readonly call: ClientCall;
 }): boolean {
-  const { plan, story, faults, watch, key, step, call } = of;
+  const { plan, story, faults, watch, key, step, call } = input;
   const enoughMs = plan.network.hopMs <= 1 ? 200 : 1_000;
   if (!isShortOfReplicas(call) || step.quorum.timeoutMs < enoughMs || !hasRoomForHints(plan.shape))
     return false;
-  if (!faults.disks.areWhole || watch.refills.lastMs >= call.sentMs - SETTLED_MS) return false;
-  // While vnodes move, two nodes of a slot have to be there.
+  if (!faults.disks.areComplete || watch.refills.lastMs >= call.sentMs - SETTLED_MS) return false;
+  // During a move, a slot needs both of its nodes.
   if (watch.topologies.isMoving || watch.lastTopologyMs >= call.sentMs - SETTLED_MS) return false;
   if (!faults.isCalmSince(call.sentMs)) return false;
   if (watch.corruptRows.wasAnySuspectSince(key.key, call.sentMs)) return false;
@@ -42,16 +45,16 @@ export function mustSucceed(of: {
   const { request } = call;
   const { r, w, pr, pw, sloppy } = request.quorum;
   const canRead = owners >= Math.max(r, pr);
-  // A session may have seen what is with an owner that is down.
+  // A session may have seen a write that is only on an owner that is down.
   if (request.kind === 'get')
-    return canRead && (request.atLeast === undefined || (owners === key.owners && isQuiet(of)));
+    return canRead && (request.atLeast === undefined || (owners === key.owners && isQuiet(input)));
   const readsFirst =
     request.condition !== undefined || (request.write.deleted && request.context === undefined);
   const canWrite = sloppy ? nodes >= w && owners >= pw : owners >= Math.max(w, pw);
-  // What it is to replace may be with an owner that is down, or gone with a disk.
-  const mayBeCut = readsFirst || (request.context !== undefined && isTruncated(request.context));
-  if (mayBeCut && call.response?.kind === 'failed' && call.response.failure.code === 'stale_replicas')
-    return canWrite && owners === key.owners && isQuiet(of);
+  // The writes to be superseded may be on an owner that is down, or lost with a disk.
+  const mayNeedRead = readsFirst || (request.context !== undefined && isTruncated(request.context));
+  if (mayNeedRead && call.response?.kind === 'failed' && call.response.failure.code === 'stale_replicas')
+    return canWrite && owners === key.owners && isQuiet(input);
   return canWrite && (!readsFirst || canRead);
 }
 

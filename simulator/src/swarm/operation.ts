@@ -7,33 +7,33 @@ import type { Story } from '../scenarios/story.ts';
 import type { Faults } from './faults.ts';
 import type { ClientStep, Plan } from './plan.ts';
 
-/** A key of the plan with all that is known of it outside the system. */
+/** A key of the plan, with its ledger. */
 export interface PlanKey {
   readonly name: string;
   readonly key: FullKey;
   readonly ledger: KeyLedger;
-  /** N, or as many owners as there are. */
+  /** N, or the number of members if that is smaller. */
   readonly owners: number;
 }
 
-/** Whoever does the steps of a plan that name it. */
+/** A simulated client, with the context that it holds for each key. */
 export interface Client {
   readonly name: string;
   readonly held: Map<PlanKey, HeldContext>;
 }
 
-/** A client does a step. */
+/** A plan step that a client is performing. */
 export interface Operation {
   readonly step: ClientStep;
   readonly client: Client;
   readonly key: PlanKey;
-  /** The client's context of the key when it sent this, alone or in a batch. */
+  /** The client's context for the key when it sent this step, alone or in a batch. */
   readonly held: HeldContext | undefined;
-  /** Called once, when the client goes on to something else. */
+  /** Called once, when the client is free for its next step. */
   readonly ended: () => void;
 }
 
-/** What clients live in, and who hears of them. */
+/** The environment of the simulated clients. */
 export interface ClientsOptions {
   readonly plan: Plan;
   readonly story: Story;
@@ -42,5 +42,5 @@ export interface ClientsOptions {
   readonly transfers: StateTransfers;
   readonly faults: Faults;
   readonly blame: (invariant: Invariant, what: string) => void;
-  readonly tell: (line: string) => void;
+  readonly narrate: (line: string) => void;
 }

@@ -1,23 +1,25 @@
 import type { Violation } from '../checks/violation.ts';
 import type { FaultName } from './plan.ts';
 
-/** What came of a plan. The same plan and the same commit give the same outcome, trace included. */
+/**
+ * The result of running a plan. The same plan on the same code gives the same outcome, including the trace.
+ */
 export interface Outcome {
   readonly seed: number;
-  /** A hash of everything that happened, 16 hex digits. */
+  /** A hash of every event, as 16 hex digits. */
   readonly trace: string;
   readonly violations: readonly Violation[];
-  /** Operations that clients began. */
+  /** The number of operations that clients began. */
   readonly operations: number;
-  /** Of those, how many did what was asked. */
+  /** How many of those succeeded. */
   readonly succeeded: number;
-  /** How often each answer was given. */
+  /** The number of responses of each kind. */
   readonly answered: Readonly<Record<string, number>>;
   /** Faults that took effect, by kind. */
   readonly faults: Readonly<Partial<Record<FaultName, number>>>;
   readonly virtualMs: number;
-  /** From the end of all faults until every owner had what every other had, virtual milliseconds. */
+  /** The virtual time from the end of all faults until all owners were equal. */
   readonly convergedMs: number;
-  /** Acknowledged writes that are not there at the end, and only writes of unknown outcome say why. */
+  /** Acknowledged writes that are absent at the end, superseded only by writes of unknown outcome. */
   readonly excusedByUnknown: number;
 }

@@ -3,60 +3,66 @@ import type { CrashPoint } from '../world/pods/pod.ts';
 import type { MessageKind } from '@circlet/shared/protocol/message.ts';
 
 /**
- * A whole run as data: what the cluster is, what clients do, what goes wrong, and when. `draw-plan.ts` makes one from a
- * seed, `run-plan.ts` makes it happen, and a plan with some of its steps taken out is a plan again, which is how
- * `minimise.ts` shrinks a failing one. Nothing in a step depends on another step having happened.
+ * A whole run as data: the cluster, the client operations and the faults, each with its time. `draw-plan.ts`
+ * draws a plan from a seed and `run-plan.ts` runs it. No step depends on another, so a plan with steps
+ * removed is still a valid plan, which is how `minimise.ts` shrinks a failing one.
  */
 export interface Plan {
   readonly seed: number;
   readonly shape: Shape;
   readonly network: Network;
-  /** In the order of their times. */
+  /** Sorted by time. */
   readonly steps: readonly Step[];
-  /** When the last fault is over, virtual milliseconds; clients go on a little longer. */
+  /** When the last fault ends, in virtual milliseconds. Clients continue a little longer. */
   readonly busyMs: number;
-  /** The plan is played a second time, through the HTTP layer (`buckets/run.ts`). */
+  /** If set, the plan is run a second time through the HTTP layer (`buckets/run.ts`). */
   readonly buckets?: BucketWorkload;
 }
 
 export interface BucketWorkload {
-  /** Of the bucket that has one. */
+  /** The default TTL of the bucket that has one. */
   readonly ttlSeconds: number;
-  /** In most runs clocks are close, because only then must every write be taken and every value expire on time. */
+  /**
+   * Caps the clock skew. It is small in most runs, because only then must every write be accepted and every
+   * value expire on time.
+   */
   readonly wallSkewMsMax: number;
-  /** When the bus stands still for a second or two, beside the plan's faults. Clients write right afterwards. */
+  /** Short freezes of the bus, in addition to the plan's faults. Clients write right after each. */
   readonly pauses: readonly { readonly atMs: number; readonly forMs: number }[];
 }
 
 export interface Shape {
   readonly storage: number;
-  /** Of these, the last so many run and are no members at first. */
+  /** How many of the last storage pods run without being founding members. */
   readonly spares: number;
   readonly coordinators: number;
   readonly zones: number;
-  /** N. */
+  /** The replication factor N. */
   readonly replicas: number;
   readonly vnodes: number;
   readonly keys: number;
   readonly clients: number;
-  /** Small in seeds that are about full holders of hints. */
+  /** Small in seeds that test full hint holders. */
   readonly hintKeysMax: number;
   readonly hintBytesMax: number;
-  /** Background repair; in some runs there is none, so that it does not mend what reads and hints should. */
+  /**
+   * Anti-entropy settings. Some runs have none, so that it cannot mask bugs in read repair and hinted
+   * handoff.
+   */
   readonly repair: RepairOptions | undefined;
   readonly siblingsMax: number;
-  /** Requests that a coordinator has under way before it refuses more. */
+  /** The most requests in flight in one coordinator. */
   readonly requestsMax: number;
-  /** Rows above this size are read in two steps. A low one makes ordinary rows take that path. */
+  /** Rows above this size are read in two round trips. A low value makes ordinary rows take that path. */
   readonly smallBytesMax?: number;
-  /** How far apart wall clocks are, milliseconds. */
+  /** How far a wall clock may be from the true time, in milliseconds. */
   readonly wallSkewMs: number;
-  /** How much faster or slower than the world's a pod's clock may run: 0.0002 is 200 ppm. */
+  /** The largest drift of a pod's clocks: 0.0002 is 200 ppm. */
   readonly drift: number;
 }
 
-/** How far from the true time a wall clock may come to be, milliseconds. */
-export function clocksErrMs({ shape, steps }: Plan): number {
+/** Returns the largest error that a wall clock can reach during the plan, in milliseconds. */
+export function clockErrorMs({ shape, steps }: Plan): number {
   const lastMs = steps.reduce((most, { atMs }) => Math.max(most, atMs), 0);
   return steps.reduce(
     (ms, step) => ms + (step.kind === 'fault' && step.fault === 'clockStep' ? Math.abs(step.ms) : 0),
@@ -64,48 +70,48 @@ export function clocksErrMs({ shape, steps }: Plan): number {
   );
 }
 
-/** Holders are not full for the sake of it. */
+/** Returns whether the hint limits are too high to be reached. */
 export function hasRoomForHints({ hintKeysMax, hintBytesMax }: Shape): boolean {
   return hintKeysMax >= 1_000 && hintBytesMax >= 1_000_000_000;
 }
 
-/** What the bus does to any frame at any time. Shares are in [0, 1]. */
+/** Network faults that apply to every frame throughout the run. Probabilities are in [0, 1]. */
 export interface Network {
-  /** A hop takes from half to one and a half times this, milliseconds. */
+  /** The mean latency of a hop, in milliseconds. Each hop takes 0.5 to 1.5 times this. */
   readonly hopMs: number;
   readonly loss: number;
   readonly duplicate: number;
-  /** Of frames that are late by up to `delayMs`, and so out of order. */
+  /** The probability that a frame is delayed by up to `delayMs`, and so reordered. */
   readonly delay: number;
   readonly delayMs: number;
 }
 
 export type Step = ClientStep | FaultStep;
 
-// ---- what clients do ----
+// ---- client operations ----
 
-/** How a client's write treats what is there. */
+/** The kind of a client operation. */
 export type Verb =
   | 'get'
-  /** With the context the client holds for the key, if any. */
+  /** Sent with the context that the client holds for the key, if any. */
   | 'put'
   | 'delete'
-  /** A get, and a put with its context once that is answered: the client adds one element to a set. */
+  /** A read-modify-write that adds one element to a set. */
   | 'add'
-  /** Of all keys. */
+  /** Lists the keys. */
   | 'list'
-  /** Without a context: a sibling of whatever is there. */
+  /** Sent without a context, so it becomes a sibling of the existing values. */
   | 'blindPut'
   | 'blindDelete';
 
 export interface ClientStep {
   readonly kind: 'client';
   readonly atMs: number;
-  /** Names the operation in stories; unique in its plan. */
+  /** Identifies the operation in stories; unique within the plan. */
   readonly id: number;
   readonly client: number;
   readonly key: number;
-  /** Index of the coordinator; a retry goes through the next one. */
+  /** The index of the coordinator. Each retry uses the next one. */
   readonly via: number;
   readonly verb: Verb;
   readonly quorum: {
@@ -116,73 +122,78 @@ export interface ClientStep {
     readonly sloppy: boolean;
     readonly timeoutMs: number;
   };
-  /** A get that must be as new as what the client has seen. */
+  /** Whether a get must be at least as new as the client's context. */
   readonly session: boolean;
-  /** Under an Idempotency-Key, repeated up to so many times when its outcome is not known. */
+  /** The most retries after a failure. If nonzero, the write has an Idempotency-Key. */
   readonly retries: number;
-  /** Its Idempotency-Key, if it has one, names the client as a writer, and it has a sequence number. */
+  /**
+   * Whether the Idempotency-Key, if any, identifies the client as a writer and comes with a sequence number.
+   */
   readonly isSequenced?: boolean;
-  /** The same again after so long, as if its answer had been lost; undefined when it is not. Needs `retries`. */
+  /** Repeats a successful write after this delay, as if its response had been lost. Needs `retries`. */
   readonly repeatMs: number | undefined;
   readonly condition: 'absent' | 'exists' | undefined;
   readonly returnValue: boolean;
-  /** Length of what is written beside its id. */
+  /** The length of the value's padding. */
   readonly bytes: number;
-  /** Of a value that expires. */
+  /** The value's TTL. */
   readonly ttlSeconds?: number;
-  /** One bit of the context's token is flipped: it must be refused. */
+  /** Whether one bit of the context token is flipped, in which case it must be refused. */
   readonly tampered: boolean;
   /**
-   * Steps with one `id` here are the operations of one batch: of one client, through one coordinator, at one time and with one
-   * quorum. They have no conditions, and nobody retries them; `isKeyed` ones have an Idempotency-Key all the same.
+   * Steps with the same batch `id` form one batch, with one client, coordinator, time and quorum. They have
+   * no conditions and are not retried, but `isKeyed` ones still have an Idempotency-Key.
    */
   readonly batch?: { readonly id: number; readonly isKeyed: boolean };
 }
 
-// ---- what goes wrong ----
+// ---- faults ----
 
-/** Everything that goes wrong is over after `forMs`, or earlier when the run ends. Pods are named as in `World`. */
+/**
+ * A fault that ends after `forMs`, or at the plan's `busyMs` if that is earlier. Pods are named as in
+ * `World`.
+ */
 export type FaultStep = { readonly kind: 'fault'; readonly atMs: number; readonly forMs: number } & Fault;
 
 export type Fault =
-  /** kill -9, between two turns. */
+  /** Kills the pod between two commit groups. */
   | { readonly fault: 'crash'; readonly pod: string }
-  /** Dies in the turn that handles the next message of this kind. */
+  /** Kills the pod in the commit group that handles the next message of kind `on`. */
   | {
       readonly fault: 'crashInTurn';
       readonly pod: string;
       readonly on: MessageKind;
       readonly point: CrashPoint;
     }
-  /** SIGTERM: what has arrived is done, and the store is closed. */
+  /** Sends SIGTERM: the pod handles the events that have arrived and closes its store. */
   | { readonly fault: 'stop'; readonly pod: string }
   | { readonly fault: 'freeze'; readonly pod: string }
-  /** Every turn takes so much longer. */
+  /** Delays every commit group by `turnMs`. */
   | { readonly fault: 'slow'; readonly pod: string; readonly turnMs: number }
-  /** Frames from one side to the other vanish; both ways unless `oneWay`. A partial partition leaves somebody out. */
+  /** Drops frames from `left` to `right`, and back unless `oneWay`. Pods on neither side reach both. */
   | {
       readonly fault: 'partition';
       readonly left: readonly string[];
       readonly right: readonly string[];
       readonly oneWay: boolean;
     }
-  /** Frames on this link are kept and come all at once when it is over. */
+  /** Queues the frames on this link and delivers them all when the fault ends. */
   | { readonly fault: 'clog'; readonly from: string; readonly to: string }
-  /** The pod's connection to the bus is gone. */
+  /** Breaks the pod's connection to the bus. */
   | { readonly fault: 'unplug'; readonly pod: string }
   | { readonly fault: 'busFreeze' }
-  /** The bus server dies with all that is under way in it; pods reconnect when it is back. */
+  /** Kills the bus server with the frames in it. Pods reconnect when it is back. */
   | { readonly fault: 'busDeath' }
-  /** The network is worse than usual; see {@link Network}. */
+  /** Raises the rates of network faults; see {@link Network}. */
   | { readonly fault: 'storm'; readonly loss: number; readonly duplicate: number; readonly delay: number }
-  /** So many frames of the past are delivered once more, some of them an hour old. */
+  /** Delivers this many old frames again, some of them hours old. */
   | { readonly fault: 'replay'; readonly frames: number }
   | { readonly fault: 'diskFull'; readonly pod: string }
-  /** The next commit fails (EIO); whether it reached the disk all the same is `kept`. */
+  /** Fails the next commit with EIO. `kept` says whether it reached the disk anyway. */
   | { readonly fault: 'writeError'; readonly pod: string; readonly kept: boolean }
   /**
-   * The pod is stopped, and comes back with another disk: an empty one, or one with the pod's backup of so long ago. It hears
-   * nothing of what it lacks before `refillMs` have passed.
+   * Restarts the pod with a new disk, which is empty or restored from a backup `backupAgeMs` old. Refill
+   * responses are dropped for `refillMs`.
    */
   | {
       readonly fault: 'wipe';
@@ -190,26 +201,26 @@ export type Fault =
       readonly refillMs: number;
       readonly backupAgeMs?: number;
     }
-  /** The pod is stopped, and comes back with its disk as it was so long ago. */
+  /** Restarts the pod with its disk as it was `ageMs` ago. */
   | { readonly fault: 'restore'; readonly pod: string; readonly ageMs: number }
-  /** A row or a hint that a running pod holds goes bad. */
+  /** Corrupts a row or a hint of a running pod. */
   | { readonly fault: 'rot'; readonly pod: string; readonly key: number; readonly of: 'rows' | 'hints' }
-  /** The pod is stopped, and a bit of one of its rows is flipped in its file. */
+  /** Stops the pod and flips a bit of one row in its database file. */
   | { readonly fault: 'flipRow'; readonly pod: string }
-  /** The pod is killed, and a bit near the end of its write-ahead log is flipped: the log ends there. */
+  /** Kills the pod and flips a bit near the end of its WAL, which truncates the WAL there. */
   | { readonly fault: 'flipLog'; readonly pod: string }
-  /** An operator wants other members: `names` are pods, or none to cancel what is under way. */
+  /** Changes the topology as an operator would. `names` are pods, and empty for `cancel`. */
   | {
       readonly fault: 'change';
       readonly verb: 'join' | 'leave' | 'replace' | 'weight' | 'cancel';
       readonly names: readonly string[];
       readonly weight: number;
-      /** Whom it is asked of. */
+      /** The node that gets the request. */
       readonly pod: string;
     }
-  /** The pod is told to go for good; one that could not by then is killed, and forgets it. */
+  /** Drains the pod. If it has not left when the fault ends, it is restarted, which cancels the drain. */
   | { readonly fault: 'drain'; readonly pod: string }
-  /** The wall clock steps. */
+  /** Steps the pod's wall clock. */
   | { readonly fault: 'clockStep'; readonly pod: string; readonly ms: number };
 
 export type FaultName = Fault['fault'];

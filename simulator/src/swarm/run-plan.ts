@@ -15,34 +15,34 @@ import type { Frame, Match } from '../world/tap.ts';
 import type { World } from '../world/world.ts';
 import { runBucketsInThread } from './buckets/in-thread.ts';
 import { Clients } from './clients.ts';
-import { hopIn, skewIn } from './conditions.ts';
+import { drawHopMs, drawSkew } from './conditions.ts';
 import type { DiskFaults } from './disk-faults.ts';
 import { Faults } from './faults.ts';
 import { Finale, type FinaleOptions } from './finale.ts';
 import type { PlanKey } from './operation.ts';
 import type { Outcome } from './outcome.ts';
 import type { Plan } from './plan.ts';
-import { tellCopies } from './tell-copies.ts';
+import { narrateCopies } from './narrate-copies.ts';
 
 export interface RunOptions {
-  /** Told in order of time what happens, a line each. */
+  /** Receives the story of the run: one line per event, in time order. */
   readonly story?: (line: string) => void;
-  /** The plan is what is left of another: it does not have to show anything by itself. */
+  /** Whether the plan was shrunk from another one, in which case it may be vacuous. */
   readonly isPart?: boolean;
 }
 
-/** Of one run; what follows a broken invariant says little. */
+/** The most violations kept per run. Those after the first say little. */
 const VIOLATIONS_MAX = 50;
-/** A frame has left its pod no longer ago, unless the bus stood still. */
-const SAID_MS = 2_000;
-/** A run in which hardly anything succeeds shows nothing. */
+/** The longest time that a frame is in flight, unless the bus is frozen. */
+const IN_FLIGHT_MS = 2_000;
+/** A run in which hardly anything succeeds proves nothing. */
 const SUCCEEDED_SHARE_MIN = 0.02;
-/** So many writes never all fail. */
+/** Out of this many writes, at least one must succeed. */
 const WRITES_MIN = 20;
 
 /**
- * Makes a plan happen in a world of its own and says what came of it. Never throws for what the product does wrong: a
- * machine that meets its own bug is a violation like any other.
+ * Runs a plan in a new world and returns its outcome. A product bug never makes it throw: an internal error
+ * is reported as a violation.
  */
 export function runPlan(plan: Plan, options: RunOptions = {}): Outcome {
   const disks: SqliteDisk[] = [];
@@ -54,10 +54,13 @@ export function runPlan(plan: Plan, options: RunOptions = {}): Outcome {
   }
 }
 
-/** The bucket workload follows the first run in time, so that a story and its violations stay in order. */
+/**
+ * Runs the bucket workload and appends it in time to the first run, so that the story and the violations stay
+ * in order.
+ */
 function withBuckets(outcome: Outcome, plan: Plan, { story }: RunOptions): Outcome {
   const { violations, answered, trace, story: lines } = runBucketsInThread(plan);
-  story?.(lineOf(outcome.virtualMs, 'the plan is played again, over HTTP'));
+  story?.(lineOf(outcome.virtualMs, 'the plan is run again, over HTTP'));
   for (const { atMs, line } of lines) story?.(lineOf(outcome.virtualMs + atMs, line));
   const later = violations
     .slice(0, VIOLATIONS_MAX)
@@ -82,26 +85,26 @@ class Run {
   private readonly clients: Clients | undefined;
   private readonly faults: Faults | undefined;
   private convergedMs = 0;
-  /** There was no key whose rows were all whole all the time. */
-  private isAllDamaged = false;
+  /** Whether every key had a suspect row at some time. */
+  private wereAllKeysSuspect = false;
   private readonly isPart: boolean;
-  private readonly tellStory: ((line: string) => void) | undefined;
+  private readonly storyOutput: ((line: string) => void) | undefined;
   private readonly nowMs: () => number;
 
   constructor(plan: Plan, options: RunOptions, disks: SqliteDisk[]) {
     this.plan = plan;
-    this.tellStory = options.story;
+    this.storyOutput = options.story;
     this.isPart = options.isPart === true;
     let story: Story | undefined;
     this.nowMs = () => story?.world.nowMs ?? 0;
-    const places = new Map<number, FullKey>();
+    const keyAt = new Map<number, FullKey>();
     const ledgers = new Map<string, KeyLedger>();
     const bus = new BusWatch((invariant, what) => this.blame(invariant, what));
-    const transfers = new StateTransfers(places);
+    const transfers = new StateTransfers(keyAt);
     const watch = new ReplicaWatch({
       ledgerOf: (key) => ledgers.get(latin1(key)),
-      keys: () => [...places.values()],
-      keyAt: (prefix) => places.get(prefix),
+      keys: () => [...keyAt.values()],
+      keyAt: (prefix) => keyAt.get(prefix),
       blame: (invariant, what) => this.blame(invariant, what),
       nowMs: this.nowMs,
       leadsUntilMs: (pod, writeId) => bus.leadsUntilMs(pod, writeId),
@@ -109,7 +112,7 @@ class Run {
       bootOf: (pod) => `${pod}/${story?.world.deathsOf(pod)}`,
       transfers,
       coordinators: () => story?.world.coordinators ?? [],
-      onDiskAbandoned: (pod) => this.faults?.gaveUpDisk(pod),
+      onDiskAbandoned: (pod) => this.faults?.onDiskAbandoned(pod),
     });
     const { shape } = plan;
     try {
@@ -121,7 +124,7 @@ class Run {
           disks.push(disk);
           return disk satisfies Disk;
         },
-        skew: (_, random) => skewIn(plan, random, this.nowMs()),
+        skew: (_, random) => drawSkew(plan, random, this.nowMs()),
         watch,
       });
     } catch (error) {
@@ -131,14 +134,14 @@ class Run {
     }
     this.story = story;
     const { world } = story;
-    world.bus.hopMs = () => hopIn(plan, world.random.next);
+    world.bus.hopMs = () => drawHopMs(plan, world.random.next);
     world.bus.archivesFrames = true;
-    const told = (of: Match, tell: (message: Message, frame: Frame) => void) =>
-      world.tap({ ...of, where: (message, frame) => (tell(message, frame), false) }, 'watch');
-    told({ from: world.coordinators, kind: ['lead', 'merge', 'read'] }, (message, frame) =>
+    const observe = (match: Match, onMessage: (message: Message, frame: Frame) => void) =>
+      world.tap({ ...match, where: (message, frame) => (onMessage(message, frame), false) }, 'watch');
+    observe({ from: world.coordinators, kind: ['lead', 'merge', 'read'] }, (message, frame) =>
       bus.fromCoordinator(message, frame),
     );
-    told({ to: world.coordinators, kind: ['leadReply', 'mergeReply', 'readReply'] }, (message, frame) =>
+    observe({ to: world.coordinators, kind: ['leadReply', 'mergeReply', 'readReply'] }, (message, frame) =>
       bus.toCoordinator(message, frame),
     );
     this.listen(world, watch, transfers);
@@ -150,17 +153,17 @@ class Run {
         (invariant, what) => this.blame(invariant, what),
         () => watch.copies.topologies.lastReapEpoch,
       );
-      places.set(locate(key).prefix, key);
+      keyAt.set(locate(key).prefix, key);
       ledgers.set(latin1(key), ledger);
       return { name, key, ledger, owners: watch.copies.ownersOf(key).length };
     });
-    const tell = (line: string) => this.tell(line);
-    if (this.tellStory !== undefined) tellCopies(world, this.keys, tell);
+    const narrate = (line: string) => this.narrate(line);
+    if (this.storyOutput !== undefined) narrateCopies(world, this.keys, narrate);
     this.faults = new Faults({
       world,
       plan,
       watch,
-      tell,
+      narrate,
     });
     const { faults } = this;
     this.clients = new Clients({
@@ -171,21 +174,24 @@ class Run {
       transfers,
       faults,
       blame: (invariant, what) => this.blame(invariant, what),
-      tell,
+      narrate,
     });
     this.play(story, watch, this.clients, faults);
   }
 
-  /** To what storage pods tell, and say of themselves; what they say to each other is decoded when it matters. */
+  /**
+   * Feeds the nodes' readiness reports and state transfers to the checks. Frames between nodes are decoded
+   * only during a move, refill or repair.
+   */
   private listen(world: World, watch: ReplicaWatch, transfers: StateTransfers): void {
-    const lagMs = SAID_MS + frozenMs(this.plan);
-    const saysReady = (message: Message, { from, header }: Frame) => {
+    const lagMs = IN_FLIGHT_MS + frozenMs(this.plan);
+    const onReadyReport = (message: Message, { from, header }: Frame) => {
       if (message.kind === 'moved' && message.isDone)
         watch.hints.checkReadyReport(from, header.epoch, world.nowMs - lagMs);
       return false;
     };
     const isIdle = () => watch.topologies.newest?.isMoving !== true;
-    world.tap({ from: world.storage, to: world.storage, isIdle, where: saysReady }, 'watch');
+    world.tap({ from: world.storage, to: world.storage, isIdle, where: onReadyReport }, 'watch');
     const { onDelivery } = world.bus;
     const nodes = new Set(world.storage);
     world.bus.onDelivery = (frame) => {
@@ -202,8 +208,8 @@ class Run {
     const operations = clients?.tally.operations ?? 0;
     const succeeded = clients?.tally.succeeded ?? 0;
     if (!this.isPart) {
-      // Strict reads of a key whose rows are damaged fail for a minute and more.
-      const share = this.isAllDamaged ? 0 : SUCCEEDED_SHARE_MIN;
+      // Strict reads of a key with a corrupt row fail for more than a minute.
+      const share = this.wereAllKeysSuspect ? 0 : SUCCEEDED_SHARE_MIN;
       const busy = clients?.tally.busy ?? { operations: 0, succeeded: 0, writes: 0, written: 0 };
       if (busy.succeeded < Math.max(1, busy.operations * share))
         this.blame('vacuous', `${busy.succeeded} of ${busy.operations} operations under faults succeeded`);
@@ -231,10 +237,10 @@ class Run {
     faults.disks.prepare(this.plan, startMs);
     this.playFrom(0, startMs, world, clients, faults);
     try {
-      world.time.at(startMs + this.plan.busyMs, () => this.tell('all faults are over'));
+      world.time.at(startMs + this.plan.busyMs, () => this.narrate('all faults are over'));
       world.run(Math.max(this.plan.busyMs, this.plan.steps.at(-1)?.atMs ?? 0) + 1);
-      // What the finale damages comes when all that counts has succeeded or not.
-      this.isAllDamaged = this.keys.every(({ key }) => watch.corruptRows.wasEverSuspect(key));
+      // Evaluated before the finale, whose corruption cannot affect the clients' success rate.
+      this.wereAllKeysSuspect = this.keys.every(({ key }) => watch.corruptRows.wasEverSuspect(key));
       const finale = new Finale({
         story,
         watch,
@@ -242,8 +248,8 @@ class Run {
         clients,
         keys: this.keys,
         repair: this.plan.shape.repair,
-        isWatchedLong: this.plan.seed % 3 === 0,
-        lateDamage: lateDamageOf(this.plan.seed),
+        checksQuiescence: this.plan.seed % 3 === 0,
+        lateCorruption: lateCorruptionOf(this.plan.seed),
         blame: (invariant, what) => this.blame(invariant, what),
       });
       this.convergedMs = finale.play();
@@ -256,7 +262,7 @@ class Run {
     }
   }
 
-  /** One step puts the next on the clock: a queue of thousands would make every other timer dearer. */
+  /** Schedules one step at a time, because a queue of thousands would slow down every other timer. */
   private playFrom(first: number, startMs: number, world: World, clients: Clients, faults: Faults): void {
     const step = this.plan.steps[first];
     if (step === undefined) return;
@@ -272,16 +278,16 @@ class Run {
   }
 
   private add(violation: Violation): void {
-    this.tell(`VIOLATION ${violation.invariant}: ${violation.what}`);
+    this.narrate(`VIOLATION ${violation.invariant}: ${violation.what}`);
     if (this.violations.length < VIOLATIONS_MAX) this.violations.push(violation);
   }
 
-  private tell(line: string): void {
-    this.tellStory?.(lineOf(this.nowMs(), line));
+  private narrate(line: string): void {
+    this.storyOutput?.(lineOf(this.nowMs(), line));
   }
 }
 
-/** How long the bus stands still, all in all: nothing that is in it can be older. */
+/** Returns the total time for which the bus is frozen, which bounds the extra delay of a frame. */
 function frozenMs({ steps }: Plan): number {
   return steps.reduce(
     (ms, step) => ms + (step.kind === 'fault' && step.fault === 'busFreeze' ? step.forMs : 0),
@@ -289,21 +295,21 @@ function frozenMs({ steps }: Plan): number {
   );
 }
 
-/** It takes minutes to heal: one seed in ten is enough to find who does not. */
-function lateDamageOf(seed: number): FinaleOptions['lateDamage'] {
+/** Repairing a corrupt row takes minutes, so only one seed in ten tests it in the finale. */
+function lateCorruptionOf(seed: number): FinaleOptions['lateCorruption'] {
   if (seed % 10 !== 0) return 'none';
   return seed % 20 === 0 ? 'all' : 'one';
 }
 
-/** A damaged row is found, and a disk that was wiped is not the one that the topology names. */
+/** Returns whether an injected fault explains the alarm. */
 function isExpected(alarm: string, disks: DiskFaults, { replicas }: Plan['shape']): boolean {
-  const { hasDamage, hasHintDamage, hasCutLog, wiped } = disks;
-  if (alarm === 'log_cut_short') return hasCutLog;
-  if (alarm === 'row_suspect') return hasDamage || hasHintDamage;
-  if (alarm === 'hint_lost') return hasHintDamage;
-  if (alarm === 'row_lost') return hasDamage;
+  const { hasCorruptRow, hasCorruptHint, hasTruncatedWal, wiped } = disks;
+  if (alarm === 'log_cut_short') return hasTruncatedWal;
+  if (alarm === 'row_suspect') return hasCorruptRow || hasCorruptHint;
+  if (alarm === 'hint_lost') return hasCorruptHint;
+  if (alarm === 'row_lost') return hasCorruptRow;
   if (alarm === 'disk_not_in_topology') return wiped.size > 0;
-  // Disks are lost one at a time, and refilled in between.
+  // Disks are lost one at a time and refilled in between, so only a single replica can lose all copies.
   if (alarm === 'all_copies_lost') return wiped.size > 0 && replicas === 1;
   return alarm === 'clock_jump';
 }

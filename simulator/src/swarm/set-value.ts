@@ -1,16 +1,16 @@
 /**
- * A set as a client keeps one in a value: its elements in order. Whoever writes it has read it, so no element may ever be
- * missing at the end, which can be seen without knowing anything of contexts.
+ * The prefix of a value that holds a grow-only set, as a sorted list. Every writer reads the set first, so no
+ * acknowledged element may be missing at the end. That check needs no knowledge of contexts.
  */
-const MARK = 'set:';
+const SET_PREFIX = 'set:';
 
 export function elementsOf(value: string): readonly number[] {
-  if (!value.startsWith(MARK)) return [];
-  return value.slice(MARK.length).split(',').filter(Boolean).map(Number);
+  if (!value.startsWith(SET_PREFIX)) return [];
+  return value.slice(SET_PREFIX.length).split(',').filter(Boolean).map(Number);
 }
 
 export function withElement(sets: readonly (readonly number[])[], element: number): string {
-  return MARK + unionOf([...sets, [element]]).join(',');
+  return SET_PREFIX + unionOf([...sets, [element]]).join(',');
 }
 
 export function unionOf(sets: readonly (readonly number[])[]): readonly number[] {

@@ -6,52 +6,49 @@ import { drawPlan } from './draw-plan.ts';
 import { runPlan } from './run-plan.ts';
 
 /**
- * Seeds of the swarm: clusters, clients and faults drawn from each, on real SQLite, with every invariant checked. One that
- * fails is run again, with its story, by `npm run sim -- --seed SEED --story`.
+ * Seeds that reach a rare situation, run on real SQLite with every invariant checked. To see the story of one
+ * that fails, run `npm run sim -- --seed SEED --story`.
  */
-describe('whatever happens, no acknowledged write is lost, none comes back, and siblings are exact', () => {
+describe('selected seeds', () => {
   it.each([
     ['a coordinator acknowledges a write as it stops', 922_004],
-    ['a coordinator answers a read as it stops', 922_140],
+    ['a coordinator responds to a read as it stops', 922_140],
     [
-      'an old owner drops its row before the last answer reaches a coordinator that is an epoch behind',
+      'an old owner drops its row before the last reply reaches a coordinator that is an epoch behind',
       1_006_577,
     ],
-    ['a disk is lost while half a pair has the write', 928_394],
-    ['an owner is asked for a row that has gone bad', 939_693],
-    ['a row that has gone bad is in the part of a log that is cut off', 954_825],
-    ['a read of a dead coordinator is delivered again while its next life has one of that number', 948_730],
-    ['a row goes bad in a backup that is outdated', 953_095],
-    ['a disk that was put back is read alone, while a hint for it has what it forgot', 1_016_119],
-    ['the same beside an owner that had missed the write', 1_016_689],
-    ['a backup is due of a disk that has only just been restored', 1_017_448],
-    ['a disk is lost while the others drop what a round has found dead', 941_874],
-    [
-      'a session has seen a write that nobody acknowledged, and its only copy is lost before a reap round',
-      1_777,
-    ],
-  ])('and when %s (seed %i)', { timeout: 60_000 }, (_, seed) => {
+    ['a disk is lost while only one node of a moving slot has the write', 928_394],
+    ['an owner is sent a request for a corrupt row', 939_693],
+    ['a corrupt row is in the truncated part of a WAL', 954_825],
+    ["a dead coordinator's read is replayed while its next boot uses the same request id", 948_730],
+    ['a row from an outdated backup becomes corrupt', 953_095],
+    ['a rolled-back disk is read alone while a hint for it has the write that it lost', 1_016_119],
+    ['a rolled-back disk is read together with an owner that missed the write', 1_016_689],
+    ['a backup is due on a disk that has just been restored', 1_017_448],
+    ['a disk is lost while the other owners prune after a reap round', 941_874],
+    ['a session has seen an unacknowledged write whose only copy is lost before a reap round', 1_777],
+  ])('no invariant is violated when %s (seed %i)', { timeout: 60_000 }, (_, seed) => {
     expect(runPlan(drawPlan(seed)).violations).toEqual([]);
   });
 
-  it('and frames that are hours old change nothing (seed 1112)', { timeout: 120_000 }, () => {
+  it('replaying frames that are hours old violates no invariant (seed 1112)', { timeout: 120_000 }, () => {
     const plan = drawPlan(1_112);
     expect(plan.busyMs).toBeGreaterThan(3_600_000);
     expect(runPlan(plan).violations).toEqual([]);
   });
 
-  it('and the time to converge is not how long equal owners are watched afterwards (seed 925014)', () => {
+  it('the convergence time excludes the later check that anti-entropy goes quiet (seed 925014)', () => {
     const plan = drawPlan(925_014);
     const { convergedMs, virtualMs } = runPlan(plan);
     expect(virtualMs - plan.busyMs).toBeGreaterThan(50_000);
     expect(convergedMs).toBeLessThan(10_000);
   });
 
-  it('and what a reap round took away is not counted as replaced by writes of unknown outcome (seed 925012)', () => {
+  it('reaped writes are not counted as superseded by writes of unknown outcome (seed 925012)', () => {
     expect(runPlan(drawPlan(925_012)).excusedByUnknown).toBe(0);
   });
 
-  it('and two processes do the same with a seed', async () => {
+  it('two processes give the same output for the same seed', async () => {
     const main = fileURLToPath(new URL('../campaign/main.ts', import.meta.url));
     const run = () => promisify(execFile)(process.execPath, [main, '--seed', '7']);
     const [one, other] = await Promise.all([run(), run()]);
@@ -59,15 +56,15 @@ describe('whatever happens, no acknowledged write is lost, none comes back, and 
     expect(other.stdout).toBe(one.stdout);
   });
 
-  it('and the same seed makes the same things happen, others others', () => {
+  it('the same seed gives the same outcome, and another seed gives a different trace', () => {
     for (const seed of [7, 8, 9]) expect(runPlan(drawPlan(seed))).toEqual(runPlan(drawPlan(seed)));
     expect(runPlan(drawPlan(7)).trace).not.toBe(runPlan(drawPlan(8)).trace);
   });
 
-  it('and a story is told of it without changing it', () => {
+  it('recording the story of a run does not change its outcome', () => {
     const lines: string[] = [];
-    const told = runPlan(drawPlan(7), { story: (line) => lines.push(line) });
-    expect(told).toEqual(runPlan(drawPlan(7)));
+    const narrated = runPlan(drawPlan(7), { story: (line) => lines.push(line) });
+    expect(narrated).toEqual(runPlan(drawPlan(7)));
     expect(lines.length).toBeGreaterThan(20);
     expect(lines).toEqual(lines.toSorted((a, b) => Number.parseFloat(a) - Number.parseFloat(b)));
   });

@@ -1,11 +1,11 @@
 import type { ClientStep } from './plan.ts';
 
-/** How much clients did, and what they were answered. */
+/** Counts the clients' operations and responses. */
 export class Tally {
   operations = 0;
-  /** Operations that did what was asked, each once: a repeat of what was answered is none. */
+  /** Successful operations. A repeat of an acknowledged write is not counted again. */
   succeeded = 0;
-  /** The same of those that were asked while there were faults. */
+  /** The counts for operations that were sent during the fault phase. */
   readonly busy = { operations: 0, succeeded: 0, writes: 0, written: 0 };
   readonly answered: Record<string, number> = {};
   private readonly busyMs: number;
@@ -14,35 +14,38 @@ export class Tally {
     this.busyMs = busyMs;
   }
 
-  began(step: ClientStep): void {
+  countOperation(step: ClientStep): void {
     this.operations++;
     if (this.isBusy(step)) this.busy.operations++;
   }
 
-  success(step: ClientStep): void {
+  countSuccess(step: ClientStep): void {
     this.succeeded++;
     if (this.isBusy(step)) this.busy.succeeded++;
   }
 
-  writes(step: ClientStep): void {
+  countWrite(step: ClientStep): void {
     if (this.isBusy(step)) this.busy.writes++;
   }
 
-  /** For a reason of its own, which is checked where it is told: that no such write succeeded shows nothing. */
-  refused(step: ClientStep): void {
+  /**
+   * Excludes a write that was refused for a valid, separately checked reason, so that it cannot make the run
+   * vacuous.
+   */
+  countRefused(step: ClientStep): void {
     if (this.isBusy(step)) this.busy.writes--;
   }
 
-  written(step: ClientStep): void {
-    this.success(step);
+  countWritten(step: ClientStep): void {
+    this.countSuccess(step);
     if (this.isBusy(step)) this.busy.written++;
   }
 
-  answer(what: string): void {
-    this.answered[what] = (this.answered[what] ?? 0) + 1;
+  countResponse(name: string): void {
+    this.answered[name] = (this.answered[name] ?? 0) + 1;
   }
 
-  /** Whether it was asked while there were faults. */
+  /** Returns whether the step was sent during the fault phase. */
   private isBusy({ atMs }: ClientStep): boolean {
     return atMs <= this.busyMs;
   }

@@ -3,7 +3,7 @@ import { Refused } from '@circlet/coordinator/service/problems.ts';
 import type { Context } from '@circlet/shared/causality/context.ts';
 import type { ClientsOptions, Operation, PlanKey } from './operation.ts';
 
-/** What clients really hold of a context: a token, which stands for it and for nothing else (I13). */
+/** Checks that a context token encodes exactly its context and cannot be forged (invariant 13). */
 export class TokenCheck {
   private readonly options: Pick<ClientsOptions, 'keys' | 'blame'>;
   private readonly tokens: ContextTokens;
@@ -14,17 +14,20 @@ export class TokenCheck {
     this.tokens = new ContextTokens({ clusterId: 'sim', contextKeys, signWith: 'k' });
   }
 
-  /** The context as it comes back from the client. */
+  /** Returns the context after a round trip through its token. */
   throughToken({ key, name }: PlanKey, context: Context): Context {
     const token = this.tokens.issue(key, context);
     if (token === undefined) return context;
     const accepted = this.tokens.accept(key, token);
     if (this.tokens.issue(key, accepted) !== token)
-      this.options.blame('I13', `${name}: a context changes on its way through its token`);
+      this.options.blame('I13', `${name}: a context changed in a round trip through its token`);
     return accepted;
   }
 
-  /** A token with one bit changed is refused, whatever bit it is, and so is one of another key. Whether the client had any. */
+  /**
+   * Checks that a token is refused with one bit flipped, and for another key. Returns whether the client had
+   * a token and it was refused.
+   */
   isRefused({ key, held, step }: Operation): boolean {
     const token = held === undefined ? undefined : this.tokens.issue(key.key, held.context);
     if (token === undefined) return false;
@@ -37,14 +40,14 @@ export class TokenCheck {
     return isRefused;
   }
 
-  private refuses({ key, name }: PlanKey, token: string, what: string): boolean {
+  private refuses({ key, name }: PlanKey, token: string, description: string): boolean {
     try {
       this.tokens.accept(key, token);
     } catch (error) {
       if (error instanceof Refused) return true;
       throw error;
     }
-    this.options.blame('I13', `${name}: ${what} was accepted`);
+    this.options.blame('I13', `${name}: ${description} was accepted`);
     return false;
   }
 }

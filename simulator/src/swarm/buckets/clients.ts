@@ -1,24 +1,24 @@
 import { must } from '@circlet/shared/assert.ts';
 import type { Blame } from '../../checks/key-ledger.ts';
 import type { World } from '../../world/world.ts';
-import { type BucketWorkload, type ClientStep, clocksErrMs, type Plan } from '../plan.ts';
+import { type BucketWorkload, type ClientStep, clockErrorMs, type Plan } from '../plan.ts';
 import type { Exchange, Gateways } from './gateways.ts';
 import { type HttpRead, type HttpWrite, KeyHistory } from './history.ts';
 
 /**
- * The keys of a plan are dealt out to three buckets:
+ * The keys of a plan are spread over three buckets:
  *
- *     last       the last write wins; all verbs, with contexts, conditions and TTLs
- *     timed      keeps siblings, and has a TTL of its own; blind puts
- *     switched   the last write wins until an operator changes that; blind puts
+ *     last       last write wins; all verbs, with contexts, conditions and TTLs
+ *     timed      keeps siblings and has a default TTL; blind puts
+ *     switched   last write wins until an operator turns that off; blind puts
  */
 const BUCKETS = ['last', 'timed', 'last', 'switched'] as const;
 
-interface Key {
+interface BucketKey {
   readonly name: string;
   readonly bucket: (typeof BUCKETS)[number];
   readonly history: KeyHistory;
-  /** By client. */
+  /** The last context token of each client. */
   readonly contexts: Map<number, string>;
 }
 
@@ -28,32 +28,34 @@ export interface BucketClientsOptions {
   readonly world: World;
   readonly gateways: Gateways;
   readonly blame: Blame;
-  readonly tell: (line: string) => void;
+  readonly narrate: (line: string) => void;
 }
 
-/** The longest timeout of a plan would outlast its run. */
+/** Caps timeouts, because a plan's longest one would outlast the run. */
 const TIMEOUT_MS_MAX = 4_000;
 /** A request may wait for the bucket properties before its timeout begins. */
-const PATIENCE_MS = 1_000;
-/** A change of properties is in force everywhere after five seconds, by clocks that drift. */
+const GRACE_MS = 1_000;
+/** A change of properties takes effect everywhere within five seconds, plus clock drift. */
 const IN_FORCE_MS = 5_050;
-/** Clocks that are closer than this never make a coordinator refuse a write or correct its time. */
+/** With clocks closer than this, a coordinator never refuses a write or corrects its timestamp. */
 const CLOSE_CLOCKS_MS = 480;
 
-/** Does the client steps of a plan over HTTP, and checks every response against the history of its key. */
+/**
+ * Performs the client steps of a plan over HTTP, and checks every response against the history of its key.
+ */
 export class BucketClients {
-  /** How often each status was answered. */
+  /** The number of responses by status or problem code. */
   readonly answered: Record<string, number> = {};
   private readonly options: BucketClientsOptions;
-  private readonly keys: readonly Key[];
+  private readonly keys: readonly BucketKey[];
   private readonly areClocksClose: boolean;
-  /** When `switched` was known to keep siblings. */
+  /** When the change of `switched` to keeping siblings was acknowledged. */
   private switchedMs = Number.POSITIVE_INFINITY;
 
   constructor(options: BucketClientsOptions) {
     this.options = options;
     const { plan, blame } = options;
-    const skewMs = 2 * clocksErrMs(plan) + 2;
+    const skewMs = 2 * clockErrorMs(plan) + 2;
     this.areClocksClose = skewMs < CLOSE_CLOCKS_MS;
     this.keys = Array.from({ length: plan.shape.keys }, (_, i) => {
       const bucket = must(BUCKETS[(i + plan.seed) % BUCKETS.length], 'a bucket');
@@ -66,7 +68,7 @@ export class BucketClients {
     });
   }
 
-  /** All at once, so that the registry has siblings to unite. */
+  /** Creates the buckets concurrently, so that the registry has siblings to merge. */
   async createBuckets(): Promise<void> {
     await Promise.all([
       this.setProperties('last', { reconcile: 'lww' }, 0),
@@ -84,22 +86,22 @@ export class BucketClients {
   async act(step: ClientStep): Promise<void> {
     const key = must(this.keys[step.key], 'a key of the plan');
     if (step.verb === 'get' || step.verb === 'list') await this.get(key, step);
-    else if (key.bucket === 'last' && step.session) await this.handOver(key, step);
+    else if (key.bucket === 'last' && step.session) await this.writeBackToBack(key, step);
     else await this.write(key, step);
   }
 
-  /** When all is calm, and every coordinator knows the present properties. */
+  /** Reads every key. Call this once the cluster is calm and every coordinator has the current properties. */
   async readAll(): Promise<void> {
     const step = { id: -1, client: 0, via: 0, quorum: { sloppy: false, timeoutMs: TIMEOUT_MS_MAX } };
     for (const key of this.keys) {
       const read = await this.get(key, step);
       if (read === undefined) this.options.blame('liveness', `${key.name}: the last read over HTTP failed`);
-      else if (key.bucket === 'switched') key.history.keepsAll(read, this.switchedMs + IN_FORCE_MS);
+      else if (key.bucket === 'switched') key.history.checkKeepsAll(read, this.switchedMs + IN_FORCE_MS);
     }
   }
 
-  /** Two clients write right after each other through two coordinators, sooner than their clocks differ, and one reads. */
-  private async handOver(key: Key, step: ClientStep): Promise<void> {
+  /** Writes twice through two coordinators, closer together than their clocks differ, and then reads. */
+  private async writeBackToBack(key: BucketKey, step: ClientStep): Promise<void> {
     await this.write(key, {
       ...step,
       id: step.id + 0.5,
@@ -112,7 +114,7 @@ export class BucketClients {
   }
 
   private async setProperties(bucket: string, properties: object, first: number): Promise<void> {
-    const { gateways, tell } = this.options;
+    const { gateways, narrate } = this.options;
     const init = { method: 'PUT', body: JSON.stringify(properties) };
     for (let attempt = first; ; attempt++) {
       const { response } = await gateways.request(
@@ -122,14 +124,14 @@ export class BucketClients {
         init,
         12_000,
       );
-      tell(`the operator sets ${bucket} to ${init.body}: ${response?.status ?? 'no response'}`);
+      narrate(`the operator sets ${bucket} to ${init.body}: ${response?.status ?? 'no response'}`);
       if (response?.status === 200) return;
       await gateways.wait(500);
     }
   }
 
   private async get(
-    key: Key,
+    key: BucketKey,
     step: Pick<ClientStep, 'id' | 'client' | 'via' | 'quorum'>,
   ): Promise<HttpRead | undefined> {
     const { world } = this.options;
@@ -140,13 +142,13 @@ export class BucketClients {
     });
     if (response === undefined || ![200, 300, 404].includes(response.status)) return undefined;
     const read = { name, beganMs, endedMs: world.nowMs, values: valuesIn(response), isSure: couldRead };
-    key.history.showsNothingExpired(read);
-    if (key.bucket === 'last' && knewBuckets) key.history.lastWins(read);
-    if (key.bucket === 'timed') key.history.keepsAll(read, 0);
+    key.history.checkNoneExpired(read);
+    if (key.bucket === 'last' && knewBuckets) key.history.checkLastWins(read);
+    if (key.bucket === 'timed') key.history.checkKeepsAll(read, 0);
     return read;
   }
 
-  private async write(key: Key, step: ClientStep): Promise<void> {
+  private async write(key: BucketKey, step: ClientStep): Promise<void> {
     const { world, workload, plan, blame } = this.options;
     const init = requestOf(key, step);
     const ttlSeconds =
@@ -176,38 +178,40 @@ export class BucketClients {
     if (attempts.every(({ response }) => response !== undefined)) write.endedMs = world.nowMs;
     const code = problemIn(attempts.at(-1))?.code;
     if (code === 'too_many_siblings' && key.bucket === 'timed')
-      key.history.wasFull(write, plan.shape.siblingsMax);
+      key.history.checkSiblingLimit(write, plan.shape.siblingsMax);
     if (code === 'clock_off' && this.areClocksClose)
-      blame('bucket', `${write.name} was refused for a clock that is right`);
+      blame('bucket', `${write.name} got clock_off, although the clocks are close`);
     if (code === 'internal' || code?.startsWith('invalid_') === true)
       blame('sound', `${write.name}: ${code}`);
   }
 
   private async send(
-    key: Key,
+    key: BucketKey,
     { client, via, quorum }: Pick<ClientStep, 'client' | 'via' | 'quorum'>,
-    what: string,
+    label: string,
     attempt: number,
     init: RequestInit,
   ): Promise<Exchange> {
     const timeoutMs = Math.min(quorum.timeoutMs, TIMEOUT_MS_MAX);
     const path = `/v1/kv/${key.bucket}/${key.name}?sloppy=${quorum.sloppy}&timeout=${timeoutMs}`;
     const coordinator = this.via(via + attempt);
-    this.options.tell(
-      `c${client + 1} ${what} ${path} through ${coordinator} ${Object.keys(init.headers ?? {}).join(' ')}`,
+    this.options.narrate(
+      `c${client + 1} ${label} ${path} through ${coordinator} ${Object.keys(init.headers ?? {}).join(' ')}`,
     );
     const exchange = await this.options.gateways.request(
       coordinator,
       key.name,
       path,
       init,
-      timeoutMs + PATIENCE_MS,
+      timeoutMs + GRACE_MS,
     );
     const { response, couldRead } = exchange;
-    const said = `http ${problemIn(exchange)?.code ?? response?.status ?? 'no response'}`;
-    this.answered[said] = (this.answered[said] ?? 0) + 1;
+    const result = `http ${problemIn(exchange)?.code ?? response?.status ?? 'no response'}`;
+    this.answered[result] = (this.answered[result] ?? 0) + 1;
     const shown = response?.status === 200 ? ` ${response.text}` : '';
-    this.options.tell(`c${client + 1} ${what}: ${said}${shown}${couldRead ? '' : ', with a poor read'}`);
+    this.options.narrate(
+      `c${client + 1} ${label}: ${result}${shown}${couldRead ? '' : ', with a degraded read'}`,
+    );
     const context = response?.headers.get('circlet-context') ?? undefined;
     if (context !== undefined) key.contexts.set(client, context);
     return exchange;
@@ -220,7 +224,7 @@ export class BucketClients {
 }
 
 function requestOf(
-  { bucket, contexts }: Key,
+  { bucket, contexts }: BucketKey,
   step: ClientStep,
 ): RequestInit & { readonly headers: Record<string, string> } {
   const { id, verb, client, retries, ttlSeconds, condition, isSequenced } = step;

@@ -9,92 +9,99 @@ import { splitKey } from '@circlet/shared/ring/key.ts';
 import type { Story } from '../../scenarios/story.ts';
 import type { World } from '../../world/world.ts';
 
-/** An HTTP response, or the lack of one, with what the checks need to know about how it came about. */
+/** An HTTP response, or the lack of one, with what the checks need to know about how it was produced. */
 export interface Exchange {
-  /** Undefined when the coordinator was down, or died before it answered. */
+  /** Undefined if the coordinator was down, or died before it responded. */
   readonly response:
     | { readonly status: number; readonly headers: Headers; readonly text: string }
     | undefined;
-  /** The coordinator had read the bucket properties before the request. A new one goes by the defaults until then. */
+  /**
+   * Whether the coordinator had read the bucket properties before the request. Until then, a new one uses the
+   * defaults.
+   */
   readonly knewBuckets: boolean;
-  /** Every read of the key that the coordinator made meanwhile reached a majority of its owners. */
+  /** Whether every read of the key that the coordinator made meanwhile reached a majority of its owners. */
   readonly couldRead: boolean;
 }
 
-/** One life of a coordinator. */
+/** The HTTP layer of one boot of a coordinator. */
 interface Gateway {
   readonly deaths: number;
   readonly app: App;
   knowsBuckets: boolean;
-  /** By key: reads that failed, gave way, or may have counted a fallback. */
-  readonly poorReads: Map<string, number>;
+  /** The number of reads per key that failed, degraded, or may have counted a fallback. */
+  readonly degradedReads: Map<string, number>;
 }
 
-/** The HTTP layer that ships, in front of each simulated coordinator and on that coordinator's own clocks. */
+/** The production HTTP layer in front of each simulated coordinator, on that coordinator's own clocks. */
 export class Gateways {
   readonly world: World;
   private readonly story: Story;
-  private readonly lives = new Map<string, Gateway>();
-  /** Promises have been resolved whose continuations must run before virtual time goes on. */
-  private isStirred = false;
+  private readonly gateways = new Map<string, Gateway>();
+  /** Whether resolved promises have continuations that must run before virtual time advances. */
+  private hasContinuations = false;
 
   constructor(story: Story) {
     this.story = story;
     this.world = story.world;
   }
 
-  /** Lets virtual time pass until the condition holds, at most `forMs`. */
+  /** Advances virtual time until the condition holds, for at most `forMs`. */
   async run(forMs: number, isOver: () => boolean = () => false): Promise<void> {
     const { time } = this.world;
     const untilMs = time.nowMs + forMs;
     do {
-      while (this.isStirred) {
-        this.isStirred = false;
+      while (this.hasContinuations) {
+        this.hasContinuations = false;
         await setImmediate();
       }
     } while (!isOver() && time.step(untilMs));
   }
 
-  /** What coordinators have read of the bucket properties so far may be incomplete. */
+  /** Records that the bucket properties which coordinators have read so far may be incomplete. */
   outdateBuckets(): void {
-    for (const gateway of this.lives.values()) gateway.knowsBuckets = false;
+    for (const gateway of this.gateways.values()) gateway.knowsBuckets = false;
   }
 
-  /** Resolves after so much virtual time. */
+  /** Resolves after `ms` of virtual time. */
   wait(ms: number): Promise<undefined> {
     return new Promise((resolve) =>
       this.world.time.after(ms, () => {
-        this.isStirred = true;
+        this.hasContinuations = true;
         resolve(undefined);
       }),
     );
   }
 
-  /** `key` names what the path is about, for {@link Exchange.couldRead}. */
+  /** Sends an HTTP request. `key` is the key in the path, for {@link Exchange.couldRead}. */
   async request(
     via: string,
     key: string,
     path: string,
     init: RequestInit,
-    patienceMs: number,
+    timeoutMs: number,
   ): Promise<Exchange> {
     if (!this.world.isRunning(via)) return { response: undefined, knewBuckets: false, couldRead: false };
     const gateway = this.gatewayOf(via);
-    const [knewBuckets, poorReads] = [gateway.knowsBuckets, gateway.poorReads.get(key)];
-    this.isStirred = true;
-    const answer = await Promise.race([gateway.app.request(path, init), this.wait(patienceMs)]);
-    const response = answer && { status: answer.status, headers: answer.headers, text: await answer.text() };
+    const [knewBuckets, degradedReads] = [gateway.knowsBuckets, gateway.degradedReads.get(key)];
+    this.hasContinuations = true;
+    const received = await Promise.race([gateway.app.request(path, init), this.wait(timeoutMs)]);
+    const response = received && {
+      status: received.status,
+      headers: received.headers,
+      text: await received.text(),
+    };
     return {
       response,
       knewBuckets,
-      couldRead: answer !== undefined && gateway.poorReads.get(key) === poorReads,
+      couldRead: received !== undefined && gateway.degradedReads.get(key) === degradedReads,
     };
   }
 
   private gatewayOf(via: string): Gateway {
     const { world } = this;
     const deaths = world.deathsOf(via);
-    const known = this.lives.get(via);
+    const known = this.gateways.get(via);
     if (known?.deaths === deaths) return known;
     const membership = world.coordinator(via);
     const app = createApp({
@@ -112,8 +119,8 @@ export class Gateways {
       draining: () => false,
       log: () => undefined,
     });
-    const gateway: Gateway = { deaths, app, knowsBuckets: false, poorReads: new Map() };
-    this.lives.set(via, gateway);
+    const gateway: Gateway = { deaths, app, knowsBuckets: false, degradedReads: new Map() };
+    this.gateways.set(via, gateway);
     return gateway;
   }
 
@@ -122,18 +129,20 @@ export class Gateways {
     const hinted = world.logCount('write_hinted');
     const hadHints = this.story.hints() > 0;
     return new Promise((resolve) => {
-      // What a dead process was about to do never happens.
+      // A dead process sends nothing more.
       if (world.deathsOf(via) !== gateway.deaths) return;
       world.submit(via, request, (call) => {
-        const answer = call.response as ClientResponse;
+        const response = call.response as ClientResponse;
         const isClear = !hadHints && this.story.hints() === 0 && world.logCount('write_hinted') === hinted;
         const key = latin1(splitKey(request.key).key);
-        const hasRead = request.kind === 'write' || (answer.kind === 'read' && answer.isDegraded !== true);
+        const hasRead =
+          request.kind === 'write' || (response.kind === 'read' && response.isDegraded !== true);
         if (request.isInternal === true)
-          gateway.knowsBuckets ||= answer.kind === 'read' && request.quorum.rIsExplicit;
-        else if (!hasRead || !isClear) gateway.poorReads.set(key, (gateway.poorReads.get(key) ?? 0) + 1);
-        this.isStirred = true;
-        resolve(answer);
+          gateway.knowsBuckets ||= response.kind === 'read' && request.quorum.rIsExplicit;
+        else if (!hasRead || !isClear)
+          gateway.degradedReads.set(key, (gateway.degradedReads.get(key) ?? 0) + 1);
+        this.hasContinuations = true;
+        resolve(response);
       });
     });
   }

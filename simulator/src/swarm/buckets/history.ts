@@ -1,37 +1,42 @@
 import type { Blame } from '../../checks/key-ledger.ts';
 
-/** A write over HTTP, with all its attempts. Times are those of the world. */
+/** A write over HTTP, with all its attempts. Times are virtual milliseconds. */
 export interface HttpWrite {
-  /** Its value too. */
+  /** The write's name, which is also its value. */
   readonly name: string;
   readonly isDelete: boolean;
-  /** Infinite for a value that stays. */
+  /** Infinite without a TTL. */
   readonly ttlMs: number;
   readonly beganMs: number;
   /** When its last attempt ended; infinite while one may still take effect. */
   endedMs: number;
   outcome: 'none' | 'unknown' | 'ok';
-  /** Every attempt knew the bucket's properties, */
+  /** Whether every attempt knew the bucket's properties. */
   knewBuckets: boolean;
-  /** and could read the key. */
+  /** Whether every attempt could read the key. */
   couldRead: boolean;
 }
 
-/** A read that was answered 200, 300 or 404. */
+/** A read with status 200, 300 or 404. */
 export interface HttpRead {
   readonly name: string;
   readonly beganMs: number;
   readonly endedMs: number;
   readonly values: readonly string[];
-  /** It reached a majority of the owners while no hints were held, so it met every acknowledged write. */
-  readonly isSure: boolean;
+  /**
+   * Whether the read reached a majority of the owners while no hints existed, and so saw every acknowledged
+   * write.
+   */
+  readonly isComplete: boolean;
 }
 
-/** What clients wrote to one key over HTTP, and what the bucket's properties promise about reading it. */
+/**
+ * The writes to one key over HTTP, and the checks of what the bucket's properties promise about reading it.
+ */
 export class KeyHistory {
   readonly writes: HttpWrite[] = [];
   private readonly blame: Blame;
-  /** How far apart two clocks can be; infinite when they are too wrong for any claim about expiry. */
+  /** The most that two clocks can differ; infinite if they are too far off to check expiry. */
   private readonly skewMs: number;
 
   constructor(name: string, skewMs: number, blame: Blame) {
@@ -39,13 +44,17 @@ export class KeyHistory {
     this.blame = (invariant, what) => blame(invariant, `${name}: ${what}`);
   }
 
-  /** An `lww` read is one value, and never one that a later write has beaten, whatever the clocks have done. */
-  lastWins(read: HttpRead): void {
+  /**
+   * Checks that an `lww` read returns one value, and never one that a later write has beaten, whatever the
+   * clock skew.
+   */
+  checkLastWins(read: HttpRead): void {
     if (read.values.length > 1)
-      this.blame('bucket', `${read.name} has several values where the last write wins`);
-    if (!read.isSure) return;
+      this.blame('bucket', `${read.name} returned several values from an lww bucket`);
+    if (!read.isComplete) return;
     const done = this.writes.filter(({ outcome, endedMs }) => outcome === 'ok' && endedMs <= read.beganMs);
-    // A write that could not read goes by its clock alone, and may replace a winner without beating what that had beaten.
+    // A write that could not read uses only its clock. It may replace a winner without beating what that
+    // winner had beaten.
     const blindUntilMs = Math.max(0, ...this.writes.filter(isBlind).map(({ endedMs }) => endedMs));
     const winners = done.filter(({ beganMs }) => beganMs > blindUntilMs);
     const isBeaten = ({ outcome, endedMs }: HttpWrite): boolean =>
@@ -62,9 +71,11 @@ export class KeyHistory {
       this.blame('bucket', `${read.name} found nothing, and the last write was a put`);
   }
 
-  /** Where blind puts keep their siblings, each that began after `sinceMs` is read until it expires. */
-  keepsAll(read: HttpRead, sinceMs: number): void {
-    if (!read.isSure) return;
+  /**
+   * Checks that a bucket with siblings returns every blind put that began after `sinceMs`, until it expires.
+   */
+  checkKeepsAll(read: HttpRead, sinceMs: number): void {
+    if (!read.isComplete) return;
     for (const write of this.writes) {
       const isDue = write.outcome === 'ok' && write.beganMs > sinceMs && write.endedMs < read.beganMs;
       if (isDue && !this.mayHaveExpired(write, read) && !read.values.includes(write.name))
@@ -72,23 +83,24 @@ export class KeyHistory {
     }
   }
 
-  showsNothingExpired(read: HttpRead): void {
+  checkNoneExpired(read: HttpRead): void {
     for (const write of this.writes)
       if (read.values.includes(write.name) && this.hasExpired(write, read.beganMs))
         this.blame('bucket', `${read.name} returned ${write.name}, which has expired`);
   }
 
-  /** A put was refused as one sibling too many. */
-  wasFull(refused: HttpWrite, siblingsMax: number): void {
+  /** Checks a put that was refused with `too_many_siblings`. */
+  checkSiblingLimit(refused: HttpWrite, siblingsMax: number): void {
     const counts = (write: HttpWrite): boolean =>
       write !== refused && write.outcome !== 'none' && !this.hasExpired(write, refused.beganMs);
     const live = this.writes.filter(counts).length;
     if (live < siblingsMax)
-      this.blame('bucket', `${refused.name} is one sibling too many beside ${live} live values`);
+      this.blame('bucket', `${refused.name} got too_many_siblings with only ${live} live values`);
   }
 
   private hasExpired({ knewBuckets, endedMs, ttlMs }: HttpWrite, atMs: number): boolean {
-    // The time of an `lww` write may be moved ahead by the skew, and by a millisecond for each write before it.
+    // The timestamp of an `lww` write may be advanced by the skew, and by one millisecond for each earlier
+    // write.
     return knewBuckets && endedMs + ttlMs + 2 * this.skewMs + this.writes.length < atMs;
   }
 

@@ -2,21 +2,21 @@ import { MessageChannel, type MessagePort, receiveMessageOnPort, Worker } from '
 import type { Plan } from '../plan.ts';
 import type { BucketOutcome } from './run.ts';
 
-/** What `thread.ts` is started with. */
-export interface Line {
+/** The `workerData` of `thread.ts`. */
+export interface ThreadLink {
   readonly port: MessagePort;
   /** Set to 1 when an outcome has been posted. */
   readonly isDone: Int32Array;
 }
 
-let line: Line | undefined;
+let link: ThreadLink | undefined;
 
 /**
- * Runs the bucket workload of a plan, and blocks until it has ended. The HTTP layer is asynchronous and a run of a plan is
- * not, so the workload has a thread of its own, which is started once.
+ * Runs the bucket workload of a plan and blocks until it has ended. The HTTP layer is asynchronous and
+ * `runPlan` is not, so the workload runs in a worker thread, which is started once.
  */
 export function runBucketsInThread(plan: Plan): BucketOutcome {
-  const { port, isDone } = (line ??= start());
+  const { port, isDone } = (link ??= start());
   Atomics.store(isDone, 0, 0);
   port.postMessage(plan, []);
   Atomics.wait(isDone, 0, 0, RUN_MS_MAX);
@@ -25,10 +25,10 @@ export function runBucketsInThread(plan: Plan): BucketOutcome {
   return received.message as BucketOutcome;
 }
 
-function start(): Line {
+function start(): ThreadLink {
   const { port1, port2 } = new MessageChannel();
   const isDone = new Int32Array(new SharedArrayBuffer(4));
-  const workerData: Line = { port: port2, isDone };
+  const workerData: ThreadLink = { port: port2, isDone };
   new Worker(new URL('thread.ts', import.meta.url), { workerData, transferList: [port2] }).unref();
   return { port: port1, isDone };
 }

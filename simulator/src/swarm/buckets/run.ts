@@ -4,7 +4,7 @@ import { ReplicaWatch } from '../../checks/replica-watch.ts';
 import { StateTransfers } from '../../checks/state-transfers.ts';
 import type { Violation } from '../../checks/violation.ts';
 import { Story } from '../../scenarios/story.ts';
-import { hopIn, skewIn } from '../conditions.ts';
+import { drawHopMs, drawSkew } from '../conditions.ts';
 import { Faults } from '../faults.ts';
 import type { BucketWorkload, Plan, Step } from '../plan.ts';
 import { BucketClients } from './clients.ts';
@@ -14,33 +14,38 @@ export interface BucketOutcome {
   readonly violations: readonly Violation[];
   readonly answered: Readonly<Record<string, number>>;
   readonly trace: string;
-  /** What happened, a line each. */
+  /** The story of the run, one line per event. */
   readonly story: readonly { readonly atMs: number; readonly line: string }[];
 }
 
-/** Long enough for every request, retry and hint when all faults are over. */
+/** Long enough for every request, retry and hint after the last fault. */
 const SETTLE_MS_MAX = 180_000;
-/** Coordinators know all pods and the present bucket properties by then. */
+/** The time in which coordinators learn of all nodes and the current bucket properties. */
 const CALM_MS = 8_000;
 
 /**
- * Plays a plan a second time, in a world of its own and through the HTTP layer: bucket properties, `lww` and TTLs, which
- * the machines below that layer know nothing of. No disk loses data here, so an acknowledged write needs no excuse.
+ * Runs a plan a second time, in a new world and through the HTTP layer, to check what only that layer
+ * implements: bucket properties, `lww` and default TTLs. No disk loses data here, so every acknowledged write
+ * must survive.
  */
-export async function runBuckets(whole: Plan): Promise<BucketOutcome> {
-  const workload = must(whole.buckets, 'the plan has a bucket workload');
+export async function runBuckets(original: Plan): Promise<BucketOutcome> {
+  const workload = must(original.buckets, 'the plan has a bucket workload');
   const shape = {
-    ...whole.shape,
-    wallSkewMs: Math.min(Math.max(whole.shape.wallSkewMs, 200), workload.wallSkewMsMax),
+    ...original.shape,
+    wallSkewMs: Math.min(Math.max(original.shape.wallSkewMs, 200), workload.wallSkewMsMax),
   };
-  const plan = { ...whole, shape, steps: [...whole.steps.filter(keepsData), ...pausesOf(whole, workload)] };
+  const plan = {
+    ...original,
+    shape,
+    steps: [...original.steps.filter(keepsData), ...pausesOf(original, workload)],
+  };
   const violations: Violation[] = [];
   const lines: BucketOutcome['story'][number][] = [];
   let story: Story | undefined;
   const nowMs = (): number => story?.world.nowMs ?? 0;
-  const tell = (line: string): void => void lines.push({ atMs: nowMs(), line });
+  const narrate = (line: string): void => void lines.push({ atMs: nowMs(), line });
   const blame: Blame = (invariant, what) => {
-    tell(`VIOLATION ${invariant}: ${what}`);
+    narrate(`VIOLATION ${invariant}: ${what}`);
     violations.push({ invariant, atMs: nowMs(), what });
   };
   const blameError = (error: unknown): void =>
@@ -51,11 +56,11 @@ export async function runBuckets(whole: Plan): Promise<BucketOutcome> {
       ...shape,
       seed: plan.seed,
       watch,
-      skew: (_, random) => skewIn(plan, random, nowMs()),
+      skew: (_, random) => drawSkew(plan, random, nowMs()),
     });
     const gateways = new Gateways(story);
-    const clients = new BucketClients({ plan, workload, world: story.world, gateways, blame, tell });
-    const faults = (): Faults => new Faults({ world: gateways.world, plan, watch, tell });
+    const clients = new BucketClients({ plan, workload, world: story.world, gateways, blame, narrate });
+    const faults = (): Faults => new Faults({ world: gateways.world, plan, watch, narrate });
     await play({ plan, gateways, clients, faults, blame, blameError });
     return { violations, answered: clients.answered, trace: story.world.trace.digest, story: lines };
   } catch (error) {
@@ -68,7 +73,7 @@ interface Stage {
   readonly plan: Plan;
   readonly gateways: Gateways;
   readonly clients: BucketClients;
-  /** From this call on, the network is as bad as the plan says. */
+  /** Creates the fault injector, which also turns on the plan's network faults. */
   readonly faults: () => Faults;
   readonly blame: Blame;
   readonly blameError: (error: unknown) => void;
@@ -83,16 +88,16 @@ async function play({
   blameError,
 }: Stage): Promise<void> {
   const { world } = gateways;
-  let underWay = 0;
+  let inFlight = 0;
   const begin = (work: Promise<void>): void => {
-    underWay++;
-    void work.catch(blameError).finally(() => underWay--);
+    inFlight++;
+    void work.catch(blameError).finally(() => inFlight--);
   };
   const settle = async (): Promise<void> => {
-    await gateways.run(SETTLE_MS_MAX, () => underWay === 0);
-    if (underWay > 0) blame('liveness', 'HTTP clients are still waiting, long after all faults');
+    await gateways.run(SETTLE_MS_MAX, () => inFlight === 0);
+    if (inFlight > 0) blame('liveness', 'HTTP clients are still waiting, long after all faults');
   };
-  world.bus.hopMs = () => hopIn(plan, world.random.next);
+  world.bus.hopMs = () => drawHopMs(plan, world.random.next);
   world.bus.archivesFrames = true;
   begin(clients.createBuckets());
   await settle();
@@ -116,7 +121,10 @@ async function play({
 
 const nothing = (): undefined => undefined;
 
-/** Faults ask a watch about topologies and disks. It has no keys and blames nothing: the first run checks the replicas. */
+/**
+ * Returns a watch that only tracks topologies and disks, which `Faults` needs. The first run has already
+ * checked the replicas.
+ */
 function topologyWatch(nowMs: () => number): ReplicaWatch {
   return new ReplicaWatch({
     ledgerOf: nothing,
@@ -133,7 +141,10 @@ function topologyWatch(nowMs: () => number): ReplicaWatch {
   });
 }
 
-/** Each pause, and behind it copies of the plan's first client steps: the echoes that they meet are late. */
+/**
+ * Returns each pause, followed by copies of the plan's first client steps, which then run right after delayed
+ * heartbeats.
+ */
 function pausesOf({ steps }: Plan, { pauses }: BucketWorkload): readonly Step[] {
   const after = steps.filter((step) => step.kind === 'client').slice(0, STEPS_AFTER_PAUSE);
   return pauses.flatMap(({ atMs, forMs }, pause) => [

@@ -1,9 +1,9 @@
 import { workerData } from 'node:worker_threads';
 import type { Plan } from '../plan.ts';
-import type { Line } from './in-thread.ts';
+import type { ThreadLink } from './in-thread.ts';
 import { runBuckets } from './run.ts';
 
-const { port, isDone } = workerData as Line;
+const { port, isDone } = workerData as ThreadLink;
 
 async function serve(plan: Plan): Promise<void> {
   port.postMessage(await runBuckets(plan), []);
