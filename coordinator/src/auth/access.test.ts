@@ -29,7 +29,7 @@ const ACCESS = {
 };
 const access = (): Access => parseAccess(JSON.stringify(ACCESS));
 
-describe('a principal', () => {
+describe('grants', () => {
   const principal = new Principal('p', [
     { buckets: ['carts', 'user-*'], may: ['read'] },
     { buckets: ['logs'], may: ['write'] },
@@ -45,12 +45,12 @@ describe('a principal', () => {
     ['write', 'logs', true],
     ['write', 'carts', false],
     ['admin', 'logs', false],
-  ] as const)('may %s %s: %s', (right, bucket, may) => {
+  ] as const)("a principal's right to %s the bucket %s is %s", (right, bucket, may) => {
     expect(principal.may(right, bucket)).toBe(may);
   });
 });
 
-describe('the file of who may do what', () => {
+describe('access file', () => {
   it.each([
     ['nothing', 'not JSON'],
     ['{"tokens": [{"name": "a"}]}', 'tokens.0.sha256'],
@@ -59,12 +59,12 @@ describe('the file of who may do what', () => {
     [JSON.stringify({ tokens: [ACCESS.tokens[0], { ...ACCESS.tokens[0], name: 'same' }] }), 'another'],
     [JSON.stringify({ tokens: [{ ...ACCESS.tokens[0], name: 'jwt:ann' }] }), 'jwt:'],
     [JSON.stringify({ ...ACCESS, tokens: [ACCESS.tokens[0], ACCESS.tokens[0]] }), 'twice'],
-  ])('is refused when it is %s', (text, why) => {
+  ])('parseAccess rejects the file %s', (text, why) => {
     expect(() => parseAccess(text)).toThrow(AccessError);
     expect(() => parseAccess(text)).toThrow(why);
   });
 
-  it('is read again when it changes, and a mistake in it changes nothing', async () => {
+  it('the access file is reloaded when it changes, and an invalid version is ignored', async () => {
     const directory = mkdtempSync(join(tmpdir(), 'circlet-access-'));
     const path = join(directory, 'access.json');
     writeFileSync(path, JSON.stringify(ACCESS));
@@ -72,7 +72,7 @@ describe('the file of who may do what', () => {
     const log: LogEvent[] = [];
     const watch = watchAccess(
       path,
-      (notice) => log.push(notice),
+      (event) => log.push(event),
       ({ tokens }) => seen.push(tokens.size),
     );
     const until = async (holds: () => boolean) => {
@@ -81,7 +81,7 @@ describe('the file of who may do what', () => {
     };
     try {
       expect(seen).toEqual([5]);
-      // As a mounted Secret does: another file takes its place.
+      // Replace the file by a rename, like the update of a mounted Secret.
       const replace = (text: string) => {
         writeFileSync(`${path}.new`, text);
         renameSync(`${path}.new`, path);
@@ -99,43 +99,50 @@ describe('the file of who may do what', () => {
   });
 });
 
-it('an allowance is for a second at most, and says how long to wait', () => {
-  const allowance = new RateLimiter(2, 0);
-  expect([allowance.take(0), allowance.take(0), allowance.take(0)]).toEqual([0, 0, 500]);
-  expect([allowance.take(250), allowance.take(500), allowance.take(500)]).toEqual([250, 0, 500]);
-  expect([allowance.take(99_000), allowance.take(99_000), allowance.take(99_000)]).toEqual([0, 0, 500]);
+it("the rate limiter allows a burst of one second's requests, and returns the time to wait", () => {
+  const limiter = new RateLimiter(2, 0);
+  expect([limiter.take(0), limiter.take(0), limiter.take(0)]).toEqual([0, 0, 500]);
+  expect([limiter.take(250), limiter.take(500), limiter.take(500)]).toEqual([250, 0, 500]);
+  expect([limiter.take(99_000), limiter.take(99_000), limiter.take(99_000)]).toEqual([0, 0, 500]);
 });
 
-function guarded(): TestApp {
+function authenticatedApp(): TestApp {
   const clock = { ms: 0 };
   const authenticator = new Authenticator({ monotonicMs: () => clock.ms, wallClockMs: () => Date.now() });
   authenticator.adopt(access());
   return testApp({ authenticator });
 }
 
-async function ask(test: TestApp, token: string | undefined, line: string, body?: string): Promise<number> {
+async function statusOf(
+  test: TestApp,
+  token: string | undefined,
+  line: string,
+  body?: string,
+): Promise<number> {
   const [method = '', path = ''] = line.split(' ');
-  const answer = await test.app.request(`http://localhost${path}`, {
+  const response = await test.app.request(`http://localhost${path}`, {
     method,
     headers: token === undefined ? {} : { authorization: `Bearer ${token}` },
     ...(body === undefined ? {} : { body }),
   });
-  return answer.status;
+  return response.status;
 }
 
-describe('a coordinator with credentials', () => {
-  it('answers nobody without them but where its health and its API are told', async () => {
-    const test = guarded();
+describe('authentication and authorization', () => {
+  it('a request without valid credentials gets 401, except for health and the OpenAPI document', async () => {
+    const test = authenticatedApp();
     for (const line of ['GET /v1/kv/carts/1', 'PUT /v1/kv/carts/1', 'GET /v1/cluster', 'GET /v1/buckets'])
       for (const token of [undefined, 'x', 'r r'])
-        expect([line, token, await ask(test, token, line, line.startsWith('PUT') ? 'v' : undefined)]).toEqual(
-          [line, token, 401],
-        );
-    const answer = await test.app.request('http://localhost/v1/cluster');
-    expect(answer.headers.get('www-authenticate')).toBe('Bearer');
-    expect(await ask(test, undefined, 'GET /healthz/live')).toBe(200);
-    expect(await ask(test, undefined, 'GET /openapi.json')).toBe(200);
-    expect(await ask(test, undefined, 'GET /nothing')).toBe(404);
+        expect([
+          line,
+          token,
+          await statusOf(test, token, line, line.startsWith('PUT') ? 'v' : undefined),
+        ]).toEqual([line, token, 401]);
+    const response = await test.app.request('http://localhost/v1/cluster');
+    expect(response.headers.get('www-authenticate')).toBe('Bearer');
+    expect(await statusOf(test, undefined, 'GET /healthz/live')).toBe(200);
+    expect(await statusOf(test, undefined, 'GET /openapi.json')).toBe(200);
+    expect(await statusOf(test, undefined, 'GET /nothing')).toBe(404);
   });
 
   it.each([
@@ -166,58 +173,60 @@ describe('a coordinator with credentials', () => {
     ['l', 'GET /v1/kv/carts/1', 403],
     ['r', 'GET /v1/kv/%63arts/1', 404],
     ['r', 'GET /v1/kv/carts%2F..%2Flogs/1', 403],
-  ])('lets %s do %s: %i', async (token, line, status) => {
+  ])('with token %s, %s gets %i', async (token, line, status) => {
     const body = line.startsWith('PUT /v1/kv') ? 'v' : line.startsWith('PUT') ? '{}' : undefined;
-    expect(await ask(guarded(), token, line, body)).toBe(status);
+    expect(await statusOf(authenticatedApp(), token, line, body)).toBe(status);
   });
 
-  it('looks at each operation of a batch', async () => {
-    const { app } = guarded();
+  it('each operation of a batch is authorized separately', async () => {
+    const { app } = authenticatedApp();
     const operations = [
       { op: 'put', bucket: 'carts', key: 'a', valueBase64: 'dg==' },
       { op: 'put', bucket: 'logs', key: 'a', valueBase64: 'dg==' },
       { op: 'get', bucket: 'carts', key: 'a' },
     ];
-    const answer = await app.request('http://localhost/v1/batch', {
+    const response = await app.request('http://localhost/v1/batch', {
       method: 'POST',
       headers: { authorization: 'Bearer w', 'content-type': 'application/json' },
       body: JSON.stringify({ operations }),
     });
-    const { results } = (await answer.json()) as { readonly results: readonly { readonly status: number }[] };
+    const { results } = (await response.json()) as {
+      readonly results: readonly { readonly status: number }[];
+    };
     expect(results.map(({ status }) => status)).toEqual([204, 403, 403]);
   });
 
-  it('takes so many requests a second of a bearer, and says when to ask again', async () => {
-    const test = guarded();
-    const asked = [1, 2, 3].map(() => ask(test, 's', 'GET /v1/kv/carts/1'));
-    expect(await Promise.all(asked)).toEqual([404, 404, 429]);
-    expect(await ask(test, 'r', 'GET /v1/kv/carts/1')).toBe(404);
+  it('a token over its rate limit gets 429, and other tokens are unaffected', async () => {
+    const test = authenticatedApp();
+    const responses = [1, 2, 3].map(() => statusOf(test, 's', 'GET /v1/kv/carts/1'));
+    expect(await Promise.all(responses)).toEqual([404, 404, 429]);
+    expect(await statusOf(test, 'r', 'GET /v1/kv/carts/1')).toBe(404);
   });
 
-  it('counts the requests of a bearer, however its token is written', async () => {
-    const { app } = guarded();
-    const asked = ['Bearer', 'bearer', 'BEARER', 'bEaReR'].map(
+  it('the rate limit applies however the Bearer scheme is capitalized', async () => {
+    const { app } = authenticatedApp();
+    const responses = ['Bearer', 'bearer', 'BEARER', 'bEaReR'].map(
       async (scheme) =>
         await app.request('http://localhost/v1/kv/carts/1', { headers: { authorization: `${scheme} s` } }),
     );
-    expect((await Promise.all(asked)).map(({ status }) => status)).toEqual([404, 404, 429, 429]);
+    expect((await Promise.all(responses)).map(({ status }) => status)).toEqual([404, 404, 429, 429]);
   });
 
-  it('does not tell who may only write what is there', async () => {
-    const { app } = guarded();
+  it('a conditional write needs the read right', async () => {
+    const { app } = authenticatedApp();
     for (const condition of ['if-match', 'if-none-match']) {
       const headers = { authorization: 'Bearer w', [condition]: '*' };
-      const answer = await app.request('http://localhost/v1/kv/carts/1', {
+      const response = await app.request('http://localhost/v1/kv/carts/1', {
         method: 'PUT',
         headers,
         body: 'v',
       });
-      expect(answer.status).toBe(403);
+      expect(response.status).toBe(403);
     }
   });
 
-  it('takes the same Idempotency-Key of two bearers for two writes', async () => {
-    const { app } = guarded();
+  it('the same Idempotency-Key from two principals identifies two writes', async () => {
+    const { app } = authenticatedApp();
     const put = (token: string, body: string) =>
       app.request('http://localhost/v1/kv/carts/1', {
         method: 'PUT',

@@ -14,15 +14,15 @@ const [KEY, NEW_KEY] = await Promise.all([signingKey('old'), signingKey('new')])
 const guid = (n: number) => `${n}`.padStart(8, '0') + '-1111-4222-8333-444455556666';
 const ACCOUNT = 'system:serviceaccount:shop:cart';
 const ROLES = ['analysts', 'Data Analysts', 'read:carts', 'Carts.Read', guid(199), ACCOUNT, 'shop'];
-/** The status of a read that is let in: nothing is stored. */
+/** The status of an authorized read, because nothing is stored. */
 const ADMITTED = 404;
 
 afterEach(() => void vi.restoreAllMocks());
 
-/** A coordinator's API on a socket, so that the limit of a request's head applies. */
+/** Serves the API on a socket, so that the limit on header size applies. */
 async function coordinator(options: Partial<OidcOptions> & { readonly issuer: string }) {
-  const notices: LogEvent[] = [];
-  const log = (notice: LogEvent) => void notices.push(notice);
+  const events: LogEvent[] = [];
+  const log = (logEvent: LogEvent) => void events.push(logEvent);
   const issuer = new Oidc({ audience: 'circlet', rolesClaim: 'groups', fetchGapMs: 0, log, ...options });
   const authenticator = new Authenticator({ monotonicMs: () => 0, wallClockMs: () => Date.now(), issuer });
   const roles = ROLES.map((name) => ({ name, grants: [{ buckets: ['carts'], may: ['read'] }] }));
@@ -35,10 +35,10 @@ async function coordinator(options: Partial<OidcOptions> & { readonly issuer: st
       headers: { authorization: `Bearer ${token}` },
     });
   return {
-    notices,
+    notices: events,
     request,
     status: async (token: string, method?: string) => (await request(token, method)).status,
-    logged: (event: string) => notices.filter((each) => each.event === event).map(({ fields }) => fields),
+    logged: (event: string) => events.filter((each) => each.event === event).map(({ fields }) => fields),
   };
 }
 
@@ -73,7 +73,7 @@ describe('tokens of real providers', () => {
     expect([await status(token), await status(token, 'DELETE')]).toEqual([ADMITTED, 403]);
   });
 
-  it('a claim whose name contains the dots goes before the path', async () => {
+  it('a claim whose name contains dots takes precedence over the nested path', async () => {
     const { issuer } = await mockProvider(KEY);
     const { status } = await coordinator({ issuer, rolesClaim: 'a.b' });
     expect(await status(await signed(KEY, { iss: issuer, a: { b: ['analysts'] }, 'a.b': [] }))).toBe(403);
@@ -123,7 +123,7 @@ describe('tokens of real providers', () => {
   });
 });
 
-describe('a refused token', () => {
+describe('refused tokens', () => {
   const now = Math.floor(Date.now() / 1000);
   const forger = { ...NEW_KEY, jwk: KEY.jwk };
 
@@ -140,20 +140,20 @@ describe('a refused token', () => {
     ['groups', 'no_known_role', 403, KEY, { groups: ['theirs'] }],
     ['groups', 'distributed', 403, KEY, { groups: undefined, _claim_names: { groups: 'src1' } }],
   ])(
-    'is logged with claim %s and reason %s, and nothing of it is',
+    'a refused token is logged with claim %s and reason %s, and none of its content',
     async (claim, reason, code, key, claims) => {
       const { issuer } = await mockProvider(KEY);
-      const { status, logged, notices } = await coordinator({ issuer });
+      const { status, logged, notices: events } = await coordinator({ issuer });
       const token = await analyst(issuer, key, claims);
       expect(await status(token)).toBe(code);
       const expected = { iss: issuer, aud: 'circlet' }[claim];
       expect(logged('token_refused')).toEqual([{ claim, reason, expected }]);
       for (const secret of [...token.split('.'), 'theirs', '"ann"'])
-        expect(JSON.stringify(notices)).not.toContain(secret);
+        expect(JSON.stringify(events)).not.toContain(secret);
     },
   );
 
-  it.each(['none', 'HS256'])('with the algorithm %s is a 401', async (alg) => {
+  it.each(['none', 'HS256'])('a token with the algorithm %s gets 401', async (alg) => {
     const { issuer } = await mockProvider(KEY);
     const { status, logged } = await coordinator({ issuer });
     const head = Buffer.from(JSON.stringify({ alg, kid: 'old' })).toString('base64url');
@@ -161,7 +161,7 @@ describe('a refused token', () => {
     expect(logged('token_refused')).toEqual([{ claim: 'alg', reason: 'unsupported' }]);
   });
 
-  it('that is no JWT costs the provider no request', async () => {
+  it('a malformed JWT causes no request to the provider', async () => {
     const { issuer, requests } = await mockProvider(KEY);
     const { status, logged } = await coordinator({ issuer });
     expect(await status('a.b.c')).toBe(401);
@@ -172,12 +172,12 @@ describe('a refused token', () => {
 describe("the provider's keys", () => {
   it.each([
     ['is down', { status: 503 }],
-    ['answers with a web page', { status: 200, body: '<html>' }],
+    ['responds with a web page', { status: 200, body: '<html>' }],
   ])(
     'requests get 503 while a provider that was never reached %s, and succeed when it is back',
-    async (_, answer) => {
+    async (_, response) => {
       const provider = await mockProvider(KEY);
-      provider.instead = () => answer;
+      provider.instead = () => response;
       const { request, status, logged } = await coordinator({ issuer: provider.issuer });
       const token = await analyst(provider.issuer);
       const [read, write] = [await request(token), await request(token, 'DELETE')];

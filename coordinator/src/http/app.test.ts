@@ -4,7 +4,7 @@ import { methodsOf, ROUTES } from './routes.ts';
 
 const TRACE = '4bf92f3577b34da6a3ce929d0e0e4736';
 
-describe('a path that is not there', () => {
+describe('unknown paths', () => {
   it.each([
     '/',
     '/v1',
@@ -16,19 +16,19 @@ describe('a path that is not there', () => {
     '/healthz',
     '/metrics',
     '/v1/%6bv/b/k',
-  ])('%s is a 404 problem', async (path) => {
-    const answer = await testApp().app.request(path);
-    expect(answer.status).toBe(404);
-    expect(await problemOfResponse(answer)).toMatchObject({ code: 'not_found' });
+  ])('the unknown path %s gets a 404 problem', async (path) => {
+    const response = await testApp().app.request(path);
+    expect(response.status).toBe(404);
+    expect(await problemOfResponse(response)).toMatchObject({ code: 'not_found' });
   });
 
-  it('does not repeat the path', async () => {
+  it('a 404 does not repeat the path', async () => {
     const text = await (await testApp().app.request('/<script>alert(1)</script>')).text();
     expect(text).not.toContain('script');
   });
 });
 
-describe('a method that is not there', () => {
+describe('unsupported methods', () => {
   it.each([
     ['POST', '/v1/kv/b/k', 'GET, HEAD, PUT, DELETE'],
     ['PATCH', '/v1/kv/b/k', 'GET, HEAD, PUT, DELETE'],
@@ -38,29 +38,29 @@ describe('a method that is not there', () => {
     ['DELETE', '/v1/cluster', 'GET, HEAD'],
     ['POST', '/v1/cluster/locate/b/k', 'GET, HEAD'],
     ['POST', '/healthz/live', 'GET, HEAD'],
-  ])('%s %s is a 405 that says what is', async (method, path, allow) => {
-    const answer = await testApp().app.request(path, { method });
-    expect(answer.status).toBe(405);
-    expect(answer.headers.get('allow')).toBe(allow);
-    expect(await problemOfResponse(answer)).toMatchObject({ code: 'method_not_allowed' });
+  ])('%s %s gets 405 with the allowed methods', async (method, path, allow) => {
+    const response = await testApp().app.request(path, { method });
+    expect(response.status).toBe(405);
+    expect(response.headers.get('allow')).toBe(allow);
+    expect(await problemOfResponse(response)).toMatchObject({ code: 'method_not_allowed' });
   });
 
-  it('is HEAD where there is no GET', async () => {
-    const answer = await testApp().app.request('/v1/batch', { method: 'HEAD' });
-    expect(answer.status).toBe(405);
-    expect(answer.headers.get('allow')).toBe('POST');
-    expect(await answer.text()).toBe('');
+  it('HEAD gets 405 on a path that has no GET', async () => {
+    const response = await testApp().app.request('/v1/batch', { method: 'HEAD' });
+    expect(response.status).toBe(405);
+    expect(response.headers.get('allow')).toBe('POST');
+    expect(await response.text()).toBe('');
   });
 
-  it('is told apart from a path that is not there', () => {
+  it('methodsOf returns no methods for a path that only resembles a route', () => {
     expect(methodsOf('/v1/kv', ROUTES)).not.toEqual([]);
     expect(methodsOf('/v1/kvx', ROUTES)).toEqual([]);
     expect(methodsOf('/v1/cluster/nodesx', ROUTES)).toEqual([]);
   });
 });
 
-describe('a problem', () => {
-  it('has the trace id of the request, or a fresh one', async () => {
+describe('problem responses', () => {
+  it("a problem has the request's trace id, or a fresh one", async () => {
     const { app } = testApp();
     const traced = await app.request('/v1/kv/b/k', {
       headers: { traceparent: `00-${TRACE}-00f067aa0ba902b7-01` },
@@ -68,22 +68,22 @@ describe('a problem', () => {
     expect(await problemOfResponse(traced)).toMatchObject({ traceId: TRACE });
     const fresh = await Promise.all(
       ['', 'garbage', `00-${TRACE}-00f067aa0ba902b7`].map(async (traceparent) => {
-        const answer = await app.request('/v1/kv/b/k', {
+        const response = await app.request('/v1/kv/b/k', {
           headers: { traceparent, baggage: `a=${'x'.repeat(10_000)}` },
         });
-        return (await problemOfResponse(answer)).traceId;
+        return (await problemOfResponse(response)).traceId;
       }),
     );
     expect(new Set(fresh).size).toBe(3);
     for (const id of fresh) expect(id).toMatch(/^[0-9a-f]{32}$/);
   });
 
-  it('is one line in the log, under the same trace id, that names nothing of what was sent', async () => {
+  it('a problem is logged as one line with its trace id and no request data', async () => {
     const test = testApp();
-    const answer = await test.app.request('/v1/kv/secret-bucket/secret-key?r=secret-value', {
+    const response = await test.app.request('/v1/kv/secret-bucket/secret-key?r=secret-value', {
       headers: { 'circlet-context': 'secret-token' },
     });
-    const { traceId } = await problemOfResponse(answer);
+    const { traceId } = await problemOfResponse(response);
     expect(test.log).toEqual([
       {
         level: 'info',
@@ -113,30 +113,30 @@ describe('a problem', () => {
       (port: ReturnType<typeof testApp>['port']) =>
         void port.failures.push({ code: 'internal', outcome: undefined }),
     ],
-  ])('with status %i is logged as %s', async (status, level, prepare) => {
+  ])('a problem with status %i is logged as %s', async (status, level, prepare) => {
     const test = testApp();
     prepare(test.port);
     expect((await test.app.request('/v1/kv/b/k')).status).toBe(status);
-    expect(test.log.map((notice) => notice.level)).toEqual([level]);
+    expect(test.log.map((event) => event.level)).toEqual([level]);
   });
 
-  it('of our own making is a 500 without a word of the error, which only the log gets', async () => {
+  it('an unexpected error gets a 500, and its message goes only to the log', async () => {
     const test = testApp();
     Object.defineProperty(test.port.cluster, 'replicas', {
       get: () => {
         throw new Error('secret internals');
       },
     });
-    const answer = await test.app.request('/v1/kv/b/k', { method: 'PUT', body: 'x' });
-    expect(answer.status).toBe(500);
-    const text = await answer.text();
+    const response = await test.app.request('/v1/kv/b/k', { method: 'PUT', body: 'x' });
+    expect(response.status).toBe(500);
+    const text = await response.text();
     expect(JSON.parse(text)).toMatchObject({ code: 'internal', outcome: 'unknown' });
     expect(text).not.toMatch(/secret|\.ts|Error:/);
     expect(JSON.stringify(test.log)).toContain('secret internals');
   });
 });
 
-it('while the pod drains, answers ask for the connection to be closed', async () => {
+it('responses carry Connection: close while the pod drains', async () => {
   const test = testApp();
   expect((await test.app.request('/healthz/live')).headers.get('connection')).toBeNull();
   test.pod.draining = true;

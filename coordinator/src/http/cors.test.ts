@@ -6,22 +6,26 @@ import { testApp } from '../../testing/app.ts';
 const ORIGIN = 'https://app.example.org';
 const corsOrigins = ['http://localhost:5173', ORIGIN];
 const KEY = '/v1/kv/b/k';
-const ASKED = 'authorization,circlet-context,circlet-meta-source,idempotency-key';
+const REQUESTED_HEADERS = 'authorization,circlet-context,circlet-meta-source,idempotency-key';
 
 const preflight = (origin: string) => ({
   method: 'OPTIONS',
-  headers: { origin, 'access-control-request-method': 'PUT', 'access-control-request-headers': ASKED },
+  headers: {
+    origin,
+    'access-control-request-method': 'PUT',
+    'access-control-request-headers': REQUESTED_HEADERS,
+  },
 });
 const corsHeaders = ({ headers }: Response) =>
   Object.fromEntries([...headers].filter(([name]) => name.startsWith('access-control-')));
 
-function guarded() {
+function authenticatedApp() {
   const authenticator = new Authenticator({ monotonicMs: () => 0, wallClockMs: () => 0 });
   authenticator.adopt(parseAccess('{"tokens": []}'));
   return testApp({ corsOrigins, authenticator }).app;
 }
 
-it('without --cors-origins a preflight is a 405 and no response is shared', async () => {
+it('without --cors-origins, a preflight gets 405 and no response has CORS headers', async () => {
   const { app } = testApp();
   const refused = await app.request(KEY, preflight(ORIGIN));
   const read = await app.request(KEY, { headers: { origin: ORIGIN } });
@@ -30,18 +34,18 @@ it('without --cors-origins a preflight is a 405 and no response is shared', asyn
 
 describe('with --cors-origins', () => {
   it('the preflight of a listed origin needs no token and allows the headers it asks for', async () => {
-    const answer = await guarded().request(KEY, preflight(ORIGIN));
-    expect(answer.status).toBe(204);
-    expect(corsHeaders(answer)).toMatchObject({
+    const response = await authenticatedApp().request(KEY, preflight(ORIGIN));
+    expect(response.status).toBe(204);
+    expect(corsHeaders(response)).toMatchObject({
       'access-control-allow-origin': ORIGIN,
       'access-control-allow-methods': 'GET, HEAD, PUT, DELETE',
-      'access-control-allow-headers': ASKED,
+      'access-control-allow-headers': REQUESTED_HEADERS,
     });
   });
 
-  it('the request itself still needs a token, and the page can read the 401', async () => {
-    const answer = await guarded().request(KEY, { headers: { origin: ORIGIN } });
-    expect([answer.status, answer.headers.get('access-control-allow-origin')]).toEqual([401, ORIGIN]);
+  it('a request from a listed origin still needs a token, and the page can read the 401', async () => {
+    const response = await authenticatedApp().request(KEY, { headers: { origin: ORIGIN } });
+    expect([response.status, response.headers.get('access-control-allow-origin')]).toEqual([401, ORIGIN]);
   });
 
   it('a listed origin can read the context, the tag and the metadata', async () => {
@@ -54,7 +58,7 @@ describe('with --cors-origins', () => {
   });
 
   it.each(['http://app.example.org', `${ORIGIN}:8443`, `${ORIGIN}.example.com`, 'null'])(
-    'the origin %s, which is not listed, is allowed nothing',
+    'the unlisted origin %s gets no CORS headers, and 403 for its preflight',
     async (origin) => {
       const { app } = testApp({ corsOrigins });
       const refused = await app.request(KEY, preflight(origin));
@@ -64,7 +68,7 @@ describe('with --cors-origins', () => {
     },
   );
 
-  it('caches are told that a response depends on the origin, also when none was sent', async () => {
+  it('with --cors-origins, responses have Vary: Origin even if the request has no Origin', async () => {
     const { app } = testApp({ corsOrigins });
     const varies = [];
     for (const body of ['one', 'sibling']) {

@@ -122,9 +122,9 @@ export class ObjectRequests {
     const { key, quorum, clientContext } = get;
     const beganMs = this.options.monotonicMs();
     const request = { kind: 'get' as const, key, quorum, atMs: this.nowMs, atLeast: clientContext?.context };
-    const answer = await this.submit(request, get);
-    if (answer.kind !== 'read') return this.resultOfOutcome(key, answer, 'get');
-    const { read } = answer;
+    const response = await this.submit(request, get);
+    if (response.kind !== 'read') return this.resultOfOutcome(key, response, 'get');
+    const { read } = response;
     const result = await this.resultOfRead(get, read, 'get');
     const isConfirmedByOwners = quorum.rIsExplicit && quorum.pr >= quorum.r;
     const isNotFound = result.kind === 'representation' && result.representation.status === 404;
@@ -208,15 +208,15 @@ export class ObjectRequests {
     const body = write.body === undefined ? NO_BODY : encodeBody(write.body);
     const { writeId, complete } = this.ticketFor(write, body);
     const request = this.writeRequest(write, body, writeId);
-    const answer = needsLastWriteRead(write)
+    const response = needsLastWriteRead(write)
       ? await this.submitLastWriteWins(write, request)
       : await this.submit(request, write);
-    complete(answer);
+    complete(response);
     // A retryable `lww` put leaves the previous winner beside it, so the ETag of this write alone would match
     // nothing.
     const hasOwnEtag = write.method === 'PUT' && !(replacesUnread(write) && request.write.keyed);
-    if (answer.kind !== 'read') return this.resultOfOutcome(key, answer, 'write', hasOwnEtag);
-    const result = await this.resultOfRead(write, answer.read, 'write');
+    if (response.kind !== 'read') return this.resultOfOutcome(key, response, 'write', hasOwnEtag);
+    const result = await this.resultOfRead(write, response.read, 'write');
     if (result.kind !== 'representation' || result.representation.status !== 404) return result;
     // The value was deleted before it was read back. A 404 would wrongly suggest that the write did not
     // happen.
@@ -234,18 +234,18 @@ export class ObjectRequests {
   ): Promise<WriteOutcome> {
     const beganMs = this.options.monotonicMs();
     for (let attempt = 1; ; attempt++) {
-      const answer = await this.readThenWrite(
+      const response = await this.readThenWrite(
         objectWrite,
         { ...request, quorum: this.withTimeLeft(request.quorum, beganMs) },
         beganMs,
       );
-      const isAtSiblingLimit = answer.kind === 'failed' && answer.failure.code === 'too_many_siblings';
+      const isAtSiblingLimit = response.kind === 'failed' && response.failure.code === 'too_many_siblings';
       if (
         !isAtSiblingLimit ||
         !this.mayReplace(objectWrite, beganMs) ||
         attempt === SIBLING_LIMIT_ATTEMPTS_MAX
       )
-        return answer;
+        return response;
     }
   }
 
@@ -265,27 +265,27 @@ export class ObjectRequests {
     // Read a majority even if the bucket's R is lower, but degrade to the reachable replicas.
     const r = Math.max(quorum.r, Math.floor(this.options.port.cluster.replicas / 2) + 1);
     const readQuorum = { ...quorum, timeoutMs, r, rIsExplicit: false, pr: 0, sloppy: true };
-    const read = await this.submit(
+    const found = await this.submit(
       { kind: 'get', key, quorum: readQuorum, atMs: write.writtenAtMs, atLeast: undefined },
       objectWrite,
     );
-    if (read.kind === 'failed' && read.failure.code === 'overloaded')
+    if (found.kind === 'failed' && found.failure.code === 'overloaded')
       return { kind: 'failed', failure: overloaded('none') };
     const remaining = { ...request, quorum: this.withTimeLeft(quorum, readMs) };
-    if (read.kind !== 'read') return await this.submit(remaining, objectWrite);
+    if (found.kind !== 'read') return await this.submit(remaining, objectWrite);
     const context = this.mayReplace(objectWrite, beganMs)
-      ? contextOfLosers(read.read, write)
+      ? contextOfLosers(found.read, write)
       : request.context;
-    const answer = await this.submit(
-      { ...remaining, context, write: laterThan(read.read, write, context) },
+    const response = await this.submit(
+      { ...remaining, context, write: laterThan(found.read, write, context) },
       objectWrite,
     );
     // A retry keeps the timestamp of its first attempt, so it loses to anything written since.
-    const { state } = read.read;
+    const { state } = found.read;
     const hasLost =
       findWrite(state, write.writeId) !== undefined &&
       lastWritten(this.options.etagKey, state.siblings)?.writeId !== write.writeId;
-    return hasLost ? { ...answer, hasLost } : answer;
+    return hasLost ? { ...response, hasLost } : response;
   }
 
   private mayReplace(write: ObjectWrite, beganMs: number): boolean {
@@ -347,13 +347,13 @@ export class ObjectRequests {
     try {
       const { port, isInternal } = this.options;
       const isExplained = reports !== undefined;
-      const answer = await port.submit(
+      const response = await port.submit(
         isExplained || isInternal
           ? { ...request, ...(isExplained && { isExplained }), ...(isInternal && { isInternal }) }
           : request,
       );
-      reports?.push(...(answer.reports ?? []));
-      return answer;
+      reports?.push(...(response.reports ?? []));
+      return response;
     } catch (error) {
       this.options.alarm('submit_failed', error);
       const outcome = request.kind === 'write' ? 'unknown' : undefined;
@@ -364,14 +364,14 @@ export class ObjectRequests {
   /** Converts a read into its representation, resolving siblings as the bucket specifies. */
   private async resultOfRead(
     objectRequest: ObjectGet | ObjectWrite,
-    reading: ReadResult,
+    read: ReadResult,
     request: 'get' | 'write',
   ): Promise<ObjectResult> {
     const { key, bytesMax, reconcile } = objectRequest;
     try {
       if (reconcile === LAST_WRITE_WINS)
-        return { kind: 'representation', representation: representLast(this.options, key, reading) };
-      const all = represent(this.options, key, reading, bytesMax);
+        return { kind: 'representation', representation: representLast(this.options, key, read) };
+      const all = represent(this.options, key, read, bytesMax);
       return {
         kind: 'representation',
         representation: reconcile ? await applyReconciler(key, all, reconcile) : all,
@@ -385,35 +385,35 @@ export class ObjectRequests {
   /** Converts an outcome that carries no value. */
   private resultOfOutcome(
     key: FullKey,
-    answer: Exclude<WriteOutcome, { readonly kind: 'read' }>,
+    response: Exclude<WriteOutcome, { readonly kind: 'read' }>,
     request: 'get' | 'write',
     hasOwnEtag = false,
   ): ObjectResult {
     const { tokens, etagKey } = this.options;
-    switch (answer.kind) {
+    switch (response.kind) {
       case 'written': {
-        const etag = hasOwnEtag ? etagOf(etagKey, [answer.writeId]) : undefined;
-        const token = tokens.issue(key, answer.context);
-        const isSuperseded = answer.context.superseded === answer.writeId || answer.hasLost === true;
+        const etag = hasOwnEtag ? etagOf(etagKey, [response.writeId]) : undefined;
+        const token = tokens.issue(key, response.context);
+        const isSuperseded = response.context.superseded === response.writeId || response.hasLost === true;
         return { kind: 'done', token, etag, ...(isSuperseded && { isSuperseded }) };
       }
       case 'nothing': {
         // The key was never written, or holds only tombstones, whose context the client can send when it
         // recreates the key.
-        const isEmpty = answer.context.history.actors.length === 0;
+        const isEmpty = response.context.history.actors.length === 0;
         return {
           kind: 'done',
-          token: isEmpty ? undefined : tokens.issue(key, answer.context),
+          token: isEmpty ? undefined : tokens.issue(key, response.context),
           etag: undefined,
         };
       }
       case 'failed':
         return {
           kind: 'failed',
-          problem: { ...problemOf(answer.failure, request), ...reportsOfFailure(answer) },
+          problem: { ...problemOf(response.failure, request), ...reportsOfFailure(response) },
         };
       default:
-        return unreachable(answer);
+        return unreachable(response);
     }
   }
 }

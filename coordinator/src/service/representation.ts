@@ -58,22 +58,22 @@ export interface Presenter {
 export function represent(
   presenter: Presenter,
   key: FullKey,
-  reading: ReadResult,
+  read: ReadResult,
   bytesMax: number,
 ): Representation {
-  const all = asOf(reading.state, reading.atMs).siblings;
-  const siblings = visibleSiblings(all, reading.atMs);
+  const all = asOf(read.state, read.atMs).siblings;
+  const siblings = visibleSiblings(all, read.atMs);
   const mayDifferUnderEtag = siblings.length < all.length;
   const { tokens, etagKey } = presenter;
   const [first] = siblings;
   if (first === undefined) return NOTHING;
-  const { shown, token } = selectSiblings(tokens, key, reading, siblings, bytesMax);
+  const { shown, token } = selectSiblings(tokens, key, read, siblings, bytesMax);
   const etag = etagOf(
     etagKey,
-    reading.state.siblings.map(({ writeId }) => writeId),
+    read.state.siblings.map(({ writeId }) => writeId),
   );
   if (siblings.length === 1) {
-    const part = { ...partOf(etagKey, first, reading.atMs), etag };
+    const part = { ...partOf(etagKey, first, read.atMs), etag };
     return { status: first.deleted ? 404 : 200, etag, token, parts: [part], omitted: 0, mayDifferUnderEtag };
   }
   const omitted = siblings.length - shown.length;
@@ -81,7 +81,7 @@ export function represent(
     status: siblings.every((sibling) => sibling.deleted) ? 404 : 300,
     etag: omitted > 0 ? undefined : etag,
     token,
-    parts: shown.map((sibling) => partOf(etagKey, sibling, reading.atMs)),
+    parts: shown.map((sibling) => partOf(etagKey, sibling, read.atMs)),
     omitted,
     mayDifferUnderEtag,
   };
@@ -94,14 +94,14 @@ export function represent(
 export function representLast(
   { tokens, etagKey }: Presenter,
   key: FullKey,
-  reading: ReadResult,
+  read: ReadResult,
 ): Representation {
-  const { siblings } = asOf(reading.state, reading.atMs);
+  const { siblings } = asOf(read.state, read.atMs);
   const last = lastWritten(etagKey, siblings);
   if (last === undefined) return NOTHING;
   // The context may omit some losers: a write that carries it wins over them anyway.
   const named = [last, ...siblings.filter((each) => each !== last).slice(0, NAMED_LOSERS_MAX)];
-  const context = named.length === siblings.length ? reading.context : contextOfSome(named, reading.context);
+  const context = named.length === siblings.length ? read.context : contextOfSome(named, read.context);
   const etag = etagOf(
     etagKey,
     siblings.map(({ writeId }) => writeId),
@@ -110,7 +110,7 @@ export function representLast(
     status: last.deleted ? 404 : 200,
     etag,
     token: tokens.issue(key, context),
-    parts: [{ ...partOf(etagKey, last, reading.atMs), etag }],
+    parts: [{ ...partOf(etagKey, last, read.atMs), etag }],
     omitted: 0,
     mayDifferUnderEtag: siblings.length > 1,
   };

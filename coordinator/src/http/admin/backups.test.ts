@@ -17,7 +17,7 @@ const RUNNING = {
 } as const;
 const ACTIVE: Topology = {
   ...TOPOLOGY,
-  members: TOPOLOGY.members.map((of) => ({ ...of, state: 'active' as const })),
+  members: TOPOLOGY.members.map((member) => ({ ...member, state: 'active' as const })),
 };
 
 function withBackups(): AdminTest {
@@ -30,10 +30,10 @@ function withBackups(): AdminTest {
 }
 
 describe('GET /v1/backups', () => {
-  it('shows what each storage pod says of its backups, and nothing of one that cannot be heard', async () => {
-    const answer = await withBackups().send('GET', '/v1/backups');
-    expect(answer.status).toBe(200);
-    const { nodes } = backupsSchema.strict().parse(await answer.json());
+  it("the backup list shows each pod's reported status, and unknown for an unreachable pod", async () => {
+    const response = await withBackups().send('GET', '/v1/backups');
+    expect(response.status).toBe(200);
+    const { nodes } = backupsSchema.strict().parse(await response.json());
     expect(nodes.slice(0, 3)).toEqual([
       {
         name: 'node-1',
@@ -51,16 +51,16 @@ describe('GET /v1/backups', () => {
 });
 
 describe('POST /v1/backups/{node}', () => {
-  it('asks that pod', async () => {
+  it('a backup request is passed to the named pod and gets 202', async () => {
     const test = withBackups();
-    const answer = await test.send('POST', '/v1/backups/node-1');
-    expect([answer.status, test.backedUp]).toEqual([202, ['node-1']]);
+    const response = await test.send('POST', '/v1/backups/node-1');
+    expect([response.status, test.backedUp]).toEqual([202, ['node-1']]);
   });
 
   it.each([
     ['node-2', 'start it with --backup-dir'],
-    ['node-3', 'is down, not ready or cannot be reached'],
-  ])('is 409 for %s, which could not make one', async (name, why) => {
+    ['node-3', 'is down, not ready or unreachable'],
+  ])('a backup request gets 409 for %s, which cannot make a backup', async (name, why) => {
     const test = withBackups();
     const problem = await problemOfResponse(await test.send('POST', `/v1/backups/${name}`));
     expect(problem).toMatchObject({ status: 409, code: 'backup_refused', outcome: 'none' });
@@ -68,7 +68,7 @@ describe('POST /v1/backups/{node}', () => {
     expect(test.backedUp).toEqual([]);
   });
 
-  it('is 409 for a pod that is being refilled: its backup would lack most', async () => {
+  it('a backup request gets 409 for a refilling pod, whose data is incomplete', async () => {
     const test = withBackups();
     const by = { name: 'node-9', disk: 'f'.repeat(32), zone: 'z', weight: 1 };
     test.act(beginChange(ACTIVE, { kind: 'replace', name: 'node-1', by, isDead: true }));
@@ -77,7 +77,7 @@ describe('POST /v1/backups/{node}', () => {
     expect(problem.detail).toContain('is refilling');
   });
 
-  it('is 400 for a name that no pod has, and for a web page', async () => {
+  it('a backup request gets 400 for an unknown pod, or with an Origin header', async () => {
     const test = withBackups();
     expect((await test.send('POST', '/v1/backups/nobody')).status).toBe(400);
     expect((await test.send('POST', '/v1/backups/', undefined)).status).toBe(400);

@@ -16,23 +16,23 @@ const HEX = '0123456789abcdef0123456789abcdef';
 const DIGEST = latin1(Buffer.from(HEX, 'hex'));
 const JOIN = { verb: 'join', names: ['node-5'] };
 
-/** Four active members, each with 6 of 8 vnodes in three copies. */
+/** Four active members, each owning 6 of 8 vnodes, with three replicas. */
 const OWNED: Topology = {
   ...TOPOLOGY,
-  members: TOPOLOGY.members.map((of) => ({ ...of, state: 'active' as const })),
+  members: TOPOLOGY.members.map((member) => ({ ...member, state: 'active' as const })),
 };
 const candidate = { name: 'node-5', disk: 'f'.repeat(32), zone: 'zone-5', weight: 1 };
 const JOINING = beginChange(OWNED, { kind: 'join', members: [candidate] });
 
 describe('POST /v1/changes', () => {
-  it('shows what would move, with a digest to commit it by', async () => {
+  it('a plan lists the transfers and has a digest to commit', async () => {
     const test = new AdminTest();
     test.cluster.status.set('node-1', { reachable: true, lastReport: pulse({ bytes: 6_000 }) });
     test.answers.push(told('planned', { digest: DIGEST, document: JOINING }));
-    const answer = await test.send('POST', '/v1/changes', JOIN);
-    expect(answer.status).toBe(200);
-    expect(answer.headers.get('cache-control')).toBe('no-store');
-    const plan = planSchema.strict().parse(await answer.json());
+    const response = await test.send('POST', '/v1/changes', JOIN);
+    expect(response.status).toBe(200);
+    expect(response.headers.get('cache-control')).toBe('no-store');
+    const plan = planSchema.strict().parse(await response.json());
     expect(plan).toMatchObject({ status: 'planned', digest: HEX, epoch: 4 });
     expect(plan.transfers.every(({ to }) => to === 'node-5')).toBe(true);
     const vnodes = plan.transfers.reduce((sum, each) => sum + each.vnodes, 0);
@@ -44,7 +44,7 @@ describe('POST /v1/changes', () => {
     ]);
   });
 
-  it('says what a dead member takes along that it held for others', async () => {
+  it('a plan lists the hints that would be lost with a dead member', async () => {
     const test = new AdminTest();
     const hintsHeld = [
       hintsFor('node-2', { keys: 3, bytes: 300 }),
@@ -53,9 +53,9 @@ describe('POST /v1/changes', () => {
     test.cluster.status.set('node-1', { reachable: false, lastReport: pulse({ hintsHeld }) });
     const document = beginChange(OWNED, { kind: 'replace', name: 'node-1', by: candidate, isDead: true });
     test.answers.push(told('planned', { digest: DIGEST, document }));
-    const answer = await test.send('POST', '/v1/changes', { verb: 'replace', names: ['node-1', 'node-5'] });
-    expect(await answer.json()).toMatchObject({ givenUp: [{ node: 'node-1', keys: 4, bytes: 350 }] });
-    // One that was dead before this coordinator began may hold anything.
+    const response = await test.send('POST', '/v1/changes', { verb: 'replace', names: ['node-1', 'node-5'] });
+    expect(await response.json()).toMatchObject({ givenUp: [{ node: 'node-1', keys: 4, bytes: 350 }] });
+    // A member that died before this coordinator started may hold any number of hints.
     test.cluster.status.set('node-1', { reachable: false, lastReport: undefined });
     test.answers.push(told('planned', { digest: DIGEST, document }));
     const unheard = await test.send('POST', '/v1/changes', { verb: 'replace', names: ['node-1', 'node-5'] });
@@ -71,7 +71,7 @@ describe('POST /v1/changes', () => {
     { verb: 'weight', names: ['node-1'], weight: 64 },
     { verb: 'cancel' },
     { verb: 'join', names: Array.from({ length: 32 }, (_, i) => `n${i}`) },
-  ])('takes %j', async (change) => {
+  ])('the change %j is passed to the members', async (change) => {
     const test = new AdminTest();
     test.answers.push(told('refused', { reason: 'no' }));
     expect((await test.send('POST', '/v1/changes', change)).status).toBe(409);
@@ -105,17 +105,17 @@ describe('POST /v1/changes', () => {
     ['not JSON', 'body'],
     ['null', 'body'],
     ['['.repeat(30_000), 'body'],
-  ])('%j is a 400 that asks nobody', async (body, reason) => {
+  ])('the change %j gets 400 and is not passed on', async (body, reason) => {
     const test = new AdminTest();
     for (const path of ['/v1/changes', `/v1/changes/${HEX}`]) {
-      const answer = await test.send('POST', path, body);
-      expect(answer.status).toBe(400);
-      expect(await problemOfResponse(answer)).toMatchObject({ code: 'invalid_parameter', reason });
+      const response = await test.send('POST', path, body);
+      expect(response.status).toBe(400);
+      expect(await problemOfResponse(response)).toMatchObject({ code: 'invalid_parameter', reason });
     }
     expect(test.asked).toEqual([]);
   });
 
-  it('takes 64 KiB and no more, and only JSON', async () => {
+  it('a change must be JSON of at most 64 KiB', async () => {
     const test = new AdminTest();
     test.answers.push(told('refused'));
     const padded = (bytes: number) => JSON.stringify(JOIN).padEnd(bytes, ' ');
@@ -128,7 +128,7 @@ describe('POST /v1/changes', () => {
 });
 
 describe('POST /v1/changes/{digest}', () => {
-  it('is 202 while it is being chosen, and 200 with the epoch when it was', async () => {
+  it('a commit gets 202 while the topology is being chosen, then 200 with the epoch', async () => {
     const test = new AdminTest();
     test.answers.push(told('proposed'), told('chosen', { epoch: 4 }));
     const proposed = await test.send('POST', `/v1/changes/${HEX}`, JOIN);
@@ -141,18 +141,18 @@ describe('POST /v1/changes/{digest}', () => {
   });
 
   it.each(['', 'x', HEX.toUpperCase(), `${HEX}0`, `${HEX}/`, `%30${HEX.slice(1)}`])(
-    'the digest %j is a 400',
+    'a commit with the digest %j gets 400',
     async (digest) => {
-      const answer = await new AdminTest().send('POST', `/v1/changes/${digest}`, JOIN);
-      expect(await problemOfResponse(answer)).toMatchObject({ status: 400, reason: 'digest' });
+      const response = await new AdminTest().send('POST', `/v1/changes/${digest}`, JOIN);
+      expect(await problemOfResponse(response)).toMatchObject({ status: 400, reason: 'digest' });
     },
   );
 
-  it('is 409 change_refused with the reason when the members refuse it', async () => {
+  it('a commit that the members refuse gets 409 change_refused with their reason', async () => {
     const test = new AdminTest();
     test.answers.push(told('refused', { reason: 'another change is under way: wait until it is done' }));
-    const answer = await test.send('POST', `/v1/changes/${HEX}`, JOIN);
-    expect(await problemOfResponse(answer)).toMatchObject({
+    const response = await test.send('POST', `/v1/changes/${HEX}`, JOIN);
+    expect(await problemOfResponse(response)).toMatchObject({
       status: 409,
       code: 'change_refused',
       detail: 'The cluster refuses this change: another change is under way: wait until it is done.',
@@ -160,25 +160,28 @@ describe('POST /v1/changes/{digest}', () => {
   });
 });
 
-describe('nobody answers', () => {
+describe('no response from the members', () => {
   it.each([
     ['not_ready', 503, 'not_ready', 'none'],
     ['overloaded', 429, 'overloaded', 'none'],
     ['unreachable', 503, 'quorum_unavailable', 'none'],
     ['silent', 504, 'timeout', 'unknown'],
     ['internal', 500, 'internal', 'unknown'],
-  ] as const)('%s: %i', async (why, status, code, outcome) => {
-    const test = new AdminTest();
-    test.answers.push({ kind: 'untold', why }, { kind: 'untold', why });
-    const plan = await problemOfResponse(await test.send('POST', '/v1/changes', JOIN));
-    expect(plan).toMatchObject({ status, code });
-    expect(plan.outcome).toBeUndefined();
-    const commit = await problemOfResponse(await test.send('POST', `/v1/changes/${HEX}`, JOIN));
-    expect(commit).toMatchObject({ status, code, outcome });
-  });
+  ] as const)(
+    'a change that fails as %s gets %i, with an outcome only for a commit',
+    async (why, status, code, outcome) => {
+      const test = new AdminTest();
+      test.answers.push({ kind: 'untold', why }, { kind: 'untold', why });
+      const plan = await problemOfResponse(await test.send('POST', '/v1/changes', JOIN));
+      expect(plan).toMatchObject({ status, code });
+      expect(plan.outcome).toBeUndefined();
+      const commit = await problemOfResponse(await test.send('POST', `/v1/changes/${HEX}`, JOIN));
+      expect(commit).toMatchObject({ status, code, outcome });
+    },
+  );
 });
 
-describe('a replacement that takes hints along', () => {
+describe('replacing a dead member that holds hints', () => {
   const document = beginChange(OWNED, { kind: 'replace', name: 'node-1', by: candidate, isDead: true });
   const REPLACE = { verb: 'replace', names: ['node-1', 'node-5'] };
   const planned = told('planned', { digest: DIGEST, document });
@@ -186,8 +189,8 @@ describe('a replacement that takes hints along', () => {
 
   it.each([
     [4, 'node-1 holds 4 hints'],
-    [undefined, 'nobody has heard how many hints node-1 holds'],
-  ])('(%s) is refused until that is said', async (keys, why) => {
+    [undefined, 'node-1 holds an unknown number of hints'],
+  ])('replacing a member with %s hints is refused without loseData', async (keys, why) => {
     const test = new AdminTest();
     const hintsHeld = keys === undefined ? undefined : [hintsFor('node-2', { keys, bytes: 300 })];
     test.cluster.status.set('node-1', { reachable: false, lastReport: hintsHeld && pulse({ hintsHeld }) });
@@ -201,7 +204,7 @@ describe('a replacement that takes hints along', () => {
     expect(test.asked.at(-1)).toEqual({ change: { ...REPLACE, weight: 0 }, commits: DIGEST });
   });
 
-  it('is one without loss when it holds none, or when it was committed before', async () => {
+  it('a replacement needs no loseData if the member holds no hints or it was already committed', async () => {
     const test = new AdminTest();
     test.cluster.status.set('node-1', { reachable: false, lastReport: pulse({ hintsHeld: [] }) });
     test.answers.push(planned, told('proposed', {}));
@@ -213,7 +216,7 @@ describe('a replacement that takes hints along', () => {
     expect((await commit(test, REPLACE)).status).toBe(200);
   });
 
-  it('is not begun when nobody says what would be lost', async () => {
+  it('a replacement is not committed if planning it times out', async () => {
     const test = new AdminTest();
     test.answers.push({ kind: 'untold', why: 'silent' });
     expect((await commit(test, REPLACE)).status).toBe(504);
@@ -222,12 +225,12 @@ describe('a replacement that takes hints along', () => {
 });
 
 describe('DELETE /v1/changes', () => {
-  it('plans the cancellation and commits it', async () => {
+  it('a cancellation is planned and committed in one request', async () => {
     const test = new AdminTest();
     test.answers.push(told('planned', { digest: DIGEST, document: OWNED }), told('proposed'));
-    const answer = await test.send('DELETE', '/v1/changes');
-    expect(answer.status).toBe(202);
-    expect(await answer.json()).toEqual({ status: 'proposed', digest: HEX });
+    const response = await test.send('DELETE', '/v1/changes');
+    expect(response.status).toBe(202);
+    expect(await response.json()).toEqual({ status: 'proposed', digest: HEX });
     const change = { verb: 'cancel', names: [], weight: 0 };
     expect(test.asked).toEqual([
       { change, commits: undefined },
@@ -235,7 +238,7 @@ describe('DELETE /v1/changes', () => {
     ]);
   });
 
-  it('is refused when there is nothing to cancel', async () => {
+  it('a cancellation gets 409 when no change is in progress', async () => {
     const test = new AdminTest();
     test.answers.push(told('refused', { reason: 'no change is under way' }));
     expect((await test.send('DELETE', '/v1/changes')).status).toBe(409);
@@ -243,13 +246,13 @@ describe('DELETE /v1/changes', () => {
 });
 
 describe('GET /v1/changes', () => {
-  const show = async (test: AdminTest) =>
+  const changeStatus = async (test: AdminTest) =>
     move.strict().parse(await (await test.send('GET', '/v1/changes')).json());
 
-  it('is empty while nothing moves', async () => {
+  it('the change status is empty while nothing moves', async () => {
     const test = new AdminTest();
     test.act(OWNED);
-    expect(await show(test)).toEqual({
+    expect(await changeStatus(test)).toEqual({
       epoch: 3,
       phase: null,
       waitsFor: [],
@@ -260,17 +263,17 @@ describe('GET /v1/changes', () => {
     });
   });
 
-  it('names who is not there for a change also while nothing moves', async () => {
+  it('the change status lists members that are not alive even while nothing moves', async () => {
     const test = new AdminTest();
     test.act(OWNED);
     test.cluster.status.set('node-1', { reachable: true, lastReport: pulse({ ready: false }) });
-    expect(await show(test)).toMatchObject({ phase: null, waitsFor: ['node-1'] });
+    expect(await changeStatus(test)).toMatchObject({ phase: null, waitsFor: ['node-1'] });
   });
 
-  it('shows the move under way, and how far each receiver is', async () => {
+  it("the change status shows the move and each receiver's progress", async () => {
     const test = new AdminTest();
     test.act(JOINING);
-    expect(await show(test)).toMatchObject({
+    expect(await changeStatus(test)).toMatchObject({
       epoch: 4,
       phase: 'filling',
       waitsFor: ['node-5'],
@@ -280,58 +283,58 @@ describe('GET /v1/changes', () => {
       reachable: true,
       lastReport: pulse({ filling: { left: 3, total: 9, bytes: 77 } }),
     });
-    const filling = await show(test);
+    const filling = await changeStatus(test);
     expect(filling.nodes).toEqual([{ name: 'node-5', status: 'alive', left: 3, of: 9, bytes: 77 }]);
     expect(filling.waitsFor).toEqual([]);
     test.act(switchReads(JOINING));
-    expect(await show(test)).toEqual({ ...filling, epoch: 5, phase: 'switching' });
+    expect(await changeStatus(test)).toEqual({ ...filling, epoch: 5, phase: 'switching' });
   });
 
-  it('names receivers that get no further because their disks are full', async () => {
+  it('the change status lists receivers with a full disk', async () => {
     const test = new AdminTest();
     test.act(JOINING);
     for (const name of ['node-1', 'node-5'])
       test.cluster.status.set(name, { reachable: true, lastReport: pulse({ writable: false }) });
-    expect((await show(test)).full).toEqual(['node-5']);
+    expect((await changeStatus(test)).full).toEqual(['node-5']);
   });
 
-  it('shows how much of it waits for the rest', async () => {
+  it('the change status counts the vnodes that wait for a later wave', async () => {
     const test = new AdminTest();
-    // Seven members have 24 copies of 8 vnodes: three new ones get more than one of some vnodes.
-    const comers = ['5', '6', '7'].map((n) => ({
+    // Seven members share 24 copies of 8 vnodes, so the three new members get several copies of some vnodes.
+    const newcomers = ['5', '6', '7'].map((n) => ({
       ...candidate,
       name: `node-${n}`,
       disk: n.repeat(32),
       zone: `zone-${n}`,
     }));
-    const filling = beginChange(OWNED, { kind: 'join', members: comers });
+    const filling = beginChange(OWNED, { kind: 'join', members: newcomers });
     test.act(filling);
-    const { transfers, later } = await show(test);
+    const { transfers, later } = await changeStatus(test);
     const vnodes = transfers.reduce((sum, each) => sum + each.vnodes, 0);
     expect(vnodes).toBe(transfersOf(filling).length);
     expect(later).toBeGreaterThan(0);
     expect(transfersOf(finishChange(switchReads(filling)))).toHaveLength(later);
   });
 
-  it('shows who takes the place of a dead member', async () => {
+  it("the change status shows the refill of a dead member's replacement", async () => {
     const test = new AdminTest();
     test.act(beginChange(OWNED, { kind: 'replace', name: 'node-1', by: candidate, isDead: true }));
-    expect(await show(test)).toMatchObject({
+    expect(await changeStatus(test)).toMatchObject({
       phase: 'refilling',
       transfers: [{ from: null, to: 'node-5', vnodes: 6, bytes: 1_000 }],
       nodes: [{ name: 'node-5' }],
     });
   });
 
-  it('is a 503 while no topology is known', async () => {
+  it('the change status is 503 while no topology is known', async () => {
     const test = new AdminTest();
     test.cluster.ring = undefined;
     expect((await test.send('GET', '/v1/changes')).status).toBe(503);
   });
 });
 
-describe('estimates', () => {
-  it('of one more copy come from any owner that has said how much it has', () => {
+describe('transfer estimates', () => {
+  it('the size of a new copy is estimated from any owner that has reported its size', () => {
     const members = OWNED.members.slice(0, 2);
     const two: Topology = { ...OWNED, members, owners: OWNED.owners.map(() => [0, 1]) };
     const third = beginChange(two, { kind: 'join', members: [candidate] });
@@ -342,15 +345,15 @@ describe('estimates', () => {
   });
 });
 
-describe('the two listeners', () => {
-  it.each(ADMIN_ROUTES)('$method $path is a 404 on the public one', async (route) => {
+describe('the admin and public listeners', () => {
+  it.each(ADMIN_ROUTES)('$method $path is a 404 on the public listener', async (route) => {
     const { app } = testApp();
-    const answer = await app.request(patternOf(route).replace('*', HEX), { method: route.method });
-    expect(await problemOfResponse(answer)).toMatchObject({ status: 404, code: 'not_found' });
+    const response = await app.request(patternOf(route).replace('*', HEX), { method: route.method });
+    expect(await problemOfResponse(response)).toMatchObject({ status: 404, code: 'not_found' });
   });
 
   it.each(['/v1/kv/b/k', '/v1/cluster', '/openapi.json', '/healthz/live'])(
-    '%s is a 404 on the admin one',
+    '%s is a 404 on the admin listener',
     async (path) => {
       expect((await new AdminTest().send('GET', path)).status).toBe(404);
     },
@@ -360,25 +363,25 @@ describe('the two listeners', () => {
     ['PUT', '/v1/changes', 'GET, POST, DELETE, HEAD'],
     ['GET', `/v1/changes/${HEX}`, 'POST'],
     ['DELETE', `/v1/changes/${HEX}`, 'POST'],
-  ])('%s %s is a 405', async (method, path, allow) => {
-    const answer = await new AdminTest().send(method, path);
-    expect([answer.status, answer.headers.get('allow')]).toEqual([405, allow]);
+  ])('%s %s is a 405 on the admin listener', async (method, path, allow) => {
+    const response = await new AdminTest().send(method, path);
+    expect([response.status, response.headers.get('allow')]).toEqual([405, allow]);
   });
 
-  it('takes nothing that a web page sends', async () => {
+  it('the admin listener rejects changes that have an Origin header', async () => {
     const test = new AdminTest();
     const origin = { origin: 'http://evil.example' };
-    const answers = [
+    const responses = [
       await test.send('POST', '/v1/changes', JOIN, origin),
       await test.send('POST', `/v1/changes/${HEX}`, JOIN, origin),
       await test.send('DELETE', '/v1/changes', undefined, origin),
     ];
-    for (const answer of answers)
-      expect(await problemOfResponse(answer)).toMatchObject({ status: 400, reason: 'origin' });
+    for (const response of responses)
+      expect(await problemOfResponse(response)).toMatchObject({ status: 400, reason: 'origin' });
     expect(test.asked).toEqual([]);
   });
 
-  it('cuts a body off that comes too slowly', async () => {
+  it('the admin listener responds 408 to a body that arrives too slowly', async () => {
     const test = new AdminTest();
     const bounds = { requestTimeoutMs: 200, headersTimeoutMs: 200, checkIntervalMs: 20 };
     const { log } = test.options;

@@ -14,7 +14,7 @@ beforeEach(() => {
 const list = async () => hintsSchema.strict().parse(await (await test.send('GET', '/v1/hints')).json());
 
 describe('GET /v1/hints', () => {
-  it('says who holds what for whom, the oldest first, and whom it has not heard', async () => {
+  it('the hint list shows holders and targets, oldest first, and the members that have not reported', async () => {
     const { status } = test.cluster;
     const lastFailure = { why: 'away', agoMs: 7 } as const;
     const [young, old] = [
@@ -61,12 +61,12 @@ describe('GET /v1/hints', () => {
     expect([omitted, unheard]).toEqual([0, ['node-3']]);
   });
 
-  it('lists every member as unheard while the coordinator has no NATS', async () => {
+  it('the hint list marks every member as unheard while the coordinator has no NATS', async () => {
     test.cluster.connected = false;
     expect((await list()).unheard).toEqual(['node-1', 'node-2', 'node-3', 'node-4']);
   });
 
-  it('is bounded, however much is held', async () => {
+  it('the hint list has at most 1,000 entries and counts the rest', async () => {
     const held = Array.from({ length: 1_500 }, (_, i) => hintsFor('node-2', { oldestAgeMs: i }));
     test.cluster.status.set('node-1', { reachable: true, lastReport: pulse({ hintsHeld: held }) });
     const { hints, omitted } = await list();
@@ -75,23 +75,23 @@ describe('GET /v1/hints', () => {
 });
 
 const PAIR = { holder: 'node-1', target: 'node-2' };
-const TOLD = { kind: 'loss', previewId: 5, keys: 3, bytes: 30, oldestAgeMs: 300 } as const;
+const DISCARD = { kind: 'loss', previewId: 5, keys: 3, bytes: 30, oldestAgeMs: 300 } as const;
 
 describe('POST /v1/hints/losses', () => {
-  it('shows what would be lost, and then discards what was shown', async () => {
+  it('a hint discard is previewed, and then removes the previewed hints', async () => {
     test.losses.push(
-      { ...TOLD, status: 'shown' },
-      { ...TOLD, status: 'losing' },
-      { ...TOLD, status: 'lost' },
+      { ...DISCARD, status: 'shown' },
+      { ...DISCARD, status: 'losing' },
+      { ...DISCARD, status: 'lost' },
     );
-    const answers = [];
+    const responses = [];
     for (const path of ['', '/5', '/5']) {
-      const answer = await test.send('POST', `/v1/hints/losses${path}`, PAIR);
-      expect([answer.status, answer.headers.get('cache-control')]).toEqual([200, 'no-store']);
-      answers.push(discardSchema.strict().parse(await answer.json()));
+      const response = await test.send('POST', `/v1/hints/losses${path}`, PAIR);
+      expect([response.status, response.headers.get('cache-control')]).toEqual([200, 'no-store']);
+      responses.push(discardSchema.strict().parse(await response.json()));
     }
     const sums = { look: 5, keys: 3, bytes: 30 };
-    expect(answers).toEqual([
+    expect(responses).toEqual([
       { status: 'shown', ...sums, oldestAgeMs: 300 },
       { status: 'losing', ...sums },
       { status: 'lost', ...sums },
@@ -100,15 +100,15 @@ describe('POST /v1/hints/losses', () => {
   });
 
   it.each<[HintDiscardResponse, number, string, string | undefined]>([
-    [{ ...TOLD, status: 'outdated' }, 409, 'change_refused', 'outdated'],
-    [{ ...TOLD, status: 'read_only' }, 409, 'change_refused', 'read_only'],
+    [{ ...DISCARD, status: 'outdated' }, 409, 'change_refused', 'outdated'],
+    [{ ...DISCARD, status: 'read_only' }, 409, 'change_refused', 'read_only'],
     [{ kind: 'untold', why: 'not_ready' }, 503, 'not_ready', undefined],
     [{ kind: 'untold', why: 'overloaded' }, 429, 'overloaded', undefined],
     [{ kind: 'untold', why: 'unreachable' }, 503, 'quorum_unavailable', undefined],
     [{ kind: 'untold', why: 'silent' }, 504, 'timeout', undefined],
     [{ kind: 'untold', why: 'internal' }, 500, 'internal', undefined],
-  ])('says what became of it: %j', async (answer, status, code, reason) => {
-    test.losses.push(answer);
+  ])('the discard result %j becomes a problem', async (response, status, code, reason) => {
+    test.losses.push(response);
     const problem = await problemOfResponse(await test.send('POST', '/v1/hints/losses/5', PAIR));
     expect(problem).toMatchObject({ status, code, ...(reason === undefined ? {} : { reason }) });
   });
@@ -117,14 +117,21 @@ describe('POST /v1/hints/losses', () => {
     ['no body', '', '', 'body'],
     ['another field', '', { ...PAIR, all: true }, 'body'],
     ['one name', '', { holder: 'node-1' }, 'body'],
-    ['a holder that is no member', '', { ...PAIR, holder: 'node-9' }, 'holder'],
-    ['a target that is no member', '', { ...PAIR, target: 'node-9' }, 'target'],
-    ['a look that is no number', '/all', PAIR, 'look'],
-    ['a look of too many digits', `/${'9'.repeat(16)}`, PAIR, 'look'],
-    ['a web page', '', PAIR, 'origin', { origin: 'http://evil.example' }],
-  ])('asks nobody about %s', async (_, path, body, reason, headers) => {
-    const answer = await test.send('POST', `/v1/hints/losses${path}`, body, headers);
-    expect(await problemOfResponse(answer)).toMatchObject({ status: 400, code: 'invalid_parameter', reason });
-    expect(test.lost).toEqual([]);
-  });
+    ['a holder that is not a member', '', { ...PAIR, holder: 'node-9' }, 'holder'],
+    ['a target that is not a member', '', { ...PAIR, target: 'node-9' }, 'target'],
+    ['a preview id that is not a number', '/all', PAIR, 'look'],
+    ['a preview id with too many digits', `/${'9'.repeat(16)}`, PAIR, 'look'],
+    ['an Origin header', '', PAIR, 'origin', { origin: 'http://evil.example' }],
+  ])(
+    'a discard request with %s gets 400 and is not sent to the holder',
+    async (_, path, body, reason, headers) => {
+      const response = await test.send('POST', `/v1/hints/losses${path}`, body, headers);
+      expect(await problemOfResponse(response)).toMatchObject({
+        status: 400,
+        code: 'invalid_parameter',
+        reason,
+      });
+      expect(test.lost).toEqual([]);
+    },
+  );
 });

@@ -8,19 +8,19 @@ import { problemOfResponse, type TestApp, testApp } from '../../../testing/app.t
 import { keyOfText } from '../parse/key-path.ts';
 import { CLUSTER_KEY, pulse, TOPOLOGY } from '../../../testing/memory-port.ts';
 
-async function ask({ app }: TestApp, path: string): Promise<unknown> {
-  const answer = await app.request(path);
-  expect(answer.status).toBe(200);
-  expect(answer.headers.get('content-type')).toBe('application/json');
-  return JSON.parse(await answer.text());
+async function getJson({ app }: TestApp, path: string): Promise<unknown> {
+  const response = await app.request(path);
+  expect(response.status).toBe(200);
+  expect(response.headers.get('content-type')).toBe('application/json');
+  return JSON.parse(await response.text());
 }
 
 async function nodes(test: TestApp) {
-  const { nodes: list } = nodesSchema.strict().parse(await ask(test, '/v1/cluster/nodes'));
+  const { nodes: list } = nodesSchema.strict().parse(await getJson(test, '/v1/cluster/nodes'));
   return Object.fromEntries(list.map((node) => [node.name, node]));
 }
 
-/** node-4 leaves: whoever is no owner yet gets its slot, the last. */
+/** node-4 is leaving: in each of its vnodes, the node that is not yet an owner takes over the last slot. */
 const LEAVING: Topology = {
   ...TOPOLOGY,
   move: {
@@ -43,17 +43,17 @@ function testWith(topology: Topology): TestApp {
 }
 
 const down = { reachable: false, lastReport: undefined };
-const says = (name: string, status: 'alive' | 'suspect' | 'down', incarnation = 1) => ({
+const gossipEntry = (name: string, status: 'alive' | 'suspect' | 'down', incarnation = 1) => ({
   name,
   status,
   incarnation,
 });
 
 describe('GET /v1/cluster', () => {
-  it('says what the cluster is and how it is', async () => {
+  it('the cluster summary has the configuration and the node counts', async () => {
     const test = testApp({ limits: { valueBytes: 1_000 } });
     test.port.cluster.status.set('node-2', down);
-    expect(clusterSchema.strict().parse(await ask(test, '/v1/cluster'))).toEqual({
+    expect(clusterSchema.strict().parse(await getJson(test, '/v1/cluster'))).toEqual({
       clusterId: 'test',
       epoch: 3,
       partitions: 8,
@@ -65,45 +65,45 @@ describe('GET /v1/cluster', () => {
     });
   });
 
-  it('does not count a pod as up that answers and can serve nothing', async () => {
+  it('a pod that responds but is not ready does not count as up', async () => {
     const test = testApp();
     for (const name of ['node-1', 'node-2'])
       test.port.cluster.status.set(name, { reachable: true, lastReport: pulse({ ready: false }) });
-    expect(await ask(test, '/v1/cluster')).toMatchObject({ nodes: { up: 2, down: 2 } });
+    expect(await getJson(test, '/v1/cluster')).toMatchObject({ nodes: { up: 2, down: 2 } });
   });
 
-  it('says when the last reap round was, unless no date can be that', async () => {
+  it('the cluster summary has the time of the last reap round, or null if it is not a valid date', async () => {
     const lastAt = async (atMs: number) => {
       const test = testWith({
         ...TOPOLOGY,
         reaped: { atMs, expiredMs: 0, epochs: TOPOLOGY.owners.map(() => 2) },
       });
-      return clusterSchema.strict().parse(await ask(test, '/v1/cluster')).reaping.lastAt;
+      return clusterSchema.strict().parse(await getJson(test, '/v1/cluster')).reaping.lastAt;
     };
     expect(await lastAt(1_700_000_000_000)).toBe('2023-11-14T22:13:20.000Z');
     expect(await lastAt(Number.MAX_SAFE_INTEGER)).toBeNull();
   });
 
-  it('says that reap rounds wait for a change that is under way, though all members are active', async () => {
+  it('the cluster summary shows that reaping waits for a change, even when all members are active', async () => {
     const members = LEAVING.members.map((member) => ({ ...member, state: 'active' as const }));
     const weighed = testWith({ ...LEAVING, members });
-    expect(await ask(weighed, '/v1/cluster')).toMatchObject({ reaping: { waitsFor: 'change' } });
+    expect(await getJson(weighed, '/v1/cluster')).toMatchObject({ reaping: { waitsFor: 'change' } });
   });
 });
 
 describe('GET /v1/cluster/nodes', () => {
-  it('says what each node said of itself', async () => {
+  it('the node list shows what each node last reported', async () => {
     const test = testApp();
     const { status } = test.port.cluster;
     const held = [hintsFor('node-2', { keys: 5, oldestAgeMs: 1_234 }), hintsFor('node-3', { keys: 7 })];
-    const said = { keys: 9, bytes: 99, reaping: { dead: 4, waitsFor: 'hints' }, version: '9' } as const;
+    const report = { keys: 9, bytes: 99, reaping: { dead: 4, waitsFor: 'hints' }, version: '9' } as const;
     status.set('node-1', {
       reachable: true,
-      lastReport: pulse({ ...said, hintsHeld: held }),
+      lastReport: pulse({ ...report, hintsHeld: held }),
     });
     status.set('node-4', { reachable: true, lastReport: pulse({ hintsHeld: [hintsFor('node-2')] }) });
-    const figures = await nodes(test);
-    expect(figures['node-1']).toEqual({
+    const stats = await nodes(test);
+    expect(stats['node-1']).toEqual({
       name: 'node-1',
       id: '0'.repeat(32),
       zone: 'zone-0',
@@ -118,17 +118,17 @@ describe('GET /v1/cluster/nodes', () => {
       reaping: { rows: 4, waitsFor: 'hints' },
       version: '9',
     });
-    expect(figures['node-2']?.hints).toMatchObject({ held: 0, owed: 6 });
-    expect(figures['node-3']?.hints).toMatchObject({ owed: 7 });
-    expect(figures['node-4']?.state).toBe('leaving');
+    expect(stats['node-2']?.hints).toMatchObject({ held: 0, owed: 6 });
+    expect(stats['node-3']?.hints).toMatchObject({ owed: 7 });
+    expect(stats['node-4']?.state).toBe('leaving');
   });
 
-  it('says null of what it does not know, and the last known of a node that is gone', async () => {
+  it('the node list has null for unknown values, and the last report of an unreachable node', async () => {
     const test = testApp();
     test.port.cluster.status.set('node-2', down);
     test.port.cluster.status.set('node-3', { reachable: false, lastReport: pulse({ keys: 42 }) });
-    const figures = await nodes(test);
-    expect(figures['node-2']).toMatchObject({
+    const stats = await nodes(test);
+    expect(stats['node-2']).toMatchObject({
       status: 'down',
       keys: null,
       bytes: null,
@@ -136,23 +136,27 @@ describe('GET /v1/cluster/nodes', () => {
       hints: { held: null, owed: 0, oldestAgeMs: null },
       reaping: { rows: null, waitsFor: null },
     });
-    expect(figures['node-3']).toMatchObject({ status: 'down', ready: null, keys: 42 });
+    expect(stats['node-3']).toMatchObject({ status: 'down', ready: null, keys: 42 });
     for (const name of ['node-1', 'node-3', 'node-4']) test.port.cluster.status.set(name, down);
     expect((await nodes(test))['node-2']?.hints).toEqual({ held: null, owed: null, oldestAgeMs: null });
   });
 
-  it.each<[string, readonly (readonly ReturnType<typeof says>[])[], string]>([
-    ['nobody who can be reached knows it', [[], []], 'down'],
-    ['the others say that it is down', [[says('node-2', 'down')], []], 'down'],
-    ['the others suspect it', [[says('node-2', 'suspect')], [says('node-2', 'alive')]], 'suspect'],
-    ['the others reach it although we do not', [[says('node-2', 'alive')], []], 'suspect'],
+  it.each<[string, readonly (readonly ReturnType<typeof gossipEntry>[])[], string]>([
+    ['no reachable node knows it', [[], []], 'down'],
+    ['gossip says that it is down', [[gossipEntry('node-2', 'down')], []], 'down'],
+    ['gossip suspects it', [[gossipEntry('node-2', 'suspect')], [gossipEntry('node-2', 'alive')]], 'suspect'],
+    ['other nodes reach it', [[gossipEntry('node-2', 'alive')], []], 'suspect'],
     [
-      'one is ahead: it came back since',
-      [[says('node-2', 'down', 1)], [says('node-2', 'suspect', 2)]],
+      'a higher incarnation shows that it came back',
+      [[gossipEntry('node-2', 'down', 1)], [gossipEntry('node-2', 'suspect', 2)]],
       'suspect',
     ],
-    ['one is ahead: it fell since', [[says('node-2', 'alive', 1)], [says('node-2', 'down', 2)]], 'down'],
-  ])('of a node that is not reached: %s', async (_, gossip, status) => {
+    [
+      'a higher incarnation shows that it went down',
+      [[gossipEntry('node-2', 'alive', 1)], [gossipEntry('node-2', 'down', 2)]],
+      'down',
+    ],
+  ])("an unreachable node's status follows gossip when %s", async (_, gossip, status) => {
     const test = testApp();
     test.port.cluster.status.set('node-2', down);
     test.port.cluster.status.set('node-1', {
@@ -163,21 +167,21 @@ describe('GET /v1/cluster/nodes', () => {
       reachable: true,
       lastReport: pulse({ members: [...(gossip[1] ?? [])] }),
     });
-    // What a node said that is not reached any more is not heard.
+    // The gossip of an unreachable node is ignored.
     test.port.cluster.status.set('node-4', {
       reachable: false,
-      lastReport: pulse({ members: [says('node-2', 'alive', 99)] }),
+      lastReport: pulse({ members: [gossipEntry('node-2', 'alive', 99)] }),
     });
     expect((await nodes(test))['node-2']?.status).toBe(status);
   });
 
-  it('a node that answers and is not ready, as one on a disk that the topology does not name, is not alive', async () => {
+  it('a node that responds but is not ready is suspect, even if gossip says that it is alive', async () => {
     const test = testApp();
     test.port.cluster.status.set('node-2', { reachable: true, lastReport: pulse({ ready: false }) });
-    // To the others it is alive: they gossip with whoever has its name.
+    // Gossip goes by name, so other nodes consider it alive even on the wrong disk.
     test.port.cluster.status.set('node-1', {
       reachable: true,
-      lastReport: pulse({ members: [says('node-2', 'alive', 9)] }),
+      lastReport: pulse({ members: [gossipEntry('node-2', 'alive', 9)] }),
     });
     expect(await nodes(test)).toMatchObject({
       'node-1': { status: 'alive' },
@@ -185,19 +189,19 @@ describe('GET /v1/cluster/nodes', () => {
     });
   });
 
-  it('a node that is reached is alive whatever others say', async () => {
+  it('a reachable, ready node is alive whatever gossip says', async () => {
     const test = testApp();
     test.port.cluster.status.set('node-1', {
       reachable: true,
-      lastReport: pulse({ members: [says('node-2', 'down', 9)] }),
+      lastReport: pulse({ members: [gossipEntry('node-2', 'down', 9)] }),
     });
     expect((await nodes(test))['node-2']?.status).toBe('alive');
   });
 });
 
 describe('GET /v1/cluster/ring', () => {
-  it('lists every vnode with its start and its owners', async () => {
-    const { epoch, vnodes } = ringSchema.strict().parse(await ask(testApp(), '/v1/cluster/ring'));
+  it('the ring lists every vnode with its start and its owners', async () => {
+    const { epoch, vnodes } = ringSchema.strict().parse(await getJson(testApp(), '/v1/cluster/ring'));
     expect(epoch).toBe(3);
     expect(vnodes).toHaveLength(8);
     expect(vnodes[0]).toEqual({
@@ -209,9 +213,9 @@ describe('GET /v1/cluster/ring', () => {
     expect(vnodes[7]?.start).toBe(`e${'0'.repeat(31)}`);
   });
 
-  it('names the owners to be of what moves, until they are owners', async () => {
+  it('the ring lists future owners as pending until reads switch to them', async () => {
     const moving = async (test: TestApp) => {
-      const { vnodes } = ringSchema.strict().parse(await ask(test, '/v1/cluster/ring'));
+      const { vnodes } = ringSchema.strict().parse(await getJson(test, '/v1/cluster/ring'));
       return vnodes.slice(0, 4).map(({ owners, pending }) => [...owners, '+', ...pending].join(' '));
     };
     expect(await moving(testWith(LEAVING))).toEqual([
@@ -230,11 +234,11 @@ describe('GET /v1/cluster/ring', () => {
 });
 
 describe('GET /v1/cluster/locate', () => {
-  it('says where a key lives, owners first', async () => {
+  it("locate returns a key's position and preference list, owners first", async () => {
     const test = testApp();
     test.port.cluster.status.set('node-1', down);
     const key = keyOfText('b', 'a/é');
-    const location = locationSchema.strict().parse(await ask(test, '/v1/cluster/locate/b/a%2F%C3%A9'));
+    const location = locationSchema.strict().parse(await getJson(test, '/v1/cluster/locate/b/a%2F%C3%A9'));
     expect(location.position).toBe(positionHex(positionOf(key)));
     expect(location.vnode).toBe(vnodeOf(positionOf(key), 8));
     expect(location.preferenceList.map(({ role }) => role)).toEqual([
@@ -246,14 +250,14 @@ describe('GET /v1/cluster/locate', () => {
     expect(location.preferenceList.find(({ node }) => node === 'node-1')?.status).toBe('down');
   });
 
-  it('says who is to own it, and not who did', async () => {
+  it('locate lists a future owner as pending, and omits a former owner', async () => {
     const key = Array.from({ length: 50 }, (_, i) => `k${i}`).find(
       (each) => vnodeOf(positionOf(keyOfText('b', each)), 8) === 0,
     );
     const roles = async (test: TestApp) => {
       const { preferenceList } = locationSchema
         .strict()
-        .parse(await ask(test, `/v1/cluster/locate/b/${key}`));
+        .parse(await getJson(test, `/v1/cluster/locate/b/${key}`));
       return preferenceList.map(({ node, role }) => `${node} ${role}`);
     };
     expect(await roles(testWith(LEAVING))).toEqual([
@@ -269,10 +273,10 @@ describe('GET /v1/cluster/locate', () => {
     ]);
   });
 
-  it.each(['b/', 'b/..', 'b/%ff', 'b', ''])('refuses the key %j', async (path) => {
-    const answer = await testApp().app.request(`/v1/cluster/locate/${path.replace('..', '%2E%2E%00')}`);
-    expect(answer.status).toBe(400);
-    expect(await problemOfResponse(answer)).toMatchObject({ code: 'invalid_key' });
+  it.each(['b/', 'b/..', 'b/%ff', 'b', ''])('locate rejects the key %j', async (path) => {
+    const response = await testApp().app.request(`/v1/cluster/locate/${path.replace('..', '%2E%2E%00')}`);
+    expect(response.status).toBe(400);
+    expect(await problemOfResponse(response)).toMatchObject({ code: 'invalid_key' });
   });
 });
 
@@ -281,9 +285,9 @@ it.each(['', '/nodes', '/ring', '/locate/b/k'])(
   async (path) => {
     const test = testApp();
     test.port.cluster.ring = undefined;
-    const answer = await test.app.request(`/v1/cluster${path}`);
-    expect(answer.status).toBe(503);
-    expect(answer.headers.get('retry-after')).toBe('1');
-    expect(await problemOfResponse(answer)).toMatchObject({ code: 'not_ready' });
+    const response = await test.app.request(`/v1/cluster${path}`);
+    expect(response.status).toBe(503);
+    expect(response.headers.get('retry-after')).toBe('1');
+    expect(await problemOfResponse(response)).toMatchObject({ code: 'not_ready' });
   },
 );

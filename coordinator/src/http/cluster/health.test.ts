@@ -3,21 +3,21 @@ import { describe, expect, it } from 'vitest';
 import { type TestApp, testApp } from '../../../testing/app.ts';
 import { NODES, pulse } from '../../../testing/memory-port.ts';
 
-async function check({ app }: Pick<TestApp, 'app'>, which: string) {
-  const answer = await app.request(`/healthz/${which}`);
-  return { code: answer.status, ...healthSchema.strict().parse(JSON.parse(await answer.text())) };
+async function check({ app }: Pick<TestApp, 'app'>, probe: string) {
+  const response = await app.request(`/healthz/${probe}`);
+  return { code: response.status, ...healthSchema.strict().parse(JSON.parse(await response.text())) };
 }
 
-describe('ready', () => {
-  it('is 200 when the coordinator can serve', async () => {
+describe('readiness', () => {
+  it('the readiness probe passes when the coordinator can serve', async () => {
     expect(await check(testApp(), 'ready')).toMatchObject({ code: 200, status: 'ok' });
   });
 
   it.each<[string, (test: TestApp) => void, string]>([
     ['no topology is known', ({ port }) => void (port.cluster.ring = undefined), 'topology'],
-    ['the bus is gone', ({ port }) => void (port.cluster.connected = false), 'bus'],
+    ['the bus is disconnected', ({ port }) => void (port.cluster.connected = false), 'bus'],
     [
-      'NATS refuses what it publishes',
+      "NATS refuses the coordinator's messages",
       ({ port }) => {
         port.cluster.busFault = 'refused';
         port.cluster.status.clear();
@@ -25,17 +25,21 @@ describe('ready', () => {
       'bus',
     ],
     [
-      'its only NATS server is frozen',
+      'the only NATS server is frozen',
       ({ port }) => {
         port.cluster.busFault = 'stalled';
         port.cluster.status.clear();
       },
       'bus',
     ],
-    ['it still waits for some storage pods', ({ port }) => void (port.cluster.isSettled = false), 'storage'],
-    ['no storage pod is reached', ({ port }) => port.cluster.status.clear(), 'storage'],
     [
-      'no storage pod that is reached is ready itself',
+      'the coordinator still waits for some storage pods',
+      ({ port }) => void (port.cluster.isSettled = false),
+      'storage',
+    ],
+    ['no storage pod is reachable', ({ port }) => port.cluster.status.clear(), 'storage'],
+    [
+      'no reachable storage pod is ready',
       ({ port }) => {
         for (const name of NODES)
           port.cluster.status.set(name, { reachable: true, lastReport: pulse({ ready: false }) });
@@ -43,15 +47,15 @@ describe('ready', () => {
       'storage',
     ],
     ['the pod is shutting down', ({ pod }) => void (pod.draining = true), 'draining'],
-  ])('is 503 and says so when %s', async (_, breakIt, what) => {
+  ])('the readiness probe fails and names the check when %s', async (_, breakIt, checkName) => {
     const test = testApp();
     breakIt(test);
     const { code, status, checks } = await check(test, 'ready');
     expect({ code, status }).toEqual({ code: 503, status: 'failing' });
-    expect(checks[what]).not.toBe('ok');
+    expect(checks[checkName]).not.toBe('ok');
   });
 
-  it('needs one storage pod, not all', async () => {
+  it('one usable storage pod is enough for readiness', async () => {
     const test = testApp();
     for (const name of NODES.slice(1))
       test.port.cluster.status.set(name, { reachable: false, lastReport: undefined });
@@ -59,8 +63,8 @@ describe('ready', () => {
   });
 });
 
-describe('live', () => {
-  it('depends on nothing but the process: or one bus outage would restart every coordinator', async () => {
+describe('liveness', () => {
+  it('the liveness probe passes without a topology, a bus or storage pods', async () => {
     const test = testApp();
     test.port.cluster.ring = undefined;
     test.port.cluster.connected = false;
@@ -70,7 +74,7 @@ describe('live', () => {
 });
 
 describe('startup', () => {
-  it('is 503 until a topology was learnt, and 200 from then on', async () => {
+  it('the startup probe fails until a topology is known, and passes from then on', async () => {
     const test = testApp();
     const { ring } = test.port.cluster;
     test.port.cluster.ring = undefined;

@@ -29,9 +29,9 @@ const post = (
   });
 
 async function run(test: TestApp, operations: readonly unknown[], query = ''): Promise<ResultJson[]> {
-  const answer = await post(test, JSON.stringify({ operations }), {}, query);
-  expect(answer.status).toBe(200);
-  const { results }: { results: ResultJson[] } = JSON.parse(await answer.text());
+  const response = await post(test, JSON.stringify({ operations }), {}, query);
+  expect(response.status).toBe(200);
+  const { results }: { results: ResultJson[] } = JSON.parse(await response.text());
   expect(results).toHaveLength(operations.length);
   return results;
 }
@@ -46,8 +46,8 @@ const putOp = (key: string, value: string, more: object = {}) => ({
 const getOp = (key: string, more: object = {}) => ({ op: 'get', bucket: 'b', key, ...more });
 const deleteOp = (key: string, more: object = {}) => ({ op: 'delete', bucket: 'b', key, ...more });
 
-describe('a batch', () => {
-  it('answers each operation in order, with the status that the single call would have had', async () => {
+describe('batches', () => {
+  it('a batch returns one result per operation, in order, with the status of the single request', async () => {
     const test = testApp();
     await test.app.request('/v1/kv/b/two', { method: 'PUT', body: 'x', headers: { 'circlet-meta-a': 'b' } });
     await test.app.request('/v1/kv/b/two', { method: 'PUT', body: 'y' });
@@ -72,7 +72,7 @@ describe('a batch', () => {
     expect(gone?.context).toBeDefined();
   });
 
-  it('is one with the single calls: what one writes the other reads, context and all', async () => {
+  it('batches and single requests share values and contexts', async () => {
     const test = testApp();
     const [put] = await run(test, [putOp('a/b é', 'v')]);
     const path = `/v1/kv/b/${encodeURIComponent('a/b é')}`;
@@ -85,46 +85,46 @@ describe('a batch', () => {
   });
 
   // @rule 19
-  it('runs operations on one key in order, and those on different keys at once', async () => {
+  it('a batch runs operations on one key in order, and those on different keys concurrently', async () => {
     const test = testApp();
-    let under = 0;
-    let most = 0;
+    let inFlight = 0;
+    let maxInFlight = 0;
     test.port.hold = async () => {
-      most = Math.max(most, ++under);
+      maxInFlight = Math.max(maxInFlight, ++inFlight);
       await new Promise((resolve) => setTimeout(resolve, 5));
-      under--;
+      inFlight--;
     };
     const operations = [0, 1, 2].flatMap((round) =>
       ['a', 'b', 'c', 'd'].map((key) => putOp(key, `${round}`)),
     );
     await run(test, operations);
-    expect(most).toBe(4);
+    expect(maxInFlight).toBe(4);
     const order = test.port.submitted.map(({ key }) => Buffer.from(key).toString());
     expect(order.filter((key) => key.endsWith('a'))).toHaveLength(3);
-    // Each put was blind, so all three rounds are siblings; the last dot belongs to the last round.
+    // The puts had no context, so all three rounds are siblings, with dots in the order of the rounds.
     const state = test.port.stateOf(keyOfText('b', 'a'));
     const byDot = state.siblings.toSorted((a, b) => (a.dots[0]?.counter ?? 0) - (b.dots[0]?.counter ?? 0));
     expect(byDot.map(({ body }) => String.fromCharCode(body.at(-1) ?? 0))).toEqual(['0', '1', '2']);
   });
 
-  it('asks about a bounded number of keys at once', async () => {
+  it('a batch has at most 64 keys in flight', async () => {
     const test = testApp();
-    let under = 0;
-    let most = 0;
+    let inFlight = 0;
+    let maxInFlight = 0;
     test.port.hold = async () => {
-      most = Math.max(most, ++under);
+      maxInFlight = Math.max(maxInFlight, ++inFlight);
       await new Promise((resolve) => setTimeout(resolve, 1));
-      under--;
+      inFlight--;
     };
     await run(
       test,
       Array.from({ length: 256 }, (_, i) => getOp(`k${i}`)),
     );
-    expect(most).toBe(64);
+    expect(maxInFlight).toBe(64);
     expect(test.port.submitted).toHaveLength(256);
   });
 
-  it('takes an operation under an Idempotency-Key for the same write as the single put', async () => {
+  it('an Idempotency-Key identifies the same write in a batch and in a single put', async () => {
     const test = testApp();
     const headers = { 'idempotency-key': 'i1', 'content-type': 'text/plain' };
     const single = await test.app.request('/v1/kv/b/k', { method: 'PUT', body: 'v', headers });
@@ -136,7 +136,7 @@ describe('a batch', () => {
     expect(other).toMatchObject({ status: 422, problem: { code: 'idempotency_mismatch' } });
   });
 
-  it('applies the quorum of its query to every operation', async () => {
+  it("the quorum in a batch's query applies to every operation", async () => {
     const test = testApp();
     await run(test, [getOp('a'), putOp('b', 'x')], '?r=3&w=1&timeout=500&sloppy=false');
     for (const { quorum } of test.port.submitted) {
@@ -147,7 +147,7 @@ describe('a batch', () => {
   });
 
   // @rule 19
-  it('shares its timeout: what comes after it was used up is not begun, and says so', async () => {
+  it('batch operations share one timeout, and those left when it expires are not started', async () => {
     const test = testApp();
     test.port.hold = async () => void (test.clock.ms += 400);
     const results = await run(
@@ -161,20 +161,20 @@ describe('a batch', () => {
     expect(test.port.submitted.map(({ quorum }) => quorum.timeoutMs)).toEqual([700, 300]);
   });
 
-  it('may be empty', async () => {
+  it('a batch may be empty', async () => {
     expect(await run(testApp(), [])).toEqual([]);
   });
 });
 
-describe('a bad operation', () => {
+describe('invalid operations', () => {
   it.each<[string, unknown, string]>([
-    ['not an object', 5, 'invalid_parameter'],
+    ['a number for an operation', 5, 'invalid_parameter'],
     ['null', null, 'invalid_parameter'],
     ['an unknown op', { op: 'increment', bucket: 'b', key: 'k' }, 'invalid_parameter'],
     ['an unknown field', getOp('k', { w: 2 }), 'invalid_parameter'],
     ['a field of another op', getOp('k', { valueBase64: '' }), 'invalid_parameter'],
     ['no bucket', { op: 'get', key: 'k' }, 'invalid_parameter'],
-    ['a key that is no text', getOp('k', { key: 7 }), 'invalid_parameter'],
+    ['a key that is not a string', getOp('k', { key: 7 }), 'invalid_parameter'],
     ['a put without a value', { op: 'put', bucket: 'b', key: 'k' }, 'invalid_parameter'],
     ['a value that is not base64', putOp('k', '', { valueBase64: 'a b!' }), 'invalid_parameter'],
     ['base64 without its padding', putOp('k', '', { valueBase64: 'YQ' }), 'invalid_parameter'],
@@ -188,7 +188,7 @@ describe('a bad operation', () => {
     ],
     ['an Idempotency-Key with a space', putOp('k', 'v', { idempotencyKey: 'a b' }), 'invalid_parameter'],
     [
-      'a delete that may be repeated and names nothing',
+      'a delete with an Idempotency-Key and no context',
       deleteOp('k', { idempotencyKey: 'i' }),
       'invalid_parameter',
     ],
@@ -196,9 +196,9 @@ describe('a bad operation', () => {
     ['a key that is a dot segment', deleteOp('..'), 'invalid_key'],
     ['a key with NUL', putOp('a\0', 'v'), 'invalid_key'],
     ['half of a surrogate pair', getOp('\ud800'), 'invalid_key'],
-    ['a context that nobody issued', putOp('k', 'v', { context: 'abcd' }), 'invalid_context'],
+    ['a context that was never issued', putOp('k', 'v', { context: 'abcd' }), 'invalid_context'],
     ['a context of a megabyte', putOp('k', 'v', { context: 'A'.repeat(1024 * 1024) }), 'invalid_context'],
-  ])('%s has its own 400, and the others run', async (_, bad, code) => {
+  ])('in a batch, %s gets its own 400 and the other operations run', async (_, bad, code) => {
     const test = testApp();
     const results = await run(test, [putOp('first', 'v'), bad, putOp('last', 'v')]);
     expect(results.map(({ status }) => status)).toEqual([204, 400, 204]);
@@ -207,17 +207,17 @@ describe('a bad operation', () => {
     expect(JSON.stringify(results[1])).not.toMatch(/increment|a b|surrogate\\u/);
   });
 
-  it('with a field of the wrong type is refused by the name of that field', async () => {
+  it('the problem of an operation with a mistyped field names that field', async () => {
     const text = '{"operations":[{"op":"delete","bucket":"b","key":"k","sequence":"3"}]}';
     const { results } = JSON.parse(await (await post(testApp(), text)).text());
     expect(results[0].problem.detail).toMatch(/^"sequence" is missing or not valid/);
   });
 
-  it('with a field that would pollute every object is refused and pollutes none', async () => {
+  it('an operation with a __proto__ field is rejected and pollutes no prototype', async () => {
     const test = testApp();
     const text = '{"operations":[{"op":"get","bucket":"b","key":"k","__proto__":{"polluted":1}}]}';
-    const answer = await post(test, text);
-    const { results }: { results: ResultJson[] } = JSON.parse(await answer.text());
+    const response = await post(test, text);
+    const { results }: { results: ResultJson[] } = JSON.parse(await response.text());
     expect(results[0]).toMatchObject({
       status: 400,
       problem: { code: 'invalid_parameter', reason: 'operation' },
@@ -226,7 +226,7 @@ describe('a bad operation', () => {
     expect(test.port.submitted).toHaveLength(0);
   });
 
-  it('over the value limit is a 413 of its own', async () => {
+  it('a batch put over the value limit gets its own 413', async () => {
     const test = testApp({ limits: { valueBytes: 10 } });
     const results = await run(test, [putOp('a', 'x'.repeat(11)), putOp('b', 'x'.repeat(10))]);
     expect(results.map(({ status }) => status)).toEqual([413, 204]);
@@ -234,7 +234,7 @@ describe('a bad operation', () => {
   });
 
   // @rule 19
-  it('that fails at the replicas has its own outcome', async () => {
+  it('a batch operation that fails at the replicas has its own outcome', async () => {
     const test = testApp();
     test.port.failures.push({ code: 'timeout', need: 2, got: 1, from: 'any', outcome: 'unknown' });
     const results = await run(test, [putOp('a', '1'), putOp('b', '2')]);
@@ -242,7 +242,7 @@ describe('a bad operation', () => {
     expect(results[0]?.problem).toMatchObject({ code: 'timeout', outcome: 'unknown', need: 2, got: 1 });
   });
 
-  it('is one line in the log for the whole batch, and names nothing that was sent', async () => {
+  it('all problems of a batch are logged as one line without request data', async () => {
     const test = testApp();
     await run(test, [
       getOp(''),
@@ -259,7 +259,7 @@ describe('a bad operation', () => {
   });
 });
 
-describe('a batch that is refused whole', () => {
+describe('invalid batches', () => {
   // @rule 3
   it.each<[string, string, number, string]>([
     ['not JSON', '{"operations":', 400, 'invalid_parameter'],
@@ -267,7 +267,7 @@ describe('a batch that is refused whole', () => {
     ['an array', '[]', 400, 'invalid_parameter'],
     ['null', 'null', 400, 'invalid_parameter'],
     ['no operations', '{}', 400, 'invalid_parameter'],
-    ['operations that are no list', '{"operations":{}}', 400, 'invalid_parameter'],
+    ['operations that are not a list', '{"operations":{}}', 400, 'invalid_parameter'],
     ['an unknown field', '{"operations":[],"atomic":true}', 400, 'invalid_parameter'],
     ['__proto__', '{"operations":[],"__proto__":{}}', 400, 'invalid_parameter'],
     ['a hidden __proto__', String.raw`{"operations":[],"\u005f_proto__":{}}`, 400, 'invalid_parameter'],
@@ -279,21 +279,21 @@ describe('a batch that is refused whole', () => {
       'invalid_parameter',
     ],
     ['more than 4 MiB', `{"operations":["${'x'.repeat(4 * 1024 * 1024)}"]}`, 413, 'value_too_large'],
-  ])('%s', async (_, body, status, code) => {
+  ])('a whole batch is rejected for this body: %s', async (_, body, status, code) => {
     const test = testApp();
-    const answer = await post(test, body);
-    expect(answer.status).toBe(status);
-    expect(await problemOfResponse(answer)).toMatchObject({ code });
+    const response = await post(test, body);
+    expect(response.status).toBe(status);
+    expect(await problemOfResponse(response)).toMatchObject({ code });
     expect(test.port.submitted).toHaveLength(0);
     expect(test.log).toHaveLength(1);
   });
 
-  it('bytes that are not UTF-8', async () => {
+  it('a batch that is not valid UTF-8 gets 400', async () => {
     const body = Buffer.from('{"operations":[{"op":"get","bucket":"b","key":"\xff"}]}', 'latin1');
     expect((await post(testApp(), new Uint8Array(body))).status).toBe(400);
   });
 
-  it('of another media type: a page of another origin may send those without asking first', async () => {
+  it('a batch with an Origin must be application/json; without one, the default types of tools pass too', async () => {
     const body = '{"operations":[]}';
     const evil = { origin: 'https://evil.example' };
     expect((await post(testApp(), body, { 'content-type': 'text/plain', ...evil })).status).toBe(415);
@@ -302,7 +302,7 @@ describe('a batch that is refused whole', () => {
       415,
     );
     expect((await post(testApp(), body, { 'content-type': 'application/xml' })).status).toBe(415);
-    // What curl and fetch call a string when nobody tells them.
+    // The default content types of curl and fetch.
     expect(
       (await post(testApp(), body, { 'content-type': 'application/x-www-form-urlencoded' })).status,
     ).toBe(200);
@@ -319,21 +319,21 @@ describe('a batch that is refused whole', () => {
       { 'content-type': 'multipart/form-data; boundary=x' },
     ],
     ['a zip bomb', '{}', { 'content-encoding': 'gzip' }],
-  ])('%s', async (_, body, headers) => {
+  ])('a batch that is %s gets 415', async (_, body, headers) => {
     const test = testApp();
-    const answer = await post(test, body, headers);
-    expect(answer.status).toBe(415);
-    expect(await problemOfResponse(answer)).toMatchObject({ code: 'unsupported_media_type' });
+    const response = await post(test, body, headers);
+    expect(response.status).toBe(415);
+    expect(await problemOfResponse(response)).toMatchObject({ code: 'unsupported_media_type' });
     expect(test.port.submitted).toHaveLength(0);
   });
 });
 
-describe('the size of the answer', () => {
+describe('response size', () => {
   const big = 'x'.repeat(512 * 1024);
 
-  it('is bounded: gets past 16 MiB of values are refused, one by one', async () => {
+  it('after 16 MiB of values in a batch, each further get is rejected with 413', async () => {
     const test = testApp();
-    // One value under two hundred keys, by the store's back door.
+    // Copy one value to two hundred keys directly in the store.
     await test.app.request('/v1/kv/b/k0', { method: 'PUT', body: big });
     const state = test.port.stateOf(keyOfText('b', 'k0'));
     for (let i = 1; i < 200; i++) test.port.alter(keyOfText('b', `k${i}`), () => state);
@@ -349,7 +349,7 @@ describe('the size of the answer', () => {
     expect(results.at(-1)?.problem).toMatchObject({ code: 'value_too_large', reason: 'answer' });
   });
 
-  it('of one key with many values is bounded too, and the context spares what is omitted', async () => {
+  it('a batch get omits siblings beyond its limit, and its context does not replace them', async () => {
     const test = testApp();
     for (let i = 0; i < 6; i++) await test.app.request('/v1/kv/b/k', { method: 'PUT', body: big });
     const [result] = await run(test, [getOp('k')]);
@@ -362,7 +362,7 @@ describe('the size of the answer', () => {
 });
 
 describe('metadata in a batch', () => {
-  it('is stored under names in lower case', async () => {
+  it('metadata names from a batch are stored in lower case', async () => {
     const meta = JSON.parse('{"Owner":"me","__proto__":"x"}') as object;
     const [, got] = await run(testApp(), [putOp('k', 'v', { meta }), getOp('k')]);
     expect(JSON.stringify(got?.meta)).toBe('{"__proto__":"x","owner":"me"}');
@@ -373,10 +373,10 @@ describe('metadata in a batch', () => {
     ['an empty name', { '': 'c' }],
     ['a line break in a value', { a: 'b\r\nc: d' }],
     ['one name twice', { a: '1', A: '2' }],
-    ['a value that is no string', JSON.parse('{"__proto__":1}') as object],
+    ['a value that is not a string', JSON.parse('{"__proto__":1}') as object],
     ['more than 4 KiB', { a: 'x'.repeat(4096) }],
     ['more than 256 names', Object.fromEntries(Array.from({ length: 257 }, (_, i) => [`n${i}`, '']))],
-  ])('is refused with %s', async (_, meta) => {
+  ])('batch metadata with %s gets 400', async (_, meta) => {
     const results = await run(testApp(), [putOp('k', 'v', { meta }), getOp('k')]);
     expect(results.map(({ status }) => status)).toEqual([400, 404]);
   });

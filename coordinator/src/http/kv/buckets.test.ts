@@ -8,7 +8,7 @@ import type { CoordinatorPort } from '../../service/port.ts';
 
 const JSON_HEADERS = { 'content-type': 'application/json' };
 
-const say = ({ app }: TestApp, properties: unknown, bucket = 'b') =>
+const setProperties = ({ app }: TestApp, properties: unknown, bucket = 'b') =>
   app.request(`/v1/buckets/${bucket}`, {
     method: 'PUT',
     headers: JSON_HEADERS,
@@ -19,13 +19,13 @@ const put = ({ app }: TestApp, value: string, headers: Record<string, string> = 
 const get = ({ app }: TestApp, headers: Record<string, string> = {}, query = '') =>
   app.request(`/v1/kv/b/k${query}`, { headers });
 
-async function answer(response: Response): Promise<unknown> {
+async function okJson(response: Response): Promise<unknown> {
   expect(response.status).toBe(200);
   return JSON.parse(await response.text());
 }
 
-/** Another coordinator of the same cluster, whose clocks are the same. */
-const beside = (
+/** Returns another coordinator of the same cluster, with the same clocks. */
+const otherCoordinator = (
   { port, clock }: TestApp,
   submit: CoordinatorPort['submit'] = (request) => port.submit(request),
 ) =>
@@ -36,11 +36,11 @@ const beside = (
     randomBytes,
   });
 
-describe('the properties of a bucket', () => {
-  it('are answered as they were said, with a version that grows', async () => {
+describe('bucket properties', () => {
+  it('bucket properties are returned as they were set, with an increasing version', async () => {
     const test = testApp();
     const changedAt = new Date(EPOCH_MS).toISOString();
-    expect(await answer(await test.app.request('/v1/buckets/b'))).toEqual({
+    expect(await okJson(await test.app.request('/v1/buckets/b'))).toEqual({
       bucket: 'b',
       version: 0,
       changedAt: null,
@@ -48,18 +48,18 @@ describe('the properties of a bucket', () => {
     });
     const properties = { r: 1, w: 'all', sloppy: false, valueBytes: 100 };
     const first = { bucket: 'b', version: 1, changedAt, properties };
-    expect(await answer(await say(test, properties))).toEqual(first);
-    await say(test, { reconcile: 'lww' }, '%C3%A9');
-    expect(await answer(await test.app.request('/v1/buckets'))).toEqual({
+    expect(await okJson(await setProperties(test, properties))).toEqual(first);
+    await setProperties(test, { reconcile: 'lww' }, '%C3%A9');
+    expect(await okJson(await test.app.request('/v1/buckets'))).toEqual({
       buckets: [first, { bucket: 'é', version: 1, changedAt, properties: { reconcile: 'lww' } }],
     });
-    expect(await answer(await say(test, {}))).toMatchObject({ version: 2, properties: {} });
-    expect(await answer(await test.app.request('/v1/buckets'))).toMatchObject({ buckets: [{ bucket: 'é' }] });
+    expect(await okJson(await setProperties(test, {}))).toMatchObject({ version: 2, properties: {} });
+    expect(await okJson(await test.app.request('/v1/buckets'))).toMatchObject({ buckets: [{ bucket: 'é' }] });
   });
 
-  it('hold for every request that does not say otherwise, and for no other bucket', async () => {
+  it("a bucket's quorum properties apply unless the request overrides them, and only to that bucket", async () => {
     const test = testApp();
-    await say(test, { r: 1, w: 'all', pw: 1, sloppy: false });
+    await setProperties(test, { r: 1, w: 'all', pw: 1, sloppy: false });
     await put(test, 'v');
     await get(test, {}, '?r=2');
     await test.app.request('/v1/kv/other/k');
@@ -78,22 +78,22 @@ describe('the properties of a bucket', () => {
     ]);
   });
 
-  it('limit the size of what is put, and not what is there', async () => {
+  it("a bucket's valueBytes limits new puts, and leaves stored values readable", async () => {
     const test = testApp();
     await put(test, 'four');
-    await say(test, { valueBytes: 3 });
+    await setProperties(test, { valueBytes: 3 });
     expect((await problemOfResponse(await put(test, 'four'))).code).toBe('value_too_large');
     expect((await get(test)).status).toBe(200);
   });
 
   // @rule 23
   it.each([1_900, 4_100, 3_600_000])(
-    'are in force on another coordinator within 5 s, also when it was idle for %d ms',
+    'a property change applies on another coordinator within 5 s, even one idle for %d ms',
     async (idleMs) => {
       const test = testApp();
-      const other = beside(test);
+      const other = otherCoordinator(test);
       await get(other);
-      await say(test, { r: 1 });
+      await setProperties(test, { r: 1 });
       test.clock.ms += idleMs;
       await get(other);
       test.clock.ms += 4_900 - Math.min(idleMs, 4_900);
@@ -104,23 +104,23 @@ describe('the properties of a bucket', () => {
   );
 
   // @rule 23
-  it('stay in force while the cluster cannot be read, and hold nobody up twice', async () => {
+  it('cached properties stay in force while the registry cannot be read', async () => {
     const test = testApp();
-    await say(test, { r: 1, w: 1 });
+    await setProperties(test, { r: 1, w: 1 });
     test.port.up = 1;
     test.clock.ms += 60_000;
     expect((await put(test, 'v')).status).toBe(204);
     expect((await get(test)).status).toBe(200);
     expect(test.log.filter(({ event }) => event === 'bucket_properties_unread')).toHaveLength(1);
-    expect((await problemOfResponse(await say(test, {}))).code).toBe('quorum_unavailable');
+    expect((await problemOfResponse(await setProperties(test, {}))).code).toBe('quorum_unavailable');
     expect((await problemOfResponse(await test.app.request('/v1/buckets'))).code).toBe('quorum_unavailable');
   });
 
-  it('are read again a quarter of a second after a failed read, and an outage is logged once', async () => {
+  it('a failed registry read is retried after 250 ms, and the outage is logged once', async () => {
     const test = testApp();
-    const other = beside(test);
+    const other = otherCoordinator(test);
     await get(other);
-    await say(test, { r: 1 });
+    await setProperties(test, { r: 1 });
     test.port.up = 1;
     for (const ms of [60_000, 300]) {
       test.clock.ms += ms;
@@ -135,76 +135,79 @@ describe('the properties of a bucket', () => {
   });
 
   it.each<[string, unknown, string]>([
-    ['what is no object', 7, 'body'],
-    ['one that is not known', { colour: 'red' }, 'body'],
-    ['more replies than copies', { r: 4 }, 'r'],
-    ['a count that is none', { w: 'most' }, 'w'],
-    ['a merge module that is not there', { reconcile: 'cart' }, 'reconcile'],
-    ['a name that is none', { reconcile: '../x' }, 'reconcile'],
-    ['a value of no size', { valueBytes: 0 }, 'valueBytes'],
-  ])('are not %s', async (_, properties, reason) => {
+    ['a body that is not an object', 7, 'body'],
+    ['an unknown property', { colour: 'red' }, 'body'],
+    ['an r above N', { r: 4 }, 'r'],
+    ['an invalid quorum', { w: 'most' }, 'w'],
+    ['a reconciler that is not loaded', { reconcile: 'cart' }, 'reconcile'],
+    ['an invalid reconciler name', { reconcile: '../x' }, 'reconcile'],
+    ['a valueBytes of 0', { valueBytes: 0 }, 'valueBytes'],
+  ])('setting properties with %s gets 400 and stores nothing', async (_, properties, reason) => {
     const test = testApp();
-    expect(await problemOfResponse(await say(test, properties))).toMatchObject({ status: 400, reason });
+    expect(await problemOfResponse(await setProperties(test, properties))).toMatchObject({
+      status: 400,
+      reason,
+    });
     expect(test.port.keys).toBe(0);
   });
 
-  it('take no room when there are none, and no conditions', async () => {
+  it('empty properties are not stored or are dropped later, and conditional changes are rejected', async () => {
     const test = testApp();
-    expect(await answer(await say(test, {}))).toMatchObject({ version: 0, properties: {} });
+    expect(await okJson(await setProperties(test, {}))).toMatchObject({ version: 0, properties: {} });
     expect(test.port.keys).toBe(0);
     const headers = { ...JSON_HEADERS, 'if-none-match': '*' };
-    const guarded = await test.app.request('/v1/buckets/b', { method: 'PUT', headers, body: '{"r":1}' });
-    expect(await problemOfResponse(guarded)).toMatchObject({ status: 400, reason: 'condition' });
-    await say(test, { r: 1 });
-    await say(test, {});
+    const conditional = await test.app.request('/v1/buckets/b', { method: 'PUT', headers, body: '{"r":1}' });
+    expect(await problemOfResponse(conditional)).toMatchObject({ status: 400, reason: 'condition' });
+    await setProperties(test, { r: 1 });
+    await setProperties(test, {});
     test.clock.ms += 40 * 86_400_000;
-    await say(test, { r: 1 }, 'other');
-    expect(await answer(await test.app.request('/v1/buckets/b'))).toMatchObject({ version: 0 });
+    await setProperties(test, { r: 1 }, 'other');
+    expect(await okJson(await test.app.request('/v1/buckets/b'))).toMatchObject({ version: 0 });
   });
 
-  it('of one change are not undone by a read that began before another and ends behind it', async () => {
+  it('registry reads that finish out of order do not undo a property change', async () => {
     const test = testApp();
     const held: (() => void)[] = [];
     let isHolding = true;
-    const other = beside(test, async (request) => {
+    const other = otherCoordinator(test, async (request) => {
       const result = await test.port.submit(request);
       if (isHolding && request.kind === 'get') await new Promise<void>((go) => void held.push(go));
       return result;
     });
     const listing = other.app.request('/v1/buckets');
     await vi.waitFor(() => expect(held).toHaveLength(1));
-    await say(test, { reconcile: 'lww' }, 'a');
-    const saying = say(other, { r: 1 });
+    await setProperties(test, { reconcile: 'lww' }, 'a');
+    const setting = setProperties(other, { r: 1 });
     await vi.waitFor(() => expect(held).toHaveLength(2));
     isHolding = false;
     held.toReversed().forEach((go) => go());
-    await Promise.all([listing, saying]);
-    const { buckets } = (await answer(await test.app.request('/v1/buckets'))) as { buckets: unknown[] };
+    await Promise.all([listing, setting]);
+    const { buckets } = (await okJson(await test.app.request('/v1/buckets'))) as { buckets: unknown[] };
     expect(buckets).toHaveLength(2);
   });
 
-  it('are nothing of a bucket that cannot be', async () => {
+  it('setting properties on an invalid bucket name gets 400', async () => {
     const test = testApp();
     for (const name of ['', '%00circlet', '%ff', 'a'.repeat(129), 'a/b', '%2E'])
-      expect([name, (await say(test, {}, name)).status]).toEqual([name, 400]);
+      expect([name, (await setProperties(test, {}, name)).status]).toEqual([name, 400]);
   });
 });
 
-describe('where the last write wins', () => {
+describe('last-write-wins buckets', () => {
   async function lastWins() {
     const test = testApp();
-    await say(test, { reconcile: 'lww' });
+    await setProperties(test, { reconcile: 'lww' });
     return test;
   }
-  /** Written under an Idempotency-Key it replaces nothing, so it stands beside what is there. */
-  const beside1 = { 'idempotency-key': 'one' };
-  const beside2 = { 'idempotency-key': 'two' };
-  /** A value that lost to the delete is still there. */
+  /** A put with an Idempotency-Key does not replace the latest value, so it becomes a sibling. */
+  const keyed1 = { 'idempotency-key': 'one' };
+  const keyed2 = { 'idempotency-key': 'two' };
+  /** Returns an app in which a delete has won over a value that is still stored. */
   async function deleteWon() {
     const test = await lastWins();
-    await put(test, 'old', beside1);
+    await put(test, 'old', keyed1);
     const read = await get(test);
-    await put(test, 'between', beside2);
+    await put(test, 'between', keyed2);
     test.clock.ms += 50;
     await test.app.request('/v1/kv/b/k', { method: 'DELETE', headers: { 'circlet-context': context(read) } });
     expect((await get(test)).status).toBe(404);
@@ -212,28 +215,28 @@ describe('where the last write wins', () => {
   }
 
   // @rule 16
-  it('readers get the value with the latest time, and a context of all', async () => {
+  it('an lww read returns the latest value, with a context that covers all siblings', async () => {
     const test = testApp();
     await put(test, 'late');
     test.clock.ms -= 50;
     await put(test, 'early');
     test.clock.ms += 50;
-    await say(test, { reconcile: 'lww' });
+    await setProperties(test, { reconcile: 'lww' });
     const read = await get(test);
     expect([read.status, await read.text()]).toEqual([200, 'late']);
-    // It may be the tag of all of them, that a client got before the bucket was like this.
+    // No 304: a client may have received the same ETag with all siblings, before the bucket became `lww`.
     expect((await get(test, { 'if-none-match': etag(read) })).status).toBe(200);
     expect((await put(test, 'next', { 'circlet-context': context(read) })).status).toBe(204);
-    await say(test, {});
+    await setProperties(test, {});
     expect(await (await get(test)).text()).toBe('next');
   });
 
   it.each<[string, (stale: string) => RequestInit, string | undefined]>([
     ['a plain put', () => ({ method: 'PUT', body: 'new' }), 'new'],
-    ['a put under an Idempotency-Key', () => ({ method: 'PUT', body: 'new', headers: beside2 }), 'new'],
+    ['a put under an Idempotency-Key', () => ({ method: 'PUT', body: 'new', headers: keyed2 }), 'new'],
     [
       'a sequenced put',
-      () => ({ method: 'PUT', body: 'new', headers: { ...beside2, 'circlet-sequence': '1' } }),
+      () => ({ method: 'PUT', body: 'new', headers: { ...keyed2, 'circlet-sequence': '1' } }),
       'new',
     ],
     [
@@ -247,28 +250,31 @@ describe('where the last write wins', () => {
       undefined,
     ],
     ['a delete', () => ({ method: 'DELETE' }), undefined],
-  ])('%s wins over an earlier write though the clock stood still or went back', async (_, request, value) => {
-    for (const backMs of [0, 3_600_000]) {
-      const wall = { ms: EPOCH_MS };
-      const test = testApp({ wallClockMs: () => wall.ms });
-      await say(test, { reconcile: 'lww' });
-      const stale = context(await put(test, 'first'));
-      // Of two writes with one time the greater tag wins: one of these would.
-      for (let i = 0; i < 20; i++) await put(test, 'earlier', { 'idempotency-key': `earlier-${i}` });
-      wall.ms -= backMs;
-      expect((await test.app.request('/v1/kv/b/k', request(stale))).status).toBe(204);
-      const read = await get(test);
-      expect(read.ok ? await read.text() : undefined).toBe(value);
-    }
-  });
+  ])(
+    'in an lww bucket, %s wins over an earlier write even if the clock stood still or went back',
+    async (_, request, value) => {
+      for (const backMs of [0, 3_600_000]) {
+        const wall = { ms: EPOCH_MS };
+        const test = testApp({ wallClockMs: () => wall.ms });
+        await setProperties(test, { reconcile: 'lww' });
+        const stale = context(await put(test, 'first'));
+        // Ties go to the greater ETag, so one of these writes would win a tie.
+        for (let i = 0; i < 20; i++) await put(test, 'earlier', { 'idempotency-key': `earlier-${i}` });
+        wall.ms -= backMs;
+        expect((await test.app.request('/v1/kv/b/k', request(stale))).status).toBe(204);
+        const read = await get(test);
+        expect(read.ok ? await read.text() : undefined).toBe(value);
+      }
+    },
+  );
 
-  it('a value whose time was moved ahead to win still expires when its client wanted', async () => {
+  it('an lww value whose timestamp was moved ahead still expires when its client intended', async () => {
     const wall = { ms: EPOCH_MS };
     const test = testApp({ wallClockMs: () => wall.ms });
-    await say(test, { reconcile: 'lww' });
+    await setProperties(test, { reconcile: 'lww' });
     await put(test, 'first');
     wall.ms -= 30_000;
-    await put(test, 'second', { ...beside1, 'circlet-ttl': '60' });
+    await put(test, 'second', { ...keyed1, 'circlet-ttl': '60' });
     wall.ms += 59_000;
     expect(await (await get(test)).text()).toBe('second');
     wall.ms += 1_010;
@@ -279,14 +285,14 @@ describe('where the last write wins', () => {
     [1_000, 1],
     [20, 500_000],
   ])(
-    'a read of %i siblings of %i bytes is one value with a short context, which a later write may use',
+    'an lww read of %i siblings of %i bytes returns one value and a short, usable context',
     async (siblings, bytes) => {
       const test = testApp();
       for (let i = 1; i <= siblings; i++) {
         test.clock.ms++;
         await put(test, `${i}`.padEnd(bytes));
       }
-      await say(test, { reconcile: 'lww' });
+      await setProperties(test, { reconcile: 'lww' });
       const read = await get(test);
       expect([read.status, (await read.text()).trim()]).toEqual([200, `${siblings}`]);
       expect(context(read).length).toBeLessThan(2_000);
@@ -296,23 +302,23 @@ describe('where the last write wins', () => {
   );
 
   // @rule 21
-  it('a value that has expired is a delete, and brings back nothing that it has replaced', async () => {
+  it('an expired lww winner counts as a delete, and does not bring back the value that lost', async () => {
     const test = await lastWins();
-    await put(test, 'first', beside1);
+    await put(test, 'first', keyed1);
     test.clock.ms += 50;
-    await put(test, 'second', { ...beside2, 'circlet-ttl': '3' });
+    await put(test, 'second', { ...keyed2, 'circlet-ttl': '3' });
     expect(await (await get(test)).text()).toBe('second');
     test.clock.ms += 3_000;
     expect((await get(test)).status).toBe(404);
     expect(await (await test.app.request('/v1/kv/b')).json()).toMatchObject({ keys: [] });
   });
 
-  it('a delete is a write', async () => {
+  it('an lww delete wins over an earlier put that its context does not cover', async () => {
     const test = await lastWins();
-    await put(test, 'old', beside1);
+    await put(test, 'old', keyed1);
     const read = await get(test);
     test.clock.ms += 50;
-    await put(test, 'between', beside2);
+    await put(test, 'between', keyed2);
     test.clock.ms += 50;
     const removed = await test.app.request('/v1/kv/b/k', {
       method: 'DELETE',
@@ -324,22 +330,22 @@ describe('where the last write wins', () => {
     expect(context(gone)).not.toBe('');
   });
 
-  it('a put without a context replaces what it does not know, so that values do not pile up', async () => {
+  it('an lww put without a context replaces the stored values, so siblings do not accumulate', async () => {
     const test = await lastWins();
     for (const value of ['a', 'b', 'c']) expect((await put(test, value)).status).toBe(204);
-    await say(test, {});
+    await setProperties(test, {});
     const read = await get(test);
     expect([read.status, await read.text()]).toEqual([200, 'c']);
   });
 
-  it('a delete that won is "nothing there" for a put that wants to be the first, too', async () => {
+  it('If-None-Match: * passes when a delete has won in an lww bucket', async () => {
     const test = await deleteWon();
     expect((await put(test, 'first', { 'if-none-match': '*' })).status).toBe(204);
     expect(await (await get(test)).text()).toBe('first');
     expect((await put(test, 'second', { 'if-none-match': '*' })).status).toBe(412);
   });
 
-  it('and also under an Idempotency-Key, with the context that its reader got', async () => {
+  it('If-None-Match: * with an Idempotency-Key and the context of the 404 passes after a delete has won', async () => {
     const test = await deleteWon();
     const headers = {
       'if-none-match': '*',
@@ -348,27 +354,27 @@ describe('where the last write wins', () => {
     };
     test.clock.ms += 50;
     for (const _ of ['first', 'repeat']) expect((await put(test, 'anew', headers)).status).toBe(204);
-    await say(test, {});
+    await setProperties(test, {});
     expect(await (await get(test)).text()).toBe('anew');
   });
 
-  it('one timeout is for all that a condition takes', async () => {
+  it('one timeout covers all reads and writes of a conditional lww put', async () => {
     const test = await deleteWon();
     test.port.hold = async () => await Promise.resolve(void (test.clock.ms += 300));
     const beganMs = test.clock.ms;
     await put(test, 'first', { 'if-none-match': '*' }, '?timeout=1300');
     const left = test.port.submitted.slice(-5).map(({ quorum }) => quorum.timeoutMs);
-    // The read before the last write takes half of what is left.
+    // The read before the last write gets half of the remaining time.
     expect([test.clock.ms - beganMs, left]).toEqual([1_500, [1_300, 1_000, 700, 200, 100]]);
   });
 
-  it('a delete that won is "nothing there" for a put that wants to replace something, too', async () => {
+  it('If-Match: * fails when a delete has won in an lww bucket', async () => {
     const test = await deleteWon();
     expect((await put(test, 'again', { 'if-match': '*' })).status).toBe(412);
     expect((await get(test)).status).toBe(404);
   });
 
-  it('puts under an Idempotency-Key do not pile up either, and a repeat takes nothing back', async () => {
+  it('lww puts with Idempotency-Keys do not accumulate, and a late retry does not win', async () => {
     const test = await lastWins();
     test.port.siblingsMax = 5;
     for (let i = 0; i < 20; i++) {
@@ -379,31 +385,31 @@ describe('where the last write wins', () => {
     expect(await (await get(test)).text()).toBe('19');
   });
 
-  it('a put under an Idempotency-Key has no tag: what has won so far may stay beside it', async () => {
+  it('an lww put with an Idempotency-Key returns no ETag, because the previous winner may remain', async () => {
     const test = await lastWins();
     expect((await put(test, 'a')).headers.get('etag')).not.toBeNull();
-    expect((await put(test, 'b', beside1)).headers.get('etag')).toBeNull();
+    expect((await put(test, 'b', keyed1)).headers.get('etag')).toBeNull();
     expect((await put(test, 'c', { 'if-match': etag(await get(test)) })).status).toBe(204);
   });
 
-  it('nothing is replaced unseen by a coordinator that has not heard for a while whether it still is so', async () => {
+  it('a coordinator with stale bucket properties does not replace unread values', async () => {
     const test = await lastWins();
-    let isCut = false;
-    const other = beside(test, async (request) =>
-      isCut && request.key[1] === 0
+    let isRegistryUnreadable = false;
+    const other = otherCoordinator(test, async (request) =>
+      isRegistryUnreadable && request.key[1] === 0
         ? { kind: 'failed', failure: { code: 'stale_replicas' } }
         : await test.port.submit(request),
     );
     await get(other);
-    isCut = true;
-    await say(test, { reconcile: 'siblings' });
+    isRegistryUnreadable = true;
+    await setProperties(test, { reconcile: 'siblings' });
     test.clock.ms += 3_600_000;
     await put(test, 'one');
     await put(other, 'two');
     expect((await get(test)).status).toBe(300);
   });
 
-  it('nothing is replaced unseen by a put whose body was still on its way when the bucket became another', async () => {
+  it('a put replaces no unread value if the bucket left lww while its body was arriving', async () => {
     const test = await lastWins();
     const { readable, writable } = new TransformStream<Uint8Array, Uint8Array>();
     const request = new Request('http://localhost/v1/kv/b/k', {
@@ -414,7 +420,7 @@ describe('where the last write wins', () => {
     const slow = Promise.resolve(test.app.request(request));
     const writer = writable.getWriter();
     await writer.write(Buffer.from('sl'));
-    await say(test, { reconcile: 'siblings' });
+    await setProperties(test, { reconcile: 'siblings' });
     await put(test, 'acknowledged');
     await writer.write(Buffer.from('ow'));
     await writer.close();
@@ -422,21 +428,21 @@ describe('where the last write wins', () => {
     expect((await get(test)).status).toBe(300);
   });
 
-  it('a put is refused when its coordinator is too busy to read what it has to win over', async () => {
+  it('an lww put gets 429 when the coordinator is too busy for the preceding read', async () => {
     const test = await lastWins();
     test.port.failures.push({ code: 'overloaded', outcome: undefined, retryAfterMs: 1_000 });
     expect(await problemOfResponse(await put(test, 'a'))).toMatchObject({ status: 429, outcome: 'none' });
     expect((await get(test)).status).toBe(404);
   });
 
-  it('more concurrent puts than a key has room for siblings are all taken', async () => {
+  it('concurrent lww puts all succeed, even if there are more than the sibling limit', async () => {
     const test = await lastWins();
     test.port.siblingsMax = 4;
     const puts = await Promise.all(Array.from({ length: 12 }, async (_, i) => await put(test, `${i}`)));
     expect(puts.map(({ status }) => status)).toEqual(puts.map(() => 204));
   });
 
-  it('a put is taken also when what is there cannot be read', async () => {
+  it('an lww put succeeds when the preceding read fails at the replicas', async () => {
     const test = await lastWins();
     await put(test, 'a');
     test.port.failures.push({ code: 'stale_replicas' });
@@ -444,19 +450,19 @@ describe('where the last write wins', () => {
     expect(test.port.stateOf(test.port.submitted.at(-1)?.key ?? new Uint8Array()).siblings).toHaveLength(2);
   });
 
-  it('no write is taken by a coordinator whose clock is off, and reads go on', async () => {
+  it('a coordinator whose clock is off rejects lww writes, and serves reads and other buckets', async () => {
     const test = await lastWins();
     await put(test, 'v');
-    const pulseAt = (offMs: number) => ({
+    const statusWithOffset = (offMs: number) => ({
       reachable: true,
       lastReport: pulse({}),
       wallClock: { offsetMs: offMs, errorMs: 0 },
     });
-    // One clock that is wrong says nothing of ours.
+    // One wrong storage clock does not make the coordinator's clock count as off.
     for (const [i, name] of NODES.entries())
-      test.port.cluster.status.set(name, pulseAt(i === 0 ? 9e9 : CLOCK_OFF_MS_MAX - 1));
+      test.port.cluster.status.set(name, statusWithOffset(i === 0 ? 9e9 : CLOCK_OFF_MS_MAX - 1));
     expect((await put(test, 'w')).status).toBe(204);
-    for (const name of NODES) test.port.cluster.status.set(name, pulseAt(CLOCK_OFF_MS_MAX + 1));
+    for (const name of NODES) test.port.cluster.status.set(name, statusWithOffset(CLOCK_OFF_MS_MAX + 1));
     expect(await problemOfResponse(await put(test, 'x'))).toMatchObject({
       code: 'clock_off',
       outcome: 'none',
@@ -466,7 +472,7 @@ describe('where the last write wins', () => {
   });
 });
 
-describe('where a module merges values', () => {
+describe('buckets with a reconciler', () => {
   const longest: Reconcilers = {
     names: ['longest', 'broken'],
     get: (name) => (_, parts) =>
@@ -474,20 +480,23 @@ describe('where a module merges values', () => {
   };
 
   // @rule 16
-  it.each(['longest', 'broken', 'gone'])('readers get one value, or all when it fails (%s)', async (name) => {
-    const first = testApp({ reconcilers: longest });
-    const test = name === 'gone' ? beside(first) : first;
-    await say(first, { reconcile: name === 'gone' ? 'longest' : name });
-    await put(test, 'red');
-    await put(test, 'purple');
-    const read = await get(test);
-    if (name !== 'longest') {
-      expect(read.status).toBe(300);
-      return;
-    }
-    expect([read.status, await read.text()]).toEqual([200, 'purple']);
-    // Whoever writes next has seen both.
-    await put(test, 'blue', { 'circlet-context': context(read) });
-    expect(await (await get(test)).text()).toBe('blue');
-  });
+  it.each(['longest', 'broken', 'gone'])(
+    'a read returns the merged value, or all siblings if the reconciler fails (%s)',
+    async (name) => {
+      const first = testApp({ reconcilers: longest });
+      const test = name === 'gone' ? otherCoordinator(first) : first;
+      await setProperties(first, { reconcile: name === 'gone' ? 'longest' : name });
+      await put(test, 'red');
+      await put(test, 'purple');
+      const read = await get(test);
+      if (name !== 'longest') {
+        expect(read.status).toBe(300);
+        return;
+      }
+      expect([read.status, await read.text()]).toEqual([200, 'purple']);
+      // The context covers both siblings.
+      await put(test, 'blue', { 'circlet-context': context(read) });
+      expect(await (await get(test)).text()).toBe('blue');
+    },
+  );
 });

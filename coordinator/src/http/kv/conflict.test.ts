@@ -26,7 +26,7 @@ describe.each<[string, string, Reconcile | undefined, string, string]>([
   ['has a reconciler that throws', 'cart', () => 'threw', 'reconciler_failed', 'it threw'],
   ['has a reconciler that hangs', 'cart', () => 'timed_out', 'reconciler_failed', 'took too long'],
 ])('a 300 from a bucket that %s', (_, reconcile, module, reason, hint) => {
-  it('gives the same reason and advice in its header, in JSON, in a batch and in a listing', async () => {
+  it('a 300 gives the same reason and advice in its header, in JSON, in a batch and in a listing', async () => {
     const app = await twoValues(reconcile, module);
     const single = await app.request(KEY, { headers: { accept: 'application/json' } });
     const { conflict } = siblingsSchema.parse(await single.json());
@@ -42,7 +42,7 @@ describe.each<[string, string, Reconcile | undefined, string, string]>([
     expect(keysSchema.parse(await page.json()).objects).toMatchObject([{ status: 300, conflict }]);
   });
 
-  it('starts its multipart body with the advice, and has no preamble', async () => {
+  it('a multipart 300 has the advice in its first part, and no preamble', async () => {
     const response = await (await twoValues(reconcile, module)).request(KEY);
     const parts = readMultipart(response.headers.get('content-type') ?? '', await response.bytes());
     const [first, second] = parts.map(({ headers }) => headers['content-description']);

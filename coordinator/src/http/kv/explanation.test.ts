@@ -14,7 +14,7 @@ const call: ReplicaCall = {
   outcome: undefined,
   digest: undefined,
 };
-const account: OperationReport = {
+const report: OperationReport = {
   does: 'write',
   epoch: 3,
   vnode: 7,
@@ -29,9 +29,9 @@ const account: OperationReport = {
   repairs: [],
 };
 
-describe('how an answer came about', () => {
-  it('names who mattered, and leaves out what is not known', () => {
-    const [operation] = explanationOf('t', [account]).operations;
+describe('explanations', () => {
+  it('an explanation lists the relevant nodes and omits undefined fields', () => {
+    const [operation] = explanationOf('t', [report]).operations;
     expect(operation).toMatchObject({ need: 2, needOwners: 1 });
     expect(operation?.nodes).toEqual([
       { node: 'storage-0', role: 'owner' },
@@ -42,7 +42,7 @@ describe('how an answer came about', () => {
     expect(operation?.calls).toEqual([{ node: 'storage-0', asked: 'merge', hint: true, afterMs: 1.23 }]);
   });
 
-  it('fits a header, however much it took', () => {
+  it('an explanation fits into a header however many calls were made', () => {
     const long = 'a-name-as-long-as-names-of-nodes-can-be'.padEnd(63, 'x');
     const full = {
       ...call,
@@ -51,28 +51,31 @@ describe('how an answer came about', () => {
       outcome: 'idempotency_mismatch',
       digest: '01234567',
     };
-    const nodes = account.nodes.slice(0, 10).map((node) => ({ ...node, node: long, role: 'owner' as const }));
-    const much = { ...account, nodes, calls: Array.from({ length: 500 }, () => full) };
-    const text = JSON.stringify(explanationOf('f'.repeat(32), [much, much, much]));
+    const nodes = report.nodes.slice(0, 10).map((node) => ({ ...node, node: long, role: 'owner' as const }));
+    const large = { ...report, nodes, calls: Array.from({ length: 500 }, () => full) };
+    const text = JSON.stringify(explanationOf('f'.repeat(32), [large, large, large]));
     expect(text.length).toBeLessThan(14_000);
     expect(text).toContain('"callsOmitted":484');
   });
 
-  it('is in a header when it is asked for, whatever the answer is, and then only', async () => {
+  it('Circlet-Explain is sent exactly when the request has explain=1, whatever the status', async () => {
     const { app } = testApp();
     const path = 'http://localhost/v1/kv/b/k';
-    for (const [method, query, isTold] of [
+    for (const [method, query, hasHeader] of [
       ['PUT', '?explain=1', true],
       ['GET', '?explain=1', true],
       ['GET', '', false],
       ['DELETE', '?explain=1', true],
       ['GET', '?explain=1', true],
     ] as const) {
-      const answer = await app.request(path + query, { method, ...(method === 'PUT' ? { body: 'v' } : {}) });
-      const told = answer.headers.get('circlet-explain');
-      expect([method, answer.status, told !== null]).toEqual([method, answer.status, isTold]);
-      if (told !== null)
-        expect(JSON.parse(told)).toMatchObject({ traceId: answer.headers.get('circlet-trace-id') });
+      const response = await app.request(path + query, {
+        method,
+        ...(method === 'PUT' ? { body: 'v' } : {}),
+      });
+      const header = response.headers.get('circlet-explain');
+      expect([method, response.status, header !== null]).toEqual([method, response.status, hasHeader]);
+      if (header !== null)
+        expect(JSON.parse(header)).toMatchObject({ traceId: response.headers.get('circlet-trace-id') });
     }
   });
 });

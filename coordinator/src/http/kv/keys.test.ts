@@ -16,8 +16,8 @@ async function filled(...keys: readonly string[]): Promise<TestApp> {
   return test;
 }
 
-describe('the keys of a bucket', () => {
-  it('come in the order of their bytes, with nothing of other buckets', async () => {
+describe('key listings', () => {
+  it('a listing returns the keys of one bucket in byte order', async () => {
     const test = await filled('b', 'é', 'a/b', 'a', 'Z', '😀', 'a b');
     await test.app.request('/v1/kv/bb/other', { method: 'PUT', body: '' });
     expect(await page(test)).toEqual({
@@ -30,28 +30,28 @@ describe('the keys of a bucket', () => {
     expect(await page(test, '', 'nobody')).toMatchObject({ keys: [], cursor: null });
   });
 
-  it('come page by page, each once, whatever is written and deleted between', async () => {
+  it('paging returns each key once, despite writes and deletes between pages', async () => {
     const names = Array.from({ length: 50 }, (_, i) => `k${i + 10}`);
     const test = await filled(...names);
     const seen: string[] = [];
     for (let cursor: string | null = ''; cursor !== null; ) {
-      const of = await page(test, `?limit=7${cursor === '' ? '' : `&cursor=${cursor}`}`);
-      seen.push(...of.keys);
-      ({ cursor } = of);
+      const current = await page(test, `?limit=7${cursor === '' ? '' : `&cursor=${cursor}`}`);
+      seen.push(...current.keys);
+      ({ cursor } = current);
       await put(test, 'k0');
-      await test.app.request(`/v1/kv/b/${of.keys[0]}`, { method: 'DELETE' });
+      await test.app.request(`/v1/kv/b/${current.keys[0]}`, { method: 'DELETE' });
     }
     expect(seen).toEqual(names);
   });
 
-  it('can be those with a prefix, also one outside ASCII', async () => {
+  it('a listing can be limited to a prefix, including a non-ASCII one', async () => {
     const test = await filled('user:1', 'user:2', 'users', 'übung', 'ü', 'v');
     expect((await page(test, '?prefix=user%3A')).keys).toEqual(['user:1', 'user:2']);
     expect((await page(test, '?prefix=%C3%BC')).keys).toEqual(['ü', 'übung']);
     expect((await page(test, '?prefix=none')).keys).toEqual([]);
   });
 
-  it('leave out what is deleted or has expired, also where it takes a read', async () => {
+  it('a listing omits deleted and expired keys, and includes keys with siblings', async () => {
     const test = await filled('gone', 'there', 'two');
     await test.app.request('/v1/kv/b/gone', { method: 'DELETE' });
     await put(test, 'brief', 'v', { 'circlet-ttl': '60' });
@@ -61,7 +61,7 @@ describe('the keys of a bucket', () => {
     expect((await page(test)).keys).toEqual(['there', 'two']);
   });
 
-  it('come with their values as a batch has them', async () => {
+  it('a listing with values=1 returns objects in the format of batch results', async () => {
     const test = testApp();
     await put(test, 'one', 'v', { 'content-type': 'text/plain', 'circlet-meta-a': 'b' });
     await put(test, 'two', 'x');
@@ -75,22 +75,22 @@ describe('the keys of a bucket', () => {
     expect(objects[0].context).toMatch(/^[\w-]+$/);
   });
 
-  it('come with no more values than a page may have, all siblings counted', async () => {
+  it('a page with values stays within its size limit, counting all siblings', async () => {
     const test = testApp();
     const value = 'v'.repeat(300_000);
     const names = Array.from({ length: 12 }, (_, i) => `k${i + 10}`);
     for (const name of names) for (let i = 0; i < 3; i++) await put(test, name, value);
     const seen: string[] = [];
     for (let cursor: string | null = ''; cursor !== null; ) {
-      const of = await page(test, `?values=1${cursor === '' ? '' : `&cursor=${cursor}`}`);
-      expect(JSON.stringify(of).length).toBeLessThan(10_000_000);
-      seen.push(...of.objects.map(({ key }: { key: string }) => key));
-      ({ cursor } = of);
+      const current = await page(test, `?values=1${cursor === '' ? '' : `&cursor=${cursor}`}`);
+      expect(JSON.stringify(current).length).toBeLessThan(10_000_000);
+      seen.push(...current.objects.map(({ key }: { key: string }) => key));
+      ({ cursor } = current);
     }
     expect(seen).toEqual(names);
   });
 
-  it('end before those for which there is no time any more, and say nothing bad of their owners', async () => {
+  it('a page that runs out of time ends early and still reports itself complete', async () => {
     const names = Array.from({ length: 500 }, (_, i) => `k${i + 100}`);
     const test = await filled(...names, ...names);
     const { port, clock } = test;
@@ -107,7 +107,7 @@ describe('the keys of a bucket', () => {
     expect([...first.keys, ...keys]).toEqual(names);
   });
 
-  it('say what is missing', async () => {
+  it('a listing reports the vnodes with too few owners as missing', async () => {
     const test = await filled('a');
     test.port.missing = [3, 5];
     expect(await page(test)).toMatchObject({ keys: ['a'], complete: false, missing: [3, 5] });
@@ -125,7 +125,7 @@ describe('the keys of a bucket', () => {
     `?prefix=${'x'.repeat(1025)}`,
     '?prefix=%00',
     '?w=1',
-  ])('are not told for %s', async (query) => {
+  ])('a listing with the query %s gets 400', async (query) => {
     const { status, code } = await problemOfResponse(await testApp().app.request(`/v1/kv/b${query}`));
     expect([status, code]).toEqual([400, 'invalid_parameter']);
   });

@@ -16,7 +16,7 @@ const part: fc.Arbitrary<Part> = fc.record({
     selector: ([name]) => name,
     maxLength: 3,
   }),
-  // Values that look like the syntax around them.
+  // Includes values that resemble multipart syntax.
   value: fc.oneof(
     fc.uint8Array(),
     fc
@@ -25,8 +25,8 @@ const part: fc.Arbitrary<Part> = fc.record({
   ),
 });
 
-describe('a multipart body', () => {
-  it('reads back as the siblings it was made of', () => {
+describe('multipart bodies', () => {
+  it('a multipart body parses back to the siblings that it was made from', () => {
     fc.assert(
       fc.property(fc.array(part, { minLength: 1, maxLength: 5 }), (parts) => {
         const { contentType, body } = multipart(parts, random(0));
@@ -43,7 +43,7 @@ describe('a multipart body', () => {
     );
   });
 
-  it('has a boundary that occurs in no part, whatever the random source says first', () => {
+  it('the multipart boundary is redrawn until it occurs in no part', () => {
     const drawn = [new Uint8Array(16), new Uint8Array(16), new Uint8Array(16).fill(1)];
     const value = Buffer.from(`--circlet-${'00'.repeat(16)}\r\n`);
     const parts: Part[] = [
@@ -55,7 +55,7 @@ describe('a multipart body', () => {
     expect(readMultipart(contentType, body).map((each) => each.body)).toEqual([Buffer.from('x'), value]);
   });
 
-  it('marks a concurrent delete, which has neither type nor value', () => {
+  it('a concurrent delete becomes a Circlet-Deleted part without a content type or value', () => {
     const deletion: Part = {
       etag: '"a"',
       deleted: true,
