@@ -17,7 +17,7 @@ const name = fc.constantFrom(...NAMES);
 const number = fc.oneof(fc.nat({ max: 20 }), fc.maxSafeNat(), fc.constant(Number.MAX_SAFE_INTEGER));
 const garbage = fc.uint8Array({ maxLength: 40 });
 const GOOD = [elsewhere(), elsewhere(1), elsewhere(2, 3), elsewhere(1, 4, 5)].map(encodeState);
-const kind = <const K extends string>(of: K) => fc.constant(of);
+const kind = <const K extends string>(value: K) => fc.constant(value);
 
 const kinds = kindsOf({
   ...ANYTHING,
@@ -27,7 +27,7 @@ const kinds = kindsOf({
   deadlineMs: fc.oneof({ weight: 12, arbitrary: fc.integer({ min: 5000, max: 50_000 }) }, number),
   name,
   key: fc.oneof({ weight: 6, arbitrary: fc.nat({ max: 12 }).map((i) => keyOf(`key ${i}`)) }, garbage),
-  dots: fc.array(fc.record({ actor: name.map((of) => `${of}.AAAAAAAAAAA.1`), counter: number }), {
+  dots: fc.array(fc.record({ actor: name.map((node) => `${node}.AAAAAAAAAAA.1`), counter: number }), {
     maxLength: 2,
   }),
   writeIds: fc.array(fc.nat({ max: 5 }).map(writeIdOf), { maxLength: 3 }),

@@ -27,10 +27,10 @@ const gossip = (updates: Extract<Message, { kind: 'swim' }>['updates'], incarnat
   updates,
 });
 
-const headerLike = (of: Pod) => ({ epoch: of.epoch, topology: of.topology });
+const headerLike = (pod: Pod) => ({ epoch: pod.epoch, topology: pod.topology });
 
-function statuses(of: Pod, net = five().net): readonly string[] {
-  const [reply] = net.fromCoordinator(of, { kind: 'heartbeat', id: 1, sentMs: 0 });
+function statuses(pod: Pod, net = five().net): readonly string[] {
+  const [reply] = net.fromCoordinator(pod, { kind: 'heartbeat', id: 1, sentMs: 0 });
   return reply?.kind === 'heartbeatAck' ? reply.members.map(({ name, status }) => `${name} ${status}`) : [];
 }
 

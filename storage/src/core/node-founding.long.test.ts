@@ -607,8 +607,8 @@ describe('founding under reordering, duplication, loss and crashes', () => {
     let stalled = 0;
     for (let at = 0; at < length; at++) {
       for (const name of NAMES) {
-        const world = orderly((of) => {
-          if (of.events === at) of.wipe(name);
+        const world = orderly((running) => {
+          if (running.events === at) running.wipe(name);
         });
         for (const old of world.sent.slice()) world.deliver(old);
         world.settle();
@@ -632,9 +632,9 @@ describe('founding under reordering, duplication, loss and crashes', () => {
     for (let one = 0; one < length; one += 2) {
       for (let other = one; other < length; other += 3) {
         for (const [first = '', second = ''] of pairs) {
-          const world = orderly((of) => {
-            if (of.events === one) of.wipe(first);
-            if (of.events >= other && of.events < other + 3) of.wipe(second);
+          const world = orderly((running) => {
+            if (running.events === one) running.wipe(first);
+            if (running.events >= other && running.events < other + 3) running.wipe(second);
           });
           expectOneCluster(world, new Set([first, second]));
         }

@@ -27,8 +27,8 @@ function withoutA(options: { readonly hintKeysMax?: number; readonly hintBytesMa
 
 const startA = (net: Net): Pod => net.start('a', { store: storeWith('a', FIVE) });
 
-function rowBytes(of: Pod): Uint8Array {
-  const found = of.store.get('hints', locate(KEY));
+function rowBytes(pod: Pod): Uint8Array {
+  const found = pod.store.get('hints', locate(KEY));
   return found.kind === 'found' ? found.value : new Uint8Array(0);
 }
 
@@ -347,7 +347,7 @@ describe('the holder of hints', () => {
   it('a hint is delivered to the next owner of its slot after a topology change (rule 6)', () => {
     const { net, e } = withoutA();
     net.fromCoordinator(e, lead(net, copyOf(1), { hintSlots: FOR_A }));
-    const owners = FIVE.owners.map((of) => of.map((i) => (i === index(FIVE, 'a') ? 5 : i)));
+    const owners = FIVE.owners.map((slots) => slots.map((i) => (i === index(FIVE, 'a') ? 5 : i)));
     const x = { name: 'x', disk: diskOf('x'), zone: 'z', weight: 1, state: 'active' as const };
     const next = { ...FIVE, epoch: 2, members: [...FIVE.members, x], owners };
     for (const each of net.pods.values())
@@ -454,7 +454,7 @@ describe('the holder of hints', () => {
   });
 });
 
-const headerLike = (of: Pod) => ({ epoch: of.epoch, topology: of.topology });
+const headerLike = (pod: Pod) => ({ epoch: pod.epoch, topology: pod.topology });
 
 function pulling(): {
   readonly net: Net;

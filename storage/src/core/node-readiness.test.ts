@@ -21,7 +21,7 @@ const PING: Message = {
 const HEARTBEAT: Message = { kind: 'heartbeat', id: 1, sentMs: 0 };
 
 const start = (net: Net, name: string) => net.start(name, { store: storeWith(name, TOPOLOGY) });
-const isReady = (of: Pod) => of.node.readiness.ready;
+const isReady = (pod: Pod) => pod.node.readiness.ready;
 
 /** A disk so full that even overwriting a record fails. */
 class FullStore extends MemoryStore {

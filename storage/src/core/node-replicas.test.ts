@@ -171,8 +171,8 @@ describe('merge requests', () => {
   });
 });
 
-const readReplies = (net: Net, of: Pod, more: Partial<MessageOf<'read'>> = {}) =>
-  net.fromCoordinator(of, read(net, more)).flatMap((reply) => (reply.kind === 'readReply' ? [reply] : []));
+const readReplies = (net: Net, pod: Pod, more: Partial<MessageOf<'read'>> = {}) =>
+  net.fromCoordinator(pod, read(net, more)).flatMap((reply) => (reply.kind === 'readReply' ? [reply] : []));
 
 describe('read requests', () => {
   it('an owner replies to a read with "absent", the digest or the state', () => {
@@ -202,7 +202,9 @@ describe('read requests', () => {
       net.fromCoordinator(a, lead(net, copyOf(n, { body: new Uint8Array(500_000).fill(n) })));
     const parts = readReplies(net, a);
     expect(parts.length).toBeGreaterThan(1);
-    expect(parts.map(({ part, parts: of }) => [part, of])).toEqual(parts.map((_, i) => [i, parts.length]));
+    expect(parts.map(({ part, parts: count }) => [part, count])).toEqual(
+      parts.map((_, i) => [i, parts.length]),
+    );
     const whole = assemble(parts.map(({ state }) => decodeState(state)));
     expect(Buffer.compare(encodeState(whole), encodeState(stored(a)))).toBe(0);
   });

@@ -46,7 +46,7 @@ class Holder {
   }
 
   get oldestAtMs(): number | undefined {
-    const ages = this.ledger.backlogs.map((of) => of.oldestAtMs);
+    const ages = this.ledger.backlogs.map((backlog) => backlog.oldestAtMs);
     return ages.length === 0 ? undefined : Math.min(...ages);
   }
 
@@ -100,7 +100,10 @@ const FILLING = beginChange(RING.topology, {
 });
 
 /** Returns a ledger's totals without the ages, which depend on the last scan. */
-const sums = ({ backlogs, bytes }: HintLedger) => [bytes, backlogs.map((of) => ({ ...of, oldestAtMs: 0 }))];
+const sums = ({ backlogs, bytes }: HintLedger) => [
+  bytes,
+  backlogs.map((backlog) => ({ ...backlog, oldestAtMs: 0 })),
+];
 
 const [KEY = NO_KEY, OTHER = NO_KEY] = keysOwnedBy(RING, ['a', 'b', 'c'], 2);
 const large = (n: number, bytes = 400_000) => copyOf(n, { body: new Uint8Array(bytes).fill(n) });
@@ -154,7 +157,7 @@ describe('hint targets and acknowledgements', () => {
     holder.take(OTHER, 0b001);
     holder.acknowledge('b', KEY, digest);
     holder.acknowledge('e', KEY, digest);
-    holder.acknowledge('nobody', KEY, digest);
+    holder.acknowledge('unknown', KEY, digest);
     holder.acknowledge('a', OTHER, digest);
     holder.acknowledge('a', keyOf('never held'), digest);
     holder.acknowledge('a', NO_KEY, digest);
@@ -207,7 +210,7 @@ describe('hint pages', () => {
     expect(holder.ledger.page('a', NO_KEY)).toEqual([{ entries: [], more: false, next: NO_KEY }]);
     holder.take(KEY, 0b001);
     expect(holder.ledger.page('e', NO_KEY)).toEqual([{ entries: [], more: false, next: NO_KEY }]);
-    expect(holder.ledger.page('nobody', NO_KEY)).toEqual([{ entries: [], more: false, next: NO_KEY }]);
+    expect(holder.ledger.page('unknown', NO_KEY)).toEqual([{ entries: [], more: false, next: NO_KEY }]);
   });
 
   it('paging resumes after the cursor even if the hint at the cursor has been delivered', () => {
@@ -332,8 +335,11 @@ describe('hint totals after a restart', () => {
         weight: 4,
         arbitrary: fc.record({ does: fc.constant('take'), hintSlots: fc.integer({ min: 1, max: 7 }) }),
       },
-      { weight: 2, arbitrary: fc.record({ does: fc.constantFrom('discharge', 'discard'), of: fc.nat(3) }) },
-      fc.record({ does: fc.constantFrom('damage', 'observe', 'adopt') }),
+      {
+        weight: 2,
+        arbitrary: fc.record({ does: fc.constantFrom('acknowledge', 'discard'), target: fc.nat(3) }),
+      },
+      fc.record({ does: fc.constantFrom('damage', 'scan', 'adopt') }),
     );
     const steps = fc.array(fc.tuple(fc.nat(4), fc.nat({ max: 300 }), step), { maxLength: 30 });
     const keys = keysOwnedBy(RING, ['a', 'b', 'c'], 5);
@@ -343,9 +349,10 @@ describe('hint totals after a restart', () => {
       let ring = RING;
       for (const [n, [i, bytes, action]] of all.entries()) {
         const key = must(keys[i], 'a key');
-        const target = must(targets['of' in action ? action.of : 0], 'a target');
+        const target = must(targets['target' in action ? action.target : 0], 'a target');
         if ('hintSlots' in action) holder.take(key, action.hintSlots, large(n, bytes));
-        else if (action.does === 'discharge') holder.acknowledge(target, key, holder.row(key)?.digest ?? '');
+        else if (action.does === 'acknowledge')
+          holder.acknowledge(target, key, holder.row(key)?.digest ?? '');
         else if (action.does === 'discard') holder.ledger.discard(target, undefined, () => false);
         else if (action.does === 'damage') store.damage('hints', locate(key));
         else if (action.does === 'adopt') {
@@ -432,7 +439,9 @@ describe('hints for a moving slot (rule 10)', () => {
   it('a target that comes back with another disk must acknowledge a hint again', () => {
     const holder = new Holder(undefined, ringIn(FILLING));
     holder.acknowledge('g', key, holder.take(key, slot).digest);
-    const members = FILLING.members.map((of) => (of.name === 'g' ? { ...of, disk: 'f'.repeat(32) } : of));
+    const members = FILLING.members.map((member) =>
+      member.name === 'g' ? { ...member, disk: 'f'.repeat(32) } : member,
+    );
     holder.adopt(ringIn({ ...FILLING, epoch: FILLING.epoch + 1, members }));
     expect(countsOf(holder)).toEqual([1, 1]);
   });
@@ -449,7 +458,7 @@ describe('hint totals after a topology change', () => {
     holder.adopt(next);
     expect(reads.mostAtOnce).toBe(0);
     expect(sums(holder.ledger)).toEqual(sums(new HintLedger(holder.store, next)));
-    expect(holder.backlogs.reduce((sum, of) => sum + of.keys, 0)).toBe(2400);
+    expect(holder.backlogs.reduce((sum, backlog) => sum + backlog.keys, 0)).toBe(2400);
   });
 
   it('a ledger recounts its hints for a topology of another generation, whose vnodes differ', () => {

@@ -202,8 +202,8 @@ export class ReplicaRequests {
   private write(step: Step, from: FrameHeader, message: WriteRequest): void {
     const place = this.replicas.place(message.key);
     const before = this.replicas.find(place.isWriteReplica ? 'rows' : 'hints', place.at);
-    const fallbackRefusal = this.fallbackRefusal(place.isWriteReplica, message, before);
-    if (fallbackRefusal !== undefined) refuse(step, from, message, fallbackRefusal);
+    const refusal = this.fallbackRefusal(place.isWriteReplica, message, before);
+    if (refusal !== undefined) refuse(step, from, message, refusal);
     else if (message.kind === 'merge') this.merge(step, from, message, place, before);
     else this.lead(step, from, message, place, before);
   }
@@ -320,11 +320,11 @@ export class ReplicaRequests {
    * or need not.
    */
   private fallbackRefusal(
-    isOwner: boolean,
+    isWriteReplica: boolean,
     { hintSlots }: WriteRequest,
     before: StoredRow,
   ): RefusalReason | undefined {
-    if (isOwner) return undefined;
+    if (isWriteReplica) return undefined;
     if (hintSlots === 0 || (hintSlots & ~this.replicas.allSlots) !== 0) return 'not_owner';
     // Only an intact hint shows that this node has not yet reported having none; a corrupt entry does not.
     return this.mayLeaveSoon && !isRow(before) ? 'not_owner' : undefined;
@@ -335,12 +335,12 @@ export class ReplicaRequests {
    * always fits (rule 6).
    */
   private exceedsHintLimits(
-    isOwner: boolean,
+    isWriteReplica: boolean,
     key: FullKey,
     before: StoredRow,
     row: Row | undefined,
   ): boolean {
-    if (isOwner || row === undefined) return false;
+    if (isWriteReplica || row === undefined) return false;
     return this.replicas.hints?.hasRoomFor(key, before, row, this.options) === false;
   }
 

@@ -262,8 +262,8 @@ export class Replicas {
   /** Loads what is stored for a key, first pruning the row if the last reap round requires it. */
   find(table: Table, at: Locator): StoredRow {
     const row = this.toStoredRow(this.store.get(table, at));
-    const fold = table === 'hints' || !isRow(row) ? undefined : this.pruner.pruningFor(at, row);
-    return fold === undefined || !isRow(row) ? row : this.pruneRow(at, row, fold);
+    const prune = table === 'hints' || !isRow(row) ? undefined : this.pruner.pruningFor(at, row);
+    return prune === undefined || !isRow(row) ? row : this.pruneRow(at, row, prune);
   }
 
   private toStoredRow(lookup: Lookup): StoredRow {
@@ -271,9 +271,9 @@ export class Replicas {
     return lookup.kind === 'corrupt' ? 'corrupt' : decodeRow(lookup.value);
   }
 
-  private pruneRow(at: Locator, row: Row, fold: PruneState): Row | undefined {
+  private pruneRow(at: Locator, row: Row, prune: PruneState): Row | undefined {
     const state = stateOf(row);
-    const prunedState = fold(state);
+    const prunedState = prune(state);
     if (prunedState === state) return row;
     const singleAttempt = idsOf(idsInMask(state, row.singleAttempt));
     const prunedRow = prunedState && {
