@@ -79,7 +79,7 @@ async function start(
 ): Promise<Omit<EmbeddedCluster, 'stop'>> {
   const { dataDir, port = 0, adminPort = 0, members = COPIES, spares = 0, version, fatal } = options;
   const { reconcilers = '', corsOrigins, pages, bus = new MemoryBus() } = options;
-  const notice = (event: LogEvent) => options.notice(COORDINATOR, event);
+  const log = (event: LogEvent) => options.notice(COORDINATOR, event);
   const secrets = secretsIn(dataDir);
   const engineOf = await enginesIn(dataDir);
   const names = Array.from({ length: members + spares }, (_, i) => `storage-${i}`);
@@ -100,7 +100,7 @@ async function start(
     onStop(() => replica.stop());
     return replica;
   });
-  const modules = await loadModules(reconcilers, notice);
+  const modules = await loadModules(reconcilers, log);
   onStop(() => modules.close());
   // The coordinator starts last, because it waits 200 ms before it probes a pod that was not ready again.
   await until('the storage pods to be ready', () => replicas.every(({ isUp }) => isUp));
@@ -110,13 +110,13 @@ async function start(
     secrets,
     version,
     transport: bus.connect(CLUSTER_ID, 'coordinator', COORDINATOR),
-    notice,
+    log,
     requestsMax: 2_000,
     bytesMax: 64 * 1024 * 1024,
     siblingsMax: 1_000,
   });
   onStop(() => pod.stop());
-  const listener = { pod, host: '127.0.0.1', notice };
+  const listener = { pod, host: '127.0.0.1', notice: log };
   const api = await serveApi({
     ...listener,
     secrets,

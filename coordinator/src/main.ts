@@ -56,13 +56,13 @@ async function main(): Promise<void> {
   const logger = createLogger({ role: 'coordinator', name: options.name, level: options.logLevel });
   const telemetry = new Telemetry();
   const floods = new LogFloods(() => performance.now());
-  const notice = (event: Parameters<typeof writeLog>[1]) => {
+  const log = (event: Parameters<typeof writeLog>[1]) => {
     telemetry.count(event);
     writeLog(logger, floods.throttle(event));
   };
   const given = givenOptions(coordinatorOptions, process.argv.slice(2), process.env);
-  for (const ignored of ignoredAtStart(options, given, process.env)) notice(ignoredNotice(ignored));
-  const modules = await loadModules(options.reconcilers, notice).catch((error: unknown) => {
+  for (const ignored of ignoredAtStart(options, given, process.env)) log(ignoredNotice(ignored));
+  const modules = await loadModules(options.reconcilers, log).catch((error: unknown) => {
     throw new OptionError(`--reconcilers: ${error instanceof Error ? error.message : String(error)}`);
   });
   const { name, cluster } = options;
@@ -72,7 +72,7 @@ async function main(): Promise<void> {
     role: 'coordinator',
     name,
     credentials,
-    notice,
+    notice: log,
   });
   const pod = new CoordinatorPod({
     name,
@@ -80,7 +80,7 @@ async function main(): Promise<void> {
     secrets,
     version: VERSION,
     transport,
-    notice,
+    log,
     requestsMax: options.requestsMax,
     bytesMax: options.bytesMax,
     siblingsMax: options.siblingsMax,
@@ -95,7 +95,7 @@ async function main(): Promise<void> {
     return offsetMs === undefined ? [] : [{ name: 'circlet.clock.offset', value: offsetMs / 1000 }];
   });
   telemetry.observe(() => pod.metrics);
-  const auth = requiresAuth ? await setUpAuth(options, notice) : undefined;
+  const auth = requiresAuth ? await setUpAuth(options, log) : undefined;
   const api = await serveApi({
     authenticator: auth?.authenticator,
     tls,
@@ -106,12 +106,12 @@ async function main(): Promise<void> {
     connectionsMax: options.connectionsMax,
     corsOrigins: options.corsOrigins,
     reconcilers: modules,
-    notice,
+    log,
   });
   const admin =
     adminAt === undefined
       ? undefined
-      : await serveAdmin({ pod, ...adminAt, notice, authenticator: auth?.authenticator, tls });
+      : await serveAdmin({ pod, ...adminAt, log, authenticator: auth?.authenticator, tls });
   telemetry.observe(() => [{ name: 'circlet.ready', value: isHealthy(api.health.ready()) ? 1 : 0 }]);
   const health = await serveHealth(api.health, telemetry, options.metricsHost, options.metricsPort);
   tuneHeap();
@@ -136,7 +136,7 @@ type Options = OptionValues<typeof coordinatorOptions>;
 
 async function setUpAuth(
   options: Options,
-  log: (notice: LogEvent) => void,
+  log: (event: LogEvent) => void,
 ): Promise<{ readonly authenticator: Authenticator; close(): void }> {
   const { oidcIssuer, oidcAudience, oidcRolesClaim, oidcJwks: jwks } = options;
   if (jwks !== '' && oidcIssuer === '') throw new OptionError('--oidc-jwks needs --oidc-issuer');

@@ -60,7 +60,7 @@ it('a coordinator pod carries operator requests to a member over the bus, and re
   const change = { verb: 'weight', names: ['a'], weight: 2 } as const;
   expect(await pod.change(change, undefined)).toEqual({ kind: 'untold', why: 'not_ready' });
   await vi.waitFor(() => expect(pod.cluster.node('b').lastReport).toBeDefined(), 5_000);
-  const discard = { holder: 'b', target: 'a', look: undefined };
+  const discard = { holder: 'b', target: 'a', previewId: undefined };
   expect(await pod.discardHints(discard)).toMatchObject({ kind: 'loss', status: 'shown', keys: 1 });
   expect(await pod.discardHints({ ...discard, holder: 'c' })).toEqual({ kind: 'untold', why: 'unreachable' });
   const [first, second] = await Promise.all([pod.change(change, undefined), pod.change(change, undefined)]);

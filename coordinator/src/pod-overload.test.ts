@@ -7,11 +7,14 @@ import { nodeReport } from '../testing/node-report.ts';
 import { KEY, OWNERS, QUORUM, TOPOLOGY } from '../testing/scripted-env.ts';
 import { hostFakeNode, podOn } from '../testing/pod.ts';
 
-/** A coordinator that takes 10 requests and 1,000 bytes, and owners that reply to each read as `reply` says. */
+/**
+ * Starts a coordinator limited to 10 requests and 1,000 bytes, whose owners respond to each read with
+ * `reply`.
+ */
 async function rig(reply: (id: number) => Message | undefined) {
   const bus = new MemoryBus();
   const received: Message[] = [];
-  const answer = (message: Message, monoMs: number): Message | undefined => {
+  const respondTo = (message: Message, monoMs: number): Message | undefined => {
     received.push(message);
     if (message.kind === 'topologyRequest')
       return { kind: 'topologyResponse', document: encodeTopology(TOPOLOGY) };
@@ -24,7 +27,7 @@ async function rig(reply: (id: number) => Message | undefined) {
       mutations: 0,
       handle: (event, now) => {
         if (event.kind !== 'message') return [];
-        const message = answer(event.message, Math.floor(now.monoMs));
+        const message = respondTo(event.message, Math.floor(now.monoMs));
         return message === undefined ? [] : [{ kind: 'send', to: addressOf(event.from), message }];
       },
     }),
@@ -32,14 +35,14 @@ async function rig(reply: (id: number) => Message | undefined) {
   const pod = podOn(bus);
   onTestFinished(() => [pod, ...hosts].forEach((each) => each.stop()));
   await vi.waitFor(() => expect(OWNERS.every((name) => pod.cluster.node(name).reachable)).toBe(true), 5_000);
-  const get = (own: { readonly isOwn?: true } = {}) =>
-    pod.submit({ kind: 'get', key: KEY, quorum: QUORUM, atMs: 0, atLeast: undefined, ...own });
+  const get = (flags: { readonly isInternal?: true } = {}) =>
+    pod.submit({ kind: 'get', key: KEY, quorum: QUORUM, atMs: 0, atLeast: undefined, ...flags });
   return { pod, get, received };
 }
 
 const OVERLOADED = { failure: { code: 'overloaded', retryAfterMs: 1_000 } };
 
-it('a request beyond --requests-max is refused without waiting for a turn of the machine', async () => {
+it('a request beyond --requests-max is refused without waiting for the state machine', async () => {
   const { pod, get } = await rig(() => undefined);
   for (let i = 0; i < 10; i++) void get();
   expect(await get()).toMatchObject(OVERLOADED);
@@ -50,13 +53,13 @@ it('a request beyond --requests-max is refused without waiting for a turn of the
 it('eight reads of the bucket registry are admitted beyond --requests-max, and no more', async () => {
   const { get, received } = await rig(() => undefined);
   for (let i = 0; i < 10; i++) void get();
-  for (let i = 0; i < 8; i++) void get({ isOwn: true });
-  expect(await get({ isOwn: true })).toMatchObject(OVERLOADED);
+  for (let i = 0; i < 8; i++) void get({ isInternal: true });
+  expect(await get({ isInternal: true })).toMatchObject(OVERLOADED);
   const reads = () => received.filter(({ kind }) => kind === 'read').length;
   await vi.waitFor(() => expect(reads()).toBeGreaterThanOrEqual(18 * OWNERS.length), 1_000);
 });
 
-it('unsent responses that fill the budget keep out a large read of a client, but not one of the bucket registry', async () => {
+it('unsent responses that fill the budget block a client’s large read, but not a read of the bucket registry', async () => {
   let isLarge = true;
   const { pod, get, received } = await rig((id) =>
     isLarge ? { kind: 'oversize', id, bytes: 100_000 } : undefined,
@@ -64,11 +67,11 @@ it('unsent responses that fill the budget keep out a large read of a client, but
   pod.responses.bytes = 1_000;
   expect(await get()).toMatchObject(OVERLOADED);
   isLarge = false;
-  void get({ isOwn: true });
+  void get({ isInternal: true });
   await vi.waitFor(() => expect(received).toContainEqual(expect.objectContaining({ bytes: 200_000 })), 5_000);
 });
 
-it('a read that its replicas shed is overloaded, not without a quorum', async () => {
+it('a read that its replicas refuse as busy fails as overloaded, not as quorum_unavailable', async () => {
   const { get } = await rig((id) => ({ kind: 'refused', id, reason: 'busy', monoMs: 0 }));
   expect(await get()).toMatchObject(OVERLOADED);
 });

@@ -8,8 +8,8 @@ import { KEY, OWNERS, QUORUM, TOPOLOGY } from '../testing/scripted-env.ts';
 import { objectParams } from './http/parse/quorum-params.ts';
 import { hostFakeNode, podOn, type FakeNode } from '../testing/pod.ts';
 
-/** All that a storage pod says here is the topology, to whoever asks. */
-class Teller implements FakeNode {
+/** A storage node that responds only to topology requests. */
+class TopologySource implements FakeNode {
   readonly mutations = 0;
   private readonly topology: Topology;
 
@@ -25,30 +25,34 @@ class Teller implements FakeNode {
 }
 
 // @rule 24
-it('a quorum is one of the configured N, also while there are fewer members (rule 24)', async () => {
+it('the default quorum is a majority of the configured N, even with fewer members (rule 24)', async () => {
   const bus = new MemoryBus();
   const members = TOPOLOGY.members.slice(0, 2);
-  const teller = hostFakeNode(bus, 'a', new Teller({ ...TOPOLOGY, replicas: 5, members, owners: [[0, 1]] }));
+  const source = hostFakeNode(
+    bus,
+    'a',
+    new TopologySource({ ...TOPOLOGY, replicas: 5, members, owners: [[0, 1]] }),
+  );
   const pod = podOn(bus);
   await vi.waitFor(() => expect(pod.cluster.ring?.topology.members).toHaveLength(2), 5_000);
   expect(pod.cluster.replicas).toBe(5);
   expect(objectParams('', pod.cluster.replicas).quorum).toMatchObject({ r: 3, w: 3 });
   pod.stop();
-  teller.stop();
+  source.stop();
 });
 
-it('an explanation says who was passed over, though that one is back by the end and those who were asked are gone', async () => {
+it('an explanation reports the nodes that were skipped at the start, even if their readiness has changed since', async () => {
   const bus = new MemoryBus();
-  const teller = new Teller(TOPOLOGY);
-  let isAsked = false;
+  const source = new TopologySource(TOPOLOGY);
+  let isSubmitted = false;
   const hosts = OWNERS.map((name) =>
     hostFakeNode(bus, name, {
       mutations: 0,
       handle: (event, now) => {
-        if (event.kind !== 'message' || event.message.kind !== 'heartbeat') return teller.handle(event);
-        const ready = name === 'c' ? isAsked : !isAsked;
-        const said = nodeReport({ sentMs: event.message.sentMs, monoMs: Math.floor(now.monoMs), ready });
-        return [{ kind: 'send', to: addressOf(event.from), message: { kind: 'heartbeatAck', ...said } }];
+        if (event.kind !== 'message' || event.message.kind !== 'heartbeat') return source.handle(event);
+        const ready = name === 'c' ? isSubmitted : !isSubmitted;
+        const report = nodeReport({ sentMs: event.message.sentMs, monoMs: Math.floor(now.monoMs), ready });
+        return [{ kind: 'send', to: addressOf(event.from), message: { kind: 'heartbeatAck', ...report } }];
       },
     }),
   );
@@ -57,7 +61,7 @@ it('an explanation says who was passed over, though that one is back by the end 
   const readiness = () => OWNERS.map((name) => pod.cluster.node(name)?.lastReport?.ready);
   await vi.waitFor(() => expect(readiness()).toEqual([true, true, false]), 5_000);
   const quorum = { ...QUORUM, timeoutMs: 1_500 };
-  const answer = pod.submit({
+  const response = pod.submit({
     kind: 'get',
     key: KEY,
     quorum,
@@ -65,7 +69,7 @@ it('an explanation says who was passed over, though that one is back by the end 
     atLeast: undefined,
     isExplained: true,
   });
-  isAsked = true;
-  const owners = (await answer).reports?.[0]?.nodes.slice(0, 3);
+  isSubmitted = true;
+  const owners = (await response).reports?.[0]?.nodes.slice(0, 3);
   expect(owners?.map(({ skipped }) => skipped)).toEqual([undefined, undefined, 'not_ready']);
 });

@@ -42,7 +42,7 @@ export interface CoordinatorPodOptions extends Omit<CoordinatorOptions, 'cluster
   readonly secrets: Secrets;
   readonly version: string;
   readonly transport: Transport;
-  readonly notice: (notice: LogEvent) => void;
+  readonly log: (event: LogEvent) => void;
 }
 
 interface PendingRequest {
@@ -112,7 +112,7 @@ export class CoordinatorPod implements CoordinatorPort, AdminPort {
       clock: systemClock,
       scheduler: systemScheduler(),
       respond: (id, response) => this.settle(id, response),
-      log: options.notice,
+      log: options.log,
       newBoot,
       isFatal: () => false,
       fatal: () => undefined,
@@ -204,7 +204,7 @@ export class CoordinatorPod implements CoordinatorPort, AdminPort {
    */
   private refuse({ kind }: Submission): ClientResponse {
     const response = { kind: 'failed' as const, failure: overloaded(kind === 'write' ? 'none' : undefined) };
-    this.options.notice({ level: 'debug', event: 'request_refused_overloaded' });
+    this.options.log({ level: 'debug', event: 'request_refused_overloaded' });
     this.requestMetrics.recordOutcome(response);
     return response;
   }

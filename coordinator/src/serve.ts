@@ -20,7 +20,7 @@ export interface ApiOptions {
   readonly port: number;
   readonly connectionsMax: number;
   readonly reconcilers: Reconcilers;
-  readonly notice: (notice: LogEvent) => void;
+  readonly log: (event: LogEvent) => void;
   /** Undefined disables authentication. */
   readonly authenticator?: Authenticator | undefined;
   readonly tls?: Tls | undefined;
@@ -47,7 +47,7 @@ export async function serveApi({
   port,
   connectionsMax,
   reconcilers,
-  notice,
+  log,
   authenticator,
   tls,
   corsOrigins,
@@ -64,7 +64,7 @@ export async function serveApi({
     monotonicMs: () => performance.now(),
     randomBytes,
     draining,
-    log: notice,
+    log,
     reconcilers,
     tracer: processTracer(),
     metrics: pod.requestMetrics,
@@ -75,7 +75,7 @@ export async function serveApi({
   for (const [path, page] of Object.entries(pages))
     app.get(path, (c) => c.html(page(), 200, { ...PAGE_HEADERS, [TRACE_HEADER]: newTraceId() }));
   const bounds = { connectionsMax };
-  const server = await serveHttp(app, { host, port, log: notice, bounds, tls, requests: pod.requests });
+  const server = await serveHttp(app, { host, port, log, bounds, tls, requests: pod.requests });
   return {
     port: server.port,
     health: new Health(pod.cluster, draining),
@@ -105,14 +105,14 @@ export async function serveAdmin({
   pod,
   host,
   port,
-  notice,
+  log,
   authenticator,
   tls,
 }: Pick<ApiOptions, 'pod' | 'host' | 'port' | 'notice' | 'authenticator' | 'tls'>): Promise<Admin> {
   let isDraining = false;
-  const app = createAdminApp({ port: pod, draining: () => isDraining, log: notice, authenticator });
+  const app = createAdminApp({ port: pod, draining: () => isDraining, log, authenticator });
   const bounds = { connectionsMax: ADMIN_CONNECTIONS_MAX };
-  const server = await serveHttp(app, { host, port, log: notice, bounds, tls });
+  const server = await serveHttp(app, { host, port, log, bounds, tls });
   return {
     port: server.port,
     close: (graceMs) => {

@@ -33,7 +33,7 @@ export function podOn(bus: MemoryBus): CoordinatorPod {
     secrets,
     version: '0.0.0',
     transport: bus.connect('test', 'coordinator', 'p'),
-    notice: () => undefined,
+    log: () => undefined,
     requestsMax: 10,
     bytesMax: 1_000,
     siblingsMax: 10,

@@ -53,7 +53,7 @@ const merge: OutgoingRequest = {
   state: new Uint8Array(0),
 };
 
-function asked(
+function sentRequest(
   id: number,
   node: string,
   request: OutgoingRequest,
@@ -62,12 +62,12 @@ function asked(
   return { id, node, request, deadlineMs: 100, sentMs: 0, repliedMs: undefined, outcome };
 }
 
-type Told = OperationEvent extends infer S
+type TraceEvent = OperationEvent extends infer S
   ? S extends OperationEvent
     ? Omit<S, 'kind' | 'operation'>
     : never
   : never;
-const tell = (told: Told) => traces.onEvent(1, { kind: 'step', operation: 9, ...told });
+const emit = (event: TraceEvent) => traces.onEvent(1, { kind: 'step', operation: 9, ...event });
 
 const spans = () =>
   exporter.getFinishedSpans().map(({ name, attributes, parentSpanContext, links, status }) => ({
@@ -78,18 +78,18 @@ const spans = () =>
     status: status.message,
   }));
 
-describe('the spans of a request', () => {
-  it('are below that of the server, and a question takes its own along', () => {
-    tell({ type: 'begun', report });
-    tell({ type: 'sent', sent: asked(5, 'a', read) });
-    const travels = traces.traceFor({ kind: 'heartbeat', id: 5, sentMs: 0 });
-    expect(travels).toMatchObject({ kind: 'traced' });
-    expect(travels?.traceId).toHaveLength(16);
-    // Once: the same message, sent again, has a span of its own.
+describe('request traces', () => {
+  it('an operation’s span is a child of the server span, and each replica request carries its own span id', () => {
+    emit({ type: 'begun', report });
+    emit({ type: 'sent', sent: sentRequest(5, 'a', read) });
+    const traceHeader = traces.traceFor({ kind: 'heartbeat', id: 5, sentMs: 0 });
+    expect(traceHeader).toMatchObject({ kind: 'traced' });
+    expect(traceHeader?.traceId).toHaveLength(16);
+    // Only once: a resent message gets a span of its own.
     expect(traces.traceFor({ kind: 'heartbeat', id: 5, sentMs: 0 })).toBeUndefined();
-    tell({ type: 'replied', sent: asked(5, 'a', read, 'busy') });
-    tell({ type: 'settled', result: 'met' });
-    tell({ type: 'over' });
+    emit({ type: 'replied', sent: sentRequest(5, 'a', read, 'busy') });
+    emit({ type: 'settled', result: 'met' });
+    emit({ type: 'over' });
     const [call, operation] = spans();
     expect(operation).toMatchObject({ name: 'read', parent: parent.spanId });
     expect(operation?.attributes).toMatchObject({
@@ -100,16 +100,16 @@ describe('the spans of a request', () => {
     expect(call?.attributes).toMatchObject({ 'circlet.replica.role': 'owner', 'circlet.outcome': 'busy' });
   });
 
-  it('of what comes after there was enough say so', () => {
-    tell({ type: 'begun', report });
-    tell({ type: 'sent', sent: asked(5, 'a', read) });
-    tell({ type: 'sent', sent: asked(6, 'c', read) });
-    tell({ type: 'settled', result: 'met' });
+  it('spans of replies that arrive after the quorum was met are marked late', () => {
+    emit({ type: 'begun', report });
+    emit({ type: 'sent', sent: sentRequest(5, 'a', read) });
+    emit({ type: 'sent', sent: sentRequest(6, 'c', read) });
+    emit({ type: 'settled', result: 'met' });
     traces.onResponse(1);
-    tell({ type: 'replied', sent: asked(5, 'a', read, 'expired') });
-    tell({ type: 'over' });
-    // The request is over and forgotten, and a slow one is told from one that is gone.
-    tell({ type: 'replied', sent: asked(6, 'c', read, 'busy') });
+    emit({ type: 'replied', sent: sentRequest(5, 'a', read, 'expired') });
+    emit({ type: 'over' });
+    // The request has ended, but a late reply still distinguishes a slow node from a lost one.
+    emit({ type: 'replied', sent: sentRequest(6, 'c', read, 'busy') });
     const [late, , latest] = spans();
     expect([late, latest].map((span) => span?.attributes)).toMatchObject([
       { 'circlet.late': true, 'circlet.outcome': 'expired' },
@@ -119,25 +119,25 @@ describe('the spans of a request', () => {
   });
 
   it.each([
-    { as: 'met', event: 'quorum met', status: undefined },
-    { as: 'degraded', event: 'answered with fewer', status: undefined },
-    { as: 'timeout', event: undefined, status: 'quorum not met' },
-    // Enough replicas answered, and said no.
-    { as: 'precondition_failed', event: undefined, status: undefined },
-  ] as const)('say what came of it: $as', ({ as: result, event, status }) => {
-    tell({ type: 'begun', report });
-    tell({ type: 'settled', result });
-    tell({ type: 'over' });
+    { code: 'met', event: 'quorum met', status: undefined },
+    { code: 'degraded', event: 'answered with fewer', status: undefined },
+    { code: 'timeout', event: undefined, status: 'quorum not met' },
+    // Enough replicas replied, so the rejection is not an error.
+    { code: 'precondition_failed', event: undefined, status: undefined },
+  ] as const)('an operation’s span records its result: $code', ({ code: result, event, status }) => {
+    emit({ type: 'begun', report });
+    emit({ type: 'settled', result });
+    emit({ type: 'over' });
     const [span] = exporter.getFinishedSpans();
     expect([span?.events[0]?.name, span?.status.message]).toEqual([event, status]);
   });
 
-  it('of whoever never answers end some seconds later', () => {
+  it('the span of a request that gets no reply ends 10 s after its operation', () => {
     vi.useFakeTimers();
     try {
-      tell({ type: 'begun', report });
-      tell({ type: 'sent', sent: asked(5, 'a', read) });
-      tell({ type: 'over' });
+      emit({ type: 'begun', report });
+      emit({ type: 'sent', sent: sentRequest(5, 'a', read) });
+      emit({ type: 'over' });
       expect(spans()).toHaveLength(1);
       vi.advanceTimersByTime(10_000);
       expect(spans()[1]?.attributes).toMatchObject({ 'circlet.outcome': 'none' });
@@ -146,12 +146,12 @@ describe('the spans of a request', () => {
     }
   });
 
-  it('of a read repair are a trace of their own, linked to the read', () => {
-    tell({ type: 'begun', report });
-    tell({ type: 'settled', result: 'met' });
-    tell({ type: 'sent', sent: asked(7, 'a', merge) });
-    tell({ type: 'replied', sent: asked(7, 'a', merge, 'busy') });
-    tell({ type: 'over' });
+  it('read repair is a separate trace, linked to the read', () => {
+    emit({ type: 'begun', report });
+    emit({ type: 'settled', result: 'met' });
+    emit({ type: 'sent', sent: sentRequest(7, 'a', merge) });
+    emit({ type: 'replied', sent: sentRequest(7, 'a', merge, 'busy') });
+    emit({ type: 'over' });
     const all = spans();
     const readSpan = exporter.getFinishedSpans().find(({ name }) => name === 'read');
     const repair = exporter.getFinishedSpans().find(({ name }) => name === 'read repair');
@@ -161,13 +161,13 @@ describe('the spans of a request', () => {
     expect(all[0]?.parent).toBe(repair?.spanContext().spanId);
   });
 
-  it('end when the machine is discarded, and nothing is told of others', () => {
-    tell({ type: 'begun', report });
-    tell({ type: 'sent', sent: asked(5, 'a', read) });
+  it('discarding the machine ends all spans, and events of untraced requests are ignored', () => {
+    emit({ type: 'begun', report });
+    emit({ type: 'sent', sent: sentRequest(5, 'a', read) });
     traces.onEvent(2, { kind: 'step', type: 'begun', operation: 1, report });
     traces.discarded();
     expect(spans().map(({ name }) => name)).toEqual(['read a', 'read']);
-    tell({ type: 'over' });
+    emit({ type: 'over' });
     expect(spans()).toHaveLength(2);
     const times: readonly HrTime[] = exporter.getFinishedSpans().map(({ endTime }) => endTime);
     expect(times.every(([seconds]) => seconds > 0)).toBe(true);

@@ -48,10 +48,10 @@ const RESPONSE: DiscardResponse = {
   bytes: 30,
   oldestAgeMs: 300,
 };
-const ask = (id = 1, previewId?: number) => discards.begin({ id, holder: 'd', target: 'a', previewId });
+const discard = (id = 1, previewId?: number) => discards.begin({ id, holder: 'd', target: 'a', previewId });
 
 it('a hint discard request goes only to the holder, whose response is returned once', () => {
-  ask(1, 5);
+  discard(1, 5);
   expect(step.sent).toEqual([
     { to: 'd', request: { kind: 'discardRequest', id: 1, target: 'a', previewId: 5 } },
   ]);
@@ -68,16 +68,16 @@ it('a hint discard request goes only to the holder, whose response is returned o
 it('a hint discard request that gets no response reports why', () => {
   const { ring } = step;
   step.ring = undefined;
-  ask(1);
+  discard(1);
   step.ring = ring;
   step.gone.add('d');
-  ask(2);
+  discard(2);
   step.gone.clear();
   expect(step.sent).toEqual([]);
-  ask(3);
+  discard(3);
   discards.onUndelivered('e', [1]);
   discards.onUndelivered('d', [0, 1]);
-  ask(4);
+  discard(4);
   expect(step.woken).toEqual([1, 2]);
   discards.expire(2);
   expect(step.responses).toEqual(
@@ -86,9 +86,9 @@ it('a hint discard request that gets no response reports why', () => {
 });
 
 it('a coordinator has at most 16 hint discard requests in flight', () => {
-  for (let id = 0; id < 17; id++) ask(id);
+  for (let id = 0; id < 17; id++) discard(id);
   expect(step.responses).toEqual([[16, { kind: 'untold', why: 'overloaded' }]]);
   discards.onResponse('d', RESPONSE);
-  ask(17);
+  discard(17);
   expect(step.sent).toHaveLength(17);
 });

@@ -21,7 +21,7 @@ it('InFlight behaves like a map ordered by id, even when ids share a slot', () =
       const table = new InFlight<Item>();
       const model = new Map<number, Item>();
       commands.forEach((each, i) => {
-        const item = { id: each.id, what: `begun by step ${i}` };
+        const item = { id: each.id, label: `begun by step ${i}` };
         if (each.do === 'clear') {
           table.clear();
           model.clear();

@@ -21,7 +21,7 @@ function sibling(letter: string, deleted: boolean): Sibling {
 }
 
 // @rule 17
-it('the tag that a client is shown is the one that If-Match is checked against, tombstones included (rule 17)', () => {
+it('the ETag that a client receives is the one that If-Match is checked against, tombstones included (rule 17)', () => {
   for (const siblings of [
     [sibling('a', false)],
     [sibling('a', true)],
@@ -30,8 +30,8 @@ it('the tag that a client is shown is the one that If-Match is checked against, 
     [sibling('a', false), sibling('b', false), sibling('c', true)],
   ]) {
     const state = { siblings, history: historyOf(siblings.flatMap(({ dots }) => dots)), supersededIds: [] };
-    const reading = { state, context: contextOf(state, new Set()), atMs: 0 };
-    const shown = represent({ tokens, etagKey }, Uint8Array.of(1, 98, 107), reading, 1_000);
+    const read = { state, context: contextOf(state, new Set()), atMs: 0 };
+    const shown = represent({ tokens, etagKey }, Uint8Array.of(1, 98, 107), read, 1_000);
     const ids = siblings.map(({ writeId }) => writeId);
     expect(shown.etag).toBe(etagOf(etagKey, ids));
   }
