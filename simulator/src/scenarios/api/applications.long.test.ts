@@ -7,7 +7,7 @@ import { Story } from '../story.ts';
 const PATH = '/v1/kv/b/k';
 const JSON_BODY = { 'content-type': 'application/json' };
 
-/** Reap rounds every few minutes. */
+/** Starts five nodes that run a reap round every few minutes, and the HTTP API of both coordinators. */
 function cluster(seed: number) {
   const repair = { everyMs: 1_000, bytesPerSecond: 8_000_000, scrubRowsPerSecond: 100, reapEveryMs: 100_000 };
   const skew = () => ({ monoMs: 0, wallMs: 1.8e12 });
@@ -16,36 +16,41 @@ function cluster(seed: number) {
   return { story, world: story.world, apps: apps as [SimulatedHttp, SimulatedHttp] };
 }
 
-async function say([app]: readonly SimulatedHttp[], properties: unknown): Promise<void> {
+async function setProperties([app]: readonly SimulatedHttp[], properties: unknown): Promise<void> {
   const body = JSON.stringify(properties);
-  const answer = await must(app, 'one').request('/v1/buckets/b', { method: 'PUT', headers: JSON_BODY, body });
-  expect(answer.status).toBe(200);
+  const response = await must(app, 'one').request('/v1/buckets/b', {
+    method: 'PUT',
+    headers: JSON_BODY,
+    body,
+  });
+  expect(response.status).toBe(200);
 }
 
 const read = async (app: SimulatedHttp) => {
-  const answer = await app.request(PATH);
-  return answer.status === 200 ? await answer.text() : answer.status;
+  const response = await app.request(PATH);
+  return response.status === 200 ? await response.text() : response.status;
 };
 
-describe('what applications say of a bucket', () => {
-  it('is in force through every coordinator within 5 s, though a storage pod is dead', async () => {
+describe('bucket properties over HTTP', () => {
+  it('a change of bucket properties applies on every coordinator within 5 s, although a storage node is dead', async () => {
     const { world, apps } = cluster(1);
     await apps[1].request(PATH, { method: 'PUT', body: 'v' });
     world.crash('n1');
-    await say(apps, { ttlSeconds: 60 });
+    await setProperties(apps, { ttlSeconds: 60 });
     world.run(5_000);
     await apps[1].request(`${PATH}2`, { method: 'PUT', body: 'v' });
     expect((await apps[0].request(`${PATH}2`)).headers.get('circlet-ttl')).toBe('60');
   });
 
-  // One after the other, so the last one that was acknowledged has won, or one after it of which nobody knows.
+  // The writes are sequential, so the winner is the last acknowledged write or a later one with an unknown
+  // outcome.
   it.each([1, 2, 3, 4, 5, 6])(
-    'makes the last write win under faults, also a deletion and one that has expired, and nothing brings back what has lost (%i)',
+    'in a last-write-wins bucket the last put, delete or expired put wins under faults, and no older value returns (seed %i)',
     async (seed) => {
       const { world, apps } = cluster(seed);
       const { next } = new Prng(seed);
       const oneOf = <T>(all: readonly T[]) => must(all[Math.floor(next() * all.length)], 'one');
-      await say(apps, { reconcile: 'lww' });
+      await setProperties(apps, { reconcile: 'lww' });
       world.run(5_000);
       for (let round = 0; round < 6; round++) {
         let possible: (string | number)[] = [404];
@@ -66,7 +71,7 @@ describe('what applications say of a bucket', () => {
           world.run(10);
         }
         world.heal();
-        // Two rounds: what is dead is gone from all disks.
+        // The longer wait spans two reap rounds, which remove dead values from all disks.
         world.run(oneOf([30_000, 500_000]));
         for (const app of apps)
           expect([round, possible]).toEqual([round, expect.arrayContaining([await read(app)])]);
@@ -74,9 +79,9 @@ describe('what applications say of a bucket', () => {
     },
   );
 
-  it('is listed page by page with the values that readers get', async () => {
+  it('a paged listing of a last-write-wins bucket returns the values that reads return, although a node crashes', async () => {
     const { world, apps } = cluster(7);
-    await say(apps, { reconcile: 'lww' });
+    await setProperties(apps, { reconcile: 'lww' });
     world.run(5_000);
     const names = Array.from({ length: 60 }, (_, i) => `k${i + 10}`);
     for (const name of names)
@@ -97,8 +102,8 @@ describe('what applications say of a bucket', () => {
         seen.push([key, Buffer.from(valueBase64, 'base64').toString()]);
       ({ cursor } = page);
     }
-    // The last value of every third one has expired.
-    const there = names.filter((name) => Number(name.slice(1)) % 3 !== 0);
-    expect(seen).toEqual(there.map((name) => [name, `${name} 20`]));
+    // The last value of every third key has expired.
+    const live = names.filter((name) => Number(name.slice(1)) % 3 !== 0);
+    expect(seen).toEqual(live.map((name) => [name, `${name} 20`]));
   });
 });

@@ -11,7 +11,10 @@ const REAPED_MS = 800_000;
 
 type Headers = Readonly<Record<string, string>>;
 
-/** Through HTTP, as it is there that buckets have properties. Nodes are named by their part in keeping `key`. */
+/**
+ * Starts a cluster behind the HTTP API, which is the layer that applies bucket properties. A, B and C are the
+ * owners of `key`.
+ */
 function cluster(seed: number, key = CLIENTS_KEY) {
   const repair = { everyMs: 1_000, bytesPerSecond: 8_000_000, scrubRowsPerSecond: 100, reapEveryMs: 100_000 };
   const story = new Story({ seed, storage: 5, repair, skew: () => ({ monoMs: 0, wallMs: 1.8e12 }) });
@@ -24,15 +27,18 @@ function cluster(seed: number, key = CLIENTS_KEY) {
     const { status } = await app.request('/v1/buckets/b', { method: 'PUT', headers: JSON_BODY, body });
     return status;
   };
-  /** In force on every coordinator. */
-  const say = async (properties: unknown) => {
+  /** Sets the bucket's properties and waits until every coordinator applies them. */
+  const applyProperties = async (properties: unknown) => {
     expect(await set(p, properties)).toBe(200);
     world.run(5_000);
   };
   const put = (app: SimulatedHttp, body: string, headers: Headers = {}, query = '') =>
     app.request(PATH + query, { method: 'PUT', body, headers });
-  /** A delete that wins over a value which its client has not seen. */
-  const deletedBesides = async () => {
+  /**
+   * Writes two siblings and deletes only the first. Under last-write-wins the tombstone also hides the
+   * second.
+   */
+  const deleteOneOfTwo = async () => {
     const mine = await put(p, 'mine', { 'idempotency-key': '1' });
     world.run(100);
     await put(q, 'theirs', { 'idempotency-key': '2' });
@@ -40,14 +46,29 @@ function cluster(seed: number, key = CLIENTS_KEY) {
     expect((await p.request(PATH, { method: 'DELETE', headers: contextOf(mine) })).status).toBe(204);
     world.run(1_000);
   };
-  return { story, world, p, q, A, B, C, fallbacks, set, say, put, deletedBesides };
+  return {
+    story,
+    world,
+    p,
+    q,
+    A,
+    B,
+    C,
+    fallbacks,
+    set,
+    say: applyProperties,
+    put,
+    deletedBesides: deleteOneOfTwo,
+  };
 }
 
-const contextOf = (answer: Response) => ({ 'circlet-context': answer.headers.get('circlet-context') ?? '' });
+const contextOf = (response: Response) => ({
+  'circlet-context': response.headers.get('circlet-context') ?? '',
+});
 
 // @rule 23
-describe('what a bucket says (rule 23)', () => {
-  it('is believed of a majority of its owners, not of one and an old hint: no put replaces another for what is over', async () => {
+describe('reading and changing bucket properties (rule 23)', () => {
+  it('a coordinator that reads last-write-wins from only one owner and an old hint lets no put replace another', async () => {
     const { world, p, q, A, B, C, fallbacks, set, put } = cluster(1, BUCKETS);
     world.crash(B);
     world.run(3_000);
@@ -67,7 +88,7 @@ describe('what a bucket says (rule 23)', () => {
     expect((await p.request(`${PATH}?r=all`)).status).toBe(300);
   });
 
-  it('is not changed on the word of one owner, which may not know the last change', async () => {
+  it('a coordinator that reaches only one owner refuses to change bucket properties, since it may have missed a change', async () => {
     const { world, p, q, A, B, C, fallbacks, set } = cluster(2, BUCKETS);
     expect(await set(p, { ttlSeconds: 1 })).toBe(200);
     world.run(2_000);
@@ -78,18 +99,29 @@ describe('what a bucket says (rule 23)', () => {
     expect(await set(q, { ttlSeconds: 100 })).toBe(503);
     world.heal();
     world.run(30_000);
-    const answer = await p.request('/v1/buckets/b');
-    expect(JSON.parse(await answer.text())).toMatchObject({ properties: { ttlSeconds: 3 } });
+    const response = await p.request('/v1/buckets/b');
+    expect(JSON.parse(await response.text())).toMatchObject({ properties: { ttlSeconds: 3 } });
   });
 });
 
 // @rule 23
-describe('where the last write wins, and it was a delete', () => {
+describe('a last-write-wins key whose last write was a delete', () => {
   // @rule 7
-  it('one owner alone does not say "not found", nor that a key may be created', async () => {
-    const { world, p, q, A, B, C, fallbacks, say, put, deletedBesides } = cluster(3);
-    await say({ reconcile: 'lww' });
-    await deletedBesides();
+  it('one owner with a winning tombstone is not enough for a 404 or for If-None-Match to pass', async () => {
+    const {
+      world,
+      p,
+      q,
+      A,
+      B,
+      C,
+      fallbacks,
+      say: applyProperties,
+      put,
+      deletedBesides: deleteOneOfTwo,
+    } = cluster(3);
+    await applyProperties({ reconcile: 'lww' });
+    await deleteOneOfTwo();
     expect((await q.request(PATH)).status).toBe(404);
     world.partition(['p', A, ...fallbacks], ['q', B, C]);
     world.run(4_000);
@@ -102,12 +134,23 @@ describe('where the last write wins, and it was a delete', () => {
   });
 
   // @rule 7
-  it('nor does one owner with an old hint, when r=2 is asked for', async () => {
-    const { world, p, q, A, B, C, fallbacks, say, put, deletedBesides } = cluster(4);
-    await say({ reconcile: 'lww' });
+  it('one owner and an old hint with a winning tombstone are not enough for a 404 with r=2', async () => {
+    const {
+      world,
+      p,
+      q,
+      A,
+      B,
+      C,
+      fallbacks,
+      say: applyProperties,
+      put,
+      deletedBesides: deleteOneOfTwo,
+    } = cluster(4);
+    await applyProperties({ reconcile: 'lww' });
     world.crash(B);
     world.run(3_000);
-    await deletedBesides();
+    await deleteOneOfTwo();
     world.partition(['p', A, ...fallbacks], ['q', B, C]);
     world.restart(B);
     world.run(5_000);
@@ -115,10 +158,10 @@ describe('where the last write wins, and it was a delete', () => {
     expect((await p.request(`${PATH}?r=2`)).status).toBeGreaterThanOrEqual(503);
   });
 
-  it('the key can be created, also under an Idempotency-Key', async () => {
-    const { p, say, put, deletedBesides } = cluster(5);
-    await say({ reconcile: 'lww' });
-    await deletedBesides();
+  it('a key whose tombstone hides a live sibling can be created with If-None-Match and an Idempotency-Key', async () => {
+    const { p, say: applyProperties, put, deletedBesides: deleteOneOfTwo } = cluster(5);
+    await applyProperties({ reconcile: 'lww' });
+    await deleteOneOfTwo();
     expect((await p.request(PATH)).status).toBe(404);
     const created = await put(p, 'anew', { 'if-none-match': '*', 'idempotency-key': '3' });
     expect(created.status).toBe(204);
@@ -127,34 +170,34 @@ describe('where the last write wins, and it was a delete', () => {
 });
 
 // @rule 23
-describe('a repeat of a write that has its TTL from the bucket', () => {
+describe('retries of a write whose TTL comes from the bucket', () => {
   const repeated = { 'idempotency-key': '1' };
 
   // @rule 21
-  it('does not keep for ever what was to expire, though the bucket says so by now', async () => {
-    const { world, p, q, say, put } = cluster(6);
-    await say({ ttlSeconds: 60 });
+  it("a retry does not make a value permanent after the bucket's TTL was removed", async () => {
+    const { world, p, q, say: applyProperties, put } = cluster(6);
+    await applyProperties({ ttlSeconds: 60 });
     expect((await put(p, 'v', repeated, '?w=all')).status).toBe(204);
-    await say({});
+    await applyProperties({});
     expect((await put(q, 'v', repeated, '?w=all')).status).toBe(204);
     world.run(600_000);
     expect((await p.request(PATH)).status).toBe(404);
   });
 
   // @rule 21
-  it('does not take away what was to stay longer', async () => {
-    const { world, p, q, say, put } = cluster(7);
-    await say({ ttlSeconds: 3_600 });
+  it("a retry does not expire a value early after the bucket's TTL was shortened", async () => {
+    const { world, p, q, say: applyProperties, put } = cluster(7);
+    await applyProperties({ ttlSeconds: 3_600 });
     expect((await put(p, 'v', repeated, '?w=all')).status).toBe(204);
     world.run(60_000);
-    await say({ ttlSeconds: 30 });
+    await applyProperties({ ttlSeconds: 30 });
     expect((await put(q, 'v', repeated, '?w=all')).status).toBe(204);
     expect((await p.request(PATH)).status).toBe(200);
   });
 
-  it('changes nothing either through a coordinator that does not know the bucket yet', async () => {
-    const { story, world, p, say, put } = cluster(8);
-    await say({ ttlSeconds: 60 });
+  it("a retry through a coordinator that cannot read the bucket's properties leaves the expiry unchanged", async () => {
+    const { story, world, p, say: applyProperties, put } = cluster(8);
+    await applyProperties({ ttlSeconds: 60 });
     expect((await put(p, 'v', repeated, '?w=all')).status).toBe(204);
     const lost = world.tap({ to: 'q', kind: 'readReply' }, 'drop');
     expect((await put(new SimulatedHttp(story, 'q'), 'v', repeated, '?w=all')).status).toBe(204);
@@ -165,7 +208,7 @@ describe('a repeat of a write that has its TTL from the bucket', () => {
 });
 
 // @rule 23
-it('a session that was shown some of the siblings is answered after reap rounds, as one is that has seen them all', async () => {
+it('a read with a context that covers only some siblings succeeds after reap rounds, as one with a full context does', async () => {
   const { world, p, put } = cluster(9);
   for (const c of 'abc') expect((await put(p, c.repeat(400_000), {}, '?w=all')).status).toBe(204);
   const body = JSON.stringify({ operations: [{ op: 'get', bucket: 'b', key: 'k' }] });
@@ -175,7 +218,7 @@ it('a session that was shown some of the siblings is answered after reap rounds,
   ).results;
   expect(some?.siblingsOmitted).toBe(1);
   const all = contextOf(await p.request(PATH));
-  // Others lead from now on, under other names.
+  // After a restart a lead mints under a new actor, so the reap rounds can prune the old one.
   for (const node of world.storage) {
     world.restart(node);
     world.run(5_000);

@@ -7,8 +7,8 @@ import { keyNamed, Story } from '../story.ts';
 
 const names = Array.from({ length: 500 }, (_, i) => `k${String((i * 7919) % 500).padStart(3, '0')}`);
 
-/** 500 keys, written in another order than they are listed in. */
-function filled(seed: number, storage = 5): Story {
+/** Returns a cluster with 500 keys, written out of order. */
+function clusterWithKeys(seed: number, storage = 5): Story {
   const story = new Story({ seed, storage, vnodes: 64 });
   for (const name of names) story.put('p', name, { key: keyNamed(name), w: 3 });
   story.world.run(2_000);
@@ -18,8 +18,10 @@ function filled(seed: number, storage = 5): Story {
 const keysOf = ({ names: found }: ListResponse) =>
   found.map(({ key }) => Buffer.from(splitKey(key).key).toString());
 
-/** Page by page, and what happens between them. */
-function all(
+/**
+ * Lists all keys page by page, alternating coordinators, and calls `between` after each page but the last.
+ */
+function listAll(
   story: Story,
   r: number,
   limit: number,
@@ -28,34 +30,34 @@ function all(
   const keys: string[] = [];
   let from: Uint8Array | undefined;
   for (let page = 0; ; page++) {
-    const told = story.list(page % 2 === 0 ? 'p' : 'q', { r, limit, ...(from && { from }) });
-    expect(told.missing).toEqual([]);
-    expect(told.names.every(({ isUnsure }) => !isUnsure)).toBe(true);
-    keys.push(...keysOf(told));
-    if (told.next === undefined) return keys;
-    expect(told.names.length).toBe(limit);
-    from = told.next;
+    const listing = story.list(page % 2 === 0 ? 'p' : 'q', { r, limit, ...(from && { from }) });
+    expect(listing.missing).toEqual([]);
+    expect(listing.names.every(({ isUnsure }) => !isUnsure)).toBe(true);
+    keys.push(...keysOf(listing));
+    if (listing.next === undefined) return keys;
+    expect(listing.names.length).toBe(limit);
+    from = listing.next;
     between(page);
   }
 }
 
-describe('the keys of a bucket', () => {
+describe('key listings', () => {
   it.each([
     [1, 1_000],
     [1, 37],
     [2, 37],
     [3, 100],
-  ])('come in order, each once, with r=%i and pages of %i', (r, limit) => {
-    expect(all(filled(1), r, limit)).toEqual(names.toSorted());
+  ])('a listing returns each key once and in order, with r=%i and pages of %i', (r, limit) => {
+    expect(listAll(clusterWithKeys(1), r, limit)).toEqual(names.toSorted());
   });
 
-  it('are all there while pods die, come back and join', () => {
-    const story = filled(2);
+  it('a listing misses no key while nodes crash, restart and join between its pages', () => {
+    const story = clusterWithKeys(2);
     const { world } = story;
     world.addStorage('n6', 'n6');
     world.start('n6');
     world.run(3_000);
-    const found = all(story, 1, 50, (page) => {
+    const found = listAll(story, 1, 50, (page) => {
       if (page === 0) world.crash('n2');
       if (page === 2) world.restart('n2');
       if (page === 3) world.run(5_000);
@@ -76,8 +78,8 @@ describe('the keys of a bucket', () => {
     expect(world.newest?.epoch).toBeGreaterThan(1);
   });
 
-  it('leave out what is deleted or has expired, and a read decides where owners differ', () => {
-    const story = filled(3, 3);
+  it('a listing omits deleted and expired keys, and marks a key as unsure when its owners disagree', () => {
+    const story = clusterWithKeys(3, 3);
     const { world } = story;
     const [first, second, third] = ['k000', 'k001', 'k002'].map(keyNamed) as [
       Uint8Array,
@@ -92,24 +94,24 @@ describe('the keys of a bucket', () => {
     story.written(story.remove('p', { key: third, w: 2 }));
     world.restart('n1');
     world.run(3_000);
-    const told = story.list('p', { r: 3, limit: 3 });
-    expect(keysOf(told)).toEqual(['k002', 'k003', 'k004']);
-    expect(told.names.map(({ isUnsure }) => isUnsure)).toEqual([true, false, false]);
+    const listing = story.list('p', { r: 3, limit: 3 });
+    expect(keysOf(listing)).toEqual(['k002', 'k003', 'k004']);
+    expect(listing.names.map(({ isUnsure }) => isUnsure)).toEqual([true, false, false]);
   });
 
-  it('are found behind any number of deleted ones, though no page gets past them in its time', () => {
-    const story = filled(5, 3);
+  it("a listing finds a key behind a run of tombstones that is too long for one page's timeout", () => {
+    const story = clusterWithKeys(5, 3);
     for (const name of names.filter((each) => each !== 'k499'))
       story.written(story.remove('p', { key: keyNamed(name), w: 3 }));
-    let told = story.list('p', { timeoutMs: 8 });
-    expect(keysOf(told)).toEqual([]);
-    for (let page = 0; told.names.length === 0 && page < 100; page++)
-      told = story.list('p', { timeoutMs: 8, ...(told.next && { from: told.next }) });
-    expect(keysOf(told)).toEqual(['k499']);
+    let listing = story.list('p', { timeoutMs: 8 });
+    expect(keysOf(listing)).toEqual([]);
+    for (let page = 0; listing.names.length === 0 && page < 100; page++)
+      listing = story.list('p', { timeoutMs: 8, ...(listing.next && { from: listing.next }) });
+    expect(keysOf(listing)).toEqual(['k499']);
   });
 
-  it('say which vnodes are missing when too few of their owners are there', () => {
-    const story = filled(4, 3);
+  it('a listing reports a vnode as missing when fewer than r of its owners are up', () => {
+    const story = clusterWithKeys(4, 3);
     const { world } = story;
     world.crash('n1');
     world.run(3_000);
@@ -118,8 +120,8 @@ describe('the keys of a bucket', () => {
     expect(keysOf(one as ListResponse)).toHaveLength(500);
   });
 
-  // Seed 202811: both owners that knew of the delete were gone, and the third one's word was taken.
-  it('are not sure when fewer owners than asked for say that they are there', () => {
+  // Both owners that have the tombstone are down. Trusting the third would list a deleted key as present.
+  it('a listing marks a key as unsure when fewer than r owners report it', () => {
     const story = new Story({ seed: 5, storage: 3 });
     const { world } = story;
     story.written(story.put('p', 'v', { w: 3 }));
@@ -132,7 +134,7 @@ describe('the keys of a bucket', () => {
     expect([missing.length > 0, found.map(({ isUnsure }) => isUnsure)]).toEqual([true, [true]]);
   });
 
-  it('are not denied by an owner that has missed a write when another has told of them', async () => {
+  it('a listing includes a key that one owner reports and another owner has missed', async () => {
     const story = new Story({ seed: 3, storage: 3, skew: () => ({ monoMs: 0, wallMs: 1.8e12 }) });
     const { world } = story;
     const client = new SimulatedHttp(story, 'p');
@@ -140,7 +142,8 @@ describe('the keys of a bucket', () => {
       (await client.request(`/v1/kv/b/${key}`, { method: 'PUT', body: 'v' })).status;
     world.crash('n3');
     world.run(3_000);
-    // Written twice, they have siblings, of which an owner cannot say what readers get.
+    // Two blind puts leave siblings, so an owner cannot tell whether a key is visible, and the coordinator
+    // must read it.
     for (let i = 0; i < 20; i++) expect([await put(`${i}`), await put(`${i}`)]).toEqual([204, 204]);
     world.restart('n3');
     world.run(1_500);

@@ -11,10 +11,10 @@ const METADATA = Object.fromEntries(
   Array.from({ length: 8 }, (_, i) => [`circlet-meta-name-${i}`, 'm'.repeat(122)]),
 );
 const HEAD_BYTES_MAX = 3 * 1024;
-/** The status line, and what Node adds to the headers. */
+/** The size of the status line and of the headers that Node adds. */
 const SERVER_HEAD_BYTES = 130;
 
-/** One key behind the HTTP layer of two coordinators. */
+/** Starts a cluster with one key behind the HTTP API of two coordinators. */
 function cluster(seed: number) {
   const story = new Story({ seed, storage: 4, skew: () => ({ monoMs: 0, wallMs: 1.8e12 }) });
   const gateways = new Gateways(story);
@@ -38,8 +38,8 @@ function cluster(seed: number) {
     const code = response.status >= 400 ? JSON.parse(response.text).code : undefined;
     return { ...response, code, context: context === null ? {} : { 'circlet-context': context } };
   };
-  /** Virtual time passes until the work is done. */
-  const play = async (work: () => Promise<unknown>) => {
+  /** Advances virtual time until `work` is done. */
+  const runUntilDone = async (work: () => Promise<unknown>) => {
     let isOver = false;
     const running = work().finally(() => (isOver = true));
     await Promise.all([running, gateways.run(3_600_000, () => isOver)]);
@@ -50,51 +50,63 @@ function cluster(seed: number) {
     await call('PUT', {}, '{"reconcile": "lww"}', 'p', '/v1/buckets/b');
     await gateways.wait(5_000);
   };
-  return { story, world: story.world, gateways, owners, largest, call, play, rowBytes, states, lastWins };
+  return {
+    story,
+    world: story.world,
+    gateways,
+    owners,
+    largest,
+    call,
+    play: runUntilDone,
+    rowBytes,
+    states,
+    lastWins,
+  };
 }
 
-const numbered = (writer: number | string, sequence: number) => ({
+const sequenced = (writer: number | string, sequence: number) => ({
   'idempotency-key': `writer-${writer}`,
   'circlet-sequence': `${sequence}`,
 });
 
-describe('a key that is rewritten without a pause', () => {
+describe('a key that is rewritten continuously', () => {
   it.each([
-    { writers: 1, bucket: 'siblings', step: 1, closedMax: 2 },
-    { writers: 64, bucket: 'siblings', step: 1, closedMax: 2 * 64 },
-    { writers: 4, bucket: 'siblings', step: 7, closedMax: 9 * 4 },
-    { writers: 64, bucket: 'lww', step: 1, closedMax: 2 * 64 },
-    { writers: 64, bucket: 'lww', step: undefined, closedMax: 64 },
-    { writers: 16, bucket: 'siblings', step: undefined, closedMax: 32 },
+    { writers: 1, bucket: 'siblings', step: 1, supersededMax: 2 },
+    { writers: 64, bucket: 'siblings', step: 1, supersededMax: 2 * 64 },
+    { writers: 4, bucket: 'siblings', step: 7, supersededMax: 9 * 4 },
+    { writers: 64, bucket: 'lww', step: 1, supersededMax: 2 * 64 },
+    { writers: 64, bucket: 'lww', step: undefined, supersededMax: 64 },
+    { writers: 16, bucket: 'siblings', step: undefined, supersededMax: 32 },
   ])(
-    'remembers at most $closedMax ids for $writers writers in a $bucket bucket, whose sequence numbers rise by $step',
-    async ({ writers, bucket, step, closedMax }) => {
-      const { call, play, states, rowBytes, lastWins, gateways } = cluster(writers);
+    'a row keeps at most $supersededMax superseded ids for $writers writers in a $bucket bucket, with a sequence step of $step',
+    async ({ writers, bucket, step, supersededMax }) => {
+      const { call, play: runUntilDone, states, rowBytes, lastWins, gateways } = cluster(writers);
       const write = async (writer: number, n: number) => {
         const via = writer % 2 === 0 ? 'p' : 'q';
         const { context } = bucket === 'lww' ? { context: {} } : await call('GET', {}, null, via);
-        const headers = { ...context, ...(step !== undefined && numbered(writer, n * step)) };
+        const headers = { ...context, ...(step !== undefined && sequenced(writer, n * step)) };
         expect((await call('PUT', headers, 'value', via)).status).toBe(204);
       };
       const writer = async (_: unknown, i: number) => {
         for (let n = 1; n <= Math.min(100, 640 / writers); n++) await write(i, n);
       };
-      await play(async () => {
+      await runUntilDone(async () => {
         if (bucket === 'lww') await lastWins();
         await Promise.all(Array.from({ length: writers }, writer));
         await call('PUT', bucket === 'lww' ? {} : (await call('GET')).context, 'last');
         await gateways.wait(100);
       });
-      for (const { supersededIds } of states()) expect(supersededIds.length).toBeLessThanOrEqual(closedMax);
-      expect(rowBytes()).toBeLessThan(500 + 16 * closedMax);
+      for (const { supersededIds } of states())
+        expect(supersededIds.length).toBeLessThanOrEqual(supersededMax);
+      expect(rowBytes()).toBeLessThan(500 + 16 * supersededMax);
     },
   );
 });
 
-describe('the head of a response with 1 KiB of metadata stays under 3 KiB', () => {
-  it('after any number of writes under plain Idempotency-Keys, with 1 sibling and with 8', async () => {
-    const { call, play, largest } = cluster(1);
-    await play(async () => {
+describe('the size of a response head with 1 KiB of metadata', () => {
+  it('a response head stays under 3 KiB after many writes with Idempotency-Keys, with 1 sibling and with 8', async () => {
+    const { call, play: runUntilDone, largest } = cluster(1);
+    await runUntilDone(async () => {
       let chained = {};
       for (let n = 0; n < 120; n++) {
         const { context } = await call('GET');
@@ -113,9 +125,9 @@ describe('the head of a response with 1 KiB of metadata stays under 3 KiB', () =
     expect(largest.head).toBeLessThan(HEAD_BYTES_MAX);
   });
 
-  it('after 100 restarts of the lead, and each write still replaces the one before', async () => {
-    const { call, play, largest, world, owners, gateways, states } = cluster(2);
-    await play(async () => {
+  it('a response head stays under 3 KiB after 100 restarts of the lead, and each write still replaces the previous one', async () => {
+    const { call, play: runUntilDone, largest, world, owners, gateways, states } = cluster(2);
+    await runUntilDone(async () => {
       for (let n = 0; n < 100; n++) {
         await call('PUT', { ...METADATA, ...(await call('GET')).context }, `${n}`);
         for (const owner of owners) world.restart(owner);
@@ -127,9 +139,9 @@ describe('the head of a response with 1 KiB of metadata stays under 3 KiB', () =
     expect(largest.head).toBeLessThan(HEAD_BYTES_MAX);
   });
 
-  it('beside hundreds of expired values', async () => {
-    const { call, play, largest, gateways } = cluster(3);
-    await play(async () => {
+  it('a response head stays under 3 KiB with hundreds of expired siblings', async () => {
+    const { call, play: runUntilDone, largest, gateways } = cluster(3);
+    await runUntilDone(async () => {
       await Promise.all(Array.from({ length: 300 }, () => call('PUT', { 'circlet-ttl': '5' }, 'v')));
       await gateways.wait(6_000);
       expect((await call('GET')).status).toBe(404);
@@ -147,53 +159,54 @@ describe('the head of a response with 1 KiB of metadata stays under 3 KiB', () =
 
 describe('Circlet-Sequence', () => {
   // @rule 2
-  it('applies a higher number, repeats the same one, and refuses a lower one or other content', async () => {
-    const { call, play } = cluster(1);
-    await play(async () => {
-      const first = await call('PUT', numbered('a', 1), 'one');
-      const second = { ...first.context, ...numbered('a', 2) };
+  it('a higher sequence number is applied, the same one is a retry, and a lower one or different content is rejected', async () => {
+    const { call, play: runUntilDone } = cluster(1);
+    await runUntilDone(async () => {
+      const first = await call('PUT', sequenced('a', 1), 'one');
+      const second = { ...first.context, ...sequenced('a', 2) };
       for (const via of ['p', 'q']) expect((await call('PUT', second, 'two', via)).status).toBe(204);
       expect(await call('PUT', second, 'other')).toMatchObject({ status: 422, code: 'idempotency_mismatch' });
-      expect(await call('PUT', numbered('a', 1), 'one')).toMatchObject({
+      expect(await call('PUT', sequenced('a', 1), 'one')).toMatchObject({
         status: 409,
         code: 'sequence_passed',
       });
-      // Another writer replaces it. The retry changes nothing, and other content is still noticed.
-      await call('PUT', { ...(await call('GET')).context, ...numbered('b', 1) }, 'three');
+      // Another writer replaces the value. The retry then changes nothing, and different content is still
+      // detected.
+      await call('PUT', { ...(await call('GET')).context, ...sequenced('b', 1) }, 'three');
       expect((await call('PUT', second, 'two')).status).toBe(204);
       expect((await call('PUT', second, 'other')).status).toBe(422);
       expect(await call('GET')).toMatchObject({ status: 200, text: 'three' });
     });
   });
 
-  it('refuses a writer that has begun to count again, also when its write has a condition', async () => {
-    const { call, play } = cluster(1);
-    await play(async () => {
+  it('a writer that restarts its sequence is rejected, with or without a context or a condition', async () => {
+    const { call, play: runUntilDone } = cluster(1);
+    await runUntilDone(async () => {
       for (let n = 1; n <= 4; n++)
-        await call('PUT', { ...(await call('GET')).context, ...numbered('a', n) }, `${n}`);
+        await call('PUT', { ...(await call('GET')).context, ...sequenced('a', n) }, `${n}`);
       const { context, headers } = await call('GET');
       for (const more of [{}, context, { 'if-match': headers.get('etag') ?? '' }])
-        expect((await call('PUT', { ...more, ...numbered('a', 1) }, 'anew')).code).toBe('sequence_passed');
+        expect((await call('PUT', { ...more, ...sequenced('a', 1) }, 'anew')).code).toBe('sequence_passed');
     });
   });
 
-  it('replaces only what the context names: two blind puts of one writer are siblings', async () => {
-    const { call, play } = cluster(1);
-    await play(async () => {
-      for (const n of [1, 2]) await call('PUT', numbered('a', n), `${n}`);
+  it('a sequenced put replaces only what its context covers, so two blind puts of one writer are siblings', async () => {
+    const { call, play: runUntilDone } = cluster(1);
+    await runUntilDone(async () => {
+      for (const n of [1, 2]) await call('PUT', sequenced('a', n), `${n}`);
       expect((await call('GET')).status).toBe(300);
     });
   });
 
-  it('is the field `sequence` of a put or delete in a batch', async () => {
-    const { call, play } = cluster(1);
-    await play(async () => {
-      const { context } = await call('PUT', numbered('a', 1), 'one');
-      const of = { bucket: 'b', key: 'k', idempotencyKey: 'writer-a' };
+  it('puts and deletes in a batch take their sequence number from the field `sequence`', async () => {
+    const { call, play: runUntilDone } = cluster(1);
+    await runUntilDone(async () => {
+      const { context } = await call('PUT', sequenced('a', 1), 'one');
+      const target = { bucket: 'b', key: 'k', idempotencyKey: 'writer-a' };
       const operations = [
-        { ...of, op: 'delete', sequence: 2, context: context['circlet-context'] },
-        { ...of, op: 'put', sequence: 1, valueBase64: '' },
-        { ...of, op: 'put', sequence: 3, valueBase64: '' },
+        { ...target, op: 'delete', sequence: 2, context: context['circlet-context'] },
+        { ...target, op: 'put', sequence: 1, valueBase64: '' },
+        { ...target, op: 'put', sequence: 3, valueBase64: '' },
       ];
       const { results } = JSON.parse(
         (await call('POST', {}, JSON.stringify({ operations }), 'p', '/v1/batch')).text,
@@ -206,19 +219,19 @@ describe('Circlet-Sequence', () => {
 describe.each([
   ['a sequenced write', (n: number) => ({ idempotencyKey: 'writer', sequence: n })],
   ['a write without an Idempotency-Key', () => ({})],
-])('%s that two leads took', (_, named) => {
+])('duplicate attempts of %s', (_, identify) => {
   // @rule 1
-  it('stays dead when the first lead returns a hundred writes later', () => {
+  it('a superseded write stays dead when the lead of its first attempt returns a hundred writes later', () => {
     const story = new Story({ seed: 1, storage: 4 });
     const { world } = story;
     const { lead } = story.preferences(story.key);
     world.crashOn(lead, { kind: 'lead' }, 'afterCommit');
-    let context = story.written(story.put('p', 'twice', named(0)));
+    let context = story.written(story.put('p', 'twice', identify(0)));
     expect(story.holds(lead)).toEqual(['twice']);
     for (let n = 1; n <= 100; n++) {
-      // As on a busy key, where a write is read before it is known to be sole.
+      // On a busy key a write is read before it is known to be single-attempt, so clear that flag.
       const writes = context.writes.map((seen) => ({ ...seen, singleAttempt: false }));
-      context = story.written(story.put('p', `${n}`, { context: { ...context, writes }, ...named(n) }));
+      context = story.written(story.put('p', `${n}`, { context: { ...context, writes }, ...identify(n) }));
     }
     expect(context.writes.length).toBeLessThan(5);
     world.start(lead);
@@ -227,26 +240,29 @@ describe.each([
   });
 });
 
-describe('expired values', () => {
+describe('expired siblings', () => {
   it.each([
     ['number', 3, 10],
     ['bytes', 16, 512_000],
-  ])('do not count against the limit on the %s of siblings, and leave every replica', (_, count, bytes) => {
-    const story = new Story({
-      seed: 1,
-      storage: 3,
-      siblingsMax: count,
-      skew: () => ({ monoMs: 0, wallMs: 1.8e12 }),
-    });
-    const put = () => story.put('p', 'x'.repeat(bytes), { ttlSeconds: 1, w: 3 });
-    for (let i = 0; i < count; i++) story.written(put());
-    expect(story.failed(put()).code).toBe('too_many_siblings');
-    story.world.run(1_000);
-    story.written(put());
-    expect(story.owners.map((owner) => story.stateAt(owner)?.siblings.length)).toEqual([1, 1, 1]);
-  });
+  ])(
+    'expired siblings do not count towards the limit on the %s of siblings, and a write removes them from every replica',
+    (_, count, bytes) => {
+      const story = new Story({
+        seed: 1,
+        storage: 3,
+        siblingsMax: count,
+        skew: () => ({ monoMs: 0, wallMs: 1.8e12 }),
+      });
+      const put = () => story.put('p', 'x'.repeat(bytes), { ttlSeconds: 1, w: 3 });
+      for (let i = 0; i < count; i++) story.written(put());
+      expect(story.failed(put()).code).toBe('too_many_siblings');
+      story.world.run(1_000);
+      story.written(put());
+      expect(story.owners.map((owner) => story.stateAt(owner)?.siblings.length)).toEqual([1, 1, 1]);
+    },
+  );
 
-  it('leave the latest one beside an older value, which it hides where the last write wins', () => {
+  it('a write keeps the latest expired sibling if an older value is live, because under last-write-wins it hides that value', () => {
     const story = new Story({
       seed: 1,
       storage: 3,
@@ -262,7 +278,7 @@ describe('expired values', () => {
   });
 
   // @rule 21
-  it('are not removed by a lead whose clock alone is ahead, nor by a write whose time alone is', () => {
+  it("a sibling is not removed as expired if only the lead's clock, or only the new write's timestamp, is past its expiry", () => {
     for (const [leadAheadMs, waitMs] of [
       [3_600_000, 0],
       [-3_600_000, 120_000],

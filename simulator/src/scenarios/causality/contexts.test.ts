@@ -1,8 +1,8 @@
 import { describe, expect, it } from 'vitest';
 import { Story } from '../story.ts';
 
-describe('a context covers exactly what its holder saw (law 4)', () => {
-  it('so that a put with the context of a put spares the sibling its client never saw', () => {
+describe('what a context covers', () => {
+  it('a put with the context of a put spares a sibling that its client never saw', () => {
     const story = new Story({ seed: 1 });
     story.written(story.put('p', 'X'));
     const context = story.written(story.put('q', 'Y'));
@@ -10,7 +10,7 @@ describe('a context covers exactly what its holder saw (law 4)', () => {
     expect(story.found(story.get('p', { r: 3 })).values).toEqual(['X', 'Z']);
   });
 
-  it('so that a put with the context of a get replaces all that the get returned, and nothing written since', () => {
+  it('a put with the context of a get replaces everything that the get returned, and nothing written since', () => {
     const story = new Story({ seed: 2 });
     story.written(story.put('p', 'X'));
     story.written(story.put('q', 'Y'));
@@ -20,12 +20,12 @@ describe('a context covers exactly what its holder saw (law 4)', () => {
     expect(story.found(story.get('q', { r: 3 })).values).toEqual(['Z', 'later']);
   });
 
-  it('also of a put whose lead knew the write already, and more beside it', () => {
+  it('the context of a retried put does not cover other siblings that its lead holds', () => {
     const story = new Story({ seed: 3 });
     const { world } = story;
-    const answers = world.tap({ to: 'p', kind: 'leadReply', times: 1 }, 'drop');
+    const replies = world.tap({ to: 'p', kind: 'leadReply', times: 1 }, 'drop');
     const first = story.put('p', 'X', { idempotencyKey: 'k' });
-    world.until(() => answers.seen === 1, 1_000);
+    world.until(() => replies.seen === 1, 1_000);
     world.crash('p');
     story.written(story.put('q', 'beside'));
     const context = story.written(story.put('q', 'X', { idempotencyKey: 'k' }));
@@ -34,7 +34,7 @@ describe('a context covers exactly what its holder saw (law 4)', () => {
     expect(story.found(story.get('q', { r: 3 })).values).toEqual(['Y', 'beside']);
   });
 
-  it('also of a delete, and of a delete that the coordinator decided by its own read', () => {
+  it('the context of a delete without a context covers its tombstone, and no later write', () => {
     const story = new Story({ seed: 4 });
     story.written(story.put('p', 'X'));
     const context = story.written(story.remove('p'));
@@ -45,11 +45,11 @@ describe('a context covers exactly what its holder saw (law 4)', () => {
   });
 
   // @rule 17
-  it('so that a put with the context of a delete replaces also what the delete had seen', () => {
+  it('a put with the context of a delete also replaces the values that the delete had seen', () => {
     const story = new Story({ seed: 6 });
     const { world, C } = story;
     const context = story.written(story.put('p', 'X', { w: 3 }));
-    // The delete never gets to C, so it is Y's own context that has to end X there.
+    // The delete never reaches C, so only Y's own context can remove X there.
     world.tap({ to: C, kind: 'merge', times: 1 }, 'drop');
     const removed = story.written(story.remove('q', { context }));
     expect(story.holds(C)).toEqual(['X']);
@@ -58,7 +58,7 @@ describe('a context covers exactly what its holder saw (law 4)', () => {
     expect(story.holds(C)).toEqual(['Y']);
   });
 
-  it('and stays small while one client writes on and on with the context of its last write', () => {
+  it('a context stays small while a client keeps writing with the context of its last write', () => {
     const story = new Story({ seed: 5 });
     let context = story.written(story.put('p', '0', { idempotencyKey: '0' }));
     for (let i = 1; i <= 600; i++) {
@@ -71,8 +71,8 @@ describe('a context covers exactly what its holder saw (law 4)', () => {
   });
 });
 
-describe('the context of a write that was superseded before its retry (law 4)', () => {
-  it('kills nothing that its client has not seen, with what superseded it on fallbacks', () => {
+describe('the context of a retry whose write is already superseded', () => {
+  it('the context of a superseded retry removes no unseen value while the superseding write is on one owner and in hints', () => {
     const story = new Story({ seed: 1 });
     const { world, A, B, C } = story;
     const strict = { sloppy: false };
@@ -82,30 +82,32 @@ describe('the context of a write that was superseded before its retry (law 4)', 
     story.settle();
     const seen = story.found(story.get('q', { r: 3 }));
     expect(seen.values).toEqual(['X', 'Z']);
-    // W supersedes both, and reaches A alone, and fallbacks that have not handed it over yet.
+    // W supersedes both. It reaches only A, and fallbacks that cannot deliver their hints.
     const hints = world.tap({ kind: 'hintPage' }, 'drop');
     const lost = world.tap({ from: ['p', 'q'], to: [B, C], kind: 'merge' }, 'drop');
     story.put('q', 'W', { context: seen.context, ...strict, w: 1 });
     story.settle(6_000);
     lost.stop();
     expect([story.holds(A), story.holds(B), story.holds(C)]).toEqual([['W'], ['X', 'Z'], ['X', 'Z']]);
-    // X's client repeats it, while B and C cannot be reached from its coordinator: A and fallbacks have the copies.
+    // X's client retries through a coordinator that cannot reach B and C, so A and the fallbacks acknowledge.
     world.partition('p', [B, C]);
     world.run(3_000);
     const context = story.written(story.put('p', 'X', x));
     world.heal();
-    // It goes on from there, when A is out of reach (and the hints have not been handed over).
+    // The client writes P with the retry's context while A is unreachable and the hints are still
+    // undelivered.
     world.isolate(A);
     world.run(3_000);
     story.written(story.put('q', 'P', { context, ...strict }));
     story.settle(1_000);
-    // Z was written on three owners; W, which superseded it, is on none of those that answer.
+    // W is on neither B nor C. Had P's context covered Z, the read would return neither Z nor the write that
+    // replaced it.
     const { values } = story.found(story.get('q', strict));
     hints.stop();
     expect(values.includes('Z') || values.includes('W')).toBe(true);
   });
 
-  it('nor with what superseded it on a disk that is lost', () => {
+  it('the context of a superseded retry removes no unseen value when the superseding write is lost with a disk', () => {
     const story = new Story({ seed: 2, storage: 3 });
     const { world, A, B, C } = story;
     const x = { idempotencyKey: 'i' };
@@ -119,7 +121,7 @@ describe('the context of a write that was superseded before its retry (law 4)', 
     const context = story.written(story.put('p', 'X', { ...x, w: 1 }));
     story.settle(6_000);
     lost.stop();
-    // A's disk is lost for good, and with it the only copy of W, whatever its outcome was.
+    // A never returns, and it had the only copy of W.
     world.crash(A);
     world.run(3_000);
     expect([story.holds(B), story.holds(C)]).toEqual([
@@ -128,7 +130,7 @@ describe('the context of a write that was superseded before its retry (law 4)', 
     ]);
     story.written(story.put('q', 'P', { context }));
     story.settle();
-    // Nobody who saw Z has written anything that is left.
+    // No surviving write has seen Z, so Z must remain.
     expect([...story.holds(B), ...story.holds(C)]).toContain('Z');
   });
 });

@@ -2,8 +2,8 @@ import { VALUE_BYTES_MAX } from '@circlet/shared/protocol/limits.ts';
 import { describe, expect, it } from 'vitest';
 import { Story } from '../story.ts';
 
-/** 15 values of 512 KiB under one key: seven times what a frame holds. */
-function large(story: Story, siblings = 15): readonly string[] {
+/** Writes siblings of 512 KiB to one key. The default of 15 is seven times the size of a frame. */
+function writeLargeSiblings(story: Story, siblings = 15): readonly string[] {
   const values: string[] = [];
   for (let i = 0; i < siblings; i++) {
     const value = new Uint8Array(VALUE_BYTES_MAX).fill(32);
@@ -18,12 +18,12 @@ function large(story: Story, siblings = 15): readonly string[] {
 const trimmed = (values: readonly string[]) => values.map((value) => value.trim());
 
 // @rule 3
-describe('a state larger than a frame moves in parts, and nothing dies of it (rule 3)', () => {
-  it('when it is read, and when read repair brings it to a replica that has nothing', () => {
+describe('a state that is larger than a frame (rule 3)', () => {
+  it('a state in parts is read completely, and read repair copies it to an empty replica', () => {
     const story = new Story({ seed: 1, storage: 3 });
     const { world, C } = story;
     world.isolate(C);
-    const values = large(story);
+    const values = writeLargeSiblings(story);
     world.heal();
     world.run(3_000);
     expect(story.holds(C)).toEqual([]);
@@ -33,12 +33,12 @@ describe('a state larger than a frame moves in parts, and nothing dies of it (ru
     expect(story.ownersAgree()).toBe(true);
   });
 
-  it('when a fallback hands it off, and a sibling it never saw is there', () => {
+  it('a hint in parts is delivered completely, and spares a sibling that the fallback never saw', () => {
     const story = new Story({ seed: 2 });
     const { world, A, B, C } = story;
-    // B and C know one write more than the fallbacks that stand in for A.
+    // B and C get one write that the fallback for A misses.
     world.crash(A);
-    const values = large(story);
+    const values = writeLargeSiblings(story);
     for (const node of story.fallbacks) world.crash(node);
     story.written(story.put('q', 'small'));
     for (const node of story.fallbacks) world.restart(node);
@@ -55,11 +55,11 @@ describe('a state larger than a frame moves in parts, and nothing dies of it (ru
     expect(story.ownersAgree()).toBe(true);
   });
 
-  it('when some of the parts are lost', () => {
+  it('no sibling is lost when some parts of a read repair are dropped', () => {
     const story = new Story({ seed: 3, storage: 3 });
     const { world, C } = story;
     world.isolate(C);
-    const values = large(story);
+    const values = writeLargeSiblings(story);
     world.heal();
     world.run(3_000);
     let n = 0;
@@ -78,11 +78,11 @@ describe('a state larger than a frame moves in parts, and nothing dies of it (ru
     ['lost', 'drop'],
     ['overtaken by the last', 'hold'],
   ] as const) {
-    it(`when a part of a hint is ${how}: it is owed until all have arrived`, () => {
+    it(`a fallback keeps a hint until all its parts have arrived, when the first part is ${how}`, () => {
       const story = new Story({ seed: 4, storage: 4 });
       const { world, A, D } = story;
       world.crash(A);
-      const values = large(story, 5);
+      const values = writeLargeSiblings(story, 5);
       const first = world.tap({ from: D, to: A, kind: 'hintPage', times: 1 }, action);
       world.restart(A);
       world.until(() => first.seen === 1, 10_000);

@@ -6,8 +6,8 @@ const value = (letter: string, kib: number) => new Uint8Array(kib * KIB).fill(le
 
 function outcomes(story: Story, calls: readonly Parameters<Story['response']>[0][]): Record<string, number> {
   const counts: Record<string, number> = {};
-  for (const answer of calls.map((call) => story.response(call))) {
-    const name = answer.kind === 'failed' ? answer.failure.code : answer.kind;
+  for (const response of calls.map((call) => story.response(call))) {
+    const name = response.kind === 'failed' ? response.failure.code : response.kind;
     counts[name] = (counts[name] ?? 0) + 1;
   }
   return counts;
@@ -16,12 +16,13 @@ function outcomes(story: Story, calls: readonly Parameters<Story['response']>[0]
 const times = <T>(count: number, make: (n: number) => T) => Array.from({ length: count }, (_, n) => make(n));
 
 describe('large values', () => {
-  it('are read as far as the budget goes, the others are refused, and small requests are served beside them', () => {
+  it('reads of a large value beyond the memory budget are rejected, while small requests succeed', () => {
     const story = new Story({ seed: 1, storage: 3, bytesMax: 2_100 * KIB });
     const small = keyNamed('small');
     story.written(story.put('q', value('a', 500), { w: 3 }));
     story.written(story.put('q', 'small', { key: small, w: 3 }));
-    // The first round finds the size out from the replicas, the second knows it.
+    // In the first round the coordinator learns the size from the replicas. In the second it knows the size
+    // already.
     for (let round = 0; round < 2; round++) {
       const large = times(100, () => story.get('p'));
       const others = times(100, () => story.get('p', { key: small }));
@@ -32,7 +33,7 @@ describe('large values', () => {
     }
   });
 
-  it('are written in turns within the budget, and a write that is refused never appears', () => {
+  it('large writes beyond the memory budget are rejected, and a rejected write is never stored', () => {
     const story = new Story({ seed: 1, storage: 3, bytesMax: 10_100 * KIB });
     const keys = times(30, (n) => keyNamed(`${n}`));
     const puts = keys.map((key) => story.put('p', value('a', 500), { key }));
@@ -42,7 +43,7 @@ describe('large values', () => {
     expect(isStored).toEqual(puts.map((put) => story.response(put).kind === 'written'));
   });
 
-  it('make small writes of their key count as large, until the row is found small again', () => {
+  it('small writes to a large row count as large until the coordinator finds the row small again', () => {
     const story = new Story({ seed: 1, storage: 3, bytesMax: 3_100 * KIB });
     for (const letter of 'ab') story.written(story.put('q', value(letter, 500), { w: 3 }));
     const crowd = () =>
@@ -57,7 +58,7 @@ describe('large values', () => {
     expect(crowd()).toEqual({ written: 20 });
   });
 
-  it('are read after they have grown beyond the size that the coordinator remembers', () => {
+  it('a row is read completely after it has outgrown the size that the coordinator remembers', () => {
     const story = new Story({ seed: 1, storage: 3 });
     story.written(story.put('q', value('a', 20), { w: 3 }));
     expect(story.found(story.get('p')).values).toHaveLength(1);
@@ -65,7 +66,7 @@ describe('large values', () => {
     expect(story.found(story.get('p')).values).toHaveLength(4);
   });
 
-  it('count as small again once a read has found them replaced by a small one', () => {
+  it('a key counts as small again once a read finds its large value replaced by a small one', () => {
     const story = new Story({ seed: 1, storage: 3, bytesMax: 1_024 * KIB });
     story.written(story.put('q', value('a', 500), { w: 3 }));
     const { context } = story.found(story.get('p'));
@@ -79,16 +80,16 @@ describe('large values', () => {
     ).toEqual({ read: 100 });
   });
 
-  it('are listed completely, in stretches that load a few megabytes each', () => {
+  it('a listing of large values is complete, and each reply loads only a few megabytes', () => {
     const story = new Story({ seed: 1, storage: 3 });
     for (let n = 0; n < 20; n++)
       story.written(story.put('q', value('a', 500), { key: keyNamed(`${n}`), w: 3 }));
-    const stretches = story.world.tap({ to: 'p', kind: 'listReply' }, { delayMs: 0 });
+    const replies = story.world.tap({ to: 'p', kind: 'listReply' }, { delayMs: 0 });
     expect(story.list('p').names).toHaveLength(20);
-    expect(stretches.seen).toBeGreaterThanOrEqual(3);
+    expect(replies.seen).toBeGreaterThanOrEqual(3);
   });
 
-  it('are repaired by a read that was answered before the one replica with a large row replied', () => {
+  it("a read repairs a replica whose large stale row is reported after the client's response", () => {
     const story = new Story({ seed: 1, storage: 3 });
     const { world, C } = story;
     const context = story.written(story.put('q', value('a', 500), { w: 3 }));

@@ -2,11 +2,11 @@ import { describe, expect, it } from 'vitest';
 import { Story } from '../story.ts';
 
 // @rule 2
-describe('a write is one sibling, however often it was tried (rules 2 and 14)', () => {
-  it('when a client retries through another coordinator with its idempotency key', () => {
+describe('retries of one write (rules 2 and 14)', () => {
+  it('a retry through another coordinator with the same idempotency key leaves one sibling', () => {
     const story = new Story({ seed: 1 });
     const { world } = story;
-    // The first answer never reaches the client: its coordinator dies.
+    // The first coordinator crashes before the client gets a response.
     const merged = world.tap({ to: 'p', kind: 'mergeReply' }, 'drop');
     story.put('p', 'X', { idempotencyKey: 'order-7' });
     world.until(() => merged.seen > 0, 1_000);
@@ -16,7 +16,7 @@ describe('a write is one sibling, however often it was tried (rules 2 and 14)', 
     expect(story.stateAt(story.A)?.siblings).toHaveLength(1);
   });
 
-  it('when the retry is led by a replica that has not seen the first attempt', () => {
+  it('a retry led by a replica that missed the first attempt leaves one sibling with two dots', () => {
     const story = new Story({ seed: 2 });
     const { world, A } = story;
     world.partition(
@@ -39,7 +39,7 @@ describe('a write is one sibling, however often it was tried (rules 2 and 14)', 
   });
 
   // @rule 1
-  it('and stays dead when the retry comes after it was read and deleted', () => {
+  it('a retry does not bring back a value that was read and deleted in the meantime', () => {
     const story = new Story({ seed: 7 });
     story.written(story.put('p', 'X', { idempotencyKey: 'order-7', w: 3 }));
     const { context } = story.found(story.get('q'));
@@ -48,7 +48,7 @@ describe('a write is one sibling, however often it was tried (rules 2 and 14)', 
     expect(story.found(story.get('p', { r: 3 })).values).toEqual([]);
   });
 
-  it('and the same key with another body is refused by a lead that knows the first', () => {
+  it('a lead rejects a different body under an idempotency key that it knows', () => {
     const story = new Story({ seed: 3 });
     story.written(story.put('p', 'X', { idempotencyKey: 'order-7' }));
     expect(story.failed(story.put('q', 'Y', { idempotencyKey: 'order-7' }))).toEqual({
@@ -57,7 +57,7 @@ describe('a write is one sibling, however often it was tried (rules 2 and 14)', 
     expect(story.found(story.get('q', { r: 3 })).values).toEqual(['X']);
   });
 
-  it('and a mismatch that nobody noticed is two siblings, never a lost write', () => {
+  it('different bodies under one idempotency key on two sides of a partition become two siblings, and neither is lost', () => {
     const story = new Story({ seed: 4 });
     const { world, A, B, C, D, E } = story;
     world.partition([A, 'p', D], [B, C, E, 'q']);
@@ -71,17 +71,17 @@ describe('a write is one sibling, however often it was tried (rules 2 and 14)', 
   });
 
   // @rule 14
-  it('when the lead hangs and another one leads: both dots, each copy counted once', () => {
+  it('when a slow lead is hedged, both attempts count towards W and the context covers both dots', () => {
     const story = new Story({ seed: 5 });
     const { world, A, B, C } = story;
-    // A commits and answers, late; W = 3 is met by A, B and C with two dots between them.
+    // A commits, but its reply is delayed, so B leads too. A, B and C meet W=3 with two different dots.
     const late = world.tap({ from: A, to: 'p', kind: 'leadReply' }, 'hold');
     const put = story.put('p', 'X', { w: 3, sloppy: false, timeoutMs: 2_000 });
     world.until(() => story.holds(C).length > 0, 2_000);
     expect(put.isDone).toBe(false);
     late.release();
     const context = story.written(put);
-    // Every dot that arrived before the answer is in the context (rule 14).
+    // Every dot that arrived before the response is in the context (rule 14).
     const dots = [A, B].map((node) => story.stateAt(node)?.siblings[0]?.dots[0]);
     for (const dot of dots) expect(context.history.actors).toContain(dot?.actor);
     expect(context.writes).toMatchObject([{ singleAttempt: false }]);
@@ -94,7 +94,7 @@ describe('a write is one sibling, however often it was tried (rules 2 and 14)', 
     expect(story.found(story.get('p', { r: 3 })).values).toEqual(['Y']);
   });
 
-  it('which a session finds though the lead of one attempt died with its dot', () => {
+  it('a read with the context of a hedged write succeeds although the lead of one attempt has crashed', () => {
     const story = new Story({ seed: 6, storage: 3 });
     const { world, A, B, C } = story;
     const late = world.tap({ from: A, to: 'p', kind: 'leadReply' }, 'hold');

@@ -2,10 +2,6 @@ import type { Message, MessageOf } from '@circlet/shared/protocol/message.ts';
 import { describe, expect, it } from 'vitest';
 import { Story } from '../story.ts';
 
-/**
- * Parts of a state are joined only when they are of one state: of one answer, of one life of one node. Joined across two,
- * what is in neither counts as dead, and is killed wherever the result is merged.
- */
 function value(name: string, kib: number): Uint8Array {
   const bytes = new Uint8Array(kib * 1024).fill(32);
   new TextEncoder().encodeInto(name, bytes);
@@ -15,37 +11,38 @@ function value(name: string, kib: number): Uint8Array {
 const trimmed = (values: readonly string[]) => values.map((each) => each.trim()).toSorted();
 
 // @rule 3
-describe('two leads that answer "closed" in parts', () => {
-  it('are not one state', () => {
-    // The order of the parts is that of random write-ids: try some seeds until the groups fall as described.
+describe('two leads that each reply "superseded" in parts', () => {
+  it('a coordinator does not join the reply parts of two leads', () => {
+    // Random write ids decide which siblings share a part, so try many seeds.
     const outcomes: string[] = [];
     for (let seed = 1; seed <= 40 && !outcomes.some((each) => each.startsWith('lost')); seed++)
-      outcomes.push(closedInParts(seed));
+      outcomes.push(supersededInParts(seed));
     expect(outcomes.filter((each) => each.startsWith('lost'))).toEqual([]);
   });
 });
 
-function closedInParts(seed: number): string {
+function supersededInParts(seed: number): string {
   const story = new Story({ seed, storage: 3 });
   const { world, A, B } = story;
-  // X is written under an Idempotency-Key and superseded by Y: X is closed everywhere.
+  // X is written with an Idempotency-Key, and Y supersedes it on every owner.
   const x = { idempotencyKey: 'i' };
   const context = story.written(story.put('p', 'X', { ...x, w: 3 }));
   story.settle(100);
   story.written(story.put('p', 'Y', { context, w: 3 }));
   story.settle(100);
-  // Three large values, all acknowledged by two owners at least; B misses "b".
+  // Three large values follow, each acknowledged by at least two owners. B misses "b".
   story.written(story.put('p', value('a', 512), { w: 3 }));
-  const cut = world.tap({ to: B, kind: 'merge' }, 'drop');
+  const dropped = world.tap({ to: B, kind: 'merge' }, 'drop');
   story.written(story.put('p', value('b', 300), { w: 2 }));
   story.settle(5_000);
-  cut.stop();
+  dropped.stop();
   world.run(2_000);
   story.written(story.put('p', value('c', 512), { w: 3 }));
   story.settle(5_000);
-  if (trimmed(story.holds(B)).includes('b') || !trimmed(story.holds(A)).includes('b')) return 'b came to B';
+  if (trimmed(story.holds(B)).includes('b') || !trimmed(story.holds(A)).includes('b')) return 'B received b';
 
-  // The client repeats X. A is slow, so B is asked too; both say "closed", and their frames interleave.
+  // The client retries X. A is slow, so B leads too. Both reply "superseded" with their whole state, and
+  // their parts interleave.
   const isPart = (n: number) => (m: object) => (m as MessageOf<'leadReply'>).part === n;
   const [a0, a1] = [0, 1].map((n) => world.tap({ from: A, kind: 'leadReply', where: isPart(n) }, 'hold'));
   const [b0, b1] = [0, 1].map((n) => world.tap({ from: B, kind: 'leadReply', where: isPart(n) }, 'hold'));
@@ -60,24 +57,24 @@ function closedInParts(seed: number): string {
   a1.release();
   world.run(500);
   b1.release();
-  const answer = story.response(again);
+  const retried = story.response(again);
   story.settle(3_000);
   const all = story.response(story.get('q', { r: 3, sloppy: false }));
-  if (all.kind !== 'read') return `${answer.kind}, then ${JSON.stringify(all)}`;
+  if (all.kind !== 'read') return `${retried.kind}, then ${JSON.stringify(all)}`;
   story.settle();
   const left = trimmed(story.found(story.get('q', { r: 3 })).values);
   return left.includes('a') && left.includes('b') && left.includes('c') && left.includes('Y')
-    ? `kept (${answer.kind})`
+    ? `kept (${retried.kind})`
     : `lost: ${left.join()} is left of Y,a,b,c; A holds ${trimmed(story.holds(A)).join()}`;
 }
 
 // @rule 3
-describe('a read whose parts come from two lives of a node', () => {
-  it('shows all that was acknowledged, or fails', () => {
+describe('a read whose parts come from two boots of a node', () => {
+  it("a read does not join parts from before and after a replica's restart: it returns every acknowledged value or fails", () => {
     const outcomes: string[] = [];
-    // The grouping depends on random write-ids: the first seed that falls as described shows it.
+    // Random write ids decide which siblings share a part, so try many seeds.
     for (let seed = 1; seed <= 40 && !outcomes.some(isWrong); seed++) {
-      const outcome = readOverTwoLives(seed);
+      const outcome = readAcrossRestart(seed);
       if (outcome !== undefined) outcomes.push(outcome);
     }
     expect(outcomes.length).toBeGreaterThan(0);
@@ -87,8 +84,8 @@ describe('a read whose parts come from two lives of a node', () => {
 
 const isWrong = (outcome: string) => outcome !== 'a,b,c' && outcome !== 'failed';
 
-function readOverTwoLives(seed: number): string | undefined {
-  // The first read brings the row, whatever its size.
+function readAcrossRestart(seed: number): string | undefined {
+  // With this limit the first reply carries the row, whatever its size.
   const story = new Story({ seed, storage: 3, smallBytesMax: 2 ** 32 });
   const { world, A, B, C } = story;
   story.written(story.put('p', value('a', 512), { w: 3 }));
@@ -104,7 +101,7 @@ function readOverTwoLives(seed: number): string | undefined {
   const firstLost = world.tap({ from: A, to: 'p', where: partOf(0) }, 'drop');
   world.restart(A);
   world.run(3_000);
-  // A third value, acknowledged by all.
+  // A third value changes how A's state splits into parts.
   story.written(story.put('q', value('b', 300), { w: 3 }));
   if (copy.seen !== 1) throw new Error('one read of A');
   world.until(() => call.isDone, 20_000);
@@ -114,16 +111,16 @@ function readOverTwoLives(seed: number): string | undefined {
   const { context, values } = story.found(call);
   const shown = trimmed(values).join();
   if (shown === 'a,b,c') return shown;
-  // And with that context the client's next put takes away what it was not shown, on every owner.
+  // With such a context, the client's next put would delete the value that it was not shown from every owner.
   story.written(story.put('q', 'N', { context, w: 3 }));
   story.settle();
   return `shown ${shown} of a,b,c; after the next put A, B, C hold ${[A, B, C].map((node) => trimmed(story.holds(node)).join()).join(' / ')}`;
 }
 
 // @rule 3
-describe('a read that asks a node again, which is the same life of it', () => {
-  // Found by a review: the second part of the first answer, late, was joined to the first part of the second.
-  it('does not join parts of its two answers, and repairs nobody with what that would show', () => {
+describe('a read that sends a second request to the same boot of a node', () => {
+  // The second part of the first reply arrives late, right after the first part of the second reply.
+  it('a read does not join parts of two replies from one node, nor repair replicas with the result', () => {
     const story = new Story({ seed: 1, storage: 3 });
     const { world, A, B, C } = story;
     story.written(story.put('p', value('a', 512), { w: 3 }));

@@ -7,23 +7,23 @@ import { describe, expect, it } from 'vitest';
 import { Story } from '../story.ts';
 
 // @rule 17
-describe('a write that reads first, is repeated, and reads its own first attempt', () => {
-  it('is not led again with what it read: it would kill itself where the two attempts meet', () => {
+describe('a retried conditional write that reads its own first attempt', () => {
+  it('a retried conditional put does not supersede its own first attempt', () => {
     const story = new Story({ seed: 1, storage: 4 });
     const { world, A, C } = story;
     story.written(story.put('p', 'V', { w: 3 }));
     story.settle();
-    const asking = { idempotencyKey: 'i', condition: { kind: 'matches' as const, etags: ['*'] } };
-    // The first coordinator dies when the lead has committed.
+    const options = { idempotencyKey: 'i', condition: { kind: 'matches' as const, etags: ['*'] } };
+    // The first coordinator crashes right after the lead commits.
     const led = world.tap({ from: A, to: 'p', kind: 'leadReply' }, 'watch');
-    story.put('p', 'X', asking);
+    story.put('p', 'X', options);
     world.until(() => led.seen > 0, 1_000);
     world.crash('p');
     expect(story.holds(A)).toEqual(['X']);
-    // The client repeats its put through another one. C hangs; A answers the read and crashes.
+    // The client retries through q. C hangs, and A replies to the read and then crashes.
     world.freeze(C);
     const found = world.tap({ from: A, to: 'q', kind: 'readReply' }, 'watch');
-    const call = story.put('q', 'X', asking);
+    const call = story.put('q', 'X', options);
     world.until(() => found.seen > 0, 1_000);
     world.crash(A);
     story.written(call);
@@ -36,24 +36,24 @@ describe('a write that reads first, is repeated, and reads its own first attempt
     expect(story.found(story.get('q', { r: 3, sloppy: false })).values).toEqual(['X']);
   });
 
-  it('is not told that it did not happen (412)', () => {
+  it('a retried If-None-Match put that finds its own first attempt succeeds instead of failing with 412', () => {
     const story = new Story({ seed: 1, storage: 3 });
     const { world } = story;
-    const asking = { idempotencyKey: 'i', condition: { kind: 'absent' as const } };
+    const options = { idempotencyKey: 'i', condition: { kind: 'absent' as const } };
     const lost = world.tap({ to: 'p', kind: 'mergeReply' }, 'drop');
     const ledToo = world.tap({ to: 'p', kind: 'leadReply' }, 'drop');
-    const first = story.failed(story.put('p', 'X', { ...asking, timeoutMs: 1_000 }));
+    const first = story.failed(story.put('p', 'X', { ...options, timeoutMs: 1_000 }));
     expect(first).toMatchObject({ outcome: 'unknown' });
     lost.stop();
     ledToo.stop();
     story.settle();
-    expect(story.response(story.put('q', 'X', asking))).toMatchObject({ kind: 'written' });
+    expect(story.response(story.put('q', 'X', options))).toMatchObject({ kind: 'written' });
   });
 });
 
 // @rule 17
-describe('two puts that replace whatever is there, and are repeated under their keys where the other one was written', () => {
-  it('are both there when both sides meet: each names what it replaces, or the API refuses it', () => {
+describe('conditional puts that are retried across a partition', () => {
+  it('two If-Match puts with contexts both survive when each is retried on the other side of a partition', () => {
     const story = new Story({ seed: 2, storage: 6 });
     const { world, A, B, C, D, E } = story;
     const other = must(
@@ -70,7 +70,8 @@ describe('two puts that replace whatever is there, and are repeated under their 
       ['q', 'X'],
       ['p', 'Y'],
     ] as const;
-    // Without the context each attempt would replace what it read, and with it the other put.
+    // Without a context each attempt would replace what it read, including the other put. The API therefore
+    // requires one.
     for (const [via, value] of attempts)
       story.written(story.put(via, value, { idempotencyKey: value, condition, context }));
     world.heal();
@@ -82,7 +83,7 @@ describe('two puts that replace whatever is there, and are repeated under their 
 
 // @rule 17
 describe('a DELETE without a context', () => {
-  it('that meets the tombstone of an attempt that failed writes its own: W copies are promised', () => {
+  it('a DELETE that finds the tombstone of a failed attempt writes its own, so that W copies exist', () => {
     const story = new Story({ seed: 1, storage: 3 });
     const { world, A, B, C } = story;
     const context = story.written(story.put('p', 'V', { w: 3 }));
@@ -93,7 +94,8 @@ describe('a DELETE without a context', () => {
     });
     lost.stop();
     story.written(story.remove('q', { sloppy: false, w: 2, r: 2 }));
-    // A's disk is lost for good, and the coordinator with any repair that it would have made.
+    // A, which has the only copy of the first tombstone, never returns. The coordinator crashes before any
+    // read repair.
     world.crash('q');
     world.crash(A);
     world.run(3_000);
@@ -102,8 +104,8 @@ describe('a DELETE without a context', () => {
 });
 
 // @rule 17
-describe('an answer that omits siblings', () => {
-  it('has no tag: a put with If-Match would replace what nobody was shown', () => {
+describe('a response that omits siblings', () => {
+  it('a response that omits siblings has no ETag, because a put with If-Match would replace values that were never shown', () => {
     const story = new Story({ seed: 1, storage: 3 });
     const values = ['a', 'b', 'c', 'd'];
     for (const name of values) {
@@ -111,13 +113,13 @@ describe('an answer that omits siblings', () => {
       new TextEncoder().encodeInto(name, value);
       story.written(story.put('p', value, { w: 3 }));
     }
-    const answer = story.response(story.get('p'));
-    if (answer.kind !== 'read') throw new Error('not read');
+    const response = story.response(story.get('p'));
+    if (response.kind !== 'read') throw new Error('not read');
     const key = sipKey(new Uint8Array(16).fill(9));
     const tokens = new ContextTokens({ clusterId: 'sim', contextKeys: new Map([['k', key]]), signWith: 'k' });
     const presenter = { tokens, etagKey: story.world.clusterKey };
-    // What a get in a batch answers.
-    const shown = represent(presenter, story.key, answer.read, BATCH_SIBLINGS_BYTES_MAX);
+    // Build the response as for a get in a batch.
+    const shown = represent(presenter, story.key, response.read, BATCH_SIBLINGS_BYTES_MAX);
     expect(shown.omitted).toBeGreaterThan(0);
     expect(shown.etag).toBeUndefined();
   });

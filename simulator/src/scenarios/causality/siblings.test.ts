@@ -2,8 +2,8 @@ import { describe, expect, it } from 'vitest';
 import type { ClientCall } from '../../world/call.ts';
 import { Story } from '../story.ts';
 
-describe('siblings are exact (I4)', () => {
-  it('two clients that read, modify and write one key 1,000 times never see more than two', () => {
+describe('sibling counts (invariant 4)', () => {
+  it('two clients that read, modify and write one key 1,000 times never see more than two siblings', () => {
     const story = new Story({ seed: 1 });
     const { world } = story;
     const clients = ['p', 'q'].map((via) => ({ via, call: undefined as ClientCall | undefined, written: 0 }));
@@ -30,13 +30,13 @@ describe('siblings are exact (I4)', () => {
     expect(most).toBe(2);
     story.settle();
     expect(story.found(story.get('p', { r: 3 })).values.length).toBeLessThanOrEqual(2);
-    // One actor for each lead, however many writes.
+    // The history has one actor per lead, however many writes there were.
     expect(story.stateAt(story.A)?.history.actors.length).toBeLessThanOrEqual(3);
-    // Only a write that was read before its copies were placed is not known to be sole, and is closed when it dies.
+    // A superseded id is kept only for a write that was read before it was known to be single-attempt.
     expect(story.stateAt(story.A)?.supersededIds.length).toBeLessThan(50);
   });
 
-  it('and so with a lead that hangs now and then', () => {
+  it('two read-modify-write clients never see more than two siblings, although the lead hangs now and then', () => {
     const story = new Story({ seed: 2 });
     const { world, A } = story;
     const clients = ['p', 'q'].map((via) => ({ via, context: story.found(story.get(via)).context }));
@@ -72,8 +72,9 @@ describe('siblings are exact (I4)', () => {
     expect(story.found(story.get('q', { r: 3 })).values).toEqual(['resolved']);
   });
 
-  // On real disks 140 values of 500 kB stopped all other keys: each part of each copy, repair and hint writes the whole row anew.
-  it('of large values there are no more than can be moved, and what was read is replaced as ever', () => {
+  // Every part of every copy, repair and hint rewrites the whole row, so an unbounded row would stall all
+  // other keys.
+  it('a put that would exceed the byte limit on siblings is rejected, but a put that resolves them succeeds', () => {
     const story = new Story({ seed: 1, storage: 4 });
     const value = (n: number) => new Uint8Array(500 * 1024).fill(n);
     for (let n = 0; n < 16; n++) story.written(story.put('p', value(n)));
