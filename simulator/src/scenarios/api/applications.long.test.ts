@@ -1,3 +1,6 @@
+// Bucket properties as an application sees them over HTTP: how soon a change applies, and how last-write-wins
+// behaves under faults and in listings.
+
 import { must } from '@circlet/shared/assert.ts';
 import { Prng } from '@circlet/shared/prng.ts';
 import { describe, expect, it } from 'vitest';

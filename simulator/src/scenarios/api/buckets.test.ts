@@ -1,3 +1,7 @@
+// Bucket properties are stored in a replicated system key, so coordinators can disagree about them (rule 23).
+// These scenarios show that stale or changed properties never lose a write, fake a "not found" or change an
+// expiry.
+
 import { fullKey } from '@circlet/shared/ring/key.ts';
 import { describe, expect, it } from 'vitest';
 import { SimulatedHttp } from '../simulated-http.ts';
@@ -68,6 +72,8 @@ const contextOf = (response: Response) => ({
 
 // @rule 23
 describe('reading and changing bucket properties (rule 23)', () => {
+  // A and a hint for B still say last-write-wins, while B and C have returned to siblings. If q trusted A and
+  // the hint, its second blind put would replace the first.
   it('a coordinator that reads last-write-wins from only one owner and an old hint lets no put replace another', async () => {
     const { world, p, q, A, B, C, fallbacks, set, put } = cluster(1, BUCKETS);
     world.crash(B);

@@ -1,3 +1,6 @@
+// Key listings merge the key indexes of several owners. These scenarios show that a listing is ordered and
+// complete through paging, crashes and joins, and that it reports what it cannot be sure of.
+
 import type { ListResponse } from '@circlet/coordinator/core/list/page.ts';
 import { splitKey } from '@circlet/shared/ring/key.ts';
 import { describe, expect, it } from 'vitest';

@@ -1,3 +1,7 @@
+// A key that is rewritten continuously must not grow without bound. These scenarios check the size of its row
+// and of its response headers, and the two features that keep them small: sequenced writes and the removal of
+// expired siblings.
+
 import { must } from '@circlet/shared/assert.ts';
 import { fullKey } from '@circlet/shared/ring/key.ts';
 import { describe, expect, it } from 'vitest';
@@ -225,6 +229,7 @@ describe.each([
     const story = new Story({ seed: 1, storage: 4 });
     const { world } = story;
     const { lead } = story.preferences(story.key);
+    // The lead commits a dot and crashes before it replies, so a second lead mints another dot for the write.
     world.crashOn(lead, { kind: 'lead' }, 'afterCommit');
     let context = story.written(story.put('p', 'twice', identify(0)));
     expect(story.holds(lead)).toEqual(['twice']);

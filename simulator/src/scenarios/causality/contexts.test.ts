@@ -1,3 +1,6 @@
+// A context covers exactly the writes that its client has seen (design principle 4). If it covered more, the
+// next put would destroy a value unseen; if it covered less, replaced values would remain as false siblings.
+
 import { describe, expect, it } from 'vitest';
 import { Story } from '../story.ts';
 

@@ -1,3 +1,6 @@
+// A key state that exceeds one frame travels in parts (rule 3). If a part carried the whole history, its
+// receiver would take the siblings in the other parts for deleted.
+
 import { VALUE_BYTES_MAX } from '@circlet/shared/protocol/limits.ts';
 import { describe, expect, it } from 'vitest';
 import { Story } from '../story.ts';

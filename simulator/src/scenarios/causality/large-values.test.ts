@@ -1,3 +1,7 @@
+// A coordinator has a memory budget for requests in flight, and learns from replies which rows are large.
+// These scenarios show that it rejects only the requests that exceed the budget, and that a wrong size
+// estimate never breaks a request.
+
 import { describe, expect, it } from 'vitest';
 import { keyNamed, Story } from '../story.ts';
 

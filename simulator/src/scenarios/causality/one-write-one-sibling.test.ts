@@ -1,3 +1,6 @@
+// Retries by a client or a coordinator can give one write several dots. The write id makes them one sibling,
+// which is superseded as a whole (rules 1, 2 and 14).
+
 import { describe, expect, it } from 'vitest';
 import { Story } from '../story.ts';
 

@@ -1,3 +1,7 @@
+// A coordinator may join only parts of the same reply, from the same boot of the same node (rule 3). Parts of
+// two states group the siblings differently. Joined, they form a state that lacks a sibling but has its dot,
+// which deletes that sibling on every replica that merges the state.
+
 import type { Message, MessageOf } from '@circlet/shared/protocol/message.ts';
 import { describe, expect, it } from 'vitest';
 import { Story } from '../story.ts';
@@ -92,6 +96,8 @@ function readAcrossRestart(seed: number): string | undefined {
   story.written(story.put('p', value('c', 512), { w: 3 }));
   story.settle();
   const partOf = (n: number) => (m: Message) => m.kind === 'readReply' && m.part === n;
+  // A replies twice to one duplicated request, before and after a restart. The coordinator receives only the
+  // first part of the first reply, and only the later parts of the second.
   const copy = world.tap({ from: 'p', to: A, kind: 'read' }, { copyAfterMs: 6_000 });
   const lastLost = world.tap({ from: A, to: 'p', where: partOf(1) }, 'drop');
   const call = story.get('p', { r: 3, sloppy: false, timeoutMs: 30_000 });

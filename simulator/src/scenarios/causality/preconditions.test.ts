@@ -1,3 +1,6 @@
+// A conditional put, or a delete without a context, reads before it writes (rule 17). These scenarios show
+// what its retry must do when that read finds the first attempt or another client's write.
+
 import { ContextTokens } from '@circlet/coordinator/service/context-token.ts';
 import { BATCH_SIBLINGS_BYTES_MAX } from '@circlet/coordinator/service/limits.ts';
 import { represent } from '@circlet/coordinator/service/representation.ts';
@@ -8,6 +11,8 @@ import { Story } from '../story.ts';
 
 // @rule 17
 describe('a retried conditional write that reads its own first attempt', () => {
+  // If the retry were led with the context of its read, it would cover its own first dot, and the write would
+  // die where the two attempts meet.
   it('a retried conditional put does not supersede its own first attempt', () => {
     const story = new Story({ seed: 1, storage: 4 });
     const { world, A, C } = story;

@@ -1,3 +1,6 @@
+// A key has exactly one sibling for each write that no later write has seen (invariant 4): no false siblings
+// under read-modify-write, and none lost under blind puts, up to the limits on their number and size.
+
 import { describe, expect, it } from 'vitest';
 import type { ClientCall } from '../../world/call.ts';
 import { Story } from '../story.ts';
