@@ -116,7 +116,7 @@ async function start(
     siblingsMax: 1_000,
   });
   onStop(() => pod.stop());
-  const listener = { pod, host: '127.0.0.1', notice: log };
+  const listener = { pod, host: '127.0.0.1', log };
   const api = await serveApi({
     ...listener,
     secrets,

@@ -108,7 +108,7 @@ export async function serveAdmin({
   log,
   authenticator,
   tls,
-}: Pick<ApiOptions, 'pod' | 'host' | 'port' | 'notice' | 'authenticator' | 'tls'>): Promise<Admin> {
+}: Pick<ApiOptions, 'pod' | 'host' | 'port' | 'log' | 'authenticator' | 'tls'>): Promise<Admin> {
   let isDraining = false;
   const app = createAdminApp({ port: pod, draining: () => isDraining, log, authenticator });
   const bounds = { connectionsMax: ADMIN_CONNECTIONS_MAX };

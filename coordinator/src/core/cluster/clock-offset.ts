@@ -8,6 +8,7 @@ export interface Offset {
 /**
  * Estimates a node's clock offset with Cristian's algorithm (1989). A clock reading is accurate to half its
  * round trip, so the recent sample with the shortest round trip is the best.
+ *
  * The offset translates deadlines into the receiver's clock (rule 15).
  */
 export class ClockOffset {

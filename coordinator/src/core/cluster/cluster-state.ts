@@ -201,6 +201,7 @@ export class ClusterState {
    * Decides whether to adopt another topology. Within one cluster generation the epoch only rises, although
    * lagging nodes report older ones. Across generations (the cluster was wiped and founded again) epochs are
    * not comparable.
+   *
    * The coordinator then follows the generation that more nodes use, provided they are a majority of its
    * members, so neither an old disk nor a partition makes it flap. Either way a quorum is within one
    * topology: nodes refuse requests sent under another, and a restarted operation counts no node twice.

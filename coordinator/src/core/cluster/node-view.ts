@@ -7,6 +7,7 @@ import { Latencies } from './latency.ts';
 /**
  * The coordinator's failure detector for one storage node. It uses the coordinator's own exchanges with the
  * node rather than gossip, because what matters is whether this coordinator can reach it.
+ *
  * The signals, fastest first: the bus finds no subscriber (milliseconds), a request times out, heartbeats
  * stop. None means that the node is dead, only that the coordinator should use other nodes until this one
  * responds again.

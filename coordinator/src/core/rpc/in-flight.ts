@@ -1,8 +1,9 @@
 /**
  * A table of in-flight items by id. Ids are sequential and nearly all items finish before a few thousand more
  * start, so each gets its own slot in an array that is allocated once.
+ *
  * A Map would reallocate its backing table every few hundred entries. A discarded table that has reached the
- * old generation still references its entries and gets them promoted too, which costs about a fifth of a
+ * old generation still references its entries and gets them promoted too: about a fifth of all of a
  * coordinator's allocations.
  */
 export class InFlight<T extends { readonly id: number }> {

@@ -306,7 +306,7 @@ export class Operations implements OperationEnv {
   // ---- timers ----
 
   /**
-   * Moves the shared timer forward if needed. Most operations finish long before their wake time, so a timer
+   * Sets the shared timer earlier if needed. Most operations finish long before their wake time, so a timer
    * for each would keep thousands of useless timers, each of which wakes the process.
    */
   private scheduleTimer(atMs: number): void {

@@ -5,6 +5,7 @@ import type { ClientResponse } from '../responses.ts';
 
 /**
  * Issues the ids of writes that have no Idempotency-Key.
+ *
  * On a busy key a write is often superseded before the replicas learn that it was single-attempt, so they
  * must store its id. To bound that, every id carries a watermark: all writes of the same issuer below that
  * number turned out to be single-attempt, and replicas drop their ids (`causality/superseded-ids.ts`). The
