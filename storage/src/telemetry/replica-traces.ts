@@ -78,24 +78,24 @@ export class ReplicaTraces implements HostObserver<StorageEvent, StorageEffect> 
     return { kind: 'traced', ...toWireIds(span) };
   }
 
-  onCommit(turn: CommitGroup<StorageEvent, StorageEffect>): void {
-    if (this.arrived.size + this.hintWriters.size + this.openHandoffs.size > 0) this.traceReceived(turn);
+  onCommit(group: CommitGroup<StorageEvent, StorageEffect>): void {
+    if (this.arrived.size + this.hintWriters.size + this.openHandoffs.size > 0) this.traceReceived(group);
     if (this.outgoing.size > 0) this.outgoing.clear();
     if (this.writers.size + this.hintWriters.size === 0) return;
-    for (const effect of turn.effects)
+    for (const effect of group.effects)
       if (effect.kind === 'send' && effect.to.role === 'storage')
         this.traceTransfer(effect.to.name, effect.message);
   }
 
-  private traceReceived(turn: CommitGroup<StorageEvent, StorageEffect>): void {
-    for (const event of turn.events) {
+  private traceReceived(group: CommitGroup<StorageEvent, StorageEffect>): void {
+    for (const event of group.events) {
       if (event.kind !== 'message') continue;
       const { from, message } = event;
       if (message.kind === 'hintAck') this.onHintAck(from.name, message);
       const arrival = this.arrived.size === 0 ? undefined : this.arrived.get(message);
       if (arrival === undefined) continue;
       this.arrived.delete(message);
-      this.traceRequest(turn, from, message, arrival);
+      this.traceRequest(group, from, message, arrival);
     }
     // Replace the empty Map: its old hash tables would keep messages and their frames alive past
     // young-generation GC.
@@ -103,7 +103,7 @@ export class ReplicaTraces implements HostObserver<StorageEvent, StorageEffect> 
   }
 
   private traceRequest(
-    turn: CommitGroup<StorageEvent, StorageEffect>,
+    group: CommitGroup<StorageEvent, StorageEffect>,
     from: FrameHeader,
     message: Message,
     { parent, atMs }: Arrival,
@@ -113,22 +113,22 @@ export class ReplicaTraces implements HostObserver<StorageEvent, StorageEffect> 
       'rpc.system.name': 'circlet',
       'rpc.method': message.kind,
       'circlet.node': this.node,
-      'circlet.queue.duration': Math.max(0, turn.beganMs - atMs) / 1000,
+      'circlet.queue.duration': Math.max(0, group.beganMs - atMs) / 1000,
       'circlet.hint': isHint || undefined,
     };
     const span = begin(message.kind, SpanKind.SERVER, parent, attributes, atMs);
-    const refusal = 'id' in message ? refusalOf(turn.effects, from, message.id) : undefined;
+    const refusal = 'id' in message ? refusalOf(group.effects, from, message.id) : undefined;
     if (refusal !== undefined) {
       span.attributes['circlet.outcome'] = refusal;
       span.error = refusal;
     } else if (message.kind !== 'read' && message.kind !== 'list') {
-      this.traceCommit(turn, span);
+      this.traceCommit(group, span);
       if ('key' in message) {
         const [map, max] = isHint ? [this.hintWriters, HINT_WRITERS_MAX] : [this.writers, WRITERS_MAX];
         setBounded(map, latin1(message.key), refOf(span), max);
       }
     }
-    this.tracer.end(span, turn.committedMs);
+    this.tracer.end(span, group.committedMs);
   }
 
   private traceCommit({ events, handledMs, committedMs }: CommitGroup<unknown, unknown>, parent: Span): void {
