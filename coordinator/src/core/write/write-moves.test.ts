@@ -299,10 +299,10 @@ describe('write properties during moves', () => {
       const hinted = FALLBACKS.filter(
         (name) => acked.has(name) && hints.some((each) => each.node === name),
       ).length;
-      return { isOwn: own === names.length, isWhole: own + hinted >= names.length };
+      return { isOwn: own === names.length, isCovered: own + hinted >= names.length };
     });
     const own = slots.filter(({ isOwn }) => isOwn).length;
-    const covered = slots.filter(({ isWhole: isCovered }) => isCovered).length;
+    const covered = slots.filter(({ isCovered }) => isCovered).length;
     return own >= pw && (sloppy ? covered : own) >= w;
   }
 
