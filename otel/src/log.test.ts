@@ -3,9 +3,9 @@ import { expect, it } from 'vitest';
 
 const TWO_LINES = `
   import { createLogger } from './log.ts';
-  import { serving } from './traces/tracing.ts';
+  import { requestSpan } from './traces/tracing.ts';
   const logger = createLogger({ role: 'test', level: 'info' });
-  await serving.run({ traceId: 't', spanId: 's' }, () => Promise.resolve().then(() => logger.info('within')));
+  await requestSpan.run({ traceId: 't', spanId: 's' }, () => Promise.resolve().then(() => logger.info('within')));
   logger.info('outside');`;
 
 it('only lines logged for a sampled request carry its trace id', {

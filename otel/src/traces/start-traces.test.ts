@@ -20,7 +20,7 @@ it.each([
 ])('a process with %j prints %s', { timeout: 30_000 }, async (env, printed) => {
   const { stdout } = await promisify(execFile)(
     process.execPath,
-    ['--import', '../register.mjs', '--input-type=module', '--eval', ONE_SPAN],
+    ['--import', '../../register.mjs', '--input-type=module', '--eval', ONE_SPAN],
     { cwd: import.meta.dirname, env: { OTEL_TRACES_EXPORTER: 'console', ...env } },
   );
   expect(stdout).toMatch(printed);

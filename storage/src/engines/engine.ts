@@ -29,4 +29,4 @@ export interface Engine {
 }
 
 /** Opens an engine for one run of a pod. */
-export type OpenEngine = (log: (notice: LogEvent) => void) => Engine;
+export type OpenEngine = (log: (entry: LogEvent) => void) => Engine;

@@ -40,7 +40,7 @@ class SqliteEngine implements Engine {
   private intervals: readonly NodeJS.Timeout[] = [];
   private counting: NodeJS.Timeout | undefined;
 
-  constructor({ dataDir, cacheKiB }: SqliteEngineOptions, log: (notice: LogEvent) => void) {
+  constructor({ dataDir, cacheKiB }: SqliteEngineOptions, log: (entry: LogEvent) => void) {
     const path = join(dataDir, STORE_FILE);
     this.dataDir = dataDir;
     this.path = path;

@@ -60,7 +60,7 @@ describe.skipIf(!canMount)('a full disk', () => {
   it('a committed record stays in the meta mirror although writing the WAL watermark hit a full disk', () => {
     const store = open(join(directory, 'e', 's.sqlite'));
     const full = Object.assign(new Error('ENOSPC: no space left'), { code: 'ENOSPC' });
-    const spy = vi.spyOn(WalWatermark.prototype, 'committed').mockImplementationOnce(() => {
+    const spy = vi.spyOn(WalWatermark.prototype, 'afterCommit').mockImplementationOnce(() => {
       throw full;
     });
     expect(() => inTransaction(store, () => store.writeMeta('topology', bytes('agreed')))).toThrow('ENOSPC');

@@ -18,11 +18,6 @@ import { RoundRecord } from './round-record.ts';
 
 export type ReapMessage = Extract<Message, { readonly kind: `reap${string}` }>;
 
-export function isReapMessage(message: Message): message is ReapMessage {
-  const { kind } = message;
-  return kind === 'reapRequest' || kind === 'reapReady' || kind === 'reapReport' || kind === 'reapBusy';
-}
-
 export interface ReaperOptions {
   readonly name: string;
   readonly boot: string;
@@ -63,14 +58,16 @@ interface Initiator {
  * epochs, and the first member by name (the initiator) drives it while all members are alive and no vnode is
  * moving:
  *
- * 1. Ready check. The initiator sends `reapRequest`, and every member must respond with `reapReady`.
- * 2. Snapshot. The initiator proposes epoch n, the reap epoch. In the same step in which a member adopts it, the member
- *    records its Merkle roots and the vnodes for which it holds hints. From then on it refuses frames of earlier epochs,
- *    so older data in flight can no longer arrive.
- * 3. Comparison. Members send their snapshots (`reapReport`) and the rows written since (`reapBusy`). A vnode qualifies
- *    if all its owners had the same rows, and there was no hint or other copy of it (`comparison.ts`).
- * 4. Pruning. The initiator proposes epoch n + 1, which lists the qualifying vnodes. Each owner then prunes the rows
- *    that it has not written since epoch n began (`pruner.ts`).
+ * 1. Ready check. The initiator sends `reapRequest`, and every member must report `reapReady`.
+ * 2. Snapshot. The initiator proposes epoch n, the reap epoch. In the step in which a member adopts it, the
+ *    member records its Merkle roots and the vnodes for which it holds hints. From then on it refuses frames
+ *    of earlier epochs, so older data in flight can no longer arrive.
+ * 3. Comparison. Members send their snapshots (`reapReport`) and the rows written since (`reapBusy`). A vnode
+ *    qualifies if all its owners had the same rows and no member had a hint or another copy
+ *    (`comparison.ts`).
+ * 4. Pruning. The initiator proposes epoch n + 1, which lists the qualifying vnodes. Each owner then prunes
+ *    the rows that it has not written since epoch n began (`pruner.ts`). A tombstone is first compacted, and
+ *    a later round removes its row.
  *
  * If the initiator dies, or another topology change is chosen first, the round is abandoned and nothing has
  * been removed. `round-record.ts` detects an old copy of a disk that missed a round.
