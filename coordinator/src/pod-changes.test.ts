@@ -6,7 +6,7 @@ import type { Message, MessageOf } from '@circlet/shared/protocol/message.ts';
 import { encodeTopology } from '@circlet/shared/ring/topology.ts';
 import { afterEach, expect, it, vi } from 'vitest';
 import { TOPOLOGY } from '../testing/scripted-env.ts';
-import { pulse } from '../testing/memory-port.ts';
+import { nodeReport } from '../testing/memory-port.ts';
 import { hostFakeNode, podOn, type FakeNode } from '../testing/pod.ts';
 
 const document = encodeTopology(TOPOLOGY);
@@ -25,7 +25,10 @@ class Member implements FakeNode {
   private respondTo(message: Message, now: Now): Message | undefined {
     if (message.kind === 'topologyRequest') return { kind: 'topologyResponse', document };
     if (message.kind === 'heartbeat')
-      return { kind: 'heartbeatAck', ...pulse({ sentMs: message.sentMs, monoMs: Math.floor(now.monoMs) }) };
+      return {
+        kind: 'heartbeatAck',
+        ...nodeReport({ sentMs: message.sentMs, monoMs: Math.floor(now.monoMs) }),
+      };
     if (message.kind === 'discardRequest') {
       const { id, previewId = 0 } = message;
       return { kind: 'discardResponse', id, status: 'shown', previewId, keys: 1, bytes: 2, oldestAgeMs: 3 };

@@ -11,48 +11,54 @@ import { CLUSTER_KEY, MemoryCluster } from './memory-port.ts';
 import type { App } from '../src/http/mount.ts';
 import type { AdminPort } from '../src/service/port.ts';
 
-/** The admin application over members that answer what the test says. */
+/** The admin app over a fake port, whose responses the test scripts. */
 export class AdminTest implements AdminPort {
   readonly cluster = new MemoryCluster();
-  readonly asked: { readonly change: TopologyChange; readonly commits: TopologyDigest | undefined }[] = [];
+  readonly changeRequests: {
+    readonly change: TopologyChange;
+    readonly planDigest: TopologyDigest | undefined;
+  }[] = [];
   readonly backedUp: string[] = [];
   readonly log: LogEvent[] = [];
   readonly options: AdminAppOptions;
   readonly app: App;
-  /** What the members answer, in order. */
-  readonly answers: TopologyChangeResponse[] = [];
-  readonly lost: Omit<HintDiscardRequest, 'id'>[] = [];
-  /** What holders answer, in order. */
-  readonly losses: HintDiscardResponse[] = [];
+  /** Scripted responses to changes, in order. */
+  readonly changeResponses: TopologyChangeResponse[] = [];
+  readonly discardRequests: Omit<HintDiscardRequest, 'id'>[] = [];
+  /** Scripted responses to hint discards, in order. */
+  readonly discardResponses: HintDiscardResponse[] = [];
 
   constructor() {
     this.options = {
       port: this,
       draining: () => false,
-      log: (notice) => void this.log.push(notice),
+      log: (event) => void this.log.push(event),
     };
     this.app = createAdminApp(this.options);
   }
 
-  async change(change: TopologyChange, commits: TopologyDigest | undefined): Promise<TopologyChangeResponse> {
-    this.asked.push({ change, commits });
-    const answer = this.answers.shift();
-    if (answer === undefined) throw new Error('asked more than the test expects');
-    return await Promise.resolve(answer);
+  async change(
+    change: TopologyChange,
+    planDigest: TopologyDigest | undefined,
+  ): Promise<TopologyChangeResponse> {
+    this.changeRequests.push({ change, planDigest });
+    const response = this.changeResponses.shift();
+    if (response === undefined) throw new Error('the test scripted no response for this change');
+    return await Promise.resolve(response);
   }
 
   async discardHints(request: Omit<HintDiscardRequest, 'id'>): Promise<HintDiscardResponse> {
-    this.lost.push(request);
-    const answer = this.losses.shift();
-    if (answer === undefined) throw new Error('asked more than the test expects');
-    return await Promise.resolve(answer);
+    this.discardRequests.push(request);
+    const response = this.discardResponses.shift();
+    if (response === undefined) throw new Error('the test scripted no response for this discard');
+    return await Promise.resolve(response);
   }
 
   backUp(node: string): void {
     this.backedUp.push(node);
   }
 
-  act(topology: Topology): void {
+  setTopology(topology: Topology): void {
     this.cluster.ring = new Ring(topology, CLUSTER_KEY);
   }
 
@@ -65,7 +71,7 @@ export class AdminTest implements AdminPort {
   }
 }
 
-export function told(
+export function changeResponse(
   status: Extract<TopologyChangeResponse, { kind: 'told' }>['status'],
   parts: Partial<Extract<TopologyChangeResponse, { kind: 'told' }>> = {},
 ): TopologyChangeResponse {

@@ -5,13 +5,13 @@ import { type AppOptions, createApp } from '../src/http/app.ts';
 import { CLUSTER_KEY, MemoryPort } from './memory-port.ts';
 import type { App } from '../src/http/mount.ts';
 
-/** An application over a store in memory, with a clock and a random source of its own. */
+/** The public app over an in-memory store, with its own clock and random source. */
 export interface TestApp {
   readonly app: App;
   readonly port: MemoryPort;
   readonly log: LogEvent[];
   readonly options: AppOptions;
-  /** Milliseconds of both clocks. */
+  /** The time of both the wall clock and the monotonic clock. */
   readonly clock: { ms: number };
   readonly pod: { draining: boolean };
 }
@@ -37,7 +37,7 @@ export function testApp(overrides: Partial<AppOptions> = {}): TestApp {
     monotonicMs: () => clock.ms,
     randomBytes: randomBytes(new Prng(1)),
     draining: () => pod.draining,
-    log: (notice) => void log.push(notice),
+    log: (event) => void log.push(event),
     ...overrides,
   };
   return { app: createApp(options), port, log, options, clock, pod };

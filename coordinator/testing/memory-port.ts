@@ -31,42 +31,44 @@ import { nodeReport as pulseOf } from './node-report.ts';
 import type { ListResponse, ListRequest } from '../src/core/list/page.ts';
 import type { CoordinatorPort, NodeStatus, Submission } from '../src/service/port.ts';
 
-/**
- * A coordinator and its replicas as one map in memory, with the real merge and the real contexts: enough for the HTTP
- * layer to meet siblings, tombstones, stale contexts and failures.
- */
 export const CLUSTER_KEY = sipKey(new Uint8Array(16).fill(7));
 
 type Write = Extract<Submission, { readonly kind: 'write' }>;
 
+/**
+ * Simulates a coordinator and its replicas with one in-memory map. It uses the real merge and real contexts,
+ * so the HTTP layer meets siblings, tombstones, stale contexts and failures.
+ */
 export class MemoryPort implements CoordinatorPort {
-  /** What clients asked, in order. What coordinators keep for themselves has a bucket that begins with NUL. */
+  /**
+   * Client requests, in order. Requests for the bucket registry, whose bucket starts with NUL, are left out.
+   */
   readonly submitted: Submission[] = [];
-  /** Replicas that can be reached, of N = 3. */
+  /** The number of reachable replicas, of N = 3. */
   up = 3;
   siblingsMax = 1_000;
-  /** Vnodes that no listing gets at. */
+  /** Vnodes that every listing reports as missing. */
   missing: readonly number[] = [];
-  /** Answers the next requests in place of the store. */
+  /** Failures to return for the next client requests, in order. */
   readonly failures: Failure[] = [];
-  /** Runs before a request is answered. */
+  /** Awaited before each client request is handled. */
   hold: (() => Promise<void>) | undefined;
   readonly cluster = new MemoryCluster();
   private readonly states = new Map<string, KeyState>();
   private counter = 0;
 
   async submit(request: Submission): Promise<ClientResponse> {
-    const isClients = request.key[1] !== 0;
-    if (isClients) this.submitted.push(request);
-    if (isClients) await this.hold?.();
-    const failure = (isClients ? this.failures.shift() : undefined) ?? this.unmet(request);
+    const isFromClient = request.key[1] !== 0;
+    if (isFromClient) this.submitted.push(request);
+    if (isFromClient) await this.hold?.();
+    const failure = (isFromClient ? this.failures.shift() : undefined) ?? this.quorumFailure(request);
     if (failure !== undefined) return { kind: 'failed', failure };
     return request.kind === 'get'
       ? this.get(request.key, request.atLeast, request.atMs)
       : this.write(request);
   }
 
-  /** As one owner that has everything would tell it. */
+  /** Lists keys as a single up-to-date owner would. */
   async list({ from, end, limit, atMs }: Omit<ListRequest, 'id'>): Promise<ListResponse> {
     const names = [...this.states]
       .map(([name, state]) => ({ key: Buffer.from(name, 'latin1'), state: asOf(state, atMs) }))
@@ -87,17 +89,17 @@ export class MemoryPort implements CoordinatorPort {
     return this.states.get(latin1(key)) ?? emptyState;
   }
 
-  /** Every key, for "nothing was stored". */
+  /** The number of stored keys. */
   get keys(): number {
     return this.states.size;
   }
 
-  /** What a disk or a bug might do to a stored state. */
+  /** Changes a stored state directly, as a bad disk or a bug might. */
   alter(key: Uint8Array, change: (state: KeyState) => KeyState): void {
     this.states.set(latin1(key), change(this.stateOf(key)));
   }
 
-  private unmet({ quorum, kind }: Submission): Failure | undefined {
+  private quorumFailure({ quorum, kind }: Submission): Failure | undefined {
     const need = needed(quorum, kind);
     if (need <= this.up) return undefined;
     return {
@@ -128,11 +130,11 @@ export class MemoryPort implements CoordinatorPort {
           )
         : undefined;
     const known = findWrite(state, write.writeId);
-    const isThere = knowsWrite(state, write.writeId);
-    if (!isThere && condition?.kind === 'absent' && etag !== undefined)
+    const isKnown = knowsWrite(state, write.writeId);
+    if (!isKnown && condition?.kind === 'absent' && etag !== undefined)
       return failed({ code: 'precondition_failed', etag });
     if (
-      !isThere &&
+      !isKnown &&
       condition?.kind === 'matches' &&
       (etag === undefined || !condition.etags.some((tag) => tag === '*' || tag === etag))
     ) {
@@ -140,8 +142,8 @@ export class MemoryPort implements CoordinatorPort {
     }
     const readsFirst = condition !== undefined || (write.deleted && context === undefined);
     const isAlone = state.siblings.every(({ writeId }) => writeId === write.writeId);
-    const against = context ?? (readsFirst && (!isThere || isAlone) ? read : emptyContext);
-    if (!isThere && write.deleted && context === undefined && state.siblings.length === 0)
+    const replaced = context ?? (readsFirst && (!isKnown || isAlone) ? read : emptyContext);
+    if (!isKnown && write.deleted && context === undefined && state.siblings.length === 0)
       return { kind: 'nothing', context: read };
     const isMismatch = state.siblings.some(
       ({ writeId }) =>
@@ -149,13 +151,13 @@ export class MemoryPort implements CoordinatorPort {
     );
     if (isMismatch) return failed({ code: 'idempotency_mismatch' });
     const dots = known?.dots ?? [{ actor: 'node-1.AAAAAAAAAAA.1', counter: ++this.counter }];
-    const change = delta(against, { ...write, dots });
-    const { state: next } = merge(state, change, new Set(singleAttemptWrites(against)));
+    const change = delta(replaced, { ...write, dots });
+    const { state: next } = merge(state, change, new Set(singleAttemptWrites(replaced)));
     if (next.siblings.length > state.siblings.length && next.siblings.length > this.siblingsMax) {
       return failed({ code: 'too_many_siblings' });
     }
     this.states.set(latin1(key), next);
-    const returned = contextWith(against, write.writeId, dots, false);
+    const returned = contextWith(replaced, write.writeId, dots, false);
     if (returnValue) return this.get(key, returned, write.writtenAtMs);
     return { kind: 'written', context: returned, writeId: write.writeId };
   }
@@ -169,7 +171,7 @@ function failed(failure: Failure): ClientResponse {
   return { kind: 'failed', failure };
 }
 
-/** A state that never saw anything but these. */
+/** Returns a state whose history contains only these siblings. */
 export function restrictedTo(siblings: KeyState['siblings']): KeyState {
   return stateOfOnly(siblings);
 }
@@ -204,7 +206,7 @@ export class MemoryCluster {
   busFault: BusFault | undefined;
   isSettled = true;
   readonly status = new Map<string, NodeStatus>(
-    NODES.map((name) => [name, { reachable: true, lastReport: pulse({}) }]),
+    NODES.map((name) => [name, { reachable: true, lastReport: nodeReport({}) }]),
   );
 
   node(name: string): NodeStatus {
@@ -217,6 +219,6 @@ export class MemoryCluster {
   }
 }
 
-export function pulse(parts: Partial<HeartbeatAck>): HeartbeatAck {
+export function nodeReport(parts: Partial<HeartbeatAck>): HeartbeatAck {
   return pulseOf({ version: '1.2.3', keys: 10, bytes: 1000, ...parts });
 }

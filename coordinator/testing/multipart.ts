@@ -1,4 +1,7 @@
-/** A reader of `multipart/mixed` that knows nothing of the writer: RFC 2046, section 5.1.1. */
+/**
+ * A part as parsed by `readMultipart`, which follows RFC 2046, section 5.1.1, and shares no code with the
+ * writer.
+ */
 export interface ReadPart {
   readonly headers: Readonly<Record<string, string>>;
   readonly body: Buffer;
@@ -7,7 +10,7 @@ export interface ReadPart {
 export function readMultipart(contentType: string, body: Uint8Array): ReadPart[] {
   const boundary = /^multipart\/mixed; ?boundary=([^;]+)$/.exec(contentType)?.[1];
   if (boundary === undefined) throw new Error(`not multipart: ${contentType}`);
-  // A delimiter is a line of its own; the line break before it belongs to it.
+  // The line break before a delimiter belongs to the delimiter.
   const text = `\r\n${Buffer.from(body).toString('latin1')}`;
   const [preamble, ...pieces] = text.split(`\r\n--${boundary}`);
   if (preamble !== '') throw new Error('a preamble');

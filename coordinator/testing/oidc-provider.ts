@@ -9,7 +9,7 @@ export interface SigningKey {
   readonly jwk: JWK & { readonly kid: string };
 }
 
-/** RS256 and no `alg` in the key set, as Entra publishes its keys. */
+/** Generates an RS256 key without `alg` in its JWK, as Entra publishes its keys. */
 export async function signingKey(kid: string): Promise<SigningKey> {
   const { privateKey, publicKey } = await generateKeyPair('RS256');
   return { privateKey, jwk: { ...(await exportJWK(publicKey)), kid, use: 'sig' } };
@@ -24,16 +24,18 @@ export function signed({ privateKey, jwk }: SigningKey, claims: JWTPayload): Pro
 
 export interface MockProvider {
   readonly origin: string;
-  /** As its discovery document says it. */
+  /** The issuer in the discovery document. */
   issuer: string;
   keys: readonly SigningKey[];
-  /** Answers in its place, where it returns something. */
-  instead: (path: string) => { readonly status: number; readonly body?: string } | undefined;
+  /** Overrides the response for a path, unless it returns undefined. */
+  override: (path: string) => { readonly status: number; readonly body?: string } | undefined;
   /** The paths that were requested. */
   readonly requests: string[];
 }
 
-/** An OpenID Connect provider on loopback, until the test ends. Its issuer is its origin and `path`. */
+/**
+ * Starts an OpenID Connect provider on loopback until the test ends. Its issuer is its origin plus `path`.
+ */
 export async function mockProvider(key: SigningKey, path = ''): Promise<MockProvider> {
   const server = createServer(({ url = '' }, response) => {
     provider.requests.push(url);
@@ -45,7 +47,7 @@ export async function mockProvider(key: SigningKey, path = ''): Promise<MockProv
       },
     };
     const usual = url in documents ? { status: 200, body: JSON.stringify(documents[url]) } : { status: 404 };
-    const { status, body } = provider.instead(url) ?? usual;
+    const { status, body } = provider.override(url) ?? usual;
     response.writeHead(status).end(body);
   });
   await once(server.listen(0, '127.0.0.1'), 'listening');
@@ -58,7 +60,7 @@ export async function mockProvider(key: SigningKey, path = ''): Promise<MockProv
     origin,
     issuer: origin + path,
     keys: [key],
-    instead: () => undefined,
+    override: () => undefined,
     requests: [],
   };
   return provider;

@@ -1,6 +1,6 @@
 import { connect, type Socket } from 'node:net';
 
-/** HTTP as bytes on a socket: for what no proper client would send. */
+/** Sends raw bytes on a socket, for requests that a real HTTP client would not send. */
 export class RawClient {
   /** Everything received, as Latin-1. */
   received = '';
@@ -17,7 +17,7 @@ export class RawClient {
       this.received += chunk.toString('latin1');
       notify();
     });
-    // A reset is a way to be closed.
+    // A connection reset counts as a close.
     socket.on('error', () => undefined);
     socket.on('close', () => {
       this.isClosed = true;
@@ -42,13 +42,13 @@ export class RawClient {
       this.socket.write(typeof bytes === 'string' ? Buffer.from(bytes, 'latin1') : bytes);
   }
 
-  /** The next whole answer, removed from what was received. */
-  async answer(timeoutMs = 5_000): Promise<RawAnswer> {
-    let answer: RawAnswer | undefined;
-    await this.until(() => (answer = this.take()) !== undefined || this.isClosed, timeoutMs);
-    if (answer === undefined)
-      throw new Error(`closed without a whole answer: ${JSON.stringify(this.received)}`);
-    return answer;
+  /** Waits for the next complete response and removes it from `received`. */
+  async nextResponse(timeoutMs = 5_000): Promise<RawResponse> {
+    let nextResponse: RawResponse | undefined;
+    await this.until(() => (nextResponse = this.take()) !== undefined || this.isClosed, timeoutMs);
+    if (nextResponse === undefined)
+      throw new Error(`closed without a complete response: ${JSON.stringify(this.received)}`);
+    return nextResponse;
   }
 
   async closed(timeoutMs = 5_000): Promise<void> {
@@ -59,7 +59,7 @@ export class RawClient {
     this.socket.destroy();
   }
 
-  private take(): RawAnswer | undefined {
+  private take(): RawResponse | undefined {
     const head = this.received.indexOf('\r\n\r\n');
     if (head < 0) return undefined;
     const [line = '', ...lines] = this.received.slice(0, head).split('\r\n');
@@ -99,7 +99,7 @@ export class RawClient {
   }
 }
 
-export interface RawAnswer {
+export interface RawResponse {
   readonly status: number;
   readonly headers: Readonly<Record<string, string>>;
   readonly body: string;

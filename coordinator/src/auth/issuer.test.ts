@@ -99,7 +99,7 @@ describe('tokens of real providers', () => {
   it('a provider whose discovery needs credentials works with the URL of its keys', async () => {
     const provider = await mockProvider(KEY);
     const { issuer, origin } = provider;
-    provider.instead = (path) => (path === '/keys' ? undefined : { status: 401 });
+    provider.override = (path) => (path === '/keys' ? undefined : { status: 401 });
     const token = await analyst(issuer);
     const without = await coordinator({ issuer });
     expect(await without.status(token)).toBe(503);
@@ -177,7 +177,7 @@ describe("the provider's keys", () => {
     'requests get 503 while a provider that was never reached %s, and succeed when it is back',
     async (_, response) => {
       const provider = await mockProvider(KEY);
-      provider.instead = () => response;
+      provider.override = () => response;
       const { request, status, logged } = await coordinator({ issuer: provider.issuer });
       const token = await analyst(provider.issuer);
       const [read, write] = [await request(token), await request(token, 'DELETE')];
@@ -185,7 +185,7 @@ describe("the provider's keys", () => {
       expect(await read.json()).not.toHaveProperty('outcome');
       expect(await write.json()).toMatchObject({ code: 'issuer_unavailable', outcome: 'none' });
       expect(logged('issuer_unreachable')).toHaveLength(2);
-      provider.instead = () => undefined;
+      provider.override = () => undefined;
       expect(await status(token)).toBe(ADMITTED);
     },
   );
@@ -203,7 +203,7 @@ describe("the provider's keys", () => {
 
   it('a provider that is down is not asked again for each token', async () => {
     const provider = await mockProvider(KEY);
-    provider.instead = () => ({ status: 503 });
+    provider.override = () => ({ status: 503 });
     const { status } = await coordinator({ issuer: provider.issuer, fetchGapMs: 600_000 });
     const token = await analyst(provider.issuer);
     for (let i = 0; i < 20; i++) expect(await status(token)).toBe(503);
@@ -215,7 +215,7 @@ describe("the provider's keys", () => {
     const { issuer } = provider;
     const { status } = await coordinator({ issuer });
     expect(await status(await analyst(issuer))).toBe(ADMITTED);
-    provider.instead = () => ({ status: 503 });
+    provider.override = () => ({ status: 503 });
     travel(23 * 3_600_000);
     expect(await status(await analyst(issuer))).toBe(ADMITTED);
     expect(await status(await analyst(issuer, NEW_KEY))).toBe(503);

@@ -35,7 +35,7 @@ async function opened(port: number, bytes: string): Promise<RawClient> {
   return raw;
 }
 
-const exchange = async (port: number, bytes: string) => (await opened(port, bytes)).answer();
+const exchange = async (port: number, bytes: string) => (await opened(port, bytes)).nextResponse();
 
 function neverReading(port: number, bytes: string) {
   const socket = connect(port, '127.0.0.1').pause();
@@ -45,7 +45,7 @@ function neverReading(port: number, bytes: string) {
 }
 
 describe('responses that a client does not read', () => {
-  it('count against the budget, keep out large responses but not small ones, and are freed when it goes away', async () => {
+  it('unread responses count against the budget, block only large responses, and are freed on disconnect', async () => {
     const { responses, put, listen } = rig(4 * MIB);
     await put('k'.repeat(15), LARGE);
     await put('s');
@@ -61,7 +61,7 @@ describe('responses that a client does not read', () => {
     await expect.poll(() => responses.bytes).toBe(0);
   });
 
-  it('count when they are small too, if they pile up in a pipeline', async () => {
+  it('small responses count against the budget when they pile up in a pipeline', async () => {
     const { responses, put, listen } = rig();
     await put('k', 'x'.repeat(16_000));
     const stalled = neverReading(await listen(), head('GET /v1/kv/b/k').repeat(1_000));
@@ -71,8 +71,8 @@ describe('responses that a client does not read', () => {
   });
 });
 
-describe('a large request body', () => {
-  it('holds its share until it is answered; others are refused before they are sent, and small ones are not', async () => {
+describe('large request bodies', () => {
+  it('a large body holds its budget until its response; other large bodies get 429, and small ones pass', async () => {
     const { port: store, listen } = rig(64 * MIB, 600_000);
     const port = await listen();
     const { promise, resolve } = Promise.withResolvers<void>();
@@ -83,11 +83,11 @@ describe('a large request body', () => {
     expect((await exchange(port, head('PUT /v1/kv/b/b', LARGE.length))).status).toBe(429);
     expect((await exchange(port, `${head('PUT /v1/kv/b/c', 1)}v`)).status).toBe(204);
     resolve();
-    expect((await first.answer()).status).toBe(204);
+    expect((await first.nextResponse()).status).toBe(204);
     expect((await exchange(port, head('PUT /v1/kv/b/b', LARGE.length) + LARGE)).status).toBe(204);
   });
 
-  it('that was refused may take its time to arrive, and its connection serves on', async () => {
+  it('a rejected body may arrive slowly, and its connection then serves the next request', async () => {
     const { port: store, listen } = rig(64 * MIB, 600_000);
     const port = await listen();
     store.hold = () => new Promise(() => undefined);
@@ -95,13 +95,13 @@ describe('a large request body', () => {
     await expect.poll(() => store.submitted.length).toBe(1);
     store.hold = undefined;
     const slow = await opened(port, head('PUT /v1/kv/b/b', LARGE.length));
-    expect((await slow.answer()).status).toBe(429);
+    expect((await slow.nextResponse()).status).toBe(429);
     await expect(slow.closed(800)).rejects.toThrow('');
     slow.send(LARGE + head('GET /v1/kv/b/b'));
-    expect((await slow.answer()).status).toBe(404);
+    expect((await slow.nextResponse()).status).toBe(404);
   });
 
-  it('is told a longer Retry-After, up to 10 s, the more bytes have just been refused', async () => {
+  it('Retry-After grows, up to 10 s, with the bytes of recently rejected bodies', async () => {
     const { port: store, listen } = rig(64 * MIB, 600_000);
     const port = await listen();
     store.hold = () => new Promise(() => undefined);
@@ -120,7 +120,7 @@ const statusesOf = async (response: Response) =>
   JSON.parse(await response.text()).results.map(({ status }: { status: number }) => status);
 
 describe('a batch under overload', () => {
-  it('repeats a get that was refused beside its others, before what follows it on the same key', async () => {
+  it('a batch retries an overloaded get alone, before the later operations on its key', async () => {
     const { port, responses, put, batch } = rig();
     await put('ab');
     port.failures.push(overloaded(undefined));
@@ -129,7 +129,7 @@ describe('a batch under overload', () => {
     expect([response.headers.get('retry-after'), responses.bytes]).toEqual([null, 0]);
   });
 
-  it('gives up its gets when one is refused alone, and says when to ask again', async () => {
+  it('a batch fails its remaining gets, with Retry-After, once a get is rejected alone', async () => {
     const { port, put, batch } = rig();
     await put('abc');
     port.failures.push(...Array.from({ length: 4 }, () => overloaded(undefined)));
@@ -137,7 +137,7 @@ describe('a batch under overload', () => {
     expect([await statusesOf(response), response.headers.get('retry-after')]).toEqual([[429, 429, 429], '1']);
   });
 
-  it('is refused whole when there is no room for its operations, unless it has few', async () => {
+  it('a large batch is rejected whole when the budget is full, and a small one still runs', async () => {
     const { port, responses, batch } = rig(MIB);
     responses.bytes = MIB;
     const refused = await batch(Array.from({ length: 100 }, () => get('a')));
@@ -146,13 +146,13 @@ describe('a batch under overload', () => {
     expect(await statusesOf(await batch([get('a')]))).toEqual([404]);
   });
 
-  it('is refused by its Content-Length before its body is read', async () => {
+  it('a batch is rejected by its Content-Length, before its body is read', async () => {
     const { responses, listen } = rig(MIB);
     responses.bytes = MIB;
     expect((await exchange(await listen(), head('POST /v1/batch', 10_000))).status).toBe(429);
   });
 
-  it('collects no more values once they have filled the budget that it shares with others', async () => {
+  it('a batch stops reading values once it has filled a budget that other requests also use', async () => {
     const { responses, put, batch } = rig(MIB);
     await put('a', LARGE);
     const gets = [get('a'), get('a'), get('a')];
@@ -163,7 +163,7 @@ describe('a batch under overload', () => {
 });
 
 describe('a listing with values under overload', () => {
-  it('ends its page before the first key that it has no room to read, and misses none', async () => {
+  it('a page ends before the first key that overload keeps it from reading, and no key is skipped', async () => {
     const { app, port, responses, put } = rig();
     await put('abc');
     const submit = port.submit.bind(port);
@@ -181,7 +181,7 @@ describe('a listing with values under overload', () => {
     expect(responses.bytes).toBe(0);
   });
 
-  it('fills only four pages at once after one was cut short, and refuses more before it reads', async () => {
+  it('after a page was cut short, only four pages with values are filled at once', async () => {
     const { app, port, put } = rig();
     await put('a');
     const page = async () => (await app.request('/v1/kv/b?values=1')).status;
@@ -192,7 +192,7 @@ describe('a listing with values under overload', () => {
     expect(await six()).toEqual([200, 200, 200, 200, 429, 429]);
   });
 
-  it('reads no more large values than fill its page', async () => {
+  it('a listing reads only about as many large values as fill its page', async () => {
     const { app, port, put } = rig();
     await put(
       Array.from({ length: 40 }, (_, n) => `${n}`),

@@ -9,66 +9,66 @@ function rig(requestsMax = Number.POSITIVE_INFINITY) {
   vi.useFakeTimers({ toFake: ['performance'] });
   const count = new RequestCount(requestsMax);
   const pacer = new RequestPacer(count);
-  const begun: number[] = [];
-  let asked = 0;
-  const ask = (times = 1) => {
+  const started: number[] = [];
+  let sent = 0;
+  const send = (times = 1) => {
     for (let i = 0; i < times; i++) {
-      const n = asked++;
-      pacer.enqueue(() => begun.push(n));
+      const n = sent++;
+      pacer.enqueue(() => started.push(n));
     }
   };
-  return { pacer, count, begun, ask };
+  return { pacer, count, begun: started, ask: send };
 }
 
 it('requests wait while each iteration of the event loop accepts a connection, and then begin in order', async () => {
-  const { pacer, begun, ask } = rig();
-  ask();
+  const { pacer, begun: started, ask: send } = rig();
+  send();
   for (let i = 0; i < 3; i++) {
     pacer.onConnection();
-    ask();
+    send();
     await iteration();
   }
-  expect(begun).toEqual([0]);
+  expect(started).toEqual([0]);
   await iteration();
-  ask();
-  expect(begun).toEqual([0, 1, 2, 3, 4]);
+  send();
+  expect(started).toEqual([0, 1, 2, 3, 4]);
 });
 
 it('connections that never stop arriving hold requests for a second at most', async () => {
-  const { pacer, begun, ask } = rig();
+  const { pacer, begun: started, ask: send } = rig();
   pacer.onConnection();
-  ask(500);
+  send(500);
   await iteration();
   vi.advanceTimersByTime(1_000);
   pacer.onConnection();
   await iteration();
-  expect(begun).toHaveLength(500);
+  expect(started).toHaveLength(500);
 });
 
-it('a crowd of requests begins 128 at a time, in order', async () => {
-  const { begun, ask } = rig();
-  ask(300);
-  expect(begun).toHaveLength(128);
+it('a burst of requests starts 128 at a time, in order', async () => {
+  const { begun: started, ask: send } = rig();
+  send(300);
+  expect(started).toHaveLength(128);
   await iteration();
-  expect(begun).toHaveLength(256);
+  expect(started).toHaveLength(256);
   await iteration();
-  expect(begun).toEqual(Array.from({ length: 300 }, (_, n) => n));
+  expect(started).toEqual(Array.from({ length: 300 }, (_, n) => n));
 });
 
-it('requests that wait count against --requests-max, and one beyond it does not wait behind them', async () => {
-  const { count, begun, ask } = rig(100);
-  ask(128 + 100);
-  expect([begun.length, count.isFull]).toEqual([128, true]);
-  ask();
-  expect(begun.at(-1)).toBe(228);
+it('waiting requests count against --requests-max, and a request over the limit does not wait behind them', async () => {
+  const { count, begun: started, ask: send } = rig(100);
+  send(128 + 100);
+  expect([started.length, count.isFull]).toEqual([128, true]);
+  send();
+  expect(started.at(-1)).toBe(228);
   await iteration();
-  expect([begun.length, count.isFull]).toEqual([229, false]);
+  expect([started.length, count.isFull]).toEqual([229, false]);
 });
 
 it('no more than 8,192 requests wait, however many are pipelined', () => {
-  const { pacer, begun, ask } = rig();
+  const { pacer, begun: started, ask: send } = rig();
   pacer.onConnection();
-  ask(50_000);
-  expect(50_000 - begun.length).toBeLessThanOrEqual(8_192);
-  expect(begun).toEqual(begun.map((_, n) => n));
+  send(50_000);
+  expect(50_000 - started.length).toBeLessThanOrEqual(8_192);
+  expect(started).toEqual(started.map((_, n) => n));
 });

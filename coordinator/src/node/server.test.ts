@@ -6,7 +6,7 @@ import { Telemetry } from '@circlet/otel/metrics/telemetry.ts';
 import type { AppOptions } from '../http/app.ts';
 import { Health } from '../http/cluster/health.ts';
 import { type TestApp, testApp } from '../../testing/app.ts';
-import { type RawAnswer, RawClient } from '../../testing/raw-client.ts';
+import { type RawResponse, RawClient } from '../../testing/raw-client.ts';
 import { DEFAULT_SERVER_BOUNDS, type HttpServer, type ServerBounds, serveHttp } from './server.ts';
 
 interface Running extends TestApp {
@@ -37,42 +37,42 @@ async function client({ port }: HttpServer): Promise<RawClient> {
 
 const HOST = 'Host: x\r\n';
 
-/** One request on a connection of its own. */
+/** Sends one request on a new connection. */
 async function exchange(running: Running, bytes: string | Uint8Array) {
   const raw = await client(running.server);
   raw.send(bytes);
-  return { ...(await raw.answer()), raw };
+  return { ...(await raw.nextResponse()), raw };
 }
 
-/** Whether the server still serves everybody else, and as quickly as before. */
+/** Returns whether the server still serves another client promptly. */
 async function servesOthers(running: Running): Promise<boolean> {
   const began = performance.now();
   const { status } = await exchange(
     running,
     `PUT /v1/kv/b/other HTTP/1.1\r\n${HOST}Content-Length: 2\r\n\r\nok`,
   );
-  // A few milliseconds in fact; the rest is for a machine that is busy with other things.
+  // It takes a few milliseconds. The margin is for a busy test machine.
   return status === 204 && performance.now() - began < 1_000;
 }
 
-/** The problem that an answer is, as its status and code, or what is wrong with it. */
-function problemIn({ status, headers, body }: RawAnswer): string {
-  if (headers['content-type'] !== 'application/problem+json') return `${status} is no problem`;
+/** Returns the status and code of a problem response, or a description of what is wrong with it. */
+function problemIn({ status, headers, body }: RawResponse): string {
+  if (headers['content-type'] !== 'application/problem+json') return `${status} is not a problem response`;
   if (/node_modules|node:|\.ts\b|\.js\b|Error:|secret/i.test(body)) return 'more than the client should see';
   const problem: { code: string; status: number } = JSON.parse(body);
   return problem.status === status ? `${status} ${problem.code}` : 'two statuses';
 }
 
-describe('a value', () => {
-  it('goes in and comes out over a socket, in one connection', async () => {
+describe('values over a socket', () => {
+  it('a value is written and read back over one connection', async () => {
     const running = await start();
     const raw = await client(running.server);
     raw.send(
       `PUT /v1/kv/b/k HTTP/1.1\r\n${HOST}Content-Type: text/x\r\nCirclet-Meta-A: gr\xfcn\r\nContent-Length: 5\r\n\r\n\x00\xff\r\n!`,
     );
-    expect(await raw.answer()).toMatchObject({ status: 204 });
+    expect(await raw.nextResponse()).toMatchObject({ status: 204 });
     raw.send(`GET /v1/kv/b/k HTTP/1.1\r\n${HOST}\r\n`);
-    expect(await raw.answer()).toMatchObject({
+    expect(await raw.nextResponse()).toMatchObject({
       status: 200,
       body: '\x00\xff\r\n!',
       headers: { 'content-type': 'text/x', 'circlet-meta-a': 'gr\xfcn', 'content-length': '5' },
@@ -84,7 +84,7 @@ describe('a value', () => {
     expect(raw.received.endsWith('\r\n\r\n')).toBe(true);
   });
 
-  it('may come in chunks', async () => {
+  it('a value may be sent with chunked encoding', async () => {
     const running = await start();
     await exchange(
       running,
@@ -93,17 +93,17 @@ describe('a value', () => {
     expect((await exchange(running, `GET /v1/kv/b/k HTTP/1.1\r\n${HOST}\r\n`)).body).toBe('abcde');
   });
 
-  it('is served to HTTP/1.0 as well', async () => {
+  it('a value is served to an HTTP/1.0 client', async () => {
     const running = await start();
     expect(await servesOthers(running)).toBe(true);
-    const answer = await exchange(running, 'GET /v1/kv/b/other HTTP/1.0\r\n\r\n');
-    expect(answer).toMatchObject({ status: 200, body: 'ok' });
+    const response = await exchange(running, 'GET /v1/kv/b/other HTTP/1.0\r\n\r\n');
+    expect(response).toMatchObject({ status: 200, body: 'ok' });
   });
 });
 
 const putTo = (target: string) => `PUT ${target} HTTP/1.1\r\n${HOST}Content-Length: 1\r\n\r\nx`;
 
-describe('a key on the wire', () => {
+describe('keys over a socket', () => {
   it.each([
     ['/v1/kv/b/', 'empty'],
     ['/v1/kv//k', 'empty'],
@@ -118,17 +118,14 @@ describe('a key on the wire', () => {
     ['/v1/kv/b/a#b', 'bad_escape'],
     [`/v1/kv/b/${'k'.repeat(1025)}`, 'too_long'],
     ['/v1/kv/b/a/../c', 'slash'],
-  ])(
-    '%s is a 400 and nothing is stored: no layer before us may make another key of it',
-    async (target, reason) => {
-      const running = await start();
-      const answer = await exchange(running, putTo(target));
-      expect(problemIn(answer)).toBe('400 invalid_key');
-      expect(JSON.parse(answer.body)).toMatchObject({ reason });
-      expect(running.port.keys).toBe(0);
-      expect(await servesOthers(running)).toBe(true);
-    },
-  );
+  ])('a put to %s gets 400 and is not normalized to another key', async (target, reason) => {
+    const running = await start();
+    const response = await exchange(running, putTo(target));
+    expect(problemIn(response)).toBe('400 invalid_key');
+    expect(JSON.parse(response.body)).toMatchObject({ reason });
+    expect(running.port.keys).toBe(0);
+    expect(await servesOthers(running)).toBe(true);
+  });
 
   it.each([
     'a%2Fb',
@@ -142,7 +139,7 @@ describe('a key on the wire', () => {
     '.a',
     'a%3Fb',
     'k'.repeat(1024),
-  ])('%s is a key of its own', async (name) => {
+  ])('%s is a distinct key', async (name) => {
     const running = await start();
     const others = ['%C3%A9', 'e%CC%81', '%25ff', 'a%2Fb'].filter((other) => other !== name);
     for (const other of [...others, name]) {
@@ -153,129 +150,129 @@ describe('a key on the wire', () => {
     expect(read).toMatchObject({ status: 200, body: 'x' });
   });
 
-  it('with raw bytes outside ASCII is no HTTP', async () => {
+  it('a path with raw non-ASCII bytes gets 400 bad_request', async () => {
     const running = await start();
-    const answer = await exchange(running, putTo('/v1/kv/b/\xc3\xa9'));
-    expect(problemIn(answer)).toBe('400 bad_request');
+    const response = await exchange(running, putTo('/v1/kv/b/\xc3\xa9'));
+    expect(problemIn(response)).toBe('400 bad_request');
     expect(running.port.keys).toBe(0);
   });
 
-  it('with a backslash is refused before it can be taken for a slash', async () => {
+  it('a path with a backslash gets 400, before it can be read as a slash', async () => {
     const running = await start();
     expect((await exchange(running, putTo('/v1/kv/b/a\\..\\c'))).status).toBe(400);
     expect(running.port.keys).toBe(0);
   });
 });
 
-describe('a body that is too large', () => {
+describe('body limits and Expect', () => {
   const limits = { valueBytes: 100_000 };
 
-  it('is a 413 from its Content-Length alone, and the connection serves the next request', async () => {
+  it('an oversized Content-Length gets 413 at once, and the connection serves the next request', async () => {
     const running = await start({}, { limits });
     const raw = await client(running.server);
     raw.send(`PUT /v1/kv/b/k HTTP/1.1\r\n${HOST}Content-Length: 100001\r\n\r\n`);
-    expect(problemIn(await raw.answer())).toBe('413 value_too_large');
+    expect(problemIn(await raw.nextResponse())).toBe('413 value_too_large');
     expect(running.port.submitted).toHaveLength(0);
     expect(await servesOthers(running)).toBe(true);
     raw.send(new Uint8Array(100_001));
     raw.send(`PUT /v1/kv/b/k HTTP/1.1\r\n${HOST}Content-Length: 1\r\n\r\nx`);
-    expect((await raw.answer()).status).toBe(204);
+    expect((await raw.nextResponse()).status).toBe(204);
     expect(running.port.submitted).toHaveLength(2);
   });
 
-  it('in chunks is a 413 as soon as it is, and the connection serves the next request', async () => {
+  it('a chunked body gets 413 as soon as it exceeds the limit, and the connection serves the next request', async () => {
     const running = await start({}, { limits });
     const raw = await client(running.server);
     raw.send(`PUT /v1/kv/b/k HTTP/1.1\r\n${HOST}Transfer-Encoding: chunked\r\n\r\n`);
     for (let i = 0; i < 20; i++) raw.send(`2710\r\n${'x'.repeat(10_000)}\r\n`);
-    expect(problemIn(await raw.answer())).toBe('413 value_too_large');
+    expect(problemIn(await raw.nextResponse())).toBe('413 value_too_large');
     raw.send(`0\r\n\r\nPUT /v1/kv/b/k HTTP/1.1\r\n${HOST}Content-Length: 1\r\n\r\nx`);
-    expect((await raw.answer()).status).toBe(204);
+    expect((await raw.nextResponse()).status).toBe(204);
     expect(running.port.submitted).toHaveLength(1);
   });
 
-  it('without end is not buffered: the connection is closed', async () => {
+  it('an endless body gets 413, and its connection is closed', async () => {
     const running = await start({}, { limits });
     const raw = await client(running.server);
     raw.send(`PUT /v1/kv/b/k HTTP/1.1\r\n${HOST}Transfer-Encoding: chunked\r\n\r\n`);
     const flood = setInterval(() => raw.send(`2710\r\n${'x'.repeat(10_000)}\r\n`), 1);
     cleanups.push(() => clearInterval(flood));
-    expect(problemIn(await raw.answer())).toBe('413 value_too_large');
-    // The flood goes on while another is served.
+    expect(problemIn(await raw.nextResponse())).toBe('413 value_too_large');
+    // Another client is served while the flood continues.
     expect(await servesOthers(running)).toBe(true);
     await raw.closed();
     expect(running.port.submitted).toHaveLength(1);
   });
 
-  it('is never sent by a client that asks first', async () => {
+  it('with Expect: 100-continue, an oversized body is rejected before it is sent', async () => {
     const running = await start({}, { limits });
     const raw = await client(running.server);
     raw.send(`PUT /v1/kv/b/k HTTP/1.1\r\n${HOST}Expect: 100-continue\r\nContent-Length: 100001\r\n\r\n`);
-    const answer = await raw.answer();
-    expect(problemIn(answer)).toBe('413 value_too_large');
-    // Whether the body comes is not known, so the connection cannot go on.
-    expect(answer.headers['connection']).toBe('close');
+    const response = await raw.nextResponse();
+    expect(problemIn(response)).toBe('413 value_too_large');
+    // The server cannot know whether the body will follow, so it closes the connection.
+    expect(response.headers['connection']).toBe('close');
     await raw.closed();
     expect(running.port.submitted).toHaveLength(0);
   });
 
-  it('of one that asks first and is small enough is asked for', async () => {
+  it('with Expect: 100-continue, a valid request gets 100 and then succeeds', async () => {
     const running = await start({}, { limits });
     const raw = await client(running.server);
     raw.send(`PUT /v1/kv/b/k HTTP/1.1\r\n${HOST}Expect: 100-continue\r\nContent-Length: 1\r\n\r\n`);
-    expect((await raw.answer()).status).toBe(100);
+    expect((await raw.nextResponse()).status).toBe(100);
     raw.send('x');
-    expect((await raw.answer()).status).toBe(204);
+    expect((await raw.nextResponse()).status).toBe(204);
     raw.send(`GET /v1/kv/b/k HTTP/1.1\r\n${HOST}\r\n`);
-    expect((await raw.answer()).status).toBe(200);
+    expect((await raw.nextResponse()).status).toBe(200);
   });
 
-  it('of one that expects something else is taken as if it had not', async () => {
+  it('an unknown Expect header is ignored', async () => {
     const running = await start();
     const put = `PUT /v1/kv/b/k HTTP/1.1\r\n${HOST}Expect: miracles\r\nContent-Length: 1\r\n\r\nx`;
     expect((await exchange(running, put)).status).toBe(204);
   });
 
-  it('of one that asks first with a bad head is refused unsent', async () => {
+  it('with Expect: 100-continue, an invalid request is rejected before its body is sent', async () => {
     const running = await start();
     const raw = await client(running.server);
     raw.send(`PUT /v1/kv/b/k?w=9 HTTP/1.1\r\n${HOST}Expect: 100-continue\r\nContent-Length: 1\r\n\r\n`);
-    expect(problemIn(await raw.answer())).toBe('400 invalid_parameter');
+    expect(problemIn(await raw.nextResponse())).toBe('400 invalid_parameter');
     await raw.closed();
     expect(running.port.submitted).toHaveLength(0);
   });
 
-  it('together with many others is refused while they are under way, and taken when they are done', async () => {
+  it('a large body gets 429 while another holds the budget, and succeeds afterwards', async () => {
     const running = await start({}, { limits: { ...limits, bodyBytesInFlight: 150_000 } });
     const first = await client(running.server);
     first.send(`PUT /v1/kv/b/a HTTP/1.1\r\n${HOST}Content-Length: 100000\r\n\r\n`);
     first.send(new Uint8Array(90_000));
     const put = (name: string) =>
       `PUT /v1/kv/b/${name} HTTP/1.1\r\n${HOST}Content-Length: 90000\r\n\r\n${'x'.repeat(90_000)}`;
-    // Not before what was sent has arrived.
+    // Retry until the first request has reached the server.
     const refused = await vi.waitFor(
       async () => {
-        const answer = await exchange(running, put('b'));
-        expect(problemIn(answer)).toBe('429 overloaded');
-        return answer;
+        const response = await exchange(running, put('b'));
+        expect(problemIn(response)).toBe('429 overloaded');
+        return response;
       },
       { timeout: 5_000 },
     );
     expect(JSON.parse(refused.body)).toMatchObject({ outcome: 'none' });
     expect(refused.headers['retry-after']).toBe('1');
     first.send(new Uint8Array(10_000));
-    expect((await first.answer()).status).toBe(204);
+    expect((await first.nextResponse()).status).toBe(204);
     expect((await exchange(running, put('b'))).status).toBe(204);
   });
 });
 
-/** A put with so many headers, the last ones of which matter. */
+/** Returns a put with this many headers, of which the last two matter. */
 function putWith(headers: number): string {
   const others = Array.from({ length: headers - 3 }, (_, i) => `a${i}: 1\r\n`).join('');
   return `PUT /v1/kv/b/k HTTP/1.1\r\n${HOST}${others}If-Match: "a"\r\nContent-Length: 0\r\n\r\n`;
 }
 
-describe('what is no HTTP', () => {
+describe('malformed HTTP', () => {
   it.each<[string, string]>([
     [
       'Content-Length with Transfer-Encoding',
@@ -286,14 +283,17 @@ describe('what is no HTTP', () => {
       `PUT /v1/kv/b/k HTTP/1.1\r\n${HOST}Content-Length: 1\r\nContent-Length: 2\r\n\r\nx`,
     ],
     ['a negative Content-Length', `PUT /v1/kv/b/k HTTP/1.1\r\n${HOST}Content-Length: -1\r\n\r\n`],
-    ['a Content-Length that is no number', `PUT /v1/kv/b/k HTTP/1.1\r\n${HOST}Content-Length: 0x10\r\n\r\n`],
-    ['no Host', 'PUT /v1/kv/b/k HTTP/1.1\r\nContent-Length: 0\r\n\r\n'],
-    ['no Host, of a request that invites none', 'GET /v1/kv/b/k HTTP/1.1\r\n\r\n'],
     [
-      'no Host, of one that asks first',
+      'a Content-Length that is not decimal',
+      `PUT /v1/kv/b/k HTTP/1.1\r\n${HOST}Content-Length: 0x10\r\n\r\n`,
+    ],
+    ['no Host', 'PUT /v1/kv/b/k HTTP/1.1\r\nContent-Length: 0\r\n\r\n'],
+    ['a GET without Host', 'GET /v1/kv/b/k HTTP/1.1\r\n\r\n'],
+    [
+      'no Host, with Expect: 100-continue',
       'PUT /v1/kv/b/k HTTP/1.1\r\nExpect: 100-continue\r\nContent-Length: 1\r\n\r\n',
     ],
-    ['a Host that is none', `GET /v1/kv/b/k HTTP/1.1\r\nHost: a b/c\r\n\r\n`],
+    ['an invalid Host', `GET /v1/kv/b/k HTTP/1.1\r\nHost: a b/c\r\n\r\n`],
     ['a header with a bare CR', `GET /v1/kv/b/k HTTP/1.1\r\n${HOST}X-A: a\rb\r\n\r\n`],
     ['a header with NUL', `GET /v1/kv/b/k HTTP/1.1\r\n${HOST}X-A: a\0b\r\n\r\n`],
     ['a folded header', `GET /v1/kv/b/k HTTP/1.1\r\n${HOST}X-A: a\r\n secret\r\n\r\n`],
@@ -301,18 +301,18 @@ describe('what is no HTTP', () => {
     ['HTTP/2', 'PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n'],
     ['noise', 'secret secret secret\r\n\r\n'],
     ['bad chunks', `PUT /v1/kv/b/k HTTP/1.1\r\n${HOST}Transfer-Encoding: chunked\r\n\r\nzz\r\nsecret`],
-  ])('%s is a 400, and the connection is closed', async (_, bytes) => {
+  ])('malformed HTTP (%s) gets 400, and the connection is closed', async (_, bytes) => {
     const running = await start();
-    const { raw, ...answer } = await exchange(running, bytes);
-    expect(problemIn(answer)).toBe('400 bad_request');
+    const { raw, ...response } = await exchange(running, bytes);
+    expect(problemIn(response)).toBe('400 bad_request');
     await raw.closed();
     expect(running.port.submitted).toHaveLength(0);
-    // Where a request had begun already, its handler says that it was cut off; that is a line of its own.
+    // If a handler had already started, it logs the aborted request separately.
     expect(running.log.filter(({ event }) => event === 'http_malformed')).toHaveLength(1);
     expect(await servesOthers(running)).toBe(true);
   });
 
-  it('is one line in the log', async () => {
+  it('a malformed request is logged as one line', async () => {
     const running = await start();
     await exchange(running, 'secret\r\n\r\n');
     expect(running.log).toEqual([
@@ -328,19 +328,19 @@ describe('what is no HTTP', () => {
     ]);
   });
 
-  it('a head over 16 KiB is a 431', async () => {
+  it('request headers over 16 KiB get 431', async () => {
     const running = await start();
-    const { raw, ...answer } = await exchange(
+    const { raw, ...response } = await exchange(
       running,
       `PUT /v1/kv/b/k HTTP/1.1\r\n${HOST}X-A: ${'x'.repeat(17_000)}\r\nContent-Length: 1\r\n\r\nx`,
     );
-    expect(problemIn(answer)).toBe('431 headers_too_large');
+    expect(problemIn(response)).toBe('431 headers_too_large');
     await raw.closed();
     expect(running.port.submitted).toHaveLength(0);
     expect(await servesOthers(running)).toBe(true);
   });
 
-  it('10,000 small headers are a 431', async () => {
+  it('10,000 small headers get 431', async () => {
     const running = await start();
     const headers = Array.from({ length: 10_000 }, (_, i) => `a${i}: 1\r\n`).join('');
     expect(
@@ -352,18 +352,18 @@ describe('what is no HTTP', () => {
     expect(await servesOthers(running)).toBe(true);
   });
 
-  it('chunk extensions without end are a 413', async () => {
+  it('endless chunk extensions get 413', async () => {
     const running = await start();
-    const { raw, ...answer } = await exchange(
+    const { raw, ...response } = await exchange(
       running,
       `PUT /v1/kv/b/k HTTP/1.1\r\n${HOST}Transfer-Encoding: chunked\r\n\r\n1;${'x'.repeat(20_000)}`,
     );
-    expect(problemIn(answer)).toBe('413 value_too_large');
+    expect(problemIn(response)).toBe('413 value_too_large');
     await raw.closed();
     expect(running.port.submitted).toHaveLength(0);
   });
 
-  it('257 headers are a 431, and 256 are all read', async () => {
+  it('257 headers get 431, and 256 are all read', async () => {
     const running = await start();
     expect(problemIn(await exchange(running, putWith(257)))).toBe('431 headers_too_large');
     expect(problemIn(await exchange(running, putWith(256)))).toBe('412 precondition_failed');
@@ -372,51 +372,61 @@ describe('what is no HTTP', () => {
 
   it('10 KiB of baggage and a malformed traceparent are ignored', async () => {
     const running = await start();
-    const answer = await exchange(
+    const response = await exchange(
       running,
       `GET /v1/kv/b/k HTTP/1.1\r\n${HOST}traceparent: garbage\r\nbaggage: a=${'x'.repeat(10_000)}\r\n\r\n`,
     );
-    expect(problemIn(answer)).toBe('404 not_found');
-    expect(JSON.parse(answer.body).traceId).toMatch(/^[0-9a-f]{32}$/);
+    expect(problemIn(response)).toBe('404 not_found');
+    expect(JSON.parse(response.body).traceId).toMatch(/^[0-9a-f]{32}$/);
   });
 });
 
-describe('a request that is not ours', () => {
+describe('unsupported requests', () => {
   it.each<[string, string, number, string]>([
     ['TRACE', `TRACE /v1/kv/b/k HTTP/1.1\r\n${HOST}X-Secret: secret\r\n\r\n`, 405, 'method_not_allowed'],
-    ['a method that nobody knows', `SECRET /v1/kv/b/k?a HTTP/1.1\r\n${HOST}\r\n`, 405, 'method_not_allowed'],
-    ['such a method where nothing is', `SECRET /secret HTTP/1.1\r\n${HOST}\r\n`, 404, 'not_found'],
+    ['an unknown method', `SECRET /v1/kv/b/k?a HTTP/1.1\r\n${HOST}\r\n`, 405, 'method_not_allowed'],
+    ['an unknown method on an unknown path', `SECRET /secret HTTP/1.1\r\n${HOST}\r\n`, 404, 'not_found'],
     ['PROPFIND', `PROPFIND /v1/kv/b/k HTTP/1.1\r\n${HOST}\r\n`, 405, 'method_not_allowed'],
     [
-      'an URL of another host',
+      'an absolute URL of another host',
       `GET http://example.com/v1/cluster HTTP/1.1\r\nHost: example.com\r\n\r\n`,
       404,
       'not_found',
     ],
     [
-      'an URL of another host under our name',
+      'an absolute URL that differs from Host',
       `GET http://example.com/v1/cluster HTTP/1.1\r\n${HOST}\r\n`,
       404,
       'not_found',
     ],
     ['an admin route', `GET /v1/admin HTTP/1.1\r\n${HOST}\r\n`, 404, 'not_found'],
-    ['an admin route behind dots', `GET /v1/cluster/../admin HTTP/1.1\r\n${HOST}\r\n`, 404, 'not_found'],
-    ['another host behind slashes', `GET //example.com/v1/cluster HTTP/1.1\r\n${HOST}\r\n`, 404, 'not_found'],
+    [
+      'an admin route behind dot segments',
+      `GET /v1/cluster/../admin HTTP/1.1\r\n${HOST}\r\n`,
+      404,
+      'not_found',
+    ],
+    [
+      'a path that starts with two slashes',
+      `GET //example.com/v1/cluster HTTP/1.1\r\n${HOST}\r\n`,
+      404,
+      'not_found',
+    ],
     [
       'an upgrade',
       `GET /v1/nothing HTTP/1.1\r\n${HOST}Connection: Upgrade\r\nUpgrade: websocket\r\n\r\n`,
       404,
       'not_found',
     ],
-    ['the server itself', `OPTIONS * HTTP/1.1\r\n${HOST}\r\n`, 400, 'bad_request'],
-  ])('%s is refused', async (_, bytes, status, code) => {
+    ['OPTIONS *', `OPTIONS * HTTP/1.1\r\n${HOST}\r\n`, 400, 'bad_request'],
+  ])('an unsupported request (%s) is rejected', async (_, bytes, status, code) => {
     const running = await start();
     expect(problemIn(await exchange(running, bytes))).toBe(`${status} ${code}`);
     expect(running.port.submitted).toHaveLength(0);
     expect(await servesOthers(running)).toBe(true);
   });
 
-  it('CONNECT is closed', async () => {
+  it('a CONNECT request has its connection closed', async () => {
     const running = await start();
     const raw = await client(running.server);
     raw.send(`CONNECT example.com:443 HTTP/1.1\r\n${HOST}\r\n`);
@@ -424,24 +434,24 @@ describe('a request that is not ours', () => {
     expect(await servesOthers(running)).toBe(true);
   });
 
-  it('compressed transfer is a 415', async () => {
+  it('a compressed Transfer-Encoding gets 415', async () => {
     const running = await start();
-    const answer = await exchange(
+    const response = await exchange(
       running,
       `PUT /v1/kv/b/k HTTP/1.1\r\n${HOST}Transfer-Encoding: gzip, chunked\r\n\r\n1\r\nx\r\n0\r\n\r\n`,
     );
-    expect(problemIn(answer)).toBe('415 unsupported_media_type');
+    expect(problemIn(response)).toBe('415 unsupported_media_type');
     expect(running.port.keys).toBe(0);
   });
 });
 
-describe('a client that takes its time', () => {
+describe('slow clients', () => {
   const bounds = { headersTimeoutMs: 300, requestTimeoutMs: 400, checkIntervalMs: 30 };
 
   it.each<[string, readonly string[]]>([
-    ['says nothing', []],
+    ['sends nothing', []],
     [
-      'sends its head a byte at a time',
+      'sends its headers a byte at a time',
       Array.from(`GET /v1/kv/b/k HTTP/1.1\r\n${HOST}X-A: ${'x'.repeat(100)}`),
     ],
     ['stops after 3 of 100 bytes', [`PUT /v1/kv/b/k HTTP/1.1\r\n${HOST}Content-Length: 100\r\n\r\n`, 'abc']],
@@ -453,7 +463,7 @@ describe('a client that takes its time', () => {
       'sends its body a byte at a time',
       [`PUT /v1/kv/b/k HTTP/1.1\r\n${HOST}Content-Length: 100\r\n\r\n`, ...Array<string>(90).fill('x')],
     ],
-  ])('%s: it is told 408 and closed, and others are served meanwhile', async (_, pieces) => {
+  ])('a client that %s gets 408 and is disconnected, while others are served', async (_, pieces) => {
     const running = await start(bounds);
     const raw = await client(running.server);
     const began = performance.now();
@@ -465,27 +475,27 @@ describe('a client that takes its time', () => {
     })();
     await new Promise((resolve) => setTimeout(resolve, 100));
     expect(await servesOthers(running)).toBe(true);
-    expect(problemIn(await raw.answer())).toBe('408 request_timeout');
+    expect(problemIn(await raw.nextResponse())).toBe('408 request_timeout');
     await raw.closed();
     expect(performance.now() - began).toBeLessThan(5_000);
     await dripping;
     expect(running.port.submitted).toHaveLength(1);
   });
 
-  it('has 15 seconds at most, as the bounds are when nobody sets them', () => {
+  it('by default, a request has at most 15 seconds to arrive', () => {
     const { headersTimeoutMs, requestTimeoutMs, checkIntervalMs } = DEFAULT_SERVER_BOUNDS;
     expect(headersTimeoutMs + checkIntervalMs).toBeLessThanOrEqual(15_000);
     expect(requestTimeoutMs + checkIntervalMs).toBeLessThanOrEqual(15_000);
   });
 
-  it('between requests is let go after the idle time', async () => {
+  it('an idle connection is closed after the keep-alive timeout', async () => {
     const running = await start({ keepAliveTimeoutMs: 100 });
     const { raw, status } = await exchange(running, `GET /healthz/live HTTP/1.1\r\n${HOST}\r\n`);
     expect(status).toBe(200);
     await raw.closed(3_000);
   });
 
-  it('and goes away in the middle of its body costs nothing: no write, and the memory is free again', async () => {
+  it('a client that disconnects in the middle of a body writes nothing and frees its budget', async () => {
     const running = await start({}, { limits: { bodyBytesInFlight: 100_000 } });
     for (let i = 0; i < 5; i++) {
       const raw = await client(running.server);
@@ -500,8 +510,8 @@ describe('a client that takes its time', () => {
   });
 });
 
-describe('a client that does not read', () => {
-  it('is closed: what it was sent is held for it', async () => {
+describe('clients that do not read', () => {
+  it('a client that does not read its response is disconnected', async () => {
     const running = await start({ silenceTimeoutMs: 300 });
     const value = 'x'.repeat(500_000);
     for (let i = 0; i < 15; i++) {
@@ -517,8 +527,8 @@ describe('a client that does not read', () => {
   });
 });
 
-describe('too many connections', () => {
-  it('are not taken, and health still answers on its own port', async () => {
+describe('the connection limit', () => {
+  it('connections over the limit are dropped, and health is still served on its own port', async () => {
     const running = await start({ connectionsMax: 50 });
     const { options } = running;
     const own = new Health(options.port.cluster, options.draining);
@@ -530,10 +540,10 @@ describe('too many connections', () => {
     const probe = await RawClient.open(health.port);
     cleanups.push(() => probe.end());
     probe.send(`GET /healthz/ready HTTP/1.1\r\n${HOST}\r\n`);
-    expect((await probe.answer()).status).toBe(200);
-    // Those that were taken are served, and the rest can come when they have gone.
+    expect((await probe.nextResponse()).status).toBe(200);
+    // The accepted connections are served, and new ones are accepted once these close.
     kept[0]?.send(`GET /healthz/live HTTP/1.1\r\n${HOST}\r\n`);
-    expect((await kept[0]?.answer())?.status).toBe(200);
+    expect((await kept[0]?.nextResponse())?.status).toBe(200);
     for (const each of kept) each.end();
     await expect.poll(() => running.server.connections(), { timeout: 5_000 }).toBe(0);
     expect(await servesOthers(running)).toBe(true);
@@ -541,8 +551,8 @@ describe('too many connections', () => {
   });
 });
 
-describe('closing', () => {
-  it('lets a request finish, refuses new connections, and closes idle ones', async () => {
+describe('shutdown', () => {
+  it('shutdown lets a request finish, refuses new connections, and closes idle ones', async () => {
     const running = await start();
     const gate = Promise.withResolvers<void>();
     running.port.hold = () => gate.promise;
@@ -556,12 +566,12 @@ describe('closing', () => {
     await expect(RawClient.open(running.server.port)).rejects.toThrow('ECONNREFUSED');
     expect(busy.isClosed).toBe(false);
     gate.resolve();
-    expect(await busy.answer()).toMatchObject({ status: 204, headers: { connection: 'close' } });
+    expect(await busy.nextResponse()).toMatchObject({ status: 204, headers: { connection: 'close' } });
     await closing;
     expect(running.port.keys).toBe(1);
   });
 
-  it('closes a connection as soon as its last answer is out, asked for or not', async () => {
+  it('shutdown closes a busy connection as soon as its response is sent', async () => {
     const running = await start();
     const gate = Promise.withResolvers<void>();
     running.port.hold = () => gate.promise;
@@ -571,12 +581,12 @@ describe('closing', () => {
     const closing = running.server.close(10_000);
     gate.resolve();
     const began = performance.now();
-    expect((await busy.answer()).status).toBe(404);
+    expect((await busy.nextResponse()).status).toBe(404);
     await closing;
     expect(performance.now() - began).toBeLessThan(4_000);
   });
 
-  it('cuts what does not finish in time', async () => {
+  it('shutdown destroys connections that are still busy after the grace period', async () => {
     const running = await start();
     running.port.hold = () => new Promise(() => undefined);
     const busy = await client(running.server);
@@ -588,18 +598,18 @@ describe('closing', () => {
     await busy.closed();
   });
 
-  it('does not keep a connection that stays alive from request to request', async () => {
+  it('shutdown does not wait for an idle keep-alive connection', async () => {
     const running = await start();
     const raw = await client(running.server);
     raw.send(`GET /healthz/live HTTP/1.1\r\n${HOST}\r\n`);
-    await raw.answer();
+    await raw.nextResponse();
     const began = performance.now();
     await running.server.close(5_000);
     expect(performance.now() - began).toBeLessThan(4_000);
   });
 });
 
-it('what follows a write that is under way, and is no request, is not answered in its place', async () => {
+it("garbage after a write in progress gets no error that could pass for the write's response", async () => {
   const running = await start();
   expect(await servesOthers(running)).toBe(true);
   let finish = (): void => undefined;
@@ -611,7 +621,7 @@ it('what follows a write that is under way, and is no request, is not answered i
   finish();
 });
 
-it('many clients at once each get their own answer', async () => {
+it('concurrent clients each get their own response', async () => {
   const running = await start();
   const agent = new Agent({ keepAlive: true, maxSockets: 32 });
   cleanups.push(() => agent.destroy());
@@ -637,7 +647,7 @@ it('many clients at once each get their own answer', async () => {
   );
 });
 
-it('a port that is taken is an error, not a crash', async () => {
+it('serveHttp rejects when its port is in use', async () => {
   const running = await start();
   const { app, options } = running;
   const again = serveHttp(app, {

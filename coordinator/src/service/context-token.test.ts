@@ -38,7 +38,7 @@ const CONTEXT: Context = {
   ],
 };
 
-/** A token as only the cluster could make it, of any bytes. */
+/** Returns a correctly signed token with arbitrary content. */
 function signed(body: Uint8Array, { keyId = 'k1', version = 2 } = {}): string {
   const writer = new Writer();
   writer.u8(4);
@@ -63,20 +63,20 @@ function bytesOf(write: (writer: Writer) => void): Uint8Array {
 const manyWrites = (n: number) =>
   Array.from({ length: n }, (_, i) => ({ writeId: `${i}`.padStart(16, '0'), singleAttempt: false }));
 
-describe('a token', () => {
-  it('says what was put into it', () => {
+describe('context tokens', () => {
+  it('a token decodes to the context that it was issued for', () => {
     const token = tokens().issue(KEY, CONTEXT) ?? '';
     expect(tokens().accept(KEY, token)).toEqual(CONTEXT);
     expect(tokens().accept(KEY, tokens().issue(KEY, emptyContext) ?? '')).toEqual(emptyContext);
   });
 
-  it('is what the comment on it says, so that coordinators of one version understand each other', () => {
+  it('a token has the documented layout', () => {
     const writer = new Writer();
     contextSchema.write(writer, CONTEXT);
     expect(tokens().issue(KEY, CONTEXT)).toBe(signed(writer.finish()));
   });
 
-  it('is refused with any one bit changed', () => {
+  it('a token with any one bit changed is rejected', () => {
     const token = Buffer.from(tokens().issue(KEY, CONTEXT) ?? '', 'base64url');
     for (let bit = 0; bit < token.length * 8; bit++) {
       const changed = Buffer.from(token);
@@ -87,7 +87,7 @@ describe('a token', () => {
     }
   });
 
-  it('is refused with any one character changed, also where the change decodes to the same bytes', () => {
+  it('a token with any one character changed is rejected, even if it decodes to the same bytes', () => {
     // Lengths that leave 0, 2 and 4 spare bits in the last character.
     for (const id of ['k', 'k1', 'k12']) {
       const issuer = tokens({ contextKeys: new Map([[id, sipKey(new Uint8Array(16))]]), signWith: id });
@@ -102,7 +102,7 @@ describe('a token', () => {
     }
   });
 
-  it('is refused cut or lengthened anywhere', () => {
+  it('a truncated or extended token is rejected', () => {
     const token = tokens().issue(KEY, CONTEXT) ?? '';
     for (let at = 0; at < token.length; at++) {
       expect(reasonOf(() => tokens().accept(KEY, token.slice(0, at)))).toMatch(/^invalid_context /);
@@ -112,7 +112,7 @@ describe('a token', () => {
     }
   });
 
-  it('is good for its own key only', () => {
+  it('a token is valid only for its own key', () => {
     fc.assert(
       fc.property(fc.string({ minLength: 1 }), fc.string({ minLength: 1 }), (bucket, key) => {
         fc.pre(bucket !== 'b' || key !== 'k');
@@ -120,17 +120,17 @@ describe('a token', () => {
         expect(reasonOf(() => tokens().accept(keyOf(bucket, key), token))).toBe('invalid_context forged');
       }),
     );
-    // The same bytes, divided otherwise between bucket and key.
+    // The same bytes, split differently between bucket and key.
     const token = tokens().issue(keyOf('ab', 'c'), CONTEXT) ?? '';
     expect(reasonOf(() => tokens().accept(keyOf('a', 'bc'), token))).toBe('invalid_context forged');
   });
 
-  it('is good for its own cluster only, even where the secret is the same', () => {
+  it('a token is valid only for its own cluster, even if another shares the secret', () => {
     const token = tokens({ clusterId: 'other' }).issue(KEY, CONTEXT) ?? '';
     expect(reasonOf(() => tokens().accept(KEY, token))).toBe('invalid_context forged');
   });
 
-  it('is refused when nobody who has the secret made it', () => {
+  it('a token made without the secret is rejected', () => {
     const stranger = tokens({ contextKeys: new Map([['k1', sipKey(new Uint8Array(16).fill(9))]]) });
     expect(reasonOf(() => tokens().accept(KEY, stranger.issue(KEY, CONTEXT) ?? ''))).toBe(
       'invalid_context forged',
@@ -152,7 +152,7 @@ describe('a token', () => {
 
 describe('context keys', () => {
   // @rule 18
-  it('all verify, and the marked one signs, so that a key can be rotated without a gap', () => {
+  it('every context key verifies while only one signs, so keys can be rotated without a gap', () => {
     const old = tokens({ signWith: 'k1' }).issue(KEY, CONTEXT) ?? '';
     const fresh = tokens({ signWith: 'k2' }).issue(KEY, CONTEXT) ?? '';
     for (const token of [old, fresh]) {
@@ -165,12 +165,12 @@ describe('context keys', () => {
     expect(reasonOf(() => onlyOld.accept(KEY, fresh))).toBe('invalid_context unknown_key');
   });
 
-  it('must hold the one that signs', () => {
+  it('the signing key must be among the context keys', () => {
     expect(() => tokens({ signWith: 'k9' })).toThrow(RangeError);
   });
 });
 
-describe('a token that the cluster signed but would not issue', () => {
+describe('signed tokens with invalid content', () => {
   it.each<[string, Uint8Array]>([
     ['nothing', new Uint8Array(0)],
     ['a claim of 2^40 actors', bytesOf((writer) => writer.varint(2 ** 40))],
@@ -187,18 +187,18 @@ describe('a token that the cluster signed but would not issue', () => {
       }),
     ],
     ['trailing bytes', bytesOf((writer) => (contextSchema.write(writer, CONTEXT), writer.u8(0)))],
-  ])('%s is refused without being built', (_, bytes) => {
+  ])('a signed token with %s is rejected as malformed', (_, bytes) => {
     expect(reasonOf(() => tokens().accept(KEY, signed(bytes)))).toBe('invalid_context malformed');
   });
 
-  it('another version is refused', () => {
+  it('a signed token of another version is rejected', () => {
     const bytes = bytesOf((writer) => contextSchema.write(writer, CONTEXT));
     expect(reasonOf(() => tokens().accept(KEY, signed(bytes, { version: 1 })))).toBe(
       'invalid_context malformed',
     );
   });
 
-  it('more than a header can carry is refused unread', () => {
+  it('a token too large for a header is neither accepted nor issued', () => {
     const actors = Array.from({ length: 10_000 }, (_, i) => `node.AAAAAAAAAAA.${i.toString(36)}`).toSorted();
     const large: Context = { history: { actors, ranges: actors.map(() => [1, 1]) }, writes: [] };
     const bytes = bytesOf((writer) => contextSchema.write(writer, large));
@@ -207,7 +207,7 @@ describe('a token that the cluster signed but would not issue', () => {
   });
 });
 
-it('is issued up to a size that fits request headers, and not above', () => {
+it('tokens are issued up to the size that fits request headers, and no larger', () => {
   const sizes = Array.from(
     { length: 800 },
     (_, n) => tokens().issue(KEY, { ...emptyContext, writes: manyWrites(n) })?.length,

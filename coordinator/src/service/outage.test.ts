@@ -2,13 +2,13 @@ import { clusterSchema, nodesSchema } from '@circlet/api/cluster.ts';
 import { Ring } from '@circlet/shared/ring/topology.ts';
 import { expect, it } from 'vitest';
 import { problemOfResponse, testApp } from '../../testing/app.ts';
-import { CLUSTER_KEY, type MemoryCluster, NODES, pulse, TOPOLOGY } from '../../testing/memory-port.ts';
+import { CLUSTER_KEY, type MemoryCluster, NODES, nodeReport, TOPOLOGY } from '../../testing/memory-port.ts';
 
-const FULL = { reachable: true, lastReport: pulse({ writable: false }) };
-const STARTING = { reachable: true, lastReport: pulse({ ready: false }) };
+const FULL = { reachable: true, lastReport: nodeReport({ writable: false }) };
+const STARTING = { reachable: true, lastReport: nodeReport({ ready: false }) };
 const ALONE = { ...TOPOLOGY, members: TOPOLOGY.members.slice(0, 1), owners: TOPOLOGY.owners.map(() => [0]) };
 
-/** An app whose requests fail for want of replicas, in a cluster that is broken like this. */
+/** Returns an app whose requests fail for lack of replicas, in a cluster that `breakIt` has broken. */
 function broken(breakIt: (cluster: MemoryCluster) => unknown) {
   const { app, port } = testApp();
   port.up = 1;
@@ -74,12 +74,12 @@ it.each([
 it('a failed operation of a batch has the reason too', async () => {
   const { app } = broken((cluster) => (cluster.connected = false));
   const body = JSON.stringify({ operations: [{ op: 'put', bucket: 'b', key: 'k', valueBase64: '' }] });
-  const answer = await app.request('/v1/batch', {
+  const response = await app.request('/v1/batch', {
     method: 'POST',
     body,
     headers: { 'content-type': 'application/json' },
   });
-  expect(await answer.json()).toMatchObject({ results: [{ problem: { reason: 'bus_down' } }] });
+  expect(await response.json()).toMatchObject({ results: [{ problem: { reason: 'bus_down' } }] });
 });
 
 it.each<[string, (cluster: MemoryCluster) => unknown]>([

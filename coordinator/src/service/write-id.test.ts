@@ -18,23 +18,23 @@ const WRITE: KeyedWrite = {
 
 const keyed = (change: Partial<KeyedWrite> = {}) => keyedWriteId({ ...WRITE, ...change });
 
-describe('a write-id with a sequence number', () => {
+describe('sequenced write ids', () => {
   const numbered = (sequence: number, change: Partial<KeyedWrite> = {}) =>
     keyed({ idempotency: { key: 'worker-7', sequence }, ...change });
 
-  it('names one writer for its puts and deletes, and another for another principal', () => {
+  it("a writer's puts and deletes share one writer id, which differs between principals", () => {
     const writer = sourceOf(numbered(1));
     expect(sourceOf(numbered(2, { method: 'DELETE' }))).toBe(writer);
     expect(sourceOf(numbered(1, { principal: 'other' }))).not.toBe(writer);
     expect(sequenceOf(numbered(SEQUENCE_MAX))).toBe(SEQUENCE_MAX);
   });
 
-  it('differs with the content and the method of the write', () => {
+  it('a sequenced write id depends on the content and the method', () => {
     const ids = [numbered(1), numbered(1, { body: Buffer.from('other') }), numbered(1, { method: 'DELETE' })];
     expect(new Set(ids).size).toBe(3);
   });
 
-  it('needs a whole number in range, and a writer', () => {
+  it('a sequence must be a whole number in range, and needs an Idempotency-Key', () => {
     expect(checkedIdempotency('w', '0')).toEqual({ key: 'w', sequence: 0 });
     expect(checkedIdempotency('w', SEQUENCE_MAX)).toEqual({ key: 'w', sequence: SEQUENCE_MAX });
     for (const bad of ['', '-1', '1.5', '1e3', '1, 2', SEQUENCE_MAX + 1])
@@ -43,12 +43,12 @@ describe('a write-id with a sequence number', () => {
   });
 });
 
-describe('a write-id under an Idempotency-Key', () => {
-  it('is the one that release 0.1 gives it, so that a retry across an upgrade is one write', () => {
+describe('keyed write ids', () => {
+  it('a keyed write id equals that of release 0.1, so a retry across an upgrade is one write', () => {
     expect(Buffer.from(keyed(), 'latin1').toString('hex')).toBe('33e06940496a8f549f58bbfa57d8a552');
   });
 
-  it('is the same for the same write', () => {
+  it('the same write always gets the same 16-byte id', () => {
     expect(keyed()).toBe(keyed());
     expect(keyed()).toHaveLength(16);
     expect(Buffer.from(keyed(), 'latin1').toString('latin1')).toBe(keyed());
@@ -60,10 +60,13 @@ describe('a write-id under an Idempotency-Key', () => {
     ['context', { context: 'other' }],
     ['no context', { context: undefined }],
     ['If-Match', { etags: ['"a"'] }],
-  ])('with another %s differs in its second half only, so that the lead notices', (_, change) => {
-    expect(keyed(change).slice(0, 8)).toBe(keyed().slice(0, 8));
-    expect(keyed(change).slice(8)).not.toBe(keyed().slice(8));
-  });
+  ])(
+    'a different %s changes only the second part of the write id, so the lead can detect it',
+    (_, change) => {
+      expect(keyed(change).slice(0, 8)).toBe(keyed().slice(0, 8));
+      expect(keyed(change).slice(8)).not.toBe(keyed().slice(8));
+    },
+  );
 
   // @rule 2
   it.each<[string, string]>([
@@ -71,12 +74,12 @@ describe('a write-id under an Idempotency-Key', () => {
     ['bucket', keyed({ key: keyOf('bk', '') })],
     ['method', keyed({ method: 'DELETE' })],
     ['Idempotency-Key', keyed({ idempotency: { key: 'order-18', sequence: undefined } })],
-    ['principal', keyed({ principal: 'somebody' })],
-  ])('with another %s is another write', (_, other) => {
+    ['principal', keyed({ principal: 'other' })],
+  ])('a different %s changes the first part of the write id', (_, other) => {
     expect(other.slice(0, 8)).not.toBe(keyed().slice(0, 8));
   });
 
-  it('does not depend on where one part ends and the next begins', () => {
+  it('a write id depends on the boundaries between its inputs', () => {
     expect(keyed({ body: Buffer.from('ab'), context: 'c' })).not.toBe(
       keyed({ body: Buffer.from('a'), context: 'bc' }),
     );

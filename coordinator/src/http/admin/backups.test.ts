@@ -4,7 +4,7 @@ import type { Topology } from '@circlet/shared/ring/topology.ts';
 import { describe, expect, it } from 'vitest';
 import { AdminTest } from '../../../testing/admin-app.ts';
 import { problemOfResponse } from '../../../testing/app.ts';
-import { pulse, TOPOLOGY } from '../../../testing/memory-port.ts';
+import { nodeReport, TOPOLOGY } from '../../../testing/memory-port.ts';
 
 const BEGUN_MS = Date.parse('2026-12-17T06:00:00Z');
 const RUNNING = {
@@ -22,10 +22,10 @@ const ACTIVE: Topology = {
 
 function withBackups(): AdminTest {
   const test = new AdminTest();
-  test.act(ACTIVE);
-  test.cluster.status.set('node-1', { reachable: true, lastReport: pulse({ backup: RUNNING }) });
-  test.cluster.status.set('node-2', { reachable: true, lastReport: pulse({}) });
-  test.cluster.status.set('node-3', { reachable: false, lastReport: pulse({ backup: RUNNING }) });
+  test.setTopology(ACTIVE);
+  test.cluster.status.set('node-1', { reachable: true, lastReport: nodeReport({ backup: RUNNING }) });
+  test.cluster.status.set('node-2', { reachable: true, lastReport: nodeReport({}) });
+  test.cluster.status.set('node-3', { reachable: false, lastReport: nodeReport({ backup: RUNNING }) });
   return test;
 }
 
@@ -71,8 +71,8 @@ describe('POST /v1/backups/{node}', () => {
   it('a backup request gets 409 for a refilling pod, whose data is incomplete', async () => {
     const test = withBackups();
     const by = { name: 'node-9', disk: 'f'.repeat(32), zone: 'z', weight: 1 };
-    test.act(beginChange(ACTIVE, { kind: 'replace', name: 'node-1', by, isDead: true }));
-    test.cluster.status.set('node-9', { reachable: true, lastReport: pulse({ backup: RUNNING }) });
+    test.setTopology(beginChange(ACTIVE, { kind: 'replace', name: 'node-1', by, isDead: true }));
+    test.cluster.status.set('node-9', { reachable: true, lastReport: nodeReport({ backup: RUNNING }) });
     const problem = await problemOfResponse(await test.send('POST', '/v1/backups/node-9'));
     expect(problem.detail).toContain('is refilling');
   });

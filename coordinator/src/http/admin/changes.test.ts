@@ -5,9 +5,9 @@ import { beginChange, finishChange, switchReads, transfersOf } from '@circlet/sh
 import type { Topology } from '@circlet/shared/ring/topology.ts';
 import { describe, expect, it } from 'vitest';
 import { hintsFor } from '../../../testing/node-report.ts';
-import { AdminTest, told } from '../../../testing/admin-app.ts';
+import { AdminTest, changeResponse } from '../../../testing/admin-app.ts';
 import { problemOfResponse, testApp } from '../../../testing/app.ts';
-import { pulse, TOPOLOGY } from '../../../testing/memory-port.ts';
+import { nodeReport, TOPOLOGY } from '../../../testing/memory-port.ts';
 import { ADMIN_ROUTES, patternOf } from '../routes.ts';
 import { serveHttp } from '../../node/server.ts';
 import { transferStats } from './transfer-stats.ts';
@@ -27,8 +27,8 @@ const JOINING = beginChange(OWNED, { kind: 'join', members: [candidate] });
 describe('POST /v1/changes', () => {
   it('a plan lists the transfers and has a digest to commit', async () => {
     const test = new AdminTest();
-    test.cluster.status.set('node-1', { reachable: true, lastReport: pulse({ bytes: 6_000 }) });
-    test.answers.push(told('planned', { digest: DIGEST, document: JOINING }));
+    test.cluster.status.set('node-1', { reachable: true, lastReport: nodeReport({ bytes: 6_000 }) });
+    test.changeResponses.push(changeResponse('planned', { digest: DIGEST, document: JOINING }));
     const response = await test.send('POST', '/v1/changes', JOIN);
     expect(response.status).toBe(200);
     expect(response.headers.get('cache-control')).toBe('no-store');
@@ -39,8 +39,8 @@ describe('POST /v1/changes', () => {
     expect(vnodes).toBeGreaterThan(2);
     for (const { from, vnodes: count, bytes } of plan.transfers)
       expect(bytes).toBe(Math.round(count * (from === 'node-1' ? 1_000 : 1_000 / 6)));
-    expect(test.asked).toEqual([
-      { change: { verb: 'join', names: ['node-5'], weight: 0 }, commits: undefined },
+    expect(test.changeRequests).toEqual([
+      { change: { verb: 'join', names: ['node-5'], weight: 0 }, planDigest: undefined },
     ]);
   });
 
@@ -50,14 +50,14 @@ describe('POST /v1/changes', () => {
       hintsFor('node-2', { keys: 3, bytes: 300 }),
       hintsFor('node-3', { keys: 1, bytes: 50 }),
     ];
-    test.cluster.status.set('node-1', { reachable: false, lastReport: pulse({ hintsHeld }) });
+    test.cluster.status.set('node-1', { reachable: false, lastReport: nodeReport({ hintsHeld }) });
     const document = beginChange(OWNED, { kind: 'replace', name: 'node-1', by: candidate, isDead: true });
-    test.answers.push(told('planned', { digest: DIGEST, document }));
+    test.changeResponses.push(changeResponse('planned', { digest: DIGEST, document }));
     const response = await test.send('POST', '/v1/changes', { verb: 'replace', names: ['node-1', 'node-5'] });
     expect(await response.json()).toMatchObject({ givenUp: [{ node: 'node-1', keys: 4, bytes: 350 }] });
     // A member that died before this coordinator started may hold any number of hints.
     test.cluster.status.set('node-1', { reachable: false, lastReport: undefined });
-    test.answers.push(told('planned', { digest: DIGEST, document }));
+    test.changeResponses.push(changeResponse('planned', { digest: DIGEST, document }));
     const unheard = await test.send('POST', '/v1/changes', { verb: 'replace', names: ['node-1', 'node-5'] });
     expect(await unheard.json()).toMatchObject({
       givenUp: [{ node: 'node-1', keys: null, bytes: null }],
@@ -73,9 +73,9 @@ describe('POST /v1/changes', () => {
     { verb: 'join', names: Array.from({ length: 32 }, (_, i) => `n${i}`) },
   ])('the change %j is passed to the members', async (change) => {
     const test = new AdminTest();
-    test.answers.push(told('refused', { reason: 'no' }));
+    test.changeResponses.push(changeResponse('refused', { reason: 'no' }));
     expect((await test.send('POST', '/v1/changes', change)).status).toBe(409);
-    expect(test.asked[0]?.change).toMatchObject(change);
+    expect(test.changeRequests[0]?.change).toMatchObject(change);
   });
 
   it.each([
@@ -112,12 +112,12 @@ describe('POST /v1/changes', () => {
       expect(response.status).toBe(400);
       expect(await problemOfResponse(response)).toMatchObject({ code: 'invalid_parameter', reason });
     }
-    expect(test.asked).toEqual([]);
+    expect(test.changeRequests).toEqual([]);
   });
 
   it('a change must be JSON of at most 64 KiB', async () => {
     const test = new AdminTest();
-    test.answers.push(told('refused'));
+    test.changeResponses.push(changeResponse('refused'));
     const padded = (bytes: number) => JSON.stringify(JOIN).padEnd(bytes, ' ');
     expect((await test.send('POST', '/v1/changes', padded(64 * 1024))).status).toBe(409);
     const large = await test.send('POST', '/v1/changes', padded(64 * 1024 + 1));
@@ -130,14 +130,14 @@ describe('POST /v1/changes', () => {
 describe('POST /v1/changes/{digest}', () => {
   it('a commit gets 202 while the topology is being chosen, then 200 with the epoch', async () => {
     const test = new AdminTest();
-    test.answers.push(told('proposed'), told('chosen', { epoch: 4 }));
+    test.changeResponses.push(changeResponse('proposed'), changeResponse('chosen', { epoch: 4 }));
     const proposed = await test.send('POST', `/v1/changes/${HEX}`, JOIN);
     expect(proposed.status).toBe(202);
     expect(progressSchema.strict().parse(await proposed.json())).toEqual({ status: 'proposed', digest: HEX });
     const chosen = await test.send('POST', `/v1/changes/${HEX}`, JOIN);
     expect(chosen.status).toBe(200);
     expect(await chosen.json()).toEqual({ status: 'chosen', digest: HEX, epoch: 4 });
-    expect(test.asked.map(({ commits }) => commits)).toEqual([DIGEST, DIGEST]);
+    expect(test.changeRequests.map(({ planDigest }) => planDigest)).toEqual([DIGEST, DIGEST]);
   });
 
   it.each(['', 'x', HEX.toUpperCase(), `${HEX}0`, `${HEX}/`, `%30${HEX.slice(1)}`])(
@@ -150,7 +150,9 @@ describe('POST /v1/changes/{digest}', () => {
 
   it('a commit that the members refuse gets 409 change_refused with their reason', async () => {
     const test = new AdminTest();
-    test.answers.push(told('refused', { reason: 'another change is under way: wait until it is done' }));
+    test.changeResponses.push(
+      changeResponse('refused', { reason: 'another change is under way: wait until it is done' }),
+    );
     const response = await test.send('POST', `/v1/changes/${HEX}`, JOIN);
     expect(await problemOfResponse(response)).toMatchObject({
       status: 409,
@@ -171,7 +173,7 @@ describe('no response from the members', () => {
     'a change that fails as %s gets %i, with an outcome only for a commit',
     async (why, status, code, outcome) => {
       const test = new AdminTest();
-      test.answers.push({ kind: 'untold', why }, { kind: 'untold', why });
+      test.changeResponses.push({ kind: 'untold', why }, { kind: 'untold', why });
       const plan = await problemOfResponse(await test.send('POST', '/v1/changes', JOIN));
       expect(plan).toMatchObject({ status, code });
       expect(plan.outcome).toBeUndefined();
@@ -184,7 +186,7 @@ describe('no response from the members', () => {
 describe('replacing a dead member that holds hints', () => {
   const document = beginChange(OWNED, { kind: 'replace', name: 'node-1', by: candidate, isDead: true });
   const REPLACE = { verb: 'replace', names: ['node-1', 'node-5'] };
-  const planned = told('planned', { digest: DIGEST, document });
+  const planned = changeResponse('planned', { digest: DIGEST, document });
   const commit = (test: AdminTest, change: object) => test.send('POST', `/v1/changes/${HEX}`, change);
 
   it.each([
@@ -193,54 +195,60 @@ describe('replacing a dead member that holds hints', () => {
   ])('replacing a member with %s hints is refused without loseData', async (keys, why) => {
     const test = new AdminTest();
     const hintsHeld = keys === undefined ? undefined : [hintsFor('node-2', { keys, bytes: 300 })];
-    test.cluster.status.set('node-1', { reachable: false, lastReport: hintsHeld && pulse({ hintsHeld }) });
-    test.answers.push(planned);
+    test.cluster.status.set('node-1', {
+      reachable: false,
+      lastReport: hintsHeld && nodeReport({ hintsHeld }),
+    });
+    test.changeResponses.push(planned);
     const refused = await problemOfResponse(await commit(test, REPLACE));
     expect([refused.status, refused.code]).toEqual([409, 'change_refused']);
     expect(refused.detail).toContain(why);
-    expect(test.asked.map(({ commits }) => commits)).toEqual([undefined]);
-    test.answers.push(told('proposed', {}));
+    expect(test.changeRequests.map(({ planDigest }) => planDigest)).toEqual([undefined]);
+    test.changeResponses.push(changeResponse('proposed', {}));
     expect((await commit(test, { ...REPLACE, loseData: true })).status).toBe(202);
-    expect(test.asked.at(-1)).toEqual({ change: { ...REPLACE, weight: 0 }, commits: DIGEST });
+    expect(test.changeRequests.at(-1)).toEqual({ change: { ...REPLACE, weight: 0 }, planDigest: DIGEST });
   });
 
   it('a replacement needs no loseData if the member holds no hints or it was already committed', async () => {
     const test = new AdminTest();
-    test.cluster.status.set('node-1', { reachable: false, lastReport: pulse({ hintsHeld: [] }) });
-    test.answers.push(planned, told('proposed', {}));
+    test.cluster.status.set('node-1', { reachable: false, lastReport: nodeReport({ hintsHeld: [] }) });
+    test.changeResponses.push(planned, changeResponse('proposed', {}));
     expect((await commit(test, REPLACE)).status).toBe(202);
-    test.answers.push(
-      told('refused', { reason: 'another change is under way' }),
-      told('chosen', { epoch: 9 }),
+    test.changeResponses.push(
+      changeResponse('refused', { reason: 'another change is under way' }),
+      changeResponse('chosen', { epoch: 9 }),
     );
     expect((await commit(test, REPLACE)).status).toBe(200);
   });
 
   it('a replacement is not committed if planning it times out', async () => {
     const test = new AdminTest();
-    test.answers.push({ kind: 'untold', why: 'silent' });
+    test.changeResponses.push({ kind: 'untold', why: 'silent' });
     expect((await commit(test, REPLACE)).status).toBe(504);
-    expect(test.asked).toHaveLength(1);
+    expect(test.changeRequests).toHaveLength(1);
   });
 });
 
 describe('DELETE /v1/changes', () => {
   it('a cancellation is planned and committed in one request', async () => {
     const test = new AdminTest();
-    test.answers.push(told('planned', { digest: DIGEST, document: OWNED }), told('proposed'));
+    test.changeResponses.push(
+      changeResponse('planned', { digest: DIGEST, document: OWNED }),
+      changeResponse('proposed'),
+    );
     const response = await test.send('DELETE', '/v1/changes');
     expect(response.status).toBe(202);
     expect(await response.json()).toEqual({ status: 'proposed', digest: HEX });
     const change = { verb: 'cancel', names: [], weight: 0 };
-    expect(test.asked).toEqual([
-      { change, commits: undefined },
-      { change, commits: DIGEST },
+    expect(test.changeRequests).toEqual([
+      { change, planDigest: undefined },
+      { change, planDigest: DIGEST },
     ]);
   });
 
   it('a cancellation gets 409 when no change is in progress', async () => {
     const test = new AdminTest();
-    test.answers.push(told('refused', { reason: 'no change is under way' }));
+    test.changeResponses.push(changeResponse('refused', { reason: 'no change is under way' }));
     expect((await test.send('DELETE', '/v1/changes')).status).toBe(409);
   });
 });
@@ -251,7 +259,7 @@ describe('GET /v1/changes', () => {
 
   it('the change status is empty while nothing moves', async () => {
     const test = new AdminTest();
-    test.act(OWNED);
+    test.setTopology(OWNED);
     expect(await changeStatus(test)).toEqual({
       epoch: 3,
       phase: null,
@@ -265,14 +273,14 @@ describe('GET /v1/changes', () => {
 
   it('the change status lists members that are not alive even while nothing moves', async () => {
     const test = new AdminTest();
-    test.act(OWNED);
-    test.cluster.status.set('node-1', { reachable: true, lastReport: pulse({ ready: false }) });
+    test.setTopology(OWNED);
+    test.cluster.status.set('node-1', { reachable: true, lastReport: nodeReport({ ready: false }) });
     expect(await changeStatus(test)).toMatchObject({ phase: null, waitsFor: ['node-1'] });
   });
 
   it("the change status shows the move and each receiver's progress", async () => {
     const test = new AdminTest();
-    test.act(JOINING);
+    test.setTopology(JOINING);
     expect(await changeStatus(test)).toMatchObject({
       epoch: 4,
       phase: 'filling',
@@ -281,20 +289,20 @@ describe('GET /v1/changes', () => {
     });
     test.cluster.status.set('node-5', {
       reachable: true,
-      lastReport: pulse({ filling: { left: 3, total: 9, bytes: 77 } }),
+      lastReport: nodeReport({ filling: { left: 3, total: 9, bytes: 77 } }),
     });
     const filling = await changeStatus(test);
     expect(filling.nodes).toEqual([{ name: 'node-5', status: 'alive', left: 3, of: 9, bytes: 77 }]);
     expect(filling.waitsFor).toEqual([]);
-    test.act(switchReads(JOINING));
+    test.setTopology(switchReads(JOINING));
     expect(await changeStatus(test)).toEqual({ ...filling, epoch: 5, phase: 'switching' });
   });
 
   it('the change status lists receivers with a full disk', async () => {
     const test = new AdminTest();
-    test.act(JOINING);
+    test.setTopology(JOINING);
     for (const name of ['node-1', 'node-5'])
-      test.cluster.status.set(name, { reachable: true, lastReport: pulse({ writable: false }) });
+      test.cluster.status.set(name, { reachable: true, lastReport: nodeReport({ writable: false }) });
     expect((await changeStatus(test)).full).toEqual(['node-5']);
   });
 
@@ -308,7 +316,7 @@ describe('GET /v1/changes', () => {
       zone: `zone-${n}`,
     }));
     const filling = beginChange(OWNED, { kind: 'join', members: newcomers });
-    test.act(filling);
+    test.setTopology(filling);
     const { transfers, later } = await changeStatus(test);
     const vnodes = transfers.reduce((sum, each) => sum + each.vnodes, 0);
     expect(vnodes).toBe(transfersOf(filling).length);
@@ -318,7 +326,7 @@ describe('GET /v1/changes', () => {
 
   it("the change status shows the refill of a dead member's replacement", async () => {
     const test = new AdminTest();
-    test.act(beginChange(OWNED, { kind: 'replace', name: 'node-1', by: candidate, isDead: true }));
+    test.setTopology(beginChange(OWNED, { kind: 'replace', name: 'node-1', by: candidate, isDead: true }));
     expect(await changeStatus(test)).toMatchObject({
       phase: 'refilling',
       transfers: [{ from: null, to: 'node-5', vnodes: 6, bytes: 1_000 }],
@@ -378,7 +386,7 @@ describe('the admin and public listeners', () => {
     ];
     for (const response of responses)
       expect(await problemOfResponse(response)).toMatchObject({ status: 400, reason: 'origin' });
-    expect(test.asked).toEqual([]);
+    expect(test.changeRequests).toEqual([]);
   });
 
   it('the admin listener responds 408 to a body that arrives too slowly', async () => {

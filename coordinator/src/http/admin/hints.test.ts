@@ -4,7 +4,7 @@ import type { HintDiscardResponse } from '../../core/admin/operator-requests.ts'
 import { hintsFor } from '../../../testing/node-report.ts';
 import { AdminTest } from '../../../testing/admin-app.ts';
 import { problemOfResponse } from '../../../testing/app.ts';
-import { pulse } from '../../../testing/memory-port.ts';
+import { nodeReport } from '../../../testing/memory-port.ts';
 
 let test: AdminTest;
 beforeEach(() => {
@@ -21,12 +21,12 @@ describe('GET /v1/hints', () => {
       hintsFor('node-2', { keys: 5, bytes: 50 }),
       hintsFor('node-3', { oldestAgeMs: 9, lastFailure }),
     ];
-    status.set('node-1', { reachable: true, lastReport: pulse({ hintsHeld: [young, old] }) });
-    status.set('node-2', { reachable: true, lastReport: pulse({}) });
+    status.set('node-1', { reachable: true, lastReport: nodeReport({ hintsHeld: [young, old] }) });
+    status.set('node-2', { reachable: true, lastReport: nodeReport({}) });
     status.set('node-3', { reachable: false, lastReport: undefined });
     status.set('node-4', {
       reachable: false,
-      lastReport: pulse({ hintsHeld: [hintsFor('node-3', { oldestAgeMs: 5 })] }),
+      lastReport: nodeReport({ hintsHeld: [hintsFor('node-3', { oldestAgeMs: 5 })] }),
     });
     const { hints, omitted, unheard } = await list();
     expect(hints).toEqual([
@@ -68,7 +68,7 @@ describe('GET /v1/hints', () => {
 
   it('the hint list has at most 1,000 entries and counts the rest', async () => {
     const held = Array.from({ length: 1_500 }, (_, i) => hintsFor('node-2', { oldestAgeMs: i }));
-    test.cluster.status.set('node-1', { reachable: true, lastReport: pulse({ hintsHeld: held }) });
+    test.cluster.status.set('node-1', { reachable: true, lastReport: nodeReport({ hintsHeld: held }) });
     const { hints, omitted } = await list();
     expect([hints.length, omitted, hints.at(-1)?.oldestAgeMs]).toEqual([1_000, 500, 500]);
   });
@@ -79,7 +79,7 @@ const DISCARD = { kind: 'loss', previewId: 5, keys: 3, bytes: 30, oldestAgeMs: 3
 
 describe('POST /v1/hints/losses', () => {
   it('a hint discard is previewed, and then removes the previewed hints', async () => {
-    test.losses.push(
+    test.discardResponses.push(
       { ...DISCARD, status: 'shown' },
       { ...DISCARD, status: 'losing' },
       { ...DISCARD, status: 'lost' },
@@ -96,7 +96,7 @@ describe('POST /v1/hints/losses', () => {
       { status: 'losing', ...sums },
       { status: 'lost', ...sums },
     ]);
-    expect(test.lost).toEqual([undefined, 5, 5].map((look) => ({ ...PAIR, look })));
+    expect(test.discardRequests).toEqual([undefined, 5, 5].map((look) => ({ ...PAIR, look })));
   });
 
   it.each<[HintDiscardResponse, number, string, string | undefined]>([
@@ -108,7 +108,7 @@ describe('POST /v1/hints/losses', () => {
     [{ kind: 'untold', why: 'silent' }, 504, 'timeout', undefined],
     [{ kind: 'untold', why: 'internal' }, 500, 'internal', undefined],
   ])('the discard result %j becomes a problem', async (response, status, code, reason) => {
-    test.losses.push(response);
+    test.discardResponses.push(response);
     const problem = await problemOfResponse(await test.send('POST', '/v1/hints/losses/5', PAIR));
     expect(problem).toMatchObject({ status, code, ...(reason === undefined ? {} : { reason }) });
   });
@@ -131,7 +131,7 @@ describe('POST /v1/hints/losses', () => {
         code: 'invalid_parameter',
         reason,
       });
-      expect(test.lost).toEqual([]);
+      expect(test.discardRequests).toEqual([]);
     },
   );
 });

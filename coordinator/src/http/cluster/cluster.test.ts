@@ -6,7 +6,7 @@ import { describe, expect, it } from 'vitest';
 import { hintsFor } from '../../../testing/node-report.ts';
 import { problemOfResponse, type TestApp, testApp } from '../../../testing/app.ts';
 import { keyOfText } from '../parse/key-path.ts';
-import { CLUSTER_KEY, pulse, TOPOLOGY } from '../../../testing/memory-port.ts';
+import { CLUSTER_KEY, nodeReport, TOPOLOGY } from '../../../testing/memory-port.ts';
 
 async function getJson({ app }: TestApp, path: string): Promise<unknown> {
   const response = await app.request(path);
@@ -68,7 +68,7 @@ describe('GET /v1/cluster', () => {
   it('a pod that responds but is not ready does not count as up', async () => {
     const test = testApp();
     for (const name of ['node-1', 'node-2'])
-      test.port.cluster.status.set(name, { reachable: true, lastReport: pulse({ ready: false }) });
+      test.port.cluster.status.set(name, { reachable: true, lastReport: nodeReport({ ready: false }) });
     expect(await getJson(test, '/v1/cluster')).toMatchObject({ nodes: { up: 2, down: 2 } });
   });
 
@@ -99,9 +99,9 @@ describe('GET /v1/cluster/nodes', () => {
     const report = { keys: 9, bytes: 99, reaping: { dead: 4, waitsFor: 'hints' }, version: '9' } as const;
     status.set('node-1', {
       reachable: true,
-      lastReport: pulse({ ...report, hintsHeld: held }),
+      lastReport: nodeReport({ ...report, hintsHeld: held }),
     });
-    status.set('node-4', { reachable: true, lastReport: pulse({ hintsHeld: [hintsFor('node-2')] }) });
+    status.set('node-4', { reachable: true, lastReport: nodeReport({ hintsHeld: [hintsFor('node-2')] }) });
     const stats = await nodes(test);
     expect(stats['node-1']).toEqual({
       name: 'node-1',
@@ -126,7 +126,7 @@ describe('GET /v1/cluster/nodes', () => {
   it('the node list has null for unknown values, and the last report of an unreachable node', async () => {
     const test = testApp();
     test.port.cluster.status.set('node-2', down);
-    test.port.cluster.status.set('node-3', { reachable: false, lastReport: pulse({ keys: 42 }) });
+    test.port.cluster.status.set('node-3', { reachable: false, lastReport: nodeReport({ keys: 42 }) });
     const stats = await nodes(test);
     expect(stats['node-2']).toMatchObject({
       status: 'down',
@@ -161,27 +161,27 @@ describe('GET /v1/cluster/nodes', () => {
     test.port.cluster.status.set('node-2', down);
     test.port.cluster.status.set('node-1', {
       reachable: true,
-      lastReport: pulse({ members: [...(gossip[0] ?? [])] }),
+      lastReport: nodeReport({ members: [...(gossip[0] ?? [])] }),
     });
     test.port.cluster.status.set('node-3', {
       reachable: true,
-      lastReport: pulse({ members: [...(gossip[1] ?? [])] }),
+      lastReport: nodeReport({ members: [...(gossip[1] ?? [])] }),
     });
     // The gossip of an unreachable node is ignored.
     test.port.cluster.status.set('node-4', {
       reachable: false,
-      lastReport: pulse({ members: [gossipEntry('node-2', 'alive', 99)] }),
+      lastReport: nodeReport({ members: [gossipEntry('node-2', 'alive', 99)] }),
     });
     expect((await nodes(test))['node-2']?.status).toBe(status);
   });
 
   it('a node that responds but is not ready is suspect, even if gossip says that it is alive', async () => {
     const test = testApp();
-    test.port.cluster.status.set('node-2', { reachable: true, lastReport: pulse({ ready: false }) });
+    test.port.cluster.status.set('node-2', { reachable: true, lastReport: nodeReport({ ready: false }) });
     // Gossip goes by name, so other nodes consider it alive even on the wrong disk.
     test.port.cluster.status.set('node-1', {
       reachable: true,
-      lastReport: pulse({ members: [gossipEntry('node-2', 'alive', 9)] }),
+      lastReport: nodeReport({ members: [gossipEntry('node-2', 'alive', 9)] }),
     });
     expect(await nodes(test)).toMatchObject({
       'node-1': { status: 'alive' },
@@ -193,7 +193,7 @@ describe('GET /v1/cluster/nodes', () => {
     const test = testApp();
     test.port.cluster.status.set('node-1', {
       reachable: true,
-      lastReport: pulse({ members: [gossipEntry('node-2', 'down', 9)] }),
+      lastReport: nodeReport({ members: [gossipEntry('node-2', 'down', 9)] }),
     });
     expect((await nodes(test))['node-2']?.status).toBe('alive');
   });

@@ -1,7 +1,7 @@
 import { healthSchema } from '@circlet/api/health.ts';
 import { describe, expect, it } from 'vitest';
 import { type TestApp, testApp } from '../../../testing/app.ts';
-import { NODES, pulse } from '../../../testing/memory-port.ts';
+import { NODES, nodeReport } from '../../../testing/memory-port.ts';
 
 async function check({ app }: Pick<TestApp, 'app'>, probe: string) {
   const response = await app.request(`/healthz/${probe}`);
@@ -42,7 +42,7 @@ describe('readiness', () => {
       'no reachable storage pod is ready',
       ({ port }) => {
         for (const name of NODES)
-          port.cluster.status.set(name, { reachable: true, lastReport: pulse({ ready: false }) });
+          port.cluster.status.set(name, { reachable: true, lastReport: nodeReport({ ready: false }) });
       },
       'storage',
     ],

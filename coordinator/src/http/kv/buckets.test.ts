@@ -3,7 +3,7 @@ import { describe, expect, it, vi } from 'vitest';
 import type { Reconcilers } from '../../service/buckets/reconcile.ts';
 import { CLOCK_OFF_MS_MAX } from '../../service/buckets/wall-clock.ts';
 import { context, EPOCH_MS, etag, problemOfResponse, type TestApp, testApp } from '../../../testing/app.ts';
-import { NODES, pulse } from '../../../testing/memory-port.ts';
+import { NODES, nodeReport } from '../../../testing/memory-port.ts';
 import type { CoordinatorPort } from '../../service/port.ts';
 
 const JSON_HEADERS = { 'content-type': 'application/json' };
@@ -455,7 +455,7 @@ describe('last-write-wins buckets', () => {
     await put(test, 'v');
     const statusWithOffset = (offMs: number) => ({
       reachable: true,
-      lastReport: pulse({}),
+      lastReport: nodeReport({}),
       wallClock: { offsetMs: offMs, errorMs: 0 },
     });
     // One wrong storage clock does not make the coordinator's clock count as off.

@@ -31,7 +31,7 @@ const get = ({ app }: TestApp, headers: Record<string, string> = {}, path = PATH
 const remove = ({ app }: TestApp, headers: Record<string, string> = {}, path = PATH) =>
   app.request(path, { method: 'DELETE', headers });
 
-/** As if two clusters had been given one secrets file. */
+/** A second cluster that shares the first one's secrets file. */
 class PortOfAnotherCluster extends MemoryPort {
   override readonly cluster = new (class extends MemoryCluster {
     override readonly clusterId = 'another';
@@ -41,7 +41,7 @@ class PortOfAnotherCluster extends MemoryPort {
 const actors = Array.from({ length: 10_000 }, (_, i) => `node.AAAAAAAAAAA.${i.toString(36)}`).toSorted();
 const ACTORS = { actors, ranges: actors.map(() => [1, 1]) };
 
-/** A token for this key with the cluster's own signature, of any bytes. */
+/** Returns a correctly signed token for this key, with arbitrary content. */
 function signedToken(write: (writer: Writer) => void): string {
   const writer = new Writer();
   writer.u8(4);
@@ -63,16 +63,16 @@ async function siblings(response: Response) {
   return readMultipart(response.headers.get('content-type') ?? '', body);
 }
 
-/** A key with two values. */
-async function divergent() {
+/** Returns an app whose key has two siblings. */
+async function withTwoSiblings() {
   const test = testApp();
   await put(test, 'red', { 'content-type': 'text/plain', 'circlet-meta-n': '1' });
   await put(test, 'blue', { 'content-type': 'text/x-blue' });
   return test;
 }
 
-describe('a put', () => {
-  it('is a 204 with a context and a tag, and the value comes back as it was', async () => {
+describe('puts', () => {
+  it('a put returns 204 with a context and an ETag, and a get returns the value unchanged', async () => {
     const test = testApp();
     const written = await put(test, 'hello', { 'content-type': 'text/x-note', 'circlet-meta-author': 'ann' });
     expect(written.status).toBe(204);
@@ -87,7 +87,7 @@ describe('a put', () => {
     expect(context(read)).toBe(context(written));
   });
 
-  it('keeps any bytes, under any key', async () => {
+  it('a put stores any bytes under any valid key', async () => {
     const test = testApp();
     await fc.assert(
       fc.asyncProperty(
@@ -107,7 +107,7 @@ describe('a put', () => {
     );
   });
 
-  it('without a type is application/octet-stream, and may be empty', async () => {
+  it('a put may be empty, and its content type defaults to application/octet-stream', async () => {
     const test = testApp();
     await put(test, new Uint8Array(0));
     const read = await get(test);
@@ -116,14 +116,14 @@ describe('a put', () => {
     expect(await read.text()).toBe('');
   });
 
-  it('of a multipart body keeps it as any other value', async () => {
+  it('a put stores a multipart body like any other value', async () => {
     const test = testApp();
     const body = Array.from({ length: 10_000 }, () => '--x\r\n\r\npart\r\n').join('');
     await put(test, body, { 'content-type': 'multipart/form-data; boundary=x' });
     expect(await (await get(test)).text()).toBe(body);
   });
 
-  it('up to the value limit is kept, and one byte more is a 413', async () => {
+  it('a put at the value limit succeeds, and one byte more gets 413', async () => {
     const test = testApp({ limits: { valueBytes: 1_000 } });
     expect((await put(test, new Uint8Array(1_000))).status).toBe(204);
     const refused = await put(test, new Uint8Array(1_001), {}, '/v1/kv/b/other');
@@ -132,7 +132,7 @@ describe('a put', () => {
     expect(test.port.keys).toBe(1);
   });
 
-  it('says when and by whose clock, and carries the checksum of exactly what is stored', async () => {
+  it("a put is timestamped with the coordinator's clock, in whole milliseconds", async () => {
     const test = testApp();
     test.clock.ms = 1_234.56;
     await put(test, 'x');
@@ -143,17 +143,17 @@ describe('a put', () => {
     });
   });
 
-  it('with returnvalue=1 answers like a get', async () => {
+  it('a put with returnvalue=1 responds like a get', async () => {
     const test = testApp();
     await put(test, 'one');
-    const answer = await put(test, 'two', {}, `${PATH}?returnvalue=1`);
-    expect((await siblings(answer)).map(({ body }) => body.toString()).toSorted()).toEqual(['one', 'two']);
-    const third = await put(test, 'three', { 'circlet-context': context(answer) }, `${PATH}?returnvalue=1`);
+    const response = await put(test, 'two', {}, `${PATH}?returnvalue=1`);
+    expect((await siblings(response)).map(({ body }) => body.toString()).toSorted()).toEqual(['one', 'two']);
+    const third = await put(test, 'three', { 'circlet-context': context(response) }, `${PATH}?returnvalue=1`);
     expect(third.status).toBe(200);
     expect(await third.text()).toBe('three');
   });
 
-  it('with returnvalue=1 that was deleted again before it was read back is still a success', async () => {
+  it('a put with returnvalue=1 gets 204 if its value is deleted before it is read back', async () => {
     const test = testApp();
     await put(test, 'x');
     await remove(test);
@@ -167,7 +167,7 @@ describe('a put', () => {
 });
 
 describe('metadata', () => {
-  it('comes back under the names it was sent with, Latin-1 and all', async () => {
+  it('metadata is returned under its names, including Latin-1 values and __proto__', async () => {
     const test = testApp();
     await put(test, 'x', {
       'Circlet-Meta-Color': 'gr\u00fcn',
@@ -185,7 +185,7 @@ describe('metadata', () => {
     expect(JSON.stringify(json)).toContain('"__proto__":"p"');
   });
 
-  it('is one order, so that a retry with other header order is the same write', async () => {
+  it('a retry with its metadata headers in another order is the same write', async () => {
     const test = testApp();
     const first = await put(test, 'x', {
       'idempotency-key': '1',
@@ -201,10 +201,10 @@ describe('metadata', () => {
   });
 
   it.each<[string, Record<string, string>]>([
-    ['over 4 KiB in all', { 'circlet-meta-a': 'x'.repeat(2_100), 'circlet-meta-b': 'x'.repeat(2_100) }],
-    ['without a name', { 'circlet-meta-': 'x' }],
+    ['metadata over 4 KiB', { 'circlet-meta-a': 'x'.repeat(2_100), 'circlet-meta-b': 'x'.repeat(2_100) }],
+    ['metadata without a name', { 'circlet-meta-': 'x' }],
     ['a content type over 256 bytes', { 'content-type': `text/${'x'.repeat(252)}` }],
-  ])('%s is refused', async (_, headers) => {
+  ])('a put with %s gets 400', async (_, headers) => {
     const test = testApp();
     const refused = await put(test, 'x', headers);
     expect(refused.status).toBe(400);
@@ -213,30 +213,30 @@ describe('metadata', () => {
   });
 });
 
-describe('a get of several values', () => {
-  it('is a 300 with one part each and one context that covers them all', async () => {
-    const test = await divergent();
-    const answer = await get(test);
-    const parts = await siblings(answer.clone());
+describe('gets with siblings', () => {
+  it('a get of siblings returns 300, with one part each and a context that covers them all', async () => {
+    const test = await withTwoSiblings();
+    const response = await get(test);
+    const parts = await siblings(response.clone());
     expect(
       parts.map(({ body, headers }) => `${headers['content-type']} ${body.toString()}`).toSorted(),
     ).toEqual(['text/plain red', 'text/x-blue blue']);
     expect(parts.find(({ body }) => body.toString() === 'red')?.headers['circlet-meta-n']).toBe('1');
     expect(new Set(parts.map(({ headers }) => headers['etag'])).size).toBe(2);
-    expect((await put(test, 'violet', { 'circlet-context': context(answer) })).status).toBe(204);
+    expect((await put(test, 'violet', { 'circlet-context': context(response) })).status).toBe(204);
     const resolved = await get(test);
     expect(resolved.status).toBe(200);
     expect(await resolved.text()).toBe('violet');
   });
 
-  it('is JSON where that is asked for', async () => {
-    const test = await divergent();
-    const answer = await get(test, { accept: 'application/json' });
-    expect(answer.status).toBe(300);
-    expect(answer.headers.get('content-type')).toBe('application/json');
-    expect(answer.headers.get('vary')).toBe('Accept');
-    const json: { context: string; siblings: { valueBase64: string }[] } = JSON.parse(await answer.text());
-    expect(json.context).toBe(context(answer));
+  it('a get of siblings returns JSON if the client accepts it', async () => {
+    const test = await withTwoSiblings();
+    const response = await get(test, { accept: 'application/json' });
+    expect(response.status).toBe(300);
+    expect(response.headers.get('content-type')).toBe('application/json');
+    expect(response.headers.get('vary')).toBe('Accept');
+    const json: { context: string; siblings: { valueBase64: string }[] } = JSON.parse(await response.text());
+    expect(json.context).toBe(context(response));
     expect(json.siblings.toSorted((a, b) => (a.valueBase64 < b.valueBase64 ? -1 : 1))).toMatchObject([
       {
         contentType: 'text/x-blue',
@@ -261,14 +261,14 @@ describe('a get of several values', () => {
     ['multipart/mixed, application/json;q=0.5', 'multipart/mixed'],
     ['multipart/mixed;q=0.1, application/json;q=0.5', 'application/json'],
     [';;,,q=', 'multipart/mixed'],
-  ])('with Accept %s is %s', async (accept, type) => {
-    const test = await divergent();
-    const answer = await get(test, accept === undefined ? {} : { accept });
-    expect(answer.headers.get('content-type')).toMatch(type);
+  ])('with Accept %s, siblings are returned as %s', async (accept, type) => {
+    const test = await withTwoSiblings();
+    const response = await get(test, accept === undefined ? {} : { accept });
+    expect(response.headers.get('content-type')).toMatch(type);
   });
 
   // @rule 17
-  it('shows a delete beside a live value as a part of its own', async () => {
+  it('a concurrent delete is returned as its own part beside a live value', async () => {
     const test = testApp();
     const seen = context(await put(test, 'old'));
     await put(test, 'new', { 'circlet-context': seen });
@@ -288,20 +288,20 @@ describe('a get of several values', () => {
   });
 
   // @rule 3
-  it('shows fewer, says how many it omitted, and the context spares those', async () => {
+  it('a get omits and counts siblings beyond 8 MiB, and its context does not replace them', async () => {
     const test = testApp();
     for (let i = 0; i < 20; i++) await put(test, new Uint8Array(500 * 1024).fill(i));
-    const answer = await get(test);
-    const parts = await siblings(answer.clone());
-    const omitted = Number(answer.headers.get('circlet-siblings-omitted'));
+    const response = await get(test);
+    const parts = await siblings(response.clone());
+    const omitted = Number(response.headers.get('circlet-siblings-omitted'));
     expect(omitted).toBeGreaterThan(0);
     expect(parts.length + omitted).toBe(20);
-    expect((await answer.arrayBuffer()).byteLength).toBeLessThan(8.1 * 1024 * 1024);
-    await put(test, 'merged', { 'circlet-context': context(answer) });
+    expect((await response.arrayBuffer()).byteLength).toBeLessThan(8.1 * 1024 * 1024);
+    await put(test, 'merged', { 'circlet-context': context(response) });
     expect(test.port.stateOf(KEY).siblings).toHaveLength(omitted + 1);
   });
 
-  it('of a thousand stays small, and a put with its context is taken', async () => {
+  it('a key with 1,000 siblings rejects another, and a get returns a usable context', async () => {
     const test = testApp();
     for (let i = 0; i < 1_000; i++) expect((await put(test, 'x')).status).toBe(204);
     const full = await put(test, 'x');
@@ -309,30 +309,30 @@ describe('a get of several values', () => {
     expect(await problemOfResponse(full)).toMatchObject({ code: 'too_many_siblings' });
     expect(test.port.stateOf(KEY).siblings).toHaveLength(1_000);
     expect((await put(test, 'x', {}, '/v1/kv/b/other')).status).toBe(204);
-    const answer = await get(test);
-    expect(answer.status).toBe(300);
-    expect((await answer.clone().arrayBuffer()).byteLength).toBeLessThan(1024 * 1024);
-    expect(context(answer).length).toBeLessThan(13 * 1024);
-    expect((await put(test, 'merged', { 'circlet-context': context(answer) })).status).toBe(204);
+    const response = await get(test);
+    expect(response.status).toBe(300);
+    expect((await response.clone().arrayBuffer()).byteLength).toBeLessThan(1024 * 1024);
+    expect(context(response).length).toBeLessThan(13 * 1024);
+    expect((await put(test, 'merged', { 'circlet-context': context(response) })).status).toBe(204);
   });
 });
 
-describe('a get of nothing', () => {
-  it('is a 404 without a context when nothing was ever there', async () => {
-    const answer = await get(testApp());
-    expect(answer.status).toBe(404);
-    expect(answer.headers.get('circlet-context')).toBeNull();
-    expect(await problemOfResponse(answer)).toMatchObject({ code: 'not_found' });
+describe('gets without a value', () => {
+  it('a get of a key that was never written returns 404 without a context', async () => {
+    const response = await get(testApp());
+    expect(response.status).toBe(404);
+    expect(response.headers.get('circlet-context')).toBeNull();
+    expect(await problemOfResponse(response)).toMatchObject({ code: 'not_found' });
   });
 
   // @rule 17
-  it('is a 404 with the context of the deletion, by which the key is created again', async () => {
+  it('a get of a deleted key returns 404 with a context for recreating it', async () => {
     const test = testApp();
     await put(test, 'x');
     await remove(test);
-    const answer = await get(test);
-    expect(answer.status).toBe(404);
-    expect((await put(test, 'again', { 'circlet-context': context(answer) })).status).toBe(204);
+    const response = await get(test);
+    expect(response.status).toBe(404);
+    expect((await put(test, 'again', { 'circlet-context': context(response) })).status).toBe(204);
     const read = await get(test);
     expect(read.status).toBe(200);
     expect(await read.text()).toBe('again');
@@ -345,7 +345,7 @@ describe('HEAD', () => {
     ['300', undefined],
     ['304', undefined],
     ['404', undefined],
-  ])('has the status and headers of the get, and no body (%s)', async (kind, length) => {
+  ])('HEAD has the status and headers of GET, and no body (%s)', async (kind, length) => {
     const test = testApp();
     if (kind !== '404') await put(test, 'value', { 'circlet-meta-a': 'b' });
     if (kind === '300') await put(test, 'other');
@@ -356,8 +356,9 @@ describe('HEAD', () => {
     expect(await head.text()).toBe('');
     const { 'content-length': stated, 'content-type': type, ...others } = Object.fromEntries(head.headers);
     const { 'content-type': wantedType, ...wanted } = Object.fromEntries(read.headers);
-    for (const of of [others, wanted]) of['circlet-trace-id'] = 'of each its own';
-    // The boundary of a multipart answer is drawn anew each time.
+    for (const responseHeaders of [others, wanted])
+      responseHeaders['circlet-trace-id'] = 'differs per request';
+    // Each multipart response has a new random boundary.
     expect(type?.split(';')[0]).toBe(wantedType?.split(';')[0]);
     expect(others).toEqual(wanted);
     expect(Number(stated ?? 0)).toBe((await read.arrayBuffer()).byteLength);
@@ -365,8 +366,8 @@ describe('HEAD', () => {
   });
 });
 
-describe('a delete', () => {
-  it('is a 204, also of nothing, and then the key is gone', async () => {
+describe('deletes', () => {
+  it('a delete returns 204 whether or not the key has a value, and a get then returns 404', async () => {
     const test = testApp();
     const nothing = await remove(test);
     expect(nothing.status).toBe(204);
@@ -378,7 +379,7 @@ describe('a delete', () => {
     expect((await get(test)).status).toBe(404);
   });
 
-  it('with a context deletes what was seen and spares what was written since', async () => {
+  it('a delete with a context removes the covered values and spares concurrent ones', async () => {
     const test = testApp();
     const seen = context(await put(test, 'old'));
     await put(test, 'concurrent');
@@ -389,15 +390,15 @@ describe('a delete', () => {
     expect(bodies.toSorted()).toEqual(['concurrent', 'true']);
   });
 
-  it('with returnvalue=1 is a 204 all the same: a 404 would say that nothing was done', async () => {
+  it('a delete ignores returnvalue=1 and returns 204', async () => {
     const test = testApp();
     await put(test, 'x');
     expect((await remove(test, {}, `${PATH}?returnvalue=1`)).status).toBe(204);
   });
 });
 
-describe('a causal context', () => {
-  it('that is old makes a sibling, and one that is current replaces', async () => {
+describe('causal contexts', () => {
+  it('a put with an old context creates a sibling, and one with the current context replaces the value', async () => {
     const test = testApp();
     const first = context(await put(test, 'one'));
     const second = context(await put(test, 'two', { 'circlet-context': first }));
@@ -410,7 +411,7 @@ describe('a causal context', () => {
     ]);
   });
 
-  it('stays small for a client that goes on from put to put, and each put replaces the one before', async () => {
+  it('the context stays small over a chain of puts, each of which replaces the last', async () => {
     const test = testApp();
     let token = context(await put(test, '0'));
     for (let i = 1; i <= 700; i++) token = context(await put(test, `${i}`, { 'circlet-context': token }));
@@ -420,7 +421,7 @@ describe('a causal context', () => {
     expect(await read.text()).toBe('700');
   });
 
-  it('on a get asks for an answer at least as new, or none', async () => {
+  it('a get with a context returns data at least as new, or 503 stale_replicas', async () => {
     const test = testApp();
     const seen = context(await put(test, 'x'));
     expect((await get(test, { 'circlet-context': seen })).status).toBe(200);
@@ -441,40 +442,48 @@ describe('a causal context', () => {
       'forged',
     ],
     ['empty', () => '', 'malformed'],
-  ])('%s is a 400 on every call and changes nothing', async (_, damage, reason) => {
-    const test = testApp();
-    const token = damage(context(await put(test, 'x')));
-    const before = test.port.stateOf(KEY);
-    const headers = { 'circlet-context': token };
-    for (const answer of [
-      await get(test, headers),
-      await put(test, 'y', headers),
-      await remove(test, headers),
-    ]) {
-      expect(answer.status).toBe(400);
-      expect(await problemOfResponse(answer)).toMatchObject({ code: 'invalid_context', reason });
-    }
-    expect(test.port.stateOf(KEY)).toBe(before);
-    expect(test.port.submitted).toHaveLength(1);
-  });
-
-  it.each(['another key', 'another cluster'])(
-    'of %s is a 400 on every call and changes nothing',
-    async (of) => {
+  ])(
+    'an invalid context (%s) gets 400 on get, put and delete, and changes nothing',
+    async (_, damage, reason) => {
       const test = testApp();
-      await put(test, 'x');
-      const other = of === 'another key' ? test : testApp({ port: new PortOfAnotherCluster() });
-      const token = context(await put(other, 'x', {}, of === 'another key' ? '/v1/kv/b/other' : PATH));
+      const token = damage(context(await put(test, 'x')));
       const before = test.port.stateOf(KEY);
-      const submitted = test.port.submitted.length;
       const headers = { 'circlet-context': token };
-      for (const answer of [
+      for (const response of [
         await get(test, headers),
         await put(test, 'y', headers),
         await remove(test, headers),
       ]) {
-        expect(answer.status).toBe(400);
-        expect(await problemOfResponse(answer)).toMatchObject({ code: 'invalid_context', reason: 'forged' });
+        expect(response.status).toBe(400);
+        expect(await problemOfResponse(response)).toMatchObject({ code: 'invalid_context', reason });
+      }
+      expect(test.port.stateOf(KEY)).toBe(before);
+      expect(test.port.submitted).toHaveLength(1);
+    },
+  );
+
+  it.each(['another key', 'another cluster'])(
+    'a context of %s gets 400 on get, put and delete, and changes nothing',
+    async (responseHeaders) => {
+      const test = testApp();
+      await put(test, 'x');
+      const other = responseHeaders === 'another key' ? test : testApp({ port: new PortOfAnotherCluster() });
+      const token = context(
+        await put(other, 'x', {}, responseHeaders === 'another key' ? '/v1/kv/b/other' : PATH),
+      );
+      const before = test.port.stateOf(KEY);
+      const submitted = test.port.submitted.length;
+      const headers = { 'circlet-context': token };
+      for (const response of [
+        await get(test, headers),
+        await put(test, 'y', headers),
+        await remove(test, headers),
+      ]) {
+        expect(response.status).toBe(400);
+        expect(await problemOfResponse(response)).toMatchObject({
+          code: 'invalid_context',
+          reason: 'forged',
+        });
       }
       expect(test.port.stateOf(KEY)).toBe(before);
       expect(test.port.submitted).toHaveLength(submitted);
@@ -496,24 +505,27 @@ describe('a causal context', () => {
         writer.varint(0);
       },
     ],
-  ])('with %s is a 400, though the cluster had signed it, and changes nothing', async (_, write) => {
+  ])('a correctly signed context with %s gets 400 and changes nothing', async (_, write) => {
     const test = testApp();
     await put(test, 'x');
     const headers = { 'circlet-context': signedToken(write) };
-    for (const answer of [
+    for (const response of [
       await get(test, headers),
       await put(test, 'y', headers),
       await remove(test, headers),
     ]) {
-      expect(answer.status).toBe(400);
-      expect(await problemOfResponse(answer)).toMatchObject({ code: 'invalid_context', reason: 'malformed' });
+      expect(response.status).toBe(400);
+      expect(await problemOfResponse(response)).toMatchObject({
+        code: 'invalid_context',
+        reason: 'malformed',
+      });
     }
     expect(test.port.submitted).toHaveLength(1);
   });
 });
 
 describe('preconditions of a write', () => {
-  it('If-None-Match: * writes only where no live value is', async () => {
+  it('a put with If-None-Match: * succeeds only if the key has no live value', async () => {
     const test = testApp();
     expect((await put(test, 'one', { 'if-none-match': '*' })).status).toBe(204);
     const refused = await put(test, 'two', { 'if-none-match': '*' });
@@ -527,7 +539,7 @@ describe('preconditions of a write', () => {
     expect(await (await get(test)).text()).toBe('three');
   });
 
-  it('If-Match replaces what it names, without a context', async () => {
+  it('a write with a matching If-Match replaces the value without a context, and otherwise gets 412', async () => {
     const test = testApp();
     const first = etag(await put(test, 'one'));
     expect((await put(test, 'two', { 'if-match': first })).status).toBe(204);
@@ -540,26 +552,26 @@ describe('preconditions of a write', () => {
     expect((await put(test, 'six', { 'if-match': '*' })).status).toBe(412);
   });
 
-  it('what replaces whatever is there has to say what that is under an Idempotency-Key, or each repeat would replace something else', async () => {
+  it('with an Idempotency-Key, a delete or an If-Match: * put needs a context', async () => {
     const test = testApp();
     const held = context(await put(test, 'one'));
-    const guarded = { 'if-match': '*', 'idempotency-key': 'i' };
-    const refused = await put(test, 'two', guarded);
+    const conditional = { 'if-match': '*', 'idempotency-key': 'i' };
+    const refused = await put(test, 'two', conditional);
     expect(refused.status).toBe(400);
     expect(await problemOfResponse(refused)).toMatchObject({
       code: 'invalid_parameter',
       reason: 'circlet_context',
     });
-    expect((await put(test, 'two', { ...guarded, 'circlet-context': held })).status).toBe(204);
+    expect((await put(test, 'two', { ...conditional, 'circlet-context': held })).status).toBe(204);
     expect(await (await get(test)).text()).toBe('two');
-    for (const headers of [guarded, { 'idempotency-key': 'i' }])
+    for (const headers of [conditional, { 'idempotency-key': 'i' }])
       expect(await problemOfResponse(await remove(test, headers))).toMatchObject({
         reason: 'circlet_context',
       });
     expect(await (await get(test)).text()).toBe('two');
   });
 
-  it('a weak tag never matches on a write', async () => {
+  it('a weak ETag never matches on a write', async () => {
     const test = testApp();
     const first = etag(await put(test, 'one'));
     expect((await put(test, 'two', { 'if-match': `W/${first}` })).status).toBe(412);
@@ -578,25 +590,25 @@ describe('preconditions of a write', () => {
     { 'if-match': '"a"', 'if-none-match': '*' },
     { 'if-unmodified-since': 'Mon, 23 Nov 2026 12:00:00 GMT' },
     { 'content-range': 'bytes 0-1/2' },
-  ])('%j cannot be checked, so nothing is written', async (headers) => {
+  ])('a write with the unsupported condition %j gets 400 and is not sent', async (headers) => {
     const test = testApp();
-    for (const answer of [await put(test, 'x', headers), await remove(test, headers)]) {
-      expect(answer.status).toBe(400);
-      expect(await problemOfResponse(answer)).toMatchObject({ code: 'invalid_parameter' });
+    for (const response of [await put(test, 'x', headers), await remove(test, headers)]) {
+      expect(response.status).toBe(400);
+      expect(await problemOfResponse(response)).toMatchObject({ code: 'invalid_parameter' });
     }
     expect(test.port.submitted).toHaveLength(0);
   });
 });
 
 describe('preconditions of a get', () => {
-  it('If-None-Match with the tag that is current is a 304, of one value or of several', async () => {
+  it('a get with the current ETag in If-None-Match returns 304, for one value or several', async () => {
     const test = testApp();
     const first = etag(await put(test, 'one'));
-    const answer = await get(test, { 'if-none-match': first });
-    expect(answer.status).toBe(304);
-    expect(await answer.text()).toBe('');
-    expect(etag(answer)).toBe(first);
-    expect(context(answer)).not.toBe('');
+    const response = await get(test, { 'if-none-match': first });
+    expect(response.status).toBe(304);
+    expect(await response.text()).toBe('');
+    expect(etag(response)).toBe(first);
+    expect(context(response)).not.toBe('');
     expect((await get(test, { 'if-none-match': `W/${first}` })).status).toBe(304);
     expect((await get(test, { 'if-none-match': `"a", ${first}` })).status).toBe(304);
     expect((await get(test, { 'if-none-match': '*' })).status).toBe(304);
@@ -606,18 +618,18 @@ describe('preconditions of a get', () => {
     expect((await get(test, { 'if-none-match': etag(await get(test)) })).status).toBe(304);
   });
 
-  it('If-Match with another tag is a 412', async () => {
+  it('a get with another ETag in If-Match returns 412', async () => {
     const test = testApp();
     const first = etag(await put(test, 'one'));
     expect((await get(test, { 'if-match': first })).status).toBe(200);
     expect((await get(test, { 'if-match': '"other"' })).status).toBe(412);
   });
 
-  it('a key that is not there is a 404 whatever they say', async () => {
+  it('a get of a missing key returns 404 regardless of its conditions', async () => {
     expect((await get(testApp(), { 'if-none-match': '*', 'if-match': '"a"' })).status).toBe(404);
   });
 
-  it('garbage is a 400, and a Range is answered whole', async () => {
+  it('a get with a malformed condition returns 400, and one with Range returns the whole value', async () => {
     const test = testApp();
     await put(test, 'value');
     for (const [name, reason] of [
@@ -635,8 +647,8 @@ describe('preconditions of a get', () => {
   });
 });
 
-describe('an Idempotency-Key', () => {
-  it('makes a replayed put the same write: one value, one tag', async () => {
+describe('idempotency', () => {
+  it('a put retried with its Idempotency-Key is one write, with one value and one ETag', async () => {
     const test = testApp();
     const first = await put(test, 'x', { 'idempotency-key': 'order-1' });
     const again = await put(test, 'x', { 'idempotency-key': 'order-1' });
@@ -645,7 +657,7 @@ describe('an Idempotency-Key', () => {
     expect(test.port.stateOf(KEY).siblings[0]?.dots).toHaveLength(1);
   });
 
-  it('makes a conditional put pass again when it was its own first attempt that changed what is there', async () => {
+  it('a retried conditional put passes again, although its first attempt changed the value', async () => {
     const test = testApp();
     const headers = { 'if-none-match': '*', 'idempotency-key': '1' };
     const first = await put(test, 'x', headers);
@@ -656,17 +668,17 @@ describe('an Idempotency-Key', () => {
     expect((await put(test, 'y', matching)).status).toBe(204);
     expect((await put(test, 'y', matching)).status).toBe(204);
     expect(await (await get(test)).text()).toBe('y');
-    // Another write under the same condition is another matter.
+    // A different write with the same condition fails.
     expect((await put(test, 'z', { ...matching, 'idempotency-key': '3' })).status).toBe(412);
     expect((await put(test, 'z', { ...headers, 'idempotency-key': '4' })).status).toBe(412);
   });
 
-  it('keeps a delete that is sent again from deleting what was written since', async () => {
+  it('a delete retried with its Idempotency-Key spares a value written since', async () => {
     const test = testApp();
-    const asking = { 'idempotency-key': '1', 'circlet-context': context(await put(test, 'old')) };
-    expect((await remove(test, asking)).status).toBe(204);
+    const headersOfDelete = { 'idempotency-key': '1', 'circlet-context': context(await put(test, 'old')) };
+    expect((await remove(test, headersOfDelete)).status).toBe(204);
     await put(test, 'new');
-    expect((await remove(test, asking)).status).toBe(204);
+    expect((await remove(test, headersOfDelete)).status).toBe(204);
     const bodies = (await siblings(await get(test))).map(
       ({ body, headers }) => headers['circlet-deleted'] ?? body.toString(),
     );
@@ -678,32 +690,35 @@ describe('an Idempotency-Key', () => {
     ['body', 'other', {}],
     ['type', 'x', { 'content-type': 'text/other' }],
     ['metadata', 'x', { 'circlet-meta-a': 'b' }],
-  ])('with another %s is a 422, and the first write stands', async (_, body, headers) => {
-    const test = testApp();
-    await put(test, 'x', { 'idempotency-key': '1', 'content-type': 'text/plain' });
-    const answer = await put(test, body, {
-      'idempotency-key': '1',
-      'content-type': 'text/plain',
-      ...headers,
-    });
-    expect(answer.status).toBe(422);
-    expect(await problemOfResponse(answer)).toMatchObject({ code: 'idempotency_mismatch' });
-    expect(await (await get(test)).text()).toBe('x');
-  });
+  ])(
+    'reusing an Idempotency-Key with another %s gets 422, and the first write remains',
+    async (_, body, headers) => {
+      const test = testApp();
+      await put(test, 'x', { 'idempotency-key': '1', 'content-type': 'text/plain' });
+      const response = await put(test, body, {
+        'idempotency-key': '1',
+        'content-type': 'text/plain',
+        ...headers,
+      });
+      expect(response.status).toBe(422);
+      expect(await problemOfResponse(response)).toMatchObject({ code: 'idempotency_mismatch' });
+      expect(await (await get(test)).text()).toBe('x');
+    },
+  );
 
-  it('with another If-Match is a 422 too: it would replace something else', async () => {
+  it('reusing an Idempotency-Key with another If-Match gets 422', async () => {
     const test = testApp();
-    const guarded = async () => ({ 'idempotency-key': '1', 'if-match': etag(await get(test)) });
+    const conditional = async () => ({ 'idempotency-key': '1', 'if-match': etag(await get(test)) });
     await put(test, 'old');
-    expect((await put(test, 'x', await guarded())).status).toBe(204);
-    expect((await put(test, 'x', await guarded())).status).toBe(422);
+    expect((await put(test, 'x', await conditional())).status).toBe(204);
+    expect((await put(test, 'x', await conditional())).status).toBe(422);
   });
 
-  it.each(['', 'a b', 'x'.repeat(129), 'é'])('%j is a 400', async (key) => {
+  it.each(['', 'a b', 'x'.repeat(129), 'é'])('the Idempotency-Key %j gets 400', async (key) => {
     const test = testApp();
-    const answer = await put(test, 'x', { 'idempotency-key': key });
-    expect(answer.status).toBe(400);
-    expect(await problemOfResponse(answer)).toMatchObject({
+    const response = await put(test, 'x', { 'idempotency-key': key });
+    expect(response.status).toBe(400);
+    expect(await problemOfResponse(response)).toMatchObject({
       code: 'invalid_parameter',
       reason: 'idempotency_key',
     });
@@ -711,26 +726,26 @@ describe('an Idempotency-Key', () => {
   });
 });
 
-describe('what a body may be', () => {
+describe('body encodings', () => {
   it.each<Record<string, string>>([
     { 'content-encoding': 'gzip' },
     { 'content-encoding': 'br' },
     { 'content-encoding': 'identity, gzip' },
     { 'transfer-encoding': 'gzip, chunked' },
-  ])('%j is a 415: a compressed body would be stored as what it is not', async (headers) => {
+  ])('a put with %j gets 415', async (headers) => {
     const test = testApp();
-    const answer = await put(test, 'x', headers);
-    expect(answer.status).toBe(415);
-    expect(await problemOfResponse(answer)).toMatchObject({ code: 'unsupported_media_type' });
+    const response = await put(test, 'x', headers);
+    expect(response.status).toBe(415);
+    expect(await problemOfResponse(response)).toMatchObject({ code: 'unsupported_media_type' });
     expect(test.port.submitted).toHaveLength(0);
   });
 
-  it('identity is no encoding', async () => {
+  it('a put with Content-Encoding: identity is accepted', async () => {
     expect((await put(testApp(), 'x', { 'content-encoding': 'Identity' })).status).toBe(204);
   });
 });
 
-describe('every quorum parameter is checked on every call, also where it has no effect', () => {
+describe('quorum parameters', () => {
   const queries = [
     'r=0',
     'w=4',
@@ -749,21 +764,24 @@ describe('every quorum parameter is checked on every call, also where it has no 
     'explain=2',
   ];
   // @rule 17
-  it.each(queries)('%s', async (query) => {
-    const test = testApp();
-    const path = `${PATH}?${query}`;
-    for (const answer of [
-      await get(test, {}, path),
-      await put(test, 'x', {}, path),
-      await remove(test, {}, path),
-    ]) {
-      expect(answer.status).toBe(400);
-      expect(await problemOfResponse(answer)).toMatchObject({ code: 'invalid_parameter' });
-    }
-    expect(test.port.submitted).toHaveLength(0);
-  });
+  it.each(queries)(
+    'the query %s gets 400 on get, put and delete, even where it has no effect',
+    async (query) => {
+      const test = testApp();
+      const path = `${PATH}?${query}`;
+      for (const response of [
+        await get(test, {}, path),
+        await put(test, 'x', {}, path),
+        await remove(test, {}, path),
+      ]) {
+        expect(response.status).toBe(400);
+        expect(await problemOfResponse(response)).toMatchObject({ code: 'invalid_parameter' });
+      }
+      expect(test.port.submitted).toHaveLength(0);
+    },
+  );
 
-  it('and reaches the coordinator', async () => {
+  it('quorum parameters are passed to the state machine', async () => {
     const test = testApp();
     await get(test, {}, `${PATH}?r=3&pr=2&timeout=100&sloppy=false`);
     expect(test.port.submitted[0]?.quorum).toEqual({
@@ -814,12 +832,12 @@ describe('failures', () => {
     [{ code: 'stale_replicas' }, 503, { code: 'stale_replicas', outcome: 'unknown' }],
   ];
 
-  it.each(failures)('of a write: %j is a %i', async (failure, status, body) => {
+  it.each(failures)('the write failure %j becomes status %i', async (failure, status, body) => {
     const test = testApp();
     test.port.failures.push(failure);
-    const answer = await put(test, 'x');
-    expect(answer.status).toBe(status);
-    const problem = await problemOfResponse(answer);
+    const response = await put(test, 'x');
+    expect(response.status).toBe(status);
+    const problem = await problemOfResponse(response);
     expect(problem).toMatchObject({ ...body, status, type: `urn:circlet:problem:${problem.code}` });
     expect(problem.traceId).toMatch(/^[0-9a-f]{32}$/);
     expect(problem.detail.length).toBeGreaterThan(20);
@@ -828,15 +846,18 @@ describe('failures', () => {
   it.each([
     [1, '1'],
     [1_500, '2'],
-  ])('of a cluster that is busy for %i ms say so in whole seconds', async (retryAfterMs, seconds) => {
-    const test = testApp();
-    test.port.failures.push({ code: 'overloaded', outcome: undefined, retryAfterMs });
-    const answer = await get(test);
-    expect(answer.status).toBe(429);
-    expect(answer.headers.get('retry-after')).toBe(seconds);
-  });
+  ])(
+    'an overload with a wait of %i ms has Retry-After rounded up to whole seconds',
+    async (retryAfterMs, seconds) => {
+      const test = testApp();
+      test.port.failures.push({ code: 'overloaded', outcome: undefined, retryAfterMs });
+      const response = await get(test);
+      expect(response.status).toBe(429);
+      expect(response.headers.get('retry-after')).toBe(seconds);
+    },
+  );
 
-  it('of a get carry no outcome', async () => {
+  it('the problem of a failed get has no outcome', async () => {
     const test = testApp();
     test.port.failures.push({ code: 'timeout', need: 2, got: 0, from: 'any', outcome: undefined });
     const problem = await problemOfResponse(await get(test));
@@ -844,12 +865,12 @@ describe('failures', () => {
     expect(problem).not.toHaveProperty('outcome');
   });
 
-  it('W above the live replicas is a 503 before anything is written', async () => {
+  it('a put with W above the reachable replicas gets 503 and writes nothing', async () => {
     const test = testApp();
     test.port.up = 1;
-    const answer = await put(test, 'x', {}, `${PATH}?w=all`);
-    expect(answer.status).toBe(503);
-    expect(await problemOfResponse(answer)).toMatchObject({
+    const response = await put(test, 'x', {}, `${PATH}?w=all`);
+    expect(response.status).toBe(503);
+    expect(await problemOfResponse(response)).toMatchObject({
       code: 'quorum_unavailable',
       need: 3,
       got: 1,
@@ -858,19 +879,19 @@ describe('failures', () => {
     expect(test.port.keys).toBe(0);
   });
 
-  it('of the coordinator itself are a 500 with an outcome, an alarm, and no stack in the answer', async () => {
+  it('a crash in the coordinator becomes a 500 with an outcome and an alarm, and hides its stack', async () => {
     const test = testApp();
     test.port.submit = () => Promise.reject(new Error('secret detail'));
-    const answer = await put(test, 'x');
-    expect(answer.status).toBe(500);
-    const text = await answer.text();
+    const response = await put(test, 'x');
+    expect(response.status).toBe(500);
+    const text = await response.text();
     expect(JSON.parse(text)).toMatchObject({ code: 'internal', outcome: 'unknown' });
     expect(text).not.toMatch(/secret|Error:|\.ts|at /);
     expect(test.log).toContainEqual(expect.objectContaining({ level: 'alarm', event: 'submit_failed' }));
     expect(await problemOfResponse(await get(test))).not.toHaveProperty('outcome');
   });
 
-  it('a body that does not match its checksum is a 500 and an alarm, never wrong bytes', async () => {
+  it('a value that fails its checksum causes a 500 and an alarm, and is not returned', async () => {
     const test = testApp();
     await put(test, 'the value');
     test.port.alter(KEY, (state) => ({
@@ -880,17 +901,17 @@ describe('failures', () => {
         body: sibling.body.map((byte, i) => (i === 30 ? byte ^ 1 : byte)),
       })),
     }));
-    const answer = await get(test);
-    expect(answer.status).toBe(500);
-    const text = await answer.text();
+    const response = await get(test);
+    expect(response.status).toBe(500);
+    const text = await response.text();
     expect(JSON.parse(text)).toMatchObject({ code: 'internal' });
     expect(text).not.toContain('value');
     expect(test.log).toContainEqual(expect.objectContaining({ level: 'alarm', event: 'value_damaged' }));
   });
 });
 
-describe('what a browser may do with a value', () => {
-  it('is not to guess its type, not to run it as a page of ours, and not to answer from its cache unasked', async () => {
+describe('browser safety', () => {
+  it("a value's headers forbid type sniffing, script execution and caching without revalidation", async () => {
     const test = testApp();
     await put(test, '<script>', { 'content-type': 'text/html' });
     const read = await get(test);

@@ -2,7 +2,7 @@ import { TTL_SECONDS_MAX } from '@circlet/shared/protocol/limits.ts';
 import { describe, expect, it } from 'vitest';
 import { CLOCK_OFF_MS_MAX } from '../../service/buckets/wall-clock.ts';
 import { context, etag, problemOfResponse, type TestApp, testApp } from '../../../testing/app.ts';
-import { NODES, pulse } from '../../../testing/memory-port.ts';
+import { NODES, nodeReport } from '../../../testing/memory-port.ts';
 
 const PATH = '/v1/kv/b/k';
 const put = ({ app }: TestApp, value: string, headers: Record<string, string> = {}) =>
@@ -16,8 +16,8 @@ async function batch({ app }: TestApp, operations: readonly unknown[]): Promise<
   return JSON.parse(await (await app.request('/v1/batch', { method: 'POST', headers, body })).text());
 }
 
-describe('a value with a Circlet-TTL', () => {
-  it('says for how much longer it lives, and is not found from then on', async () => {
+describe('expiry', () => {
+  it('a value with a TTL reports its remaining lifetime, and is not found once it expires', async () => {
     const test = testApp();
     await put(test, 'v', { 'circlet-ttl': '60' });
     expect(await ttlOf(test)).toBe('60');
@@ -32,7 +32,7 @@ describe('a value with a Circlet-TTL', () => {
     expect(await (await get(test)).text()).toBe('w');
   });
 
-  it('is one part of several values, which says so too, until it is one less', async () => {
+  it('a sibling reports its own TTL, and disappears when it expires', async () => {
     const test = testApp();
     await put(test, 'brief', { 'circlet-ttl': '60' });
     await put(test, 'lasting');
@@ -50,7 +50,7 @@ describe('a value with a Circlet-TTL', () => {
     expect(await (await get(test)).text()).toBe('next');
   });
 
-  it('goes by its bucket when it does not say, and lives for ever when it says 0', async () => {
+  it("a put without a TTL uses the bucket's default, and a TTL of 0 disables expiry", async () => {
     const test = testApp();
     const body = JSON.stringify({ ttlSeconds: 90 });
     const headers = { 'content-type': 'application/json' };
@@ -73,7 +73,7 @@ describe('a value with a Circlet-TTL', () => {
   });
 
   it.each(['', '-1', '1.5', '1e3', 'soon', `${TTL_SECONDS_MAX + 1}`, '9'.repeat(400)])(
-    'is refused when it is "%s", and nothing is stored',
+    'a put with the TTL "%s" gets 400 and stores nothing',
     async (ttl) => {
       const test = testApp();
       expect(await problemOfResponse(await put(test, 'v', { 'circlet-ttl': ttl }))).toMatchObject({
@@ -83,7 +83,7 @@ describe('a value with a Circlet-TTL', () => {
     },
   );
 
-  it('is not "not modified" for a client that still has what expired beside another value', async () => {
+  it('a get does not return 304 once one of the cached siblings has expired', async () => {
     const test = testApp();
     await put(test, 'brief', { 'circlet-ttl': '60' });
     await put(test, 'lasting');
@@ -93,7 +93,7 @@ describe('a value with a Circlet-TTL', () => {
     expect((await get(test, cached)).status).toBe(200);
   });
 
-  it('is the same write when its bucket has got another one before it is repeated', async () => {
+  it("a retry is the same write even if the bucket's default TTL has changed", async () => {
     const test = testApp();
     const once = { 'idempotency-key': 'k' };
     await put(test, 'v', once);
@@ -103,21 +103,21 @@ describe('a value with a Circlet-TTL', () => {
     expect(await ttlOf(test)).toBeNull();
   });
 
-  it('is another write under the same Idempotency-Key', async () => {
+  it('reusing an Idempotency-Key with another TTL gets 422', async () => {
     const test = testApp();
     await put(test, 'v', { 'idempotency-key': 'k', 'circlet-ttl': '60' });
     expect((await put(test, 'v', { 'idempotency-key': 'k', 'circlet-ttl': '60' })).status).toBe(204);
     expect((await put(test, 'v', { 'idempotency-key': 'k' })).status).toBe(422);
   });
 
-  it('lives by the clocks of the storage pods where that of a coordinator is off', async () => {
+  it("expiry follows the storage pods' clocks when the coordinator's clock is off", async () => {
     const test = testApp();
     await put(test, 'v', { 'circlet-ttl': '60' });
     const aheadMs = 60_000 + CLOCK_OFF_MS_MAX;
     for (const name of NODES)
       test.port.cluster.status.set(name, {
         reachable: true,
-        lastReport: pulse({}),
+        lastReport: nodeReport({}),
         wallClock: { offsetMs: aheadMs, errorMs: 1 },
       });
     test.clock.ms += 1_000;

@@ -24,7 +24,7 @@ it.each([
   ['a name with a dot', ['ok', 'a.b'], ['meta_name']],
   ['64 plain names', names(64), undefined],
   ['65 plain names', names(65), ['meta_count']],
-  ['both flaws', [...names(64), 'a_b'], ['meta_name', 'meta_count']],
+  ['both faults', [...names(64), 'a_b'], ['meta_name', 'meta_count']],
 ])('a put stores metadata with %s, and warns if it is not portable', async (_, meta, warnings) => {
   const { app } = testApp();
   const headers = Object.fromEntries(meta.map((name) => [`circlet-meta-${name}`, 'v']));

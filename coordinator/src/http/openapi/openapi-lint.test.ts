@@ -20,7 +20,7 @@ it('/openapi.json passes "redocly lint" with the recommended rules', async () =>
   const { problems } = JSON.parse(stdout) as {
     readonly problems: readonly { ruleId: string; location: readonly { pointer: string }[] }[];
   };
-  // A warning that is right: the routes that need no credentials and take no input have no 4xx.
+  // One warning is expected: routes without credentials or input have no 4xx response.
   const isExpected = (line: string) => /^operation-4xx-response #\/paths\/~1(healthz|openapi)/.test(line);
   const lines = problems.map(({ ruleId, location }) => `${ruleId} ${location[0]?.pointer}`);
   expect([status, lines.filter((line) => !isExpected(line))]).toEqual([0, []]);

@@ -53,26 +53,26 @@ function refsIn(value: unknown): string[] {
   return Object.entries(value).flatMap(([name, each]) => (name === '$ref' ? [String(each)] : refsIn(each)));
 }
 
-/** Values that a schema says are taken, and some that it says are not. */
+/** Returns values that a schema accepts, and some that it rejects. */
 function samplesOf(schema: unknown): {
-  taken: readonly (string | number)[];
-  refused: readonly (string | number)[];
+  accepted: readonly (string | number)[];
+  rejected: readonly (string | number)[];
 } {
   const listed = z.object({ enum: z.array(z.string()) }).safeParse(schema);
-  if (listed.success) return { taken: listed.data.enum, refused: ['nonsense', '', 'QUORUM', '8'] };
+  if (listed.success) return { accepted: listed.data.enum, rejected: ['nonsense', '', 'QUORUM', '8'] };
   const { minimum, maximum } = z.object({ minimum: z.number(), maximum: z.number() }).parse(schema);
-  return { taken: [minimum, maximum], refused: ['nonsense', minimum - 1, maximum + 1] };
+  return { accepted: [minimum, maximum], rejected: ['nonsense', minimum - 1, maximum + 1] };
 }
 
-describe('the document', () => {
-  it('is served, once for each N', async () => {
+describe('the OpenAPI document', () => {
+  it('GET /openapi.json returns the generated document, the same each time', async () => {
     const { app } = testApp();
     const first = await (await app.request('/openapi.json')).text();
     expect(JSON.parse(first)).toEqual(openApiDocument(3, '1.2.3'));
     expect(await (await app.request('/openapi.json')).text()).toBe(first);
   });
 
-  it('describes every route of the application, and only those', () => {
+  it('the OpenAPI document describes exactly the routes of the app', () => {
     const { app } = testApp();
     const served = app.routes.map(({ method, path }) => `${method} ${path}`).toSorted();
     const described = ROUTES.filter(({ method }) => method !== 'HEAD').map(
@@ -84,7 +84,7 @@ describe('the document', () => {
     );
   });
 
-  it('has no reference that leads nowhere', () => {
+  it('every $ref in the OpenAPI document resolves', () => {
     const refs = refsIn(document);
     expect(refs.length).toBeGreaterThan(10);
     for (const ref of refs) {
@@ -94,7 +94,7 @@ describe('the document', () => {
     expect(refsIn(document.components).length).toBeGreaterThan(0);
   });
 
-  it('names each operation once and declares what stands in its path', () => {
+  it('each OpenAPI operation has a unique id and declares its path parameters', () => {
     expect(new Set(operations.map(({ operation }) => operation.operationId)).size).toBe(operations.length);
     for (const { path, operation } of operations) {
       const declared = operation.parameters.filter((each) => each.in === 'path');
@@ -103,7 +103,7 @@ describe('the document', () => {
     }
   });
 
-  it('asks for a bearer token, and lists 401 and 403, exactly where the route is guarded', () => {
+  it('the OpenAPI document requires a bearer token, and lists 401 and 403, on exactly the protected routes', () => {
     for (const { path, operation } of operations) {
       const isOpen = path.startsWith('/healthz/') || path === '/openapi.json';
       const statuses = Object.keys(operation.responses).filter((status) => /^40[13]$/.test(status));
@@ -113,11 +113,11 @@ describe('the document', () => {
     }
   });
 
-  it('names no header with a wildcard, which a generated client would send as it is', () => {
+  it('the OpenAPI document has no wildcard header name, which a generated client would send literally', () => {
     expect(JSON.stringify(document)).not.toContain('-*"');
   });
 
-  it('knows each problem code by its status', () => {
+  it('the OpenAPI document lists each problem code under its status', () => {
     for (const { operation } of operations) {
       const { problems } = docOf(operation.operationId);
       for (const code of problems) {
@@ -129,8 +129,8 @@ describe('the document', () => {
   });
 });
 
-describe('every query parameter in it', () => {
-  it('is one that the same schema validates', () => {
+describe('query parameters in the OpenAPI document', () => {
+  it('the documented query parameters are those of the validating schema', () => {
     for (const { operation } of operations) {
       const { query } = docOf(operation.operationId);
       const names = operation.parameters.filter((each) => each.in === 'query').map(({ name }) => name);
@@ -138,19 +138,19 @@ describe('every query parameter in it', () => {
     }
   });
 
-  it('shows exactly the values that are taken', () => {
+  it('the documented query values are exactly those that the API accepts', () => {
     const shown =
       operations.find(({ operation }) => operation.operationId === 'getObject')?.operation.parameters ?? [];
     for (const { name, schema } of shown.filter((each) => each.in === 'query')) {
-      const { taken, refused } = samplesOf(schema);
-      expect(taken.length).toBeGreaterThan(0);
-      for (const value of taken) expect(() => objectParams(`${name}=${value}`, 3)).not.toThrow();
-      for (const value of refused)
+      const { accepted, rejected } = samplesOf(schema);
+      expect(accepted.length).toBeGreaterThan(0);
+      for (const value of accepted) expect(() => objectParams(`${name}=${value}`, 3)).not.toThrow();
+      for (const value of rejected)
         expect(() => objectParams(`${name}=${value}`, 3)).toThrow('invalid_parameter');
     }
   });
 
-  it('depends on N', () => {
+  it('the documented quorum values depend on N', () => {
     expect(JSON.stringify(openApiDocument(5, ''))).toContain('"5"');
     expect(JSON.stringify(openApiDocument(3, ''))).not.toContain('"5"');
   });

@@ -9,7 +9,7 @@ function depthOf(value: unknown): number {
   return 1 + Math.max(0, ...Object.values(value).map(depthOf));
 }
 
-it('tells the depth of any JSON, whatever its strings hold', () => {
+it('isDeeperThan measures the depth of any JSON, whatever its strings contain', () => {
   fc.assert(
     fc.property(fc.jsonValue({ maxDepth: 6, stringUnit: 'binary' }), (value) => {
       const depth = depthOf(value);
@@ -20,13 +20,13 @@ it('tells the depth of any JSON, whatever its strings hold', () => {
   );
 });
 
-it('does not count brackets inside strings, nor take an escaped quote for the end of one', () => {
+it('isDeeperThan ignores brackets inside strings, and handles escaped quotes', () => {
   expect(deeper('["[[[[[["]', 1)).toBe(false);
   expect(deeper(String.raw`["\"[[[[", "\\"]`, 1)).toBe(false);
   expect(deeper(String.raw`["\\", [[1]]]`, 2)).toBe(true);
 });
 
-it('ends where the text ends, however broken it is', () => {
+it('isDeeperThan terminates on malformed JSON', () => {
   expect(deeper('"', 1)).toBe(false);
   expect(deeper('"\\', 1)).toBe(false);
   expect(deeper(']]]]', 1)).toBe(false);

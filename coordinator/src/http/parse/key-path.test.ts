@@ -24,7 +24,7 @@ function reasonOf(read: () => unknown): string | undefined {
 const escaped = (bytes: Uint8Array) =>
   [...bytes].map((byte) => `%${byte.toString(16).padStart(2, '0')}`).join('');
 
-/** Text that is a bucket or key: no NUL, no dot segment, within its limit. */
+/** A valid bucket or key: no NUL, no dot segment, and within its limit. */
 const name = (maxBytes: number) =>
   fc
     .string({ unit: 'binary', minLength: 1, maxLength: 60 })
@@ -33,7 +33,7 @@ const name = (maxBytes: number) =>
     );
 
 describe('a key in a path', () => {
-  it('comes through byte for byte, however its bytes are escaped', () => {
+  it('a key in a path is decoded byte for byte, however it is escaped', () => {
     fc.assert(
       fc.property(name(128), name(1024), fc.boolean(), (bucket, key, everyByte) => {
         const encode = everyByte ? (text: string) => escaped(Buffer.from(text)) : encodeURIComponent;
@@ -43,7 +43,7 @@ describe('a key in a path', () => {
     );
   });
 
-  it('is the same key as the one that a batch names in JSON', () => {
+  it("a key in a path equals the same key in a batch's JSON", () => {
     fc.assert(
       fc.property(name(128), name(1024), (bucket, key) => {
         const path = `${PREFIX}${encodeURIComponent(bucket)}/${encodeURIComponent(key)}`;
@@ -52,7 +52,7 @@ describe('a key in a path', () => {
     );
   });
 
-  it('may hold a slash, an emoji, and either spelling of an accented letter', () => {
+  it('a key may contain a slash or an emoji, and Unicode forms are not normalized', () => {
     expect(parsed('b/a%2Fb').key).toBe('a/b');
     expect(parsed('b/%F0%9F%98%80').key).toBe('😀');
     const nfc = parsed('b/%C3%A9').key;
@@ -61,13 +61,13 @@ describe('a key in a path', () => {
     expect(nfc).not.toBe(nfd);
   });
 
-  it('keeps a plus sign, an escaped percent sign and lower-case escapes as they are', () => {
+  it("a key's plus signs stay plus signs, and escapes are decoded once, in either case", () => {
     expect(parsed('b/a+b%2b').key).toBe('a+b+');
     expect(parsed('b/%25ff').key).toBe('%ff');
     expect(parsed('b/%6b%6B').key).toBe('kk');
   });
 
-  it('may be as long as its limit and no longer, counted in bytes', () => {
+  it('the length limits of buckets and keys count bytes', () => {
     const longest = '%C3%A9'.repeat(512);
     expect(Buffer.byteLength(parsed(`${'b'.repeat(128)}/${longest}`).key)).toBe(1024);
     expect(reasonOf(() => parsed(`b/${longest}x`))).toBe('invalid_key too_long');
@@ -100,12 +100,12 @@ describe('a key in a path', () => {
     ['b%2/k', 'bad_escape'],
     ['b/a#c', 'bad_escape'],
     ['b/é', 'bad_escape'],
-  ])('%s is refused: %s', (path, reason) => {
+  ])('the path %s is rejected as %s', (path, reason) => {
     expect(reasonOf(() => parsed(path))).toBe(`invalid_key ${reason}`);
   });
 
-  it('names an existing key only where every byte of it is right', () => {
-    // 0xff alone must not alias the text "%ff", as it does in a decoder that leaves bad escapes alone.
+  it('an invalid escape does not alias the key with the same text', () => {
+    // A lenient decoder would read the byte 0xff as the text "%ff".
     expect(parsed('b/%25ff').key).toBe('%ff');
     expect(reasonOf(() => parsed('b/%ff'))).toBeDefined();
   });
@@ -121,7 +121,7 @@ describe('a key in JSON', () => {
     ['b', '\ud800', 'not_utf8'],
     ['b', 'k'.repeat(1025), 'too_long'],
     ['é'.repeat(65), 'k', 'too_long'],
-  ])('%j / %j is refused: %s', (bucket, key, reason) => {
+  ])('the bucket %j with the key %j is rejected as %s', (bucket, key, reason) => {
     expect(reasonOf(() => keyOfText(bucket, key))).toBe(`invalid_key ${reason}`);
   });
 });

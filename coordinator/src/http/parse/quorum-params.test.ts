@@ -23,7 +23,7 @@ function refusal(query: string, replicas = N): string | undefined {
 
 describe('quorum parameters', () => {
   // @rule 24
-  it('default to a majority, sloppy, of whatever N is', () => {
+  it('the default quorum is a sloppy majority of N', () => {
     expect(quorum('')).toEqual({
       r: 2,
       rIsExplicit: false,
@@ -38,7 +38,7 @@ describe('quorum parameters', () => {
     expect(quorum('', 1)).toMatchObject({ r: 1, w: 1 });
   });
 
-  it('take numbers and words', () => {
+  it('quorum parameters accept numbers and the words one, quorum and all', () => {
     expect(quorum('r=1&w=3&pr=one&pw=all&timeout=250&sloppy=false')).toEqual({
       r: 1,
       rIsExplicit: true,
@@ -55,13 +55,13 @@ describe('quorum parameters', () => {
     expect(quorum('timeout=60000')).toMatchObject({ timeoutMs: 60_000 });
   });
 
-  it('mean the same without a query string, with an empty one, and with the defaults spelt out', () => {
+  it('an empty query and the explicit defaults give the same quorum', () => {
     const { rIsExplicit: _, ...spelt } = quorum('r=quorum&w=quorum&timeout=5000&sloppy=true');
     expect(spelt).toEqual({ r: 2, w: 2, pr: 0, pw: 0, sloppy: true, timeoutMs: 5000 });
     expect(quorum('&')).toEqual(quorum(''));
   });
 
-  it.each(['r', 'w', 'pr', 'pw'])('%s over N, or not a count, is refused', (name) => {
+  it.each(['r', 'w', 'pr', 'pw'])('%s is rejected if it is above N or not a count', (name) => {
     const bad = [
       '-1',
       '0',
@@ -107,11 +107,11 @@ describe('quorum parameters', () => {
     ['r=2&%72=3', 'repeated'],
     ['r=%2', 'bad_escape'],
     ['r=%zz', 'bad_escape'],
-  ])('%s is refused: %s', (query, reason) => {
+  ])('the query %s is rejected with the reason %s', (query, reason) => {
     expect(refusal(query)).toBe(`invalid_parameter ${reason}`);
   });
 
-  it('never let anything through but 1..N', () => {
+  it('no value of r gives a count outside 1..N', () => {
     fc.assert(
       fc.property(fc.string(), fc.integer({ min: 1, max: 7 }), (value, replicas) => {
         const query = `r=${encodeURIComponent(value)}`;
@@ -122,15 +122,15 @@ describe('quorum parameters', () => {
     );
   });
 
-  it('are told about without repeating what was sent', () => {
+  it('a query problem does not repeat client input', () => {
     expect(problem('%73ecret=hunter2')).toMatchObject({ code: 'invalid_parameter' });
     expect(JSON.stringify(problem('%73ecret=hunter2'))).not.toMatch(/secret|hunter2/);
     expect(JSON.stringify(problem('r=hunter2'))).not.toMatch(/hunter2/);
   });
 });
 
-describe('the query of a batch', () => {
-  it('is the same without what only a single call can mean', () => {
+describe('batch queries', () => {
+  it('a batch accepts the quorum parameters but not returnvalue', () => {
     expect(batchQuorum('w=3', N)({})).toMatchObject({ w: 3 });
     expect(batchQuorum('', N)({})).toEqual(quorum(''));
     expect(() => batchQuorum('returnvalue=1', N)).toThrow(Refused);

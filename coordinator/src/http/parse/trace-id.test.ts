@@ -4,18 +4,18 @@ import { isSampled, traceIdOf } from './trace-id.ts';
 const TRACE = '4bf92f3577b34da6a3ce929d0e0e4736';
 const PARENT = '00f067aa0ba902b7';
 
-it('is the trace id of a valid traceparent', () => {
+it('traceIdOf returns the trace id of a valid traceparent', () => {
   expect(traceIdOf(`00-${TRACE}-${PARENT}-01`)).toBe(TRACE);
 });
 
-it('is sampled by the last bit of its flags alone', () => {
+it("only the last bit of a traceparent's flags marks it as sampled", () => {
   const sampled = ['00', '01', '02', '03', '10', '0b'].filter((flags) =>
     isSampled(`00-${TRACE}-${PARENT}-${flags}`),
   );
   expect(sampled).toEqual(['01', '03', '0b']);
 });
 
-it('is read from later versions too, which may say more', () => {
+it('a traceparent of a later version is accepted, with extra fields', () => {
   expect(traceIdOf(`01-${TRACE}-${PARENT}-01`)).toBe(TRACE);
   expect(traceIdOf(`cc-${TRACE}-${PARENT}-01-what-the-future-will-be-like`)).toBe(TRACE);
 });
@@ -32,10 +32,10 @@ it.each([
   `00-${TRACE.toUpperCase()}-${PARENT}-01`,
   `00-${TRACE}-${PARENT}-0g`,
   `00-${TRACE}-${PARENT}-01\n`,
-])('%s counts as absent', (header) => {
+])('the traceparent %s counts as absent', (header) => {
   expect(traceIdOf(header)).toBeUndefined();
 });
 
-it('is not looked for in 10 KiB', () => {
+it('a traceparent of 10 KiB counts as absent', () => {
   expect(traceIdOf(`01-${TRACE}-${PARENT}-01-${'x'.repeat(10_000)}`)).toBeUndefined();
 });

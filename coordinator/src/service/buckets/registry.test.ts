@@ -14,32 +14,32 @@ const entry = (version: number, properties: BucketEntry['properties'], changedAt
   changedAtMs,
   properties,
 });
-const of = (...entries: readonly BucketEntry[]): Registry =>
+const registryOf = (...entries: readonly BucketEntry[]): Registry =>
   new Map(entries.map((each) => [each.bucket, each]));
 
-describe('the properties of all buckets', () => {
-  it('are the same bytes whatever order they were said in, and come back', () => {
+describe('the bucket registry', () => {
+  it('the registry encodes to the same bytes in any entry order, and decodes back', () => {
     const a = entry(1, { r: 1 });
     const b = { ...entry(2, { w: 'all' }), bucket: '__proto__' };
-    expect(encodeRegistry(of(a, b))).toEqual(encodeRegistry(of(b, a)));
-    expect(decodeRegistry(encodeRegistry(of(a, b)))).toEqual(of(b, a));
+    expect(encodeRegistry(registryOf(a, b))).toEqual(encodeRegistry(registryOf(b, a)));
+    expect(decodeRegistry(encodeRegistry(registryOf(a, b)))).toEqual(registryOf(b, a));
   });
 
   // @rule 23
   it.each([
-    ['the later version', entry(2, {}), entry(1, { r: 1 }, 9)],
-    ['of one version the later change', entry(2, {}, 2), entry(2, { r: 1 }, 1)],
-    ['of one moment the same one on every coordinator', entry(2, { r: 2 }), entry(2, { r: 1 })],
-  ])('that were said at once are united to %s', (_, winner, loser) => {
+    ['the higher version', entry(2, {}), entry(1, { r: 1 }, 9)],
+    ['the later change within one version', entry(2, {}, 2), entry(2, { r: 1 }, 1)],
+    ['the same entry on every coordinator in a tie', entry(2, { r: 2 }), entry(2, { r: 1 })],
+  ])('merging concurrent registries keeps %s', (_, winner, loser) => {
     const other = { ...entry(1, { w: 1 }), bucket: 'other' };
-    expect(mergeRegistries(of(winner), of(loser, other))).toEqual(of(winner, other));
-    expect(mergeRegistries(of(loser, other), of(winner))).toEqual(of(other, winner));
+    expect(mergeRegistries(registryOf(winner), registryOf(loser, other))).toEqual(registryOf(winner, other));
+    expect(mergeRegistries(registryOf(loser, other), registryOf(winner))).toEqual(registryOf(other, winner));
   });
 
-  it('keep what only a newer version knows, which is not in force here', () => {
+  it('unknown properties from a newer version are preserved but not applied', () => {
     const newer = entry(1, { r: 2, sparkle: true, sloppy: 'perhaps' });
     expect(propertiesOf(newer)).toEqual({ r: 2 });
-    expect(decodeRegistry(encodeRegistry(of(newer))).get('b')?.properties).toEqual(newer.properties);
+    expect(decodeRegistry(encodeRegistry(registryOf(newer))).get('b')?.properties).toEqual(newer.properties);
   });
 
   it.each([
@@ -47,7 +47,7 @@ describe('the properties of all buckets', () => {
     ['{}', 'format'],
     ['{"format":2,"buckets":[]}', 'format'],
     ['{"format":1,"buckets":[{"bucket":"b"}]}', 'version'],
-  ])('are not %j', (text, flaw) => {
-    expect(() => decodeRegistry(Buffer.from(text))).toThrow(flaw);
+  ])('decodeRegistry rejects %j', (text, message) => {
+    expect(() => decodeRegistry(Buffer.from(text))).toThrow(message);
   });
 });

@@ -1,11 +1,11 @@
 import { describe, expect, it } from 'vitest';
 import { NodeView } from '../../core/cluster/node-view.ts';
-import { MemoryCluster, NODES, pulse } from '../../../testing/memory-port.ts';
+import { MemoryCluster, NODES, nodeReport } from '../../../testing/memory-port.ts';
 import { WallClock } from './wall-clock.ts';
 
 const TRUE_MS = 1.8e12;
 
-/** A coordinator whose clock is `aheadMs` ahead, and storage pods with right clocks. */
+/** Returns a coordinator whose clock is `aheadMs` ahead, with storage pods whose clocks are correct. */
 function coordinator(aheadMs: number) {
   const time = { ms: 0, aheadMs };
   const view = new MemoryCluster();
@@ -19,7 +19,7 @@ function coordinator(aheadMs: number) {
     const sent = { sentMs: time.ms, monoMs: 77_000 + time.ms + thereMs, wallMs: TRUE_MS + time.ms + thereMs };
     time.ms += thereMs + backMs;
     for (const node of nodes) {
-      node.recordHeartbeatAck(pulse(sent), time.ms);
+      node.recordHeartbeatAck(nodeReport(sent), time.ms);
       view.status.set(node.name, { reachable: true, lastReport: node.lastReport, wallClock: node.wallClock });
     }
   };
@@ -31,19 +31,22 @@ describe('the wall clock of a coordinator', () => {
     [1_100, 1],
     [1, 1_100],
     [30_000, 1],
-  ])('is not taken for off when echoes take %i ms there and %i ms back', (thereMs, backMs) => {
-    for (const quickBefore of [0, 1]) {
-      const { clock, heartbeat, errorMs } = coordinator(0);
-      if (quickBefore > 0) heartbeat(1, 1);
-      for (let i = 0; i < 12; i++) {
-        heartbeat(thereMs, backMs);
-        expect(() => clock.check()).not.toThrow();
-        expect(errorMs()).toBe(0);
+  ])(
+    'a correct clock does not count as off when heartbeats take %i ms out and %i ms back',
+    (thereMs, backMs) => {
+      for (const quickBefore of [0, 1]) {
+        const { clock, heartbeat, errorMs } = coordinator(0);
+        if (quickBefore > 0) heartbeat(1, 1);
+        for (let i = 0; i < 12; i++) {
+          heartbeat(thereMs, backMs);
+          expect(() => clock.check()).not.toThrow();
+          expect(errorMs()).toBe(0);
+        }
       }
-    }
-  });
+    },
+  );
 
-  it.each([600, -600])('is still known to be %i ms off while echoes are slow', (aheadMs) => {
+  it.each([600, -600])('a clock that is %i ms off is still detected while heartbeats are slow', (aheadMs) => {
     const { clock, heartbeat, errorMs } = coordinator(aheadMs);
     heartbeat(1, 1);
     heartbeat(3_000, 1);
@@ -52,7 +55,7 @@ describe('the wall clock of a coordinator', () => {
     expect(clock.offsetMs).toBeCloseTo(aheadMs, -1);
   });
 
-  it('is corrected from the moment when it is set wrong, and until it is set right', () => {
+  it('the wall clock is corrected from the moment it is set wrong until it is set right', () => {
     const { time, heartbeat, errorMs } = coordinator(0);
     heartbeat(1, 1);
     for (const aheadMs of [0, 3_600_000, 0]) {
@@ -61,7 +64,7 @@ describe('the wall clock of a coordinator', () => {
     }
   });
 
-  it('stays corrected while no storage pod is heard', () => {
+  it('the wall clock stays corrected while no storage pod is reachable', () => {
     const { time, view, heartbeat, errorMs } = coordinator(3_600_000);
     heartbeat(1, 1);
     errorMs();
@@ -70,7 +73,7 @@ describe('the wall clock of a coordinator', () => {
     expect(Math.abs(errorMs())).toBeLessThan(2);
   });
 
-  it('is not off when it differs from only one of two storage pods', () => {
+  it('a clock that differs from only one of two storage pods does not count as off', () => {
     const { view, clock } = coordinator(0);
     view.status.clear();
     for (const [i, offsetMs] of [TRUE_MS, TRUE_MS - 60_000].entries())
