@@ -6,7 +6,7 @@ import type { Message } from '@circlet/shared/protocol/message.ts';
 export type StorageTimer =
   | { readonly kind: 'swim'; readonly timer: SwimTimer }
   | { readonly kind: 'founding' }
-  | { readonly kind: 'hints' }
+  | { readonly kind: 'tick' }
   /** A slice of background work, with the monotonic time at which it was due. */
   | { readonly kind: 'repair' | 'refill'; readonly dueMs: number }
   | { readonly kind: 'readiness' };

@@ -1,6 +1,6 @@
 import { NO_BACKUPS } from '@circlet/shared/protocol/backup.ts';
 import { describe, expect, it } from 'vitest';
-import type { NodeReport } from '../core/node.ts';
+import type { NodeReport } from '../core/components.ts';
 import { topologyOf } from '../../testing/ring.ts';
 import { nodeMetrics, type NodeMetricsInput } from './metrics.ts';
 

@@ -2,13 +2,14 @@ import type { MetricSample } from '@circlet/otel/metrics/instruments.ts';
 import type { HeartbeatAck } from '@circlet/shared/protocol/heartbeat.ts';
 import type { Obstacle } from '@circlet/shared/protocol/reaping.ts';
 import type { Member, Topology } from '@circlet/shared/ring/topology.ts';
-import type { Figures, NodeReport } from '../core/node.ts';
+import type { NodeReport } from '../core/components.ts';
+import type { NodeStats } from '../core/node.ts';
 
 /** The inputs for a storage node's metrics. The node already maintains all of them. */
 export interface NodeMetricsInput {
   readonly report: NodeReport;
   readonly topology: Topology | undefined;
-  readonly stats: Figures;
+  readonly stats: NodeStats;
   /** Undefined with an engine that uses no disk. */
   readonly diskAvailable: number | undefined;
 }

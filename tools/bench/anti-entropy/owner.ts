@@ -110,5 +110,5 @@ export function ownCpuUs(): number {
 /** Rounds begin with the timer of the hints. */
 function isRepair(event: StorageEvent): boolean {
   if (event.kind === 'message') return isAntiEntropyMessage(event.message);
-  return event.kind === 'timer' && (event.timer.kind === 'repair' || event.timer.kind === 'hints');
+  return event.kind === 'timer' && (event.timer.kind === 'repair' || event.timer.kind === 'tick');
 }

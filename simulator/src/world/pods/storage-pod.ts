@@ -61,7 +61,7 @@ export class StoragePod extends Pod {
    * need it, so the node has no accessor: bracket access bypasses `private` and is still type-checked.
    */
   rootOf(vnode: number): string | undefined {
-    const trees = this.node?.['antiEntropy']['state']?.trees;
+    const trees = this.node?.['components'].antiEntropy['state']?.trees;
     return trees?.isBuilt(vnode) === true ? wholeHash(trees.hash(wholeVnode(vnode))) : undefined;
   }
 

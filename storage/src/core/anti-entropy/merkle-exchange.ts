@@ -26,7 +26,7 @@ import type { MessageOf } from '@circlet/shared/protocol/message.ts';
 import type { WireStatePart } from '@circlet/shared/protocol/state-part.ts';
 import { RESTORED_DISK, type Ring } from '@circlet/shared/ring/topology.ts';
 import { toPeer, type Step } from '../effects.ts';
-import { inFrames, partBytes } from '../transfer/state-parts.ts';
+import { paginate, partBytes } from '../transfer/state-parts.ts';
 import type { Entry, Store } from '../store/store.ts';
 import type { Budget } from '../transfer/budget.ts';
 import {
@@ -403,9 +403,9 @@ export class MerkleExchange {
 
   private pushRows(step: Step, peer: string, entries: readonly WireStatePart[], more: boolean): void {
     if (entries.length === 0) return;
+    // The peer does not reassemble pushed rows, so each page stands alone.
     const header = { requestId: 0, page: 0, pages: 1, more: more && !this.store.readOnly };
-    for (const each of inFrames(entries))
-      this.send(step, peer, { kind: 'rowsResponse', ...header, entries: each });
+    for (const page of paginate(entries)) this.send(step, peer, { kind: 'rowsResponse', ...page, ...header });
   }
 
   private sendRequested(step: Step, task: SendTask): void {
@@ -427,11 +427,8 @@ export class MerkleExchange {
     if (id === 0) {
       this.pushRows(step, peer, entries, task.more);
     } else {
-      const frames = inFrames(entries);
-      frames.forEach((each, page) => {
-        const of = { requestId: id, page, pages: frames.length, more: false };
-        this.send(step, peer, { kind: 'rowsResponse', ...of, entries: each });
-      });
+      for (const page of paginate(entries))
+        this.send(step, peer, { kind: 'rowsResponse', requestId: id, more: false, ...page });
     }
     if (later.length > 0) this.add({ ...task, prefixes: later });
   }

@@ -1,7 +1,6 @@
 import { addressOf, type FrameHeader } from '@circlet/shared/protocol/frame.ts';
 import { decodeTopology, NO_TOPOLOGY, type Ring, type Topology } from '@circlet/shared/ring/topology.ts';
 import { send, type Step } from '../effects.ts';
-import type { Reconfiguration } from '../reconfiguration/reconfiguration.ts';
 import type { Readiness } from './readiness.ts';
 import type { SplitBrainGuard } from './split-brain-guard.ts';
 
@@ -18,7 +17,8 @@ interface NodeIdentity {
 export class TopologyExchange {
   private readonly self: NodeIdentity;
   private readonly guard: SplitBrainGuard;
-  private readonly reconfiguration: Reconfiguration;
+  /** Whether this node is no member and has no data, except from a backup. */
+  private readonly isBlank: () => boolean;
   private readonly readiness: Readiness;
   private readonly learn: (topology: Topology) => void;
   private ring: Ring | undefined;
@@ -27,13 +27,13 @@ export class TopologyExchange {
   constructor(
     self: NodeIdentity,
     guard: SplitBrainGuard,
-    reconfiguration: Reconfiguration,
+    isBlank: () => boolean,
     readiness: Readiness,
     learn: (topology: Topology) => void,
   ) {
     this.self = self;
     this.guard = guard;
-    this.reconfiguration = reconfiguration;
+    this.isBlank = isBlank;
     this.readiness = readiness;
     this.learn = learn;
   }
@@ -97,7 +97,7 @@ export class TopologyExchange {
     if (!this.guard.isOfOtherGeneration(from, step)) this.sendTopology(step, from);
     if (from.role !== 'storage' || !this.guard.onOtherGeneration(step, from, topology)) return;
     // A non-member with no data of its own simply switches to the other generation.
-    if (this.reconfiguration.isFree) this.learn(topology);
+    if (this.isBlank()) this.learn(topology);
     else this.guard.stop(step, topology);
     this.readiness.logIfChanged();
   }

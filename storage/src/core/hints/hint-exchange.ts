@@ -1,5 +1,5 @@
 import type { HeartbeatAck } from '@circlet/shared/protocol/heartbeat.ts';
-import type { Message, MessageKind, MessageOf } from '@circlet/shared/protocol/message.ts';
+import type { MessageOf } from '@circlet/shared/protocol/message.ts';
 import { checkFullKey } from '@circlet/shared/ring/key.ts';
 import { log, toPeer, type Step } from '../effects.ts';
 import type { HintLedger } from './hint-ledger.ts';
@@ -14,18 +14,6 @@ export type HintMessage =
   | MessageOf<'hintPage'>
   | MessageOf<'hintAck'>
   | MessageOf<'hintRefused'>;
-
-const KINDS: ReadonlySet<MessageKind> = new Set([
-  'hintOffer',
-  'hintPull',
-  'hintPage',
-  'hintAck',
-  'hintRefused',
-]);
-
-export function isHintMessage(message: Message): message is HintMessage {
-  return KINDS.has(message.kind);
-}
 
 /**
  * Runs both sides of hinted handoff between this node and its peers (rules 5 to 7):

@@ -8,7 +8,7 @@ import type { WireStatePart } from '@circlet/shared/protocol/state-part.ts';
 import { type TallyEntry, HintTally, type HintBacklog, type SlotId } from './hint-tally.ts';
 import type { StoredRow } from '../replica/replica.ts';
 import { decodeRow, encodeRow, type Row } from '../store/row.ts';
-import { inFrames, partsOfRow } from '../transfer/state-parts.ts';
+import { paginate, partsOfRow } from '../transfer/state-parts.ts';
 import type { Locator, ScanResult, Store } from '../store/store.ts';
 
 /**
@@ -340,8 +340,8 @@ export function locate(key: FullKey): Locator {
 }
 
 function inPages(entries: readonly WireStatePart[], next: FullKey): readonly Omit<HintPage, 'id'>[] {
-  return inFrames(entries).map((frame, i, { length }) => {
-    const more = i < length - 1;
+  return paginate(entries).map(({ page, pages, entries: frame }) => {
+    const more = page < pages - 1;
     return { entries: frame, more, next: more ? NO_KEY : next };
   });
 }

@@ -1,6 +1,7 @@
 import { must } from '@circlet/shared/assert.ts';
 import { toHex } from '@circlet/shared/codec/bytes.ts';
 import type { HintAck, HintPage, HintPull } from '@circlet/shared/protocol/hint.ts';
+import { PageAssembler } from '@circlet/shared/protocol/pages.ts';
 import { NO_KEY } from './hint-ledger.ts';
 import { AdaptiveTimeout } from '../transfer/adaptive-timeout.ts';
 
@@ -65,15 +66,14 @@ export class HintPulls {
     const running = must(this.pulls.get(holder), 'only expected pages are merged');
     const { parts, timeout } = running;
     timeout.onResponse();
-    const whole = taken.filter((entry) => {
+    const complete = taken.filter((entry) => {
       if (entry.parts === 1) return true;
-      const of = `${toHex(entry.key)}/${entry.digest}`;
-      const have = parts.get(of) ?? new Set();
-      have.add(entry.part);
-      parts.set(of, have);
-      return have.size === entry.parts;
+      const key = toHex(entry.key);
+      const assembler = parts.get(key) ?? new PageAssembler();
+      parts.set(key, assembler);
+      return assembler.add(entry.digest, entry.part, entry.parts);
     });
-    const ack = { entries: whole.map(({ key, digest }) => ({ key, digest })) };
+    const ack = { entries: complete.map(({ key, digest }) => ({ key, digest })) };
     if (page.more) this.pulls.set(holder, { ...running, lastActiveMs: nowMs });
     else if (page.next.length > 0) return { ack, pull: this.request(holder, page.next, running, nowMs) };
     else this.pulls.delete(holder);
@@ -104,7 +104,7 @@ interface Pull {
   readonly lastActiveMs: number;
   readonly timeout: AdaptiveTimeout;
   /** For each state that arrives in several parts, the parts merged so far. */
-  readonly parts: Map<string, Set<number>>;
+  readonly parts: Map<string, PageAssembler>;
 }
 
 const NO_HOLDERS: readonly string[] = [];

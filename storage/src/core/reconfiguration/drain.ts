@@ -33,7 +33,7 @@ export class Drain {
   }
 
   /** Runs once a second. Returns a topology that was chosen and must be adopted. */
-  tick(step: Step, view: DrainView, reconfiguration: Reconfiguration): Topology | undefined {
+  tick(step: Step, view: DrainView, reconfiguration: Reconfiguration | undefined): Topology | undefined {
     if (this.status === undefined || this.isOver) return undefined;
     const { members, move } = view.ring.topology;
     const self = view.ring.member(this.name);
@@ -65,9 +65,9 @@ export class Drain {
     if (topology === ring?.digest) this.informed.add(name);
   }
 
-  private propose(step: Step, reconfiguration: Reconfiguration): Topology | undefined {
+  private propose(step: Step, reconfiguration: Reconfiguration | undefined): Topology | undefined {
     try {
-      const chosen = reconfiguration.leave(step);
+      const chosen = reconfiguration?.leave(step);
       this.report(step, 'asks the members to let it leave');
       return chosen;
     } catch (error) {

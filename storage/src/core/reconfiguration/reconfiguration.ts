@@ -1,405 +1,153 @@
-import { unreachable } from '@circlet/shared/assert.ts';
-import type { Liveness } from '@circlet/shared/swim/member.ts';
-import type { SipKey } from '@circlet/shared/hash/siphash.ts';
-import { Prng } from '@circlet/shared/prng.ts';
-import type { Filling } from '@circlet/shared/protocol/change.ts';
-import { addressOf, type FrameHeader } from '@circlet/shared/protocol/frame.ts';
-import type { EpochMessage } from '@circlet/shared/protocol/paxos.ts';
-import type { Message, MessageOf } from '@circlet/shared/protocol/message.ts';
-import type { RefillRequest } from '@circlet/shared/protocol/refill.ts';
 import { beginChange, ChangeRefused, markRefilled, withDisk } from '@circlet/shared/placement/change.ts';
+import { addressOf, type FrameHeader } from '@circlet/shared/protocol/frame.ts';
+import type { MessageOf } from '@circlet/shared/protocol/message.ts';
 import type { Member, Ring, Topology } from '@circlet/shared/ring/topology.ts';
+import type { AntiEntropy } from '../anti-entropy/anti-entropy.ts';
 import type { Trees } from '../anti-entropy/trees.ts';
-import { log, send, toPeer, type Step } from '../effects.ts';
-import { TopologyPaxos } from '../paxos/topology-paxos.ts';
-import type { PaxosOutcome } from '../paxos/contract.ts';
 import type { Gossip } from '../cluster/gossip.ts';
-import type { Pruner } from '../reaping/pruner.ts';
+import { log, send, type Step } from '../effects.ts';
+import type { HintLedger } from '../hints/hint-ledger.ts';
+import { OwnHints } from '../hints/own-hints.ts';
+import { RangeCleanup } from '../refill/range-cleanup.ts';
+import type { RefillClient } from '../refill/refill-client.ts';
+import { RestoredRows } from '../refill/restored-rows.ts';
 import type { Replicas } from '../replica/replicas.ts';
 import type { Store } from '../store/store.ts';
-import { type Announcement, ANNOUNCEMENTS_PER_TICK, ChangePlanner, ZONE_UNKNOWN } from './change-planner.ts';
-import { RangeCleanup } from '../refill/range-cleanup.ts';
+import type { ChangePlanner } from './change-planner.ts';
+import type { JoinAnnouncer } from './join-announcer.ts';
 import { MoveProgress } from './move-progress.ts';
-import { OwnHints } from '../hints/own-hints.ts';
-import { WalLossRecovery } from '../refill/wal-loss-recovery.ts';
-import { Refill } from '../refill/refill.ts';
-import { checkRefillAsk, tellForRefill } from '../refill/refill-server.ts';
-import { RestoredRows } from '../refill/restored-rows.ts';
-import { RefillScheduler } from '../refill/refill-scheduler.ts';
+import type { TopologyProposer } from './topology-proposer.ts';
 
-export type SuccessionMessage =
-  | MessageOf<'replace'>
-  | MessageOf<'refillRequest'>
-  | MessageOf<'refillResponse'>
-  | Announcement
-  | MessageOf<'moved'>;
-
-export function isEpochMessage(message: Message): message is EpochMessage {
-  return message.kind.startsWith('epoch');
-}
-
-const KINDS: readonly Message['kind'][] = [
-  'replace',
-  'refillRequest',
-  'refillResponse',
-  'candidate',
-  'volunteer',
-  'moved',
-];
-
-export function isSuccessionMessage(message: Message): message is SuccessionMessage {
-  return KINDS.includes(message.kind);
-}
-
-export interface SuccessionOptions {
+export interface ReconfigurationParts {
   readonly name: string;
   readonly store: Store;
-  readonly seed: number;
-  readonly clusterKey: SipKey;
-  /** Where this pod stands and how much it is to have, when it is to join. */
-  readonly joins: { readonly zone: string; readonly weight: number; readonly isEager?: boolean };
-  readonly repair: { readonly bytesPerSecond: number } | undefined;
-}
-
-/** Of the hints held here, and of rows that went bad, what a move has to wait for. */
-export interface HintsHeld {
-  readonly held: number;
-  readonly holdsUpMove: boolean;
-  /** Whoever is about to drop his may have the only copies that are left. */
-  readonly lacksRows: boolean;
+  readonly gossip: Gossip;
+  readonly replicas: Replicas;
+  readonly antiEntropy: AntiEntropy;
+  readonly planner: ChangePlanner;
+  readonly proposer: TopologyProposer;
+  readonly announcer: JoinAnnouncer;
+  readonly refillClient: RefillClient;
 }
 
 /**
- * This node's part in what comes after its topology: it votes (`epoch/`), has a member whose disk was lost replaced, plans what
- * operators want and takes it from step to step, and fetches what it is to have. What a pod with an empty disk goes through:
- *
- *     its name is known    calls until it is named --epoch--> refilling --everything is here, epoch--> active
- *     its name is not      calls until somebody has it join --epoch--> joining --everything is here, epoch--> active
+ * Decides which topology a member proposes next, after doing the local work that the current one requires. An
+ * instance lasts for one topology. A topology that a method returns was chosen and must be adopted.
  */
 export class Reconfiguration {
-  private readonly options: SuccessionOptions;
-  private readonly replicas: Replicas;
-  private readonly folds: Pruner;
-  private readonly choice: TopologyPaxos;
-  private readonly prng: Prng;
-  private readonly steps: RefillScheduler;
-  private readonly recall: WalLossRecovery;
-  /** The questions of each member's refills that were answered last, the oldest first. */
-  private readonly answered = new Map<string, readonly number[]>();
-  private ring: Ring | undefined;
-  private trees: Trees | undefined;
-  private refill: Refill | undefined;
-  private moves: MoveProgress | undefined;
-  private leftovers: RangeCleanup | undefined;
-  private ownHints: OwnHints | undefined;
-  private restored: RestoredRows | undefined;
-  private readonly changes: ChangePlanner;
-  /** It is to go for good, and must not be taken in again meanwhile. */
-  isGoing = false;
-  private called = 0;
-  private askedLast = 0;
+  private readonly node: ReconfigurationParts;
+  private readonly ring: Ring;
+  private readonly self: Member;
+  private readonly trees: Trees;
+  private readonly hints: HintLedger;
+  private readonly ownHints: OwnHints;
+  private readonly move: MoveProgress;
+  /** Handles rows of vnodes that this node does not replicate: a restored store turns them into hints. */
+  private readonly cleanup: RestoredRows | RangeCleanup;
 
-  constructor(options: SuccessionOptions, replicas: Replicas, folds: Pruner) {
-    this.options = options;
-    this.replicas = replicas;
-    this.folds = folds;
-    this.steps = new RefillScheduler(this.bytesPerSecond);
-    // Draws of its own: what others draw does not depend on what is voted on.
-    this.prng = new Prng(options.seed ^ 0x5ccede);
-    this.changes = new ChangePlanner(options.clusterKey);
-    this.recall = new WalLossRecovery(options.store, replicas);
-    this.choice = new TopologyPaxos({ store: options.store, self: options.name, random: this.prng.next });
-  }
-
-  adopt(ring: Ring, trees: Trees, { now }: Step): void {
+  constructor(node: ReconfigurationParts, ring: Ring, self: Member, trees: Trees, hints: HintLedger) {
+    const { name, store, replicas } = node;
+    this.node = node;
     this.ring = ring;
+    this.self = self;
     this.trees = trees;
-    this.steps.clear();
-    this.choice.adopt(ring, now.monoMs);
-    this.changes.adopt(ring);
-    const { name, store } = this.options;
-    const fetches = this.isMember && (this.self?.state === 'refilling' || ring.isMoving);
-    this.refill = fetches ? this.newRefill(ring, trees, false) : undefined;
-    this.recall.adopt();
-    this.moves = this.isMember && ring.isMoving ? new MoveProgress(name, ring) : undefined;
-    const isRestored = this.self !== undefined && RestoredRows.areIn(store, this.isMember);
-    this.restored = isRestored ? new RestoredRows(name, store, this.replicas, ring) : undefined;
-    // A disk that is no member's keeps what it has: nobody has proved that it is wanted no more.
-    const hasLeftovers = this.isMember && !isRestored;
-    this.leftovers = hasLeftovers ? new RangeCleanup(name, store, this.replicas, ring) : undefined;
-    const { hints } = this.replicas;
-    const mayHold = this.isMember && hints !== undefined;
-    this.ownHints = mayHold ? new OwnHints(name, store, this.replicas, hints, ring) : undefined;
+    this.hints = hints;
+    this.ownHints = new OwnHints(name, store, replicas, hints, ring);
+    this.move = new MoveProgress(name, ring);
+    this.cleanup = new (RestoredRows.areIn(store, true) ? RestoredRows : RangeCleanup)(
+      name,
+      store,
+      replicas,
+      ring,
+    );
   }
 
-  /** For operators. */
-  get progress(): Filling {
-    return this.refill?.progress ?? { left: 0, total: 0, bytes: 0 };
+  /** Whether this member has all the data that it is responsible for. */
+  get hasAllData(): boolean {
+    return this.self.state === 'active' || this.self.state === 'leaving';
   }
 
-  /** It has all that it is to vouch for. */
-  get isWhole(): boolean {
-    return this.isMember && (this.self?.state === 'active' || this.self?.state === 'leaving');
+  /** Whether the store may hold outdated rows from a backup. No row may be sent or written until they are gone. */
+  get hasOutdatedRows(): boolean {
+    return this.cleanup instanceof RestoredRows && !this.cleanup.areCurrent;
   }
 
-  /** What a backup has brought is not sorted yet: nobody may be told of any row, nor any be written. */
-  get isClosed(): boolean {
-    return this.isMember && this.restored?.areCurrent === false;
-  }
+  /** Runs once a second. */
+  tick(step: Step): Topology | undefined {
+    const { gossip, planner, proposer, announcer, refillClient } = this.node;
+    const { ring, self } = this;
+    // Sample these first, so that work in this tick is reported in the next.
+    const isBlocked = this.isMoveBlocked;
+    this.cleanup.tick(step, gossip.isConfirmedAlive);
+    if (this.hasOutdatedRows) return proposer.tick(step);
+    this.ownHints.tick(step);
+    refillClient.tick(step, ring, this.trees, (name) => gossip.status(name) === 'alive');
 
-  /** Once a second. What it returns was chosen and is to be adopted. */
-  tick(
-    step: Step,
-    hints: HintsHeld,
-    { status, isConfirmedAlive }: Pick<Gossip, 'status' | 'isConfirmedAlive'>,
-  ): Topology | undefined {
-    const { ring, refill, choice } = this;
-    if (ring === undefined) return undefined;
-    if (!this.isMember) {
-      this.askForTopology(step, ring);
-      if (this.self !== undefined) this.callForReplacement(step, ring);
-      else if (this.isEmpty) this.call(step, ring);
-      return undefined;
-    }
-    this.restored?.tick(step, isConfirmedAlive);
-    if (this.isClosed) return this.came(step, choice.tick(step.now.monoMs));
-    this.leftovers?.tick();
-    this.ownHints?.tick(step);
-    refill?.tick(step, (name) => status(name) === 'alive');
-    const { trees } = this;
-    if (refill?.isDone !== false && trees !== undefined)
-      this.recall.tick(step, status, () => this.newRefill(ring, trees, true));
-    const isFilled =
-      refill?.isDone !== false && !this.replicas.mayHaveLostCommits && this.restored?.areSorted !== false;
-    const isFree = choice.proposal !== 'running';
-    if (this.self?.state === 'refilling' && isFilled && isFree) {
+    const isFilled = refillClient.isDone && this.cleanup.allowsRefillToEnd;
+    if (self.state === 'refilling' && isFilled && !proposer.isBusy) {
       step.effects.push(log('info', 'refilled'));
-      return this.put(step, markRefilled(ring.topology, this.options.name));
+      return proposer.propose(step, markRefilled(ring.topology, self.name));
     }
-    const isFreeOfHints =
-      this.ownHints?.isDone !== false &&
-      !hints.holdsUpMove &&
-      (this.self?.state !== 'leaving' || hints.held === 0);
-    const next = this.moves?.tick(step, isFilled && isFreeOfHints && !hints.lacksRows, status);
-    if (next !== undefined && isFree) return this.put(step, next);
-    if (this.isElsewhere) this.call(step, ring);
-    const wanted = isFree ? this.unasked(step, ring, status) : undefined;
-    if (wanted !== undefined) return this.put(step, wanted);
-    return this.came(step, choice.tick(step.now.monoMs));
+    const nextPhase = this.move.tick(step, isFilled && this.ownHints.isDone && !isBlocked, gossip.status);
+    if (nextPhase !== undefined && !proposer.isBusy) return proposer.propose(step, nextPhase);
+
+    if (announcer.isInWrongZone(ring))
+      planner.onAnnouncement(self.name, announcer.announce(step, ring), step.now.monoMs);
+    const automatic = proposer.isBusy ? undefined : this.planAutomatic(step);
+    return automatic === undefined ? proposer.tick(step) : proposer.propose(step, automatic);
   }
 
-  /** The time of a step of refills has come. */
-  step(step: Step, dueMs: number): void {
-    this.steps.runSlice(step, dueMs);
+  onMoveReport(step: Step, from: string, isReady: boolean): void {
+    this.move.onReport(from, isReady, step.now.monoMs);
   }
 
-  /** About a topology that need not be ours: the message says which. Throws {@link DecodeError} before any change. */
-  vote(
-    step: Step,
-    from: string,
-    message: EpochMessage,
-  ): { chosen: Topology | undefined; isBehind: boolean; isAhead: boolean } {
-    const { verdict, ...outcome } = this.choice.receive(from, message, step.now.monoMs);
-    const chosen = this.came(step, outcome);
-    return {
-      chosen,
-      isBehind: verdict === 'behind',
-      isAhead: verdict === 'ahead' || verdict === 'other_topology',
-    };
+  /** Plans or commits a change that an operator requested through a coordinator. */
+  onChangeRequest(step: Step, from: FrameHeader, request: MessageOf<'changeRequest'>): Topology | undefined {
+    const { planner, proposer, gossip } = this.node;
+    const plan = planner.planRequested(request, step.now.monoMs, gossip.confirmedStatus, proposer.isBusy);
+    step.effects.push(send(addressOf(from), { kind: 'changeResponse', id: request.id, ...plan.response }));
+    return plan.proposal && proposer.propose(step, plan.proposal);
   }
 
-  /** In our topology. Throws {@link DecodeError} before anything is changed. */
-  receive(
-    step: Step,
-    { name: from, boot }: FrameHeader,
-    message: SuccessionMessage,
-    status: (name: string) => Liveness | undefined,
-  ): Topology | undefined {
-    const { ring } = this;
-    if (ring === undefined || !this.isMember) return undefined;
-    switch (message.kind) {
-      case 'replace':
-        return this.replace(step, ring, from, message.disk, status);
-      case 'refillRequest':
-        checkRefillAsk(ring, this.options.name, from, message);
-        // It is asked again, and then has no more than the other owners.
-        if (!this.folds.isRunning)
-          this.steps.submit(step, from, (then) => this.tell(then, ring, from, message));
-        return undefined;
-      case 'refillResponse':
-        (this.refill?.isDone === false ? this.refill : this.recall).onResponse(step, from, boot, message);
-        return undefined;
-      case 'candidate':
-      case 'volunteer':
-        this.changes.onAnnouncement(from, message, step.now.monoMs);
-        return undefined;
-      case 'moved':
-        this.moves?.onReport(from, message.isDone, step.now.monoMs);
-        return undefined;
-      default:
-        return unreachable(message);
-    }
+  /** Proposes a new disk for a member that gossip reports as down. The new epoch fences the old disk. */
+  onReplaceRequest(step: Step, name: string, disk: string): Topology | undefined {
+    const { proposer, gossip } = this.node;
+    const member = this.ring.member(name);
+    if (member === undefined || member.disk === disk || proposer.isBusy) return undefined;
+    if (gossip.status(name) !== 'down') return undefined;
+    step.effects.push(log('warn', 'disk_replaced', { member: name }));
+    return proposer.propose(step, withDisk(this.ring.topology, name, disk));
   }
 
-  private tell(step: Step, { vnodes }: Ring, to: string, ask: RefillRequest): void {
-    const { steps, trees, bytesPerSecond } = this;
-    // Who asks again has a new id. Pages of two answers to a late copy would pass for one answer.
-    const answered = this.answered.get(to) ?? [];
-    if (trees === undefined || answered.includes(ask.id)) return;
-    this.answered.set(to, [...answered.slice(1 - ANSWERED_MAX), ask.id]);
-    const asked = { store: this.options.store, trees, vnodes, budget: steps.budget, bytesPerSecond };
-    for (const told of tellForRefill(asked, ask)) step.effects.push(toPeer(to, told));
+  /** Proposes that this node leaves. Throws {@link ChangeRefused}. */
+  leave(step: Step): Topology | undefined {
+    const { proposer, name } = this.node;
+    if (proposer.isBusy) return undefined;
+    return proposer.propose(step, beginChange(this.ring.topology, { kind: 'leave', names: [name] }));
   }
 
-  /** An operator asks, through a coordinator. */
-  asked(
-    step: Step,
-    from: FrameHeader,
-    ask: MessageOf<'changeRequest'>,
-    status: (name: string) => Liveness | undefined,
-  ): Topology | undefined {
-    if (!this.isMember) return undefined;
-    const isRunning = this.choice.proposal === 'running';
-    const { response, proposal } = this.changes.planRequested(ask, step.now.monoMs, status, isRunning);
-    step.effects.push(send(addressOf(from), { kind: 'changeResponse', id: ask.id, ...response }));
-    return proposal === undefined ? undefined : this.put(step, proposal);
+  /** Whether the next phase of a move must wait for hints held here, or for the repair of a corrupt row. */
+  private get isMoveBlocked(): boolean {
+    const { hints, self } = this;
+    const wouldStrandHints = self.state === 'leaving' && hints.held > 0;
+    return hints.blocksMove(self.name) || wouldStrandHints || this.node.antiEntropy.needsPreviousOwner;
   }
 
-  /** One member does it, so that they do not outbid each other: the first by name. Only when all are there, or the move could not end. */
-  private unasked(
-    step: Step,
-    { topology }: Ring,
-    status: (name: string) => Liveness | undefined,
-  ): Topology | undefined {
-    if (topology.members[0]?.name !== this.options.name) return undefined;
-    if (topology.members.slice(1).some(({ name }) => status(name) !== 'alive')) return undefined;
+  /**
+   * Plans joins and zone corrections. Only the first member by name does so, to avoid competing proposals, and
+   * only while all members are alive, because the move could not finish otherwise.
+   */
+  private planAutomatic(step: Step): Topology | undefined {
+    const { gossip, planner } = this.node;
+    const [first, ...others] = this.ring.topology.members;
+    if (first?.name !== this.self.name || others.some(({ name }) => gossip.status(name) !== 'alive'))
+      return undefined;
     try {
-      return this.changes.planAutomatic(step.now.monoMs);
+      return planner.planAutomatic(step.now.monoMs);
     } catch (error) {
-      // Something else is under way: they call on.
+      // Another change is in progress. The volunteers keep announcing themselves.
       if (!(error instanceof ChangeRefused)) throw error;
       return undefined;
     }
   }
-
-  /** Has this node leave. Throws {@link ChangeRefused}. */
-  leave(step: Step): Topology | undefined {
-    const { ring, choice } = this;
-    if (ring === undefined || !this.isMember || choice.proposal === 'running') return undefined;
-    return this.put(step, beginChange(ring.topology, { kind: 'leave', names: [this.options.name] }));
-  }
-
-  private get self(): Member | undefined {
-    return this.ring?.member(this.options.name);
-  }
-
-  private get isMember(): boolean {
-    return this.self?.disk === this.options.store.disk;
-  }
-
-  /** Has nothing but what a backup may have brought, and no part in its topology. */
-  get isFree(): boolean {
-    return !this.isMember && (this.isEmpty || RestoredRows.areIn(this.options.store, false));
-  }
-
-  /** And can be filled. */
-  private get isEmpty(): boolean {
-    const { store } = this.options;
-    return !store.readOnly && store.count('rows') + store.count('hints') === 0;
-  }
-
-  private get bytesPerSecond(): number {
-    return this.options.repair?.bytesPerSecond ?? REFILL_BYTES_PER_SECOND;
-  }
-
-  private newRefill(ring: Ring, trees: Trees, fromAll: boolean): Refill {
-    const { name, store } = this.options;
-    return new Refill(
-      { name, store, trees, scheduler: this.steps, fromAll },
-      this.replicas,
-      ring,
-      Math.floor(this.prng.next() * 2 ** 40),
-    );
-  }
-
-  /** Nobody has a reason to tell a pod that is no member, and what it knows may be of a cluster that is gone. */
-  private askForTopology(step: Step, { topology: { members } }: Ring): void {
-    const member = members[this.askedLast++ % members.length];
-    if (member !== undefined && member.name !== this.options.name)
-      step.effects.push(toPeer(member.name, { kind: 'topologyRequest' }));
-  }
-
-  // ---- a lost disk ----
-
-  /**
-   * Our name is known with another disk. Only a pod that has nothing may take its place, or nothing but what a backup brought:
-   * what an old disk has is not wanted.
-   */
-  private callForReplacement(step: Step, ring: Ring): void {
-    const { store, name } = this.options;
-    const isRestored = this.restored !== undefined && !store.readOnly;
-    if (this.self === undefined || !(this.isEmpty || isRestored)) return;
-    const others = ring.topology.members.filter((member) => member.name !== name);
-    const other = others[this.called++ % others.length];
-    if (other !== undefined) step.effects.push(toPeer(other.name, { kind: 'replace', disk: store.disk }));
-  }
-
-  /** Founders are not told where they will stand, and a volume can come up again in another zone. */
-  private get isElsewhere(): boolean {
-    const { zone, isEager } = this.options.joins;
-    return isEager === true && zone !== ZONE_UNKNOWN && zone !== this.self?.zone;
-  }
-
-  /** Whoever may take us in, or be asked to, learns of us, some each second. */
-  private call(step: Step, { topology: { members } }: Ring): void {
-    const { name, store, joins } = this.options;
-    const kind = joins.isEager === true && !this.isGoing ? 'volunteer' : 'candidate';
-    const candidate: Announcement = { kind, disk: store.disk, zone: joins.zone, weight: joins.weight };
-    if (this.isMember) this.changes.onAnnouncement(name, candidate, step.now.monoMs);
-    for (let i = 0; i < Math.min(members.length, ANNOUNCEMENTS_PER_TICK); i++) {
-      const member = members[this.called++ % members.length];
-      if (member !== undefined && member.name !== name) step.effects.push(toPeer(member.name, candidate));
-    }
-  }
-
-  /** The pod that had the name must have been silent for long: then whatever it holds is fenced by the epoch. */
-  private replace(
-    step: Step,
-    ring: Ring,
-    name: string,
-    disk: string,
-    status: (name: string) => Liveness | undefined,
-  ): Topology | undefined {
-    const member = ring.member(name);
-    if (member === undefined || member.disk === disk || this.choice.proposal === 'running') return undefined;
-    if (status(name) !== 'down') return undefined;
-    step.effects.push(log('warn', 'disk_replaced', { member: name }));
-    return this.put(step, withDisk(ring.topology, name, disk));
-  }
-
-  /** Has what others decide on chosen too, when nothing else is being chosen. */
-  propose(step: Step, next: Topology): Topology | undefined {
-    return this.choice.proposal === 'running' ? undefined : this.put(step, next);
-  }
-
-  private put(step: Step, next: Topology): Topology | undefined {
-    const { refused, ...outcome } = this.choice.propose(next, step.now.monoMs);
-    if (refused !== undefined)
-      step.effects.push(
-        log('warn', 'proposal_refused', {
-          reason: typeof refused === 'string' ? refused : refused.unsound,
-        }),
-      );
-    return this.came(step, outcome);
-  }
-
-  private came(step: Step, { outbound, chosen }: PaxosOutcome): Topology | undefined {
-    for (const { to, message } of outbound) step.effects.push(send({ role: 'storage', name: to }, message));
-    // It is told again when there is room.
-    return this.options.store.readOnly ? undefined : chosen;
-  }
 }
-
-const REFILL_BYTES_PER_SECOND = 8 * 1024 * 1024;
-/** So many late copies of other questions would have to come between two of the one that is open. */
-const ANSWERED_MAX = 256;

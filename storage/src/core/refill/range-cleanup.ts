@@ -8,6 +8,8 @@ import { ThrottledScan } from './throttled-scan.ts';
  * has fetched them twice ({@link sourcesOf}), or this node never served reads from them.
  */
 export class RangeCleanup {
+  /** Unlike restored rows, these rows are already on their owners. */
+  readonly allowsRefillToEnd = true;
   private readonly store: Store;
   private readonly replicas: Replicas;
   private readonly scan: ThrottledScan;

@@ -7,7 +7,7 @@ import { groupByPosition } from '../transfer/positions.ts';
 import { keysOf, putRow, readsOf, stateOfBytes } from '../../../testing/rows.ts';
 import { Trees } from '../anti-entropy/trees.ts';
 import { MemoryStore } from '../store/memory-store.ts';
-import { partHashes, tellForRefill } from './refill-server.ts';
+import { partHashes, refillPages } from './refill-server.ts';
 
 const VNODES = 1;
 const [FIRST, END] = prefixesOf(wholeVnode(0), VNODES);
@@ -47,7 +47,7 @@ function refillFrom(rows: readonly Owned[]): {
     const positions = have.filter(({ prefix }) => prefix >= first);
     const listed = positions.map(({ prefix, hash }) => ({ offset: prefix - first, hash: shortHash(hash) }));
     const request = { id: 1, vnode: 0, first, end: END, rows: listed, parts: partHashes(requesterTrees, 0) };
-    const pages = tellForRefill(source, request);
+    const pages = refillPages(source, request);
     sent.push(...pages.flatMap(({ entries }) => entries.map(({ key }) => Buffer.from(key).toString('hex'))));
     const [{ reached }] = pages as readonly [(typeof pages)[number]];
     expect(reached).toBeGreaterThan(first);
@@ -57,7 +57,7 @@ function refillFrom(rows: readonly Owned[]): {
 }
 
 const row = fc.record({
-  place: fc.nat({ max: 20 }),
+  position: fc.nat({ max: 20 }),
   bytes: fc.constantFrom(10, 1_000, 60_000, 400_000),
   has: fc.boolean(),
 });
@@ -67,8 +67,8 @@ describe('a refill source', () => {
     fc.assert(
       fc.property(fc.array(row, { maxLength: KEYS.length }), (rows) => {
         // A position is sent as a whole, because its hash covers all its rows.
-        const lacks = new Set(rows.filter(({ has }) => !has).map(({ place: position }) => position));
-        const wanted = rows.flatMap(({ place: position }, i) =>
+        const lacks = new Set(rows.filter(({ has }) => !has).map(({ position: position }) => position));
+        const wanted = rows.flatMap(({ position: position }, i) =>
           lacks.has(position) ? [Buffer.from(KEYS[i] as Uint8Array).toString('hex')] : [],
         );
         expect(refillFrom(rows).sent.toSorted()).toEqual(wanted.toSorted());
@@ -78,7 +78,7 @@ describe('a refill source', () => {
   });
 
   it('a refill source reads about as much as it sends when rows are large', () => {
-    const rows = KEYS.map((_, position) => ({ place: position, bytes: 400_000, has: false }));
+    const rows = KEYS.map((_, position) => ({ position: position, bytes: 400_000, has: false }));
     const { sent, mostAtOnce } = refillFrom(rows);
     expect(sent).toHaveLength(KEYS.length);
     expect(mostAtOnce).toBeLessThan(1_000_000);

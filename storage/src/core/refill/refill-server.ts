@@ -1,3 +1,4 @@
+import { must } from '@circlet/shared/assert.ts';
 import { DecodeError } from '@circlet/shared/codec/bytes.ts';
 import { shortHash } from '@circlet/shared/merkle/hash.ts';
 import { childOf, FANOUT, prefixesOf, rangeOf, wholeVnode } from '@circlet/shared/merkle/range.ts';
@@ -5,14 +6,63 @@ import type { MessageOf } from '@circlet/shared/protocol/message.ts';
 import type { RefillRequest } from '@circlet/shared/protocol/refill.ts';
 import type { WireStatePart } from '@circlet/shared/protocol/state-part.ts';
 import type { Ring } from '@circlet/shared/ring/topology.ts';
+import { AnsweredRequests } from '@circlet/shared/protocol/pages.ts';
 import type { Budget } from '../transfer/budget.ts';
 import { partsOfEntries, scanRange } from '../transfer/positions.ts';
 import type { Trees } from '../anti-entropy/trees.ts';
-import { inFrames, partBytes } from '../transfer/state-parts.ts';
+import { paginate, partBytes } from '../transfer/state-parts.ts';
 import type { Store } from '../store/store.ts';
+import { type Step, toPeer } from '../effects.ts';
+import type { Pruner } from '../reaping/pruner.ts';
+import type { RefillScheduler } from './refill-scheduler.ts';
 
-/** What an owner goes by that is asked. */
-export interface Asked {
+export interface RefillServerOptions {
+  readonly name: string;
+  readonly store: Store;
+  readonly pruner: Pruner;
+  readonly scheduler: RefillScheduler;
+  readonly bytesPerSecond: number;
+}
+
+/** Responds to the refill requests of other replicas, once each and within the scheduler's budget. */
+export class RefillServer {
+  private readonly options: RefillServerOptions;
+  private readonly answered = new AnsweredRequests();
+  private current: { readonly ring: Ring; readonly trees: Trees } | undefined;
+
+  constructor(options: RefillServerOptions) {
+    this.options = options;
+  }
+
+  adopt(ring: Ring, trees: Trees): void {
+    this.current = { ring, trees };
+  }
+
+  /** Throws {@link DecodeError} before changing anything. */
+  onRequest(step: Step, from: string, request: RefillRequest): void {
+    const { name, store, pruner, scheduler, bytesPerSecond } = this.options;
+    const { ring, trees } = must(this.current, 'only a member serves refills');
+    validate(ring, name, from, request);
+    // Unpruned rows would bring back what the other owners have reaped. The requester retries.
+    if (pruner.isRunning) return;
+    const source = { store, trees, vnodes: ring.vnodes, budget: scheduler.budget, bytesPerSecond };
+    scheduler.submit(step, from, (later) => {
+      if (!this.answered.add(from, request.id)) return;
+      for (const page of refillPages(source, request)) later.effects.push(toPeer(from, page));
+    });
+  }
+}
+
+/** Checks what the wire schema cannot: both nodes replicate the vnode, and the key range lies inside it. */
+function validate(ring: Ring, name: string, from: string, { vnode, first, end }: RefillRequest): void {
+  const isShared = vnode < ring.vnodes && ring.slotOf(vnode, name) >= 0 && ring.slotOf(vnode, from) >= 0;
+  if (!isShared) throw new DecodeError('the vnode is not shared');
+  const [least, most] = prefixesOf(wholeVnode(vnode), ring.vnodes);
+  if (first < least || first >= most || end < first || end > most)
+    throw new DecodeError('key range outside its vnode');
+}
+
+interface RefillSource {
   readonly store: Store;
   readonly trees: Trees;
   readonly vnodes: number;
@@ -20,63 +70,45 @@ export interface Asked {
   readonly bytesPerSecond: number;
 }
 
-/** What the schema cannot say: both keep rows of the vnode, and the stretch lies in it. */
-export function checkRefillAsk(ring: Ring, name: string, from: string, ask: RefillRequest): void {
-  const { vnode, first, end } = ask;
-  const isShared = vnode < ring.vnodes && ring.slotOf(vnode, name) >= 0 && ring.slotOf(vnode, from) >= 0;
-  if (!isShared) throw new DecodeError('a vnode that is not shared');
-  const [least, most] = prefixesOf(wholeVnode(vnode), ring.vnodes);
-  if (first < least || first >= most || end < first || end > most)
-    throw new DecodeError('a stretch outside its vnode');
-}
-
-/** What an owner says: everything that the asking pod lacks, from the beginning of the stretch as far as a few frames go. */
-export function tellForRefill(
-  { store, trees, vnodes, budget, bytesPerSecond }: Asked,
+/** Returns the rows that the requester lacks, from the start of the key range up to a few frames. */
+export function refillPages(
+  { store, trees, vnodes, budget, bytesPerSecond }: RefillSource,
   { id, vnode, first, end, rows, parts }: RefillRequest,
 ): readonly MessageOf<'refillResponse'>[] {
   const have = new Map(rows.map(({ offset, hash }) => [first + offset, hash]));
   const entries: WireStatePart[] = [];
   let bytes = 0;
-  let reached = behindEqual(trees, vnodes, vnode, parts, first);
+  let reached = skipEqual(trees, vnodes, vnode, parts, first);
   if (reached < end) {
-    const stretch = scanRange(store, reached, end, { entries: ROWS_READ_MAX, bytes: BYTES_READ_MAX });
-    ({ reached } = stretch);
-    const bytesMax = Math.min(BYTES_MAX, bytesPerSecond / STRETCHES_PER_SECOND);
-    for (const { prefix, hash, entries: of } of stretch.positions) {
-      budget.read(of);
+    const range = scanRange(store, reached, end, { entries: ROWS_READ_MAX, bytes: BYTES_READ_MAX });
+    ({ reached } = range);
+    const bytesMax = Math.min(BYTES_MAX, bytesPerSecond / RESPONSES_PER_SECOND);
+    for (const { prefix, hash, entries: stored } of range.positions) {
+      budget.read(stored);
       if (bytes > bytesMax) {
         reached = prefix;
         break;
       }
       if (have.get(prefix) === shortHash(hash)) continue;
-      for (const part of partsOfEntries(of)) {
+      for (const part of partsOfEntries(stored)) {
         entries.push(part);
         bytes += partBytes(part);
       }
     }
-    reached = behindEqual(trees, vnodes, vnode, parts, reached);
+    reached = skipEqual(trees, vnodes, vnode, parts, reached);
   }
   budget.bytes -= bytes;
-  const frames = inFrames(entries);
-  return frames.map((each, page) => ({
-    kind: 'refillResponse',
-    id,
-    page,
-    pages: frames.length,
-    reached,
-    entries: each,
-  }));
+  return paginate(entries).map((page) => ({ kind: 'refillResponse', id, reached, ...page }));
 }
 
-/** Of the parts of a vnode; none while its rows are counted. */
+/** Returns the hashes of a vnode's children, or none while its tree is being built. */
 export function partHashes(trees: Trees, vnode: number): readonly string[] {
   if (!trees.isBuilt(vnode)) return [];
   return Array.from({ length: FANOUT }, (_, i) => shortHash(trees.hash(childOf(wholeVnode(vnode), i))));
 }
 
-/** From there on, behind all parts in which the asking pod has the same as this one. */
-function behindEqual(
+/** Returns the first position at or after `from` in a child of the vnode whose hashes differ. */
+function skipEqual(
   trees: Trees,
   vnodes: number,
   vnode: number,
@@ -94,8 +126,8 @@ function behindEqual(
 }
 
 const BYTES_MAX = 128 * 1024;
-/** Small steps where the pace is slow: what a step brings comes all at once. */
-const STRETCHES_PER_SECOND = 32;
+/** A low rate gets small responses, because a response is sent in one burst. */
+const RESPONSES_PER_SECOND = 32;
 const ROWS_READ_MAX = 512;
-/** A few times what is told: rows that the asking pod has already are read and not told. */
+/** Larger than a response, because rows that the requester already has are read but not sent. */
 export const BYTES_READ_MAX = 4 * BYTES_MAX;

@@ -6,6 +6,7 @@ import type { MessageOf } from '@circlet/shared/protocol/message.ts';
 import { ROWS_COMPARED_MAX } from '@circlet/shared/protocol/refill.ts';
 import { isPage } from '@circlet/shared/protocol/state-part.ts';
 import type { Ring } from '@circlet/shared/ring/topology.ts';
+import { PageAssembler } from '@circlet/shared/protocol/pages.ts';
 import { scanRange } from '../transfer/positions.ts';
 import type { Trees } from '../anti-entropy/trees.ts';
 import { toPeer, type Step } from '../effects.ts';
@@ -34,7 +35,7 @@ export class Refill {
   private readonly name: string;
   private readonly trees: Trees;
   private readonly scheduler: RefillScheduler;
-  private readonly left: PendingSource[];
+  private readonly remaining: PendingSource[];
   private readonly total: number;
   private bytes = 0;
   private open: OpenRequest | undefined;
@@ -62,27 +63,27 @@ export class Refill {
     this.trees = options.trees;
     this.scheduler = options.scheduler;
     this.replicas = replicas;
-    this.left = sourcesOf(ring, options.name, options.fromAll).map((source) => {
+    this.remaining = sourcesOf(ring, options.name, options.fromAll).map((source) => {
       const [first, end] = prefixesOf(wholeVnode(source.vnode), ring.vnodes);
       return { ...source, first, end, isCompared: false };
     });
-    this.total = this.left.length;
+    this.total = this.remaining.length;
     this.lastId = firstId;
   }
 
   get isDone(): boolean {
-    return this.left.length === 0;
+    return this.remaining.length === 0;
   }
 
   /** Progress for status reports. */
   get progress(): Filling {
-    return { left: this.left.length, total: this.total, bytes: this.bytes };
+    return { left: this.remaining.length, total: this.total, bytes: this.bytes };
   }
 
   /** Runs once a second: sends the first request, and retries after a timeout. */
   tick(step: Step, isAlive: (name: string) => boolean): void {
     if (this.isWaiting || this.store.readOnly) return;
-    const silent = this.open === undefined ? undefined : this.left[0]?.owner;
+    const silent = this.open === undefined ? undefined : this.remaining[0]?.owner;
     if (this.open !== undefined && silent !== undefined) {
       const timeouts = this.timeoutOf(silent);
       if (step.now.monoMs - this.open.lastActiveMs < timeouts.ms) return;
@@ -90,12 +91,12 @@ export class Refill {
     }
     // Move an unresponsive source to the back, so that it does not delay the others.
     if (silent !== undefined)
-      this.left.sort((a, b) => Number(a.owner === silent) - Number(b.owner === silent));
+      this.remaining.sort((a, b) => Number(a.owner === silent) - Number(b.owner === silent));
     this.open = undefined;
     // Skip sources that are down.
-    const next = this.left.findIndex(({ owner }) => isAlive(owner));
+    const next = this.remaining.findIndex(({ owner }) => isAlive(owner));
     if (next < 0) return;
-    this.left.unshift(...this.left.splice(next, 1));
+    this.remaining.unshift(...this.remaining.splice(next, 1));
     this.requestNext(step);
   }
 
@@ -103,7 +104,7 @@ export class Refill {
     this.isWaiting = true;
     this.scheduler.submit(step, this.name, (later) => {
       this.isWaiting = false;
-      const [source] = this.left;
+      const [source] = this.remaining;
       if (source !== undefined) this.request(later, source);
     });
   }
@@ -112,7 +113,7 @@ export class Refill {
   onResponse(step: Step, from: string, boot: string, message: MessageOf<'refillResponse'>): void {
     const { id, page, pages, reached, entries } = message;
     const { open } = this;
-    const [source] = this.left;
+    const [source] = this.remaining;
     if (open?.id !== id || source?.owner !== from) {
       this.timeouts.get(from)?.onLateResponse(id);
       return;
@@ -126,20 +127,18 @@ export class Refill {
     // A state could not be merged. `tick` requests the range again after the timeout.
     if (merged === undefined || merged.length !== entries.length) return;
     // Each boot of the source can answer a duplicate of the request, and their pages must not be combined.
-    if (open.boot !== boot) open.pages.clear();
-    open.boot = boot;
-    open.pages.add(page);
+    const isComplete = open.pages.add(boot, page, pages);
     // Restart the timeout on every page, because a large row can take longer than one timeout.
     open.lastActiveMs = step.now.monoMs;
     const bytes = entries.reduce((sum, entry) => sum + partBytes(entry), 0);
     this.scheduler.budget.bytes -= bytes;
     this.bytes += bytes;
-    if (open.pages.size < pages) return;
+    if (!isComplete) return;
     this.open = undefined;
     this.timeouts.get(from)?.onResponse();
     source.first = reached;
     source.isCompared = true;
-    if (reached >= source.end) this.left.shift();
+    if (reached >= source.end) this.remaining.shift();
     if (!this.isDone) this.requestNext(step);
   }
 
@@ -159,7 +158,7 @@ export class Refill {
       : { positions: [], reached: first };
     for (const position of positions) this.scheduler.budget.read(position.entries);
     const id = ++this.lastId;
-    this.open = { id, first, end, lastActiveMs: step.now.monoMs, pages: new Set(), boot: undefined };
+    this.open = { id, first, end, lastActiveMs: step.now.monoMs, pages: new PageAssembler() };
     const rows = positions.map(({ prefix, hash }) => ({ offset: prefix - first, hash: shortHash(hash) }));
     step.effects.push(toPeer(source.owner, { kind: 'refillRequest', id, vnode, first, end, rows, parts }));
   }
@@ -179,9 +178,7 @@ interface OpenRequest {
   readonly end: number;
   /** When the request was sent, or its last page arrived. */
   lastActiveMs: number;
-  readonly pages: Set<number>;
-  /** The boot that sent the pages. */
-  boot: string | undefined;
+  readonly pages: PageAssembler;
 }
 
 const TIMEOUT_MS = 3_000;

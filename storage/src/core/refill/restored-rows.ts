@@ -56,7 +56,8 @@ export class RestoredRows {
     return this.store.readMeta(SORTED) !== undefined;
   }
 
-  get areSorted(): boolean {
+  /** Whether the restored rows of other nodes' vnodes have all become hints as well. */
+  get allowsRefillToEnd(): boolean {
     return this.store.readMeta(SORTED)?.[0] === ALL;
   }
 
@@ -65,7 +66,7 @@ export class RestoredRows {
    * topology.
    */
   tick(step: Step, isThere: (name: string) => boolean): void {
-    if (this.store.readOnly || this.areSorted) return;
+    if (this.store.readOnly || this.allowsRefillToEnd) return;
     if (this.areCurrent) this.convertToHints(step);
     else this.drop(isThere);
   }

@@ -1,4 +1,5 @@
 import type { RowsResponse } from '@circlet/shared/protocol/anti-entropy.ts';
+import { PageAssembler } from '@circlet/shared/protocol/pages.ts';
 import { IN_FLIGHT_MS_MAX } from '../replica/replica.ts';
 
 /**
@@ -76,7 +77,7 @@ export class Repairs {
       if (repair.id === 0) {
         repair.id = ++this.lastId;
         repair.requestedMs = nowMs;
-        repair.waiting = new Map(others.map((name) => [name, { digest: '', pages: new Set() }]));
+        repair.waiting = new Map(others.map((name) => [name, new PageAssembler()]));
         this.prefixByRequest.set(repair.id, prefix);
       }
       // A retry reuses the id, because a response to either copy is newer than the first request.
@@ -101,15 +102,8 @@ export class Repairs {
     const prefix = this.prefixByRequest.get(requestId);
     const repair = prefix === undefined ? undefined : this.repairs.get(prefix);
     if (repair === undefined) return false;
-    const arrived = repair.waiting.get(from);
-    if (arrived !== undefined) {
-      // Pages of two responses are parts of two different states.
-      const digest = entries[0]?.digest ?? '';
-      if (arrived.digest !== digest) arrived.pages.clear();
-      arrived.digest = digest;
-      arrived.pages.add(page);
-      if (arrived.pages.size >= pages) repair.waiting.delete(from);
-    }
+    // A retry has the same id, so only the digest of the state distinguishes two responses.
+    if (repair.waiting.get(from)?.add(entries[0]?.digest ?? '', page, pages)) repair.waiting.delete(from);
     return repair.waiting.size === 0;
   }
 
@@ -171,7 +165,7 @@ interface Repair {
   /** True until all other replicas have responded once. */
   isMissing: boolean;
   /** The replicas that have not responded completely, with the pages received so far. */
-  waiting: Map<string, { digest: string; readonly pages: Set<number> }>;
+  waiting: Map<string, PageAssembler>;
 }
 
 const REPAIRS_MAX = 10_000;

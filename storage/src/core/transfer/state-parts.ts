@@ -22,8 +22,14 @@ export function partsOfRow(key: FullKey, row: Row): readonly WireStatePart[] {
   }));
 }
 
-/** Groups parts into messages that each fit a frame. Returns at least one group, which may be empty. */
-export function inFrames(entries: readonly WireStatePart[]): readonly (readonly WireStatePart[])[] {
+interface Page {
+  readonly page: number;
+  readonly pages: number;
+  readonly entries: readonly WireStatePart[];
+}
+
+/** Groups parts into pages that each fit a frame. Returns at least one page, which may be empty. */
+export function paginate(entries: readonly WireStatePart[]): readonly Page[] {
   const frames: WireStatePart[][] = [[]];
   let bytes = 0;
   for (const entry of entries) {
@@ -35,7 +41,7 @@ export function inFrames(entries: readonly WireStatePart[]): readonly (readonly 
     }
     frames.at(-1)?.push(entry);
   }
-  return frames;
+  return frames.map((frame, page) => ({ page, pages: frames.length, entries: frame }));
 }
 
 export function partBytes({ state, key, singleAttempt, requires }: WireStatePart): number {

@@ -1,0 +1,232 @@
+import { hasLeft } from '@circlet/shared/placement/change.ts';
+import { Prng } from '@circlet/shared/prng.ts';
+import { NO_BACKUPS } from '@circlet/shared/protocol/backup.ts';
+import type { HeartbeatAck } from '@circlet/shared/protocol/heartbeat.ts';
+import { Ring, type Topology } from '@circlet/shared/ring/topology.ts';
+import { AntiEntropy, type AntiEntropyOptions } from './anti-entropy/anti-entropy.ts';
+import type { Backups } from './backup/backups.ts';
+import { Bootstrap, type BootstrapOptions } from './cluster/bootstrap.ts';
+import { Coordinators } from './cluster/coordinators.ts';
+import { Gossip } from './cluster/gossip.ts';
+import { Readiness } from './cluster/readiness.ts';
+import { SplitBrainGuard } from './cluster/split-brain-guard.ts';
+import { TopologyExchange } from './cluster/topology-exchange.ts';
+import { log, type Step } from './effects.ts';
+import { HintDiscard } from './hints/hint-discard.ts';
+import { HintExchange } from './hints/hint-exchange.ts';
+import { HintLedger } from './hints/hint-ledger.ts';
+import { Pruner } from './reaping/pruner.ts';
+import { type ReapCondition, Reaper } from './reaping/reaper.ts';
+import { ChangePlanner } from './reconfiguration/change-planner.ts';
+import { Drain } from './reconfiguration/drain.ts';
+import { isEmpty, JoinAnnouncer, type JoinOptions } from './reconfiguration/join-announcer.ts';
+import { Reconfiguration } from './reconfiguration/reconfiguration.ts';
+import { TopologyProposer } from './reconfiguration/topology-proposer.ts';
+import { RefillClient } from './refill/refill-client.ts';
+import { RefillScheduler } from './refill/refill-scheduler.ts';
+import { RefillServer } from './refill/refill-server.ts';
+import { RestoredRows } from './refill/restored-rows.ts';
+import { ReplicaRequests } from './replica/replica-requests.ts';
+import { Replicas, type ReplicasOptions } from './replica/replicas.ts';
+import type { Store } from './store/store.ts';
+
+export interface NodeOptions extends ReplicasOptions, AntiEntropyOptions, BootstrapOptions, JoinOptions {
+  readonly cluster: string;
+  /** Seeds all random choices of the node. */
+  readonly seed: number;
+  readonly version: string;
+  /** Undefined if no backup directory is configured. */
+  readonly backups?: Backups | undefined;
+  /** How long the node waits to hear from a peer before it becomes ready anyway; see {@link Readiness}. */
+  readonly peerWaitMs?: number | undefined;
+}
+
+/** The status that a node reports in every heartbeat. */
+export type NodeReport = Omit<HeartbeatAck, 'id' | 'sentMs'>;
+
+const REFILL_BYTES_PER_SECOND = 8 * 1024 * 1024;
+
+/** The parts of a storage node: wires them together, and switches them all to a new topology. */
+export class Components {
+  readonly options: NodeOptions;
+  readonly name: string;
+  readonly store: Store;
+  readonly coordinators = new Coordinators();
+  readonly gossip: Gossip;
+  readonly bootstrap: Bootstrap;
+  readonly splitBrain: SplitBrainGuard;
+  readonly readiness: Readiness;
+  readonly topologies: TopologyExchange;
+  readonly replicas: Replicas;
+  readonly requests: ReplicaRequests;
+  readonly handoff: HintExchange;
+  readonly hintDiscard: HintDiscard;
+  readonly antiEntropy: AntiEntropy;
+  readonly pruner: Pruner;
+  readonly reaper: Reaper;
+  readonly planner: ChangePlanner;
+  readonly proposer: TopologyProposer;
+  readonly announcer: JoinAnnouncer;
+  readonly drain: Drain;
+  readonly refillScheduler: RefillScheduler;
+  readonly refillClient: RefillClient;
+  readonly refillServer: RefillServer;
+  ring: Ring | undefined;
+  hints: HintLedger | undefined;
+  /** Defined exactly while the topology names this node with this disk. */
+  reconfiguration: Reconfiguration | undefined;
+  private readonly step: Step;
+
+  /** `step` is always the step that the node is handling. */
+  constructor(options: NodeOptions, step: Step) {
+    const { name, store, seed } = options;
+    this.options = options;
+    this.name = name;
+    this.store = store;
+    this.step = step;
+    // Separate random streams keep the draws of one feature from changing those of another in the simulator.
+    const random = new Prng(seed).next;
+    const discardRandom = new Prng(seed ^ 0x1055).next;
+    const changeRandom = new Prng(seed ^ 0x5ccede).next;
+
+    this.gossip = new Gossip(name, random, (peer) => this.handoff.offer(step, peer));
+    this.bootstrap = new Bootstrap(options);
+    this.splitBrain = new SplitBrainGuard(name);
+    this.readiness = new Readiness(step, name, this.splitBrain, options.peerWaitMs);
+    const isBlank = () => !this.isMember && (isEmpty(store) || RestoredRows.areIn(store, false));
+    this.topologies = new TopologyExchange(options, this.splitBrain, isBlank, this.readiness, (topology) => {
+      // A full disk cannot store the topology. Peers send it again later.
+      if (!store.readOnly) this.adopt(topology);
+    });
+
+    const pruner = (this.pruner = new Pruner(store));
+    const replicas = (this.replicas = new Replicas(options, pruner));
+    this.handoff = new HintExchange(store, replicas, Math.floor(random() * 2 ** 40));
+    this.hintDiscard = new HintDiscard(store, Math.floor(discardRandom() * 2 ** 40));
+    this.requests = new ReplicaRequests(options, replicas, this.handoff, this.topologies, this.readiness);
+    this.antiEntropy = new AntiEntropy(options, replicas, pruner, random);
+    this.reaper = new Reaper({ ...options, pruner, everyMs: options.repair?.reapEveryMs });
+
+    this.planner = new ChangePlanner(options.clusterKey);
+    this.proposer = new TopologyProposer(name, store, changeRandom);
+    this.announcer = new JoinAnnouncer(options);
+    this.drain = new Drain(name);
+    const bytesPerSecond = options.repair?.bytesPerSecond ?? REFILL_BYTES_PER_SECOND;
+    const scheduler = (this.refillScheduler = new RefillScheduler(bytesPerSecond));
+    this.refillClient = new RefillClient({ name, store, replicas, scheduler, random: changeRandom });
+    this.refillServer = new RefillServer({ name, store, pruner, scheduler, bytesPerSecond });
+  }
+
+  get isMember(): boolean {
+    return this.reconfiguration !== undefined;
+  }
+
+  /** See {@link Reconfiguration.hasOutdatedRows}. */
+  get hasOutdatedRows(): boolean {
+    return this.reconfiguration?.hasOutdatedRows === true;
+  }
+
+  /** Adopts a topology that was chosen, unless this node already has that epoch. */
+  adoptIfNewer(chosen: Topology | undefined): void {
+    if (chosen !== undefined && chosen.epoch > (this.ring?.topology.epoch ?? 0)) this.adopt(chosen);
+  }
+
+  /** Stores a topology with this step's commit, and uses it in all frames from then on. */
+  private adopt(topology: Topology): void {
+    // A fenced disk has handed nothing over when another disk of its name leaves, so it must not drain.
+    const before = this.isMember ? this.ring?.topology : undefined;
+    const ring = new Ring(topology, this.options.clusterKey);
+    this.reaper.check(ring);
+    this.store.writeMeta('topology', ring.bytes);
+    this.activate(ring, 'new');
+    // Whatever started the leave, the other members now have all data of this disk, and it could not rejoin.
+    if (before !== undefined && hasLeft(this.name, before, topology)) this.startDrain();
+  }
+
+  /**
+   * Switches every part to a topology. It writes nothing, so a node with a full disk can restart and still serve
+   * reads (rule 20). The order matters where the comments say so.
+   */
+  activate(ring: Ring, origin: 'new' | 'stored'): void {
+    const { name, store, step, antiEntropy } = this;
+    const { epoch, members, lost } = ring.topology;
+    const entry = ring.member(name);
+    const self = entry?.disk === store.disk ? entry : undefined;
+    const isMember = self !== undefined;
+    this.ring = ring;
+    if (this.hints === undefined) this.hints = new HintLedger(store, ring);
+    else this.hints.adopt(ring);
+    const trees = antiEntropy.adopt(ring);
+    // The reaper snapshots the trees as they are when a round's epoch begins, before any row can change.
+    this.reaper.adopt(ring, origin === 'new' ? trees : undefined, step.now.monoMs);
+    this.pruner.adopt(ring, isMember);
+    this.replicas.adopt(ring, this.hints, {
+      changed: (at, before, after) => trees.changed(at, before, after),
+      replaced: (at) => {
+        trees.replaced(at);
+        antiEntropy.onCorruptRowReplaced(at.prefix);
+      },
+      suspect: (at, { monoMs }) => antiEntropy.onCorruptRow(at.prefix, monoMs),
+    });
+    this.handoff.adopt(this.hints);
+    this.hintDiscard.adopt(this.hints);
+    this.refillScheduler.clear();
+    this.refillClient.adopt(ring, trees, isMember);
+    this.refillServer.adopt(ring, trees);
+    this.proposer.adopt(step, ring);
+    this.planner.adopt(ring);
+    // A non-member has no reconfiguration and so keeps its rows: nothing proves that they exist elsewhere.
+    this.reconfiguration = self && new Reconfiguration(this, ring, self, trees, this.hints);
+    this.readiness.setOpen(!this.hasOutdatedRows);
+    this.splitBrain.adopt(ring, isMember, step);
+    this.topologies.adopt(ring, isMember);
+
+    // The host stamps all later frames with this epoch, so it precedes everything that gossip and readiness send.
+    step.effects.push({ kind: 'epoch', epoch, topology: ring.digest });
+    step.effects.push(log('info', 'topology_adopted', { epoch, members: members.length }));
+    const vnodes = lost.filter((lostIn) => lostIn === epoch).length;
+    if (vnodes > 0) step.effects.push(log('alarm', 'all_copies_lost', { vnodes, restore: 'backups' }));
+    if (entry === undefined) step.effects.push(log('warn', 'not_a_member', { epoch }));
+    else if (!isMember) step.effects.push(log('alarm', 'disk_not_in_topology', { epoch }));
+    // If our name belongs to another disk, do not gossip as that member: peers must see it go down.
+    this.gossip.adopt(
+      step,
+      members.map((member) => member.name).filter((each) => each !== name || isMember),
+    );
+    this.readiness.adopt(ring, isMember);
+  }
+
+  startDrain(): void {
+    this.announcer.isLeaving = true;
+    this.drain.begin();
+  }
+
+  /** Starts a backup, unless the disk is still being filled: an incomplete backup would displace a complete one. */
+  startBackup(): void {
+    if (this.ring === undefined || !this.readiness.ready || this.reconfiguration?.hasAllData !== true) return;
+    this.options.backups?.begin(this.ring.topology.epoch);
+  }
+
+  get reapCondition(): ReapCondition {
+    const isSettled = this.readiness.ready && this.antiEntropy.areTreesBuilt && this.pruner.isDone;
+    return { isSettled, hints: this.hints?.held ?? 0, dead: this.antiEntropy.reapableRows };
+  }
+
+  get report(): NodeReport {
+    const { store, step, options } = this;
+    return {
+      monoMs: Math.floor(step.now.monoMs),
+      wallMs: Math.max(0, Math.floor(step.now.wallMs)),
+      ready: this.readiness.ready,
+      writable: !store.readOnly,
+      version: options.version,
+      keys: store.count('rows'),
+      bytes: store.bytes(),
+      hintsHeld: this.handoff.held(step),
+      members: this.gossip.members,
+      filling: this.refillClient.progress,
+      backup: options.backups?.state ?? NO_BACKUPS,
+      reaping: this.reaper.readiness(this.reapCondition),
+    };
+  }
+}

@@ -1,0 +1,88 @@
+import type { Filling } from '@circlet/shared/protocol/change.ts';
+import type { FrameHeader } from '@circlet/shared/protocol/frame.ts';
+import type { MessageOf } from '@circlet/shared/protocol/message.ts';
+import type { Ring } from '@circlet/shared/ring/topology.ts';
+import type { Trees } from '../anti-entropy/trees.ts';
+import { log, type Step } from '../effects.ts';
+import { IN_FLIGHT_MS_MAX } from '../replica/replica.ts';
+import type { Replicas } from '../replica/replicas.ts';
+import type { Store } from '../store/store.ts';
+import { Refill } from './refill.ts';
+import type { RefillScheduler } from './refill-scheduler.ts';
+
+export interface RefillClientOptions {
+  readonly name: string;
+  readonly store: Store;
+  readonly replicas: Replicas;
+  readonly scheduler: RefillScheduler;
+  readonly random: () => number;
+}
+
+/**
+ * Runs the refills that a member needs: first the one that its topology calls for, after a lost disk or during a
+ * move, and then one that recovers the acknowledged writes that a truncated WAL lost:
+ *
+ *     WAL truncated --70 s--> refill from every other owner --complete--> authoritative again
+ *
+ * The wait is the same as for a corrupt row: until it ends, a write that this node acknowledged may still be in
+ * flight to the other owners.
+ */
+export class RefillClient {
+  private readonly options: RefillClientOptions;
+  private refill: Refill | undefined;
+  private recovery: Refill | undefined;
+  private walLossSeenMs: number | undefined;
+
+  constructor(options: RefillClientOptions) {
+    this.options = options;
+  }
+
+  /** Starts over, because a new topology has other sources. */
+  adopt(ring: Ring, trees: Trees, isMember: boolean): void {
+    const isNeeded = isMember && (ring.member(this.options.name)?.state === 'refilling' || ring.isMoving);
+    this.refill = isNeeded ? this.start(ring, trees, false) : undefined;
+    this.recovery = undefined;
+  }
+
+  get progress(): Filling {
+    return this.refill?.progress ?? { left: 0, total: 0, bytes: 0 };
+  }
+
+  /** Whether there is nothing left to fetch. */
+  get isDone(): boolean {
+    return !this.isRefilling && !this.options.replicas.mayHaveLostCommits;
+  }
+
+  /** Runs once a second on a member. */
+  tick(step: Step, ring: Ring, trees: Trees, isAlive: (name: string) => boolean): void {
+    const { store, replicas } = this.options;
+    this.refill?.tick(step, isAlive);
+    if (this.isRefilling || !replicas.mayHaveLostCommits) return;
+    this.walLossSeenMs ??= step.now.monoMs;
+    if (step.now.monoMs <= this.walLossSeenMs + IN_FLIGHT_MS_MAX || store.readOnly) return;
+    this.recovery ??= this.start(ring, trees, true);
+    this.recovery.tick(step, isAlive);
+    if (!this.recovery.isDone) return;
+    this.recovery = undefined;
+    replicas.markRecovered();
+    step.effects.push(log('info', 'recalled'));
+  }
+
+  onResponse(step: Step, from: FrameHeader, message: MessageOf<'refillResponse'>): void {
+    (this.isRefilling ? this.refill : this.recovery)?.onResponse(step, from.name, from.boot, message);
+  }
+
+  private get isRefilling(): boolean {
+    return this.refill !== undefined && !this.refill.isDone;
+  }
+
+  private start(ring: Ring, trees: Trees, fromAll: boolean): Refill {
+    const { name, store, scheduler, replicas, random } = this.options;
+    return new Refill(
+      { name, store, trees, scheduler, fromAll },
+      replicas,
+      ring,
+      Math.floor(random() * 2 ** 40),
+    );
+  }
+}

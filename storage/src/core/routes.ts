@@ -1,0 +1,246 @@
+import { addressOf, type FrameHeader } from '@circlet/shared/protocol/frame.ts';
+import type { Message, MessageKind, MessageOf, ReplicaRequest } from '@circlet/shared/protocol/message.ts';
+import type { PaxosMessage } from '@circlet/shared/protocol/paxos.ts';
+import type { Topology } from '@circlet/shared/ring/topology.ts';
+import type { AntiEntropyMessage } from './anti-entropy/anti-entropy.ts';
+import type { Components } from './components.ts';
+import { log, send, type Step } from './effects.ts';
+import type { HintMessage } from './hints/hint-exchange.ts';
+import type { ReapMessage } from './reaping/reaper.ts';
+import type { Announcement } from './reconfiguration/change-planner.ts';
+
+/** How a storage node handles one kind of message. */
+export interface Route<M extends Message> {
+  /** The role that may send the message. From another role it is logged and dropped. */
+  readonly from: FrameHeader['role'] | 'any';
+  /** Checked in order. The message is dropped at the first that fails. */
+  readonly requires: readonly Precondition[];
+  /**
+   * Set if the handler changes nothing that an exception could leave inconsistent, or counts its own mutations. If
+   * it throws, the host then drops the message instead of rebuilding the node.
+   */
+  readonly isUncounted?: true;
+  /** Must decode the message before changing anything. May return a chosen topology, which the node adopts. */
+  readonly handle: (node: Components, step: Step, from: FrameHeader, message: M) => Topology | void;
+}
+
+type Precondition = (node: Components, step: Step, from: FrameHeader) => boolean;
+
+const otherNode: Precondition = (node, step, from) => !checkOwnName(node, step, from);
+const sameGeneration: Precondition = (node, step, from) => !node.splitBrain.isOfOtherGeneration(from, step);
+/** If the topologies differ, this also starts the exchange that makes them equal. */
+const sameTopology: Precondition = (node, step, from) => node.topologies.isShared(step, from);
+const noSplitBrain: Precondition = (node) => !node.splitBrain.isConflicted;
+const ready: Precondition = (node) => node.readiness.ready;
+/** A disk outside the topology must not stand in for its name's replica, or acknowledge for it (rules 6 and 11). */
+const member: Precondition = (node) => node.isMember;
+const senderIsMember: Precondition = (node, _step, from) => node.ring?.member(from.name) !== undefined;
+const rowsAreCurrent: Precondition = (node) => !node.hasOutdatedRows;
+
+/** Another storage node with the same topology. Such a message also shows that the peer is alive and agrees. */
+const peer: Precondition = (node, step, from) => {
+  if (!otherNode(node, step, from) || !sameGeneration(node, step, from) || !sameTopology(node, step, from))
+    return false;
+  node.splitBrain.onSameTopology(from.name, step);
+  node.readiness.onPeerMessage();
+  node.gossip.markSeen(from.name);
+  return true;
+};
+
+/** These check their own preconditions, because the coordinator is told the reason of a refusal. */
+const replicaRequest: Route<ReplicaRequest> = {
+  from: 'any',
+  requires: [],
+  isUncounted: true,
+  handle: (node, step, from, message) => node.requests.handle(step, from, message),
+};
+
+const hintedHandoff: Route<HintMessage> = {
+  from: 'storage',
+  requires: [peer, member, rowsAreCurrent],
+  handle: (node, step, from, message) => node.handoff.receive(step, from.name, from.boot, message),
+};
+
+const antiEntropy: Route<AntiEntropyMessage> = {
+  from: 'storage',
+  requires: [peer, member, senderIsMember, rowsAreCurrent],
+  handle: (node, step, from, message) => node.antiEntropy.receive(step, from.name, message),
+};
+
+const reaping: Route<ReapMessage> = {
+  from: 'storage',
+  requires: [peer, ready],
+  handle: (node, step, from, message) => node.reaper.receive(step, from, message, node.reapCondition),
+};
+
+const announcement: Route<Announcement> = {
+  from: 'storage',
+  requires: [peer, member, noSplitBrain],
+  handle: (node, step, from, message) => node.planner.onAnnouncement(from.name, message, step.now.monoMs),
+};
+
+/** A Paxos message names the topology that it is about, because its sender may have moved on since. */
+const paxos: Route<PaxosMessage> = {
+  from: 'storage',
+  requires: [otherNode, sameGeneration, noSplitBrain],
+  handle: (node, step, from, message) => {
+    const { verdict, chosen } = node.proposer.receive(step, from.name, message);
+    if (verdict === 'behind') node.topologies.sendTopology(step, from);
+    else if (verdict === 'ahead' || verdict === 'other_topology') node.topologies.requestTopology(step, from);
+    return chosen;
+  },
+};
+
+const founding: Route<MessageOf<'foundingRequest' | 'foundingResponse'> & Message> = {
+  from: 'storage',
+  requires: [otherNode],
+  handle: (node, step, from, message) => {
+    if (node.ring === undefined) return node.bootstrap.onFoundingMessage(step, from, message);
+    if (message.kind === 'foundingRequest') node.topologies.sendTopology(step, from);
+    return undefined;
+  },
+};
+
+/**
+ * The route of every message in `protocol/message.ts` of shared. A new message does not compile until it is listed
+ * here, as `undefined` if storage nodes never receive it.
+ */
+export const ROUTES: { readonly [K in MessageKind]: Route<Extract<Message, { kind: K }>> | undefined } = {
+  // Reads and writes.
+  lead: replicaRequest,
+  merge: replicaRequest,
+  read: replicaRequest,
+  list: replicaRequest,
+  allowance: {
+    from: 'coordinator',
+    requires: [],
+    isUncounted: true,
+    handle: (node, _step, from, message) => node.requests.allowances.add(from.boot, message),
+  },
+
+  // Liveness and the topology.
+  heartbeat: {
+    from: 'any',
+    requires: [],
+    isUncounted: true,
+    handle: (node, step, from, { id, sentMs }) => {
+      if (from.role === 'coordinator') node.coordinators.onHeartbeat(from.name, step.now.monoMs);
+      step.effects.push(send(addressOf(from), { kind: 'heartbeatAck', id, sentMs, ...node.report }));
+    },
+  },
+  heartbeatAck: {
+    from: 'storage',
+    requires: [],
+    handle: (node, step, from) => {
+      node.drain.onHeartbeatAck(from.name, from.topology, node.ring);
+      if (checkOwnName(node, step, from) && from.boot === node.options.boot)
+        node.readiness.onSelfHeartbeatAck();
+    },
+  },
+  swim: {
+    from: 'storage',
+    requires: [peer, member],
+    handle: (node, step, from, message) => node.gossip.receive(step, from.name, message),
+  },
+  topologyRequest: {
+    from: 'any',
+    requires: [],
+    isUncounted: true,
+    handle: (node, step, from) => node.topologies.sendTopology(step, from),
+  },
+  topologyResponse: {
+    from: 'any',
+    requires: [otherNode],
+    handle: (node, step, from, { document }) => node.topologies.onTopologyResponse(step, from, document),
+  },
+  foundingRequest: founding,
+  foundingResponse: founding,
+
+  // Repair.
+  hintOffer: { ...hintedHandoff, requires: [...hintedHandoff.requires, senderIsMember] },
+  hintPull: hintedHandoff,
+  hintPage: hintedHandoff,
+  hintAck: hintedHandoff,
+  hintRefused: hintedHandoff,
+  treeRoots: antiEntropy,
+  treeNodes: antiEntropy,
+  treeRows: antiEntropy,
+  rowsRequest: antiEntropy,
+  rowsResponse: antiEntropy,
+  refillRequest: {
+    from: 'storage',
+    requires: [peer, member, noSplitBrain, rowsAreCurrent],
+    handle: (node, step, from, message) => node.refillServer.onRequest(step, from.name, message),
+  },
+  refillResponse: {
+    from: 'storage',
+    requires: [peer, member, noSplitBrain, rowsAreCurrent],
+    handle: (node, step, from, message) => node.refillClient.onResponse(step, from, message),
+  },
+
+  // Topology changes and reap rounds. Only a member has a `reconfiguration`.
+  epochPrepare: paxos,
+  epochPromise: paxos,
+  epochAccept: paxos,
+  epochAccepted: paxos,
+  epochRefused: paxos,
+  epochChosen: paxos,
+  candidate: announcement,
+  volunteer: announcement,
+  replace: {
+    from: 'storage',
+    requires: [peer, noSplitBrain],
+    handle: (node, step, from, { disk }) => node.reconfiguration?.onReplaceRequest(step, from.name, disk),
+  },
+  moved: {
+    from: 'storage',
+    requires: [peer, noSplitBrain],
+    handle: (node, step, from, { isDone }) => node.reconfiguration?.onMoveReport(step, from.name, isDone),
+  },
+  reapRequest: reaping,
+  reapReady: reaping,
+  reapBusy: reaping,
+  reapReport: reaping,
+
+  // Operators' commands, which coordinators forward.
+  changeRequest: {
+    from: 'coordinator',
+    requires: [sameTopology, noSplitBrain],
+    handle: (node, step, from, message) => node.reconfiguration?.onChangeRequest(step, from, message),
+  },
+  discardRequest: {
+    from: 'coordinator',
+    requires: [sameTopology, member, noSplitBrain],
+    handle: (node, step, from, message) => {
+      const response = node.hintDiscard.onRequest(step, message);
+      step.effects.push(send(addressOf(from), { kind: 'discardResponse', ...response }));
+    },
+  },
+  backupRequest: {
+    from: 'coordinator',
+    requires: [],
+    isUncounted: true,
+    handle: (node) => node.startBackup(),
+  },
+
+  // Sent only to coordinators, or consumed by the host.
+  leadReply: undefined,
+  mergeReply: undefined,
+  readReply: undefined,
+  listReply: undefined,
+  refused: undefined,
+  sequencePassed: undefined,
+  oversize: undefined,
+  rerouted: undefined,
+  changeResponse: undefined,
+  discardResponse: undefined,
+  traced: undefined,
+};
+
+/** Returns whether a frame is from a storage node with our name, and raises an alarm if that is another process. */
+function checkOwnName({ name, options: { boot } }: Components, step: Step, from: FrameHeader): boolean {
+  if (from.role !== 'storage' || from.name !== name) return false;
+  // A late frame from our previous boot cannot be addressed to this boot.
+  if (from.boot !== boot && from.toBoot === boot) step.effects.push(log('alarm', 'identity_clone', { name }));
+  return true;
+}
