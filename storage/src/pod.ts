@@ -152,12 +152,12 @@ export class StoragePod {
 
   /** Whether this pod holds writes that the named member has missed. */
   holdsHintsFor(name: string): boolean {
-    return this.node.pulse.hintsHeld.some(({ target, keys }) => target === name && keys > 0);
+    return this.node.report.hintsHeld.some(({ target, keys }) => target === name && keys > 0);
   }
 
   /** The current metrics, for a scrape. */
   get metrics(): readonly MetricSample[] {
-    const { pulse: report, topology, figures: stats } = this.node;
+    const { report, topology, stats } = this.node;
     return [
       ...nodeMetrics({ report, topology, stats, diskAvailable: this.engine.availableBytes() }),
       { name: 'circlet.commit.duration', value: this.commits.durations },

@@ -62,7 +62,7 @@ export type EpochAccepted = { readonly kind: 'epochAccepted' } & Infer<typeof ep
 export type EpochRefused = { readonly kind: 'epochRefused' } & Infer<typeof epochRefused>;
 export type EpochChosen = { readonly kind: 'epochChosen' } & Infer<typeof epochChosen>;
 
-export type EpochMessage =
+export type PaxosMessage =
   | EpochPrepare
   | EpochPromise
   | EpochAccept

@@ -98,11 +98,11 @@ export class StorageNode implements Machine<StorageEvent, StorageEffect>, Step {
     return this.components.drain.status;
   }
 
-  get pulse(): NodeReport {
+  get report(): NodeReport {
     return this.components.report;
   }
 
-  get figures(): NodeStats {
+  get stats(): NodeStats {
     const { antiEntropy, handoff } = this.components;
     return { ...antiEntropy.stats, hintHolders: handoff.hintHolders(this).length };
   }

@@ -2,7 +2,7 @@ import { must } from '@circlet/shared/assert.ts';
 import { latin1, Reader, Writer } from '@circlet/shared/codec/bytes.ts';
 import type { Schema } from '@circlet/shared/codec/schema.ts';
 import {
-  type EpochMessage,
+  type PaxosMessage,
   epochAccept,
   epochAccepted,
   epochChosen,
@@ -14,7 +14,7 @@ import {
 import * as fc from 'fast-check';
 
 export const SCHEMAS: {
-  readonly [K in EpochMessage['kind']]: Schema<Omit<EpochMessage & { kind: K }, 'kind'>>;
+  readonly [K in PaxosMessage['kind']]: Schema<Omit<PaxosMessage & { kind: K }, 'kind'>>;
 } = {
   epochPrepare,
   epochPromise,
@@ -24,20 +24,20 @@ export const SCHEMAS: {
   epochChosen,
 };
 
-export const KINDS = Object.keys(SCHEMAS) as readonly EpochMessage['kind'][];
+export const KINDS = Object.keys(SCHEMAS) as readonly PaxosMessage['kind'][];
 
-export function encode(message: EpochMessage): Uint8Array {
+export function encode(message: PaxosMessage): Uint8Array {
   const writer = new Writer();
   (SCHEMAS[message.kind] as Schema<unknown>).write(writer, message);
   return writer.finish();
 }
 
 /** Decodes a message as a frame does: trailing bytes are an error. */
-export function decode(kind: EpochMessage['kind'], bytes: Uint8Array): EpochMessage {
+export function decode(kind: PaxosMessage['kind'], bytes: Uint8Array): PaxosMessage {
   const reader = new Reader(bytes);
   const fields: object = SCHEMAS[kind].read(reader);
   reader.finish();
-  return { kind, ...fields } as EpochMessage;
+  return { kind, ...fields } as PaxosMessage;
 }
 
 const digest = fc.uint8Array({ minLength: 16, maxLength: 16 }).map((bytes) => latin1(bytes));
@@ -48,10 +48,10 @@ const ballot = fc.record({
   node: fc.oneof(fc.stringMatching(/^[a-z0-9](?:[a-z0-9-]{0,10}[a-z0-9])?$/), fc.constant('x'.repeat(63))),
 });
 const accepted = fc.option(fc.record({ ballot, document }), { nil: undefined });
-const kind = <const K extends EpochMessage['kind']>(is: K) => fc.constant(is);
+const kind = <const K extends PaxosMessage['kind']>(is: K) => fc.constant(is);
 
 /** Generators of small messages that cover everything the schemas allow. */
-export const ANY_OF_KIND: { readonly [K in EpochMessage['kind']]: fc.Arbitrary<EpochMessage & { kind: K }> } =
+export const ANY_OF_KIND: { readonly [K in PaxosMessage['kind']]: fc.Arbitrary<PaxosMessage & { kind: K }> } =
   {
     epochPrepare: fc.record({ kind: kind('epochPrepare'), instance: of, ballot }),
     epochPromise: fc.record({ kind: kind('epochPromise'), instance: of, ballot, accepted }),
@@ -62,9 +62,9 @@ export const ANY_OF_KIND: { readonly [K in EpochMessage['kind']]: fc.Arbitrary<E
   };
 
 /** One message of each kind, with every optional field present. */
-export const SAMPLES: readonly EpochMessage[] = KINDS.map((name) => {
-  const isComplete = (message: EpochMessage) =>
+export const SAMPLES: readonly PaxosMessage[] = KINDS.map((name) => {
+  const isComplete = (message: PaxosMessage) =>
     message.kind !== 'epochPromise' || message.accepted !== undefined;
-  const arbitrary: fc.Arbitrary<EpochMessage> = ANY_OF_KIND[name];
+  const arbitrary: fc.Arbitrary<PaxosMessage> = ANY_OF_KIND[name];
   return must(fc.sample(arbitrary.filter(isComplete), { numRuns: 1, seed: 42 })[0], 'one');
 });

@@ -1,5 +1,5 @@
 import { must } from '@circlet/shared/assert.ts';
-import type { Acceptance, Ballot, EpochMessage, PaxosInstance } from '@circlet/shared/protocol/paxos.ts';
+import type { Acceptance, Ballot, PaxosMessage, PaxosInstance } from '@circlet/shared/protocol/paxos.ts';
 import { encodeTopology, Ring, type Topology } from '@circlet/shared/ring/topology.ts';
 import { MemoryStore } from '../../src/core/store/memory-store.ts';
 import { DIGEST_KEY } from '../one-key.ts';
@@ -21,29 +21,29 @@ export const next = (by: string): Topology => topologyOf([...NAMES, `by-${by}`],
 export const documentOf = (by: string): Uint8Array => encodeTopology(next(by));
 export const ballot = (round: number, node: string): Ballot => ({ round, node });
 
-export const prepare = (inBallot: Ballot): EpochMessage => ({
+export const prepare = (inBallot: Ballot): PaxosMessage => ({
   kind: 'epochPrepare',
   instance: BASE_INSTANCE,
   ballot: inBallot,
 });
-export const promise = (inBallot: Ballot, accepted?: Acceptance): EpochMessage => ({
+export const promise = (inBallot: Ballot, accepted?: Acceptance): PaxosMessage => ({
   kind: 'epochPromise',
   instance: BASE_INSTANCE,
   ballot: inBallot,
   accepted,
 });
-export const accept = (inBallot: Ballot, document: Uint8Array): EpochMessage => ({
+export const accept = (inBallot: Ballot, document: Uint8Array): PaxosMessage => ({
   kind: 'epochAccept',
   instance: BASE_INSTANCE,
   ballot: inBallot,
   document,
 });
-export const accepted = (inBallot: Ballot): EpochMessage => ({
+export const accepted = (inBallot: Ballot): PaxosMessage => ({
   kind: 'epochAccepted',
   instance: BASE_INSTANCE,
   ballot: inBallot,
 });
-export const refused = (inBallot: Ballot, promised: Ballot): EpochMessage => ({
+export const refused = (inBallot: Ballot, promised: Ballot): PaxosMessage => ({
   kind: 'epochRefused',
   instance: BASE_INSTANCE,
   ballot: inBallot,
@@ -66,7 +66,7 @@ export class Node {
     this.paxos = this.start(topology);
   }
 
-  receive(from: string, message: EpochMessage, nowMs = 0): ReturnType<TopologyPaxos['receive']> {
+  receive(from: string, message: PaxosMessage, nowMs = 0): ReturnType<TopologyPaxos['receive']> {
     return this.paxos.receive(from, message, nowMs);
   }
 

@@ -1,5 +1,5 @@
 import { must } from '@circlet/shared/assert.ts';
-import type { Acceptance, EpochMessage } from '@circlet/shared/protocol/paxos.ts';
+import type { Acceptance, PaxosMessage } from '@circlet/shared/protocol/paxos.ts';
 import { decodeTopology, encodeTopology, Ring, type Topology } from '@circlet/shared/ring/topology.ts';
 import { DIGEST_KEY } from '../one-key.ts';
 import { diskOf } from '../ring.ts';
@@ -52,7 +52,7 @@ export function diskWith(topology: Topology, disk: string): Disk {
 
 /** The Paxos messages, plus a minimal topology exchange for nodes that are behind. */
 export type PodMessage =
-  | EpochMessage
+  | PaxosMessage
   | { readonly kind: 'topologyRequest' }
   | { readonly kind: 'topologyResponse'; readonly document: Uint8Array };
 

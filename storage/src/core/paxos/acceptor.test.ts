@@ -1,5 +1,5 @@
 import { DecodeError } from '@circlet/shared/codec/bytes.ts';
-import type { EpochMessage } from '@circlet/shared/protocol/paxos.ts';
+import type { PaxosMessage } from '@circlet/shared/protocol/paxos.ts';
 import { describe, expect, it } from 'vitest';
 import { NO_VOTE } from './acceptor.ts';
 import {
@@ -118,7 +118,7 @@ describe('the Paxos acceptor', () => {
 
   it('an acceptor learns the chosen document from any member, but not from a non-member', () => {
     const node = new Node('c');
-    const chosen: EpochMessage = { kind: 'epochChosen', instance: BASE_INSTANCE, document: documentOf('a') };
+    const chosen: PaxosMessage = { kind: 'epochChosen', instance: BASE_INSTANCE, document: documentOf('a') };
     expect(node.receive('b', chosen).chosen).toEqual(next('a'));
     expect(node.receive('d', chosen)).toMatchObject({ verdict: 'stranger', chosen: undefined });
   });
@@ -126,7 +126,7 @@ describe('the Paxos acceptor', () => {
 
 describe('messages of a completed Paxos instance', () => {
   const later = next('a');
-  const everything: readonly EpochMessage[] = [
+  const everything: readonly PaxosMessage[] = [
     prepare(ballot(9, 'a')),
     accept(ballot(9, 'a'), documentOf('b')),
     promise(ballot(1, 'c')),
@@ -164,7 +164,7 @@ describe('messages of a completed Paxos instance', () => {
     const node = successor();
     expect(node.vote(later)).toEqual(NO_VOTE);
     node.restart(later);
-    const request: EpochMessage = {
+    const request: PaxosMessage = {
       kind: 'epochPrepare',
       instance: instanceOf(later),
       ballot: ballot(1, 'a'),

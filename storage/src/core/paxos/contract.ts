@@ -1,4 +1,4 @@
-import type { EpochMessage } from '@circlet/shared/protocol/paxos.ts';
+import type { PaxosMessage } from '@circlet/shared/protocol/paxos.ts';
 import type { Topology } from '@circlet/shared/ring/topology.ts';
 import type { VoteStore } from './acceptor.ts';
 
@@ -11,7 +11,7 @@ export interface TopologyPaxosOptions {
 
 export interface OutboundMessage {
   readonly to: string;
-  readonly message: EpochMessage;
+  readonly message: PaxosMessage;
 }
 
 export interface PaxosOutcome {

@@ -1,7 +1,7 @@
 import { must } from '@circlet/shared/assert.ts';
 import { DecodeError } from '@circlet/shared/codec/bytes.ts';
 import { bitFlips, cuts, readOrRefusal } from '@circlet/shared/testing/corruption.ts';
-import { DOCUMENT_BYTES_MAX, type EpochMessage, ROUND_MAX } from '@circlet/shared/protocol/paxos.ts';
+import { DOCUMENT_BYTES_MAX, type PaxosMessage, ROUND_MAX } from '@circlet/shared/protocol/paxos.ts';
 import { FRAME_BYTES_MAX, NODES_MAX, REPLICAS_MAX } from '@circlet/shared/protocol/limits.ts';
 import { VNODES_MAX } from '@circlet/shared/ring/position.ts';
 import {
@@ -17,7 +17,7 @@ import { ANY_OF_KIND, KINDS, decode, SAMPLES, encode } from '../../../testing/pa
 
 describe('encoding of Paxos messages', () => {
   it.each(KINDS)('every %s message survives encoding and decoding', (kind) => {
-    const arbitrary: fc.Arbitrary<EpochMessage> = ANY_OF_KIND[kind];
+    const arbitrary: fc.Arbitrary<PaxosMessage> = ANY_OF_KIND[kind];
     fc.assert(
       fc.property(arbitrary, (message) => {
         const bytes = encode(message);
@@ -115,7 +115,7 @@ describe('the largest topology', () => {
     expect(document.length).toBeLessThan(DOCUMENT_BYTES_MAX - 16 * 1024);
     for (const sample of SAMPLES) {
       const message = { ...sample, document, accepted: { ballot: { round: 1, node: 'a' }, document } };
-      expect(encode(message as EpochMessage).length).toBeLessThan(FRAME_BYTES_MAX);
+      expect(encode(message as PaxosMessage).length).toBeLessThan(FRAME_BYTES_MAX);
     }
   });
 });

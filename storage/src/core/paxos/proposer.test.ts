@@ -2,7 +2,7 @@ import { must } from '@circlet/shared/assert.ts';
 import {
   type Acceptance,
   type Ballot,
-  type EpochMessage,
+  type PaxosMessage,
   ROUND_MAX,
 } from '@circlet/shared/protocol/paxos.ts';
 import { withDisk } from '@circlet/shared/placement/change.ts';
@@ -61,7 +61,7 @@ describe('the Paxos proposer', () => {
   });
 
   // @rule 11
-  it.each<[string, (own: Ballot) => EpochMessage]>([
+  it.each<[string, (own: Ballot) => PaxosMessage]>([
     ['refuses', (own) => refused(own, ballot(1, 'b'))],
     ['starts its own ballot', () => prepare(ballot(1, 'c'))],
     ['promises', (own) => promise(own)],

@@ -4,7 +4,7 @@ import type {
   Ballot,
   EpochAccept,
   EpochAccepted,
-  EpochMessage,
+  PaxosMessage,
   EpochPrepare,
   EpochPromise,
   EpochRefused,
@@ -132,7 +132,7 @@ export class TopologyPaxos {
    */
   receive(
     from: string,
-    message: EpochMessage,
+    message: PaxosMessage,
     nowMs: number,
   ): PaxosOutcome & { readonly verdict: PaxosVerdict } {
     const out = emptyOutcome();
@@ -146,7 +146,7 @@ export class TopologyPaxos {
     return this.voters?.mayVote(this.self, this.store.disk) ?? false;
   }
 
-  private checkInstance(from: string, { kind, instance }: EpochMessage): PaxosVerdict | undefined {
+  private checkInstance(from: string, { kind, instance }: PaxosMessage): PaxosVerdict | undefined {
     const { voters } = this;
     if (voters === undefined || instance.epoch > voters.of.epoch) return 'ahead';
     if (instance.epoch < voters.of.epoch) {
@@ -157,7 +157,7 @@ export class TopologyPaxos {
     return hasPart ? undefined : 'stranger';
   }
 
-  private dispatch(out: OutcomeDraft, from: string, message: EpochMessage, nowMs: number): PaxosVerdict {
+  private dispatch(out: OutcomeDraft, from: string, message: PaxosMessage, nowMs: number): PaxosVerdict {
     switch (message.kind) {
       case 'epochPrepare':
       case 'epochAccept':
@@ -355,7 +355,7 @@ export class TopologyPaxos {
    * Queues a message. A message to this node itself is handled at once, in the same step, by the same code as
    * any other.
    */
-  private send(out: OutcomeDraft, to: string, message: EpochMessage, nowMs: number): void {
+  private send(out: OutcomeDraft, to: string, message: PaxosMessage, nowMs: number): void {
     if (to === this.self) this.dispatch(out, to, message, nowMs);
     else out.outbound.push({ to, message });
   }

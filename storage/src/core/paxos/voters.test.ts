@@ -1,7 +1,7 @@
 import { must } from '@circlet/shared/assert.ts';
 import { DecodeError } from '@circlet/shared/codec/bytes.ts';
 import { bitFlips, readOrRefusal } from '@circlet/shared/testing/corruption.ts';
-import type { EpochMessage } from '@circlet/shared/protocol/paxos.ts';
+import type { PaxosMessage } from '@circlet/shared/protocol/paxos.ts';
 import {
   decodeTopology,
   encodeTopology,
@@ -63,7 +63,7 @@ describe('who may vote', () => {
     const members = BASE.members.map((member) => (member.name === 'c' ? { ...member, state } : member));
     const base = { ...BASE, members };
     const node = new Node('c', base);
-    const request: EpochMessage = {
+    const request: PaxosMessage = {
       kind: 'epochPrepare',
       instance: instanceOf(base),
       ballot: ballot(1, 'a'),
@@ -77,7 +77,7 @@ describe('who may vote', () => {
     const of = instanceOf(topologyOf(NAMES, 2));
     const document = encodeTopology(topologyOf(NAMES, 3));
     for (const request of requests.map((message) => ({ ...message, instance: of, document }))) {
-      expect(behind.receive('a', request as EpochMessage)).toMatchObject({ verdict: 'ahead', outbound: [] });
+      expect(behind.receive('a', request as PaxosMessage)).toMatchObject({ verdict: 'ahead', outbound: [] });
     }
     expect(behind.store.writes).toBe(0);
     const empty = new TopologyPaxos({ store: new MemoryStore(), self: 'c', random: () => 0 });
