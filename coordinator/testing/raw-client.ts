@@ -44,11 +44,11 @@ export class RawClient {
 
   /** Waits for the next complete response and removes it from `received`. */
   async nextResponse(timeoutMs = 5_000): Promise<RawResponse> {
-    let nextResponse: RawResponse | undefined;
-    await this.until(() => (nextResponse = this.take()) !== undefined || this.isClosed, timeoutMs);
-    if (nextResponse === undefined)
+    let response: RawResponse | undefined;
+    await this.until(() => (response = this.take()) !== undefined || this.isClosed, timeoutMs);
+    if (response === undefined)
       throw new Error(`closed without a complete response: ${JSON.stringify(this.received)}`);
-    return nextResponse;
+    return response;
   }
 
   async closed(timeoutMs = 5_000): Promise<void> {

@@ -464,13 +464,11 @@ describe('causal contexts', () => {
 
   it.each(['another key', 'another cluster'])(
     'a context of %s gets 400 on get, put and delete, and changes nothing',
-    async (responseHeaders) => {
+    async (origin) => {
       const test = testApp();
       await put(test, 'x');
-      const other = responseHeaders === 'another key' ? test : testApp({ port: new PortOfAnotherCluster() });
-      const token = context(
-        await put(other, 'x', {}, responseHeaders === 'another key' ? '/v1/kv/b/other' : PATH),
-      );
+      const other = origin === 'another key' ? test : testApp({ port: new PortOfAnotherCluster() });
+      const token = context(await put(other, 'x', {}, origin === 'another key' ? '/v1/kv/b/other' : PATH));
       const before = test.port.stateOf(KEY);
       const submitted = test.port.submitted.length;
       const headers = { 'circlet-context': token };

@@ -84,7 +84,7 @@ describe('the OpenAPI document', () => {
     );
   });
 
-  it('every $ref in the OpenAPI document resolves', () => {
+  it('every reference in the OpenAPI document resolves', () => {
     const refs = refsIn(document);
     expect(refs.length).toBeGreaterThan(10);
     for (const ref of refs) {
