@@ -36,7 +36,7 @@ class SqliteEngine implements Engine {
   readonly store: SqliteStore;
   private readonly dataDir: string;
   private readonly path: string;
-  private readonly log: (log: LogEvent) => void;
+  private readonly log: (entry: LogEvent) => void;
   private intervals: readonly NodeJS.Timeout[] = [];
   private counting: NodeJS.Timeout | undefined;
 

@@ -83,7 +83,7 @@ export class TopologyPaxos {
   adopt(ring: Ring, nowMs: number): void {
     this.resolvePlan(ring);
     this.voters = new Voters(ring);
-    this.vote = readVote(this.store, this.voters.of);
+    this.vote = readVote(this.store, this.voters.instance);
     this.attempt = undefined;
     this.refusedFor = undefined;
     this.failedBallots = 0;
@@ -148,11 +148,11 @@ export class TopologyPaxos {
 
   private checkInstance(from: string, { kind, instance }: PaxosMessage): PaxosVerdict | undefined {
     const { voters } = this;
-    if (voters === undefined || instance.epoch > voters.of.epoch) return 'ahead';
-    if (instance.epoch < voters.of.epoch) {
+    if (voters === undefined || instance.epoch > voters.instance.epoch) return 'ahead';
+    if (instance.epoch < voters.instance.epoch) {
       return kind === 'epochPrepare' || kind === 'epochAccept' ? 'behind' : 'late';
     }
-    if (instance.topology !== voters.of.topology) return 'other_topology';
+    if (instance.topology !== voters.instance.topology) return 'other_topology';
     const hasPart = kind === 'epochChosen' ? voters.isMember(from) : voters.isVoter(from);
     return hasPart ? undefined : 'stranger';
   }
@@ -209,7 +209,7 @@ export class TopologyPaxos {
   }
 
   private storeVote(vote: Vote, nowMs: number): void {
-    writeVote(this.store, this.currentVoters.of, vote);
+    writeVote(this.store, this.currentVoters.instance, vote);
     this.vote = vote;
     // Starting a ballot now would only preempt the one that is running.
     this.resetTimer(nowMs);
@@ -238,7 +238,7 @@ export class TopologyPaxos {
     { ballot, promises, document, acceptors }: Attempt,
     nowMs: number,
   ): void {
-    const { of: instance, names } = this.currentVoters;
+    const { instance, names } = this.currentVoters;
     this.resetTimer(nowMs);
     for (const voter of names) {
       if (document === undefined) {
@@ -299,7 +299,7 @@ export class TopologyPaxos {
   /** Records whether the plan won or lost, given the topology that is being adopted. */
   private resolvePlan(ring: Ring): void {
     if (this.plan === undefined) return;
-    const next = this.currentVoters.of.epoch + 1;
+    const next = this.currentVoters.instance.epoch + 1;
     const isOurs = equalBytes(this.plan, ring.bytes);
     this.status = ring.topology.epoch !== next ? 'overtaken' : isOurs ? 'won' : 'another_won';
     this.plan = undefined;

@@ -15,7 +15,7 @@ import {
  * documents are valid successors.
  */
 export class Voters {
-  readonly of: PaxosInstance;
+  readonly instance: PaxosInstance;
   /** The names of the members that have finished joining, sorted. */
   readonly names: readonly string[];
   readonly majority: number;
@@ -25,7 +25,7 @@ export class Voters {
 
   constructor(ring: Ring) {
     this.ring = ring;
-    this.of = { epoch: ring.topology.epoch, topology: ring.digest };
+    this.instance = { epoch: ring.topology.epoch, topology: ring.digest };
     this.names = votersOf(ring.topology).map(({ name }) => name);
     this.majority = Math.floor(this.names.length / 2) + 1;
   }
