@@ -167,7 +167,8 @@ function drawWorkload(draw: Draw, shape: Shape): Workload {
     sized: draw.pick([0, 0.3, 0.8]),
     retries: draw.pick([0, 0.3, 0.8]),
     conditions: draw.pick([0, 0, 0.1, 0.4]),
-    /*TO*/ timeouts: draw.pick([
+    // No one-minute timeouts with a small request limit: a single request would block the coordinator.
+    timeouts: draw.pick([
       [1_000],
       [300, 1_000, 4_000],
       [4_000],

@@ -141,7 +141,7 @@ export class BucketClients {
       headers: { accept: 'application/json' },
     });
     if (response === undefined || ![200, 300, 404].includes(response.status)) return undefined;
-    const read = { name, beganMs, endedMs: world.nowMs, values: valuesIn(response), isSure: couldRead };
+    const read = { name, beganMs, endedMs: world.nowMs, values: valuesIn(response), isComplete: couldRead };
     key.history.checkNoneExpired(read);
     if (key.bucket === 'last' && knewBuckets) key.history.checkLastWins(read);
     if (key.bucket === 'timed') key.history.checkKeepsAll(read, 0);
