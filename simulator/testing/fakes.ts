@@ -2,7 +2,7 @@ import type { Violation } from '../src/checks/violation.ts';
 import type { Outcome } from '../src/swarm/outcome.ts';
 import type { ClientStep, FaultStep, Plan, Step } from '../src/swarm/plan.ts';
 
-/** Plans and outcomes for tests of the campaign, which needs no cluster to be tested. */
+/** Fake plans and outcomes, so that campaigns can be tested without simulating a cluster. */
 export function fakePlan(seed: number, steps: readonly Step[] = []): Plan {
   return {
     seed,

@@ -4,21 +4,21 @@ import { fakeOutcome, fakePlan } from '../../testing/fakes.ts';
 
 const HOUR_MS = 3_600_000;
 
-function benched(virtualMs: number): { readonly well: boolean; readonly text: string } {
+function runBench(virtualMs: number): { readonly passed: boolean; readonly text: string } {
   const lines: string[] = [];
-  const well = bench(
+  const passed = bench(
     fakePlan,
     ({ seed }) => ({ ...fakeOutcome(seed), virtualMs }),
     (line) => lines.push(line),
   );
-  return { well, text: lines.join('\n') };
+  return { passed, text: lines.join('\n') };
 }
 
-it('a simulation that is too slow for campaigns fails, and says what is wanted', () => {
-  const slow = benched(0);
-  expect(slow.well).toBe(false);
-  expect(slow.text).toContain('That is too slow: it should be 4.');
-  const fast = benched(1_000 * HOUR_MS);
-  expect(fast.well).toBe(true);
+it('the benchmark fails when the simulation is too slow, and prints the minimum', () => {
+  const slow = runBench(0);
+  expect(slow.passed).toBe(false);
+  expect(slow.text).toContain('This is too slow: the minimum is 4.');
+  const fast = runBench(1_000 * HOUR_MS);
+  expect(fast.passed).toBe(true);
   expect(fast.text).not.toContain('too slow');
 });

@@ -1,46 +1,53 @@
 import type { Outcome } from '../swarm/outcome.ts';
 import type { Plan } from '../swarm/plan.ts';
 import { hoursPerCpuMinute } from './counts.ts';
-import { count, hours, quantile, rough, seconds } from './figures.ts';
+import { count, hours, quantile, rough, seconds } from './format.ts';
 
-/** Enough for a steady figure: single plans differ in what goes wrong in them. */
+/** Enough plans for a stable result, although their faults differ. */
 const PLANS = 20;
-/** The first ones take up to twice as long: a campaign's processes run for hours, and compile for half a minute. */
-const PLANS_BEFORE = 8;
-/** Simulated hours per CPU-minute. With fewer, campaigns of thousands of hours are not run any more. */
+/**
+ * Warm-up runs. They take up to twice as long because of JIT compilation, which is negligible in a campaign
+ * of hours.
+ */
+const WARMUP_PLANS = 8;
+/**
+ * The required simulated hours per CPU-minute. Below this, campaigns of thousands of simulated hours become
+ * impractical.
+ */
 export const HOURS_MIN = 4;
 
 /**
- * Measures simulated hours per CPU-minute of this process, with its garbage collector, over a fixed set of plans; whether
- * they are enough and all of them ended well. Some run before, so that no plan pays for compiling.
+ * Measures simulated hours per CPU-minute, including garbage collection, over a fixed set of plans. Returns
+ * whether the rate is high enough and every plan passed.
  */
 export function bench(
   benchPlan: (seed: number) => Plan,
   runPlan: (plan: Plan) => Outcome,
-  say: (line: string) => void,
+  print: (line: string) => void,
 ): boolean {
-  for (let seed = 1; seed <= PLANS_BEFORE; seed++) runPlan(benchPlan(seed));
+  for (let seed = 1; seed <= WARMUP_PLANS; seed++) runPlan(benchPlan(seed));
   const measured = Array.from({ length: PLANS }, (_, i) => measure(benchPlan(i + 1), runPlan));
-  const sum = (of: (one: Measured) => number) => measured.reduce((total, one) => total + of(one), 0);
+  const sum = (valueOf: (run: Measured) => number) =>
+    measured.reduce((total, run) => total + valueOf(run), 0);
   const virtualMs = sum(({ outcome }) => outcome.virtualMs);
-  const cpuMs = sum((one) => one.cpuMs);
+  const cpuMs = sum((run) => run.cpuMs);
   const operations = sum(({ outcome }) => outcome.operations);
-  const each = measured.map((one) =>
-    hoursPerCpuMinute({ virtualMs: one.outcome.virtualMs, cpuMs: one.cpuMs }),
+  const rates = measured.map((run) =>
+    hoursPerCpuMinute({ virtualMs: run.outcome.virtualMs, cpuMs: run.cpuMs }),
   );
-  say(`${PLANS} plans, ${hours(virtualMs)} simulated hours, ${seconds(cpuMs)} of CPU`);
-  say(`${count(operations)} operations, ${rough(operations / (virtualMs / 1000))} in a simulated second`);
-  say(
-    `plans from ${rough(quantile(each, 0) ?? 0)} to ${rough(quantile(each, 1) ?? 0)}, median ${rough(quantile(each, 0.5) ?? 0)}`,
+  print(`${PLANS} plans, ${hours(virtualMs)} simulated hours, ${seconds(cpuMs)} of CPU`);
+  print(`${count(operations)} operations, ${rough(operations / (virtualMs / 1000))} per simulated second`);
+  print(
+    `plans from ${rough(quantile(rates, 0) ?? 0)} to ${rough(quantile(rates, 1) ?? 0)}, median ${rough(quantile(rates, 0.5) ?? 0)}`,
   );
-  const reached = hoursPerCpuMinute({ virtualMs, cpuMs });
-  say(`${rough(reached)} simulated cluster-hours per CPU-minute`);
-  const isEnough = reached >= HOURS_MIN;
+  const rate = hoursPerCpuMinute({ virtualMs, cpuMs });
+  print(`${rough(rate)} simulated cluster-hours per CPU-minute`);
+  const isEnough = rate >= HOURS_MIN;
   if (!isEnough)
-    say(
-      `That is too slow: it should be ${HOURS_MIN}. On a machine that is busy with other things, measure again.`,
+    print(
+      `This is too slow: the minimum is ${HOURS_MIN}. If the machine is busy with other work, measure again.`,
     );
-  return sayFailures(measured, say) && isEnough;
+  return printFailures(measured, print) && isEnough;
 }
 
 interface Measured {
@@ -55,13 +62,13 @@ function measure(plan: Plan, runPlan: (plan: Plan) => Outcome): Measured {
   return { outcome, cpuMs: (user + system) / 1000 };
 }
 
-/** A run that fails may have stopped early, and then measures nothing. */
-function sayFailures(measured: readonly Measured[], say: (line: string) => void): boolean {
+/** Reports failed plans. A failed run may have stopped early, which invalidates the measurement. */
+function printFailures(measured: readonly Measured[], print: (line: string) => void): boolean {
   const failed = measured.filter(({ outcome }) => outcome.violations.length > 0);
   for (const { outcome } of failed) {
     const [first] = outcome.violations;
-    say(
-      `bench plan ${outcome.seed} violates ${first?.invariant}, so the figure is worth nothing: ${first?.what}`,
+    print(
+      `bench plan ${outcome.seed} violates ${first?.invariant}, so the result is invalid: ${first?.what}`,
     );
   }
   return failed.length === 0;

@@ -1,5 +1,5 @@
-import { type Counts, countsOf, failingSeeds, type Found, totals } from './counts.ts';
-import { append, type Entry, read, remaining } from './ledger-file.ts';
+import { type Counts, countsOf, failingSeeds, type SeedViolation, totals } from './counts.ts';
+import { append, type LedgerEntry, read, remaining } from './ledger-file.ts';
 import { runChunks } from './pool.ts';
 import { Progress, type ProgressOptions } from './progress.ts';
 import { chunksOf, includes, type SeedRange, sizeOf } from './seed-range.ts';
@@ -8,35 +8,35 @@ import { table } from './table.ts';
 
 export interface CampaignOptions {
   readonly from: number;
-  /** Undefined: as many as `seconds` allow. */
+  /** If undefined, as many seeds as fit in `seconds`. */
   readonly seeds: number | undefined;
   readonly seconds: number | undefined;
   readonly jobs: number;
-  /** Undefined: nothing is skipped, and nothing written down. */
+  /** If undefined, no seed is skipped and none is recorded. */
   readonly ledger: { readonly path: string; readonly commit: string } | undefined;
   readonly again: boolean;
   readonly worker: URL;
-  readonly say: (line: string) => void;
+  readonly print: (line: string) => void;
   readonly progress: ProgressOptions['stream'];
-  /** Ends the campaign at once; what was finished stays in the ledger. */
+  /** Ends the campaign at once. Finished seeds stay in the ledger. */
   readonly interrupt: AbortSignal;
 }
 
-/** A worker process starts in half a second, so chunks are small: an interrupted one costs at most ten seeds. */
+/** Chunks are small because a worker starts in half a second. A lost chunk costs at most ten seeds. */
 const CHUNK_SEEDS = 10;
-/** Seeds take seconds. One that takes this long never ends, also on a machine that is busy with other things. */
+/** A seed takes seconds. One that takes this long is stuck, even on a busy machine. */
 const SEED_MAX_MS = 600_000;
 
-/** Runs the seeds that the ledger does not have, and says what came of them; whether all of them ended well. */
+/** Runs the seeds that are not in the ledger and prints the results. Returns whether every seed passed. */
 export async function campaign(options: CampaignOptions): Promise<boolean> {
   const wanted = { from: options.from, to: lastSeed(options) };
   const ledger = entriesOf(options);
   const missing = options.again ? [wanted] : remaining(ledger, options.ledger?.commit ?? '', wanted);
   const known = options.again ? [] : totals(ledger).violations.filter(({ seed }) => includes(wanted, seed));
-  sayKnown(options, wanted, missing, known);
+  printKnown(options, wanted, missing, known);
   const ran = sizeOf(missing) === 0 ? totals([]) : await run(options, missing);
-  for (const line of endTable(ledger, ran)) options.say(line);
-  if (options.interrupt.aborted) options.say(howToGoOn(options));
+  for (const line of endTable(ledger, ran)) options.print(line);
+  if (options.interrupt.aborted) options.print(resumeHint(options));
   return known.length === 0 && ran.violations.length === 0;
 }
 
@@ -44,7 +44,7 @@ function lastSeed({ from, seeds }: CampaignOptions): number {
   return seeds === undefined ? Number.MAX_SAFE_INTEGER : from + seeds - 1;
 }
 
-function entriesOf({ ledger }: CampaignOptions): readonly Entry[] {
+function entriesOf({ ledger }: CampaignOptions): readonly LedgerEntry[] {
   return ledger === undefined ? [] : read(ledger.path).filter(({ commit }) => commit === ledger.commit);
 }
 
@@ -68,7 +68,7 @@ async function run(options: CampaignOptions, missing: readonly SeedRange[]): Pro
         progress.add(result);
         if (result.violations.length === 0) return;
         progress.clear();
-        sayFailure(options, countsOf(result).violations);
+        printFailure(options, countsOf(result).violations);
       },
       onChunk: (results) => {
         const counts = totals(results.map(countsOf));
@@ -88,36 +88,39 @@ function boundsOf(results: readonly SeedResult[]): SeedRange {
   return { from: results[0]?.seed ?? 0, to: results.at(-1)?.seed ?? 0 };
 }
 
-function sayKnown(
-  { say, ledger, seeds }: CampaignOptions,
+function printKnown(
+  { print, ledger, seeds }: CampaignOptions,
   wanted: SeedRange,
   missing: readonly SeedRange[],
-  known: readonly Found[],
+  known: readonly SeedViolation[],
 ): void {
   const done = sizeOf([wanted]) - sizeOf(missing);
   if (done > 0 && ledger !== undefined) {
-    const of = seeds === undefined ? `${done} seeds` : `${done} of ${seeds} seeds`;
-    say(
-      `${of} are in ${ledger.path}${missing.length === 0 ? ': nothing to run' : ''} (--again runs them once more)`,
+    const doneSeeds = seeds === undefined ? `${done} seeds` : `${done} of ${seeds} seeds`;
+    print(
+      `${doneSeeds} are in ${ledger.path}${missing.length === 0 ? ': nothing to run' : ''} (--again reruns them)`,
     );
   }
   for (const seed of failingSeeds({ violations: known })) {
-    sayFailure(
-      { say },
+    printFailure(
+      { print },
       known.filter((found) => found.seed === seed),
     );
   }
 }
 
-function sayFailure({ say }: Pick<CampaignOptions, 'say'>, [first, ...others]: readonly Found[]): void {
+function printFailure(
+  { print }: Pick<CampaignOptions, 'say'>,
+  [first, ...others]: readonly SeedViolation[],
+): void {
   if (first === undefined) return;
   const also = others.length === 0 ? '' : ` (and ${others.map(({ invariant }) => invariant).join(', ')})`;
-  say(
+  print(
     `seed ${first.seed} violates ${first.invariant}${also}: ${first.what}\n  npm run sim -- --seed ${first.seed}`,
   );
 }
 
-function endTable(ledger: readonly Entry[], ran: Counts): readonly string[] {
+function endTable(ledger: readonly LedgerEntry[], ran: Counts): readonly string[] {
   const columns = [
     { title: 'this run', counts: ran },
     { title: 'whole ledger', counts: totals([...ledger, ran]) },
@@ -126,8 +129,8 @@ function endTable(ledger: readonly Entry[], ran: Counts): readonly string[] {
   return table(ledger.length === 0 ? columns.slice(0, 1) : columns);
 }
 
-function howToGoOn({ ledger }: CampaignOptions): string {
+function resumeHint({ ledger }: CampaignOptions): string {
   return ledger === undefined
-    ? 'Interrupted. Nothing was written down (--no-ledger), so the same command begins anew.'
-    : `Interrupted. Finished seeds are in ${ledger.path}: the same command goes on from there.`;
+    ? 'Interrupted. Nothing was recorded (--no-ledger), so the same command starts over.'
+    : `Interrupted. Finished seeds are in ${ledger.path}: run the same command to resume.`;
 }

@@ -8,15 +8,15 @@ import { commitOf, filesOf } from './commit.ts';
 
 let root: string;
 const git = (...args: readonly string[]) => {
-  const who = ['-c', 'user.name=t', '-c', 'user.email=t@t', '-c', 'commit.gpgsign=false'];
-  execFileSync('git', [...who, ...args], { cwd: root, stdio: 'ignore' });
+  const identity = ['-c', 'user.name=t', '-c', 'user.email=t@t', '-c', 'commit.gpgsign=false'];
+  execFileSync('git', [...identity, ...args], { cwd: root, stdio: 'ignore' });
 };
 const write = (file: string, text: string) => {
   mkdirSync(dirname(join(root, file)), { recursive: true });
   writeFileSync(join(root, file), text);
 };
 
-const SHIPPED = fileURLToPath(new URL('worker.ts', import.meta.url));
+const REAL_WORKER = fileURLToPath(new URL('worker.ts', import.meta.url));
 const WORKER = 'simulator/src/worker.ts';
 
 beforeEach(() => {
@@ -32,7 +32,7 @@ beforeEach(() => {
 });
 afterEach(() => rmSync(root, { recursive: true }));
 
-it('a campaign goes on over a commit of what no run is made of, and not over one of its code', () => {
+it('the ledger id changes only when a file that the simulator loads changes', () => {
   const first = commitOf(root, WORKER);
   write('storage/DESIGN.md', 'a page');
   write('storage/src/main.ts', 'another host');
@@ -46,7 +46,7 @@ it('a campaign goes on over a commit of what no run is made of, and not over one
   expect(commitOf(root, WORKER)?.id).not.toBe(first?.id);
 });
 
-it('an edit that is not committed is another state of the code', () => {
+it('an uncommitted edit changes the ledger id', () => {
   const ids = new Set([commitOf(root, WORKER)?.id]);
   write('storage/src/b.ts', "import './new.ts';\n");
   write('storage/src/new.ts', 'new');
@@ -57,7 +57,7 @@ it('an edit that is not committed is another state of the code', () => {
   expect(commitOf(root, WORKER)?.name).toMatch(/-dirty$/);
 });
 
-it('is all that a worker loads', () => {
+it('the ledger id covers every project file that a worker loads', () => {
   const loads = `
     const { registerHooks } = await import('node:module');
     const loaded = [];
@@ -65,12 +65,12 @@ it('is all that a worker loads', () => {
     await import(process.argv[1]);
     console.log(JSON.stringify(loaded));
     process.exit(0);`;
-  const out = execFileSync(process.execPath, ['--input-type=module', '-e', loads, SHIPPED], {
+  const out = execFileSync(process.execPath, ['--input-type=module', '-e', loads, REAL_WORKER], {
     encoding: 'utf8',
   });
   const ours = (JSON.parse(out) as readonly string[])
     .filter((url) => url.startsWith('file:') && !url.includes('/node_modules/'))
     .map((url) => fileURLToPath(url));
   expect(ours.length).toBeGreaterThan(100);
-  expect(filesOf(SHIPPED)).toEqual(expect.arrayContaining(ours));
+  expect(filesOf(REAL_WORKER)).toEqual(expect.arrayContaining(ours));
 });

@@ -5,16 +5,19 @@ import { createRequire } from 'node:module';
 import { join, relative } from 'node:path';
 
 export interface Commit {
-  /** For people: `<hash>`, or `<hash>-dirty`. */
+  /** The display name: `<hash>` or `<hash>-dirty`. */
   readonly name: string;
   /**
-   * For the ledger: of the files that a run is made of, as they are in the work tree. A campaign goes on over a commit that changes
-   * only others, and a seed that failed before an edit is run again after it.
+   * The ledger id: a hash of the working-tree files that a run loads. A campaign resumes across commits that
+   * change only other files, and a seed is run again after any edit to these.
    */
   readonly id: string;
 }
 
-/** `entry`: the program that runs the seeds. Undefined where git or its repository is missing. */
+/**
+ * Identifies the code of `entry`, the program that runs the seeds. Returns undefined without git or a
+ * repository.
+ */
 export function commitOf(root: string, entry: string): Commit | undefined {
   const files = ['package-lock.json', ...filesOf(join(root, entry)).map((file) => relative(root, file))];
   const hash = createHash('sha1');
@@ -28,7 +31,7 @@ export function commitOf(root: string, entry: string): Commit | undefined {
   }
 }
 
-/** With all that it imports, and so on. Packages of others are in the lock file. */
+/** Returns `entry` and its transitive imports. Third-party packages are covered by the lock file. */
 export function filesOf(entry: string): readonly string[] {
   const files = new Set([entry]);
   for (const file of files) {

@@ -1,6 +1,6 @@
 import type { SeedResult } from './seed-result.ts';
 
-/** What a number of seeds came to; adds up. */
+/** The results of a number of seeds, which `totals` can sum. */
 export interface Counts {
   readonly seeds: number;
   readonly virtualMs: number;
@@ -9,13 +9,13 @@ export interface Counts {
   readonly succeeded: number;
   readonly faults: Readonly<Record<string, number>>;
   readonly answered: Readonly<Record<string, number>>;
-  /** Of each seed that converged. */
+  /** The convergence time of each seed that converged. */
   readonly convergedMs: readonly number[];
   readonly excusedByUnknown: number;
-  readonly violations: readonly Found[];
+  readonly violations: readonly SeedViolation[];
 }
 
-export interface Found {
+export interface SeedViolation {
   readonly seed: number;
   readonly invariant: string;
   readonly what: string;
@@ -33,7 +33,8 @@ export function countsOf({ seed, violations, convergedMs, ...result }: SeedResul
 }
 
 export function totals(all: readonly Counts[]): Counts {
-  const sum = (of: (counts: Counts) => number) => all.reduce((total, counts) => total + of(counts), 0);
+  const sum = (valueOf: (counts: Counts) => number) =>
+    all.reduce((total, counts) => total + valueOf(counts), 0);
   return {
     seeds: sum(({ seeds }) => seeds),
     virtualMs: sum(({ virtualMs }) => virtualMs),

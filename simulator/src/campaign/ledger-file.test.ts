@@ -4,10 +4,10 @@ import { join } from 'node:path';
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
 import { countsOf, totals } from './counts.ts';
 import { fakeOutcome, fakePlan } from '../../testing/fakes.ts';
-import { append, type Entry, read, remaining } from './ledger-file.ts';
+import { append, type LedgerEntry, read, remaining } from './ledger-file.ts';
 import { runSeed } from './seed-result.ts';
 
-function entry(from: number, to: number, commit = 'c0ffee'): Entry {
+function entry(from: number, to: number, commit = 'c0ffee'): LedgerEntry {
   const results = Array.from({ length: to - from + 1 }, (_, i) =>
     runSeed(from + i, fakePlan, ({ seed }) =>
       fakeOutcome(seed, seed === 7 ? [{ invariant: 'I3', atMs: 1, what: 'lost' }] : []),
@@ -16,7 +16,7 @@ function entry(from: number, to: number, commit = 'c0ffee'): Entry {
   return { commit, from, to, ...totals(results.map(countsOf)) };
 }
 
-describe('the ledger', () => {
+describe('the ledger file', () => {
   let folder = '';
   let path = '';
   beforeEach(() => {
@@ -25,16 +25,16 @@ describe('the ledger', () => {
   });
   afterEach(() => rmSync(folder, { recursive: true }));
 
-  it('is empty before its first entry, and then has what was appended', () => {
+  it('a ledger starts empty and returns the entries that were appended', () => {
     expect(read(path)).toEqual([]);
     append(path, entry(1, 10));
     append(path, entry(11, 12));
     expect(read(path)).toEqual(
-      [entry(1, 10), entry(11, 12)].map((whole) => ({ ...whole, cpuMs: expect.any(Number) })),
+      [entry(1, 10), entry(11, 12)].map((each) => ({ ...each, cpuMs: expect.any(Number) })),
     );
   });
 
-  it('runs the seeds of a torn last line again, and leaves the next line whole', () => {
+  it('a torn last line of a ledger is ignored and does not corrupt the next entry', () => {
     append(path, entry(1, 10));
     append(path, entry(11, 20));
     truncateSync(path, sizeWithout(5));
@@ -46,13 +46,13 @@ describe('the ledger', () => {
     ]);
   });
 
-  it('does not take other lines for entries', () => {
+  it('a ledger ignores lines that are not entries', () => {
     append(path, entry(1, 10));
     appendFileSync(path, 'null\n42\n{}\n[]\n"x"\n\n');
     expect(bounds(read(path))).toEqual([[1, 10]]);
   });
 
-  it('says which seeds this commit has not run', () => {
+  it('a ledger gives the seeds that a commit has not run', () => {
     const done = [entry(1, 10), entry(31, 40), entry(15, 20), entry(21, 30, 'decade')];
     expect(remaining(done, 'c0ffee', { from: 1, to: 50 })).toEqual([
       { from: 11, to: 14 },
@@ -66,7 +66,7 @@ describe('the ledger', () => {
     ]);
   });
 
-  it('adds up', () => {
+  it('ledger entries sum to totals', () => {
     expect(totals([entry(1, 2), entry(7, 7)])).toEqual({
       seeds: 3,
       virtualMs: 180_000,
@@ -81,17 +81,17 @@ describe('the ledger', () => {
     });
   });
 
-  it('says in a sentence why it cannot be used', () => {
-    const why = `(EISDIR): name another with --ledger, or use --no-ledger.`;
+  it('an unusable ledger path gives a one-sentence error', () => {
+    const why = `(EISDIR): choose another with --ledger, or use --no-ledger.`;
     expect(() => read(folder)).toThrow(`The ledger ${folder} cannot be read ${why}`);
     expect(() => append(folder, entry(1, 1))).toThrow(`The ledger ${folder} cannot be written ${why}`);
   });
 
   function sizeWithout(bytes: number): number {
-    return read(path).reduce((size, whole) => size + JSON.stringify(whole).length + 1, 0) - bytes;
+    return read(path).reduce((size, each) => size + JSON.stringify(each).length + 1, 0) - bytes;
   }
 });
 
-function bounds(entries: readonly Entry[]) {
+function bounds(entries: readonly LedgerEntry[]) {
   return entries.map(({ from, to }) => [from, to]);
 }

@@ -13,11 +13,11 @@ import type { Counts } from './counts.ts';
 import { type SeedRange, without } from './seed-range.ts';
 
 /**
- * The campaign's ledger: a line of JSON for each chunk of seeds that is finished, only ever appended, so that a campaign
- * that was interrupted goes on where it was. A line that is not whole counts as not written, and its seeds run again.
+ * An entry of the campaign's ledger, an append-only file with one JSON line per finished chunk of seeds. It
+ * lets an interrupted campaign resume. An incomplete line is ignored, and its seeds run again.
  */
-export interface Entry extends Counts, SeedRange {
-  /** What was run; names the changes too when the work tree had any. */
+export interface LedgerEntry extends Counts, SeedRange {
+  /** The id of the code that ran, including uncommitted changes. */
   readonly commit: string;
 }
 
@@ -25,23 +25,23 @@ export function defaultLedger(id: string): string {
   return `simulator/ledger/${id}.jsonl`;
 }
 
-export function read(path: string): readonly Entry[] {
-  return using(path, 'read', () => {
+export function read(path: string): readonly LedgerEntry[] {
+  return withLedgerErrors(path, 'read', () => {
     if (!existsSync(path)) return [];
     return readFileSync(path, 'utf8').split('\n').flatMap(parse);
   });
 }
 
-export function append(path: string, entry: Entry): void {
-  using(path, 'written', () => {
+export function append(path: string, entry: LedgerEntry): void {
+  withLedgerErrors(path, 'written', () => {
     mkdirSync(dirname(path), { recursive: true });
     appendFileSync(path, `${endsTorn(path) ? '\n' : ''}${JSON.stringify(entry)}\n`);
   });
 }
 
-/** Which of the wanted seeds this commit has not run. */
+/** Returns the wanted seeds that have not been run on this code. */
 export function remaining(
-  entries: readonly Entry[],
+  entries: readonly LedgerEntry[],
   commit: string,
   wanted: SeedRange,
 ): readonly SeedRange[] {
@@ -51,13 +51,13 @@ export function remaining(
   );
 }
 
-function using<T>(path: string, how: 'read' | 'written', work: () => T): T {
+function withLedgerErrors<T>(path: string, how: 'read' | 'written', work: () => T): T {
   try {
     return work();
   } catch (error) {
     const { code } = error as NodeJS.ErrnoException;
     throw new Error(
-      `The ledger ${path} cannot be ${how} (${code}): name another with --ledger, or use --no-ledger.`,
+      `The ledger ${path} cannot be ${how} (${code}): choose another with --ledger, or use --no-ledger.`,
       {
         cause: error,
       },
@@ -65,16 +65,18 @@ function using<T>(path: string, how: 'read' | 'written', work: () => T): T {
   }
 }
 
-function parse(line: string): readonly Entry[] {
+function parse(line: string): readonly LedgerEntry[] {
   try {
-    const entry = JSON.parse(line) as Partial<Entry> | null;
-    return entry?.commit === undefined || entry.violations === undefined ? [] : [entry as Entry];
+    const entry = JSON.parse(line) as Partial<LedgerEntry> | null;
+    return entry?.commit === undefined || entry.violations === undefined ? [] : [entry as LedgerEntry];
   } catch {
     return [];
   }
 }
 
-/** Whoever wrote last died in the middle of a line: the next line must not become part of it. */
+/**
+ * Returns whether the last writer died in the middle of a line, to which the next line must not be appended.
+ */
 function endsTorn(path: string): boolean {
   if (!existsSync(path)) return false;
   const file = openSync(path, 'r');

@@ -9,61 +9,64 @@ import { oneRun } from './one-run.ts';
 import { type CampaignChoice, HELP, type OneOptions, readOptions, UsageError } from './options.ts';
 import { readPlan } from './plan-file.ts';
 
-/** `npm run sim`: see `--help`. */
+/** The entry point of `npm run sim`; see `--help`. */
 const ROOT = fileURLToPath(new URL('../../../', import.meta.url));
 const WORKER = 'simulator/src/campaign/worker.ts';
-/** npm starts scripts at the root, wherever the user is. */
+/** The user's directory. npm runs scripts in the repository root. */
 const CALLED_IN = process.env['INIT_CWD'] ?? process.cwd();
 
-// The simulation is loaded by those who run it here: a campaign leaves that to its workers.
-const theRunPlan = async () => (await import('../swarm/run-plan.ts')).runPlan;
+// Loaded on demand, because a campaign runs the simulation only in its workers.
+const loadRunPlan = async () => (await import('../swarm/run-plan.ts')).runPlan;
 
 async function main(): Promise<number> {
   const command = readOptions(process.argv.slice(2));
-  if (command.kind === 'one') return one(command);
-  if (command.kind === 'campaign') return many(command);
-  if (command.kind === 'bench') return theBench();
+  if (command.kind === 'one') return runOne(command);
+  if (command.kind === 'campaign') return runCampaign(command);
+  if (command.kind === 'bench') return runBench();
   process.stdout.write(HELP);
   return 0;
 }
 
-async function theBench(): Promise<number> {
+async function runBench(): Promise<number> {
   const { benchPlan } = await import('../swarm/bench-plan.ts');
-  return bench(benchPlan, await theRunPlan(), say) ? 0 : 1;
+  return bench(benchPlan, await loadRunPlan(), print) ? 0 : 1;
 }
 
-async function one({ of, story, minimiseRuns }: OneOptions): Promise<number> {
-  const plan = 'seed' in of ? await drawn(of.seed) : readPlan(resolve(CALLED_IN, of.file));
+async function runOne({ source, story, minimiseRuns }: OneOptions): Promise<number> {
+  const plan = 'seed' in source ? await planOfSeed(source.seed) : readPlan(resolve(CALLED_IN, source.file));
   const failureFile = fromHere(join(ROOT, `simulator/failures/seed-${plan.seed}.json`));
-  const isPart = !('seed' in of);
-  const options = { story, isPart, minimiseRuns, failureFile, say, progress: complain };
-  return oneRun(plan, await theRunPlan(), options) ? 0 : 1;
+  const isPart = !('seed' in source);
+  const options = { story, isPart, minimiseRuns, failureFile, say: print, progress: printError };
+  return oneRun(plan, await loadRunPlan(), options) ? 0 : 1;
 }
 
-async function drawn(seed: number): Promise<Plan> {
+async function planOfSeed(seed: number): Promise<Plan> {
   const { drawPlan } = await import('../swarm/draw-plan.ts');
   try {
     return drawPlan(seed);
   } catch (error) {
-    throw new Error(`Seed ${seed} has no plan, which is a bug in draw-plan.ts: ${messageOf(error)}`, {
-      cause: error,
-    });
+    throw new Error(
+      `No plan could be drawn for seed ${seed}, which is a bug in draw-plan.ts: ${messageOf(error)}`,
+      {
+        cause: error,
+      },
+    );
   }
 }
 
-async function many(choice: CampaignChoice): Promise<number> {
+async function runCampaign(choice: CampaignChoice): Promise<number> {
   const interrupt = new AbortController();
-  // Not `once`: npm passes on the SIGINT that the terminal has sent already.
+  // Not `once`: npm forwards the SIGINT that the terminal has already sent.
   for (const signal of ['SIGINT', 'SIGTERM'] as const) process.on(signal, () => interrupt.abort());
-  const well = await campaign({
+  const passed = await campaign({
     ...choice,
     ledger: ledgerFor(choice.ledger),
     worker: pathToFileURL(join(ROOT, WORKER)),
-    say,
+    print,
     progress: process.stderr,
     interrupt: interrupt.signal,
   });
-  if (!well) return 1;
+  if (!passed) return 1;
   return interrupt.signal.aborted ? 130 : 0;
 }
 
@@ -71,9 +74,7 @@ function ledgerFor(choice: CampaignChoice['ledger']): { path: string; commit: st
   if (choice === 'none') return undefined;
   const commit: Commit | undefined = commitOf(ROOT, WORKER);
   if (commit === undefined) {
-    throw new UsageError(
-      'No git commit is to be found here, so seeds cannot be written down: use --no-ledger.',
-    );
+    throw new UsageError('No git commit was found, so seeds cannot be recorded: use --no-ledger.');
   }
   const path = choice === 'default' ? join(ROOT, defaultLedger(commit.id)) : resolve(CALLED_IN, choice.file);
   return { path: fromHere(path), commit: commit.id };
@@ -83,7 +84,7 @@ function fromHere(path: string): string {
   return relative(process.cwd(), path);
 }
 
-function say(line: string): void {
+function print(line: string): void {
   process.stdout.write(`${line}\n`);
 }
 
@@ -91,16 +92,16 @@ function messageOf(error: unknown): string {
   return error instanceof Error ? error.message : String(error);
 }
 
-function complain(line: string): void {
+function printError(line: string): void {
   process.stderr.write(`${line}\n`);
 }
 
-// `npm run sim -- --seed 1 --story | head` is over when head is.
+// Exit quietly when the pipe closes, as in `npm run sim -- --seed 1 --story | head`.
 process.stdout.on('error', () => process.exit());
 try {
   process.exitCode = await main();
 } catch (error) {
-  complain(messageOf(error));
-  if (error instanceof UsageError) complain('npm run sim -- --help lists the options.');
+  printError(messageOf(error));
+  if (error instanceof UsageError) printError('npm run sim -- --help lists the options.');
   process.exitCode = 2;
 }

@@ -1,8 +1,10 @@
 import type { SeedRange } from './seed-range.ts';
 import type { SeedResult } from './seed-result.ts';
 
-/** What the campaign tells a worker: to run a chunk, or to begin no more seeds of the one it has. */
-export type Order = ({ readonly kind: 'run' } & SeedRange) | { readonly kind: 'stop' };
+/** A command to a worker: run a chunk, or start no more seeds of the current one. */
+export type WorkerCommand = ({ readonly kind: 'run' } & SeedRange) | { readonly kind: 'stop' };
 
-/** What a worker tells: what came of a seed, in the chunk's order, and that it waits for a chunk. */
-export type Report = { readonly kind: 'result'; readonly result: SeedResult } | { readonly kind: 'idle' };
+/** A message from a worker: the result of a seed, in chunk order, or that it is ready for a chunk. */
+export type WorkerReport =
+  | { readonly kind: 'result'; readonly result: SeedResult }
+  | { readonly kind: 'idle' };

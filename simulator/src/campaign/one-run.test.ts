@@ -8,14 +8,14 @@ import { readPlan } from './plan-file.ts';
 
 const plan = fakePlan(7, [fakeClientStep(1), fakeClientStep(2), fakeCrash(300, 'n4')]);
 
-/** Fails when there is a crash. */
+/** A fake run that fails if the plan has a fault. */
 const runPlan: RunPlan = ({ seed, steps }, { story } = {}) => {
   story?.(`       0.300 s  ${steps.length} steps`);
   const fails = steps.some(({ kind }) => kind === 'fault');
   return fakeOutcome(seed, fails ? [{ invariant: 'I3', atMs: 1234, what: 'key-1 lost a write' }] : []);
 };
 
-describe('one run', () => {
+describe('single runs', () => {
   let folder = '';
   let failureFile = '';
   beforeEach(() => {
@@ -24,24 +24,24 @@ describe('one run', () => {
   });
   afterEach(() => rmSync(folder, { recursive: true }));
 
-  function told(of = plan, changes: { story?: boolean; minimiseRuns?: number } = {}) {
+  function runOne(input = plan, changes: { story?: boolean; minimiseRuns?: number } = {}) {
     const lines: string[] = [];
-    const say = (line: string) => lines.push(line);
+    const print = (line: string) => lines.push(line);
     const options = {
       story: false,
       isPart: false,
       minimiseRuns: undefined,
       failureFile,
-      say,
+      print,
       progress: () => {},
       ...changes,
     };
-    return { well: oneRun(of, runPlan, options), text: lines.join('\n') };
+    return { well: oneRun(input, runPlan, options), text: lines.join('\n') };
   }
 
-  it('says what the plan is, what came of it, and its trace', () => {
-    const { well, text } = told();
-    expect(well).toBe(false);
+  it('a single run prints the plan, the outcome and the trace', () => {
+    const { well: passed, text } = runOne();
+    expect(passed).toBe(false);
     expect(text).toBe(
       [
         'seed 7',
@@ -49,12 +49,12 @@ describe('one run', () => {
         'limits      100 hinted keys of 10 000 bytes, 8 siblings, 64 requests',
         'repair      by reads and hints only',
         'clocks      1000 ms apart, drift 200 ppm',
-        'network     hop 1 ms, loss 1 %, duplicated 1 %, late 1 % by up to 500 ms',
+        'network     hop 1 ms, loss 1 %, duplicated 1 %, delayed 1 % by up to 500 ms',
         'load        8 clients, 8 keys, 2 operations and 1 faults within 1000.0 s',
         'operations  100, of which 90 succeeded: written 60, found 40',
         'faults      crash 2, freeze 1',
-        'simulated   60.0 s; converged 0.07 s after everything was healed',
-        'excused     1 acknowledged writes that only writes of unknown outcome replaced',
+        'simulated   60.0 s; converged 0.07 s after the last fault',
+        'excused     1 acknowledged writes that only writes of unknown outcome superseded',
         'violations  1',
         '      1.23 s  I3: key-1 lost a write',
         'trace 0123456789abcdef',
@@ -62,31 +62,33 @@ describe('one run', () => {
     );
   });
 
-  it('tells its story when asked', () => {
-    expect(told().text).not.toContain('3 steps');
-    expect(told(plan, { story: true }).text).toContain('0.300 s  3 steps\noperations');
+  it('a single run prints its story only with --story', () => {
+    expect(runOne().text).not.toContain('3 steps');
+    expect(runOne(plan, { story: true }).text).toContain('0.300 s  3 steps\noperations');
   });
 
-  it('shrinks a plan that fails, tells that story, and writes a file from which it runs again', () => {
-    const { well, text } = told(plan, { minimiseRuns: 100 });
-    expect(well).toBe(false);
+  it('--minimise shrinks a failing plan, prints its story, and saves a file that reproduces it', () => {
+    const { well: passed, text } = runOne(plan, { minimiseRuns: 100 });
+    expect(passed).toBe(false);
     expect(text).toContain('1 steps');
     expect(text).toContain(`npm run sim -- --plan ${failureFile} --story`);
     const small = readPlan(failureFile);
     expect(small.steps).toHaveLength(1);
-    expect(told(small).well).toBe(false);
+    expect(runOne(small).well).toBe(false);
   });
 
-  it('shrinks nothing when all is well', () => {
-    const { well, text } = told(fakePlan(7), { minimiseRuns: 100 });
-    expect(well).toBe(true);
-    expect(text).toContain('It violates nothing, so there is nothing to shrink.');
+  it('--minimise shrinks nothing when the plan passes', () => {
+    const { well: passed, text } = runOne(fakePlan(7), { minimiseRuns: 100 });
+    expect(passed).toBe(true);
+    expect(text).toContain('The plan passes, so there is nothing to shrink.');
     expect(existsSync(failureFile)).toBe(false);
   });
 
-  it('says in a sentence why a file is no plan', () => {
+  it('an invalid plan file gives a one-sentence error', () => {
     const file = join(folder, 'x.json');
-    expect(() => readPlan(file)).toThrow(`${file} cannot be read (ENOENT): see where --minimise wrote it.`);
+    expect(() => readPlan(file)).toThrow(
+      `${file} cannot be read (ENOENT): check the path that --minimise printed.`,
+    );
     writeFileSync(file, '{');
     expect(() => readPlan(file)).toThrow(`${file} is not JSON: give a file that --minimise wrote.`);
     writeFileSync(file, '{"seed":1,"steps":[]}');
@@ -100,9 +102,9 @@ describe('one run', () => {
     };
     expect(readWith({})).toEqual(fakePlan(1));
     expect(() => readWith({ storage: 0, drift: 'much' })).toThrow(
-      `${file} has no usable shape.storage, shape.drift: give a file that --minimise wrote.`,
+      `${file} has invalid shape.storage, shape.drift: give a file that --minimise wrote.`,
     );
     writeFileSync(file, JSON.stringify({ ...rest, shape: {} }));
-    expect(() => readPlan(file)).toThrow('has no usable shape.storage, shape.coordinators, ');
+    expect(() => readPlan(file)).toThrow('has invalid shape.storage, shape.coordinators, ');
   });
 });

@@ -8,41 +8,41 @@ export type RunPlan = (plan: Plan, options?: { story?: (line: string) => void; i
 
 export interface OneRunOptions {
   readonly story: boolean;
-  /** The plan is what is left of another, and need not show anything by itself. */
+  /** Whether the plan was shrunk from another one, in which case it may be vacuous. */
   readonly isPart: boolean;
-  /** How many runs shrinking may take; undefined when nothing is shrunk. */
+  /** The most runs that shrinking may take; undefined to skip shrinking. */
   readonly minimiseRuns: number | undefined;
   /** Where the shrunk plan is written. */
   readonly failureFile: string;
-  readonly say: (line: string) => void;
+  readonly print: (line: string) => void;
   readonly progress: (line: string) => void;
 }
 
-/** Runs a plan, says what it is and what came of it, and shrinks it if it fails; whether it ended well. */
+/** Runs a plan, prints it and its outcome, and shrinks it if it fails. Returns whether it passed. */
 export function oneRun(plan: Plan, runPlan: RunPlan, options: OneRunOptions): boolean {
-  const { say, minimiseRuns } = options;
-  const outcome = tell(plan, runPlan, say, {
+  const { print, minimiseRuns } = options;
+  const outcome = runAndPrint(plan, runPlan, print, {
     story: options.story && minimiseRuns === undefined,
     isPart: options.isPart,
   });
-  const well = outcome.violations.length === 0;
-  if (minimiseRuns === undefined) return well;
-  if (well) say('It violates nothing, so there is nothing to shrink.');
+  const passed = outcome.violations.length === 0;
+  if (minimiseRuns === undefined) return passed;
+  if (passed) print('The plan passes, so there is nothing to shrink.');
   else if (outcome.violations.every(({ invariant }) => invariant === 'vacuous'))
-    say('It shows nothing, and less of it would show no more: there is nothing to shrink.');
+    print('The plan is only vacuous, so there is nothing to shrink.');
   else shrink(plan, runPlan, { ...options, minimiseRuns });
-  return well;
+  return passed;
 }
 
-function tell(
+function runAndPrint(
   plan: Plan,
   runPlan: RunPlan,
-  say: (line: string) => void,
+  print: (line: string) => void,
   { story, isPart }: { readonly story: boolean; readonly isPart: boolean },
 ): Outcome {
-  planLines(plan).forEach(say);
-  const outcome = runPlan(plan, { isPart, ...(story && { story: say }) });
-  outcomeLines(outcome).forEach(say);
+  planLines(plan).forEach(print);
+  const outcome = runPlan(plan, { isPart, ...(story && { story: print }) });
+  outcomeLines(outcome).forEach(print);
   return outcome;
 }
 
@@ -51,13 +51,13 @@ function shrink(
   runPlan: RunPlan,
   options: OneRunOptions & { readonly minimiseRuns: number },
 ): void {
-  const { say, progress, failureFile, minimiseRuns } = options;
+  const { print, progress, failureFile, minimiseRuns } = options;
   const small = minimise(plan, (smaller) => runPlan(smaller, { isPart: true }), {
     maxRuns: minimiseRuns,
     progress,
   });
-  say(`\nShrunk in ${small.runs} runs to:`);
-  tell(small.plan, runPlan, say, { story: true, isPart: true });
+  print(`\nShrunk in ${small.runs} runs to:`);
+  runAndPrint(small.plan, runPlan, print, { story: true, isPart: true });
   writePlan(failureFile, small.plan);
-  say(`\n  npm run sim -- --plan ${failureFile} --story`);
+  print(`\n  npm run sim -- --plan ${failureFile} --story`);
 }

@@ -2,7 +2,7 @@ import { describe, expect, it } from 'vitest';
 import { HELP, readOptions } from './options.ts';
 
 describe('the options of npm run sim', () => {
-  it('make a campaign of the first 200 seeds by default', () => {
+  it('without options, npm run sim is a campaign of the first 200 seeds', () => {
     expect(readOptions([])).toMatchObject({
       kind: 'campaign',
       from: 1,
@@ -21,17 +21,17 @@ describe('the options of npm run sim', () => {
     });
   });
 
-  it('let time alone end a campaign that has no number of seeds', () => {
+  it('--seconds without --seeds limits a campaign only by time', () => {
     expect(readOptions(['--seconds', '60'])).toMatchObject({ seconds: 60, seeds: undefined });
     expect(readOptions(['--seconds', '60', '--seeds', '9'])).toMatchObject({ seconds: 60, seeds: 9 });
   });
 
-  it('make one run of a seed or of a file', () => {
+  it('--seed and --plan select a single run', () => {
     const plain = { kind: 'one', story: false, minimiseRuns: undefined };
-    expect(readOptions(['--seed', '0'])).toEqual({ ...plain, of: { seed: 0 } });
+    expect(readOptions(['--seed', '0'])).toEqual({ ...plain, source: { seed: 0 } });
     expect(readOptions(['--plan', 'a.json', '--story'])).toEqual({
       ...plain,
-      of: { file: 'a.json' },
+      source: { file: 'a.json' },
       story: true,
     });
     expect(readOptions(['--seed', '7', '--minimise'])).toMatchObject({ minimiseRuns: 1000 });
@@ -42,21 +42,21 @@ describe('the options of npm run sim', () => {
     [['--sed', '1'], "Unknown option '--sed'."],
     [['seven'], "Unexpected argument 'seven'."],
     [['--seed'], "Option '--seed <value>' argument missing."],
-    [['--seed', 'x'], "--seed takes a whole number from 0 on, not 'x'."],
-    [['--seed', '-1'], '--seed needs a value, and none begins with a dash.'],
-    [['--jobs', '0'], "--jobs takes a whole number from 1 on, not '0'."],
+    [['--seed', 'x'], "--seed takes an integer of at least 0, not 'x'."],
+    [['--seed', '-1'], '--seed needs a value that does not begin with a dash.'],
+    [['--jobs', '0'], "--jobs takes an integer of at least 1, not '0'."],
     [['--story'], '--story needs --seed or --plan.'],
-    [['--seed', '1', '--seeds', '2'], '--seeds is for campaigns: it goes with neither --seed nor --plan.'],
-    [['--seed', '1', '--plan', 'a'], '--seed and --plan are two runs: give one of them.'],
+    [['--seed', '1', '--seeds', '2'], '--seeds is for campaigns and cannot be used with --seed or --plan.'],
+    [['--seed', '1', '--plan', 'a'], '--seed and --plan cannot be used together.'],
     [['--seed', '1', '--runs', '5'], '--runs needs --minimise.'],
-    [['--bench', '--seed', '1'], '--seed does not go with --bench.'],
-    [['--ledger', 'a', '--no-ledger'], '--ledger and --no-ledger contradict each other: give one of them.'],
-  ])('refuse %j in one sentence', (args, sentence) => {
+    [['--bench', '--seed', '1'], '--seed cannot be used with --bench.'],
+    [['--ledger', 'a', '--no-ledger'], '--ledger and --no-ledger cannot be used together.'],
+  ])('the arguments %j are refused with a one-sentence error', (args, sentence) => {
     expect(() => readOptions(args)).toThrow(new RegExp(`^${sentence.replaceAll(/[.<>]/g, String.raw`\$&`)}`));
     expect(() => readOptions(args)).not.toThrow(/\n/);
   });
 
-  it('are all in the help', () => {
+  it('the help lists every option', () => {
     expect(readOptions(['--seed', '1', '--help'])).toEqual({ kind: 'help' });
     for (const name of [
       'seeds',

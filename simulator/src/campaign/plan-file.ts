@@ -15,18 +15,18 @@ export function readPlan(path: string): Plan {
   }
   const wrong = [
     ...COUNTS.filter((name) => !(plan.shape[name] >= 1)).map((name) => `shape.${name}`),
-    ...FIGURES.filter((name) => !(plan.shape[name] >= 0)).map((name) => `shape.${name}`),
+    ...NON_NEGATIVE.filter((name) => !(plan.shape[name] >= 0)).map((name) => `shape.${name}`),
     ...NETWORK.filter((name) => !(plan.network[name] >= 0)).map((name) => `network.${name}`),
   ];
   if (wrong.length > 0) {
-    throw new Error(`${path} has no usable ${wrong.join(', ')}: give a file that --minimise wrote.`);
+    throw new Error(`${path} has invalid ${wrong.join(', ')}: give a file that --minimise wrote.`);
   }
   return plan;
 }
 
-/** Without these, a run would not end in a violation but never, or in a crash. */
+/** Fields that must be at least 1. Otherwise a run would hang or crash instead of reporting a violation. */
 const COUNTS = ['storage', 'coordinators', 'zones', 'replicas', 'vnodes', 'keys', 'clients'] as const;
-const FIGURES = [
+const NON_NEGATIVE = [
   'spares',
   'hintKeysMax',
   'hintBytesMax',
@@ -42,7 +42,7 @@ function textOf(path: string): string {
     return readFileSync(path, 'utf8');
   } catch (error) {
     throw new Error(
-      `${path} cannot be read (${(error as NodeJS.ErrnoException).code}): see where --minimise wrote it.`,
+      `${path} cannot be read (${(error as NodeJS.ErrnoException).code}): check the path that --minimise printed.`,
       {
         cause: error,
       },
@@ -50,7 +50,7 @@ function textOf(path: string): string {
   }
 }
 
-/** JSON has no `undefined`: a condition that is missing says the same. */
+/** JSON drops `undefined` fields, which is harmless: a missing field reads as `undefined`. */
 function parse(path: string, text: string): Plan {
   try {
     return Object(JSON.parse(text)) as Plan;

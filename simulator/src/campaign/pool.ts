@@ -7,16 +7,19 @@ export interface PoolOptions {
   readonly jobs: number;
   readonly chunks: Iterable<SeedRange>;
   readonly seedMaxMs: number;
-  /** Seeds under way are finished, and no others begun. */
+  /** Lets running seeds finish, and starts no more. */
   readonly stop: AbortSignal;
-  /** Seeds under way are given up. */
+  /** Abandons running seeds. */
   readonly kill: AbortSignal;
   readonly onResult: (result: SeedResult) => void;
-  /** With the results of a chunk, or of as much of its beginning as was run. */
+  /** Receives the results of a chunk, or of the prefix of it that was run. */
   readonly onChunk: (results: readonly SeedResult[]) => void;
 }
 
-/** Runs chunks of seeds in so many processes. A process that dies condemns the seed it was at, and is replaced. */
+/**
+ * Runs chunks of seeds in `jobs` processes. If a process dies, its current seed fails and the process is
+ * replaced.
+ */
 export async function runChunks(options: PoolOptions): Promise<void> {
   const pool = new Pool(options);
   await pool.run();
@@ -25,8 +28,8 @@ export async function runChunks(options: PoolOptions): Promise<void> {
 class Pool {
   private readonly options: PoolOptions;
   private readonly chunks: Iterator<SeedRange>;
-  /** What dead workers left of their chunks. */
-  private readonly left: SeedRange[] = [];
+  /** The unfinished parts of the chunks of dead workers. */
+  private readonly unfinished: SeedRange[] = [];
   private readonly workers = new Set<WorkerProcess>();
 
   constructor(options: PoolOptions) {
@@ -64,17 +67,16 @@ class Pool {
 
   private async runChunk(worker: WorkerProcess, chunk: SeedRange): Promise<boolean> {
     const results: SeedResult[] = [];
-    const take = (result: SeedResult) => {
+    const onResult = (result: SeedResult) => {
       results.push(result);
       this.options.onResult(result);
     };
-    const end = await worker.run(chunk, take);
+    const end = await worker.run(chunk, onResult);
     if (end.kind !== 'idle' && !this.options.kill.aborted) {
-      if (end.kind === 'stillborn')
-        throw new Error(`A worker cannot start (${end.of}): mend that, and run again.`);
+      if (end.kind === 'startFailed') throw new Error(`A worker cannot start (${end.cause}).`);
       const seed = chunk.from + results.length;
-      if (seed <= chunk.to) take(brokenSeed(seed, `the process that ran this seed died: ${end.of}`));
-      if (seed < chunk.to) this.left.push({ from: seed + 1, to: chunk.to });
+      if (seed <= chunk.to) onResult(brokenSeed(seed, `the process that ran this seed died: ${end.cause}`));
+      if (seed < chunk.to) this.unfinished.push({ from: seed + 1, to: chunk.to });
     }
     if (results.length > 0) this.options.onChunk(results);
     return end.kind === 'idle';
@@ -82,7 +84,7 @@ class Pool {
 
   private next(): SeedRange | undefined {
     if (this.options.stop.aborted || this.options.kill.aborted) return undefined;
-    const next = this.left.pop() ?? this.chunks.next().value;
+    const next = this.unfinished.pop() ?? this.chunks.next().value;
     return next === undefined ? undefined : (next as SeedRange);
   }
 

@@ -1,7 +1,7 @@
 import { expect, it } from 'vitest';
-import { type Pace, paceLine } from './progress.ts';
+import { type ProgressState, progressLine } from './progress.ts';
 
-const pace: Pace = {
+const state: ProgressState = {
   seeds: 50,
   total: 200,
   maxMs: undefined,
@@ -13,18 +13,20 @@ const pace: Pace = {
   failing: 1,
 };
 
-it('tells how far it is, how fast, and how long it still takes', () => {
-  expect(paceLine(pace)).toBe(
+it('the progress line shows the counts, the rates and the remaining time', () => {
+  expect(progressLine(state)).toBe(
     '50/200 seeds · 5 min 0 s left · 1 failing · 9.00 h simulated · 123 456 operations · 789 faults · ' +
       '0.50 seeds/s · 3.00 h/CPU-min',
   );
 });
 
-it('goes by the clock when time is what ends it', () => {
-  expect(paceLine({ ...pace, total: undefined, maxMs: 130_000 })).toMatch(/^50 seeds · 30 s left · /);
-  expect(paceLine({ ...pace, maxMs: 130_000 })).toMatch(/^50\/200 seeds · 30 s left · /);
+it('the remaining time follows the time limit when that ends the campaign first', () => {
+  expect(progressLine({ ...state, total: undefined, maxMs: 130_000 })).toMatch(/^50 seeds · 30 s left · /);
+  expect(progressLine({ ...state, maxMs: 130_000 })).toMatch(/^50\/200 seeds · 30 s left · /);
 });
 
-it('promises nothing before the first seed', () => {
-  expect(paceLine({ ...pace, seeds: 0, cpuMs: 0, virtualMs: 0 })).toMatch(/^0\/200 seeds · 1 failing · 0 h/);
+it('the progress line has no estimate before the first seed', () => {
+  expect(progressLine({ ...state, seeds: 0, cpuMs: 0, virtualMs: 0 })).toMatch(
+    /^0\/200 seeds · 1 failing · 0 h/,
+  );
 });

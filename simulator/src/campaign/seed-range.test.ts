@@ -6,7 +6,7 @@ const range = fc
   .tuple(fc.nat(40), fc.nat(15))
   .map(([from, length]): SeedRange => ({ from, to: from + length }));
 
-it('leaves each wanted seed that is not done, once and in order, whatever overlaps', () => {
+it('subtracting overlapping ranges leaves each remaining seed once and in order', () => {
   fc.assert(
     fc.property(range, fc.array(range), (wanted, done) => {
       const left = without(wanted, done);
@@ -19,7 +19,7 @@ it('leaves each wanted seed that is not done, once and in order, whatever overla
   );
 });
 
-it('cuts ranges into chunks that are no larger than wanted', () => {
+it('ranges are split into chunks of at most the given size', () => {
   fc.assert(
     fc.property(fc.array(range), fc.integer({ min: 1, max: 12 }), (ranges, size) => {
       const chunks = [...chunksOf(ranges, size)];

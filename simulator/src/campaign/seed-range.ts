@@ -1,10 +1,10 @@
-/** Seeds from one to another, both included. */
+/** An inclusive range of seeds. */
 export interface SeedRange {
   readonly from: number;
   readonly to: number;
 }
 
-/** What is left of `wanted` without those that are done, in order. */
+/** Returns the parts of `wanted` that are not in `done`, in order. */
 export function without(wanted: SeedRange, done: readonly SeedRange[]): readonly SeedRange[] {
   const left: SeedRange[] = [];
   let { from } = wanted;

@@ -2,7 +2,7 @@ import type { Invariant, Violation } from '../checks/violation.ts';
 import type { Outcome } from '../swarm/outcome.ts';
 import type { Plan } from '../swarm/plan.ts';
 
-/** What a worker says of a seed. */
+/** The result of one seed, as a worker reports it. */
 export interface SeedResult {
   readonly seed: number;
   readonly cpuMs: number;
@@ -11,14 +11,14 @@ export interface SeedResult {
   readonly succeeded: number;
   readonly faults: Readonly<Record<string, number>>;
   readonly answered: Readonly<Record<string, number>>;
-  /** Undefined when the seed never got so far. */
+  /** Undefined if the run never reached convergence. */
   readonly convergedMs: number | undefined;
   readonly excusedByUnknown: number;
-  /** The first violation of each invariant, in the order of the outcome: one broken rule is often broken a hundred times. */
+  /** The first violation of each invariant, in order. One bug often violates an invariant a hundred times. */
   readonly violations: readonly { readonly invariant: Invariant; readonly what: string }[];
 }
 
-/** Never throws: a worker outlives its seeds, and what a seed throws is what was found. */
+/** Runs one seed. Never throws: an exception is reported as a violation, and the worker continues. */
 export function runSeed(
   seed: number,
   drawPlan: (seed: number) => Plan,
@@ -37,7 +37,7 @@ export function runSeed(
   }
 }
 
-/** A seed that ended without an outcome. */
+/** Returns the result of a seed that ended without an outcome. */
 export function brokenSeed(seed: number, what: string): SeedResult {
   return {
     seed,

@@ -1,7 +1,7 @@
 import { type Counts, failingSeeds, hoursPerCpuMinute } from './counts.ts';
-import { count, hours, quantile, rough, seconds } from './figures.ts';
+import { count, hours, quantile, rough, seconds } from './format.ts';
 
-/** Columns of figures under their titles. */
+/** A column of the campaign's summary table. */
 export interface Column {
   readonly title: string;
   readonly counts: Counts;
@@ -36,7 +36,7 @@ function rowsFor(columns: readonly Column[]): readonly Row[] {
     ['hours per CPU-minute', (counts) => rough(hoursPerCpuMinute(counts))],
     ['convergence, median', convergence(0.5)],
     ['convergence, p99', convergence(0.99)],
-    ['replaced by unknown only', ({ excusedByUnknown }) => count(excusedByUnknown)],
+    ['superseded by unknown only', ({ excusedByUnknown }) => count(excusedByUnknown)],
     ['failing seeds', (counts) => count(failingSeeds(counts).length)],
     ...named(columns, seedsByInvariant),
   ];
@@ -49,17 +49,18 @@ function convergence(share: number): Row[1] {
   };
 }
 
-/** A row for each name that any column has, the commonest first. */
+/** Returns a row for each name that occurs in any column, the largest count first. */
 function named(
   columns: readonly Column[],
-  of: (counts: Counts) => Readonly<Record<string, number>>,
+  countsByName: (counts: Counts) => Readonly<Record<string, number>>,
 ): readonly Row[] {
   const most = new Map<string, number>();
   for (const { counts } of columns) {
-    for (const [name, n] of Object.entries(of(counts))) most.set(name, Math.max(n, most.get(name) ?? 0));
+    for (const [name, n] of Object.entries(countsByName(counts)))
+      most.set(name, Math.max(n, most.get(name) ?? 0));
   }
   const names = [...most].toSorted(([a, m], [b, n]) => n - m || a.localeCompare(b)).map(([name]) => name);
-  return names.map((name) => [`  ${name}`, (counts) => count(of(counts)[name] ?? 0)]);
+  return names.map((name) => [`  ${name}`, (counts) => count(countsByName(counts)[name] ?? 0)]);
 }
 
 /** A seed counts once for each invariant that it violates. */

@@ -1,20 +1,20 @@
 import { type ChildProcess, fork } from 'node:child_process';
-import type { Order, Report } from './messages.ts';
+import type { WorkerCommand, WorkerReport } from './messages.ts';
 import type { SeedRange } from './seed-range.ts';
 import type { SeedResult } from './seed-result.ts';
 
-/** How a worker's chunk ended: it waits for another; or it died, or was dead before the first, of something in words. */
+/** How a chunk ended: the worker is ready for another, it died, or it never started. */
 export type ChunkEnd =
   | { readonly kind: 'idle' }
-  | { readonly kind: 'died' | 'stillborn'; readonly of: string };
+  | { readonly kind: 'died' | 'startFailed'; readonly cause: string };
 
-/** Enough for the message of a fatal error, which stands before a long trace. */
+/** Enough to hold the message of a fatal error, which precedes a long stack trace. */
 const STDERR_MAX = 64 * 1024;
 
-/** The campaign's end of a worker. */
+/** The campaign's handle on a worker process. */
 export class WorkerProcess {
   private readonly child: ChildProcess;
-  /** Milliseconds that a seed may take before it counts as one that never ends. */
+  /** The time after which a seed counts as stuck. */
   private readonly seedMaxMs: number;
   private readonly ready: Promise<ChunkEnd>;
   private readonly exited: Promise<void>;
@@ -28,31 +28,33 @@ export class WorkerProcess {
     this.seedMaxMs = seedMaxMs;
     this.ready = new Promise((resolve) => (this.onEnd = resolve));
     this.child = fork(file, [], { stdio: ['ignore', 'inherit', 'pipe', 'ipc'] });
-    this.child.stderr?.setEncoding('utf8').on('data', (text: string) => this.keep(text));
-    this.child.on('message', (report: Report) => this.take(report));
-    this.child.on('error', ({ message }) => this.end({ kind: 'died', of: message }));
+    this.child.stderr?.setEncoding('utf8').on('data', (text: string) => this.onStderr(text));
+    this.child.on('message', (report: WorkerReport) => this.onReport(report));
+    this.child.on('error', ({ message }) => this.end({ kind: 'died', cause: message }));
     this.exited = new Promise((resolve) => this.child.on('exit', () => resolve()));
     // Not 'exit', which may come before the last results.
-    this.child.on('close', (code, signal) => this.end({ kind: 'died', of: this.causeOfDeath(code, signal) }));
+    this.child.on('close', (code, signal) =>
+      this.end({ kind: 'died', cause: this.causeOfDeath(code, signal) }),
+    );
   }
 
-  /** Runs the chunk's seeds in their order, and calls `onResult` with each. */
+  /** Runs the chunk's seeds in order, and calls `onResult` for each. */
   async run({ from, to }: SeedRange, onResult: (result: SeedResult) => void): Promise<ChunkEnd> {
     const ready = await this.ready;
-    if (ready.kind !== 'idle') return { kind: 'stillborn', of: ready.of };
+    if (ready.kind !== 'idle') return { kind: 'startFailed', cause: ready.cause };
     this.onResult = onResult;
     const ended = new Promise<ChunkEnd>((resolve) => (this.onEnd = resolve));
-    this.watch();
-    this.order({ kind: 'run', from, to });
+    this.resetWatchdog();
+    this.send({ kind: 'run', from, to });
     return ended;
   }
 
-  /** Begins no more seeds: the chunk ends early. */
+  /** Makes the worker start no more seeds, which ends the chunk early. */
   stop(): void {
-    this.order({ kind: 'stop' });
+    this.send({ kind: 'stop' });
   }
 
-  /** It ends by itself, and takes its files along: one that waits for a chunk does so at once. */
+  /** Lets the worker exit normally, so that it removes its files. An idle worker exits at once. */
   async dismiss(): Promise<void> {
     if (this.child.connected) this.child.disconnect();
     await this.exited;
@@ -63,17 +65,17 @@ export class WorkerProcess {
     this.child.kill('SIGKILL');
   }
 
-  private order(order: Order): void {
-    // One that died meanwhile cannot be told, and its 'close' says so.
-    this.child.send(order, () => {});
+  private send(command: WorkerCommand): void {
+    // Sending to a dead worker fails, and the 'close' event reports its death.
+    this.child.send(command, () => {});
   }
 
-  private take(report: Report): void {
+  private onReport(report: WorkerReport): void {
     if (report.kind === 'idle') {
       this.end(report);
       return;
     }
-    this.watch();
+    this.resetWatchdog();
     this.onResult(report.result);
   }
 
@@ -82,7 +84,7 @@ export class WorkerProcess {
     this.onEnd(end);
   }
 
-  private watch(): void {
+  private resetWatchdog(): void {
     clearTimeout(this.watchdog);
     this.watchdog = setTimeout(() => {
       this.hung = true;
@@ -90,14 +92,14 @@ export class WorkerProcess {
     }, this.seedMaxMs);
   }
 
-  private keep(text: string): void {
+  private onStderr(text: string): void {
     if (this.stderr.length < STDERR_MAX) this.stderr += text;
   }
 
   private causeOfDeath(code: number | null, signal: NodeJS.Signals | null): string {
     if (this.hung) return `it did not end within ${this.seedMaxMs / 1000} s`;
-    const said = /^FATAL ERROR: (.*)$|^(\w*Error\b.*)$/m.exec(this.stderr);
+    const message = /^FATAL ERROR: (.*)$|^(\w*Error\b.*)$/m.exec(this.stderr);
     const exit = signal ?? `exit code ${code}`;
-    return said === null ? exit : `${exit}, ${said[1] ?? said[2]}`;
+    return message === null ? exit : `${exit}, ${message[1] ?? message[2]}`;
   }
 }

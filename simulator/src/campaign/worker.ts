@@ -3,5 +3,5 @@ import { runPlan } from '../swarm/run-plan.ts';
 import { runSeed } from './seed-result.ts';
 import { serve } from './serve.ts';
 
-/** A worker process of the campaign; see `worker-process.ts` for the other end. */
+/** The entry point of a campaign's worker process; `worker-process.ts` is the other end. */
 serve((seed) => runSeed(seed, drawPlan, runPlan));

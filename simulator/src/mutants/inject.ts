@@ -2,7 +2,10 @@ import { readFileSync } from 'node:fs';
 import { registerHooks } from 'node:module';
 import { MUTANTS } from './mutants.ts';
 
-/** `node --import .../inject.ts`: loads one file of the product with the bug that CIRCLET_MUTANT names. */
+/**
+ * A preload (`node --import .../inject.ts`) that applies the mutant named by CIRCLET_MUTANT to source files
+ * as they are loaded.
+ */
 const wanted = process.env['CIRCLET_MUTANT'];
 const mutant = MUTANTS.find(({ name }) => name === wanted);
 if (mutant === undefined) throw new Error(`there is no mutant "${wanted}"`);
@@ -12,9 +15,9 @@ const edits = [mutant, mutant.and ?? []]
 
 registerHooks({
   load: (url, context, next) => {
-    const its = edits.filter((edit) => edit.url === url);
-    if (its.length === 0) return next(url, context);
-    const source = its.reduce(
+    const fileEdits = edits.filter((edit) => edit.url === url);
+    if (fileEdits.length === 0) return next(url, context);
+    const source = fileEdits.reduce(
       (text, { from, to }) => text.replace(from, () => to),
       readFileSync(new URL(url), 'utf8'),
     );

@@ -6,31 +6,33 @@ import { atExit } from '@circlet/shared/adapters/at-exit.ts';
 import { type Mutant, MUTANTS } from './mutants.ts';
 import type { Trial } from './trial.ts';
 
-/** `npm run sim:mutants`: which of the bugs made on purpose the simulation finds, by what, and what that costs. */
+/**
+ * `npm run sim:mutants`: reports which mutants the simulator detects, by which invariant, and at what cost.
+ */
 const USAGE = '  npm run sim:mutants [-- --seconds N --jobs J NAME...]\n';
-const { values, positionals } = parsed();
+const { values, positionals } = parseOptions();
 if (values.help) {
-  process.stdout.write(`Which of the bugs made on purpose the simulation finds.\n${USAGE}`);
+  process.stdout.write(`Checks that the simulator detects deliberately injected bugs.\n${USAGE}`);
   process.exit();
 }
 const seconds = Number(values.seconds);
 if (!(seconds > 0 && Number.isFinite(seconds)))
-  refuse(`--seconds is a number above 0, not "${values.seconds}"`);
+  refuse(`--seconds takes a number above 0, not "${values.seconds}"`);
 const jobs = Number(values.jobs);
 if (!(jobs >= 1 && Number.isSafeInteger(jobs)))
-  refuse(`--jobs is a whole number from 1 on, not "${values.jobs}"`);
+  refuse(`--jobs takes an integer of at least 1, not "${values.jobs}"`);
 const unknown = positionals.find((name) => !MUTANTS.some((mutant) => mutant.name === name));
 if (unknown !== undefined) refuse(`there is no mutant "${unknown}"`);
 const wanted = MUTANTS.filter(({ name }) => positionals.length === 0 || positionals.includes(name));
 
-function parsed() {
+function parseOptions() {
   try {
     return parseArgs({
       allowPositionals: true,
       options: {
-        /** CPU seconds for each before it counts as not found. */
+        /** The CPU seconds after which a mutant counts as not found. */
         seconds: { type: 'string', default: '180' },
-        /** How many at the same time. */
+        /** How many mutants to test in parallel. */
         jobs: { type: 'string', default: String(availableParallelism()) },
         help: { type: 'boolean', short: 'h' },
       },
@@ -46,7 +48,7 @@ function refuse(why: string): never {
 }
 
 const here = (file: string) => fileURLToPath(new URL(file, import.meta.url));
-const say = (line: string) => process.stdout.write(`${line}\n`);
+const print = (line: string) => process.stdout.write(`${line}\n`);
 
 async function trialOf(args: readonly string[], env: NodeJS.ProcessEnv = process.env): Promise<Trial> {
   const all = [...process.execArgv, ...args];
@@ -55,37 +57,39 @@ async function trialOf(args: readonly string[], env: NodeJS.ProcessEnv = process
   return JSON.parse(stdout) as Trial;
 }
 
-const tryOn = ({ name }: Mutant) =>
+const runMutant = ({ name }: Mutant) =>
   trialOf(['--import', here('inject.ts'), here('trial.ts'), String(seconds)], {
     ...process.env,
     CIRCLET_MUTANT: name,
   });
 
-/** Whether the seed ends badly with the product as it is: then it says nothing of the mutant. */
+/** Returns whether the seed also fails without a mutant, in which case its failure proves nothing. */
 async function failsAnyway(seed: number): Promise<boolean> {
   return (await trialOf([here('trial.ts'), '--seed', String(seed)])).violation !== undefined;
 }
 
-interface Tried {
+interface MutantResult {
   readonly mutant: Mutant;
   readonly trial: Trial;
   readonly isFound: boolean;
 }
 
-const trials: Tried[] = [];
+const trials: MutantResult[] = [];
 const waiting = [...wanted];
 async function worker(): Promise<void> {
   for (let mutant = waiting.shift(); mutant !== undefined; mutant = waiting.shift()) {
-    const trial = await tryOn(mutant);
-    const isSpoilt = trial.violation !== undefined && (await failsAnyway(trial.seed));
-    const tried = { mutant, trial, isFound: trial.violation !== undefined && !isSpoilt };
-    trials.push(tried);
+    const trial = await runMutant(mutant);
+    const isInconclusive = trial.violation !== undefined && (await failsAnyway(trial.seed));
+    const result = { mutant, trial, isFound: trial.violation !== undefined && !isInconclusive };
+    trials.push(result);
     const cost = `${trial.seeds} seeds, ${trial.cpuSeconds.toFixed(1)} s`;
-    const verdict = isSpoilt ? `DOES NOT COUNT: seed ${trial.seed} fails without it too` : verdictOn(tried);
-    say(`${mutant.name.padEnd(30)} ${cost.padEnd(20)} ${verdict}`);
+    const verdict = isInconclusive
+      ? `DOES NOT COUNT: seed ${trial.seed} also fails without the mutant`
+      : verdictOn(result);
+    print(`${mutant.name.padEnd(30)} ${cost.padEnd(20)} ${verdict}`);
   }
 }
-function verdictOn({ mutant, trial: { violation } }: Tried): string {
+function verdictOn({ mutant, trial: { violation } }: MutantResult): string {
   if (violation === undefined) return `NOT FOUND (${mutant.breaks})`;
   return `${violation.invariant.padEnd(8)} ${violation.what.slice(0, 90)}`;
 }
@@ -94,7 +98,7 @@ await Promise.all(Array.from({ length: jobs }, worker));
 const found = trials.filter(({ isFound }) => isFound);
 const sorted = found.map(({ trial }) => trial.cpuSeconds).toSorted((a, b) => a - b);
 const median = sorted[Math.floor(sorted.length / 2)] ?? Number.NaN;
-say(
+print(
   `\n${found.length} of ${trials.length} found (${((found.length / trials.length) * 100).toFixed(0)} %), median ${median.toFixed(1)} CPU seconds`,
 );
 process.exitCode = found.length >= 0.95 * trials.length ? 0 : 1;

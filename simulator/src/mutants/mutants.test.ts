@@ -5,7 +5,7 @@ import { MUTANTS } from './mutants.ts';
 
 const ROOT = join(import.meta.dirname, '../../..');
 
-it.each(MUTANTS)('$name: what it replaces occurs once in $file', (mutant) => {
+it.each(MUTANTS)('the text that mutant $name replaces occurs exactly once in $file', (mutant) => {
   for (const { file, from, to } of [mutant, mutant.and ?? []].flat()) {
     const source = readFileSync(join(ROOT, file), 'utf8');
     expect(source.split(from).length - 1).toBe(1);
@@ -13,7 +13,7 @@ it.each(MUTANTS)('$name: what it replaces occurs once in $file', (mutant) => {
   }
 });
 
-it('there are at least forty, each with a name of its own', () => {
+it('there are at least forty mutants, with distinct names', () => {
   expect(new Set(MUTANTS.map(({ name }) => name)).size).toBe(MUTANTS.length);
   expect(MUTANTS.length).toBeGreaterThanOrEqual(40);
 });

@@ -1,17 +1,17 @@
 /**
- * Protocol bugs on purpose: each is one replacement in a source file that ships, made while the file is loaded
- * (`inject.ts`), so that the files themselves and whoever runs them know nothing of it. A simulation that cannot tell the
- * mutant from the original does not check what the mutant breaks.
+ * A deliberate protocol bug: a text replacement in a production source file. `inject.ts` applies it while the
+ * file is loaded, so the file on disk never changes. If the simulator cannot detect a mutant, it does not
+ * check the property that the mutant breaks.
  */
 export interface Mutant {
   readonly name: string;
-  /** What would be lost with it, in the words of the protocol. */
+  /** The rule, design principle or invariant that the mutant breaks, and how. */
   readonly breaks: string;
   readonly file: string;
-  /** Occurs once in the file. */
+  /** The text to replace, which occurs exactly once in the file. */
   readonly from: string;
   readonly to: string;
-  /** A second replacement, where the first alone is made good by something else. */
+  /** A second replacement, for when another mechanism would mask the first. */
   readonly and?: { readonly file: string; readonly from: string; readonly to: string };
 }
 
@@ -67,7 +67,7 @@ export const MUTANTS: readonly Mutant[] = [
   // ---- the host ----
   {
     name: 'ack-before-commit',
-    breaks: 'rule 20: effects leave before the turn is durable',
+    breaks: 'rule 20: effects are sent before the commit is durable',
     file: HOST,
     from: `      this.options.transaction?.commit(batch.length);
     } catch (error) {`,
@@ -77,50 +77,50 @@ export const MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'duplicates-handled',
-    breaks: 'rule 14: a frame that comes twice is done twice',
+    breaks: 'rule 14: a duplicated frame is handled twice',
     file: RECEIVED,
     from: '    return (before & bit) === 0;',
     to: '    return true;',
   },
   {
     name: 'late-frames-handled',
-    breaks: 'rule 15: a request older than its deadline is done',
+    breaks: 'rule 15: a request is served after its deadline',
     file: REPLICA_REQUESTS,
     from: "    if (leftMs < 0 || leftMs > TIMEOUT_MS_MAX + CLOCK_ERROR_MS) return 'expired';",
     to: '',
   },
   {
     name: 'other-life-answers',
-    breaks: 'rule 15: a life answers what was meant for another',
+    breaks: 'rule 15: a node serves a request that was sent to another boot',
     file: REPLICA_REQUESTS,
     from: "    if (from.toBoot !== this.options.boot) return 'wrong_boot';",
     to: '',
   },
-  // ---- states ----
+  // ---- key states ----
   {
     name: 'dead-writes-live-again',
-    breaks: 'rule 1: a write lives if any side holds it',
+    breaks: 'rule 1: a superseded write survives a merge if either side has it',
     file: KEY_STATE,
     from: '      return { died: true, doubleDots };',
     to: '      return { died: false, doubleDots };',
   },
   {
     name: 'concurrent-tombstone-dropped',
-    breaks: 'rule 1: merging drops a tombstone beside a value',
+    breaks: 'rule 1: a merge drops a tombstone that is concurrent with a value',
     file: KEY_STATE,
     from: '  const closed = unionOfSorted(alreadyClosed, closing);',
     to: '  const closed = unionOfSorted(alreadyClosed, closing);\n  if (siblings.some((s) => !s.deleted)) siblings.splice(0, Infinity, ...siblings.filter((s) => !s.deleted));',
   },
   {
     name: 'last-writer-wins',
-    breaks: 'law 2: one of two concurrent writes is dropped',
+    breaks: 'design principle 2: one of two concurrent writes is dropped',
     file: KEY_STATE,
     from: '  const closed = unionOfSorted(alreadyClosed, closing);',
     to: '  const closed = unionOfSorted(alreadyClosed, closing);\n  siblings.sort((x, y) => y.writtenAtMs - x.writtenAtMs).splice(1);',
   },
   {
     name: 'closed-writes-forgotten',
-    breaks: 'rule 2: the twin of a dead write comes back',
+    breaks: 'rule 2: a duplicate attempt brings a superseded write back',
     file: KEY_STATE,
     from: '      if (!wasClosed && !sole.has(sibling.writeId)) closing.push(sibling.writeId);',
     to: '',
@@ -128,28 +128,28 @@ export const MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'one-dot-of-a-twin-kept',
-    breaks: 'rule 2: a write that was led twice keeps one of its dots',
+    breaks: 'rule 2: a write that was led twice keeps only one of its dots',
     file: KEY_STATE,
     from: '  return dots.length === kept.dots.length ? kept : { ...kept, dots };',
     to: '  return kept;',
   },
   {
     name: 'gaps-are-filled',
-    breaks: 'law 4: having seen dot 7 claims 1 to 6',
+    breaks: 'design principle 4: a history with dot 7 also claims dots 1 to 6',
     file: HISTORY,
     from: '    if (dot.counter < (ranges[i] as number)) return false;',
     to: '',
   },
   {
     name: 'history-is-a-vector',
-    breaks: 'law 4: the union of two histories covers the gap between them',
+    breaks: 'design principle 4: the union of two histories covers the gap between them',
     file: HISTORY,
     from: '    if (end > 0 && first <= (merged[end] as number) + 1) {',
     to: '    if (end > 0) {',
   },
   {
     name: 'put-context-covers-all',
-    breaks: "law 4: a put's context covers what its client never saw",
+    breaks: 'design principle 4: the context of a put covers writes that its client never saw',
     file: MINTED,
     from: '        : contextWith(sent, write.writeId, dots, isSole);',
     to: '        : contextWith({ ...sent, history: this.state?.history ?? sent.history }, write.writeId, dots, isSole);',
@@ -157,7 +157,7 @@ export const MUTANTS: readonly Mutant[] = [
   {
     name: 'lead-tells-its-history',
     breaks:
-      "law 4: what the others merge claims all that the client's context and the writer's counter cover",
+      'design principle 4: the delta sent to other replicas claims dots beyond the write and its context',
     file: MINTED,
     from: '    return delta(this.context, sibling);',
     to: `    const spread = this.dots.map((dot) => ({ ...dot, counter: dot.counter + 1 }));
@@ -165,7 +165,7 @@ export const MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'context-forgets-its-write',
-    breaks: 'law 4: the answer to a put does not cover the put itself',
+    breaks: 'design principle 4: the context of a put does not cover the put itself',
     file: MINTED,
     from: '        : contextWith(sent, write.writeId, dots, isSole);',
     to: '        : sent;',
@@ -173,28 +173,28 @@ export const MUTANTS: readonly Mutant[] = [
   // ---- one replica ----
   {
     name: 'serial-reused',
-    breaks: 'law 3: a row that was lost begins its actor again',
+    breaks: 'design principle 3: a row that was lost reuses its old actor',
     file: REPLICA,
     from: '  const serial = minter.serial + 1;',
     to: '  const serial = 1;',
   },
   {
     name: 'actor-outlives-its-life',
-    breaks: 'law 3: a restarted node goes on with the actor of its last life',
+    breaks: 'design principle 3: a restarted node keeps using the actor of its previous boot',
     file: REPLICA,
     from: '    isActorOf(own.actor, minter.node, minter.boot) &&\n    lastCounter(state',
     to: '    lastCounter(state',
   },
   {
     name: 'birth-without-boot',
-    breaks: 'law 3: actors of two lives are one',
+    breaks: 'design principle 3: two boots of a node create the same actors',
     file: REPLICA,
     from: 'makeActor(minter.node, minter.boot, serial)',
     to: "makeActor(minter.node, 'AAAAAAAAAAA', serial)",
   },
   {
     name: 'twin-mints-again',
-    breaks: 'rule 22: a lead that holds the write gives it another dot',
+    breaks: 'rule 22: a lead that already has the write mints another dot for it',
     file: REPLICA,
     from: "    return { kind: 'led', outcome: 'held', dots, writtenAtMs, ttlSeconds, serial, doubleDots: 0 };",
     to: '    void dots;\n    void writtenAtMs;\n    void ttlSeconds;',
@@ -208,35 +208,35 @@ export const MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'corrupt-row-is-absent',
-    breaks: 'I14: a damaged row counts as "nothing there"',
+    breaks: 'I14: a corrupt row is treated as absent',
     file: REPLICAS,
     from: "    return lookup.kind === 'corrupt' ? 'corrupt' : decodeRow(lookup.value);",
     to: "    return lookup.kind === 'corrupt' ? undefined : decodeRow(lookup.value);",
   },
   {
     name: 'suspect-row-vouches',
-    breaks: 'I14: a row that replaced a damaged one counts for reads at once',
+    breaks: 'I14: the replacement of a corrupt row is authoritative at once',
     file: REPLICA,
     from: "  if (before !== 'corrupt' && since === undefined) return undefined;",
     to: '  if (since === undefined) return undefined;',
   },
   {
     name: 'lead-without-merge',
-    breaks: 'law 2: a lead replaces what it has with the write',
+    breaks: 'design principle 2: a lead replaces its siblings with the new write',
     file: REPLICA,
     from: 'merge(state, delta(context, sibling), sole);',
     to: 'merge({ ...emptyState, history: state.history }, delta(context, sibling), sole);',
   },
   {
     name: 'merge-replaces',
-    breaks: 'law 2: a replica takes what it is sent for all there is',
+    breaks: 'design principle 2: a replica replaces its state with the incoming one',
     file: REPLICA,
     from: '  const merged = merge(state, incoming, allSole);',
     to: '  const merged = merge(incoming, incoming, allSole);\n  void state;',
   },
   {
     name: 'merged-but-not-stored',
-    breaks: 'law 1: a merge is acknowledged and forgotten',
+    breaks: 'design principle 1: a merge is acknowledged but not stored',
     file: REPLICAS,
     from: '    if (result.row !== undefined) this.write(turn, isOwner, at, before, result.row);\n    alarm',
     to: '    if (result.row !== undefined && before === undefined) this.write(turn, isOwner, at, before, result.row);\n    alarm',
@@ -244,14 +244,14 @@ export const MUTANTS: readonly Mutant[] = [
   // ---- hints ----
   {
     name: 'hint-discharged-unseen',
-    breaks: 'rule 6: a hint goes though it has changed since it was sent',
+    breaks: 'rule 6: a hint is deleted although it changed after it was sent',
     file: LEDGER,
     from: '    if (row.digest !== digest) return;\n    if (this.isOwedTo',
     to: '    void digest;\n    if (this.isOwedTo',
   },
   {
     name: 'hint-gone-when-sent',
-    breaks: 'rule 6: a hint goes before its owner has it',
+    breaks: 'rule 6: a hint is deleted before its owner has acknowledged it',
     file: EXCHANGE,
     from: "          turn.effects.push(toPeer(from, { kind: 'hintPage', id: message.id, ...page }));",
     to: `          turn.effects.push(toPeer(from, { kind: 'hintPage', id: message.id, ...page }));
@@ -259,35 +259,35 @@ export const MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'hint-acked-unmerged',
-    breaks: 'rule 6: a page is acknowledged before it is merged',
+    breaks: 'rule 6: a page of hints is acknowledged without being merged',
     file: EXCHANGE,
     from: '    const taken = this.replicas.takeStates(turn, from, page.entries);',
     to: '    const taken = page.entries.map((entry) => ({ entry }));',
   },
   {
     name: 'hint-for-the-last-write-only',
-    breaks: 'rule 5: a hint forgets whom it was owed to before',
+    breaks: 'rule 5: a hint forgets its earlier target slots',
     file: REPLICA,
     from: '    owed: (row?.owed ?? 0) | owed,',
     to: '    owed,',
   },
   {
     name: 'hints-never-offered',
-    breaks: 'rule 6: nobody learns that a hint is held for it',
+    breaks: 'rule 6: an owner never learns that a hint is held for it',
     file: EXCHANGE,
     from: "    turn.effects.push(toPeer(target, { kind: 'hintOffer', keys }));",
     to: '',
   },
   {
     name: 'no-hint-taken',
-    breaks: 'rule 5: a fallback keeps nothing of what it acknowledges',
+    breaks: 'rule 5: a fallback acknowledges a write without storing a hint',
     file: REPLICAS,
     from: "      assert(this.hints !== undefined, 'a ready node has a hint ledger');\n      this.hints.put(at, before, row);",
     to: "      assert(this.hints !== undefined, 'a ready node has a hint ledger');",
   },
   {
     name: 'full-fallback-acks',
-    breaks: 'rule 6: a fallback that is full acknowledges what it does not keep',
+    breaks: 'rule 6: a full fallback acknowledges a write that it does not store',
     file: REPLICA_REQUESTS,
     from: "before, result.row)) {\n      refuse(turn, from, message, 'busy');\n      return;\n    }\n    this.replicas.mutations++;\n    this.replicas.keep",
     to: "before, result.row)) {\n      turn.effects.push(send(addressOf(from), { kind: 'merged', id: message.id }));\n      return;\n    }\n    this.replicas.mutations++;\n    this.replicas.keep",
@@ -295,7 +295,7 @@ export const MUTANTS: readonly Mutant[] = [
   // ---- quorums ----
   {
     name: 'one-fewer-for-w',
-    breaks: 'law 1: a write is acknowledged with W - 1 copies',
+    breaks: 'design principle 1: a write is acknowledged with W - 1 copies',
     file: QUORUM,
     from: '  return verdict(w, pw, sloppy, tally);',
     to: '  return verdict(Math.max(1, w - 1), pw, sloppy, tally);',
@@ -316,49 +316,49 @@ export const MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'pw-ignored',
-    breaks: 'I6: PW and PR mean nothing',
+    breaks: 'I6: PW and PR are ignored',
     file: QUORUM,
     from: '  return got >= any && tally.owners >= owners ? MET : PENDING;',
     to: '  return got >= any ? MET : PENDING;',
   },
   {
     name: 'counted-by-node',
-    breaks: 'I6: an owner and who stood in for it are two copies',
+    breaks: 'I6: an owner and its fallback count as two copies',
     file: COPIES,
     from: '  return tally;',
     to: "  for (const { isHint, status } of copies) if (isHint && status === 'acked') tally.others++;\n  return tally;",
   },
   {
     name: 'sent-is-acked',
-    breaks: 'law 1: a copy counts when it is sent',
+    breaks: 'design principle 1: a copy counts as soon as it is sent',
     file: WRITE,
     from: "    target.status = 'open';\n    target.sentMs = desk.nowMs;\n    target.unacked.clear();",
     to: "    target.status = 'acked';\n    target.sentMs = desk.nowMs;\n    target.unacked.clear();",
   },
   {
     name: 'silence-is-refusal',
-    breaks: 'I12: a lead that was silent is said to have done nothing',
+    breaks: 'I12: a write whose lead did not reply gets outcome "none"',
     file: WRITE,
     from: "    return this.options.found === undefined && this.attempts.every(isUndone) ? 'none' : 'unknown';",
     to: "    return 'none';",
   },
   {
     name: 'no-stand-in',
-    breaks: 'I12: nobody stands in for a dead owner',
+    breaks: 'I12: no fallback is used for a dead owner',
     file: PLACEMENT,
     from: '    if (next === undefined) return undefined;',
     to: '    if (next === undefined || slot >= 0) return undefined;',
   },
   {
     name: 'twin-is-another-write',
-    breaks: 'law 5: every attempt is a write of its own',
+    breaks: 'design principle 5: every attempt is a separate write',
     file: WRITE,
     from: '        writeId: write.writeId,\n        keyed',
     to: '        writeId: this.attempts.length === 0 ? write.writeId : `${write.writeId.slice(0, 15)}!`,\n        keyed',
   },
   {
     name: 'sole-though-led-twice',
-    breaks: 'rule 2: a write that may have a twin is taken for one that has none',
+    breaks: 'rule 2: a write that may have a duplicate attempt is marked single-attempt',
     file: WRITE,
     from: "      const isOnlyMint = this.attempts.length === 1 && !attempt.mayBeDone && reply.outcome === 'minted';",
     to: "      const isOnlyMint = reply.outcome === 'minted';",
@@ -366,7 +366,7 @@ export const MUTANTS: readonly Mutant[] = [
   // ---- reads ----
   {
     name: 'absent-without-owners',
-    breaks: 'rule 7: "not found" by whoever answers',
+    breaks: 'rule 7: "not found" is returned without R owners',
     file: READ,
     from: '      if (owners < quorum.r) {',
     to: '      if (owners < 0) {',
@@ -380,70 +380,70 @@ export const MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'strangers-vouch',
-    breaks: 'rule 7: a node that owns nothing and holds nothing says "not found"',
+    breaks: 'rule 7: a node that is not an owner and has no hint counts towards the read quorum',
     file: REPLIES,
     from: "      vouches: what !== 'suspect' && (as === 'owner' ? contact.isOwner : as === 'holder'),",
     to: "      vouches: what !== 'suspect',",
   },
   {
     name: 'suspects-vouch',
-    breaks: 'I14: a damaged row says "not found"',
+    breaks: 'I14: a suspect row counts towards the read quorum',
     file: REPLIES,
     from: "      vouches: what !== 'suspect' && (",
     to: "      vouches: what === 'suspect' || (",
   },
   {
     name: 'first-state-wins',
-    breaks: 'I6: a read answers with the state of one replica',
+    breaks: 'I6: a read returns the state of one replica instead of the merge',
     file: REPLIES,
     from: '    for (const state of states.slice(1)) merged = merge(merged, state, this.sole).state;',
     to: '    merged = states.at(-1) ?? merged;',
   },
   {
     name: 'digests-by-length',
-    breaks: 'I3: two states whose digests begin alike are one',
+    breaks: 'I3: a read treats states with different digests as equal',
     file: REPLIES,
     from: '      if (reply?.vouches === true && reply.state !== undefined) known.add(reply.digest);\n    return known;',
     to: "      if (reply?.vouches === true && reply.state !== undefined) known.add(reply.digest);\n    return { has: (digest: string) => known.size > 0 && digest !== '' } as unknown as ReadonlySet<string>;",
   },
   {
     name: 'session-forgotten',
-    breaks: 'I5: a read is not as new as its client asked',
+    breaks: 'I5: a read may be older than the context that its client sent',
     file: READ,
     from: '    if (atLeast !== undefined && !isAtLeast(state, atLeast) && !this.isForgotten(desk, atLeast)) {',
     to: '    if (atLeast === undefined && state === undefined) {',
   },
   {
     name: 'no-read-repair',
-    breaks: 'I3: an owner that is behind stays behind',
+    breaks: 'I3: a read does not repair a stale owner',
     file: READ_REPAIR,
     from: '  if (digests.size <= 1 && !hasSuspect && !hasHolder) return undefined;',
     to: '  if (digests.size >= 0) return undefined;',
   },
   {
     name: 'heals-at-once',
-    breaks: 'I14: a suspect row is made whole by any read',
+    breaks: 'I14: any read makes a suspect row authoritative',
     file: READ_REPAIR,
     from: 'inTime && !isMoving && replies.haveAllShown(node);',
     to: 'inTime && !isMoving;',
   },
   {
     name: 'heals-without-waiting',
-    breaks: 'I14: a suspect row vouches while what it had acknowledged may still be counted',
+    breaks: 'I14: a suspect row becomes authoritative while its earlier acknowledgements may still count',
     file: REPLICA,
     from: 'othersReadMs !== undefined && othersReadMs > since.monoMs + HEALABLE_MS;',
     to: 'othersReadMs !== undefined;',
   },
   {
     name: 'read-context-covers-less',
-    breaks: 'I4: what a client replaces stays beside its write',
+    breaks: 'I4: the context of a read omits an actor, so superseded values remain as siblings',
     file: READ,
     from: 'const context = { ...contextOf(state, this.replies.sole), epoch',
     to: 'const context = { ...contextOf({ ...state, history: { actors: state.history.actors.slice(1), ranges: state.history.ranges.slice(1) } }, this.replies.sole), epoch',
   },
   {
     name: 'parts-of-two-answers',
-    breaks: 'rule 3: parts of what a node said twice are joined',
+    breaks: 'rule 3: parts of two different replies from one node are joined',
     file: REPLIES,
     from: 'if (requestId !== contact.partsAnswer || found.part',
     to: 'if (found.part',
@@ -451,7 +451,7 @@ export const MUTANTS: readonly Mutant[] = [
   // ---- the coordinator ----
   {
     name: 'repeat-checks-again',
-    breaks: 'rule 17: a repeat fails the condition that it met itself',
+    breaks: 'rule 17: a retry fails its condition because of its own first attempt',
     file: REQUESTS,
     from: '    if (knows(reading.state, request.write.writeId)) {',
     to: '    if (knows(reading.state, `${request.write.writeId}x`)) {',
@@ -465,14 +465,14 @@ export const MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'delete-covers-nothing',
-    breaks: 'rule 17: a conditional write replaces nothing of what it checked',
+    breaks: 'rule 17: a conditional write does not supersede the values that it checked',
     file: REQUESTS,
     from: '      this.write(request, request.context ?? reading.context, deadlineMs);',
     to: '      this.write(request, request.context ?? emptyContext, deadlineMs);',
   },
   {
     name: 'context-covers-its-future',
-    breaks: 'law 4: a context covers dots that nobody has issued',
+    breaks: 'design principle 4: a context covers dots that were never issued',
     file: CONTEXT,
     from: '  const own = historyOf(dots);',
     to: '  const own = historyOf(dots.flatMap((dot) => [dot, { ...dot, counter: dot.counter + 1 }]));',
@@ -480,42 +480,42 @@ export const MUTANTS: readonly Mutant[] = [
   // ---- anti-entropy ----
   {
     name: 'tree-misses-writes',
-    breaks: 'I3: a row is written and the tree is not told',
+    breaks: 'I3: writing a row does not update the Merkle tree',
     file: TREES,
     from: '    this.toggle(at.prefix, xor(was, is));',
     to: '',
   },
   {
     name: 'tree-keeps-what-was',
-    breaks: 'I3: what a row was stays in the tree beside what it is',
+    breaks: 'I3: the old hash of a row stays in the Merkle tree beside the new one',
     file: TREES,
     from: '    this.toggle(at.prefix, xor(was, is));',
     to: '    this.toggle(at.prefix, is);',
   },
   {
     name: 'tree-counts-twice',
-    breaks: 'I3: a row that is written ahead of the first pass is counted again by it',
+    breaks: 'I3: a row written ahead of the scan that builds the tree is counted twice',
     file: TREES,
     from: '    return this.built !== undefined && isUpTo(at, this.built);',
     to: '    return true;',
   },
   {
     name: 'saved-trees-stay',
-    breaks: 'I3: trees of a clean stop are believed after a crash',
+    breaks: 'I3: Merkle trees saved at a clean stop are trusted after a later crash',
     file: TREES,
     from: '    this.store.writeMeta(RECORD, new Uint8Array(0));',
     to: '',
   },
   {
     name: 'replaced-rows-uncounted',
-    breaks: 'I3: a damaged row is counted as it was, beside the one that replaced it',
+    breaks: 'I3: the old hash of a corrupt row stays in the tree beside its replacement',
     file: TREES,
     from: '    if (this.isCounted(at)) this.recount(rangeOf(at.prefix, TREE_DEPTH, this.vnodes));',
     to: '',
   },
   {
     name: 'rows-that-differ-stay',
-    breaks: 'I3: only rows that are missing are sent, not those that differ',
+    breaks: 'I3: anti-entropy sends only missing rows, not those that differ',
     file: WALK,
     from: '      if (has?.hash === shortHash(hash)) continue;',
     to: '      if (has !== undefined) continue;',
@@ -529,9 +529,9 @@ export const MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'no-scrub',
-    breaks: 'I14: a damaged row that nobody reads stays damaged',
+    breaks: 'I14: a corrupt row that no client reads is never repaired',
     file: ANTI_ENTROPY,
-    // That a leaf is summed anew when it holds a bad row would have the walk mend it.
+    // Otherwise anti-entropy would find the corrupt row when it rehashes its leaf.
     from: 'const { suspects, vanished, unnamed } = scrub.step(scrubRowsPerSecond, turn.now);',
     to: 'const [suspects, vanished, unnamed] = [[scrub, scrubRowsPerSecond].slice(2), 0, [scrub].slice(1)];',
     and: {
@@ -542,36 +542,36 @@ export const MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'heals-by-one',
-    breaks: 'I14: a row vouches when one of the others has told what it has',
+    breaks: 'I14: a suspect row becomes authoritative after a response from only one other owner',
     file: REPAIRS,
     from: '    return repair.waiting.size === 0;',
     to: '    return true;',
   },
   {
     name: 'gives-up-at-once',
-    breaks: 'I14: what nobody else has yet is taken for lost while it may be on its way',
+    breaks: 'I14: a corrupt row that no other owner has is declared lost while a write may be in flight',
     file: REPLICAS,
     from: '    if (askedMs <= lostMs + HEALABLE_MS) return lostMs;',
     to: '',
   },
-  // ---- what comes after a topology ----
+  // ---- refills and topology ----
   {
     name: 'refilling-vouches',
-    breaks: 'rule 13: a pod on an empty disk says what it has not got',
+    breaks: 'rule 13: a node with an empty disk is authoritative during its refill',
     file: REPLICAS,
     from: '    const isRead = ring.isOwner(vnode, name) && !this.isRefilling;',
     to: '    const isRead = ring.isOwner(vnode, name);',
   },
   {
     name: 'refilled-by-one',
-    breaks: 'rule 13: what one other owner has is taken for everything',
+    breaks: 'rule 13: a refill copies from only one other owner',
     file: SOURCES,
     from: 'return ring.keepers(vnode).filter((keeper) => keeper !== name);',
     to: 'return ring.keepers(vnode).filter((keeper) => keeper !== name).slice(0, 1);',
   },
   {
     name: 'refill-skips-a-stretch',
-    breaks: 'rule 13: an answer that goes half of the way is taken for all of it',
+    breaks: 'rule 13: a refill treats a partial response as covering the whole range',
     file: REFILL,
     from: '    source.first = reached;',
     to: '    source.first = open.end;',
@@ -579,14 +579,14 @@ export const MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'refill-forgets-rows-that-differ',
-    breaks: 'rule 13: only what is missing is told, not what the new disk has otherwise',
+    breaks: 'rule 13: a refill sends only missing rows, not those that differ',
     file: 'storage/src/core/refill/refill-server.ts',
     from: '    if (have.get(prefix) === shortHash(hash)) continue;',
     to: '    if (have.has(prefix)) continue;',
   },
   {
     name: 'disk-not-checked',
-    breaks: 'rule 11: a pod is a member by its name, whatever disk it has',
+    breaks: 'rule 11: a node is a member by its name alone, whatever disk it has',
     file: NODE,
     from: '    return this.ring?.member(this.options.name)?.disk === this.store.disk;',
     to: '    return this.ring?.member(this.options.name) !== undefined;',
@@ -598,7 +598,7 @@ export const MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'epoch-ignored',
-    breaks: 'rule 11: what is asked under another topology is done',
+    breaks: 'rule 11: a request sent under another topology is served',
     file: REPLICA_REQUESTS,
     from: "    if (!this.topologies.isShared(turn, from)) return 'wrong_epoch';\n    if (!this.readiness",
     to: '    if (!this.readiness',
@@ -606,14 +606,14 @@ export const MUTANTS: readonly Mutant[] = [
   // ---- moves ----
   {
     name: 'half-a-slot-counts',
-    breaks: 'rule 10: a slot that moves counts when one of its nodes has the write',
+    breaks: 'rule 10: a moving slot counts when only one of its nodes has the write',
     file: COPIES,
     from: "  const second = bestOf(slot, 'second', copies);",
     to: '  const second = owner;',
   },
   {
     name: 'seconds-not-written',
-    breaks: 'rule 10: owners-to-be get no writes while they are filled',
+    breaks: 'rule 10: transition replicas get no writes while they are being filled',
     file: WRITE,
     from: "    this.choose(desk, preferences.seconds, 'second');",
     to: '',
@@ -625,7 +625,7 @@ export const MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'owners-to-be-vouch',
-    breaks: 'rule 10: an owner-to-be says "not found" of what it has not got yet',
+    breaks: 'rule 10: a transition replica serves reads before it is filled',
     file: REPLICAS,
     from: '    const isRead = ring.isOwner(vnode, name) && !this.isRefilling;',
     to: '    const isRead = !this.isRefilling;',
@@ -637,35 +637,36 @@ export const MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'switched-to-unfilled',
-    breaks: 'rule 10: owners-to-be are read before they have everything',
+    breaks: 'rule 10: reads switch to new owners before they are filled',
     file: SUCCESSION,
     from: 'const isFilled = refill?.isDone !== false &&',
     to: "const isFilled = (this.self?.state !== 'refilling' || refill?.isDone !== false) &&",
   },
   {
     name: 'one-is-enough-to-go-on',
-    breaks: 'rule 10: a step is taken when its proposer is ready, whatever the others have',
+    breaks: 'rule 10: a move advances when one member is ready instead of all',
     file: MOVES,
     from: "    if (!topology.members.every((of) => of.state !== 'refilling' && isReady(of.name))) return undefined;",
     to: '    if (!topology.members.some((of) => isReady(of.name))) return undefined;',
   },
   {
     name: 'filled-from-one',
-    breaks: 'rule 10: what the owner of the slot has lost without knowing is not asked of the others',
+    breaks:
+      'rule 10: a new owner is filled only from the old owner of its slot, which may have lost data unknowingly',
     file: SOURCES,
     from: '[owners[slot], ...owners.toSpliced(slot, 1)]',
     to: '[owners[slot]]',
   },
   {
     name: 'filled-from-nobody',
-    breaks: 'rule 10: an owner-to-be begins with what is written from now on',
+    breaks: 'rule 10: a new owner is not filled and has only the new writes',
     file: SOURCES,
     from: "  return phase === 'filling' ? ",
     to: '  return phase === undefined ? ',
   },
   {
     name: 'dropped-while-written',
-    breaks: 'rule 10: the owner that was drops its rows while it still takes writes',
+    breaks: 'rule 10: an old owner drops its rows while it still takes writes',
     file: LEFTOVERS,
     from: '(vnode) => ring.slotOf(vnode, name) < 0',
     to: '(vnode) => !ring.isOwner(vnode, name)',
@@ -679,49 +680,49 @@ export const MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'hint-goes-with-one-half',
-    breaks: 'rule 6: a hint goes when one of the two nodes of its slot has it',
+    breaks: 'rule 6: a hint for a moving slot is deleted when only one of its two nodes has it',
     file: LEDGER,
     from: '[owners[slot], seconds[slot]].filter',
     to: '[owners[slot]].filter',
   },
   {
     name: 'hints-left-behind',
-    breaks: 'rule 6: one that leaves takes the hints that it holds along',
+    breaks: 'rule 6: a node leaves with undelivered hints',
     file: SUCCESSION,
     from: "(this.self?.state !== 'leaving' || hints.held === 0)",
     to: 'true',
   },
   {
     name: 'hints-of-new-owners-ignored',
-    breaks: 'rule 10: a new owner stands for two copies when the old one has dropped its row',
+    breaks: 'rule 10: a move ends while a new owner also holds a hint, so two copies are on one disk',
     file: LEDGER,
     from: 'return this.tally.places.some(isSecondCopy);',
     to: 'return isSecondCopy === undefined;',
   },
   {
     name: 'old-plans-are-chosen',
-    breaks: 'rule 11: a member that is back is replaced by what was proposed while it was away',
+    breaks: 'rule 11: a member that is back is replaced by a proposal made while it was down',
     file: CHOICE,
     from: 'if (nowMs - this.plannedMs > PLAN_MS) this.giveUpPlan();',
     to: 'void nowMs;',
   },
   {
     name: 'hints-for-seconds-ignored',
-    breaks: 'rule 10: owners-to-be are read while hints are owed to them',
+    breaks: 'rule 10: reads switch to new owners while hints for them are undelivered',
     file: SUCCESSION,
     from: '!hints.holdsUpMove &&',
     to: '',
   },
   {
     name: 'own-hints-taken-for-delivered',
-    breaks: 'rule 6: what a node held for a slot that it came to own is gone',
+    breaks: 'rule 6: a node drops its hints for a slot that it now owns without merging them',
     file: OWN_HINTS,
     from: 'const taken = this.replicas.takeStates(turn, this.name, parts);',
     to: 'const taken = parts;',
   },
   {
     name: 'leavers-asked-for-ever',
-    breaks: 'I14: a damaged row waits for the answer of one that is no owner any more',
+    breaks: 'I14: the repair of a corrupt row waits forever for a former owner',
     file: ANTI_ENTROPY,
     from: '    this.repairs.askAnew();',
     to: '',
@@ -734,142 +735,143 @@ export const MUTANTS: readonly Mutant[] = [
   // ---- reap rounds ----
   {
     name: 'reaped-beside-hints',
-    breaks: 'rule 8: what was replaced is forgotten while a hint still has it',
+    breaks: 'rule 8: a superseded write is pruned while a hint still has it',
     file: COMPARISON,
     from: 'hinted.has(vnode) || ',
     to: '',
   },
   {
     name: 'reaped-unequal',
-    breaks: 'rule 8: what is dead on one owner is forgotten, whatever the others have',
+    breaks: 'rule 8: a vnode is reaped although its owners differ',
     file: COMPARISON,
     from: "new Set(roots).size === 1 ? 'equal' : 'differ'",
     to: "'equal'",
   },
   {
     name: 'reaped-before-all-have-told',
-    breaks: 'rule 8: a round ends without those who are away',
+    breaks: 'rule 8: a reap round ends without the reports of members that are down',
     file: REAPER,
     from: '    if (topology.members.some(({ name }) => !this.told.has(name))) return undefined;',
     to: '',
   },
   {
     name: 'reaped-while-written',
-    breaks: 'rule 8: a row is folded though it was written since the round began',
+    breaks: 'rule 8: a row is pruned although it was written after the round began',
     file: FOLDS,
     from: 'if (changedIn < cut) return',
     to: 'if (changedIn > 0) return',
   },
   {
     name: 'sent-on-behind-a-round',
-    breaks: 'rule 8: a coordinator sends behind a round what it read before',
+    breaks: 'rule 8: a coordinator sends a state that it read before a reap round after that round',
     file: WRITE,
     from: 'if (this.minted.state !== undefined && this.readIn < desk.ring.fence) this.forget();',
     to: '',
   },
   {
     name: 'repeats-forgotten-at-once',
-    breaks: 'rule 8: the repeat of a write is not known any more a moment after it',
+    breaks: 'rule 8: a write id is pruned in the first round, so a prompt retry is not recognised',
     file: FOLD,
     from: 'folded === undefined || !isAmong(folded.closed, writeId)',
     to: 'writeId === undefined',
   },
   {
     name: 'deletions-stay',
-    breaks: 'rule 8: a deleted key takes its space for ever',
+    breaks: 'rule 8: a deleted key is never reaped',
     file: FOLD,
     from: '  if (isStill && siblings.every(({ deleted }) => deleted)) return undefined;',
     to: '  void isStill;',
   },
   {
     name: 'values-reaped',
-    breaks: 'rule 8: a value goes with the round that finds it as the last one left it',
+    breaks: 'rule 8: a live value is reaped if it has not changed since the previous round',
     file: FOLD,
     from: '  if (isStill && siblings.every(({ deleted }) => deleted)) return undefined;',
     to: '  if (isStill) return undefined;',
   },
-  // ---- the keys of a bucket ----
+  // ---- key listing ----
   {
     name: 'listing-hurries',
-    breaks: 'a page of keys leaves out what a slower owner has',
+    breaks: 'listing: a page omits keys that only a slower owner has',
     file: LISTING,
     from: 'if (first === undefined || this.isBefore(first)) {',
     to: 'if (first === undefined) {',
   },
   {
     name: 'deleted-keys-listed',
-    breaks: 'a page of keys has what was deleted',
+    breaks: 'listing: a page includes deleted keys',
     file: LISTING,
     from: "return first.lives === 'no' || hasExpired",
     to: 'return hasExpired',
   },
-  // ---- values that expire ----
+  // ---- expiry ----
   {
     name: 'expired-shown',
-    breaks: 'rule 21: a value is shown until a reap round takes it away',
+    breaks: 'rule 21: an expired value is still returned',
     file: EXPIRY,
     from: 'writtenAtMs + ttlSeconds * 1000 <= nowMs',
     to: 'writtenAtMs + ttlSeconds * 1000 < 0',
   },
   {
     name: 'reaped-before-it-expires',
-    breaks: 'rule 21: a reap round takes away what is to expire some day',
+    breaks: 'rule 21: a reap round removes values that have not expired yet',
     file: REAPER,
     from: 'reaped: { atMs, expiredMs, cuts }',
     to: 'reaped: { atMs, expiredMs: Number.MAX_SAFE_INTEGER, cuts }',
   },
   {
     name: 'expired-stay',
-    breaks: 'rule 21: what has expired takes its space for ever',
+    breaks: 'rule 21: an expired value is never reaped',
     file: FOLD,
     from: '(hasExpired(each, expiredMs) ? deletionOf(each) : each)',
     to: '(each.deleted ? deletionOf(each) : each)',
   },
   {
     name: 'hints-for-others-not-owned',
-    breaks: 'rule 7: an owner does not know what it holds for another slot',
+    breaks: "rule 7: a new owner's reads ignore the hints that it holds for another slot",
     file: OWN_HINTS,
     from: "(vnode) => ring.slotOf(vnode, name) >= 0, 'hints'",
     to: "(vnode) => vnode < 0, 'hints'",
   },
   {
     name: 'backup-brings-back',
-    breaks: 'rule 8: a backup has what was deleted and forgotten since',
+    breaks: 'rule 8: a restored backup brings back values that were deleted and reaped',
     file: RESTORED_ROWS,
     from: 'origin.epoch < ring.cutOf(vnode) &&',
     to: 'vnode < 0 &&',
   },
   {
     name: 'fresh-backups-are-dropped',
-    breaks: 'rule 8: a backup from after the last round is taken for outdated, with a write that only it has',
+    breaks:
+      'rule 8: a backup made after the last round is dropped as outdated, with a write that only it has',
     file: RESTORED_ROWS,
     from: 'origin.epoch < ring.cutOf(vnode) &&',
     to: '0 < ring.cutOf(vnode) &&',
   },
   {
     name: 'unsorted-backups-are-told',
-    breaks: 'rule 8: what a backup brought is told to others before it is sorted',
+    breaks: 'rule 8: restored rows are sent to other nodes before the outdated ones are removed',
     file: NODE,
     from: 'if (this.succession.isClosed && isAboutRows(message)) return;',
     to: '',
   },
   {
     name: 'cut-logs-vouch',
-    breaks: 'I6: an owner whose log was cut short counts for what it has left',
+    breaks: 'I6: an owner with a truncated WAL counts towards read quorums',
     file: REPLICAS,
     from: 'return this.mayLack || this.ring?.member',
     to: 'return this.ring?.member',
   },
   {
     name: 'old-copies-stay',
-    breaks: 'rule 8: a disk that was put back from before a round is gone on with',
+    breaks: 'rule 8: a node keeps using a reattached disk from before a reap round',
     file: MEMORY,
     from: 'if (ring.lastCut > known)',
     to: 'if (known < 0)',
   },
   {
     name: 'one-fallback-for-two-owners',
-    breaks: 'I6: one disk that stands in for two owners is two copies',
+    breaks: 'I6: one fallback for two owners counts as two copies',
     file: PLACEMENT,
     from: '(name) => this.of(name) === undefined && desk.node(name).isWritable(desk.nowMs),',
     to: "(name) => !this.targets.some((t) => t.node === name && (!t.isHint || t.status === 'failed')) && desk.node(name).isWritable(desk.nowMs),",
@@ -881,35 +883,35 @@ export const MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'repairs-whom-it-needed',
-    breaks: 'I3: read repair reaches those only whose answers were waited for',
+    breaks: 'I3: read repair reaches only the replicas that replied before the quorum was met',
     file: READ,
     from: 'if (this.replies.isRepairAwaited && desk.nowMs < this.options.deadlineMs) {',
     to: 'if (desk.nowMs < 0) {',
   },
   {
     name: 'busy-key-forgets-at-once',
-    breaks: 'rule 8: a row that was written during a round loses all its closed ids',
+    breaks: 'rule 8: a row that was written during a round loses all its superseded ids',
     file: FOLD,
     from: 'state.closed.filter((id) => !isAmong(old, id))',
     to: 'state.closed.filter((id) => !isAmong(all, id))',
   },
   {
     name: 'busy-on-one-owner-is-enough',
-    breaks: 'rule 8: a round leaves out a row that only some owners have written since it began',
+    breaks: 'rule 8: a round ignores a row that only some owners have written since it began',
     file: COMPARISON,
     from: '    return new Set(roots).size === 1 ?',
     to: '    return new Set(roots).size === 1 || owners.some(({ rows }) => rows.size > 0) ?',
   },
   {
     name: 'run-spans-a-gap',
-    breaks: "rule 2: a writer's higher number closes a lower one that is alive",
+    breaks: "rule 2: a writer's higher sequence number supersedes a lower one that is still live",
     file: CLOSED,
     from: 'run.last < above.first - 1',
     to: 'run.last < 0',
   },
   {
     name: 'runs-close-nothing',
-    breaks: "rule 2: the twin of a writer's older write comes back",
+    breaks: "rule 2: a duplicate attempt brings a writer's older write back",
     file: CLOSED,
     from: '(isRun(other) && covers(runOf(other)))',
     to: 'false',
@@ -924,14 +926,15 @@ export const MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'twinned-write-is-settled',
-    breaks: 'rule 1: the id of a write that two leads took is forgotten',
+    breaks: 'rule 1: the id of a write that two leads accepted is forgotten',
     file: REQUESTS,
     from: 'operation.mayHaveTwin && !write.keyed',
     to: 'false',
   },
   {
     name: 'cut-context-is-not-marked',
-    breaks: 'rule 1: a context leaves out closed ids, and any replica leads a put with it',
+    breaks:
+      'rule 1: a context that omits superseded ids is not marked as truncated, so any replica leads a put with it',
     file: CONTEXT,
     from: '  return cut === true || writes.length',
     to: '  return writes.length',
@@ -962,14 +965,14 @@ export const MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'delay-is-skew',
-    breaks: 'rule 21: a slow echo is taken for a clock that is off',
+    breaks: 'rule 21: a delayed heartbeat is mistaken for clock skew',
     file: NODE_VIEW,
     from: 'pulse.wallMs - pulse.monoMs + clock.best.offsetMs',
     to: 'pulse.wallMs - pulse.sentMs',
   },
   {
     name: 'lww-trusts-its-clock',
-    breaks: 'lww: a write with an earlier time loses to one that was acknowledged before it',
+    breaks: 'lww: a write with an earlier timestamp loses to one that was acknowledged before it',
     file: LAST_WRITE,
     from: '  if (aheadMs <= 0) return write;',
     to: '  return write;',
@@ -983,7 +986,7 @@ export const MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'lww-first-write-wins',
-    breaks: 'lww: readers get any sibling but the latest',
+    breaks: 'lww: a read may return a sibling other than the latest',
     file: LAST_WRITE,
     from: 'siblings.filter(({ writtenAtMs }) => writtenAtMs === latestMs)',
     to: 'siblings.filter(({ writtenAtMs }) => writtenAtMs <= latestMs)',
@@ -997,7 +1000,8 @@ export const MUTANTS: readonly Mutant[] = [
   },
   {
     name: 'old-properties-replace',
-    breaks: 'rule 23: a coordinator goes on replacing values unseen after its bucket has changed',
+    breaks:
+      "rule 23: a coordinator keeps overwriting unseen values after its bucket's properties have changed",
     file: BUCKETS,
     from: 'const REFRESH_MS = 2_000;',
     to: 'const REFRESH_MS = 60_000;',

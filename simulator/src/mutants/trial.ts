@@ -3,15 +3,15 @@ import { drawPlan } from '../swarm/draw-plan.ts';
 import { runPlan } from '../swarm/run-plan.ts';
 
 /**
- * `trial.ts SECONDS` runs seeds against whatever was loaded, until one ends badly or the CPU budget is used, and
- * `trial.ts --seed SEED` that one; see `main.ts` beside it.
+ * The result of a trial process, which `main.ts` starts. `trial.ts SECONDS` runs seeds until one fails or the
+ * CPU budget is spent, and `trial.ts --seed SEED` runs only that seed.
  */
 export interface Trial {
   readonly seeds: number;
-  /** The one that ended badly, or the last. */
+  /** The seed that failed, or the last one. */
   readonly seed: number;
   readonly cpuSeconds: number;
-  /** The first violation; undefined when none was found. A run that shows nothing has found nothing. */
+  /** The first violation, if any. A vacuous run does not count. */
   readonly violation: Violation | undefined;
 }
 

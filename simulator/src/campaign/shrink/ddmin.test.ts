@@ -2,7 +2,7 @@ import * as fc from 'fast-check';
 import { expect, it } from 'vitest';
 import { ddmin } from './ddmin.ts';
 
-it('is left with exactly what the failure needs', () => {
+it('ddmin keeps exactly the items that the failure needs', () => {
   fc.assert(
     fc.property(fc.integer({ min: 0, max: 80 }), fc.array(fc.nat(79), { maxLength: 6 }), (length, wanted) => {
       const items = Array.from({ length }, (_, i) => i);
@@ -13,7 +13,7 @@ it('is left with exactly what the failure needs', () => {
   );
 });
 
-it('is left with something of which nothing can go, whatever makes it fail', () => {
+it('no single item can be removed from the result of ddmin', () => {
   fc.assert(
     fc.property(fc.array(fc.nat(50), { minLength: 1, maxLength: 40 }), (items) => {
       const sum = items.reduce((a, b) => a + b, 0);
@@ -25,12 +25,12 @@ it('is left with something of which nothing can go, whatever makes it fail', () 
   );
 });
 
-it('asks few times when a few of many items are needed', () => {
-  let asked = 0;
+it('ddmin needs few runs when the failure needs few of many items', () => {
+  let runs = 0;
   const items = Array.from({ length: 1024 }, (_, i) => i);
   ddmin(items, (some) => {
-    asked++;
+    runs++;
     return some.includes(17) && some.includes(900);
   });
-  expect(asked).toBeLessThan(60);
+  expect(runs).toBeLessThan(60);
 });

@@ -1,7 +1,9 @@
 /**
- * Zeller's ddmin, with complements only: takes out halves, quarters, ... and single items, the last first, while what is
- * left still fails. At the end no single item can go. Subsets are not tried on their own: they are reached by taking out
- * their complements, and a failure that needs items from everywhere pays for no hopeless runs.
+ * Zeller's ddmin, with complements only. It removes halves, quarters, ... and finally single items, last
+ * first, as long as the rest still fails. In the result, no single item can be removed.
+ *
+ * Subsets are not tried on their own. They are reached by removing their complements, and trying them would
+ * waste runs on a failure that needs items from all over the list.
  */
 export function ddmin<T>(items: readonly T[], fails: (kept: readonly T[]) => boolean): readonly T[] {
   if (items.length === 0 || fails([])) return [];

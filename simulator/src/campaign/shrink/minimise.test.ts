@@ -8,7 +8,7 @@ import { minimise } from './minimise.ts';
 
 const violation: Violation = { invariant: 'I3', atMs: 12_000, what: 'key-3 lost a write' };
 
-/** Fails with I3 when the plan is as wanted, and with something else when it is not. */
+/** Returns a fake run that violates I3 if the plan satisfies the predicate, and is vacuous otherwise. */
 function failsWhen(isWanted: (plan: Plan) => boolean): (plan: Plan) => Outcome {
   return (plan) =>
     fakeOutcome(plan.seed, isWanted(plan) ? [violation] : [{ ...violation, invariant: 'vacuous' }]);
@@ -30,8 +30,8 @@ const busy: readonly Step[] = [
   { kind: 'fault', atMs: 6000, forMs: 100, fault: 'clog', from: 'q', to: 'n7' } as const,
 ].toSorted((a, b) => a.atMs - b.atMs);
 
-describe('minimise', () => {
-  it('ends with exactly the two operations and the fault that the failure needs', () => {
+describe('plan shrinking', () => {
+  it('shrinking ends with exactly the two operations and the fault that the failure needs', () => {
     const wanted = (plan: Plan) =>
       hasClientStep(plan, 17) && hasClientStep(plan, 93) && plan.steps.some((step) => hasPod(step, 'clog'));
     const { plan, outcome } = minimise(fakePlan(1, busy), failsWhen(wanted), { maxRuns: 1000 });
@@ -56,7 +56,7 @@ describe('minimise', () => {
     expect(outcome.violations).toEqual([violation]);
   });
 
-  it('keeps what matters of the cluster, the network and a step', () => {
+  it('shrinking keeps the parts of the cluster, the network and a step that the failure needs', () => {
     const wanted = ({ shape, network, steps }: Plan) =>
       shape.storage >= 4 &&
       shape.zones >= 2 &&
@@ -81,13 +81,13 @@ describe('minimise', () => {
     });
   });
 
-  it('takes out faults rather than operations when either would do', () => {
+  it('shrinking removes faults rather than operations when either would do', () => {
     const wanted = (plan: Plan) => hasClientStep(plan, 17) || hasFault(plan, 'busFreeze');
     const { plan } = minimise(fakePlan(1, busy), failsWhen(wanted), { maxRuns: 1000 });
     expect(plan.steps).toEqual([simple(17, 0)]);
   });
 
-  it('leaves a cluster that can be founded, and quorums that it can meet', () => {
+  it('shrinking tries only clusters that can be founded and quorums that they can meet', () => {
     const everything = minimise(
       fakePlan(1, busy),
       failsWhen(() => true),
@@ -111,7 +111,7 @@ describe('minimise', () => {
     }
   });
 
-  it('leaves as many members as there are copies, beside pods that are none yet', () => {
+  it('shrinking keeps at least as many members as replicas, not counting spares', () => {
     const plan = fakePlan(1, busy);
     const seen: Plan[] = [];
     const run = failsWhen((offered) => {
@@ -122,7 +122,7 @@ describe('minimise', () => {
     for (const { shape } of seen) expect(shape.storage - shape.spares).toBeGreaterThanOrEqual(shape.replicas);
   });
 
-  it('gives pods that an operator names their new names too', () => {
+  it('shrinking also renames the pods in a topology change', () => {
     const change = { kind: 'fault', atMs: 100, forMs: 0, fault: 'change', weight: 1 } as const;
     const smallest = (step: Step) => {
       const run = failsWhen((plan) => hasFault(plan, 'change'));
@@ -140,7 +140,7 @@ describe('minimise', () => {
     expect(smallest(cancel)).toEqual({ storage: 1, steps: [{ ...cancel, pod: 'n1' }] });
   });
 
-  it('never returns a plan that does not fail, makes no run twice and no more runs than it may', () => {
+  it('shrinking returns a failing plan, repeats no run, and stays within its run limit', () => {
     fc.assert(
       fc.property(fc.nat(), fc.integer({ min: 1, max: 300 }), (salt, maxRuns) => {
         const plans: string[] = [];
@@ -161,7 +161,7 @@ describe('minimise', () => {
     );
   });
 
-  it('does the same each time, and tells how far it is', () => {
+  it('shrinking is deterministic and reports its progress', () => {
     const run = failsWhen((plan) => hasClientStep(plan, 17));
     const once: string[] = [];
     const again: string[] = [];
@@ -171,7 +171,7 @@ describe('minimise', () => {
     expect(once.at(-1)).toMatch(/^\d+ runs, steps: 1 operations, 0 faults, 1 storage pods, /);
   });
 
-  it('refuses a plan that does not fail', () => {
+  it('shrinking refuses a plan that passes', () => {
     expect(() => minimise(fakePlan(9), (plan) => fakeOutcome(plan.seed), { maxRuns: 10 })).toThrow(
       'The plan of seed 9 violates nothing, so there is nothing to shrink.',
     );
@@ -182,7 +182,7 @@ function hasPod(step: Step, fault: string): boolean {
   return step.kind === 'fault' && step.fault === fault;
 }
 
-/** What is left of the operation in the smallest cluster. */
+/** Returns the operation as it is after shrinking to the smallest cluster. */
 function simple(id: number, index: number): Step {
   return fakeClientStep(id, {
     client: index,

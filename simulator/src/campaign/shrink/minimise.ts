@@ -1,13 +1,13 @@
 import type { Outcome } from '../../swarm/outcome.ts';
 import type { Plan } from '../../swarm/plan.ts';
-import { Search } from '../search.ts';
+import { Search } from './search.ts';
 import { fewerCoordinators, fewerReplicas, fewerStoragePods, oneZone } from './shrink-cluster.ts';
-import { fewerClients, fewerKeys, quieten } from './shrink-load.ts';
-import { cutAfterViolation, dropFaults, dropSteps, endEarlier, simplifySteps } from './shrink-steps.ts';
+import { fewerClients, fewerKeys, removeNoise } from './shrink-load.ts';
+import { dropAfterViolation, dropFaults, dropSteps, endEarlier, simplifySteps } from './shrink-steps.ts';
 
 export interface MinimiseOptions {
   readonly maxRuns: number;
-  /** Gets a line for each pass. */
+  /** Receives a line for each pass. */
   readonly progress?: (line: string) => void;
 }
 
@@ -17,11 +17,14 @@ export interface Minimised {
   readonly runs: number;
 }
 
-/** Cheap and large cuts first; steps once more at the end, because a smaller cluster may need fewer. */
+/**
+ * The cheap and large reductions come first. Steps are reduced again at the end, because a smaller cluster
+ * may need fewer.
+ */
 const PASSES: readonly (readonly [name: string, pass: (search: Search) => void])[] = [
-  ['cut after the violation', cutAfterViolation],
+  ['steps after the violation', dropAfterViolation],
   ['kinds of faults', dropFaults],
-  ['network and clocks', quieten],
+  ['network and clocks', removeNoise],
   ['steps', dropSteps],
   ['end', endEarlier],
   ['clients', fewerClients],
@@ -36,8 +39,9 @@ const PASSES: readonly (readonly [name: string, pass: (search: Search) => void])
 ];
 
 /**
- * Shrinks a plan that fails while the invariant of its first violation is still violated. The plan that comes back was
- * run and fails, also when `maxRuns` cut the search short. One run is always made; a plan that does not fail is an error.
+ * Shrinks a failing plan for as long as it violates the invariant of its first violation. The returned plan
+ * has been run and fails, even if `maxRuns` ended the search early. Always makes at least one run, and throws
+ * if the plan passes.
  */
 export function minimise(plan: Plan, run: (plan: Plan) => Outcome, options: MinimiseOptions): Minimised {
   const search = new Search(plan, run, options.maxRuns);

@@ -1,6 +1,6 @@
 import type { FaultStep, Step } from '../../swarm/plan.ts';
 
-/** The new name of a pod; undefined when it is no longer there. */
+/** Returns the new name of a pod, or undefined if the pod was removed. */
 export type Rename = (pod: string) => string | undefined;
 
 export function podsNamedBy(step: Step): readonly string[] {
@@ -11,7 +11,7 @@ export function podsNamedBy(step: Step): readonly string[] {
   return 'from' in step ? [step.from, step.to] : [];
 }
 
-/** The step with pods under their new names; nothing when what it does needs one that is gone. */
+/** Returns the step with its pods renamed, or no step if it needs a pod that was removed. */
 export function renamePods(step: Step, rename: Rename): readonly Step[] {
   return step.kind === 'client' ? [step] : renameInFault(step, rename);
 }
@@ -35,7 +35,7 @@ function renameInFault(step: FaultStep, rename: Rename): readonly Step[] {
   return [step];
 }
 
-/** Of many that join or leave some may be gone, as long as there is one; a replacement takes both. */
+/** A join or leave needs at least one of its pods, and a replacement needs both. */
 function renameInChange(step: Extract<FaultStep, { fault: 'change' }>, rename: Rename): readonly Step[] {
   const pod = rename(step.pod);
   const names = step.names.flatMap((name) => rename(name) ?? []);

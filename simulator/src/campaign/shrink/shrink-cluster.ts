@@ -1,13 +1,13 @@
 import type { Plan, Step } from '../../swarm/plan.ts';
 import { podsNamedBy, type Rename, renamePods } from './rename-pods.ts';
-import type { Search } from '../search.ts';
+import type { Search } from './search.ts';
 
 /**
- * Passes of `minimise.ts` that make the cluster smaller. None leaves fewer members than replicas or zones that have
- * no pod: a cluster that cannot be founded fails too, and says nothing about the failure that is looked for.
+ * The passes of `minimise.ts` that make the cluster smaller. None leaves fewer members than replicas, or an
+ * empty zone: such a cluster cannot be founded, which would be an unrelated failure.
  */
 
-/** As `World` names them. */
+/** The names that `World` gives its coordinators. */
 const COORDINATOR_NAMES = ['p', 'q', 'r', 's', 't', 'u'];
 
 export function fewerStoragePods(search: Search): void {
@@ -31,7 +31,7 @@ export function fewerReplicas(search: Search): void {
   if (search.offerFirst(counts.map((replicas) => withReplicas(plan, replicas)))) fewerStoragePods(search);
 }
 
-/** From the fewest on, in each of the ways to do without the others. */
+/** Yields plans with fewer pods, smallest first, with each way of renaming the pods that steps refer to. */
 function* withFewer(
   plan: Plan,
   names: readonly string[],
@@ -52,12 +52,12 @@ function* withFewer(
   }
 }
 
-/** The first pod that a step names becomes the first of all, and so on. */
+/** Renames the pods that steps refer to so that they come first. */
 function toFront(named: readonly string[], names: readonly string[]): ReadonlyMap<string, string> {
   return new Map(named.map((pod, i) => [pod, names[i] ?? pod]));
 }
 
-/** A pod that goes takes the place of one that stays and is not named. */
+/** Gives each removed pod that steps refer to the name of a remaining, unreferenced one. */
 function intoGaps(named: readonly string[], stay: readonly string[]): ReadonlyMap<string, string> {
   const gaps = stay.filter((pod) => !named.includes(pod));
   const going = named.filter((pod) => !stay.includes(pod));

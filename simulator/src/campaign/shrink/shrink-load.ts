@@ -1,9 +1,9 @@
 import type { Plan, Step } from '../../swarm/plan.ts';
-import type { Search } from '../search.ts';
+import type { Search } from './search.ts';
 
-/** Passes of `minimise.ts` that make everything around the steps calmer: the network, clocks, clients and keys. */
+/** Tries the plan without each kind of network fault, and without clock skew and drift. */
 
-export function quieten(search: Search): void {
+export function removeNoise(search: Search): void {
   for (const calm of [{ loss: 0 }, { duplicate: 0 }, { delay: 0, delayMs: 0 }]) {
     search.offer({ ...search.plan, network: { ...search.plan.network, ...calm } });
   }
@@ -13,34 +13,37 @@ export function quieten(search: Search): void {
 export function fewerClients(search: Search): void {
   fewer(search, {
     count: 'clients',
-    of: (step) => (step.kind === 'client' ? step.client : undefined),
-    as: (step, client) => (step.kind === 'client' ? { ...step, client } : step),
+    indexOf: (step) => (step.kind === 'client' ? step.client : undefined),
+    withIndex: (step, client) => (step.kind === 'client' ? { ...step, client } : step),
   });
 }
 
 export function fewerKeys(search: Search): void {
   fewer(search, {
     count: 'keys',
-    of: (step) => ('key' in step ? step.key : undefined),
-    as: (step, key) => ('key' in step ? { ...step, key } : step),
+    indexOf: (step) => ('key' in step ? step.key : undefined),
+    withIndex: (step, key) => ('key' in step ? { ...step, key } : step),
   });
 }
 
-/** What steps name by its index, of which the shape has so many. */
+/** Something that steps refer to by index, and whose count is in the shape. */
 interface Indexed {
   readonly count: 'clients' | 'keys';
-  readonly of: (step: Step) => number | undefined;
-  readonly as: (step: Step, index: number) => Step;
+  readonly indexOf: (step: Step) => number | undefined;
+  readonly withIndex: (step: Step, index: number) => Step;
 }
 
-/** The first few and their steps alone; or those that are named, with new indices; or as few as have every index. */
+/**
+ * Tries keeping only the first few indexes with their steps. Then tries renumbering the indexes in use, or
+ * else dropping the unused ones at the end.
+ */
 function fewer(search: Search, indexed: Indexed): void {
   search.offerFirst(firstFew(search.plan, indexed));
   const { steps } = search.plan;
-  const named = [...new Set(steps.flatMap((step) => indexed.of(step) ?? []))].toSorted((a, b) => a - b);
+  const named = [...new Set(steps.flatMap((step) => indexed.indexOf(step) ?? []))].toSorted((a, b) => a - b);
   const renumbered = steps.map((step) => {
-    const index = indexed.of(step);
-    return index === undefined ? step : indexed.as(step, named.indexOf(index));
+    const index = indexed.indexOf(step);
+    return index === undefined ? step : indexed.withIndex(step, named.indexOf(index));
   });
   search.offerFirst([
     { ...withShape(search.plan, { [indexed.count]: Math.max(1, named.length) }), steps: renumbered },
@@ -48,9 +51,9 @@ function fewer(search: Search, indexed: Indexed): void {
   ]);
 }
 
-function* firstFew(plan: Plan, { count, of }: Indexed): Iterable<Plan> {
+function* firstFew(plan: Plan, { count, indexOf }: Indexed): Iterable<Plan> {
   for (let few = 1; few < plan.shape[count]; few *= 2) {
-    const steps = plan.steps.filter((step) => (of(step) ?? 0) < few);
+    const steps = plan.steps.filter((step) => (indexOf(step) ?? 0) < few);
     yield { ...withShape(plan, { [count]: few }), steps };
   }
 }

@@ -1,14 +1,14 @@
 import type { ClientStep, Plan, Step } from '../../swarm/plan.ts';
 import { ddmin } from './ddmin.ts';
-import type { Search } from '../search.ts';
+import type { Search } from './search.ts';
 
-/** Passes of `minimise.ts` that take out steps, and simplify those that stay. */
+/** The passes of `minimise.ts` that remove and simplify steps. */
 
-/** What comes after the violation cannot have caused it. */
-export function cutAfterViolation(search: Search): void {
+/** Removes the steps after the violation, which cannot have caused it. */
+export function dropAfterViolation(search: Search): void {
   const atMs = search.outcome.violations.find(({ invariant }) => invariant === search.invariant)?.atMs ?? 0;
-  const cut = { ...search.plan, steps: search.plan.steps.filter((step) => step.atMs <= atMs) };
-  search.offerFirst([...shorter(cut), cut]);
+  const truncated = { ...search.plan, steps: search.plan.steps.filter((step) => step.atMs <= atMs) };
+  search.offerFirst([...shorter(truncated), truncated]);
 }
 
 export function dropFaults(search: Search): void {
@@ -19,7 +19,9 @@ export function dropFaults(search: Search): void {
   }
 }
 
-/** Faults first: a run in which less goes wrong is easier to explain than one with fewer operations. */
+/**
+ * Removes faults first, because a run with fewer faults is easier to explain than one with fewer operations.
+ */
 export function dropSteps(search: Search): void {
   const { steps } = search.plan;
   const faults = steps.filter(({ kind }) => kind === 'fault');
@@ -29,7 +31,7 @@ export function dropSteps(search: Search): void {
   ddmin(search.plan.steps, (kept) => search.offerSteps(kept));
 }
 
-/** Ends the run earlier: just behind the beginning of the last step, or else when every step is over. */
+/** Ends the run earlier: just after the last step begins, or else when every step has ended. */
 export function endEarlier(search: Search): void {
   search.offerFirst(shorter(search.plan));
 }
@@ -53,16 +55,16 @@ const SIMPLER: readonly ((step: ClientStep) => ClientStep)[] = [
   (step) => ({ ...step, bytes: 0 }),
   (step) => ({ ...step, session: false }),
   (step) => ({ ...step, tampered: false }),
-  alone,
+  withoutBatch,
 ];
 
-/** By itself and not in a batch. */
-function alone(step: ClientStep): ClientStep {
+/** Takes the step out of its batch. */
+function withoutBatch(step: ClientStep): ClientStep {
   const { batch: _, ...others } = step;
   return others;
 }
 
-/** One simplification at a time: for all steps, or else for each that bears it. */
+/** Tries each simplification on all steps at once, or else on one step at a time. */
 export function simplifySteps(search: Search): void {
   for (const simpler of SIMPLER) {
     const simplified = (step: Step) => (step.kind === 'client' ? simpler(step) : step);

@@ -1,9 +1,9 @@
-/** Figures for people. */
+/** Formats a number as an integer, with spaces between the thousands. */
 export function count(n: number): string {
   return Math.round(n).toLocaleString('en').replaceAll(',', ' ');
 }
 
-/** Three digits that count. */
+/** Formats a number with about three significant digits. */
 export function rough(n: number): string {
   if (n >= 100 || n === 0) return count(n);
   return n.toFixed(n >= 10 ? 1 : 2);
@@ -24,13 +24,13 @@ export function duration(ms: number): string {
   return `${Math.floor(s / 3600)} h ${Math.floor((s % 3600) / 60)} min`;
 }
 
-/** Nearest rank; `share` in [0, 1]. */
+/** Returns the nearest-rank quantile; `share` is in [0, 1]. */
 export function quantile(values: readonly number[], share: number): number | undefined {
   const sorted = values.toSorted((a, b) => a - b);
   return sorted[Math.max(0, Math.ceil(share * sorted.length) - 1)];
 }
 
-/** The commonest first. */
+/** Formats named counts, the largest first. */
 export function byName(counts: Readonly<Record<string, number>>): string {
   const sorted = Object.entries(counts).toSorted(([a, m], [b, n]) => n - m || a.localeCompare(b));
   return sorted.map(([name, n]) => `${name} ${count(n)}`).join(', ') || 'none';

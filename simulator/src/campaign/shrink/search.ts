@@ -1,9 +1,12 @@
 import { createHash } from 'node:crypto';
-import type { Invariant } from '../checks/violation.ts';
-import type { Outcome } from '../swarm/outcome.ts';
-import type { Plan, Step } from '../swarm/plan.ts';
+import type { Invariant } from '../../checks/violation.ts';
+import type { Outcome } from '../../swarm/outcome.ts';
+import type { Plan, Step } from '../../swarm/plan.ts';
 
-/** The smallest plan so far that violates the invariant; every pass offers it smaller ones. */
+/**
+ * The state of a shrinking search: the smallest plan so far that violates the invariant. Each pass offers it
+ * smaller ones.
+ */
 export class Search {
   readonly invariant: Invariant;
   plan: Plan;
@@ -11,7 +14,7 @@ export class Search {
   runs = 1;
   private readonly run: (plan: Plan) => Outcome;
   private readonly maxRuns: number;
-  /** Digests of what was run, so that no plan costs a second run. */
+  /** Digests of the plans that were run, so that none is run twice. */
   private readonly tried: Set<string>;
 
   constructor(plan: Plan, run: (plan: Plan) => Outcome, maxRuns: number) {
@@ -27,12 +30,12 @@ export class Search {
     this.invariant = first.invariant;
   }
 
-  /** Takes the plan if it violates the same invariant, and says whether it did. */
+  /** Runs the plan and keeps it if it violates the same invariant. Returns whether it was kept. */
   offer(plan: Plan): boolean {
     if (this.runs >= this.maxRuns) return false;
-    const known = digest(plan);
-    if (this.tried.has(known)) return false;
-    this.tried.add(known);
+    const planDigest = digest(plan);
+    if (this.tried.has(planDigest)) return false;
+    this.tried.add(planDigest);
     this.runs++;
     const outcome = this.run(plan);
     if (!outcome.violations.some(({ invariant }) => invariant === this.invariant)) return false;
@@ -41,7 +44,7 @@ export class Search {
     return true;
   }
 
-  /** Takes the first of these that fails as the search wants it. */
+  /** Keeps the first of these plans that violates the same invariant. */
   offerFirst(plans: Iterable<Plan>): boolean {
     for (const plan of plans) if (this.offer(plan)) return true;
     return false;
