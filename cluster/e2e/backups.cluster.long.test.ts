@@ -101,7 +101,7 @@ it('a pod that loses its disk under load is restored from an older backup, and n
   expect(await backUp('--all')).toMatch(/^storage-0 +done .*\nstorage-1 +done .*\nstorage-2 +done .*\n$/m);
   await until('200 keys were added after the backup', () => Promise.resolve(acknowledged.size > KEYS + 200));
   await cluster.supervisor.kill('storage-1');
-  await expect(cluster.supervisor.restore('storage-1')).rejects.toThrow('there is a store already');
+  await expect(cluster.supervisor.restore('storage-1')).rejects.toThrow('a store already exists');
   loseDisk('storage-1');
   await cluster.supervisor.restore('storage-1');
   await cluster.supervisor.start('storage-1');
