@@ -29,11 +29,11 @@ describe('campaigns', () => {
       interrupt: new AbortController().signal,
       ...options,
     });
-    return { well: passed, text: lines.join('\n') };
+    return { passed, text: lines.join('\n') };
   }
 
   it('a campaign prints the totals of its seeds', async () => {
-    const { well: passed, text } = await runCampaign({ seeds: 30 });
+    const { passed, text } = await runCampaign({ seeds: 30 });
     expect(passed).toBe(true);
     expect(text).toMatch(/^seeds +30$/m);
     expect(text).toMatch(/^simulated hours +0.50$/m);
@@ -62,15 +62,15 @@ describe('campaigns', () => {
     const sentence =
       'seed 1003 violates I3 (and I5): key-1 lost a write of seed 1003\n  npm run sim -- --seed 1003';
     const first = await runCampaign({ from: 1001, seeds: 6 });
-    expect(first.well).toBe(false);
+    expect(first.passed).toBe(false);
     expect(first.text).toContain(sentence);
     expect(first.text).toContain('seed 1005 violates sound: an internal error\n  npm run sim -- --seed 1005');
     expect(first.text).toMatch(/^failing seeds +2\n {2}I3 +1\n {2}I5 +1\n {2}sound +1$/m);
     const known = await runCampaign({ from: 1001, seeds: 6 });
-    expect(known.well).toBe(false);
+    expect(known.passed).toBe(false);
     expect(known.text).toContain(sentence);
     const behind = await runCampaign({ from: 1006, seeds: 1 });
-    expect(behind.well).toBe(true);
+    expect(behind.passed).toBe(true);
   });
 
   it('an interrupted campaign records its finished seeds and resumes from there', async () => {

@@ -110,7 +110,7 @@ function printKnown(
 }
 
 function printFailure(
-  { print }: Pick<CampaignOptions, 'say'>,
+  { print }: Pick<CampaignOptions, 'print'>,
   [first, ...others]: readonly SeedViolation[],
 ): void {
   if (first === undefined) return;

@@ -36,7 +36,7 @@ async function runOne({ source, story, minimiseRuns }: OneOptions): Promise<numb
   const plan = 'seed' in source ? await planOfSeed(source.seed) : readPlan(resolve(CALLED_IN, source.file));
   const failureFile = fromHere(join(ROOT, `simulator/failures/seed-${plan.seed}.json`));
   const isPart = !('seed' in source);
-  const options = { story, isPart, minimiseRuns, failureFile, say: print, progress: printError };
+  const options = { story, isPart, minimiseRuns, failureFile, print, progress: printError };
   return oneRun(plan, await loadRunPlan(), options) ? 0 : 1;
 }
 

@@ -36,11 +36,11 @@ describe('single runs', () => {
       progress: () => {},
       ...changes,
     };
-    return { well: oneRun(input, runPlan, options), text: lines.join('\n') };
+    return { passed: oneRun(input, runPlan, options), text: lines.join('\n') };
   }
 
   it('a single run prints the plan, the outcome and the trace', () => {
-    const { well: passed, text } = runOne();
+    const { passed, text } = runOne();
     expect(passed).toBe(false);
     expect(text).toBe(
       [
@@ -68,17 +68,17 @@ describe('single runs', () => {
   });
 
   it('--minimise shrinks a failing plan, prints its story, and saves a file that reproduces it', () => {
-    const { well: passed, text } = runOne(plan, { minimiseRuns: 100 });
+    const { passed, text } = runOne(plan, { minimiseRuns: 100 });
     expect(passed).toBe(false);
     expect(text).toContain('1 steps');
     expect(text).toContain(`npm run sim -- --plan ${failureFile} --story`);
     const small = readPlan(failureFile);
     expect(small.steps).toHaveLength(1);
-    expect(runOne(small).well).toBe(false);
+    expect(runOne(small).passed).toBe(false);
   });
 
   it('--minimise shrinks nothing when the plan passes', () => {
-    const { well: passed, text } = runOne(fakePlan(7), { minimiseRuns: 100 });
+    const { passed, text } = runOne(fakePlan(7), { minimiseRuns: 100 });
     expect(passed).toBe(true);
     expect(text).toContain('The plan passes, so there is nothing to shrink.');
     expect(existsSync(failureFile)).toBe(false);

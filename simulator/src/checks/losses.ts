@@ -76,19 +76,19 @@ export class Losses {
     return isCovered(state, row === undefined ? lost : merge(lost, row.state, NO_NODE).state);
   }
 
-  /** Runs `damage`, which may destroy anything on the pod's disk, and accounts for the loss. */
-  loseDisk(pod: string, damage: () => void, staysAuthoritative: boolean): void {
+  /** Runs `injectFault`, which may destroy anything on the pod's disk, and accounts for the loss. */
+  loseDisk(pod: string, injectFault: () => void, staysAuthoritative: boolean): void {
     this.diskLossMs.set(pod, this.options.nowMs());
-    this.lose(pod, this.options.keys(), damage, staysAuthoritative);
+    this.lose(pod, this.options.keys(), injectFault, staysAuthoritative);
   }
 
-  loseRow(pod: string, key: Uint8Array, damage: () => void): void {
+  loseRow(pod: string, key: Uint8Array, injectFault: () => void): void {
     this.rowLossMs.set(`${pod}/${latin1(key)}`, this.options.nowMs());
-    this.lose(pod, [key], damage, false);
+    this.lose(pod, [key], injectFault, false);
   }
 
-  loseHint(pod: string, key: Uint8Array, damage: () => void): void {
-    this.lose(pod, [key], damage, false);
+  loseHint(pod: string, key: Uint8Array, injectFault: () => void): void {
+    this.lose(pod, [key], injectFault, false);
   }
 
   /**
@@ -129,7 +129,7 @@ export class Losses {
   private lose(
     pod: string,
     keys: readonly Uint8Array[],
-    damage: () => void,
+    injectFault: () => void,
     staysAuthoritative: boolean,
   ): void {
     const before = keys.map((key) => this.copies.spreadOf(key));
@@ -142,7 +142,7 @@ export class Losses {
     }
     this.faulting.add(pod);
     const nowMs = this.options.nowMs();
-    damage();
+    injectFault();
     this.faulting.delete(pod);
     keys.forEach((key, i) => {
       this.keyLossMs.set(latin1(key), nowMs);
@@ -153,19 +153,19 @@ export class Losses {
   }
 
   /**
-   * Returns a function that counts a write's copies. If a moving slot's transition replica `isAsked`, the
+   * Returns a function that counts a write's copies. If a moving slot's transition replica `isRequired`, the
    * slot counts only when that node has the write too.
    */
   private copyCounter(
     ledger: KeyLedger,
     key: Uint8Array,
     spread: Spread,
-    isAsked: (second: string) => boolean,
+    isRequired: (node: string) => boolean,
   ): (record: WriteRecord) => number {
     const { newest } = this.copies.topologies;
     const transitionWrites = (newest === undefined ? [] : slotsOf(newest, key)).map(
       ({ transitionReplica }) => {
-        if (transitionReplica === undefined || !isAsked(transitionReplica)) return undefined;
+        if (transitionReplica === undefined || !isRequired(transitionReplica)) return undefined;
         const row = this.copies.rowOf(transitionReplica, key);
         return row === undefined ? new Bits() : closureOf(ledger, row.state);
       },
@@ -207,7 +207,7 @@ export class Losses {
   ): void {
     const after = this.copies.spreadOf(key);
     // Other nodes may rely on what a new owner reported before it lost data, and read from it as it is.
-    const remainingCopies = this.copyCounter(ledger, key, after, (second) => this.hasRecentLoss(second, key));
+    const remainingCopies = this.copyCounter(ledger, key, after, (node) => this.hasRecentLoss(node, key));
     const isFilling = this.copies.topologies.newest?.topology.move?.phase === 'filling';
     const completeCopies = this.copyCounter(ledger, key, after, () => isFilling);
     const { omitted, returnedBy } = this.readResults(ledger, key, pod, staysAuthoritative);

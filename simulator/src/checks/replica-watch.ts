@@ -220,12 +220,12 @@ export class ReplicaWatch implements WorldWatch {
   }
 
   /**
-   * Runs `damage`, which may destroy anything on the pod's disk, and lowers the required copies of the
+   * Runs `injectFault`, which may destroy anything on the pod's disk, and lowers the required copies of the
    * affected writes.
    */
-  withDataLoss(pod: string, damage: () => void, staysAuthoritative: boolean): void {
+  withDataLoss(pod: string, injectFault: () => void, staysAuthoritative: boolean): void {
     this.corruptRows.forget(pod);
-    this.losses.loseDisk(pod, damage, staysAuthoritative);
+    this.losses.loseDisk(pod, injectFault, staysAuthoritative);
   }
 
   /** Records that an entry of a running pod became corrupt. */

@@ -315,11 +315,11 @@ describe('torn commits', () => {
       commitNumbered(store, 0);
       disk.markWal();
       commitNumbered(store, 1);
-      const whole = walSize(disk);
+      const full = walSize(disk);
       let draw = 0;
       const last = draws.at(-1) as number;
       expect(disk.tearLastCommit(() => draws[draw++] ?? last)).toBe(true);
-      const size = walSize(disk) < whole ? 'shorter' : 'as long';
+      const size = walSize(disk) < full ? 'shorter' : 'as long';
       return `${way}: ${size} ${commitsIn(disk.open(), 2)}`;
     });
     expect(found).toEqual([
@@ -516,15 +516,15 @@ describe('the committed part of the WAL', () => {
     const store = disk.open();
     expect(committedWal(walOf(disk)).end).toBe(0);
     commitNumbered(store, 0);
-    const whole = walOf(disk);
-    const { end, frame } = committedWal(whole);
-    expect([end, frame]).toEqual([whole.length, 4096 + 24]);
-    expect(committedWal(Buffer.concat([whole, Buffer.alloc(3 * frame, 1)])).end).toBe(end);
-    expect(committedWal(whole.subarray(0, -1)).end).toBe(32);
+    const full = walOf(disk);
+    const { end, frame } = committedWal(full);
+    expect([end, frame]).toEqual([full.length, 4096 + 24]);
+    expect(committedWal(Buffer.concat([full, Buffer.alloc(3 * frame, 1)])).end).toBe(end);
+    expect(committedWal(full.subarray(0, -1)).end).toBe(32);
     // A transaction that outgrows the cache spills into the WAL before it commits.
     store.begin();
     for (let i = 1; i < 60; i++) store.put('rows', at(i), new Uint8Array(100_000));
-    expect(walOf(disk).length).toBeGreaterThan(whole.length + 1_000_000);
+    expect(walOf(disk).length).toBeGreaterThan(full.length + 1_000_000);
     expect(committedWal(walOf(disk)).end).toBe(end);
   });
 
