@@ -4,9 +4,10 @@ import { describe, expect, it } from 'vitest';
 import { foundIn, Story } from '../story.ts';
 
 /**
- * X is led by A, whose answer is lost, and again by B. A is cut off with its dot of X while X is read and removed.
+ * A leads X, but its reply is lost, so B leads X again. Returns with A partitioned away, holding a dot that B
+ * and C have never seen.
  */
-function twinAttempts(seed: number) {
+function duplicateAttempts(seed: number) {
   const story = new Story({ seed });
   const { world, A, B, C } = story;
   const lost = world.tap({ from: A, to: 'p', kind: 'leadReply' }, 'drop');
@@ -21,9 +22,9 @@ function twinAttempts(seed: number) {
 }
 
 // @rule 1
-describe('a write that was superseded stays dead when another attempt at it turns up (rule 1)', () => {
-  it('after a delete by somebody who read it', () => {
-    const { story } = twinAttempts(1);
+describe('a superseded write whose duplicate attempt turns up later (rule 1)', () => {
+  it('a deleted value stays deleted when the lead of its duplicate attempt returns', () => {
+    const { story } = duplicateAttempts(1);
     const { world } = story;
     const read = story.found(story.get('q'));
     expect(read.values).toEqual(['X']);
@@ -38,8 +39,8 @@ describe('a write that was superseded stays dead when another attempt at it turn
     expect(story.holds(story.A)).toEqual([]);
   });
 
-  it('after an overwrite with the context of the put itself', () => {
-    const { story, context } = twinAttempts(2);
+  it("a value that was overwritten with its own put's context stays replaced when its duplicate attempt returns", () => {
+    const { story, context } = duplicateAttempts(2);
     story.written(story.put('q', 'Y', { context }));
 
     story.world.heal();
@@ -50,10 +51,10 @@ describe('a write that was superseded stays dead when another attempt at it turn
     expect(story.holds(story.A)).toEqual(['Y']);
   });
 
-  it('when the reader met the first attempt only, and the second turns up later', () => {
+  it('a delete by a client that saw only the first attempt also removes the second attempt', () => {
     const story = new Story({ seed: 3 });
     const { world, A, B, C, D, E } = story;
-    // A leads and its answer is lost; A is all that q can reach, while p goes on through B and C.
+    // A leads and its reply is lost. Then q reaches only A, while p retries through B and C.
     const lost = world.tap({ from: A, to: 'p', kind: 'leadReply' }, 'drop');
     const put = story.put('p', 'X', { timeoutMs: 1_000 });
     world.until(() => lost.seen > 0, 1_000);
@@ -71,7 +72,7 @@ describe('a write that was superseded stays dead when another attempt at it turn
     expect([story.holds(A), story.holds(B), story.holds(C)]).toEqual([[], [], []]);
   });
 
-  it('when those who took the delete had never met the write, and whom the reader met is gone', () => {
+  it('a delete removes a duplicate attempt although the replicas that stored the delete never saw the write', () => {
     const story = new Story({ seed: 4 });
     const { world, A, B, C } = story;
     const lost = world.tap({ from: A, to: 'p', kind: 'leadReply' }, 'drop');
@@ -93,8 +94,8 @@ describe('a write that was superseded stays dead when another attempt at it turn
     expect(story.holds(A)).toEqual([]);
   });
 
-  it('when a replica gets the next write and never the one that superseded it', () => {
-    const { story, context } = twinAttempts(5);
+  it('a later write removes a duplicate attempt from a replica that missed the superseding write', () => {
+    const { story, context } = duplicateAttempts(5);
     const { world, A, B, C } = story;
     story.written(story.put('p', 'Y', { context }));
     const read = story.found(story.get('p'));
@@ -103,15 +104,15 @@ describe('a write that was superseded stays dead when another attempt at it turn
     world.heal();
     world.run(3_000);
     story.written(story.put('p', 'Z', { context: read.context, w: 3, sloppy: false }));
-    // A alone is asked.
+    // Read from A alone.
     world.partition('q', [B, C, ...story.fallbacks]);
     world.run(4_000);
     expect(story.found(story.get('q', { r: 1 })).values).toEqual(['Z']);
   });
 
-  it('in whatever order the replicas learn of the two dots and the delete', () => {
+  it('a deleted value stays deleted in whatever order the replicas learn of its two dots and the delete', () => {
     for (const first of [0, 1, 2]) {
-      const { story } = twinAttempts(10 + first);
+      const { story } = duplicateAttempts(10 + first);
       const { world, owners } = story;
       const read = story.found(story.get('q'));
       story.written(story.remove('q', { context: read.context }));
@@ -132,24 +133,24 @@ describe('a write that was superseded stays dead when another attempt at it turn
 });
 
 // @rule 1
-describe('a key with as many closed writes as a context carries', () => {
-  it('does not answer 200 with what was deleted on all owners', () => {
+describe('a key with as many superseded ids as a context can carry', () => {
+  it('a read with r=1 does not return a duplicate attempt after a delete on all owners', () => {
     const outcomes = Array.from({ length: 6 }, (_, i) => afterOverwrites(i + 1));
     expect(outcomes).toEqual(outcomes.map(() => []));
   });
 
-  it('does not show what a strict delete replaced, though those who took it had not heard what superseded that', () => {
+  it('a strict delete removes a duplicate attempt from owners that missed the write which superseded it', () => {
     for (const seed of [1, 3]) {
       const { story, removed } = deletedByOthers(seed);
-      for (const asking of [{}, { sloppy: false, r: 2 }, { context: removed }])
-        expect(story.found(story.get('q', asking)).values).toEqual([]);
+      for (const options of [{}, { sloppy: false, r: 2 }, { context: removed }])
+        expect(story.found(story.get('q', options)).values).toEqual([]);
     }
   });
 });
 
 // @rule 1
-describe('a key with more closed writes than a context carries', () => {
-  it('takes a delete only where all that it replaces is known, and is gone then', () => {
+describe('a key with more superseded ids than a context can carry', () => {
+  it('a delete with a truncated context fails until it reaches an owner that knows the omitted ids, and then removes the key', () => {
     for (const seed of [1, 3]) {
       const { story, later } = replacedElsewhere(seed, 300);
       const { world } = story;
@@ -158,12 +159,12 @@ describe('a key with more closed writes than a context carries', () => {
       world.heal();
       world.run(6_000);
       const removed = story.written(story.remove('p', { context: later.context, sloppy: false, w: 2 }));
-      for (const asking of [{}, { r: 1 }, { r: 3 }, { context: removed }])
-        expect(story.found(story.get('q', asking)).values).toEqual([]);
+      for (const options of [{}, { r: 1 }, { r: 3 }, { context: removed }])
+        expect(story.found(story.get('q', options)).values).toEqual([]);
     }
   });
 
-  it('is written through an owner that knows them, and whoever does not learns them with the write', () => {
+  it('a put with a truncated context is led by an owner that knows the omitted ids, and the other owners learn them with the write', () => {
     const { story, later } = replacedElsewhere(1, 300);
     const { world, A, B, C } = story;
     world.heal();
@@ -176,7 +177,7 @@ describe('a key with more closed writes than a context carries', () => {
 });
 
 // @rule 1
-describe('a put with the context of more closed writes than it can name', () => {
+describe('a put with a truncated context', () => {
   const repair = { everyMs: 3_000, bytesPerSecond: 8_000_000, scrubRowsPerSecond: 100, reapEveryMs: 100_000 };
   const overwritten = (story: Story) => {
     let context: Context | undefined;
@@ -187,7 +188,7 @@ describe('a put with the context of more closed writes than it can name', () => 
     return context;
   };
 
-  it('needs nobody to know what reap rounds have made all forget', () => {
+  it('a put with a truncated context succeeds after reap rounds have removed the key', () => {
     const story = new Story({ seed: 1, storage: 4, repair, skew: () => ({ monoMs: 0, wallMs: 1.8e12 }) });
     const context = overwritten(story);
     const removed = story.written(story.remove('p', { w: 3, ...(context && { context }) }));
@@ -196,7 +197,7 @@ describe('a put with the context of more closed writes than it can name', () => 
     story.written(story.put('q', 'new', { context: removed }));
   });
 
-  it('waits for the repair when each owner lacks something of what a read has found', () => {
+  it('a put with a truncated context waits for read repair when no single owner has everything that the read returned', () => {
     const story = new Story({ seed: 1, storage: 3 });
     const { world, A, B, C } = story;
     overwritten(story);
@@ -219,7 +220,7 @@ describe('a put with the context of more closed writes than it can name', () => 
     expect(story.found(story.get('p', { r: 3 })).values).toEqual(['both']);
   });
 
-  it('does not need what a cluster before this one had shown', () => {
+  it('a put with a truncated context from an earlier generation of the cluster succeeds after a restore', () => {
     const story = new Story({ seed: 1, storage: 3 });
     const { world } = story;
     const context = overwritten(story);
@@ -234,24 +235,27 @@ describe('a put with the context of more closed writes than it can name', () => 
     expect(story.found(story.get('p', { r: 3 })).values).toEqual(['next']);
   });
 
-  describe('that an earlier life of a fallback has led, and handed over', () => {
-    /** D leads Z and cannot say so; its hints are delivered, and it starts anew with none. What asked its first life comes once more. */
-    function ledBefore(story: Story, context: Context, apart: () => void) {
+  describe('a put with a truncated context that a fallback led and handed off before a restart', () => {
+    /**
+     * D leads Z, but its reply is lost. D delivers its hints and restarts with none. The returned tap can
+     * replay the lead request to the new boot.
+     */
+    function ledBeforeRestart(story: Story, context: Context, repartition: () => void) {
       const { world, D } = story;
-      const asked = world.tap({ from: 'q', to: D, kind: 'lead', times: 1 }, 'watch');
-      const mute = world.tap({ from: D, to: 'q', kind: 'leadReply' }, 'drop');
+      const leadRequest = world.tap({ from: 'q', to: D, kind: 'lead', times: 1 }, 'watch');
+      const lostReplies = world.tap({ from: D, to: 'q', kind: 'leadReply' }, 'drop');
       const Z = story.put('q', 'Z', { context, w: 1, timeoutMs: 50_000 });
-      world.until(() => mute.seen > 0, 1_000);
-      mute.stop();
-      apart();
+      world.until(() => lostReplies.seen > 0, 1_000);
+      lostReplies.stop();
+      repartition();
       world.until(() => world.store(D).count('hints') === 0, 15_000);
       world.crash(D);
       world.start(D);
       world.run(3_000);
-      return { Z, asked };
+      return { Z, asked: leadRequest };
     }
 
-    it('may be done, though nobody else can lead it', () => {
+    it('a put that a fallback led before its restart never fails with outcome none, although no other node can lead it', () => {
       const story = new Story({ seed: 1, storage: 4 });
       const { world, A, B, C } = story;
       overwritten(story);
@@ -259,18 +263,18 @@ describe('a put with the context of more closed writes than it can name', () => 
       world.run(6_000);
       const read = story.found(story.get('q'));
       const context = story.written(story.put('q', 'W', { context: read.context, w: 3 }));
-      const apart = () => {
+      const repartition = () => {
         world.heal();
         world.partition('q', [A, B, C]);
       };
-      apart();
+      repartition();
       world.run(6_000);
-      const { Z, asked } = ledBefore(story, context, apart);
-      asked.replay();
+      const { Z, asked: leadRequest } = ledBeforeRestart(story, context, repartition);
+      leadRequest.replay();
       expect(story.response(Z)).not.toMatchObject({ failure: { outcome: 'none' } });
     });
 
-    it('may have a twin, and what replaces it closes it', () => {
+    it('a put that a fallback led before its restart is not marked single-attempt, so the next write supersedes both attempts', () => {
       const story = new Story({ seed: 1, storage: 4 });
       const { world, A, B, C, D } = story;
       overwritten(story);
@@ -281,17 +285,17 @@ describe('a put with the context of more closed writes than it can name', () => 
       const noLead = world.tap({ to: B, kind: 'lead' }, 'drop');
       const context = story.written(story.put('q', 'W', { context: read.context, w: 2, timeoutMs: 60_000 }));
       noLead.stop();
-      const apart = () => {
+      const repartition = () => {
         world.heal();
         world.partition('q', [A, C]);
         world.partition(B, [A, C, D, 'p']);
       };
-      apart();
+      repartition();
       world.partition(C, [A, D]);
       world.run(6_000);
-      const { Z, asked } = ledBefore(story, context, apart);
+      const { Z, asked: leadRequest } = ledBeforeRestart(story, context, repartition);
       world.partition(D, [A, C]);
-      asked.replay();
+      leadRequest.replay();
       world.run(200);
       late.release();
       story.written(story.put('q', 'Y', { context: story.written(Z), w: 1 }));
@@ -301,8 +305,9 @@ describe('a put with the context of more closed writes than it can name', () => 
     });
   });
 
-  it('is not led again by one that has got a part of it alone', () => {
-    // The part with the write comes before the one with all that was seen beside it.
+  it('a replica that received only the first part of a put with a truncated context does not lead its retry', () => {
+    // The state travels in two parts. C gets the first, with Z, but not the last, which carries the history
+    // that Z requires.
     const { story, later } = replacedElsewhere(33, 300);
     const { world, A, B, C, D, E } = story;
     for (const kind of ['hintPage', 'rowsResponse'] as const) world.tap({ to: [A, C], kind }, 'drop');
@@ -315,17 +320,17 @@ describe('a put with the context of more closed writes than it can name', () => 
       world.tap({ to: C, kind: 'merge', where: isLast }, 'drop'),
     ];
     // A sequenced id sorts before that of L, so Z is in the first part.
-    const asking = { context: later.context, idempotencyKey: 'z', sequence: 1, sloppy: false, w: 2 };
-    story.failed(story.put('p', large('Z'), asking));
+    const options = { context: later.context, idempotencyKey: 'z', sequence: 1, sloppy: false, w: 2 };
+    story.failed(story.put('p', large('Z'), options));
     for (const tap of lost) tap.stop();
     expect(story.holds(C).map((value) => value.trim())).toContain('Z');
     for (const pod of [B, D, E]) world.isolate(pod);
     world.run(6_000);
-    expect(story.failed(story.put('q', large('Z'), asking))).toMatchObject({ code: 'stale_replicas' });
+    expect(story.failed(story.put('q', large('Z'), options))).toMatchObject({ code: 'stale_replicas' });
   });
 });
 
-/** Two of them are more than a frame takes. */
+/** Returns a value of 512 KiB. Two of them exceed a frame. */
 function large(name: string): Uint8Array {
   return Buffer.from(name.padEnd(512 * 1024));
 }
@@ -337,7 +342,10 @@ function deletedByOthers(seed: number) {
   return { story, removed };
 }
 
-/** X is led by A, which cannot say so, and again by B; Y replaces it at B and the fallbacks, and A and C alone can be reached then. */
+/**
+ * A leads X, but its reply is lost, so B leads X again. Y replaces X on B and the fallbacks. Returns with
+ * only A and C reachable: A still holds X, and neither has seen Y.
+ */
 function replacedElsewhere(seed: number, overwrites: number) {
   const story = new Story({ seed, storage: 5 });
   const { world, A, B, C, D, E } = story;
@@ -351,12 +359,12 @@ function replacedElsewhere(seed: number, overwrites: number) {
   world.isolate(C);
   world.run(6_000);
   const copies = world.tap({ to: A, kind: 'merge' }, 'drop');
-  const mute = world.tap({ from: A, to: 'p', kind: 'leadReply' }, 'drop');
+  const lostReplies = world.tap({ from: A, to: 'p', kind: 'leadReply' }, 'drop');
   const put = story.put('p', 'X', { context, idempotencyKey: `x${seed}` });
-  world.until(() => mute.seen > 0, 1_000);
+  world.until(() => lostReplies.seen > 0, 1_000);
   world.isolate(A);
   story.written(put);
-  for (const tap of [mute, copies]) tap.stop();
+  for (const tap of [lostReplies, copies]) tap.stop();
   world.run(6_000);
   const seen = story.found(story.get('q'));
   story.written(story.put('q', 'Y', { context: seen.context }));
@@ -379,15 +387,15 @@ function afterOverwrites(seed: number): readonly string[] {
   }
   story.settle();
   context = story.found(story.get('p', { r: 3 })).context;
-  // X: A leads it and cannot say so; B leads it again, and C gets it.
-  const mute = world.tap({ from: A, kind: 'leadReply' }, 'drop');
+  // A leads X, but its reply is lost. B leads X again and replicates it to C.
+  const lostReplies = world.tap({ from: A, kind: 'leadReply' }, 'drop');
   const call = story.put('p', 'X', { context, idempotencyKey: 'x', sloppy: false });
-  world.until(() => mute.seen > 0, 1_000);
+  world.until(() => lostReplies.seen > 0, 1_000);
   world.isolate(A);
   story.written(call);
   story.settle(6_000);
-  mute.stop();
-  // Y replaces X; then somebody reads Y and deletes it, on all three.
+  lostReplies.stop();
+  // Y replaces X while A is away. Then a client reads Y and deletes it on all three owners.
   const seen = story.found(story.get('q', { sloppy: false }));
   expect(seen.values).toEqual(['X']);
   story.written(story.put('q', 'Y', { context: seen.context, sloppy: false }));
@@ -399,8 +407,8 @@ function afterOverwrites(seed: number): readonly string[] {
   story.written(story.remove('q', { context: later.context, sloppy: false, w: 3 }));
   story.settle(1_000);
   const late = world.tap({ from: [B, C], kind: 'readReply' }, { delayMs: 300 });
-  const answer = story.response(story.get('q', { r: 1, sloppy: false }));
+  const response = story.response(story.get('q', { r: 1, sloppy: false }));
   late.stop();
-  if (answer.kind !== 'read') throw new Error(JSON.stringify(answer));
-  return foundIn(answer.read).values;
+  if (response.kind !== 'read') throw new Error(JSON.stringify(response));
+  return foundIn(response.read).values;
 }

@@ -2,8 +2,8 @@ import { describe, expect, it } from 'vitest';
 import { Story } from '../story.ts';
 
 // @rule 4
-describe('no dot is ever issued twice (law 3, rule 4)', () => {
-  it('by a fallback that led, handed off, dropped its row and leads again', () => {
+describe('unique dots (design principle 3, rule 4)', () => {
+  it('a fallback that has handed off and deleted its row leads the next write under a new actor', () => {
     const story = new Story({ seed: 1 });
     const { world, owners, D } = story;
     const away = () => {
@@ -29,7 +29,7 @@ describe('no dot is ever issued twice (law 3, rule 4)', () => {
     expect(world.alarms).toEqual([]);
   });
 
-  it('by an owner whose disk was put back to what it was yesterday', () => {
+  it('an owner that restarts on an old copy of its disk reuses no dot', () => {
     const story = new Story({ seed: 2 });
     const { world, A } = story;
     const put = (value: string) => story.written(story.put('p', value));
@@ -49,7 +49,7 @@ describe('no dot is ever issued twice (law 3, rule 4)', () => {
     expect(world.alarms).toEqual([]);
   });
 
-  it('by an owner whose row cannot be read', () => {
+  it('an owner whose row is corrupt reuses no dot', () => {
     const story = new Story({ seed: 3 });
     const { world, A } = story;
     story.written(story.put('p', 'X'));
@@ -65,7 +65,7 @@ describe('no dot is ever issued twice (law 3, rule 4)', () => {
     expect(world.alarms.map(({ notice }) => notice.event)).not.toContain('dot_issued_twice');
   });
 
-  it('but a lead extends its own actor while its row is whole: histories stay short', () => {
+  it('a lead keeps its actor while its row is intact, so the history stays short', () => {
     const story = new Story({ seed: 4 });
     let context = story.written(story.put('p', '0'));
     for (let i = 1; i < 50; i++) context = story.written(story.put('p', String(i), { context }));

@@ -3,8 +3,8 @@ import { keyNamed, Story } from '../story.ts';
 import { DAY_MS } from '../../world/world.ts';
 
 // @rule 5
-describe('a fallback keeps one state for each key, and owes it (rules 5 and 6)', () => {
-  it('to several owners at once, in one row, led on without repeating a dot', () => {
+describe('hinted handoff (rules 5 and 6)', () => {
+  it('a fallback keeps one hint row for several owners, and leads writes on it without repeating a dot', () => {
     const story = new Story({ seed: 1, storage: 4 });
     const { world, A, B, C, D } = story;
     world.crash(A);
@@ -16,7 +16,7 @@ describe('a fallback keeps one state for each key, and owes it (rules 5 and 6)',
     world.crash(C);
     world.run(3_000);
     story.written(story.put('p', 'led by D', { w: 1 }));
-    // A and C are back, and A is told nothing of its hints before D has one for B as well.
+    // A and C return. Hold back D's offers until the hint is also for B.
     const offers = world.tap({ from: D, kind: 'hintOffer' }, 'drop');
     world.restart(A);
     world.restart(C);
@@ -26,7 +26,7 @@ describe('a fallback keeps one state for each key, and owes it (rules 5 and 6)',
     expect(story.row(D, 'hints')?.hintSlots).toBe(0b011);
     expect(world.store(D).count('hints')).toBe(1);
 
-    // A takes what it is owed; B is owed the same state still.
+    // A pulls the hint. D keeps the same row for B.
     offers.stop();
     world.run(3_000);
     expect(story.row(D, 'hints')?.hintSlots).toBe(0b010);
@@ -39,7 +39,7 @@ describe('a fallback keeps one state for each key, and owes it (rules 5 and 6)',
     expect(world.alarms).toEqual([]);
   });
 
-  it('until the owner covers that very state: a write merged meanwhile is owed anew', () => {
+  it("a fallback keeps a hint that gained a write while the owner's acknowledgement was in flight", () => {
     const story = new Story({ seed: 2, storage: 4 });
     const { world, A, B, C, D } = story;
     world.crash(A);
@@ -48,7 +48,7 @@ describe('a fallback keeps one state for each key, and owes it (rules 5 and 6)',
     const acks = world.tap({ from: A, to: D, kind: 'hintAck', times: 1 }, 'hold');
     world.restart(A);
     world.until(() => acks.seen === 1, 10_000);
-    // A is gone again before it is told of Y; only the hint says it.
+    // A crashes again before Y is written, so its delayed acknowledgement covers only X.
     world.crash(A);
     story.written(story.put('p', 'Y'));
     story.settle(500);
@@ -66,7 +66,7 @@ describe('a fallback keeps one state for each key, and owes it (rules 5 and 6)',
   });
 
   // @rule 20
-  it('over a restart of its own', () => {
+  it('a hint survives a restart of its fallback', () => {
     const story = new Story({ seed: 3 });
     const { world, owners } = story;
     for (const owner of owners) world.crash(owner);
@@ -80,7 +80,7 @@ describe('a fallback keeps one state for each key, and owes it (rules 5 and 6)',
   });
 
   // @rule 6
-  it('for years, if that is how long the owner is away', () => {
+  it('a hint is kept for years if its owner is away that long', () => {
     const story = new Story({ seed: 7 });
     const { world, A, D } = story;
     world.crash(A);
@@ -97,7 +97,7 @@ describe('a fallback keeps one state for each key, and owes it (rules 5 and 6)',
     expect(story.holds(A)).toEqual(['X']);
   });
 
-  it('when the owner dies between its commit and its acknowledgement', () => {
+  it('a fallback keeps a hint when the owner crashes between its commit and its acknowledgement', () => {
     const story = new Story({ seed: 4 });
     const { world, A } = story;
     world.crash(A);
@@ -113,7 +113,7 @@ describe('a fallback keeps one state for each key, and owes it (rules 5 and 6)',
     story.untilDrained();
   });
 
-  it('when the owner dies before its commit', () => {
+  it('a hint is delivered again when the owner crashes before its commit', () => {
     const story = new Story({ seed: 5 });
     const { world, A } = story;
     world.crash(A);
@@ -129,7 +129,7 @@ describe('a fallback keeps one state for each key, and owes it (rules 5 and 6)',
     expect(story.holds(A)).toEqual(['X']);
   });
 
-  it('and hands off a thousand keys, some of them under way when it is asked again', () => {
+  it('a fallback hands off a thousand keys although pages are lost and acknowledgements duplicated', () => {
     const story = new Story({ seed: 6, storage: 4 });
     const { world, A } = story;
     world.crash(A);
@@ -153,9 +153,9 @@ describe('a fallback keeps one state for each key, and owes it (rules 5 and 6)',
 });
 
 // @rule 5
-describe('a fallback that is full', () => {
+describe('hint limits and corrupt hints', () => {
   // @rule 6
-  it('says busy to a further key, and does not count', () => {
+  it('a full fallback refuses a hint for a new key, and does not count towards W', () => {
     const story = new Story({ seed: 10, storage: 4, hintKeysMax: 1 });
     const { world, A, D } = story;
     world.crash(A);
@@ -170,7 +170,7 @@ describe('a fallback that is full', () => {
   });
 
   // @rule 6
-  it('still takes more of what it holds already', () => {
+  it('a full fallback still accepts writes to a key that it already holds', () => {
     const story = new Story({ seed: 11, storage: 4, hintKeysMax: 1 });
     const { world, A } = story;
     world.crash(A);
@@ -184,7 +184,7 @@ describe('a fallback that is full', () => {
   });
 
   // @rule 6
-  it('sends the coordinator to the next one', () => {
+  it('a coordinator uses the next fallback when the first is full', () => {
     const story = new Story({ seed: 12, storage: 5, hintKeysMax: 1 });
     const { world, A, D, E } = story;
     world.crash(A);
@@ -199,8 +199,8 @@ describe('a fallback that is full', () => {
     ]);
   });
 
-  // Found by a review: it was offered every second, and an empty page sent, for as long as its holder lived.
-  it('that goes bad while its holder runs is an alarm, and is offered no more', () => {
+  // Otherwise the holder would offer the hint, and send an empty page, every second.
+  it('a hint that becomes corrupt raises one alarm and is no longer offered', () => {
     const story = new Story({ seed: 20, storage: 5 });
     const { world, A } = story;
     world.isolate(A);

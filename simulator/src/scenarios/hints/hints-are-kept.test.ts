@@ -5,8 +5,8 @@ import { keyNamed, Story } from '../story.ts';
 const large = (letter: string) => letter.repeat(2_000);
 
 // @rule 6
-describe('a fallback that is full by bytes (rule 6)', () => {
-  it('says busy to what adds to them, and the coordinator goes on to the next', () => {
+describe('the byte limit on hints (rule 6)', () => {
+  it('a fallback at its byte limit refuses writes that add bytes, and the coordinator uses the next fallback', () => {
     const story = new Story({ seed: 1, storage: 6, hintBytesMax: 3_000 });
     const { world, A, D, E } = story;
     const [, , F = ''] = story.fallbacks;
@@ -22,7 +22,7 @@ describe('a fallback that is full by bytes (rule 6)', () => {
         .map(([letter]) => letter)
         .join('');
     expect([held(D), held(D, second), held(E, second)]).toEqual(['x', '', 'x']);
-    // What takes the place of the first adds next to nothing, and what comes beside it does not fit.
+    // Replacing the first value adds almost no bytes and fits. A sibling beside it does not.
     story.written(story.put('p', large('y'), { w: 3, context: first }));
     story.settle(100);
     expect(held(D)).toBe('y');
@@ -37,15 +37,15 @@ describe('a fallback that is full by bytes (rule 6)', () => {
 });
 
 // @rule 6
-describe('a hint whose owner never comes back', () => {
-  it('goes to whoever takes its place', () => {
+describe('a hint whose owner never returns', () => {
+  it('a hint for a dead owner is delivered to the node that replaces it', () => {
     const story = new Story({ seed: 2 });
     const { world, A, B, C, D } = story;
     world.addStorage('x', 'x');
     world.start('x');
     world.crash(A);
     world.run(30_000);
-    // D alone has it for A, and the others hear of no hints.
+    // Only D gets the write. B and C are kept from pulling it, so x can get it from D alone.
     for (const pod of [B, C]) world.crash(pod);
     world.run(3_000);
     story.written(story.put('p', 'V', { w: 1 }));
@@ -60,10 +60,10 @@ describe('a hint whose owner never comes back', () => {
 });
 
 // @rule 6
-describe('hints that an operator gives up', () => {
+describe('hints that an operator discards', () => {
   const keys = Array.from({ length: 1_500 }, (_, i) => keyNamed(`k${i}`));
 
-  it('are those that were shown, and no other, also when the holder dies in between', () => {
+  it('a discard removes only the hints that its preview showed, and a restart of the holder invalidates the preview', () => {
     const story = new Story({ seed: 3, storage: 4, vnodes: 1 });
     const { world, A, D } = story;
     const { operator } = world;
@@ -73,7 +73,7 @@ describe('hints that an operator gives up', () => {
     const shown = operator.discardHints(D, A);
     expect(shown).toMatchObject({ status: 'shown', keys: 1_500 });
 
-    // The first half is lost; then the holder dies with the answer.
+    // The first 500 hints are discarded, and then the holder restarts.
     expect(operator.discardHints(D, A, shown.previewId)).toMatchObject({ status: 'losing', keys: 500 });
     world.restart(D);
     world.run(3_000);
@@ -81,13 +81,13 @@ describe('hints that an operator gives up', () => {
     const again = operator.discardHints(D, A);
     expect(again).toMatchObject({ status: 'shown', keys: 1_000 });
 
-    // Some are written to since, and some are new.
+    // Hints that gain a write after the preview must be spared.
     const newer = keys.slice(0, 200);
     for (const put of newer.map((key) => story.put('q', 'new', { key, w: 3 }))) story.written(put);
     const left = newer.length;
-    let told = operator.discardHints(D, A, again.previewId);
-    while (told.status === 'losing') told = operator.discardHints(D, A, again.previewId);
-    expect(told.status).toBe('lost');
+    let result = operator.discardHints(D, A, again.previewId);
+    while (result.status === 'losing') result = operator.discardHints(D, A, again.previewId);
+    expect(result.status).toBe('lost');
     expect(world.store(D).count('hints')).toBe(left);
     expect(world.logCount('hints_discarded')).toBeGreaterThan(2);
     world.restart(A);
@@ -99,9 +99,10 @@ describe('hints that an operator gives up', () => {
 });
 
 // @rule 6
-describe('an acknowledgement of a hint that comes once more', () => {
-  // D has been started again since, and does not know what it has received before. The repeat's hint is the same to the byte.
-  it('does not discharge the hint of a repeat, which may be one of two copies', () => {
+describe('a duplicated hint acknowledgement', () => {
+  // D has restarted, so it no longer recognises the duplicate, and the retry's hint is byte for byte the one
+  // that A acknowledged. A's row is corrupt by then, and B loses its disk, so the hint is the last copy.
+  it('a duplicate of an old acknowledgement does not delete the identical hint of a retried write', () => {
     const story = new Story({ seed: 3, storage: 4, replicas: 2 });
     const { world, A, B } = story;
     const put = () => story.written(story.put('p', 'X', { idempotencyKey: 'k', w: 2 }));

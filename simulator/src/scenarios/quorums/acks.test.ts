@@ -1,8 +1,8 @@
 import { describe, expect, it } from 'vitest';
 import { Story } from '../story.ts';
 
-describe('W copies are on W different replicas', () => {
-  it('however often the acknowledgement of one of them is delivered', () => {
+describe('counting acknowledgements towards W', () => {
+  it('a duplicated acknowledgement counts only once towards W', () => {
     const story = new Story({ seed: 1 });
     const { world, A, B, C } = story;
     world.tap({ from: C, to: 'p' }, 'drop');
@@ -14,10 +14,11 @@ describe('W copies are on W different replicas', () => {
   });
 
   // @rule 14
-  it('also when all hints are delivered: an owner and the fallback that stood in for it are one copy', () => {
+  it('an owner and the fallback that holds its hint count as one copy, because they are one after the handoff', () => {
     const story = new Story({ seed: 5, storage: 4 });
     const { world, A, B, C, D } = story;
-    // A is slow, so B leads and D stands in for A; then A has led as well. C hangs, and nobody is left to stand in for it.
+    // A is slow, so B leads and D takes a hint for A. Then A's reply arrives. C hangs, and no fallback is
+    // left for it.
     world.freeze(C);
     const late = world.tap({ from: A, to: 'p', kind: 'leadReply' }, 'hold');
     const put = story.put('p', 'X', { w: 3, timeoutMs: 2_000 });
@@ -30,7 +31,7 @@ describe('W copies are on W different replicas', () => {
     expect({ isAcknowledged, copies }).toEqual({ isAcknowledged: false, copies: [A, B] });
   });
 
-  it('when two pods run under one identity, on copies of one disk', () => {
+  it('two pods on copies of one disk count as one replica, and raise an alarm', () => {
     const story = new Story({ seed: 2 });
     const { world, A, B, C, D, E } = story;
     story.written(story.put('p', 'X'));
@@ -48,7 +49,7 @@ describe('W copies are on W different replicas', () => {
     expect(world.alarms.map(({ notice }) => notice.event)).toContain('identity_clone');
   });
 
-  it('and two pods under one identity issue no dot twice and lose nothing', () => {
+  it('two pods on copies of one disk issue no dot twice and lose no acknowledged write', () => {
     const story = new Story({ seed: 3 });
     const { world, A } = story;
     story.written(story.put('p', 'before'));
@@ -71,7 +72,7 @@ describe('W copies are on W different replicas', () => {
     expect(world.alarms.map(({ notice }) => notice.event)).not.toContain('dot_issued_twice');
   });
 
-  it('and are committed: a lead that dies before its commit has acknowledged nothing', () => {
+  it('a lead that crashes before its commit does not count, and two other owners store the write', () => {
     const story = new Story({ seed: 4 });
     const { world, A, B, C } = story;
     world.crashOn(A, { kind: 'lead' }, 'beforeCommit');

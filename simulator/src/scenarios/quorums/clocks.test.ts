@@ -3,21 +3,24 @@ import { Story } from '../story.ts';
 import { DAY_MS } from '../../world/world.ts';
 
 const WALL_MS = 1.8e12;
-/** Storage pods behind and ahead of the coordinators, by this much and by odd parts of it. */
-const apart = (ms: number) => (pod: string) => {
+/**
+ * Skews the storage nodes' clocks from the coordinators': even nodes `ms` ahead, odd nodes a fraction of `ms`
+ * behind.
+ */
+const skewedBy = (ms: number) => (pod: string) => {
   const n = pod.startsWith('n') ? Number(pod.slice(1)) : 0;
   const behindOrAhead = n === 0 ? 0 : n % 2 === 0 ? ms : -ms / n;
   return { monoMs: 100 * DAY_MS + behindOrAhead, wallMs: WALL_MS + behindOrAhead };
 };
 
 // @rule 15
-describe('deadlines are in the clock of whoever must keep them (rule 15)', () => {
+describe('deadlines under clock skew (rule 15)', () => {
   for (const [name, ms] of [
     ['90 seconds', 90_000],
     ['90 days', 90 * DAY_MS],
   ] as const) {
-    it(`so that everything works with clocks ${name} apart`, () => {
-      const story = new Story({ seed: 1, skew: apart(ms) });
+    it(`reads, writes and hinted handoff work with clocks ${name} apart`, () => {
+      const story = new Story({ seed: 1, skew: skewedBy(ms) });
       const { world, A } = story;
       const put = story.put('p', 'X', { w: 3, timeoutMs: 300 });
       story.written(put);
@@ -34,13 +37,13 @@ describe('deadlines are in the clock of whoever must keep them (rule 15)', () =>
       expect(world.alarms).toEqual([]);
     });
 
-    it(`and a put that was held up for longer than its timeout is refused, with clocks ${name} apart`, () => {
-      const story = new Story({ seed: 2, skew: apart(ms) });
+    it(`a put that was delayed beyond its timeout is refused, with clocks ${name} apart`, () => {
+      const story = new Story({ seed: 2, skew: skewedBy(ms) });
       const { world } = story;
       const leads = world.tap({ kind: 'lead' }, 'hold');
       const expired = world.tap({ kind: 'refused' }, 'watch');
       expect(story.failed(story.put('p', 'X', { timeoutMs: 2_000 }))).toMatchObject({ outcome: 'unknown' });
-      // In doubt about a clock the work is done: by half a round trip.
+      // A node gives a deadline the benefit of the measurement error, half a round trip, so wait that out.
       world.run(5);
       leads.release();
       story.settle();
@@ -52,7 +55,7 @@ describe('deadlines are in the clock of whoever must keep them (rule 15)', () =>
     });
   }
 
-  it('and a bus that thaws delivers nothing that is still done', () => {
+  it('expired writes are not applied when a frozen bus delivers them', () => {
     const story = new Story({ seed: 3 });
     const { world } = story;
     world.bus.freeze();
@@ -66,7 +69,7 @@ describe('deadlines are in the clock of whoever must keep them (rule 15)', () =>
     story.written(story.put('p', 'after'));
   });
 
-  it('and neither does a pod that thaws', () => {
+  it('a frozen node does not apply expired writes when it thaws', () => {
     const story = new Story({ seed: 4 });
     const { world, A } = story;
     world.freeze(A);
@@ -80,7 +83,7 @@ describe('deadlines are in the clock of whoever must keep them (rule 15)', () =>
     expect(story.found(story.get('p', { r: 3 })).values).toEqual([]);
   });
 
-  it('while a pod that thaws in time answers in time', () => {
+  it('a node that thaws before the deadline still acknowledges the write', () => {
     const story = new Story({ seed: 5 });
     const { world, A } = story;
     world.freeze(A);
@@ -91,7 +94,7 @@ describe('deadlines are in the clock of whoever must keep them (rule 15)', () =>
     expect(put.tookMs).toBeLessThan(900);
   });
 
-  it('and a pod in its next life, with another clock, is used again within a second', () => {
+  it('a node that restarts with a different clock is used again within 1.5 s', () => {
     const story = new Story({ seed: 6 });
     const { world, A } = story;
     story.written(story.put('p', 'X'));
@@ -106,7 +109,7 @@ describe('deadlines are in the clock of whoever must keep them (rule 15)', () =>
     expect(world.alarms).toEqual([]);
   });
 
-  it('and a clock that jumps under a running pod is measured again and alarmed about', () => {
+  it('a coordinator measures a clock again after it jumps, and raises an alarm', () => {
     const story = new Story({ seed: 7 });
     const { world, A } = story;
     world.jump(A, 60_000);

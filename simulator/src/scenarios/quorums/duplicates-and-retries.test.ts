@@ -2,8 +2,8 @@ import { describe, expect, it } from 'vitest';
 import { Story } from '../story.ts';
 
 // @rule 14
-describe('a second copy of a lead request does nothing (rule 14)', () => {
-  it('right behind the first one', () => {
+describe('duplicated lead requests (rule 14)', () => {
+  it('a duplicate that arrives right after a lead request mints no second dot', () => {
     const story = new Story({ seed: 1 });
     story.world.tap({ kind: 'lead' }, { copyAfterMs: 3 });
     const context = story.written(story.put('p', 'X'));
@@ -13,7 +13,7 @@ describe('a second copy of a lead request does nothing (rule 14)', () => {
     expect(story.found(story.get('q', { r: 3 })).values).toEqual(['X']);
   });
 
-  it('after the write was superseded, though its id was never closed', () => {
+  it('a duplicate lead request does not bring back a deleted single-attempt write, whose id no replica remembers', () => {
     const story = new Story({ seed: 2 });
     const leads = story.world.tap({ kind: 'lead', times: 1 }, 'watch');
     const context = story.written(story.put('p', 'X'));
@@ -26,7 +26,7 @@ describe('a second copy of a lead request does nothing (rule 14)', () => {
     expect(story.found(story.get('q', { r: 3 })).values).toEqual([]);
   });
 
-  it('after the lead restarted, with its memory of the first copy gone', () => {
+  it('a lead that has restarted refuses a duplicate of a request to its previous boot', () => {
     const story = new Story({ seed: 3 });
     const { world, A } = story;
     const leads = world.tap({ kind: 'lead', times: 1 }, 'watch');
@@ -40,13 +40,13 @@ describe('a second copy of a lead request does nothing (rule 14)', () => {
     expect(world.logCount('request_refused')).toBeGreaterThan(0);
   });
 
-  it('an hour later, when nobody remembers it', () => {
+  it('a duplicate lead request has no effect a minute later, when the lead has forgotten the original', () => {
     const story = new Story({ seed: 4 });
     const { world } = story;
     const leads = world.tap({ kind: 'lead', times: 1 }, 'watch');
     const context = story.written(story.put('p', 'X'));
     story.written(story.remove('q', { context }));
-    // Other writes make the lead forget the answers whose time has passed.
+    // A later write makes the lead forget its expired replies.
     world.run(60_000);
     story.written(story.put('p', 'other', { key: story.key, context: story.found(story.get('p')).context }));
     leads.replay();
@@ -56,8 +56,8 @@ describe('a second copy of a lead request does nothing (rule 14)', () => {
 });
 
 // @rule 14
-describe('what a client is told of a write that failed (rules 12 and 14)', () => {
-  it('is `none` when every attempt was refused, and then it never appears', () => {
+describe('the outcome of a failed write (rule 14)', () => {
+  it('a write whose attempts were all refused fails with outcome none, and never appears', () => {
     const story = new Story({ seed: 10, hintKeysMax: 0 });
     const { world, owners } = story;
     for (const owner of owners) world.crash(owner);
@@ -68,10 +68,10 @@ describe('what a client is told of a write that failed (rules 12 and 14)', () =>
     expect(story.found(story.get('p', { r: 3 })).values).toEqual([]);
   });
 
-  it('is `unknown` when one attempt was silent, whatever the others said', () => {
+  it('a write fails with outcome unknown if any lead did not reply', () => {
     const story = new Story({ seed: 11 });
     const { world, A, B, C } = story;
-    // A hangs before it answers; B and C die when they are asked.
+    // A hangs before it replies. B and C crash when they receive the request.
     world.freeze(A);
     world.crashOn(B, { kind: 'lead' }, 'beforeCommit');
     world.crashOn(C, { kind: 'lead' }, 'beforeCommit');
@@ -81,12 +81,12 @@ describe('what a client is told of a write that failed (rules 12 and 14)', () =>
     story.settle();
   });
 
-  it('is `unknown` when the lead committed and died, and its next life refused a second copy', () => {
+  it('a write fails with outcome unknown if its lead committed, restarted and refused a duplicate of the request', () => {
     const story = new Story({ seed: 12 });
     const { world, A, B, C, D, E } = story;
     for (const node of [B, C, D, E]) world.crash(node);
     world.run(3_000);
-    // Copy 1 commits in A's first life. Copy 2 meets its second, which is not ready to take anything.
+    // A commits the request and crashes. The duplicate reaches A's next boot, which is not ready yet.
     const copies = world.tap({ to: A, kind: 'lead', times: 1 }, { copyAfterMs: 60 });
     world.crashOn(A, { kind: 'lead' }, 'afterCommit');
     const put = story.put('p', 'X', { w: 1 });
@@ -99,7 +99,7 @@ describe('what a client is told of a write that failed (rules 12 and 14)', () =>
     expect(story.found(story.get('q', { r: 3 })).values).toEqual(['X']);
   });
 
-  it('is success when the next life holds what the first one committed', () => {
+  it('a write succeeds with one dot if its restarted lead already holds it', () => {
     const story = new Story({ seed: 13, storage: 1, replicas: 1 });
     const { world, A } = story;
     const copies = world.tap({ to: A, kind: 'lead', times: 1 }, { copyAfterMs: 3_000 });
@@ -112,13 +112,13 @@ describe('what a client is told of a write that failed (rules 12 and 14)', () =>
     expect(story.stateAt(A)?.siblings[0]?.dots).toHaveLength(1);
   });
 
-  it('comes at once when a copy that W needs is refused', () => {
+  it('a write fails at once when a replica that W needs refuses it', () => {
     const story = new Story({ seed: 14 });
     const { world, C } = story;
     const copy = world.tap({ to: C, kind: 'merge', times: 1 }, 'hold');
     const put = story.put('p', 'X', { w: 3, sloppy: false });
     world.until(() => copy.seen === 1, 1_000);
-    // In its new life C is not ready yet.
+    // After the restart C is not ready yet.
     world.restart(C);
     world.run(1);
     copy.release();
@@ -141,15 +141,15 @@ const secondLeadAfterMs = (seed: number, timeoutMs: number) => {
 };
 
 // @rule 14
-describe('when another lead is tried (rule 14)', () => {
-  it('on silence: a quarter of the timeout later', () => {
+describe('trying another lead (rule 14)', () => {
+  it('a coordinator tries another lead after a quarter of the timeout without a reply', () => {
     expect(secondLeadAfterMs(20, 4_000)).toBeGreaterThanOrEqual(1_000);
     expect(secondLeadAfterMs(20, 4_000)).toBeLessThan(1_600);
     expect(secondLeadAfterMs(21, 1_000)).toBeGreaterThanOrEqual(250);
     expect(secondLeadAfterMs(21, 1_000)).toBeLessThan(450);
   });
 
-  it('when the bus knows nobody there, or it is busy: at once', () => {
+  it('a coordinator tries another lead at once when the bus reports no responders', () => {
     const story = new Story({ seed: 22 });
     story.world.crash(story.A);
     const put = story.put('p', 'X');
@@ -157,7 +157,7 @@ describe('when another lead is tried (rule 14)', () => {
     expect(put.tookMs).toBeLessThan(10);
   });
 
-  it('is not when the lead answered late but in time', () => {
+  it('a coordinator tries no other lead when the first replies within a quarter of the timeout', () => {
     const story = new Story({ seed: 23 });
     const { world, A } = story;
     const leads = world.tap({ kind: 'lead' }, 'watch');
@@ -168,7 +168,7 @@ describe('when another lead is tried (rule 14)', () => {
     expect(leads.seen).toBe(1);
   });
 
-  it('is never a third time after two hung', () => {
+  it('a coordinator tries no third lead after two did not reply', () => {
     const story = new Story({ seed: 24 });
     const { world } = story;
     const leads = world.tap({ kind: 'lead' }, 'drop');
@@ -176,16 +176,16 @@ describe('when another lead is tried (rule 14)', () => {
     expect(leads.seen).toBe(2);
   });
 
-  it('is not once more because one that was given up as silent refuses after all', () => {
+  it('a late refusal from the first lead does not make the coordinator try a third', () => {
     const story = new Story({ seed: 25 });
     const { world, A, B } = story;
-    // A hangs until its deadline has passed in its own clock, so that it refuses; B is slow, not silent.
+    // The request to A is held until B is tried. B is slow, but replies.
     const leads = world.tap({ kind: 'lead' }, 'watch');
     const first = world.tap({ to: A, kind: 'lead', times: 1 }, 'hold');
     world.tap({ from: B, to: 'p', kind: 'leadReply' }, { delayMs: 700 });
     const put = story.put('p', 'X', { timeoutMs: 4_000 });
     world.until(() => leads.seen === 2, 4_000);
-    // In its new life A refuses what it never got.
+    // A's new boot refuses the held request.
     world.restart(A);
     world.run(1);
     first.release();
@@ -195,11 +195,12 @@ describe('when another lead is tried (rule 14)', () => {
 });
 
 // @rule 14
-describe('an attempt that a dead life may have done', () => {
-  it('is never called "none", also when it was refused before', () => {
+describe('an attempt that an earlier boot of the lead may have committed', () => {
+  it('a write that a crashed lead committed never fails with outcome none, even if that lead refused it first', () => {
     const story = new Story({ seed: 1, storage: 3, replicas: 1 });
     const { world, A } = story;
-    // A's clock leaps: the first request is refused as expired, and asked again with the right deadline.
+    // A's clock jumps, so A refuses the first request as expired, and the coordinator resends it with a
+    // corrected deadline.
     world.jump(A, 20_000);
     let leads = 0;
     const isSecond = () => ++leads === 2;
@@ -209,9 +210,12 @@ describe('an attempt that a dead life may have done', () => {
     world.until(() => !world.isRunning(A), 1_000);
     expect(story.holds(A)).toEqual(['X']);
     world.start(A);
-    const answer = story.response(call);
+    const response = story.response(call);
     story.settle(3_000);
     const { values } = story.found(story.get('q', { r: 1 }));
-    expect({ answer, values }).not.toMatchObject({ answer: { failure: { outcome: 'none' } }, values: ['X'] });
+    expect({ answer: response, values }).not.toMatchObject({
+      answer: { failure: { outcome: 'none' } },
+      values: ['X'],
+    });
   });
 });

@@ -2,9 +2,12 @@ import { describe, expect, it } from 'vitest';
 import { Story } from '../story.ts';
 
 // @rule 14
-describe('a write that is repeated again and again under its Idempotency-Key', () => {
-  /** p reaches the fallbacks and no owner, and they reach the owners: the hint of each repeat is gone before the next. */
-  it('keeps no other from its owners, and nobody from leaving who held it', () => {
+describe('a write that is retried many times under its Idempotency-Key', () => {
+  /**
+   * p reaches only the fallbacks, and they reach the owners. Each retry's hint is delivered before the next
+   * retry, which mints a new dot.
+   */
+  it("70 retries of one write on fallbacks block neither the handoff of a later write nor a fallback's leave", () => {
     const story = new Story({ seed: 1, storage: 5 });
     const { world, A, B, C, D } = story;
     world.partition(['p'], [A, B, C]);
@@ -21,7 +24,7 @@ describe('a write that is repeated again and again under its Idempotency-Key', (
     expect(world.until(() => world.newest?.members.length === 4, 120_000)).toBeDefined();
   });
 
-  it('and is found done, leaves nothing in its coordinator when W cannot be met', () => {
+  it('a retry that finds its write already applied releases its memory budget when W cannot be met', () => {
     const bytes = 500_000;
     const story = new Story({ seed: 1, storage: 3, bytesMax: 2 * bytes });
     const { world, C } = story;
@@ -37,9 +40,9 @@ describe('a write that is repeated again and again under its Idempotency-Key', (
   });
 });
 
-// Fallbacks lead while all owners are away, and every dot that they give has to be in contexts.
+// Fallbacks lead while all owners are down, and a context has to include every dot that they mint.
 // @rule 14
-it('a key that is overwritten under Idempotency-Keys while its owners are away keeps a context that fits a header', () => {
+it('a key that is overwritten with Idempotency-Keys while its owners are down keeps a context that fits a header', () => {
   const story = new Story({ seed: 1, storage: 5 });
   const { world, owners } = story;
   let context = story.written(story.put('p', 'first'));

@@ -4,7 +4,7 @@ import { expect, it } from 'vitest';
 import { keyNamed, Story } from '../story.ts';
 
 // @rule 7
-it('a write that only a holder of hints has is found also when the holder has come to own another slot (rule 7)', () => {
+it("a read finds a write that exists only in a hint after the hint's holder has become an owner of the key (rule 7)", () => {
   const story = new Story({ seed: 1, storage: 4 });
   const { world, D } = story;
   const others = world.storage.filter((name) => name !== D);
@@ -14,7 +14,7 @@ it('a write that only a holder of hints has is found also when the holder has co
   world.partition(['p', D], others);
   world.run(4_000);
   const contexts = new Map(keys.map((key) => [key, story.written(story.put('p', 'X', { key, w: 1 }))]));
-  // Nobody gets the hints while D takes over a part of the vnodes.
+  // No hint is delivered while D takes over some vnodes.
   world.tap({ from: D, kind: 'hintPage' }, 'drop');
   world.heal();
   world.run(4_000);
@@ -32,7 +32,10 @@ it('a write that only a holder of hints has is found also when the holder has co
   }
 });
 
-/** Four, of which n1 leaves; how long that takes, when it was away for the writes or was there. */
+/**
+ * Returns how long n1 takes to leave a cluster of four. With `wasAway` it missed the writes, so other nodes
+ * hold hints for it.
+ */
 function leaveMs(wasAway: boolean): number {
   const story = new Story({ seed: 1, storage: 4 });
   const { world } = story;
@@ -54,6 +57,6 @@ function leaveMs(wasAway: boolean): number {
 }
 
 // @rule 7
-it('a change is hardly held up by hints that a node holds for what it is to own itself', () => {
+it('a leave takes less than twice as long when nodes hold hints for slots that they are about to own', () => {
   expect(leaveMs(true)).toBeLessThan(2 * leaveMs(false));
 });

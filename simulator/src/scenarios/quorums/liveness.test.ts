@@ -4,7 +4,7 @@ import { keyNamed, Story } from '../story.ts';
 
 const keyNumber = (i: number) => keyNamed(`key ${i % 40}`);
 
-/** Requests of both kinds to all keys through both coordinators, one every `everyMs`. */
+/** Sends `n` gets and puts, spread over 40 keys and both coordinators, one every `everyMs`. */
 function load(story: Story, n: number, everyMs: number): readonly ClientCall[] {
   return Array.from({ length: n }, (_, i) => {
     const key = keyNumber(i);
@@ -17,21 +17,22 @@ function load(story: Story, n: number, everyMs: number): readonly ClientCall[] {
 
 const isGood = (call: ClientCall) => call.response?.kind === 'written' || call.response?.kind === 'read';
 
-describe('under load', () => {
-  it('a pod that crashes costs nobody more than a retry', () => {
+describe('failures under load', () => {
+  it('a node crash under load fails no request and delays none beyond 20 ms', () => {
     const story = new Story({ seed: 1 });
     load(story, 200, 1);
     story.world.crash('n2');
     const calls = load(story, 1_000, 1);
     story.settle();
     expect(calls.filter((call) => !isGood(call))).toEqual([]);
-    // Nor does what was in the pod's hands when it died wait for its silence: the bus soon knows nobody under its name.
+    // Even requests that were sent to the dead node do not wait for a timeout: the bus reports that it has no
+    // responders.
     expect(calls.filter((call) => call.tookMs > 20)).toEqual([]);
     story.world.restart('n2');
     story.untilDrained();
   });
 
-  it('a pod that hangs holds up only what it leads, once', () => {
+  it('a hung node fails no request, and delays requests only until the coordinators stop using it', () => {
     const story = new Story({ seed: 2 });
     load(story, 200, 1);
     story.world.freeze('n2');
@@ -47,11 +48,12 @@ describe('under load', () => {
     story.untilDrained();
   });
 
-  it('a pod that was slow once is still given up after a quarter of the timeout when it hangs', () => {
+  it('a coordinator still replaces a hung lead in time after one very slow reply from it', () => {
     const story = new Story({ seed: 3 });
     const { world, A } = story;
     for (let i = 0; i < 20; i++) story.written(story.put('p', String(i), { key: keyNumber(i) }));
-    // One answer takes most of a long timeout: the worst of the last 256 is what a p99.9 of them is.
+    // One reply takes 14 s. It then dominates the lead's p99.9 latency, which is the worst of the last 256
+    // replies.
     world.freeze(A);
     const slow = story.put('p', 'slow', { timeoutMs: 60_000, w: 3, sloppy: false });
     world.run(14_000);
@@ -65,7 +67,7 @@ describe('under load', () => {
     expect(put.tookMs).toBeLessThan(1_500);
   });
 
-  it('a coordinator that crashes costs its own requests and nothing else', () => {
+  it('a coordinator crash does not affect requests through the other coordinator', () => {
     const story = new Story({ seed: 4 });
     load(story, 100, 1);
     story.world.crash('p');
@@ -74,7 +76,7 @@ describe('under load', () => {
     expect(calls.filter((call) => !isGood(call) || call.tookMs > 20)).toEqual([]);
   });
 
-  it('all pods restarted one after the other, no request fails', () => {
+  it('a rolling restart of all nodes fails no request', () => {
     const story = new Story({ seed: 5 });
     const { world } = story;
     const calls: ClientCall[] = [];
@@ -89,7 +91,7 @@ describe('under load', () => {
     story.untilDrained();
   });
 
-  it('a whole cluster that lost its power serves again, and has everything', () => {
+  it('a cluster that lost power serves again with every acknowledged write', () => {
     const story = new Story({ seed: 6 });
     const { world } = story;
     const calls = load(story, 300, 1);
@@ -100,15 +102,15 @@ describe('under load', () => {
     expect(written.length).toBeGreaterThan(150);
     for (const { request } of written) {
       const value = request.kind === 'write' ? request.write.writeId : '';
-      const answer = story.response(story.get('q', { key: request.key }));
-      const ids = answer.kind === 'read' ? answer.read.state.siblings.map(({ writeId }) => writeId) : [];
+      const response = story.response(story.get('q', { key: request.key }));
+      const ids = response.kind === 'read' ? response.read.state.siblings.map(({ writeId }) => writeId) : [];
       expect(ids).toContain(value);
     }
   });
 });
 
 // @rule 7
-it('a read whose answer was lost asks again, and does not wait for its deadline beside healthy owners', () => {
+it('a read whose reply was lost sends the request again instead of waiting for its deadline', () => {
   const story = new Story({ seed: 4, storage: 3 });
   const { world, A, B, C } = story;
   story.written(story.put('p', 'V', { w: 3 }));

@@ -2,7 +2,7 @@ import { describe, expect, it } from 'vitest';
 import type { Failure } from '@circlet/coordinator/core/client.ts';
 import { Story } from '../story.ts';
 
-/** X is on all three owners; then the coordinator p loses A and B, and the fallbacks hold nothing. */
+/** Writes X to all three owners, then partitions coordinator p from A and B. The fallbacks hold nothing. */
 function onlyC(seed: number): Story {
   const story = new Story({ seed });
   story.written(story.put('p', 'X', { w: 3 }));
@@ -14,33 +14,34 @@ function onlyC(seed: number): Story {
 const unavailable: Partial<Failure> = { code: 'quorum_unavailable' };
 
 // @rule 7
-describe('an existing key is never "not found" because those who answered hold nothing (rule 7)', () => {
+describe('reads that reach only one owner and empty fallbacks (rule 7)', () => {
   for (const [when, waitMs] of [
-    ['at once', 0],
-    ['when the coordinator has noticed', 4_000],
+    ['right after the partition', 0],
+    ['after the coordinator has noticed the partition', 4_000],
   ] as const) {
-    it(`but what C has is shown, ${when}`, () => {
+    it(`a default read returns the value of the one reachable owner, ${when}`, () => {
       const story = onlyC(1);
       story.world.run(waitMs);
       expect(story.found(story.get('p')).values).toEqual(['X']);
     });
 
-    it(`and an R that the client named is not met by empty fallbacks, ${when}`, () => {
+    it(`empty fallbacks do not count towards an explicit R, ${when}`, () => {
       const story = onlyC(2);
       story.world.run(waitMs);
-      // Until it has noticed, A and B are only silent, and could speak until the timeout.
+      // Until the coordinator notices the partition, A and B might still reply, so it waits for the timeout.
       const code = waitMs === 0 ? 'timeout' : 'quorum_unavailable';
       expect(story.failed(story.get('p', { r: 2 }))).toMatchObject({ code, need: 2, got: 1 });
     });
 
-    it(`and it is 503 when C has nothing to show, ${when}`, () => {
+    it(`a read fails with 503, not 404, if the one reachable owner has no row, ${when}`, () => {
       const story = new Story({ seed: 3 });
       const { world, A, B, C } = story;
       world.isolate(C);
       story.written(story.put('p', 'X', { w: 2, sloppy: false }));
       world.heal();
       world.partition('p', [A, B]);
-      // The hints for C are delivered by now, or C would have X: take it away again.
+      // Partition C for a while, then leave it as the only owner that p reaches. The read is of a key that C
+      // does not have.
       world.isolate(C);
       world.run(3_000);
       world.heal();
@@ -50,7 +51,7 @@ describe('an existing key is never "not found" because those who answered hold n
       expect(story.failed(story.get('p', { key: empty }))).toMatchObject(unavailable);
     });
 
-    it(`and If-None-Match: * does not pass, ${when}`, () => {
+    it(`If-None-Match: * does not pass with one reachable owner, ${when}`, () => {
       const story = onlyC(4);
       story.world.run(waitMs);
       const failure = story.failed(story.put('p', 'Y', { condition: { kind: 'absent' } }));
@@ -61,7 +62,7 @@ describe('an existing key is never "not found" because those who answered hold n
       expect(story.holds(story.C, empty)).toEqual([]);
     });
 
-    it(`and a delete without context does not answer that nothing is there, ${when}`, () => {
+    it(`a delete without a context fails with one reachable owner, ${when}`, () => {
       const story = onlyC(5);
       story.world.run(waitMs);
       const empty = story.anotherKey();
@@ -69,7 +70,8 @@ describe('an existing key is never "not found" because those who answered hold n
         ...unavailable,
         outcome: 'none',
       });
-      // Nor of a key that C has: what C has may be older than what was meant. With a context it says what it is about.
+      // It also fails for a key that C has, because C's value may be stale. A context says exactly what to
+      // delete, so that delete succeeds.
       expect(story.failed(story.remove('p'))).toMatchObject({ ...unavailable, outcome: 'none' });
       const { context } = story.found(story.get('p'));
       story.written(story.remove('p', { context }));
@@ -80,13 +82,13 @@ describe('an existing key is never "not found" because those who answered hold n
     });
   }
 
-  it('also when fallbacks hold a tombstone of it: they are no owners', () => {
+  it('tombstones on one owner and on fallbacks are not enough for "not found"', () => {
     const story = onlyC(7);
     const { world, A, B, C } = story;
     world.partition([C, ...story.fallbacks], [A, B]);
     world.partition('q', [C, ...story.fallbacks]);
     world.run(4_000);
-    // Deleted on this side, and written anew on the other.
+    // The key is deleted on p's side of the partition, and rewritten on q's side.
     const { context } = story.found(story.get('p'));
     story.written(story.remove('p', { context, w: 3 }));
     story.written(story.put('q', 'anew', { context, sloppy: false }));
@@ -95,7 +97,7 @@ describe('an existing key is never "not found" because those who answered hold n
     expect(story.failed(story.remove('p'))).toMatchObject(unavailable);
   });
 
-  it('while R owners that have nothing may say so', () => {
+  it('R owners without a row are enough for "not found"', () => {
     const story = new Story({ seed: 6 });
     expect(story.found(story.get('p')).values).toEqual([]);
     expect(story.response(story.remove('p')).kind).toBe('nothing');
@@ -105,10 +107,10 @@ describe('an existing key is never "not found" because those who answered hold n
 });
 
 /**
- * X is on C and on the two last fallbacks, which stand in for A and B. Then C dies, A and B are back, and so is D, the
- * first fallback, which has nothing.
+ * Writes X to C and to the last two fallbacks, as hints for A and B. Then C crashes, and A and B return, as
+ * does D, the first fallback, which holds nothing.
  */
-function hintOwed(seed: number) {
+function writeOnlyInHints(seed: number) {
   const story = new Story({ seed, storage: 6 });
   const { world, A, B, C, D } = story;
   world.partition('p', [A, B]);
@@ -124,32 +126,32 @@ function hintOwed(seed: number) {
   ]);
   world.crash(C);
   world.restart(D);
-  // Nothing is pulled yet: the pages are lost.
+  // Drop the hint pages, so that A and B cannot pull X.
   world.tap({ kind: 'hintPage' }, 'drop');
   world.heal();
   return { story, context };
 }
 
 // @rule 7
-describe('a write that only a holder of hints has, is found (rule 7)', () => {
-  it('by a read with its context, as soon as the owners are back and before they were offered anything', () => {
+describe('a write that exists only in hints (rule 7)', () => {
+  it("a read with the write's context finds it in hints, even before the owners were offered them", () => {
     for (let seed = 10; seed < 30; seed++) {
-      const { story, context } = hintOwed(seed);
+      const { story, context } = writeOnlyInHints(seed);
       const { world, A, B } = story;
       world.until(() => world.usable('p').includes(A) && world.usable('p').includes(B), 5_000);
       expect(story.found(story.get('p', { context })).values).toEqual(['X']);
     }
   });
 
-  it('by a read with its context through a coordinator that knows nothing of it', () => {
-    const { story, context } = hintOwed(11);
+  it("a read with the write's context finds it in hints through a coordinator that did not write it", () => {
+    const { story, context } = writeOnlyInHints(11);
     const { world, A, B } = story;
     world.until(() => world.usable('q').includes(A) && world.usable('q').includes(B), 5_000);
     expect(story.found(story.get('q', { context })).values).toEqual(['X']);
   });
 
-  it('by a read without context, once the owners have heard of the hints', () => {
-    const { story } = hintOwed(12);
+  it('a read without a context finds a write in hints once the owners have heard of them', () => {
+    const { story } = writeOnlyInHints(12);
     story.world.run(3_000);
     expect(story.found(story.get('q')).values).toEqual(['X']);
     expect(story.failed(story.put('q', 'Y', { condition: { kind: 'absent' } }))).toMatchObject({
@@ -157,8 +159,8 @@ describe('a write that only a holder of hints has, is found (rule 7)', () => {
     });
   });
 
-  it('and 503 stale_replicas is said only when nobody alive has it', () => {
-    const { story, context } = hintOwed(13);
+  it('a read with a context fails with stale_replicas only while no live node has the write', () => {
+    const { story, context } = writeOnlyInHints(13);
     const { world } = story;
     for (const node of story.fallbacks) world.crash(node);
     world.run(3_000);
@@ -170,7 +172,7 @@ describe('a write that only a holder of hints has, is found (rule 7)', () => {
 });
 
 // @rule 7
-it('a delete without context is not acknowledged by one stale owner: what it was meant for would stay (rule 7)', () => {
+it('a delete without a context fails if only one stale owner replies, since it would miss the newer value (rule 7)', () => {
   const story = new Story({ seed: 1, storage: 3 });
   const { world, A, B, C } = story;
   story.written(story.put('p', 'V1', { w: 3 }));
@@ -189,7 +191,7 @@ it('a delete without context is not acknowledged by one stale owner: what it was
 });
 
 // @rule 7
-it('a write that reads first is not begun at its deadline, when the read has used up its time', () => {
+it('a conditional write is not started when its read has used up the timeout', () => {
   const story = new Story({ seed: 2 });
   const { world, A, B, C } = story;
   story.written(story.put('p', 'V', { w: 3 }));
@@ -207,8 +209,8 @@ it('a write that reads first is not begun at its deadline, when the read has use
 });
 
 // @rule 7
-describe('a read while all owners hang for a moment waits for them, though fallbacks have an older value (rule 7)', () => {
-  /** V1 went to hints; V2 has replaced it on all owners, strictly, before those were taken. */
+describe('a read while all owners hang and fallbacks hold an older value (rule 7)', () => {
+  /** Leaves V1 in undelivered hints for `away` owners, and replaces it with V2 on all owners. */
   function replaced(away: number) {
     const story = new Story({ seed: 1 });
     const { world, owners } = story;
@@ -228,17 +230,20 @@ describe('a read while all owners hang for a moment waits for them, though fallb
   it.each([
     { away: 1, r: undefined },
     { away: 2, r: 2 },
-  ])('also where they are as many as R: %j', ({ away, r }) => {
-    const story = replaced(away);
-    const { world, owners } = story;
-    for (const owner of owners) world.freeze(owner);
-    const call = story.get('q', r === undefined ? {} : { r });
-    world.run(2_000);
-    for (const owner of owners) world.thaw(owner);
-    expect(story.found(call).values).toEqual(['V2']);
-  });
+  ])(
+    'a read waits for briefly hung owners instead of returning a stale hint, even with R hints: %j',
+    ({ away, r }) => {
+      const story = replaced(away);
+      const { world, owners } = story;
+      for (const owner of owners) world.freeze(owner);
+      const call = story.get('q', r === undefined ? {} : { r });
+      world.run(2_000);
+      for (const owner of owners) world.thaw(owner);
+      expect(story.found(call).values).toEqual(['V2']);
+    },
+  );
 
-  it('but not for longer than until its deadline', () => {
+  it('a default read returns the stale hint if the owners hang until its deadline', () => {
     const story = replaced(1);
     for (const owner of story.owners) story.world.freeze(owner);
     const call = story.get('q');

@@ -1,8 +1,11 @@
 import { describe, expect, it } from 'vitest';
 import { Story } from '../story.ts';
 
-/** A story in which these owners have been dead for a while. */
-function without(seed: number, dead: (story: Story) => readonly string[], storage = 5): Story {
+/**
+ * Returns a cluster in which the nodes that `dead` picks have been down long enough for the coordinators to
+ * notice.
+ */
+function withDeadNodes(seed: number, dead: (story: Story) => readonly string[], storage = 5): Story {
   const story = new Story({ seed, storage });
   for (const node of dead(story)) story.world.crash(node);
   story.world.run(3_000);
@@ -10,8 +13,8 @@ function without(seed: number, dead: (story: Story) => readonly string[], storag
 }
 
 describe('W and PW', () => {
-  it('are refused with need and got before anything is sent, when only owners count', () => {
-    const story = without(1, ({ A, B }) => [A, B]);
+  it('a strict write with too few live owners fails before anything is sent, and reports need and got', () => {
+    const story = withDeadNodes(1, ({ A, B }) => [A, B]);
     const leads = story.world.tap({ kind: 'lead' }, 'watch');
     const failure = story.failed(story.put('p', 'X', { w: 2, sloppy: false }));
     expect(failure).toEqual({ code: 'quorum_unavailable', need: 2, got: 1, from: 'owners', outcome: 'none' });
@@ -19,14 +22,14 @@ describe('W and PW', () => {
     story.written(story.put('p', 'Y', { w: 1, sloppy: false }));
   });
 
-  it('go through fallbacks in sloppy mode, which count for W', () => {
-    const story = without(2, ({ A }) => [A]);
+  it('a fallback counts towards W in a sloppy write', () => {
+    const story = withDeadNodes(2, ({ A }) => [A]);
     story.written(story.put('p', 'X', { w: 3 }));
     expect([story.holds(story.B), story.holds(story.C), story.holds(story.D)]).toEqual([['X'], ['X'], ['X']]);
   });
 
-  it('but never for PW', () => {
-    const story = without(3, ({ A, B }) => [A, B]);
+  it('a fallback never counts towards PW', () => {
+    const story = withDeadNodes(3, ({ A, B }) => [A, B]);
     const leads = story.world.tap({ kind: 'lead' }, 'watch');
     expect(story.failed(story.put('p', 'X', { w: 2, pw: 2 }))).toEqual({
       code: 'quorum_unavailable',
@@ -39,8 +42,8 @@ describe('W and PW', () => {
     story.written(story.put('p', 'X', { w: 3, pw: 1 }));
   });
 
-  it('and not before the last owner that is still asked has it', () => {
-    const story = without(7, ({ B }) => [B]);
+  it('a write with PW waits for the last owner that it needs, although a fallback has acknowledged', () => {
+    const story = withDeadNodes(7, ({ B }) => [B]);
     const { world, C, D } = story;
     const late = world.tap({ from: C, to: 'p', kind: 'mergeReply' }, 'hold');
     const put = story.put('p', 'X', { w: 2, pw: 2 });
@@ -51,7 +54,7 @@ describe('W and PW', () => {
     story.written(put);
   });
 
-  it('and not either when the owners hang under the write', () => {
+  it('a write fails with outcome unknown when owners hang and fallbacks cannot meet PW', () => {
     const story = new Story({ seed: 6 });
     const { world, B, C, D, E } = story;
     for (const node of [B, C]) world.freeze(node);
@@ -60,7 +63,7 @@ describe('W and PW', () => {
     expect([story.holds(D), story.holds(E)]).toEqual([['X'], ['X']]);
   });
 
-  it('fail as `unknown`, with what was reached, when an owner dies under the write', () => {
+  it('a write fails with outcome unknown, and reports the copies it made, when an owner hangs and there is no fallback', () => {
     const story = new Story({ seed: 4, storage: 3 });
     const { world, C } = story;
     world.freeze(C);
@@ -68,7 +71,7 @@ describe('W and PW', () => {
     expect(failure).toMatchObject({ need: 3, got: 2, outcome: 'unknown' });
   });
 
-  it('are met by a fallback, when an owner hangs under the write', () => {
+  it('a fallback completes W when an owner hangs during the write', () => {
     const story = new Story({ seed: 5 });
     const { world, C } = story;
     world.freeze(C);
@@ -84,7 +87,7 @@ describe('W and PW', () => {
 });
 
 describe('R and PR', () => {
-  it('are met by owners that are there', () => {
+  it('live owners meet R and PR, and an explicit R above their number fails', () => {
     const story = new Story({ seed: 10 });
     story.written(story.put('p', 'X', { w: 3 }));
     story.world.crash(story.A);
@@ -92,8 +95,8 @@ describe('R and PR', () => {
     expect(story.failed(story.get('p', { r: 3 }))).toMatchObject({ need: 3, got: 2 });
   });
 
-  it('count a fallback that holds the key for R, never for PR, and not at all when only owners count', () => {
-    const story = without(11, ({ A }) => [A]);
+  it('a fallback that holds the key counts towards R, but never towards PR or in a strict read', () => {
+    const story = withDeadNodes(11, ({ A }) => [A]);
     story.written(story.put('p', 'X', { w: 3 }));
     expect(story.found(story.get('p', { r: 3 })).values).toEqual(['X']);
     expect(story.failed(story.get('p', { r: 3, pr: 3 }))).toMatchObject({ need: 3, got: 2, from: 'owners' });
@@ -105,8 +108,8 @@ describe('R and PR', () => {
   });
 });
 
-describe('with two of three owners dead and five nodes', () => {
-  it('sloppy writes go on, and everything is on the owners after they return', () => {
+describe('sloppy quorums on five nodes', () => {
+  it('sloppy writes continue with two of three owners dead, and all reach the owners after they return', () => {
     const story = new Story({ seed: 20 });
     const { world, A, B } = story;
     const values: string[] = [];
@@ -126,8 +129,8 @@ describe('with two of three owners dead and five nodes', () => {
     expect(story.hints()).toBe(0);
   });
 
-  it('and with all three dead as well', () => {
-    const story = without(21, ({ A, B, C }) => [A, B, C]);
+  it('sloppy reads and writes continue with all three owners dead', () => {
+    const story = withDeadNodes(21, ({ A, B, C }) => [A, B, C]);
     story.written(story.put('p', 'X'));
     const { context } = story.found(story.get('q'));
     story.written(story.put('q', 'Y', { context }));

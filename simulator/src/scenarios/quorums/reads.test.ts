@@ -1,7 +1,10 @@
 import { describe, expect, it } from 'vitest';
 import { Story } from '../story.ts';
 
-/** X is on all owners; Y replaced it while one of them was cut off, with nobody to hold a hint. */
+/**
+ * Writes X to all owners, then replaces it with Y while one owner is partitioned. Three nodes leave no
+ * fallback to hold a hint.
+ */
 function oneBehind(seed: number, behind: (story: Story) => string): Story {
   const story = new Story({ seed, storage: 3 });
   const { world } = story;
@@ -19,7 +22,7 @@ describe('read repair', () => {
     ['the first owner', (story: Story) => story.A],
     ['the last owner', (story: Story) => story.C],
   ] as const) {
-    it(`reaches ${name} when it is behind, though the quorum did not need it`, () => {
+    it(`read repair updates ${name} when it is stale, although the quorum did not need it`, () => {
       const story = oneBehind(1, behind);
       expect(story.found(story.get('p')).values).toEqual(['Y']);
       story.settle();
@@ -27,7 +30,7 @@ describe('read repair', () => {
       expect(story.ownersAgree()).toBe(true);
     });
 
-    it(`reaches ${name} when it answers late`, () => {
+    it(`read repair updates ${name} when its stale reply arrives after the client's response`, () => {
       const story = oneBehind(2, behind);
       const late = story.world.tap({ from: behind(story), to: 'p', kind: 'readReply' }, { delayMs: 300 });
       const read = story.get('p');
@@ -39,7 +42,7 @@ describe('read repair', () => {
     });
   }
 
-  it('reaches two that are behind in different ways', () => {
+  it('read repair reconciles three owners that each hold a different write', () => {
     const story = new Story({ seed: 3, storage: 3 });
     const { world, A, B, C } = story;
     for (const [value, alone] of [
@@ -67,7 +70,7 @@ describe('read repair', () => {
     expect(story.holds(A)).toEqual(['1', '2', '3']);
   });
 
-  it('costs nothing when all agree', () => {
+  it('a read sends no repair when all owners agree', () => {
     const story = new Story({ seed: 4 });
     story.written(story.put('p', 'X', { w: 3 }));
     story.settle();
@@ -80,8 +83,8 @@ describe('read repair', () => {
   });
 });
 
-describe('a read of replicas that differ', () => {
-  it('fetches the state behind a digest that nothing shown explains', () => {
+describe('digests and hedges', () => {
+  it('a read fetches the state of a replica whose digest matches no state received so far', () => {
     const story = new Story({ seed: 10, storage: 3 });
     const { world, A, B, C } = story;
     world.isolate(A);
@@ -97,7 +100,7 @@ describe('a read of replicas that differ', () => {
     expect(story.found(story.get('q', { r: 3 })).values).toEqual(['X', 'Y']);
   });
 
-  it('asks another owner for the state when the one that was to send it hangs', () => {
+  it('a read requests the state from another owner when the chosen one hangs', () => {
     const story = new Story({ seed: 11 });
     const { world } = story;
     story.written(story.put('p', 'X', { w: 3 }));
@@ -116,7 +119,7 @@ describe('a read of replicas that differ', () => {
     expect(world.logCount('read_hedged')).toBe(1);
   });
 
-  it('still answers when there is no budget left for hedges', () => {
+  it('reads still succeed when the hedge budget is used up', () => {
     const story = new Story({ seed: 12 });
     const { world, A } = story;
     story.written(story.put('p', 'X', { w: 3 }));
@@ -131,9 +134,9 @@ describe('a read of replicas that differ', () => {
   });
 });
 
-describe('a row that fails its checksum (I14)', () => {
+describe('a row that fails its checksum (invariant 14)', () => {
   // @rule 7
-  it('is never served, counts for nothing, is repaired and becomes readable', () => {
+  it('a corrupt row does not count towards R until a read has repaired it', () => {
     const story = new Story({ seed: 20 });
     const { world, A } = story;
     story.written(story.put('p', 'X', { w: 3 }));
@@ -153,7 +156,7 @@ describe('a row that fails its checksum (I14)', () => {
     expect(world.alarms.map(({ notice }) => notice.event)).toContain('row_suspect');
   });
 
-  it('is not "not found": with one owner away, what the third has is the answer', () => {
+  it('a corrupt row does not count as "not found": with a second owner down, a read returns the third owner\'s value', () => {
     const story = new Story({ seed: 21, storage: 3 });
     const { world, A, B } = story;
     story.written(story.put('p', 'X', { w: 3 }));
@@ -165,7 +168,7 @@ describe('a row that fails its checksum (I14)', () => {
     expect(story.failed(story.get('p', { r: 2 }))).toMatchObject({ need: 2, got: 1 });
   });
 
-  it('stays suspect until every other owner has shown what it has, whatever is written meanwhile', () => {
+  it('a corrupt row stays suspect until a read has reached every other owner, even if it is written meanwhile', () => {
     const story = new Story({ seed: 22, storage: 3 });
     const { world, A, C } = story;
     story.written(story.put('p', 'X', { w: 3 }));
@@ -188,7 +191,7 @@ describe('a row that fails its checksum (I14)', () => {
     expect(story.found(story.get('p', { r: 3 })).values).toEqual(['X', 'Y']);
   });
 
-  it('on a minority changes no value that a client sees, and is copied nowhere', () => {
+  it('a corrupt row on one owner changes no value that a client sees, and does not spread', () => {
     const story = new Story({ seed: 23 });
     const { world, A } = story;
     story.written(story.put('p', 'X', { w: 3 }));
@@ -203,8 +206,8 @@ describe('a row that fails its checksum (I14)', () => {
   });
 });
 
-describe('a session read: at least this new, or 503', () => {
-  it('finds what only one owner has so far', () => {
+describe('session reads', () => {
+  it('a session read finds a write that only one owner has', () => {
     const story = new Story({ seed: 30, storage: 3 });
     const { world, A, B, C } = story;
     const copies = world.tap({ kind: 'merge' }, 'drop');
@@ -215,7 +218,7 @@ describe('a session read: at least this new, or 503', () => {
     expect(story.found(story.get('q', { context, r: 1 })).values).toEqual(['X']);
   });
 
-  it('says stale_replicas when the one that has it is gone, and not found to nobody', () => {
+  it('a session read fails with stale_replicas, not "not found", while the only owner with the write is down', () => {
     const story = new Story({ seed: 31, storage: 3 });
     const { world, A } = story;
     const copies = world.tap({ kind: 'merge' }, 'drop');
@@ -231,7 +234,7 @@ describe('a session read: at least this new, or 503', () => {
     expect(story.found(story.get('q', { context })).values).toEqual(['X']);
   });
 
-  it('does not give way to the older value that is all there is', () => {
+  it('a session read fails rather than return an older value', () => {
     const story = new Story({ seed: 33, storage: 3 });
     const { world, A, B, C } = story;
     const first = story.written(story.put('p', 'X', { w: 3 }));
@@ -244,7 +247,7 @@ describe('a session read: at least this new, or 503', () => {
     expect(story.failed(story.get('q', { context }))).toMatchObject({ code: 'quorum_unavailable' });
   });
 
-  it('takes what has superseded it for new enough', () => {
+  it('a session read accepts a state in which its write is superseded', () => {
     const story = new Story({ seed: 32 });
     const context = story.written(story.put('p', 'X'));
     story.written(story.remove('q', { context }));
@@ -253,10 +256,10 @@ describe('a session read: at least this new, or 503', () => {
 });
 
 describe('returnvalue=1', () => {
-  it('answers a put like a read that is at least as new', () => {
+  it("a put with returnvalue=1 responds with the key's state after the write", () => {
     const story = new Story({ seed: 40 });
     story.written(story.put('p', 'X'));
-    const answer = story.response(story.put('q', 'Y', { returnValue: true }));
-    expect(answer.kind === 'read' && answer.read.state.siblings).toHaveLength(2);
+    const response = story.response(story.put('q', 'Y', { returnValue: true }));
+    expect(response.kind === 'read' && response.read.state.siblings).toHaveLength(2);
   });
 });

@@ -1,14 +1,13 @@
 import { expect, it } from 'vitest';
 import { Story } from '../story.ts';
 
-/** Found by the simulator: seed 138 of the swarm as it was on 2026-11-27. */
-it('a client whose timeout is shorter than a round trip does not make pods look dead to the others', () => {
+it('a client with a very short timeout does not make healthy nodes look dead to other clients', () => {
   const story = new Story({ seed: 1 });
   const { world, owners } = story;
   world.bus.hopMs = () => 5;
   world.run(3_000);
   story.written(story.put('p', 'X', { w: 3, sloppy: false }));
-  // A round trip is 20 ms; a quarter of this timeout is 12.
+  // A round trip takes 20 ms, and a quarter of this timeout is only 12 ms.
   const hasty = story.get('p', { timeoutMs: 50, r: 3 });
   world.run(15);
   expect(world.usable('p')).toEqual(expect.arrayContaining([...owners]));
@@ -16,7 +15,7 @@ it('a client whose timeout is shorter than a round trip does not make pods look 
   expect(hasty.isDone).toBe(true);
 });
 
-it('and a pod that was silent is asked again as soon as it is heard', () => {
+it('a coordinator uses an unresponsive node again as soon as it hears from it', () => {
   const story = new Story({ seed: 2 });
   const { world, A } = story;
   story.written(story.put('p', 'X', { w: 3 }));
@@ -29,7 +28,7 @@ it('and a pod that was silent is asked again as soon as it is heard', () => {
   expect(world.usable('p')).toContain(A);
 });
 
-it('but pods that leave one short request after the other unanswered are gone round', () => {
+it('a coordinator avoids nodes that leave several short requests in a row unanswered', () => {
   const story = new Story({ seed: 3, storage: 6 });
   const { world, A, B } = story;
   story.written(story.put('p', 'X', { w: 3 }));

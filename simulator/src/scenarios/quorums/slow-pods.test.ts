@@ -3,7 +3,7 @@ import { keyNamed, Story } from '../story.ts';
 
 const repair = { everyMs: 3_000, bytesPerSecond: 8_000_000, scrubRowsPerSecond: 100 };
 
-it('a disk that is new is filled by a pod that takes four seconds for each turn: who asks again too soon never takes its answer', () => {
+it('a refill completes although a source takes four seconds for each commit group', () => {
   const story = new Story({ seed: 2, storage: 3, repair });
   const { world, A, B } = story;
   for (let i = 0; i < 50; i++) story.written(story.put('p', 'v', { key: keyNamed(`k${i}`), w: 3 }));

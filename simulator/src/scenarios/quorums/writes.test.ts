@@ -4,17 +4,17 @@ import { describe, expect, it } from 'vitest';
 import { Story, valueOf } from '../story.ts';
 
 const etag = (story: Story) => {
-  const answer = story.response(story.get('p'));
-  if (answer.kind !== 'read') throw new Error('not read');
+  const response = story.response(story.get('p'));
+  if (response.kind !== 'read') throw new Error('not read');
   return etagOf(
     story.world.clusterKey,
-    answer.read.state.siblings.map(({ writeId }) => writeId),
+    response.read.state.siblings.map(({ writeId }) => writeId),
   );
 };
 
-describe('a condition is checked on what the coordinator reads (rule 17)', () => {
+describe('conditional writes (rule 17)', () => {
   // @rule 17
-  it('and If-Match without a context replaces what it matched', () => {
+  it('a put with If-Match and no context replaces the siblings that it matched', () => {
     const story = new Story({ seed: 1 });
     story.written(story.put('p', 'X'));
     story.written(story.put('q', 'Y'));
@@ -23,7 +23,7 @@ describe('a condition is checked on what the coordinator reads (rule 17)', () =>
     expect(story.found(story.get('q', { r: 3 })).values).toEqual(['Z']);
   });
 
-  it('and If-Match fails when there is something else, or nothing', () => {
+  it('If-Match fails when the key has changed or is deleted', () => {
     const story = new Story({ seed: 2 });
     story.written(story.put('p', 'X'));
     const condition = { kind: 'matches' as const, etags: [etag(story)] };
@@ -41,7 +41,7 @@ describe('a condition is checked on what the coordinator reads (rule 17)', () =>
     expect(story.found(story.get('p', { r: 3 })).values).toEqual([]);
   });
 
-  it('and If-None-Match: * passes over a tombstone, and replaces it', () => {
+  it('If-None-Match: * passes on a tombstone, and replaces it', () => {
     const story = new Story({ seed: 3 });
     story.written(story.put('p', 'X'));
     story.written(story.remove('p'));
@@ -53,7 +53,7 @@ describe('a condition is checked on what the coordinator reads (rule 17)', () =>
     });
   });
 
-  it('and a live value beside a concurrent tombstone is both', () => {
+  it('a read returns both a live value and a concurrent tombstone', () => {
     const story = new Story({ seed: 4 });
     const context = story.written(story.put('p', 'X'));
     story.written(story.put('q', 'Y'));
@@ -62,15 +62,15 @@ describe('a condition is checked on what the coordinator reads (rule 17)', () =>
   });
 });
 
-describe('a delete', () => {
+describe('deletes', () => {
   // @rule 17
-  it('with a context writes its tombstone also where nothing has arrived, so that what arrives later is dead', () => {
+  it('a delete with a context writes its tombstone on replicas that lack the value, so the value is dead when it arrives', () => {
     const story = new Story({ seed: 10 });
     const { world, B, C } = story;
     const copies = world.tap({ kind: 'merge', to: [B, C] }, 'hold');
     const put = story.put('p', 'X', { w: 1 });
     const context = story.written(put);
-    // B and C, which answer the delete, know nothing of X.
+    // B and C, which store the delete, have not received X yet.
     world.isolate(story.A);
     const remove = story.remove('q', { context, timeoutMs: 2_000 });
     world.until(() => story.stateAt(B) !== undefined, 2_000);
@@ -84,7 +84,7 @@ describe('a delete', () => {
     expect(story.found(story.get('p', { r: 3 })).values).toEqual([]);
   });
 
-  it('without a context deletes what the coordinator reads, and spares what is written meanwhile', () => {
+  it('a delete without a context removes what the coordinator read, and spares a concurrent write', () => {
     const story = new Story({ seed: 11 });
     const { world } = story;
     story.written(story.put('p', 'X'));
@@ -98,9 +98,9 @@ describe('a delete', () => {
   });
 });
 
-describe('the sibling cap (rule 19)', () => {
+describe('the sibling limit (rule 19)', () => {
   // @rule 19
-  it('refuses a write that would add one more, and takes the one that resolves', () => {
+  it('the sibling limit rejects a write that adds a sibling, and accepts one that resolves them', () => {
     const story = new Story({ seed: 20, siblingsMax: 3 });
     for (const value of ['1', '2', '3']) story.written(story.put('p', value));
     expect(story.failed(story.put('p', '4'))).toEqual({ code: 'too_many_siblings' });
@@ -111,7 +111,7 @@ describe('the sibling cap (rule 19)', () => {
   });
 
   // @rule 19
-  it('never stands in the way of a merge', () => {
+  it('the sibling limit never blocks a merge between replicas', () => {
     const story = new Story({ seed: 21, siblingsMax: 3 });
     const { world, A, B, C, D, E } = story;
     world.partition([A, 'p', D], [B, C, E, 'q']);
@@ -125,7 +125,7 @@ describe('the sibling cap (rule 19)', () => {
     expect(values).toEqual(['1', '2', '3', '4', '5', '6']);
     story.settle();
     expect(story.ownersAgree()).toBe(true);
-    // One more would be one too many, and one for all of them is not.
+    // Over the limit, a blind put is rejected, but a put that resolves the siblings is accepted.
     expect(story.failed(story.put('q', '7'))).toEqual({ code: 'too_many_siblings' });
     story.written(story.put('p', 'one', { context }));
     expect(story.found(story.get('q', { r: 3 })).values).toEqual(['one']);
@@ -134,7 +134,7 @@ describe('the sibling cap (rule 19)', () => {
 
 describe('a write that is superseded before its retry (rule 22)', () => {
   // @rule 22
-  it('is answered only when W replicas have what superseded it', () => {
+  it('the retry of a superseded write succeeds only when W replicas have the superseding write', () => {
     const story = new Story({ seed: 30 });
     const { world, A, B, C, D, E } = story;
     world.partition([A, 'q'], [B, C, D, E]);
@@ -144,7 +144,7 @@ describe('a write that is superseded before its retry (rule 22)', () => {
     story.written(story.put('q', 'Y', { context, w: 1 }));
     expect(story.stateAt(A)?.supersededIds).toHaveLength(1);
 
-    // The client of X tries again, through the same lead, with the others still away: W = 2 cannot be proven.
+    // X's client retries through the same lead while the other nodes are unreachable, so W=2 cannot be met.
     const alone = story.put('q', 'X', { idempotencyKey: 'k', w: 2, timeoutMs: 1_000 });
     expect(story.failed(alone)).toMatchObject({ outcome: 'none' });
     world.crash('q');
@@ -161,7 +161,10 @@ describe('a write that is superseded before its retry (rule 22)', () => {
   });
 });
 
-/** X was overwritten with Y by somebody who had read it; its client tries again, and is told that it is written. */
+/**
+ * A client that saw only X overwrites it with Y. X's client then retries and gets a success. C misses all of
+ * it.
+ */
 function retried(seed: number) {
   const story = new Story({ seed, storage: 3 });
   const { world, C } = story;
@@ -183,7 +186,7 @@ function retried(seed: number) {
 }
 
 describe('the context of a write that was superseded before its retry', () => {
-  it('is not met by a replica that has neither the write nor what superseded it', () => {
+  it('the context of a superseded retry is not satisfied by a replica that has neither write', () => {
     const { story, again } = retried(50);
     const { world, A, B, C } = story;
     expect(story.stateAt(C)).toBeUndefined();
@@ -195,7 +198,7 @@ describe('the context of a write that was superseded before its retry', () => {
     expect(story.found(story.get('q', { context: again, r: 1 })).values).toEqual(['Y', 'beside']);
   });
 
-  it('spares what its client was not shown', () => {
+  it('a put with the context of a superseded retry spares the values that its client never saw', () => {
     const { story, again } = retried(51);
     story.written(story.put('p', 'Z', { context: again }));
     expect(story.found(story.get('q', { r: 3 })).values).toEqual(['Y', 'Z', 'beside']);
@@ -204,7 +207,7 @@ describe('the context of a write that was superseded before its retry', () => {
 
 describe('fewer members than N (rule 24)', () => {
   // @rule 24
-  it('keep one copy each, and W above their number is refused before anything is sent', () => {
+  it('with fewer members than N, each stores one copy, and a W or R above their number fails before anything is sent', () => {
     const story = new Story({ seed: 40, storage: 2 });
     const { world } = story;
     const leads = world.tap({ kind: 'lead' }, 'watch');
@@ -226,7 +229,7 @@ describe('fewer members than N (rule 24)', () => {
     expect(story.ownersAgree()).toBe(true);
   });
 
-  it('also a single one', () => {
+  it('a single member serves w=1 and r=1, and rejects the default quorum', () => {
     const story = new Story({ seed: 41, storage: 1 });
     story.written(story.put('p', 'X', { w: 1 }));
     expect(story.found(story.get('q', { r: 1 })).values).toEqual(['X']);

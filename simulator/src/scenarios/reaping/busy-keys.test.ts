@@ -2,11 +2,14 @@ import type { Context } from '@circlet/shared/causality/context.ts';
 import { describe, expect, it } from 'vitest';
 import { type RequestOptions, Story } from '../story.ts';
 
-/** One round, with all that it waits for. */
+/** The duration of one reap round, including its waits. */
 const ROUND_MS = 200_000;
 
-/** One client rewrites the story's key all the time, and one owner is always two writes behind. */
-function busyCluster(named: (n: number) => RequestOptions, pauseMs = 400) {
+/**
+ * Returns a cluster in which one owner lags by 900 ms, and `write`, which starts a client that rewrites the
+ * key continuously.
+ */
+function busyCluster(identify: (n: number) => RequestOptions, pauseMs = 400) {
   const repair = { everyMs: 3_000, bytesPerSecond: 8_000_000, scrubRowsPerSecond: 100, reapEveryMs: 100_000 };
   const story = new Story({ seed: 1, storage: 4, repair, skew: () => ({ monoMs: 0, wallMs: 1.8e12 }) });
   const { world } = story;
@@ -15,7 +18,7 @@ function busyCluster(named: (n: number) => RequestOptions, pauseMs = 400) {
   const writer = { writes: 0, failed: 0, context: undefined as Context | undefined };
   const write = () =>
     story.put('p', `${++writer.writes}`, {
-      ...named(writer.writes),
+      ...identify(writer.writes),
       ...(writer.context && { context: writer.context }),
       onResponse: ({ response }) => {
         if (response?.kind === 'written') writer.context = response.context;
@@ -34,8 +37,8 @@ function busyCluster(named: (n: number) => RequestOptions, pauseMs = 400) {
 }
 
 // @rule 8
-describe('a key that never rests (rule 8)', () => {
-  it('does not keep reap rounds from a deleted key of its vnode', () => {
+describe('reap rounds and a continuously written key (rule 8)', () => {
+  it('a continuously written key does not keep reap rounds from removing a deleted key of its vnode', () => {
     const { story, writer, write, rounds } = busyCluster(() => ({}));
     const key = story.anotherKey();
     const context = story.written(story.put('p', 'X', { key, w: 3 }));
@@ -51,12 +54,13 @@ describe('a key that never rests (rule 8)', () => {
     expect(story.found(story.get('q')).values).toHaveLength(1);
   });
 
-  it('forgets an Idempotency-Key in the second round after it was superseded, and not in the first', () => {
+  it('a continuously written key forgets a superseded id in the second reap round, not in the first', () => {
     const { story, writer, write, rounds } = busyCluster(
       (n) => ({ idempotencyKey: 'writer', sequence: n }),
       1,
     );
-    // So many that contexts are cut: the writes that are in flight when a round ends carry the whole row.
+    // With this many superseded ids contexts are truncated, so the writes in flight at the end of a round
+    // carry the whole row.
     writer.context = story.written(story.put('p', 'first'));
     for (let n = 0; n < 50; n++)
       writer.context = story.written(

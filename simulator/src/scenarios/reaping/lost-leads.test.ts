@@ -4,7 +4,7 @@ import { Story } from '../story.ts';
 const REPAIR = { everyMs: 3_000, bytesPerSecond: 8_000_000, scrubRowsPerSecond: 100, reapEveryMs: 100_000 };
 const skew = () => ({ monoMs: 0, wallMs: 1.8e12 });
 
-/** A key that is not led by the pod that calls for reap rounds. */
+/** Returns a story whose key is not led by the node that proposes reap rounds. */
 function ledByAnother(): Story {
   for (let i = 0; ; i++) {
     const story = new Story({ seed: 5, storage: 3, repair: REPAIR, skew }, `key ${i}`);
@@ -14,13 +14,13 @@ function ledByAnother(): Story {
 
 // @rule 8
 describe('a write that only its lead has when a reap round begins', () => {
-  it.each(['lost', 'put back to an older copy'])(
-    'is not acknowledged when the disk of that was %s',
+  it.each(['lost', 'replaced by an older copy'])(
+    'a write that only its lead had is acknowledged only if it is stored, when the disk of the lead was %s',
     (how) => {
       const story = ledByAnother();
       const { world } = story;
       const { lead } = story.preferences(story.key);
-      // Something to be reaped, and something in the row.
+      // Give the round a tombstone to reap, and the key a row.
       const other = story.anotherKey();
       const context = story.written(story.put('q', 'dead', { key: other, w: 3 }));
       story.written(story.remove('q', { key: other, context, w: 3 }));
@@ -32,7 +32,7 @@ describe('a write that only its lead has when a reap round begins', () => {
       const put = story.put('p', 'X', { timeoutMs: 60_000 });
       expect(world.until(() => story.holds(lead).includes('X'), 1_000)).toBeDefined();
       world.run(100);
-      // Else p would hear of the new disk, and write again.
+      // Freeze p, or it would learn of the new disk and send the write again.
       if (how === 'lost') world.freeze('p');
       world.crash(lead);
       if (how === 'lost') world.wipe(lead);
@@ -44,17 +44,17 @@ describe('a write that only its lead has when a reap round begins', () => {
       expect(world.storage.map((node) => story.holds(node))).toEqual([['V'], ['V'], ['V']]);
       for (const tap of copies) tap.stop();
       if (how === 'lost') world.thaw('p');
-      const answer = story.response(put);
+      const response = story.response(put);
       world.run(5_000);
-      // Acknowledged or not, but never the one without the other.
+      // The put may succeed or fail, but X must be stored exactly if it succeeds.
       const { values } = story.found(story.get('q', { r: 3 }));
-      expect(values).toEqual(answer.kind === 'written' ? ['V', 'X'] : ['V']);
+      expect(values).toEqual(response.kind === 'written' ? ['V', 'X'] : ['V']);
     },
   );
 });
 
 // @rule 8
-it('the repeat of a write that was superseded is told so, also when a reap round begins meanwhile', () => {
+it('the retry of a superseded write succeeds although a reap round begins while it is in flight', () => {
   const story = new Story({ seed: 5, storage: 3, repair: REPAIR, skew });
   const { world } = story;
   const { lead } = story.preferences(story.key);

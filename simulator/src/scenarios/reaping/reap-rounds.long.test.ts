@@ -5,11 +5,11 @@ import { keyNamed, Story } from '../story.ts';
 import type { WorldOptions } from '../../world/world-options.ts';
 
 const EVERY_MS = 100_000;
-/** One round, with all that it waits for. */
+/** The duration of one reap round, including its waits. */
 const ROUND_MS = 200_000;
 
-/** A cluster with clocks that agree, and rounds every few minutes. */
-function reaping(seed: number, options: Partial<WorldOptions> = {}, reapEveryMs = EVERY_MS): Story {
+/** Returns a cluster with synchronised clocks and a reap round every few minutes. */
+function reapingCluster(seed: number, options: Partial<WorldOptions> = {}, reapEveryMs = EVERY_MS): Story {
   const repair = {
     everyMs: 3_000,
     bytesPerSecond: 8_000_000,
@@ -22,24 +22,24 @@ function reaping(seed: number, options: Partial<WorldOptions> = {}, reapEveryMs 
 
 const rows = ({ world }: Story) => world.storage.map((node) => world.store(node).count('rows'));
 
-/** X was there and is deleted, on all owners. */
-function deleted(story: Story) {
+/** Writes X and deletes it on all owners. Returns the context of the delete. */
+function putAndDelete(story: Story) {
   const context = story.written(story.put('p', 'X', { w: 3 }));
   return story.written(story.remove('q', { context, w: 3 }));
 }
 
 // @rule 8
 describe('reap rounds (rule 8)', () => {
-  it('take a deleted key off all disks', () => {
-    const story = reaping(1);
-    deleted(story);
+  it('two reap rounds remove a deleted key from all disks', () => {
+    const story = reapingCluster(1);
+    putAndDelete(story);
     story.world.run(2 * ROUND_MS);
     expect(rows(story)).toEqual([0, 0, 0, 0]);
     expect(story.found(story.get('p', { r: 3 }))).toMatchObject({ values: [], tombstones: 0 });
   });
 
-  it('and leave a key that is written anew its value, whatever comes back of the old one', () => {
-    const story = reaping(2);
+  it('a reaped key that is written again keeps its new value when old frames and an old disk return', () => {
+    const story = reapingCluster(2);
     const { world, A } = story;
     const everything = world.tap({}, { copyAfterMs: 2 * ROUND_MS + 1_000 });
     const context = story.written(story.put('p', 'X', { w: 3 }));
@@ -63,8 +63,8 @@ describe('reap rounds (rule 8)', () => {
     expect(world.logCount('machine_discarded')).toBe(1);
   });
 
-  it('and leave nothing to a backup that is older than they are', () => {
-    const story = reaping(7);
+  it('a backup from before a reap round restores no reaped value', () => {
+    const story = reapingCluster(7);
     const { world, A } = story;
     const context = story.written(story.put('p', 'X', { w: 3 }));
     const backup = world.takeBackup(A);
@@ -78,9 +78,9 @@ describe('reap rounds (rule 8)', () => {
     expect(rows(story)).toEqual([0, 0, 0, 0]);
   });
 
-  // Those who fill it are slow, and still take away what the others have forgotten.
-  it('and leave nothing to a pod that joins right afterwards', () => {
-    const story = reaping(1, { vnodes: 4 });
+  // The sources are slow, so the join overlaps with their applying the round.
+  it('a node that joins right after a reap round receives no reaped row', () => {
+    const story = reapingCluster(1, { vnodes: 4 });
     const { world, A } = story;
     for (let i = 0; i < 1_500; i++) story.put('p', 'x', { key: keyNamed(`filler ${i}`), w: 3 });
     world.run(1_000);
@@ -101,8 +101,8 @@ describe('reap rounds (rule 8)', () => {
     expect(keys.filter((key) => story.row('n5', 'rows', key) !== undefined)).toEqual([]);
   });
 
-  it('and leave nothing to a backup that waits, restored, until the pod dies whose name it has', () => {
-    const story = reaping(13, { storage: 3 });
+  it('a restored backup that waits through reap rounds brings nothing back when it replaces its node', () => {
+    const story = reapingCluster(13, { storage: 3 });
     const { world, A, B } = story;
     const keys = Array.from({ length: 40 }, (_, i) => keyNamed(`k${i}`));
     const written = keys.map((key) => ({ key, context: story.written(story.put('p', 'X', { key, w: 3 })) }));
@@ -110,7 +110,7 @@ describe('reap rounds (rule 8)', () => {
     world.addStorage('n4', 'n4');
     world.start('n4');
     world.run(3_000);
-    // Some are no longer A's: its backup has them for others.
+    // After the join, A's backup holds some keys that A no longer owns.
     expect(world.operator.change(B, { verb: 'join', names: ['n4'] })).toBeUndefined();
     expect(
       world.until(() => world.newest?.members.length === 4 && world.newest.move === undefined, 60_000),
@@ -123,14 +123,15 @@ describe('reap rounds (rule 8)', () => {
     expect([A, B, 'n4'].map((node) => world.store(node).count('rows'))).toEqual([0, 0, 0]);
     world.crash(A);
     const { disk } = world.store('waiting');
-    const isBack = () => world.newest?.members.some((of) => of.disk === disk && of.state === 'active');
+    const isBack = () =>
+      world.newest?.members.some((member) => member.disk === disk && member.state === 'active');
     expect(world.until(() => isBack() === true, 60_000)).toBeDefined();
     world.run(20_000);
     for (const key of keys) expect(story.found(story.get('q', { key, r: 3 })).values).toEqual([]);
   });
 
-  it('and take nothing from a backup of a cluster before, which had no part in them', () => {
-    const story = reaping(12, { storage: 3 });
+  it('a backup from an earlier generation keeps its newer writes and deletes despite reap rounds in the new one', () => {
+    const story = reapingCluster(12, { storage: 3 });
     const { world, A, B, C } = story;
     const [dead, other] = [story.anotherKey(), keyNamed('other')];
     const old = story.written(story.put('p', 'old', { w: 3 }));
@@ -142,8 +143,8 @@ describe('reap rounds (rule 8)', () => {
     for (const id of [...world.coordinators, ...world.storage]) world.crash(id);
     for (const id of [A, B, C]) world.restore(id, early);
     for (const id of [...world.storage, ...world.coordinators]) world.start(id);
-    const areWhole = () => world.storage.every((id) => world.memberState(id) === 'active');
-    expect(world.until(areWhole, 60_000)).toBeDefined();
+    const areActive = () => world.storage.every((id) => world.memberState(id) === 'active');
+    expect(world.until(areActive, 60_000)).toBeDefined();
     world.run(5_000);
     const context = story.written(story.put('p', 'X', { key: other, w: 3 }));
     story.written(story.remove('p', { key: other, context, w: 3 }));
@@ -153,15 +154,15 @@ describe('reap rounds (rule 8)', () => {
     world.restore(B, late);
     world.start(B);
     world.run(5_000);
-    expect(world.until(areWhole, 60_000)).toBeDefined();
+    expect(world.until(areActive, 60_000)).toBeDefined();
     world.run(10_000);
     expect(story.found(story.get('p', { r: 3 })).values).toEqual(['new']);
     expect(story.found(story.get('p', { key: dead, r: 3 })).values).toEqual([]);
   });
 
   // @rule 9
-  it('say nothing to a cluster that is founded anew from backups, whose epochs begin again', () => {
-    const story = reaping(15, { storage: 3 });
+  it('reap rounds of an earlier generation do not let a stale owner satisfy a session read in the new one', () => {
+    const story = reapingCluster(15, { storage: 3 });
     const { world, A, B, C } = story;
     let last = story.written(story.put('p', 'one', { w: 3 }));
     for (let round = 1; round <= 5; round++) {
@@ -174,20 +175,20 @@ describe('reap rounds (rule 8)', () => {
     for (const id of [...world.coordinators, ...world.storage]) world.crash(id);
     for (const [id, backup] of backups) world.restore(id, backup);
     for (const id of [...world.storage, ...world.coordinators]) world.start(id);
-    const areWhole = () => world.storage.every((id) => world.memberState(id) === 'active');
-    expect(world.until(areWhole, 60_000)).toBeDefined();
+    const areActive = () => world.storage.every((id) => world.memberState(id) === 'active');
+    expect(world.until(areActive, 60_000)).toBeDefined();
     world.run(5_000);
     const { context: seen } = story.found(story.get('p', { r: 3 }));
     world.partition([C], ['p', 'q', A, B]);
     const context = story.written(story.put('p', 'three', { context: seen, w: 2, sloppy: false }));
     world.heal();
     world.partition(['q', C], ['p', A, B]);
-    const answer = story.response(story.get('q', { context, r: 1, sloppy: false }));
-    expect(answer).toMatchObject({ kind: 'failed' });
+    const response = story.response(story.get('q', { context, r: 1, sloppy: false }));
+    expect(response).toMatchObject({ kind: 'failed' });
   });
 
-  it('wait for a member that is away, and for hints', () => {
-    const story = reaping(3);
+  it('a reap round waits for a member that is down, and for its hints', () => {
+    const story = reapingCluster(3);
     const { world, A, D } = story;
     const context = story.written(story.put('p', 'X', { w: 3 }));
     world.crash(A);
@@ -200,8 +201,8 @@ describe('reap rounds (rule 8)', () => {
     expect(rows(story)).toEqual([0, 0, 0, 0]);
   });
 
-  it('are not kept from a key for ever by a hint that cannot be read any more', () => {
-    const story = reaping(3);
+  it('a corrupt hint does not block the reaping of its key forever', () => {
+    const story = reapingCluster(3);
     const { world, A, D } = story;
     const context = story.written(story.put('p', 'X', { w: 3 }));
     world.crash(A);
@@ -212,29 +213,29 @@ describe('reap rounds (rule 8)', () => {
     expect(rows(story)).toEqual([0, 0, 0, 0]);
   });
 
-  it('are not tried again every minute while they come to nothing', () => {
-    const story = reaping(19, {}, 2 * 3_600_000);
+  it('a reap round that fails is not retried every minute', () => {
+    const story = reapingCluster(19, {}, 2 * 3_600_000);
     const { world, A } = story;
-    deleted(story);
-    // One is ready and never tells what it had.
+    putAndDelete(story);
+    // One member is ready for the round, but its report never arrives.
     world.tap({ from: A, kind: 'reapReport' }, 'drop');
     const isFirst = world.storage[0] === A;
     if (isFirst) world.tap({ to: A, kind: 'reapReport' }, 'drop');
     world.run(550_000);
     expect(world.newest).toMatchObject({ epoch: 2, reaped: undefined });
-    // Nobody waits for what each member had then.
-    let told = 0;
-    world.tap({ kind: 'reapReport', where: () => ++told > 0 }, 'watch');
+    // The members have stopped sending reports for the abandoned round.
+    let reports = 0;
+    world.tap({ kind: 'reapReport', where: () => ++reports > 0 }, 'watch');
     world.run(10_000);
-    expect(told).toBe(0);
+    expect(reports).toBe(0);
   });
 
   // @rule 9
-  it('leave a session that saw what is gone its answer (rule 9)', () => {
-    const story = reaping(4);
+  it('a session read with a reaped context succeeds, and needs all owners only if the row is gone (rule 9)', () => {
+    const story = reapingCluster(4);
     const { world, C } = story;
     const other = story.anotherKey();
-    const context = deleted(story);
+    const context = putAndDelete(story);
     const first = story.written(story.put('p', 'one', { key: other, w: 3 }));
     world.restart(story.A);
     world.run(3_000);
@@ -243,15 +244,16 @@ describe('reap rounds (rule 8)', () => {
     expect(story.found(story.get('p', { context })).values).toEqual([]);
     world.crash(C);
     world.run(3_000);
-    // What was folded says so itself; that a row is gone for good takes all owners.
+    // A pruned row records that it was pruned, so a quorum is enough. Only all owners together can show that
+    // a missing row was reaped.
     expect(story.found(story.get('p', { key: other, context: second })).values).toEqual(['two']);
     expect(story.failed(story.get('q', { context }))).toMatchObject({ code: 'stale_replicas' });
   });
 
-  it('leave it also where the key was written anew, while all owners can be asked', () => {
-    const story = reaping(20);
+  it('a session read with a reaped context succeeds on a rewritten key while all owners are reachable', () => {
+    const story = reapingCluster(20);
     const { world, C } = story;
-    const context = deleted(story);
+    const context = putAndDelete(story);
     world.run(2 * ROUND_MS);
     expect(rows(story)).toEqual([0, 0, 0, 0]);
     story.written(story.put('p', 'Y', { w: 3 }));
@@ -262,10 +264,9 @@ describe('reap rounds (rule 8)', () => {
     expect(story.found(story.get('p')).values).toEqual(['Y']);
   });
 
-  // Seeds 18, 1375 and 1410 of their days.
   // @rule 9
-  it('leave a session its answer that read while a round was under way', () => {
-    const story = reaping(8);
+  it('a context that was read during a reap round is accepted after the round', () => {
+    const story = reapingCluster(8);
     const { world, A } = story;
     const first = story.written(story.put('p', 'one', { w: 3 }));
     world.restart(A);
@@ -278,11 +279,12 @@ describe('reap rounds (rule 8)', () => {
     expect(story.found(story.get('p', { context })).values).toEqual(['two']);
   });
 
-  it('have a write that was under way told anew by its lead, not sent on as it was read before', () => {
-    const story = reaping(5);
+  it('a write in flight across a reap round is reconfirmed by its lead, so its stale copy resurrects nothing', () => {
+    const story = reapingCluster(5);
     const { world, A, B, C } = story;
     world.run(ROUND_MS / 2 - 25_000);
-    // B learns that X has no twin, and C hears of it only when it has been read and deleted.
+    // B learns that X is single-attempt. p freezes with its copy for C undelivered, and thaws after X is
+    // deleted and pruned.
     const late = world.tap({ from: 'p', to: C, kind: 'merge' }, 'drop');
     const put = story.put('p', 'X', { w: 3, timeoutMs: 60_000 });
     world.run(1_000);
@@ -300,11 +302,14 @@ describe('reap rounds (rule 8)', () => {
     expect(story.found(story.get('q', { r: 3 })).values).toEqual([]);
   });
 
-  describe('have nobody refused who asks an owner that has not heard of them yet', () => {
-    /** Until p has heard of the round, and the owner has from nobody. */
+  describe('an owner that has not heard of a reap round yet', () => {
+    /**
+     * Keeps the news of a round from `owner`, calls `before`, and runs until coordinator p knows that the
+     * round has begun.
+     */
     function lateFor<T>(story: Story, owner: string, before: () => T): T {
       const { world } = story;
-      deleted(story);
+      putAndDelete(story);
       world.run(60_000);
       for (const from of world.storage)
         for (const kind of ['epochChosen', 'topologyResponse'] as const)
@@ -315,8 +320,8 @@ describe('reap rounds (rule 8)', () => {
       return begun;
     }
 
-    it('for what is new', () => {
-      const story = reaping(16);
+    it('new requests succeed on an owner that has not heard of the reap round yet', () => {
+      const story = reapingCluster(16);
       lateFor(story, story.C, () => undefined);
       const all = { key: story.anotherKey(), sloppy: false };
       const [put, get] = [story.put('p', 'X', { ...all, w: 3 }), story.get('p', { ...all, r: 3 })];
@@ -325,8 +330,8 @@ describe('reap rounds (rule 8)', () => {
       expect(story.found(story.get('p', { ...all, r: 3 })).values).toEqual(['X']);
     });
 
-    it('for a write that was under way, of which it alone can tell', () => {
-      const story = reaping(16);
+    it('a write in flight is reconfirmed by a lead that has not heard of the reap round yet', () => {
+      const story = reapingCluster(16);
       const { world, A } = story;
       const { acks, put } = lateFor(story, A, () => ({
         acks: world.tap({ to: 'p', kind: 'mergeReply' }, 'drop'),
@@ -338,8 +343,8 @@ describe('reap rounds (rule 8)', () => {
     });
   });
 
-  it('leave a session its answer whose write was under way and superseded', () => {
-    const story = reaping(11);
+  it('the context of a write that was superseded while in flight across a reap round is accepted', () => {
+    const story = reapingCluster(11);
     const { world } = story;
     world.run(75_000);
     const acks = world.tap({ to: 'p', kind: 'mergeReply' }, 'drop');
@@ -357,8 +362,8 @@ describe('reap rounds (rule 8)', () => {
   });
 
   // @rule 9
-  it('leave a session its answer whose write is repeated after them', () => {
-    const story = reaping(9, { storage: 1, coordinators: 1, replicas: 1 });
+  it('the context of a write that is retried after a reap round is accepted', () => {
+    const story = reapingCluster(9, { storage: 1, coordinators: 1, replicas: 1 });
     const { world, A } = story;
     const first = story.written(story.put('p', 'one'));
     world.restart(A);
@@ -372,8 +377,8 @@ describe('reap rounds (rule 8)', () => {
     expect(story.found(story.get('p', { context: story.written(put()) })).values).toEqual(['three']);
   });
 
-  it('and also when the write had a condition', () => {
-    const story = reaping(18);
+  it('the context of a conditional write that is retried after a reap round is accepted', () => {
+    const story = reapingCluster(18);
     const { world, A } = story;
     const first = story.written(story.put('p', 'one', { w: 3 }));
     world.restart(A);
@@ -388,8 +393,8 @@ describe('reap rounds (rule 8)', () => {
   });
 
   // @rule 9
-  it('leave a session its answer whose write was under way', () => {
-    const story = reaping(10);
+  it('the context of a write that was in flight across a reap round is accepted', () => {
+    const story = reapingCluster(10);
     const { world, A, C } = story;
     const first = story.written(story.put('p', 'one', { w: 3 }));
     world.restart(A);
@@ -406,10 +411,10 @@ describe('reap rounds (rule 8)', () => {
     expect(story.found(story.get('q', { context })).values).toEqual(['two']);
   });
 
-  it('are as far apart as a repeated write is promised to be known, however long one takes to begin', () => {
-    const story = reaping(13);
+  it('a superseded id is remembered for a full reap interval, even if the previous round was slow to begin', () => {
+    const story = reapingCluster(13);
     const { world } = story;
-    deleted(story);
+    putAndDelete(story);
     const votes = world.tap({ kind: 'epochPrepare' }, 'drop');
     expect(world.until(() => votes.seen > 0, ROUND_MS)).toBeDefined();
     world.run(EVERY_MS - 10_000);
@@ -425,9 +430,9 @@ describe('reap rounds (rule 8)', () => {
     expect(story.found(story.get('q', { r: 3 })).values).toEqual([]);
   });
 
-  it('go on when the clock was far ahead at the last one', () => {
+  it('reap rounds continue after a round that ran while the clock was far ahead', () => {
     const ahead = { monoMs: 0, wallMs: 1.9e12 };
-    const story = reaping(14, { storage: 1, coordinators: 1, replicas: 1, skew: () => ahead });
+    const story = reapingCluster(14, { storage: 1, coordinators: 1, replicas: 1, skew: () => ahead });
     const { world, A } = story;
     const kill = () => story.written(story.remove('p', { context: story.written(story.put('p', 'X')) }));
     kill();
@@ -438,15 +443,15 @@ describe('reap rounds (rule 8)', () => {
   });
 
   // @rule 9
-  it('keep the history of a key small that is written through a year in which an owner dies in each write', () => {
-    const story = reaping(6, { storage: 3, coordinators: 1 });
+  it('reap rounds keep a history small through 365 writes that each crash an owner', () => {
+    const story = reapingCluster(6, { storage: 3, coordinators: 1 });
     const { world, owners, A } = story;
     let context = story.written(story.put('p', 'before', { w: 3 }));
     let longest = 0;
     for (let day = 1; day <= 365; day++) {
       world.run(EVERY_MS);
       const dies = owners[day % 3] ?? '';
-      // When it is the lead, another one leads the write too.
+      // When the lead crashes, another owner leads the write again.
       world.crashOn(dies, { kind: dies === A ? 'lead' : 'merge' }, 'afterCommit');
       context = story.written(story.put('p', `day ${day}`, { context, idempotencyKey: `${day}` }));
       world.run(1_000);
@@ -461,12 +466,12 @@ describe('reap rounds (rule 8)', () => {
 });
 
 // @rule 8
-it('an old disk that is found again beside its successor brings nothing back by the hints that it holds', () => {
-  const reaped = { everyMs: 3_000, bytesPerSecond: 8_000_000, scrubRowsPerSecond: 100, reapEveryMs: 100_000 };
+it('hints on a replaced disk that reappears beside its successor bring no reaped value back', () => {
+  const repair = { everyMs: 3_000, bytesPerSecond: 8_000_000, scrubRowsPerSecond: 100, reapEveryMs: 100_000 };
   const story = new Story({
     seed: 21,
     storage: 5,
-    repair: reaped,
+    repair,
     skew: () => ({ monoMs: 0, wallMs: 1.8e12 }),
   });
   const { world, A, B, C, D } = story;
@@ -479,7 +484,8 @@ it('an old disk that is found again beside its successor brings nothing back by 
   world.run(60_000);
   world.start('twin');
   const { disk } = world.store('twin');
-  const isBack = () => world.newest?.members.some((of) => of.disk === disk && of.state === 'active') === true;
+  const isBack = () =>
+    world.newest?.members.some((member) => member.disk === disk && member.state === 'active') === true;
   expect(world.until(isBack, 120_000)).toBeDefined();
   story.written(story.remove('p', { context, w: 3 }));
   world.run(600_000);
@@ -489,7 +495,7 @@ it('an old disk that is found again beside its successor brings nothing back by 
   expect([story.row('twin', 'hints') !== undefined, story.holds(D)]).toEqual([true, ['X']]);
   world.heal();
   world.run(10_000);
-  // So that the old disk would answer first.
+  // Slow down the successor, so that the old disk responds first.
   world.slow('twin', 5);
   world.start(A);
   world.run(30_000);

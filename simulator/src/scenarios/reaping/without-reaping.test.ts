@@ -2,28 +2,28 @@ import { describe, expect, it } from 'vitest';
 import { Story } from '../story.ts';
 import { DAY_MS } from '../../world/world.ts';
 
-/** Every pod in its next life, a year later. */
+/** Restarts every pod with its wall clock a year ahead. */
 function aYearPasses({ world }: Story): void {
   const later = { monoMs: 0, wallMs: 1.8e12 + 365 * DAY_MS };
   for (const id of [...world.storage, ...world.coordinators]) world.restart(id, later);
   world.run(3_000);
 }
 
-/** X was read and deleted, and everything that was under way has arrived. */
-function deleted(story: Story): void {
+/** Reads and deletes the key, and lets replication finish. */
+function readAndDelete(story: Story): void {
   const { context } = story.found(story.get('p'));
   story.written(story.remove('q', { context, w: 3 }));
   story.settle();
 }
 
-describe('nothing leaves a key state, as long as there are no reap rounds (law 6)', () => {
-  it('so that a disk from before the delete brings nothing back', () => {
+describe('tombstones without reap rounds (design principle 6)', () => {
+  it('a disk from before a delete does not bring the value back a year later', () => {
     const story = new Story({ seed: 1 });
     const { world, A, owners } = story;
     story.written(story.put('p', 'X', { w: 3 }));
     story.settle();
     const yesterday = world.cloneDisk(A);
-    deleted(story);
+    readAndDelete(story);
     world.crash(A);
     world.replaceDisk(A, yesterday);
     aYearPasses(story);
@@ -33,7 +33,7 @@ describe('nothing leaves a key state, as long as there are no reap rounds (law 6
     for (const node of owners) expect(story.stateAt(node)?.siblings).toMatchObject([{ deleted: true }]);
   });
 
-  it('nor does a hint that its holder kept through all of that', () => {
+  it('a hint from before a delete does not bring the value back a year later', () => {
     const story = new Story({ seed: 2 });
     const { world, A, D, owners } = story;
     world.crash(A);
@@ -43,8 +43,8 @@ describe('nothing leaves a key state, as long as there are no reap rounds (law 6
     world.restart(A);
     world.run(3_000);
     story.untilDrained();
-    deleted(story);
-    // What D had when it was cut off.
+    readAndDelete(story);
+    // Give D back the disk that still has the hint.
     world.crash(D);
     world.replaceDisk(D, disk);
     aYearPasses(story);
@@ -53,13 +53,13 @@ describe('nothing leaves a key state, as long as there are no reap rounds (law 6
     expect(story.found(story.get('p', { r: 3 })).values).toEqual([]);
   });
 
-  it('and a key that is written anew keeps its new value, whatever comes back of the old one', () => {
+  it('a deleted key that is written again keeps its new value when an old disk returns', () => {
     const story = new Story({ seed: 3 });
     const { world, B } = story;
     story.written(story.put('p', 'X', { w: 3 }));
     story.settle();
     const yesterday = world.cloneDisk(B);
-    deleted(story);
+    readAndDelete(story);
     aYearPasses(story);
     story.written(story.put('p', 'Y', { w: 3 }));
     world.crash(B);

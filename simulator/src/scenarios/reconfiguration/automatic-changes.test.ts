@@ -2,7 +2,6 @@ import { must } from '@circlet/shared/assert.ts';
 import { expect, it } from 'vitest';
 import { keyNamed, Story } from '../story.ts';
 
-/** As on Kubernetes: pods are started with the zone of their machine, and nobody plans or commits anything. */
 const ZONES = ['a', 'b', 'c'];
 const joins = (name: string) => ({
   zone: must(ZONES[Number(name.slice(1)) % ZONES.length], 'a zone'),
@@ -16,7 +15,7 @@ function zonesOfEachVnode({ world }: Story): ReadonlySet<number> {
   return new Set(owners.map((row) => new Set(row.map((i) => members[i]?.zone)).size));
 }
 
-it('founders that were not told their zones end up with the copies of each key in three of them, and so do those who join', () => {
+it('founders without configured zones, and later joiners, end up with the replicas of every key in three zones', () => {
   const story = new Story({ seed: 1, storage: 5, joins });
   const { world } = story;
   for (const key of keys) story.written(story.put('p', 'V', { key }));
@@ -26,7 +25,7 @@ it('founders that were not told their zones end up with the copies of each key i
     world.newest.members.every(({ name, zone }) => zone === joins(name).zone);
   expect(world.until(isArranged(5), 120_000)).toBeDefined();
   expect(zonesOfEachVnode(story)).toEqual(new Set([3]));
-  // All at once: one change, not one for each pod.
+  // All zones are set in one change, not one change per node.
   const { epoch } = must(world.newest, 'a topology');
   expect(epoch).toBeLessThanOrEqual(4);
 
@@ -41,7 +40,7 @@ it('founders that were not told their zones end up with the copies of each key i
   for (const key of keys) expect(story.found(story.get('q', { key, r: 3 })).values).toEqual(['V']);
 });
 
-it('one that dies after it was told to go, and has forgotten it, goes all the same, and comes back with an empty disk', () => {
+it('a draining node that restarts still leaves, and joins again with an empty disk', () => {
   const story = new Story({ seed: 2, storage: 4, joins });
   const { world } = story;
   for (const key of keys) story.written(story.put('p', 'V', { key }));
@@ -64,7 +63,7 @@ it('one that dies after it was told to go, and has forgotten it, goes all the sa
   for (const key of keys) expect(story.found(story.get('q', { key, r: 3 })).values).toEqual(['V']);
 });
 
-it('one that is told to go before it was taken in is not taken in', () => {
+it('a node that is drained before its automatic join does not join', () => {
   const story = new Story({ seed: 3, storage: 3, joins });
   const { world } = story;
   expect(
@@ -81,7 +80,7 @@ it('one that is told to go before it was taken in is not taken in', () => {
   expect(must(world.newest, 'a topology').epoch).toBe(epoch);
 });
 
-const nowhere = () => ({ zone: 'default', weight: 1, isEager: true });
+const noZone = () => ({ zone: 'default', weight: 1, isEager: true });
 const membersOf = ({ world }: Story) => world.newest?.members.map(({ name }) => name);
 
 function add({ world }: Story, name: string): void {
@@ -89,10 +88,10 @@ function add({ world }: Story, name: string): void {
   world.start(name);
 }
 
-it('one that dies again and again soon after its start is not taken in: strict writes would wait for it', () => {
-  const story = new Story({ seed: 1, storage: 3, joins: nowhere });
+it('a crash-looping node is not joined automatically, because strict writes would wait for it', () => {
+  const story = new Story({ seed: 1, storage: 3, joins: noZone });
   story.world.addStorage('n4', 'n4');
-  for (let life = 0; life < 3; life++) {
+  for (let boot = 0; boot < 3; boot++) {
     story.world.start('n4');
     story.world.run(3_000);
     story.world.crash('n4');
@@ -101,8 +100,8 @@ it('one that dies again and again soon after its start is not taken in: strict w
   expect(membersOf(story)).toEqual(['n1', 'n2', 'n3']);
 });
 
-it('nobody is taken in while a member is down, so that a new pod can still take its place', () => {
-  const story = new Story({ seed: 1, storage: 4, joins: nowhere });
+it('no node joins automatically while a member is down, so a new node can still replace that member', () => {
+  const story = new Story({ seed: 1, storage: 4, joins: noZone });
   const { world } = story;
   world.crash('n3');
   add(story, 'n5');
@@ -112,16 +111,16 @@ it('nobody is taken in while a member is down, so that a new pod can still take 
   expect(membersOf(story)).toEqual(['n1', 'n2', 'n4', 'n5']);
 });
 
-it('the first to know their zone are not given a copy of everything for being elsewhere than all others', () => {
-  const story = new Story({ seed: 1, storage: 6, joins: (name) => (name >= 'n6' ? joins(name) : nowhere()) });
+it('the first nodes to report a zone do not get a replica of every key for being alone in their zones', () => {
+  const story = new Story({ seed: 1, storage: 6, joins: (name) => (name >= 'n6' ? joins(name) : noZone()) });
   add(story, 'n7');
   story.world.run(60_000);
   expect(membersOf(story)).toContain('n7');
   expect(zonesOfEachVnode(story)).toEqual(new Set([1]));
 });
 
-it('one that an operator had leave does not ask to be taken in on its way out', () => {
-  const story = new Story({ seed: 1, storage: 4, joins: nowhere });
+it('a node that an operator removes does not ask to join again while it leaves', () => {
+  const story = new Story({ seed: 1, storage: 4, joins: noZone });
   const calls = story.world.tap({ kind: 'volunteer' }, 'watch');
   story.world.run(5_000);
   story.world.operator.change('n1', { verb: 'leave', names: ['n4'] });
@@ -129,11 +128,11 @@ it('one that an operator had leave does not ask to be taken in on its way out', 
   expect([calls.seen, membersOf(story)]).toEqual([0, ['n1', 'n2', 'n3']]);
 });
 
-it('one that joins without a zone does not take theirs from those who come later', () => {
+it('a node that joins without a zone does not keep later nodes from getting theirs', () => {
   const story = new Story({
     seed: 1,
     storage: 3,
-    joins: (name) => (name === 'n4' ? nowhere() : joins(name)),
+    joins: (name) => (name === 'n4' ? noZone() : joins(name)),
   });
   for (const name of ['n4', 'n5']) {
     story.world.run(40_000);

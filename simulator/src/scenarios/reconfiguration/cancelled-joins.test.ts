@@ -6,31 +6,32 @@ const repair = { everyMs: 3_000, bytesPerSecond: 8_000_000, scrubRowsPerSecond: 
 const skew = () => ({ monoMs: 0, wallMs: 1.8e12 });
 
 // @rule 10
-describe('a pod whose join was cancelled, and that has kept its rows (rules 8 and 10)', () => {
+describe('a node that kept its rows after a cancelled join (rules 8 and 10)', () => {
   it.each([
     { who: 'saw the join', isAway: false },
     { who: 'missed the join', isAway: true },
-  ])('is not taken for empty, and brings nothing back, through a member that $who', ({ isAway }) => {
+  ])('a node with rows from a cancelled join cannot join again through a member that $who', ({ isAway }) => {
     const story = new Story({ seed: 1, storage: 3, repair, skew });
     const { world } = story;
     const written = keys.map((key) => ({ key, context: story.written(story.put('p', 'X', { key, w: 3 })) }));
-    // Something for the scrub to find dead, so that there is a round when its time has come: 70 s after the start.
+    // Give the scrub a tombstone to find, so that a reap round starts at the earliest time, 70 s after the
+    // start.
     story.written(story.remove('p', { context: story.written(story.put('p', 'Y', { w: 3 })), w: 3 }));
     world.addStorage('n4', 'n4');
     world.start('n4');
     world.run(65_000 - world.nowMs);
 
     if (isAway) world.isolate('n3');
-    const still = world.tap({ kind: 'moved' }, 'drop');
+    const moveReports = world.tap({ kind: 'moved' }, 'drop');
     expect(world.operator.change('n1', { verb: 'join', names: ['n4'] })).toBeUndefined();
     world.run(2_000);
     expect(keys.some((key) => story.holds('n4', key).includes('X'))).toBe(true);
     expect(world.operator.change('n1', { verb: 'cancel', names: [] })).toBeUndefined();
-    still.stop();
+    moveReports.stop();
     world.run(200);
     world.heal();
     world.run(1_500);
-    for (const of of written) story.written(story.remove('p', { ...of, w: 3 }));
+    for (const entry of written) story.written(story.remove('p', { ...entry, w: 3 }));
     expect(world.until(() => world.newest?.reaped !== undefined, 20_000)).toBeDefined();
     world.run(1_000);
 

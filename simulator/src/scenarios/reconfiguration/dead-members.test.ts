@@ -1,7 +1,7 @@
 import { describe, expect, it } from 'vitest';
 import { keyNamed, Story } from '../story.ts';
 
-/** A cluster beside which pods run that are in no topology. */
+/** Returns a cluster of `storage` members, with `newPods` running beside it as non-members. */
 function storyWith(storage: number, ...newPods: readonly string[]): Story {
   return storyOf({ storage }, ...newPods);
 }
@@ -17,10 +17,10 @@ function storyOf(size: { storage: number; replicas?: number }, ...newPods: reado
   return story;
 }
 
-/** What is begun with a dead member as if it lived waits for it for ever: it was to hand over what it has. */
+/** A change that treated a dead member as alive would wait forever for it to hand over its data. */
 // @rule 10
 describe('a member that is down (rule 10)', () => {
-  it('is not replaced before the others have given it up, and then in one step', () => {
+  it('a dead member can be replaced only after the other members have declared it down', () => {
     const { world } = storyWith(3, 'n9');
     const replace = () => world.operator.change('n1', { verb: 'replace', names: ['n2', 'n9'] });
     world.crash('n2');
@@ -37,13 +37,13 @@ describe('a member that is down (rule 10)', () => {
     ]);
   });
 
-  it('is not asked to leave', () => {
+  it('a leave is refused while the leaving member is down', () => {
     const { world } = storyWith(4);
     world.crash('n2');
     world.run(20_000);
     const leave = () => world.operator.change('n1', { verb: 'leave', names: ['n2'] });
     expect(leave()).toMatch(/^n2 is down, .*: start it, or replace it/);
-    // One that has just started has nobody's word for it yet.
+    // A node that has just restarted has no confirmed status for n2 yet.
     world.restart('n1');
     world.run(500);
     expect(leave()).toMatch(/^n2 does not answer, .*ask again in some seconds/);
@@ -54,8 +54,8 @@ describe('a member that is down (rule 10)', () => {
   });
 });
 
-/** How many of 60 keys take no write. */
-function refused(story: Story, sloppy: boolean, w = 2): number {
+/** Writes 60 keys and returns how many writes failed. */
+function failedWrites(story: Story, sloppy: boolean, w = 2): number {
   const calls = Array.from({ length: 60 }, (_, i) =>
     story.put('p', 'v', { key: keyNamed(`k${i}`), sloppy, w }),
   );
@@ -63,9 +63,9 @@ function refused(story: Story, sloppy: boolean, w = 2): number {
 }
 
 // @rule 10
-describe('two that join three and die both (rule 10)', () => {
+describe('two nodes that both die while joining a cluster of three (rule 10)', () => {
   it.each(['filling', 'switching'] as const)(
-    'while they are %s take no key from those who write, whose old owners are all there',
+    'no write fails when two joining nodes die in phase %s, since the old owners are all up',
     (phase) => {
       const story = storyWith(3, 'n4', 'n5');
       const { world } = story;
@@ -75,7 +75,7 @@ describe('two that join three and die both (rule 10)', () => {
       for (const name of ['n4', 'n5']) world.crash(name);
       for (const forMs of [0, 20_000]) {
         world.run(forMs);
-        expect([refused(story, true), refused(story, false)]).toEqual([0, 0]);
+        expect([failedWrites(story, true), failedWrites(story, false)]).toEqual([0, 0]);
       }
       expect(world.newest?.move?.phase).toBe(phase);
       slow.stop();
@@ -85,8 +85,9 @@ describe('two that join three and die both (rule 10)', () => {
     },
   );
 
-  // By then both own keys: two of three owners are down, as they would be after the change.
-  it('in a later wave leave others to stand in for them, and a cancel keeps what the first has moved', () => {
+  // After the first wave both nodes own keys, so some keys have two of three owners down, as they would after
+  // the change.
+  it('fallbacks cover for two joining nodes that die in a later wave, and a cancel keeps the first wave', () => {
     const story = storyWith(3, 'n4', 'n5');
     const { world } = story;
     expect(world.operator.change('n1', { verb: 'join', names: ['n4', 'n5'] })).toBeUndefined();
@@ -96,36 +97,46 @@ describe('two that join three and die both (rule 10)', () => {
     for (const name of ['n4', 'n5']) world.crash(name);
     world.run(20_000);
     expect(isLater()).toBe(true);
-    expect(refused(story, true)).toBe(0);
+    expect(failedWrites(story, true)).toBe(0);
     expect(world.operator.change('n1', { verb: 'cancel', names: [] })).toBeUndefined();
     world.run(5_000);
-    expect([refused(story, true), refused(story, false)]).toEqual([0, 0]);
+    expect([failedWrites(story, true), failedWrites(story, false)]).toEqual([0, 0]);
     expect(world.newest?.members.map(({ name, state }) => `${name} ${state}`)).toEqual(
       ['n1', 'n2', 'n3', 'n4', 'n5'].map((name) => `${name} active`),
     );
   });
 });
 
-// A majority of one or two copies is all of them.
+// With one or two replicas, a majority is all of them.
 // @rule 10
-describe('one that joins and dies while it is filled', () => {
+describe('a joining node that dies while it is filled', () => {
   it.each([
-    ['holds up w=2 of two copies when nobody can stand in', { storage: 2, replicas: 2 }, 2, false],
-    ['does not hold up w=1 of two copies', { storage: 2, replicas: 2 }, 1, true],
-    ['holds up nothing of two copies when a third member can stand in', { storage: 3, replicas: 2 }, 2, true],
-    ['holds up a sole copy when nobody can stand in', { storage: 1, replicas: 1 }, 1, false],
-    ['holds up no sole copy when another member can stand in', { storage: 2, replicas: 1 }, 1, true],
-  ])('%s', (_, size, w, takesAll) => {
+    ['blocks w=2 of two replicas if there is no fallback', { storage: 2, replicas: 2 }, 2, false],
+    ['does not block w=1 of two replicas', { storage: 2, replicas: 2 }, 1, true],
+    [
+      'does not block w=2 of two replicas if a third member is a fallback',
+      { storage: 3, replicas: 2 },
+      2,
+      true,
+    ],
+    ['blocks writes to a single replica if there is no fallback', { storage: 1, replicas: 1 }, 1, false],
+    [
+      'does not block writes to a single replica if another member is a fallback',
+      { storage: 2, replicas: 1 },
+      1,
+      true,
+    ],
+  ])('a dead joining node %s', (_, size, w, takesAll) => {
     const story = storyOf(size, 'n4');
     const { world } = story;
     const slow = world.tap({ kind: 'refillResponse' }, 'drop');
     expect(world.operator.change('n1', { verb: 'join', names: ['n4'] })).toBeUndefined();
     world.crash('n4');
     world.run(20_000);
-    expect(refused(story, true, w) === 0).toBe(takesAll);
+    expect(failedWrites(story, true, w) === 0).toBe(takesAll);
     slow.stop();
     world.start('n4');
     expect(world.until(() => world.newest?.move === undefined, 120_000)).toBeDefined();
-    expect(refused(story, true, w)).toBe(0);
+    expect(failedWrites(story, true, w)).toBe(0);
   });
 });

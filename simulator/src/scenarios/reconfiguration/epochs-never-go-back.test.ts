@@ -5,9 +5,9 @@ const epochAt = ({ world }: Story, coordinator: string) =>
   world.coordinator(coordinator).ring?.topology.epoch ?? 0;
 
 // @rule 11
-describe('an epoch never goes back (rule 11)', () => {
-  // Seed 2136 of 83c98fb. The others have gone on while E was away; p knows, and then E is all that it can reach.
-  it('in a coordinator that is cut off from all who have gone on, and hears who has not', () => {
+describe('epochs only increase (rule 11)', () => {
+  // The cluster moves to a new epoch while E is partitioned. p learns that epoch, and then can reach only E.
+  it('a coordinator keeps its epoch when it can reach only a node with an older topology', () => {
     const story = new Story({ seed: 1, storage: 5 });
     const { world, A, E } = story;
     world.isolate(E);
@@ -21,11 +21,11 @@ describe('an epoch never goes back (rule 11)', () => {
     world.heal();
     const others = world.storage.filter((name) => name !== E);
     world.partition(['p', E], [...others, 'q']);
-    const told = world.tap({ from: E, to: 'p', kind: 'topologyResponse' }, 'watch');
-    // What p says of the epoch is lost, or E would have gone on itself.
+    const responses = world.tap({ from: E, to: 'p', kind: 'topologyResponse' }, 'watch');
+    // Drop p's topology, or E would catch up from it.
     const silent = world.tap({ from: 'p', to: E, kind: 'topologyResponse' }, 'drop');
     world.run(30_000);
-    expect(told.seen).toBeGreaterThan(0);
+    expect(responses.seen).toBeGreaterThan(0);
     expect(epochAt(story, 'p')).toBe(epoch);
     silent.stop();
     world.heal();

@@ -4,10 +4,10 @@ import type { Disk } from '../../world/disk.ts';
 import { Story } from '../story.ts';
 
 /**
- * A cluster that went some epochs and was wiped; one of its disks was put aside. p never restarts, so it knows that cluster yet
- * while another one of the same name is founded.
+ * Takes a cluster through a few epochs and wipes it, keeping a copy of A's disk. Coordinator p keeps running,
+ * so it still has the old topology when the new cluster is founded.
  */
-function wiped(
+function wipedCluster(
   seed: number,
   storage = 3,
 ): { readonly story: Story; readonly old: Disk; readonly epoch: number } {
@@ -26,13 +26,13 @@ function wiped(
   return { story, old, epoch };
 }
 
-function foundedAnew({ world }: Story): void {
+function foundAgain({ world }: Story): void {
   for (const id of [...world.storage, 'q']) world.start(id);
   world.run(10_000);
 }
 
-/** A pod of the new cluster is started on a disk of the former one. */
-function comesBack({ world, A }: Story, old: Disk): void {
+/** Restarts A on its disk from the earlier generation. */
+function reattachOldDisk({ world, A }: Story, old: Disk): void {
   world.crash(A);
   world.replaceDisk(A, old);
   world.start(A);
@@ -48,13 +48,13 @@ function epochsOf({ world }: Story): Readonly<Record<string, number | undefined>
 }
 
 // @rule 11
-describe('a cluster that is founded where one of the same name had come to epoch 3 (rule 11)', () => {
+describe('a cluster founded under the name of one that had reached epoch 3 (rule 11)', () => {
   // @rule 12
-  it('is not taken over by a coordinator that knows the old one, which learns the new one', () => {
-    const { story } = wiped(1);
+  it("a coordinator with the old topology adopts the new cluster's instead of spreading its own", () => {
+    const { story } = wipedCluster(1);
     const { world } = story;
     for (const id of world.storage) world.start(id);
-    // Its frames come before there is a topology, and with every one a pod may ask for the one that it knows.
+    // p's frames reach the nodes before they have a topology, and each one may prompt a node to request p's.
     for (let i = 0; i < 40; i++) {
       story.put('p', 'lost', { timeoutMs: 100 });
       world.run(50);
@@ -66,13 +66,13 @@ describe('a cluster that is founded where one of the same name had come to epoch
     expect(story.found(story.get('q')).values).not.toContain('old');
   });
 
-  it('loses no coordinator to one old disk, which serves nothing and says what to do', () => {
-    const { story, old, epoch } = wiped(2);
+  it('a node on a disk of the earlier generation serves nothing, misleads no coordinator and logs what to do', () => {
+    const { story, old, epoch } = wipedCluster(2);
     const { world, A, B, C } = story;
-    foundedAnew(story);
+    foundAgain(story);
     story.written(story.put('p', 'new', { w: 3, sloppy: false }));
     const replaced = world.logCount('topology_replaced');
-    comesBack(story, old);
+    reattachOldDisk(story, old);
     for (let i = 0; i < 200; i++) {
       for (const via of world.coordinators)
         expect(story.found(story.get(via, { r: 1 })).values).toEqual(['new']);
@@ -88,7 +88,7 @@ describe('a cluster that is founded where one of the same name had come to epoch
       },
     ]);
     for (const id of [B, C]) expect(world.node(id).readiness.ready).toBe(true);
-    // As it was told to.
+    // Follow the advice in the alarm.
     world.crash(A);
     world.wipe(A);
     world.start(A);
@@ -98,12 +98,12 @@ describe('a cluster that is founded where one of the same name had come to epoch
     expect(story.holds(A)).toEqual(['new']);
   });
 
-  it('gets back a coordinator that heard the old disk first, and keeps it', () => {
-    const { story, old, epoch } = wiped(3);
+  it("a coordinator that first learned the old disk's topology switches to the new cluster, and stays with it", () => {
+    const { story, old, epoch } = wipedCluster(3);
     const { world, B, C } = story;
-    foundedAnew(story);
+    foundAgain(story);
     story.written(story.put('p', 'new', { w: 3, sloppy: false }));
-    comesBack(story, old);
+    reattachOldDisk(story, old);
     world.crash('q');
     world.partition('q', [B, C]);
     world.start('q');
@@ -113,7 +113,7 @@ describe('a cluster that is founded where one of the same name had come to epoch
     world.heal();
     world.run(5_000);
     expect(epochsOf(story)['q']).toBe(1);
-    // Cut off from the living for longer than it takes to doubt them, it hears nothing but the old disk.
+    // q hears only the old disk, for longer than it takes to doubt its topology.
     world.partition('q', [B, C]);
     world.run(20_000);
     expect(epochsOf(story)['q']).toBe(1);
@@ -122,12 +122,12 @@ describe('a cluster that is founded where one of the same name had come to epoch
     expect(story.found(story.get('q')).values).toEqual(['new']);
   });
 
-  it('gets back a pod that lost its disk and heard the old one first', () => {
-    const { story, old, epoch } = wiped(4, 5);
+  it("an empty node that first learned the old disk's topology switches to the new cluster", () => {
+    const { story, old, epoch } = wipedCluster(4, 5);
     const { world, A, B } = story;
-    foundedAnew(story);
+    foundAgain(story);
     story.written(story.put('p', 'new', { w: 3, sloppy: false }));
-    comesBack(story, old);
+    reattachOldDisk(story, old);
     world.crash(B);
     world.wipe(B);
     world.partition(
@@ -143,8 +143,8 @@ describe('a cluster that is founded where one of the same name had come to epoch
     world.crash(A);
     world.wipe(A);
     world.start(A);
-    const isWhole = () => [A, B].every((id) => world.memberState(id) === 'active');
-    expect(world.until(isWhole, 120_000)).toBeDefined();
+    const areActive = () => [A, B].every((id) => world.memberState(id) === 'active');
+    expect(world.until(areActive, 120_000)).toBeDefined();
     for (const id of [A, B]) expect(story.holds(id)).toEqual(['new']);
   });
 });
