@@ -57,7 +57,7 @@ export const progressSchema = z.object({
   epoch: z.int().optional(),
 });
 
-export const move = z.object({
+export const moveSchema = z.object({
   epoch: z.int(),
   phase: z.enum(['filling', 'switching', 'refilling']).nullable(),
   /** Members that are not alive. No change can finish without them. */
@@ -83,4 +83,4 @@ export type TransferStats = z.infer<typeof transferSchema>;
 export type ChangeRequest = z.infer<typeof changeSchema>;
 export type ChangePlan = z.infer<typeof planSchema>;
 export type ChangeProgress = z.infer<typeof progressSchema>;
-export type ChangeStatus = z.infer<typeof move>;
+export type ChangeStatus = z.infer<typeof moveSchema>;

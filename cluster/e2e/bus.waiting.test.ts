@@ -39,8 +39,8 @@ async function connectPod(ports: readonly number[]) {
   const connected = vi.fn<Connected>();
   const servers = ports.map((port) => `127.0.0.1:${port}`);
   const notices: LogEvent[] = [];
-  const notice = (event: LogEvent) => void notices.push(event);
-  const transport = await connectNats({ servers, cluster: 'c', role: 'storage', name: 'a', notice });
+  const log = (event: LogEvent) => void notices.push(event);
+  const transport = await connectNats({ servers, cluster: 'c', role: 'storage', name: 'a', log });
   await transport.reached;
   const frame = vi.fn<(bytes: Uint8Array) => void>();
   transport.listen({ frame, undelivered: () => undefined, connected });
@@ -108,13 +108,13 @@ it('a pod whose subjects NATS refuses logs the cluster id, stays disconnected, a
     );
   allow('circlet');
   const server = serve(port, '-c', file);
-  const notice = vi.fn<(notice: LogEvent) => void>();
+  const log = vi.fn<(notice: LogEvent) => void>();
   const connected = vi.fn<Connected>();
   const servers = [`127.0.0.1:${port}`];
-  const transport = await connectNats({ servers, cluster: 'shop', role: 'coordinator', name: 'a', notice });
+  const transport = await connectNats({ servers, cluster: 'shop', role: 'coordinator', name: 'a', log });
   transport.listen({ frame: () => undefined, undelivered: () => undefined, connected });
   await vi.waitFor(() => {
-    expect(notice).toHaveBeenCalledWith({
+    expect(log).toHaveBeenCalledWith({
       level: 'alarm',
       event: 'nats_permission_denied',
       fields: {

@@ -2,7 +2,7 @@ import { statSync } from 'node:fs';
 import { resolve } from 'node:path';
 import { Command, InvalidArgumentError, Option } from 'commander';
 import { coordinatorOptions } from '@circlet/coordinator/options.ts';
-import { ignoredNotice, unknownVariables } from '@circlet/shared/config/ignored-settings.ts';
+import { ignoredLogEvent, unknownVariables } from '@circlet/shared/config/ignored-settings.ts';
 import { OptionError } from '@circlet/shared/config/options.ts';
 import { stopOnSignal } from '@circlet/shared/adapters/signals.ts';
 import { sendLastSpans } from '@circlet/otel/traces/tracing.ts';
@@ -65,7 +65,7 @@ async function main(): Promise<void> {
   });
   const why = 'a development cluster does not read it: see --help';
   for (const ignored of unknownVariables(process.env, ['logLevel', 'corsOrigins'], why))
-    writeLog(logger, ignoredNotice(ignored));
+    writeLog(logger, ignoredLogEvent(ignored));
   // Tracing starts before the pods, which check only once whether it is enabled.
   const traced = traces && (await (await import('./local-traces.ts')).startLocalTraces());
   const starting = startEmbedded({

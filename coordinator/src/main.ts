@@ -1,7 +1,7 @@
 import { connectNats } from '@circlet/shared/adapters/nats-transport.ts';
 import { readSecrets, SecretsError } from '@circlet/shared/adapters/secrets.ts';
 import { exitOnSignal, stopOnSignal } from '@circlet/shared/adapters/signals.ts';
-import { ignoredNotice } from '@circlet/shared/config/ignored-settings.ts';
+import { ignoredLogEvent } from '@circlet/shared/config/ignored-settings.ts';
 import type { LogEvent } from '@circlet/shared/host/machine.ts';
 import { natsCredentials } from '@circlet/shared/config/cluster-options.ts';
 import {
@@ -61,7 +61,7 @@ async function main(): Promise<void> {
     writeLog(logger, floods.throttle(event));
   };
   const given = givenOptions(coordinatorOptions, process.argv.slice(2), process.env);
-  for (const ignored of ignoredAtStart(options, given, process.env)) log(ignoredNotice(ignored));
+  for (const ignored of ignoredAtStart(options, given, process.env)) log(ignoredLogEvent(ignored));
   const modules = await loadModules(options.reconcilers, log).catch((error: unknown) => {
     throw new OptionError(`--reconcilers: ${error instanceof Error ? error.message : String(error)}`);
   });
@@ -72,7 +72,7 @@ async function main(): Promise<void> {
     role: 'coordinator',
     name,
     credentials,
-    notice: log,
+    log,
   });
   const pod = new CoordinatorPod({
     name,

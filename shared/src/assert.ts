@@ -1,6 +1,6 @@
 /**
- * Assertions stay on in production: a broken invariant is our bug, and a pod that goes on with one
- * spreads it to its replicas. What others send us is checked with ordinary code and answered instead.
+ * Assertions stay on in production: a broken invariant is a bug, and a node that carried on would spread the
+ * damage to other replicas. Input from clients and peers is validated with ordinary code and refused instead.
  */
 export class AssertionError extends Error {
   override name = 'AssertionError';
@@ -10,7 +10,7 @@ export function assert(condition: unknown, message: string): asserts condition {
   if (!condition) throw new AssertionError(message);
 }
 
-/** The value, known to be there. */
+/** Returns the value, asserting that it is neither undefined nor null. */
 export function must<T>(value: T | undefined | null, message: string): T {
   if (value === undefined || value === null) throw new AssertionError(message);
   return value;

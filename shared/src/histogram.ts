@@ -1,9 +1,9 @@
 /**
- * How often something was how large, in buckets, since the process began. Whoever measures adds a number to two others: twenty
- * nanoseconds, where a histogram of OpenTelemetry's SDK takes 0.6 microseconds, four times in a request that takes ninety.
+ * A cumulative histogram with fixed buckets. Recording a value takes twenty nanoseconds. The OpenTelemetry
+ * SDK's takes 0.6 microseconds, and a request of ninety microseconds records four values.
  */
 export class Histogram {
-  /** Upper bounds, inclusive; what is above them all is counted behind them. */
+  /** Inclusive upper bounds. Larger values go into one extra bucket at the end. */
   readonly bounds: readonly number[];
   readonly counts: number[];
   sum = 0;
@@ -25,9 +25,9 @@ export class Histogram {
   }
 }
 
-/** From a hit in memory to the longest timeout, in seconds. */
+/** Bounds in seconds, from an in-memory hit to the longest timeout. */
 export const DURATIONS: readonly number[] = [
   0.0005, 0.001, 0.0025, 0.005, 0.01, 0.025, 0.05, 0.1, 0.25, 0.5, 1, 2.5, 5, 10, 60,
 ];
-/** Of things that come one by one, and now and then in heaps. */
+/** Bounds for counts that are usually small and occasionally large. */
 export const AMOUNTS: readonly number[] = [0, 1, 2, 5, 10, 20, 50, 100, 200, 500, 1_000];

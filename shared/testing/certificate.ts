@@ -2,7 +2,10 @@ import { execFileSync } from 'node:child_process';
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 
-/** A certificate for this machine that vouches for itself: as `ca.crt` and `key` in the folder, and in PEM. */
+/**
+ * Creates a self-signed certificate for localhost, as `ca.crt` and `key` in the folder, and returns it in
+ * PEM.
+ */
 export function selfSigned(folder: string) {
   const [certFile, keyFile] = [join(folder, 'ca.crt'), join(folder, 'key')];
   const subject = ['-subj', '/CN=test', '-addext', 'subjectAltName=IP:127.0.0.1,DNS:localhost'];

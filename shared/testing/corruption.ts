@@ -1,6 +1,8 @@
 import { DecodeError } from '../src/codec/bytes.ts';
 
-/** What `read` gives, or the refusal it throws. Any other error is a bug and passes through. */
+/**
+ * Returns the result of `read`, or the DecodeError that it throws. Any other error is a bug and propagates.
+ */
 export function readOrRefusal<T>(read: () => T): T | DecodeError {
   try {
     return read();
@@ -10,12 +12,12 @@ export function readOrRefusal<T>(read: () => T): T | DecodeError {
   }
 }
 
-/** `bytes`, cut short at every position. */
-export function cuts(bytes: Uint8Array): readonly Uint8Array[] {
+/** Returns `bytes` truncated at every position. */
+export function truncations(bytes: Uint8Array): readonly Uint8Array[] {
   return Array.from(bytes, (_, length) => bytes.slice(0, length));
 }
 
-/** `bytes`, each time with another one of its first `length` bytes' bits changed. */
+/** Returns one copy of `bytes` for each bit of its first `length` bytes, with that bit flipped. */
 export function bitFlips(bytes: Uint8Array, length = bytes.length): readonly Uint8Array[] {
   return Array.from({ length: length * 8 }, (_, bit) =>
     bytes.map((byte, at) => (at === bit >> 3 ? byte ^ (1 << (bit & 7)) : byte)),

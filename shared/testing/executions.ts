@@ -17,31 +17,33 @@ import { assemble, completePart, partsOf, type StatePart } from '../src/causalit
 import { encodeState } from '../src/causality/state-codec.ts';
 
 /**
- * One key, two to four replicas, and everything that can happen to it: writes led by any replica, several attempts
- * at one write, contexts from gets (whole or a page, of one replica or several), from puts, or none; states cut into
- * parts, which are kept for ever and delivered anywhere, in any order, any number of times, or never; lost disks.
+ * A model of one key on two to four replicas. It generates writes led by any replica, several attempts at one
+ * write, contexts from gets (complete or a page, from one replica or several), from puts, or none, and lost
+ * disks. States are split into parts, which can be delivered anywhere, in any order, any number of times, or
+ * never.
  *
- * Beside the real states it keeps what is *meant*, in write-ids and nothing else (invariants.md, "Cover"):
+ * Beside the real states it keeps a specification in terms of write ids alone:
  *
- * - `covers`, what the context of a write claims: after a get of everything, all that the state read had merged or
- *   seen superseded; after a page, the writes shown; after a put, what was sent and the write itself.
- * - `supersedes`, what the client had seen: the writes it was shown and, transitively, what they had superseded.
- * - of each state, the writes merged into it and all that these cover. It must show the ones less the others,
- *   wherever and whenever somebody looks: that is the whole specification.
+ * - `covers`: what a write's context claims. After a complete get, everything that the state read had merged
+ *   or seen superseded; after a page, the writes shown; after a put, the sent context and the write itself.
+ * - `supersedes`: what the client had seen, that is, the writes it was shown and, transitively, those they
+ *   superseded.
+ * - For each state, the writes merged into it and all that these cover. At all times the state must show
+ *   exactly the merged writes that are not covered.
  */
-export interface Write {
+export interface ModelWrite {
   readonly writeId: WriteId;
   readonly context: Context;
   readonly covers: ReadonlySet<WriteId>;
   readonly supersedes: ReadonlySet<WriteId>;
-  /** A fact about the write, fixed at its birth: one attempt through one lead was made, and no other ever will be. */
+  /** Fixed when the write is created: it is attempted once, through one lead, and never again. */
   readonly singleAttempt: boolean;
   readonly copy: Omit<Sibling, 'dots'>;
   /** A client's retry reaches another coordinator, which stamps its own time. */
   readonly retriedByClient: boolean;
 }
 
-/** What a state means. */
+/** The specification's view of a state. */
 export interface Meaning {
   readonly merged: ReadonlySet<WriteId>;
   readonly covered: ReadonlySet<WriteId>;
@@ -54,20 +56,20 @@ export const bothOf = (a: Meaning, b: Meaning): Meaning => ({
   covered: new Set([...a.covered, ...b.covered]),
 });
 
-/** The siblings that a state with this meaning must show. */
+/** Returns the siblings that a state with this meaning must show. */
 export const shownBy = ({ merged, covered }: Meaning): readonly WriteId[] =>
   [...merged].filter((id) => !covered.has(id)).toSorted();
 
 /** A part as it travels. */
 export interface Message {
   readonly part: StatePart;
-  /** What it was cut from. */
+  /** The state that it was split from. */
   readonly whole: KeyState;
-  /** What a receiver knows more when it has merged it. */
+  /** What merging it adds to the receiver's meaning. */
   readonly means: Meaning;
 }
 
-interface Held {
+interface ClientContext {
   readonly context: Context;
   readonly covers: ReadonlySet<WriteId>;
   readonly seen: ReadonlySet<WriteId>;
@@ -78,15 +80,15 @@ export class Execution {
   readonly meanings: Meaning[];
   /** Every message ever sent. */
   readonly messages: Message[] = [];
-  readonly writes: Write[] = [];
+  readonly writes: ModelWrite[] = [];
   readonly singleAttempt = new Set<WriteId>();
-  /** Where a replica or a reader saw something else than was meant. */
+  /** Violations: cases where a replica or a reader differed from the specification. */
   readonly wrong: string[] = [];
-  /** Deliveries of last parts that need others. */
+  /** Deliveries of last parts that require earlier ones. */
   readonly lastParts = { merged: 0, refused: 0 };
-  private readonly held: Held[] = [{ context: emptyContext, covers: new Set(), seen: new Set() }];
+  private readonly held: ClientContext[] = [{ context: emptyContext, covers: new Set(), seen: new Set() }];
   private readonly serials: number[];
-  /** What a message takes: larger states travel in parts. */
+  /** The size of a message; larger states travel in parts. */
   private readonly maxBytes: number;
 
   constructor(replicas: number, maxBytes: number) {
@@ -96,13 +98,16 @@ export class Execution {
     this.serials = this.replicas.map(() => 0);
   }
 
-  /** The writes that nothing attempted has seen, in the order of a state: what is left when no disk was lost. */
+  /**
+   * Returns the sorted writes that no attempted write had seen. They are the final siblings if no disk was
+   * lost.
+   */
   expected(): readonly WriteId[] {
     const superseded = new Set(this.writes.flatMap((write) => [...write.supersedes]));
     return this.writes.flatMap(({ writeId }) => (superseded.has(writeId) ? [] : [writeId])).toSorted();
   }
 
-  write(writeId: WriteId): Write {
+  write(writeId: WriteId): ModelWrite {
     return must(
       this.writes.find((write) => write.writeId === writeId),
       'a write that was made',
@@ -137,7 +142,7 @@ export class Execution {
     this.expectShown('a reader', state, means);
     const shown = state.siblings.filter((_, i) => page === 0 || ((page >> (i % 8)) & 1) === 1);
     const ids = shown.map(({ writeId }) => writeId);
-    // As the coordinator does it: a page that shows everything is none.
+    // As in the coordinator, a page that shows every sibling counts as a complete read.
     const isPage = shown.length < state.siblings.length;
     this.held.push({
       context: contextOf(isPage ? stateOfOnly(shown) : state, this.singleAttempt),
@@ -146,7 +151,7 @@ export class Execution {
     });
   }
 
-  /** What a coordinator that merges these replicas comes to; each sends its state in parts. */
+  /** Merges these replicas as a coordinator would; each sends its state in parts. */
   private read(from: readonly number[]): readonly [KeyState, Meaning] {
     const states = from.map((at) =>
       assemble(partsOf(this.replica(at), this.maxBytes).map(({ state }) => state)),
@@ -167,7 +172,7 @@ export class Execution {
     const n = this.writes.length;
     const sent = must(
       this.held[this.held.length - 1 - (context % this.held.length)],
-      'blind is always there',
+      'the empty context is always available',
     );
     const copy = {
       writeId: writeIdOf(n),
@@ -201,8 +206,10 @@ export class Execution {
     if (again !== undefined) this.attempt(again, at, 1 + (write % 3));
   }
 
-  /** A lead that holds the write, or has it closed, mints nothing and says what it has (protocol.md, rule 1). */
-  private attempt(write: Write, at: number, retries: number): readonly Dot[] {
+  /**
+   * A lead that holds the write, or knows it as superseded, mints nothing and returns what it has (rule 1).
+   */
+  private attempt(write: ModelWrite, at: number, retries: number): readonly Dot[] {
     const lead = this.replica(at);
     const means = { merged: new Set([write.writeId]), covered: write.covers };
     const known = findWrite(lead, write.writeId);
@@ -276,7 +283,7 @@ export class Execution {
   }
 }
 
-/** Ids whose order is not the order of their writes. */
+/** Returns an id for write `n`. The ids do not sort in the order of the writes. */
 export function writeIdOf(n: number): WriteId {
   return String.fromCharCode((n * 97 + 41) % 256, n % 256).padEnd(16, '.');
 }
@@ -304,7 +311,7 @@ export type Step =
   | {
       readonly kind: 'deliver';
       readonly message: number;
-      /** So many messages, sent one after the other. */
+      /** The number of consecutive messages to deliver. */
       readonly run: number;
       readonly reversed: boolean;
       readonly to: number;
@@ -312,7 +319,7 @@ export type Step =
   | { readonly kind: 'sync'; readonly from: number; readonly to: number }
   | { readonly kind: 'send'; readonly from: readonly number[] }
   | { readonly kind: 'restart'; readonly at: number }
-  /** The disk is empty after it. */
+  /** Empties the replica's disk. */
   | { readonly kind: 'lose'; readonly at: number };
 
 const replica = fc.nat({ max: 3 });
@@ -360,10 +367,10 @@ export interface Plan {
   readonly steps: readonly Step[];
 }
 
-/** Plans in which disks are lost too: what only they had seen is forgotten. */
+/** Plans in which disks are lost too, along with any writes that only they had. */
 export const plansWithLosses: fc.Arbitrary<Plan> = fc.record({
   replicas: fc.integer({ min: 2, max: 4 }),
-  // One sibling a part, or some.
+  // One sibling per part, or several.
   maxBytes: fc.oneof(fc.constant(1), fc.integer({ min: 100, max: 500 })),
   steps,
 });
@@ -374,15 +381,17 @@ export const plans: fc.Arbitrary<Plan> = plansWithLosses.map((plan) => ({
 }));
 
 /** Plans in which no write is attempted twice. */
-export const solePlans: fc.Arbitrary<Plan> = plans.map((plan) => ({
+export const singleAttemptPlans: fc.Arbitrary<Plan> = plans.map((plan) => ({
   ...plan,
   steps: plan.steps
     .filter((step) => step.kind !== 'retry')
     .map((step) => (step.kind === 'put' ? { ...step, singleAttempt: true } : step)),
 }));
 
-/** The plan with nothing cut: every get shows all there is, every state travels in one part. */
-export function uncut(plan: Plan): Plan {
+/**
+ * Returns the plan without pages or parts: every get shows all siblings, and every state travels in one part.
+ */
+export function unsplit(plan: Plan): Plan {
   return {
     ...plan,
     steps: plan.steps.map((step) => (step.kind === 'get' ? { ...step, page: 0 } : step)),
@@ -396,13 +405,18 @@ export function execute(plan: Plan): Execution {
   return execution;
 }
 
-/** Every state there is at the end of an execution: of replicas, of messages and what they were cut from, and all. */
+/**
+ * Returns every state of an execution: replicas, parts, the states they were split from, and the merge of all
+ * replicas.
+ */
 export function statesOf({ replicas, messages, singleAttempt }: Execution): readonly KeyState[] {
   const sent = messages.flatMap(({ part, whole }) => [part.state, whole]);
   return [...replicas, ...sent, replicas.reduce((a, b) => merge(a, b, singleAttempt).state)];
 }
 
-/** What all orders and all groupings of merging `states` come to, as hex; one entry when merging is lawful. */
+/**
+ * Returns the distinct results, in hex, of merging `states` in every order and grouping. There should be one.
+ */
 export function everyMerge(
   states: readonly KeyState[],
   singleAttempt: ReadonlySet<WriteId>,
@@ -424,18 +438,18 @@ export function everyMerge(
   return [...(results.get((1 << states.length) - 1)?.keys() ?? [])];
 }
 
-/** Every state of a model that can be reached from `start`; those of one name are one. */
+/** Returns every model state reachable from `start`. States with the same name count as one. */
 export function reachable<T>(
   start: T,
   name: (state: T) => string,
   next: (state: T) => Iterable<T>,
 ): readonly T[] {
   const found = new Map([[name(start), start]]);
-  // A map goes on with what is added while it is walked.
+  // A Map's iterator also visits entries added during the iteration.
   for (const state of found.values()) {
-    for (const then of next(state)) {
-      const called = name(then);
-      if (!found.has(called)) found.set(called, then);
+    for (const successor of next(state)) {
+      const successorName = name(successor);
+      if (!found.has(successorName)) found.set(successorName, successor);
     }
   }
   return [...found.values()];

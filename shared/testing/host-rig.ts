@@ -7,7 +7,7 @@ import { Host, type HostEffect, type HostEvent, type HostOptions } from '../src/
 import type { Identity } from '../src/host/outbox.ts';
 import type { TransportListener } from '../src/host/ports.ts';
 
-/** A host on a bus, a clock and a store that are lists; what it does is written down in order. */
+/** The events of the scripted machine. */
 export type Event = HostEvent<string> | { readonly kind: 'asked'; readonly id: number };
 export type Effect = HostEffect<string, string>;
 
@@ -38,18 +38,19 @@ export function frameOf(header: FrameHeader, ...messages: readonly Message[]): U
   return builder.finish();
 }
 
+/** Runs a host on a fake bus, clock and store, and records what it does in order. */
 export class Rig {
   readonly log: string[] = [];
   readonly frames: SentFrame[] = [];
-  readonly notices: LogEvent[] = [];
+  readonly logEvents: LogEvent[] = [];
   nowMs = 1000;
   /** What the machine does with an event. */
   script: (event: Event, machine: Scripted, now: Now) => readonly Effect[] = () => [];
-  /** Called when a turn commits; it throws when the commit fails. */
+  /** Called on each commit; throw from it to make the commit fail. */
   commits: () => void = () => undefined;
   isFatal: (error: unknown) => boolean = () => false;
   readonly host: Host<Event, string, string>;
-  readonly lives: string[] = [];
+  readonly boots: string[] = [];
   private listener: TransportListener | undefined;
   private arrived = 0;
   private readonly deferred: (() => void)[] = [];
@@ -59,7 +60,7 @@ export class Rig {
     this.host = new Host<Event, string, string>({
       identity: { cluster: 'test', clusterMark: MARK, role, name: 'n', boot: bootOf(0) },
       build: (boot) => {
-        this.lives.push(boot);
+        this.boots.push(boot);
         return new Scripted(this, boot);
       },
       transport: {
@@ -89,11 +90,11 @@ export class Rig {
         rollback: () => this.log.push('rollback'),
       },
       respond: (id, answer) => this.log.push(`respond ${id} ${answer}`),
-      log: (notice) => {
-        this.notices.push(notice);
-        this.log.push(`notice ${notice.event}`);
+      log: (entry) => {
+        this.logEvents.push(entry);
+        this.log.push(`log ${entry.event}`);
       },
-      newBoot: () => bootOf(this.lives.length),
+      newBoot: () => bootOf(this.boots.length),
       isFatal: (error) => this.isFatal(error),
       fatal: (error) => this.log.push(`fatal ${String(error)}`),
       dropped: (event) => this.log.push(`dropped ${event.kind}`),
@@ -106,20 +107,20 @@ export class Rig {
     return must(this.listener, 'the host listens');
   }
 
-  /** Everything that was put off until now, and nothing that it puts off in turn. */
+  /** Runs the callbacks deferred so far, but not those that they defer. */
   defer(): void {
     for (const run of this.deferred.splice(0)) run();
   }
 
-  /** Until nothing is left to do now. */
+  /** Runs deferred callbacks until none is left. */
   settle(): void {
     for (let i = 0; this.deferred.length > 0; i++) {
-      must(i < 10_000 ? i : undefined, 'the host comes to rest');
+      must(i < 10_000 ? i : undefined, 'the host becomes idle');
       this.defer();
     }
   }
 
-  /** Time passes, and alarms go off. */
+  /** Advances the clock and fires the alarms that fall due. */
   pass(ms: number): void {
     const untilMs = this.nowMs + ms;
     for (let { alarmed } = this; alarmed !== undefined && alarmed.atMs <= untilMs; { alarmed } = this) {
@@ -131,12 +132,12 @@ export class Rig {
     this.nowMs = untilMs;
   }
 
-  /** A frame that has not been here before. */
+  /** Delivers the messages in a frame with a new number. */
   arrive(...messages: readonly Message[]): void {
     this.bus.frame(frameOf({ ...PEER, number: ++this.arrived }, ...messages));
   }
 
-  /** Lets the start pass and forgets it. */
+  /** Runs the start event and clears the records. */
   started(): this {
     this.settle();
     this.forget();
@@ -146,11 +147,11 @@ export class Rig {
   forget(): void {
     this.log.length = 0;
     this.frames.length = 0;
-    this.notices.length = 0;
+    this.logEvents.length = 0;
   }
 
   events(): readonly string[] {
-    return this.notices.map(({ event }) => event);
+    return this.logEvents.map(({ event }) => event);
   }
 }
 
@@ -177,8 +178,8 @@ function nameOf(event: Event): string {
   return event.kind === 'asked' ? `asked ${event.id}` : event.kind;
 }
 
-export function bootOf(life: number): string {
-  return `boot-${String(life).padStart(6, '0')}`;
+export function bootOf(index: number): string {
+  return `boot-${String(index).padStart(6, '0')}`;
 }
 
 export const heartbeat = (id: number): Message => ({ kind: 'heartbeat', id, sentMs: 0 });

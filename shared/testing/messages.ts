@@ -15,7 +15,10 @@ const CANDIDATE = {
   weight: fc.nat({ max: 255 }),
 };
 
-/** Messages of every kind. What they are made of is given: anything that their schemas admit, or what a test needs. */
+/**
+ * The arbitraries that messages are built from: anything that the schemas accept, or a subset that a test
+ * needs.
+ */
 export interface Ingredients {
   readonly id: fc.Arbitrary<number>;
   readonly number: fc.Arbitrary<number>;
@@ -45,7 +48,7 @@ const name = fc.oneof(
 );
 const boot = fc.stringMatching(/^[A-Za-z0-9_-]{11}$/);
 const dot = fc.record({
-  actor: fc.tuple(name, boot, fc.nat()).map(([node, life, serial]) => makeActor(node, life, serial)),
+  actor: fc.tuple(name, boot, fc.nat()).map(([node, bootId, serial]) => makeActor(node, bootId, serial)),
   counter: number.map((n) => Math.max(1, n)),
 });
 const writeId = bytesOf(16);
@@ -55,7 +58,7 @@ const context = fc.record({
   writes: fc.array(fc.record({ writeId, singleAttempt: fc.boolean() }), { maxLength: 4 }),
 });
 
-/** All that the schemas admit, in small portions. */
+/** Anything that the schemas accept, in small sizes. */
 export const ANYTHING: Ingredients = {
   id: number,
   number,
@@ -88,45 +91,45 @@ export const ANYTHING: Ingredients = {
 
 export type Kinds = { readonly [K in MessageKind]: fc.Arbitrary<MessageOf<K>> };
 
-/** An arbitrary for every kind there is: a new kind does not compile before it has one. */
-export function kindsOf(of: Ingredients): Kinds {
-  const { id, deadlineMs, key, hintSlots, dots: requires, writeIds: singleAttempt, state, digest } = of;
+/** Returns an arbitrary for each message kind. A new kind does not compile until it has one. */
+export function kindsOf(any: Ingredients): Kinds {
+  const { id, deadlineMs, key, hintSlots, dots: requires, writeIds: singleAttempt, state, digest } = any;
   const request = { id, deadlineMs, key };
-  const part = { part: of.number, parts: of.number, state };
+  const part = { part: any.number, parts: any.number, state };
   const after = fc.oneof(fc.constant(new Uint8Array(0)), key);
   const status = fc.constantFrom('alive' as const, 'suspect' as const, 'down' as const);
-  const members = fc.array(fc.record({ name: of.name, status, incarnation: of.number }), { maxLength: 16 });
+  const members = fc.array(fc.record({ name: any.name, status, incarnation: any.number }), { maxLength: 16 });
   const entries = fc.array(fc.record({ key, digest, ...part, singleAttempt, requires }), { maxLength: 3 });
-  const range = { vnode: of.number, level: fc.nat({ max: 255 }), index: of.number };
-  const choice = { epoch: of.number, topology: digest };
-  const ballot = fc.record({ round: fc.integer({ min: 1, max: 2 ** 32 }), node: of.name });
-  const accepted = fc.option(fc.record({ ballot, document: of.document }), { nil: undefined });
+  const range = { vnode: any.number, level: fc.nat({ max: 255 }), index: any.number };
+  const choice = { epoch: any.number, topology: digest };
+  const ballot = fc.record({ round: fc.integer({ min: 1, max: 2 ** 32 }), node: any.name });
+  const accepted = fc.option(fc.record({ ballot, document: any.document }), { nil: undefined });
   const instance = fc.record(choice);
-  const stretch = { vnode: of.number, first: of.number, end: of.number };
+  const keyRange = { vnode: any.number, first: any.number, end: any.number };
   const reapReady = {
     waitsFor: fc.constantFrom('nothing', 'start', 'hints', 'space', 'clock'),
-    dead: of.number,
+    dead: any.number,
   } as const;
   const lead = fc.record({
     ...request,
     hintSlots,
     keyed: fc.boolean(),
-    context: of.context,
-    siblingsMax: of.siblingsMax,
-    reconfirms: of.dots,
-    ttlSeconds: fc.option(of.number, { nil: undefined }),
+    context: any.context,
+    siblingsMax: any.siblingsMax,
+    reconfirms: any.dots,
+    ttlSeconds: fc.option(any.number, { nil: undefined }),
   });
   return {
-    lead: fc.tuple(lead, of.write).map(([fields, write]) => ({ kind: 'lead', ...fields, ...write })),
+    lead: fc.tuple(lead, any.write).map(([fields, write]) => ({ kind: 'lead', ...fields, ...write })),
     leadReply: fc.record({
       kind: fc.constant('leadReply'),
       id,
       outcome: fc.constantFrom('minted', 'held', 'closed'),
-      context: fc.option(of.context, { nil: undefined }),
-      dots: of.dots,
-      writtenAtMs: of.number,
-      ttlSeconds: fc.option(of.number, { nil: undefined }),
-      contextEpoch: of.number,
+      context: fc.option(any.context, { nil: undefined }),
+      dots: any.dots,
+      writtenAtMs: any.number,
+      ttlSeconds: fc.option(any.number, { nil: undefined }),
+      contextEpoch: any.number,
       ...part,
     }),
     merge: fc.record({
@@ -148,37 +151,37 @@ export function kindsOf(of: Ingredients): Kinds {
       digest,
       singleAttempt: bytes.map((mask) => latin1(mask)),
       ...part,
-      contextEpoch: of.number,
-      hintHolders: fc.array(of.name, { maxLength: 3 }),
+      contextEpoch: any.number,
+      hintHolders: fc.array(any.name, { maxLength: 3 }),
     }),
     refused: fc.record({
       kind: fc.constant('refused'),
       id,
       reason: fc.constantFrom('busy', 'expired', 'wrong_boot', 'history_full', 'internal'),
-      monoMs: of.number,
+      monoMs: any.number,
     }),
-    heartbeat: fc.record({ kind: fc.constant('heartbeat'), id, sentMs: of.number }),
+    heartbeat: fc.record({ kind: fc.constant('heartbeat'), id, sentMs: any.number }),
     heartbeatAck: fc.record({
       kind: fc.constant('heartbeatAck'),
       id,
-      sentMs: of.number,
-      monoMs: of.number,
-      wallMs: of.number,
+      sentMs: any.number,
+      monoMs: any.number,
+      wallMs: any.number,
       ready: fc.boolean(),
       writable: fc.boolean(),
       version: fc.constantFrom('', '0.1.0', '1.2.3-beta+7'),
-      keys: of.number,
-      bytes: of.number,
+      keys: any.number,
+      bytes: any.number,
       hintsHeld: fc.array(
         fc.record({
-          target: of.name,
-          keys: of.number,
-          bytes: of.number,
-          oldestAgeMs: of.number,
+          target: any.name,
+          keys: any.number,
+          bytes: any.number,
+          oldestAgeMs: any.number,
           lastFailure: fc.option(
             fc.record({
               why: fc.constantFrom('away', 'silent', 'full', 'unmerged', 'holder_full'),
-              agoMs: of.number,
+              agoMs: any.number,
             }),
             { nil: undefined },
           ),
@@ -186,27 +189,27 @@ export function kindsOf(of: Ingredients): Kinds {
         { maxLength: 4 },
       ),
       members,
-      filling: fc.record({ left: of.number, total: of.number, bytes: of.number }),
+      filling: fc.record({ left: any.number, total: any.number, bytes: any.number }),
       backup: fc.record({
         status: fc.constantFrom('off', 'none', 'running', 'done', 'failed'),
-        startedMs: of.number,
-        copied: of.number,
-        total: of.number,
+        startedMs: any.number,
+        copied: any.number,
+        total: any.number,
         reason: fc.constantFrom('', 'ENOSPC: no space left on device, write'),
-        lastCompleteMs: of.number,
+        lastCompleteMs: any.number,
       }),
       reaping: fc.record(reapReady),
     }),
     swim: fc.record({
       kind: fc.constant('swim'),
       step: fc.constantFrom('ping', 'ack', 'pingRequest', 'pingReport'),
-      seq: of.number,
-      incarnation: of.number,
-      target: fc.array(of.name, { maxLength: 1 }),
+      seq: any.number,
+      incarnation: any.number,
+      target: fc.array(any.name, { maxLength: 1 }),
       reached: fc.boolean(),
       updates: members,
     }),
-    hintOffer: fc.record({ kind: fc.constant('hintOffer'), keys: of.number }),
+    hintOffer: fc.record({ kind: fc.constant('hintOffer'), keys: any.number }),
     hintPull: fc.record({ kind: fc.constant('hintPull'), id, after }),
     hintPage: fc.record({
       kind: fc.constant('hintPage'),
@@ -220,12 +223,12 @@ export function kindsOf(of: Ingredients): Kinds {
       entries: fc.array(fc.record({ key, digest }), { maxLength: 3 }),
     }),
     topologyRequest: fc.record({ kind: fc.constant('topologyRequest') }),
-    topologyResponse: fc.record({ kind: fc.constant('topologyResponse'), document: of.document }),
-    foundingRequest: fc.record({ kind: fc.constant('foundingRequest'), presence: of.presence }),
-    foundingResponse: fc.record({ kind: fc.constant('foundingResponse'), presence: of.presence }),
+    topologyResponse: fc.record({ kind: fc.constant('topologyResponse'), document: any.document }),
+    foundingRequest: fc.record({ kind: fc.constant('foundingRequest'), presence: any.presence }),
+    foundingResponse: fc.record({ kind: fc.constant('foundingResponse'), presence: any.presence }),
     treeRoots: fc.record({
       kind: fc.constant('treeRoots'),
-      roots: fc.array(fc.record({ vnode: of.number, hash: digest }), { maxLength: 4 }),
+      roots: fc.array(fc.record({ vnode: any.number, hash: digest }), { maxLength: 4 }),
     }),
     treeNodes: fc.record({
       kind: fc.constant('treeNodes'),
@@ -237,20 +240,20 @@ export function kindsOf(of: Ingredients): Kinds {
       kind: fc.constant('treeRows'),
       ...range,
       full: fc.boolean(),
-      rows: fc.array(fc.record({ offset: of.number, hash: bytesOf(8), dots: fc.nat({ max: 255 }) }), {
+      rows: fc.array(fc.record({ offset: any.number, hash: bytesOf(8), dots: fc.nat({ max: 255 }) }), {
         maxLength: 4,
       }),
     }),
     rowsRequest: fc.record({
       kind: fc.constant('rowsRequest'),
       id,
-      prefixes: fc.array(of.number, { maxLength: 4 }),
+      prefixes: fc.array(any.number, { maxLength: 4 }),
     }),
     rowsResponse: fc.record({
       kind: fc.constant('rowsResponse'),
       requestId: id,
-      page: of.number,
-      pages: of.number,
+      page: any.number,
+      pages: any.number,
       more: fc.boolean(),
       entries,
     }),
@@ -260,7 +263,7 @@ export function kindsOf(of: Ingredients): Kinds {
       kind: fc.constant('epochAccept'),
       instance,
       ballot,
-      document: of.document,
+      document: any.document,
     }),
     epochAccepted: fc.record({ kind: fc.constant('epochAccepted'), instance, ballot }),
     epochRefused: fc.record({
@@ -269,21 +272,21 @@ export function kindsOf(of: Ingredients): Kinds {
       ballot,
       promised: ballot,
     }),
-    epochChosen: fc.record({ kind: fc.constant('epochChosen'), instance, document: of.document }),
+    epochChosen: fc.record({ kind: fc.constant('epochChosen'), instance, document: any.document }),
     replace: fc.record({ kind: fc.constant('replace'), disk: fc.stringMatching(/^[0-9a-f]{32}$/) }),
     refillRequest: fc.record({
       kind: fc.constant('refillRequest'),
       id,
-      ...stretch,
-      rows: fc.array(fc.record({ offset: of.number, hash: bytesOf(8) }), { maxLength: 4 }),
+      ...keyRange,
+      rows: fc.array(fc.record({ offset: any.number, hash: bytesOf(8) }), { maxLength: 4 }),
       parts: fc.array(bytesOf(8), { maxLength: 16 }),
     }),
     refillResponse: fc.record({
       kind: fc.constant('refillResponse'),
       id,
-      page: of.number,
-      pages: of.number,
-      reached: of.number,
+      page: any.number,
+      pages: any.number,
+      reached: any.number,
       entries,
     }),
     candidate: fc.record({ kind: fc.constant('candidate'), ...CANDIDATE }),
@@ -291,16 +294,16 @@ export function kindsOf(of: Ingredients): Kinds {
     allowance: fc.record({
       kind: fc.constant('allowance'),
       readId: fc.option(id, { nil: undefined }),
-      bytes: of.number,
+      bytes: any.number,
     }),
-    oversize: fc.record({ kind: fc.constant('oversize'), id, bytes: of.number }),
+    oversize: fc.record({ kind: fc.constant('oversize'), id, bytes: any.number }),
     rerouted: fc.record({ kind: fc.constant('rerouted') }),
     backupRequest: fc.record({ kind: fc.constant('backupRequest') }),
     changeRequest: fc.record({
       kind: fc.constant('changeRequest'),
       id,
       verb: fc.constantFrom('join', 'leave', 'replace', 'weight', 'cancel'),
-      names: fc.array(of.name, { maxLength: 3 }),
+      names: fc.array(any.name, { maxLength: 3 }),
       weight: fc.nat({ max: 255 }),
       commits: fc.option(digest, { nil: undefined }),
     }),
@@ -309,49 +312,49 @@ export function kindsOf(of: Ingredients): Kinds {
       id,
       status: fc.constantFrom('planned', 'proposed', 'chosen', 'refused'),
       digest,
-      document: of.document,
+      document: any.document,
       reason: fc.constantFrom('', 'n9 is not a member'),
     }),
     moved: fc.record({ kind: fc.constant('moved'), isDone: fc.boolean() }),
-    reapRequest: fc.record({ kind: fc.constant('reapRequest'), atMs: of.number }),
+    reapRequest: fc.record({ kind: fc.constant('reapRequest'), atMs: any.number }),
     reapReady: fc.record({ kind: fc.constant('reapReady'), ...reapReady }),
     list: fc.record({
       kind: fc.constant('list'),
-      id: of.number,
-      deadlineMs: of.number,
-      from: of.key,
-      end: of.key,
+      id: any.number,
+      deadlineMs: any.number,
+      from: any.key,
+      end: any.key,
       vnodes: fc.uint8Array({ maxLength: 512 }),
       withDeleted: fc.boolean(),
     }),
     listReply: fc.record({
       kind: fc.constant('listReply'),
-      id: of.number,
+      id: any.number,
       names: fc.array(
         fc.record({
-          key: of.key,
-          digest: of.digest,
+          key: any.key,
+          digest: any.digest,
           isLive: fc.constantFrom('no', 'yes', 'unsure'),
-          expiresAtMs: of.number,
+          expiresAtMs: any.number,
         }),
         { maxLength: 4 },
       ),
-      reached: of.key,
+      reached: any.key,
     }),
     traced: fc.record({
       kind: fc.constant('traced'),
-      traceId: of.digest,
+      traceId: any.digest,
       spanId: bytesOf(8),
     }),
     reapReport: fc.record({
       kind: fc.constant('reapReport'),
-      atMs: of.number,
-      roots: fc.array(fc.record({ vnode: of.number, hash: of.digest }), { maxLength: 4 }),
-      hinted: fc.array(of.number, { maxLength: 4 }),
+      atMs: any.number,
+      roots: fc.array(fc.record({ vnode: any.number, hash: any.digest }), { maxLength: 4 }),
+      hinted: fc.array(any.number, { maxLength: 4 }),
     }),
     reapBusy: fc.record({
       kind: fc.constant('reapBusy'),
-      rows: fc.array(fc.record({ vnode: of.number, key: of.digest, hash: of.digest, old: of.digest }), {
+      rows: fc.array(fc.record({ vnode: any.number, key: any.digest, hash: any.digest, old: any.digest }), {
         maxLength: 4,
       }),
     }),
@@ -360,17 +363,17 @@ export function kindsOf(of: Ingredients): Kinds {
     discardRequest: fc.record({
       kind: fc.constant('discardRequest'),
       id,
-      target: of.name,
-      previewId: fc.option(of.number, { nil: undefined }),
+      target: any.name,
+      previewId: fc.option(any.number, { nil: undefined }),
     }),
     discardResponse: fc.record({
       kind: fc.constant('discardResponse'),
       id,
       status: fc.constantFrom('shown', 'losing', 'lost', 'outdated', 'read_only'),
-      previewId: of.number,
-      keys: of.number,
-      bytes: of.number,
-      oldestAgeMs: of.number,
+      previewId: any.number,
+      keys: any.number,
+      bytes: any.number,
+      oldestAgeMs: any.number,
     }),
   };
 }

@@ -2,7 +2,7 @@ import { must } from '../src/assert.ts';
 import { TimerQueue } from '../src/host/timer-queue.ts';
 import { Prng } from '../src/prng.ts';
 import type { SwimConfig } from '../src/swim/config.ts';
-import type { SwimEffect, SwimMessage, SwimNotice, SwimTimer } from '../src/swim/contract.ts';
+import type { SwimEffect, SwimMessage, SwimViolation, SwimTimer } from '../src/swim/contract.ts';
 import type { Liveness } from '../src/swim/member.ts';
 import { Swim } from '../src/swim/swim.ts';
 
@@ -10,7 +10,7 @@ export interface VirtualClusterOptions {
   readonly size: number;
   readonly seed: number;
   readonly config?: Partial<SwimConfig>;
-  /** The bus tells a sender at once that nobody listens. */
+  /** Makes the bus report a missing subscriber to the sender at once. */
   readonly busHints?: boolean;
 }
 
@@ -30,15 +30,18 @@ type Event = { readonly to: string } & (
   | { readonly kind: 'unreachable'; readonly name: string }
 );
 
-/** Real machines on a simulated bus: delays 1-20 ms, loss, cuts, crashes, pauses; everything follows from the seed. */
+/**
+ * Real SWIM machines on a simulated bus with delays of 1-20 ms, loss, partitions, crashes and pauses, all
+ * derived from the seed.
+ */
 export class VirtualCluster {
   readonly names: readonly string[];
   /** Probability that a message vanishes. */
   loss = 0;
-  /** One-way cuts, as `from>to`. */
-  readonly cuts = new Set<string>();
+  /** One-way partitions, as `from>to`. */
+  readonly partitions = new Set<string>();
   readonly changes: { atMs: number; observer: string; name: string; status: Liveness }[] = [];
-  readonly notices: { observer: string; notice: SwimNotice; from: string; about: string }[] = [];
+  readonly violations: { observer: string; notice: SwimViolation; from: string; about: string }[] = [];
   readonly sent = new Map<string, number>();
   largestMessage = 0;
   nowMs = 0;
@@ -87,7 +90,9 @@ export class VirtualCluster {
     this.nowMs = untilMs;
   }
 
-  /** Runs until `done`, looking every 10 ms; the milliseconds it took, or undefined if `limitMs` was not enough. */
+  /**
+   * Runs until `done`, checked every 10 ms. Returns the time taken, or undefined if `limitMs` was not enough.
+   */
   runUntil(done: () => boolean, limitMs: number): number | undefined {
     for (const startMs = this.nowMs; this.nowMs - startMs <= limitMs; this.runFor(10))
       if (done()) return this.nowMs - startMs;
@@ -98,7 +103,7 @@ export class VirtualCluster {
     Object.assign(this.node(name), { state: 'crashed', backlog: [] });
   }
 
-  /** A new process under the old name: it remembers nothing. */
+  /** Starts a new process under the old name, with no memory. */
   restart(name: string): void {
     const node = this.node(name);
     Object.assign(node, { swim: this.build(name), boot: node.boot + 1, state: 'running', backlog: [] });
@@ -109,7 +114,10 @@ export class VirtualCluster {
     this.node(name).state = 'paused';
   }
 
-  /** Everything that came meanwhile is handled now, late timers included; or only those, if the bus gave up on it. */
+  /**
+   * Handles the backlog, including late timers. With `lost`, the bus has dropped the messages and only timers
+   * remain.
+   */
   resume(name: string, mail: 'kept' | 'lost'): void {
     const node = this.node(name);
     const { backlog } = node;
@@ -117,11 +125,11 @@ export class VirtualCluster {
     for (const event of backlog) if (mail === 'kept' || event.kind === 'timer') this.deliver(event);
   }
 
-  cutBothWays(a: string, b: string): void {
-    this.cuts.add(`${a}>${b}`).add(`${b}>${a}`);
+  partition(a: string, b: string): void {
+    this.partitions.add(`${a}>${b}`).add(`${b}>${a}`);
   }
 
-  /** Hands over a message that no machine wrote. */
+  /** Delivers a hand-made message. */
   forge(from: string, to: string, message: SwimMessage): void {
     this.deliver({ kind: 'message', from, to, message });
   }
@@ -177,7 +185,12 @@ export class VirtualCluster {
       else if (effect.kind === 'changed')
         this.changes.push({ atMs: this.nowMs, observer: name, name: effect.name, status: effect.status });
       else
-        this.notices.push({ observer: name, notice: effect.notice, from: effect.from, about: effect.about });
+        this.violations.push({
+          observer: name,
+          notice: effect.notice,
+          from: effect.from,
+          about: effect.about,
+        });
     }
   }
 
@@ -187,7 +200,7 @@ export class VirtualCluster {
     const delayMs = 1 + this.prng.next() * 19;
     if (this.options.busHints === true && this.node(to).state === 'crashed')
       this.queue.push(this.nowMs + 2, { kind: 'unreachable', to: from, name: to });
-    if (this.cuts.has(`${from}>${to}`) || this.prng.next() < this.loss) return;
+    if (this.partitions.has(`${from}>${to}`) || this.prng.next() < this.loss) return;
     this.queue.push(this.nowMs + delayMs, { kind: 'message', from, to, message });
   }
 }

@@ -16,7 +16,7 @@ import { foundTopology } from '../src/ring/founding.ts';
 import { planPlacement } from '../src/placement/planner.ts';
 import { NO_NODE, type Topology } from '../src/ring/topology.ts';
 
-/** Clusters to change, and changes from their beginning to their end. */
+/** Builders of clusters, and of membership changes run from start to finish. */
 const KEY = sipKey(new Uint8Array(16));
 export const disk = (n: number) => n.toString(16).padStart(32, '0');
 export const pod = (name: string, more: Partial<Candidate> = {}): Candidate => ({
@@ -45,15 +45,15 @@ export function clusterOf(count: number, size: { vnodes?: number; replicas?: num
 const namesIn = ({ members }: Topology, row: readonly number[]) =>
   row.map((index) => (index === NO_NODE ? undefined : must(members[index], 'a member').name));
 export const ownersOf = (topology: Topology) => topology.owners.map((row) => namesIn(topology, row));
-export const secondsOf = (topology: Topology) =>
+export const transitionReplicasOf = (topology: Topology) =>
   topology.move?.transitionReplicas.map((row) => namesIn(topology, row)) ?? [];
 export const membersOf = ({ members }: Topology) => members.map(({ name }) => name);
 
-/** A change from its beginning to its end. */
-export interface Course {
+/** All topologies of one change, from start to finish. */
+export interface ChangeRun {
   readonly change: Change;
   readonly before: Topology;
-  /** Those of the first wave. */
+  /** `filling` and `switching` are those of the first wave. */
   readonly filling: Topology;
   readonly switching: Topology;
   readonly waves: readonly Wave[];
@@ -67,7 +67,7 @@ interface Wave {
   readonly after: Topology;
 }
 
-export function course(before: Topology, change: Change): Course {
+export function runChange(before: Topology, change: Change): ChangeRun {
   const first = waveOf(before, beginChange(before, change));
   const waves = [first];
   let last = first;
@@ -83,12 +83,12 @@ function waveOf(before: Topology, filling: Topology): Wave {
   return { before, filling, switching, after: finishChange(switching) };
 }
 
-export const documentsOf = ({ waves, after }: Course) => [
+export const documentsOf = ({ waves, after }: ChangeRun) => [
   ...waves.flatMap(({ filling, switching }) => [filling, switching]),
   after,
 ];
 
-/** What the planner would give those who stay. */
+/** Returns the placement that the planner gives the remaining members. */
 export function planned(
   before: Topology,
   staying: readonly string[],
@@ -100,23 +100,23 @@ export function planned(
   return planPlacement(owners, members, size).map((row) => [...row]);
 }
 
-export const refilled = (topology: Topology): Topology => ({
+export const withAllRefilled = (topology: Topology): Topology => ({
   ...topology,
   epoch: topology.epoch + 1,
-  members: topology.members.map((of) =>
-    of.state === 'refilling' ? { ...of, state: 'active' as const } : of,
+  members: topology.members.map((member) =>
+    member.state === 'refilling' ? { ...member, state: 'active' as const } : member,
   ),
 });
 
-/** The reason as it comes out of a `changeResponse`. */
-export function carried(reason: string): string {
+/** Returns the reason after a round trip through a `changeResponse`. */
+export function throughWire(reason: string): string {
   const writer = new Writer();
-  const told = { id: 1, status: 'refused' as const, digest: '0'.repeat(16), document: new Uint8Array(0) };
-  changeResponse.write(writer, { ...told, reason });
+  const response = { id: 1, status: 'refused' as const, digest: '0'.repeat(16), document: new Uint8Array(0) };
+  changeResponse.write(writer, { ...response, reason });
   return changeResponse.read(new Reader(writer.finish())).reason;
 }
 
-// ---- clusters that live: a change follows another ----
+// ---- sequences of changes ----
 
 export const NAMES = ['a', 'b', 'c', 'd', 'e', 'f', 'g', 'h', 'i', 'j'];
 export const anyName = fc.constantFrom(...NAMES);
@@ -124,7 +124,7 @@ const oftenAMember = fc.constantFrom(...NAMES.slice(0, 5));
 const aWeight = fc.integer({ min: 1, max: 4 });
 const aPod = fc
   .record({ name: anyName, zone: fc.constantFrom('x', 'y', 'z'), weight: aWeight, serial: fc.nat(2 ** 30) })
-  .map(({ serial, ...of }) => ({ ...of, disk: disk(serial) }));
+  .map(({ serial, ...fields }) => ({ ...fields, disk: disk(serial) }));
 const aChange: fc.Arbitrary<Change> = fc.oneof(
   fc.record({
     kind: fc.constant('join' as const),
@@ -149,25 +149,35 @@ export const aCluster = fc
     return foundTopology(
       KEY,
       { cluster: 'circlet', ...size, members: inOrder },
-      inOrder.map((of) => of.disk),
+      inOrder.map((member) => member.disk),
     );
   });
 
-export const aLife = fc.record({
+export const aSequence = fc.record({
   cluster: aCluster,
   changes: fc.array(aChange, { minLength: 1, maxLength: 8, size: 'max' }),
 });
 
-interface Seen {
-  readonly courses: readonly Course[];
-  /** Those of a dead member, and of a weight that moves nothing: they need one step. */
-  readonly leaps: readonly { readonly change: Change; readonly before: Topology; readonly after: Topology }[];
+interface SequenceResult {
+  readonly runs: readonly ChangeRun[];
+  /** Changes that take one step: replacing a dead member, or a new weight that moves nothing. */
+  readonly singleSteps: readonly {
+    readonly change: Change;
+    readonly before: Topology;
+    readonly after: Topology;
+  }[];
   readonly refusals: readonly string[];
 }
 
-export function live({ cluster, changes }: { cluster: Topology; changes: readonly Change[] }): Seen {
-  const courses: Course[] = [];
-  const leaps: { change: Change; before: Topology; after: Topology }[] = [];
+export function runSequence({
+  cluster,
+  changes,
+}: {
+  cluster: Topology;
+  changes: readonly Change[];
+}): SequenceResult {
+  const runs: ChangeRun[] = [];
+  const singleSteps: { change: Change; before: Topology; after: Topology }[] = [];
   const refusals: string[] = [];
   let topology = cluster;
   for (const change of changes) {
@@ -181,32 +191,32 @@ export function live({ cluster, changes }: { cluster: Topology; changes: readonl
       continue;
     }
     if (first.move === undefined) {
-      leaps.push({ change, before, after: first });
-      topology = refilled(first);
+      singleSteps.push({ change, before, after: first });
+      topology = withAllRefilled(first);
     } else {
-      const of = course(before, change);
-      courses.push(of);
-      topology = of.after;
+      const run = runChange(before, change);
+      runs.push(run);
+      topology = run.after;
     }
   }
-  return { courses, leaps, refusals };
+  return { runs, singleSteps, refusals };
 }
 
 const KINDS: readonly Change['kind'][] = ['join', 'leave', 'replace', 'weight'];
 
-/** Checks every course of many lives, and that there were enough of them. */
-export function everyCourse(check: (of: Course) => void, kinds = KINDS): void {
+/** Checks every change in many random sequences, and that there were enough of them. */
+export function everyChangeRun(check: (run: ChangeRun) => void, kinds = KINDS): void {
   let count = 0;
   fc.assert(
-    fc.property(aLife, (life) => {
-      for (const of of live(life).courses) {
-        if (!kinds.includes(of.change.kind)) continue;
+    fc.property(aSequence, (sequence) => {
+      for (const run of runSequence(sequence).runs) {
+        if (!kinds.includes(run.change.kind)) continue;
         count++;
-        check(of);
+        check(run);
       }
     }),
     { numRuns: 1200 / kinds.length },
   );
-  // Of all four kinds there are about 243, give or take 16: a bound of 200 failed by chance.
+  // The four kinds together yield 243 changes, give or take 16, so this bound leaves a wide margin.
   expect(count).toBeGreaterThan(40 * kinds.length);
 }

@@ -1,7 +1,7 @@
 import { ignoredNatsOptions } from '@circlet/shared/config/cluster-options.ts';
 import {
   type Ignored,
-  ignoredNotice,
+  ignoredLogEvent,
   ignoredOf,
   unknownVariables,
 } from '@circlet/shared/config/ignored-settings.ts';
@@ -66,7 +66,7 @@ export function topologyWarnings(
     // With --joins-by-itself, the cluster adopts the node's zone instead.
     if (!options.joinsByItself) overruled('zone', self.zone, `this pod is a member in zone ${self.zone}`);
   }
-  const warnings = ignored.map(ignoredNotice);
+  const warnings = ignored.map(ignoredLogEvent);
   const why = tooFewMembers(members.length, replicas);
   if (why !== undefined) warnings.push({ level: 'warn', event: 'too_few_members', fields: { why } });
   return warnings;

@@ -4,7 +4,7 @@ import { connectNats } from '@circlet/shared/adapters/nats-transport.ts';
 import { readSecrets, SecretsError } from '@circlet/shared/adapters/secrets.ts';
 import { exitOnSignal, stopOnSignal } from '@circlet/shared/adapters/signals.ts';
 import { foundingConfig, natsCredentials } from '@circlet/shared/config/cluster-options.ts';
-import { ignoredNotice } from '@circlet/shared/config/ignored-settings.ts';
+import { ignoredLogEvent } from '@circlet/shared/config/ignored-settings.ts';
 import type { LogEvent } from '@circlet/shared/host/machine.ts';
 import { givenOptions, helpText, OptionError, readOptions } from '@circlet/shared/config/options.ts';
 import { type HealthReport, OK, serveHealth } from '@circlet/otel/health-server.ts';
@@ -66,7 +66,7 @@ async function main(): Promise<void> {
     writeLog(logger, entry);
   };
   const given = givenOptions(storageOptions, process.argv.slice(2), process.env);
-  for (const ignored of ignoredAtStart(options, given, process.env)) log(ignoredNotice(ignored));
+  for (const ignored of ignoredAtStart(options, given, process.env)) log(ignoredLogEvent(ignored));
   let hasTopology = false;
   const transport = await connectNats({
     servers: options.natsServers,
@@ -74,7 +74,7 @@ async function main(): Promise<void> {
     role: 'storage',
     name: options.name,
     credentials,
-    notice: log,
+    log,
   });
   const pod: StoragePod = new StoragePod({
     name: options.name,

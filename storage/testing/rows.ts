@@ -1,7 +1,7 @@
 import type { KeyState } from '@circlet/shared/causality/key-state.ts';
 import { toHex } from '@circlet/shared/codec/bytes.ts';
 import type { Words128 } from '@circlet/shared/hash/md5.ts';
-import { isNothing, NOTHING, xor } from '@circlet/shared/merkle/hash.ts';
+import { isEmptyHash, EMPTY_HASH, xor } from '@circlet/shared/merkle/hash.ts';
 import { prefixesOf } from '@circlet/shared/merkle/range.ts';
 import { LEAVES, TREE_DEPTH } from '@circlet/shared/merkle/tree.ts';
 import type { FullKey } from '@circlet/shared/ring/key.ts';
@@ -102,14 +102,14 @@ function digestIn(value: Uint8Array): string {
 function leafSum(store: Store, vnodes: number, leaf: number): Words128 {
   const range = { vnode: Math.floor(leaf / LEAVES), level: TREE_DEPTH, index: leaf % LEAVES };
   const [first, end] = prefixesOf(range, vnodes);
-  return store.scan('rows', justBefore(first), 1_000_000, end).map(hashOf).reduce(xor, NOTHING);
+  return store.scan('rows', justBefore(first), 1_000_000, end).map(hashOf).reduce(xor, EMPTY_HASH);
 }
 
 /** Returns the first leaf whose hash does not match its rows. */
 export function firstWrongLeaf(store: Store, trees: Trees, vnodes: number): number | undefined {
   for (let leaf = 0; leaf < vnodes * LEAVES; leaf++) {
     const range = { vnode: Math.floor(leaf / LEAVES), level: TREE_DEPTH, index: leaf % LEAVES };
-    if (!isNothing(xor(trees.hash(range), leafSum(store, vnodes, leaf)))) return leaf;
+    if (!isEmptyHash(xor(trees.hash(range), leafSum(store, vnodes, leaf)))) return leaf;
   }
   return undefined;
 }

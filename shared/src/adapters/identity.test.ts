@@ -4,7 +4,7 @@ import { sipKey } from '../hash/siphash.ts';
 import { identityOf, newBoot } from './identity.ts';
 
 // @rule 4
-it('every start of a pod draws another boot, of 64 bits that spread over all values (law 3)', () => {
+it('every start draws a new boot id of 64 evenly distributed bits (design principle 3)', () => {
   const boots = Array.from({ length: 10_000 }, newBoot);
   expect(new Set(boots).size).toBe(10_000);
   expect(boots.every((boot) => BOOT.test(boot))).toBe(true);
@@ -16,7 +16,7 @@ it('every start of a pod draws another boot, of 64 bits that spread over all val
   }
 });
 
-it('a pod’s identity has a boot of its own', () => {
+it('two identities of one node share the cluster mark but not the boot id', () => {
   const key = sipKey(new Uint8Array(16));
   const identities = Array.from({ length: 2 }, () => identityOf('c', key, 'storage', 'storage-0'));
   expect(identities[0]?.boot).not.toBe(identities[1]?.boot);

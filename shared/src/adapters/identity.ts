@@ -4,12 +4,15 @@ import { type SipKey, siphash } from '../hash/siphash.ts';
 import type { Identity } from '../host/outbox.ts';
 import type { Role } from '../host/machine.ts';
 
-/** 64 random bits: this life of the pod (law 3). Never read from disk. */
+/** Returns a boot id: 64 random bits, never read from disk (design principle 3). */
 export function newBoot(): string {
   return randomBytes(8).toString('base64url');
 }
 
-/** Who a pod is on the wire. The mark is keyed: a pod of another cluster, or with another secret, does not match. */
+/**
+ * Returns a process's identity on the wire. The mark is keyed, so another cluster or another secret does not
+ * match.
+ */
 export function identityOf(cluster: string, clusterKey: SipKey, role: Role, name: string): Identity {
   const digest = siphash(clusterKey, new TextEncoder().encode(`cluster/${cluster}`));
   return { cluster, clusterMark: latin1(digest, 0, 8), role, name, boot: newBoot() };

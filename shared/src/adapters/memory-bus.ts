@@ -3,7 +3,10 @@ import { PAYLOAD_BYTES_MAX } from '../protocol/limits.ts';
 import { listenSubjects } from '../protocol/subjects.ts';
 import type { Role } from '../host/machine.ts';
 
-/** The embedded bus: every pod of a cluster in one process. Frames arrive in order, after the sender's turn. */
+/**
+ * An in-process bus, for a whole cluster in one process. Frames arrive in order, after the sender's commit
+ * group.
+ */
 export class MemoryBus {
   private readonly listeners = new Map<string, Set<TransportListener>>();
 

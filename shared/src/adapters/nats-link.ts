@@ -4,33 +4,39 @@ import type { TransportListener } from '../host/ports.ts';
 import { channelOf, listenSubjects, undeliveredPrefix } from '../protocol/subjects.ts';
 import type { Dialled, NatsOptions } from './nats-dial.ts';
 
-/** Why a pod should change servers while its connection still stands. */
+/** Why a process should switch servers although its connection is still open. */
 export type Trouble = 'lame_duck' | 'stalled';
 
 export interface LinkListener extends Pick<TransportListener, 'frame' | 'undelivered'> {
-  /** The connection is lost, or has a trouble. */
+  /** The connection was lost, or its `trouble` changed. */
   changed(link: Link): void;
-  /** The server's permissions do not allow this. */
+  /** The server's permissions denied this operation. */
   denied(operation: string, subject: string): void;
 }
 
 /** How often a link checks that its server has sent something, and pings it if not. */
 const PROBE_MS = 150;
-/** Checks are counted, not time: a pause of this process is then one check, and no stall of the server. */
+/** Counting checks instead of time makes a pause of this process one missed check, not a server stall. */
 const STALLED_AFTER_PROBES = 3;
-/** A server that freezes before it has confirmed the subscriptions has no frames to lose, and is given up after 2 s. */
+/**
+ * A server that freezes before confirming the subscriptions has no frames to lose, so it is abandoned after 2
+ * s.
+ */
 const UNCONFIRMED_PROBES_MAX = 14;
-/** For a server to take leave of. */
+/** The longest wait for a drain when leaving a server. */
 const LEAVE_MS = 2_000;
 const LOST = new Set<Status['type']>(['disconnect', 'staleConnection', 'close']);
 
-/** One connection to one server, with the subscriptions of a pod. It watches the server and never reconnects. */
+/**
+ * One connection to one server, with this process's subscriptions. It monitors the server and never
+ * reconnects.
+ */
 export class Link {
   readonly server: string;
   isLost = false;
   /** When its server was last found stalled, by `performance.now()`. */
   stalledMs = Number.NEGATIVE_INFINITY;
-  /** The other servers of its cluster, as it last advertised them. */
+  /** The other servers of the NATS cluster, as this server last advertised them. */
   others: readonly string[];
   private readonly connection: NatsConnection;
   private readonly listener: LinkListener;
@@ -54,7 +60,7 @@ export class Link {
     this.isLameDuck = connection.info?.ldm === true;
     this.prober = setInterval(() => this.probe(), PROBE_MS).unref();
     void connection.closed().then(() => this.close());
-    // The first connection of a pod may be lost before the pod listens.
+    // The first connection may be lost before the host starts listening.
     this.subscriptions = connection.isClosed() ? [] : this.subscribe(options);
     if (!connection.isClosed()) void this.watch();
   }
@@ -76,18 +82,24 @@ export class Link {
     this.connection.publish(subject, frame, { reply: `${this.undelivered}${token}` });
   }
 
-  /** Listens no more; what has arrived is still handed over. */
+  /** Unsubscribes. Frames that have already arrived are still delivered. */
   async quiesce(): Promise<void> {
-    if (!this.isLost) await this.atMost(Promise.allSettled(this.subscriptions.map((each) => each.drain())));
+    if (!this.isLost)
+      await this.withLeaveTimeout(
+        Promise.allSettled(this.subscriptions.map((subscription) => subscription.drain())),
+      );
   }
 
-  /** Sends what is queued and hands over what has arrived, then disconnects. */
+  /** Flushes queued frames and delivers those that have arrived, then disconnects. */
   async leave(): Promise<void> {
-    if (!this.isLost) await this.atMost(this.connection.drain());
+    if (!this.isLost) await this.withLeaveTimeout(this.connection.drain());
     await this.close();
   }
 
-  /** At once: by itself the client does not leave a server that hangs before all that was sent to it has been taken. */
+  /**
+   * Closes at once. Left alone, the client would stay on a hung server until it had accepted everything sent
+   * to it.
+   */
   async close(): Promise<void> {
     if (this.isLost) return;
     this.isLost = true;
@@ -108,18 +120,20 @@ export class Link {
       },
     });
     return listenSubjects(cluster, role, name).map((subject) => {
-      const conversation = channelOf(subject);
+      const channel = channelOf(subject);
       return connection.subscribe(subject, {
         callback: (error, message) => {
-          // Frames say who sent them; a reply subject that a peer chose is never used.
-          if (error === null) listener.frame(message.data, conversation);
+          // The frame header names the sender; a reply subject chosen by a peer is never used.
+          if (error === null) listener.frame(message.data, channel);
           else this.subscriptionFailed(error);
         },
       });
     });
   }
 
-  /** The same error is a status of the connection too, and is reported from there. */
+  /**
+   * Only records the denial. The same error also arrives as a connection status and is reported from there.
+   */
   private subscriptionFailed(error: Error): void {
     if (error instanceof errors.PermissionViolationError) this.isSubscriptionDenied = true;
   }
@@ -138,9 +152,9 @@ export class Link {
     await this.close();
   }
 
-  /** A frozen server keeps its connections open, and shows only in that nothing comes from it. */
+  /** Checks for a frozen server, which keeps its connections open and shows only as silence. */
   private probe(): void {
-    // A server that reloads its permissions takes subscriptions away, and never gives them back.
+    // A server that reloads its permissions cancels denied subscriptions and never restores them.
     if (this.isSubscriptionDenied) {
       void this.close();
       return;
@@ -160,7 +174,10 @@ export class Link {
     this.isPinging = false;
   }
 
-  /** False when the connection is found closed. The client may never settle one that is closed later. */
+  /**
+   * Returns false if the connection is already closed. If it closes later, the client may never settle the
+   * promise.
+   */
   private roundTrip(): Promise<boolean> {
     return this.connection.flush().then(
       () => true,
@@ -168,12 +185,12 @@ export class Link {
     );
   }
 
-  private async atMost(work: Promise<unknown>): Promise<void> {
+  private async withLeaveTimeout(work: Promise<unknown>): Promise<void> {
     const end = new AbortController();
     try {
       await Promise.race([work, this.lost.promise, delay(LEAVE_MS, undefined, { signal: end.signal })]);
     } catch {
-      // The connection is gone, and with it what was to be finished on it.
+      // The connection is gone, so there is nothing left to finish.
     } finally {
       end.abort();
     }

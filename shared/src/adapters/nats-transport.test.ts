@@ -4,18 +4,21 @@ import { afterAll, expect, it, vi } from 'vitest';
 import { connectNats } from './nats-transport.ts';
 
 const INFO = { server_id: 'x', version: '2.9.10', proto: 1, headers: true, max_payload: 1024 * 1024 };
-/** Of each connection: how many PINGs are answered before it breaks. The first PING is the client's handshake. */
-const LIVES = [0, Infinity, 1, Infinity];
+/**
+ * For each connection, how many PINGs are answered before it breaks. The first PING is the client's
+ * handshake.
+ */
+const PINGS_ANSWERED = [0, Infinity, 1, Infinity];
 const sockets: Socket[] = [];
 
-/** As much of a NATS server as a client needs to come, to ask whether it is there, and to be left alone. */
+/** A minimal NATS server: it greets and answers PINGs. */
 const server = createServer((socket) => {
   let left: number | undefined;
   socket.on('error', () => undefined);
   socket.on('data', (data) => {
-    // One that says nothing only looked whether we are there.
+    // A connection that sends nothing was only a greeting check and is not counted.
     if (left === undefined) {
-      left = LIVES[sockets.length] ?? Infinity;
+      left = PINGS_ANSWERED[sockets.length] ?? Infinity;
       sockets.push(socket);
     }
     for (const _ of data.toString('latin1').matchAll(/PING\r\n/g)) {
@@ -31,8 +34,8 @@ afterAll(() => {
   server.close();
 });
 
-// What nobody catches ends a pod, and fails this run.
-it('a server that dies just after a pod has come back to it does not end the pod, which comes back once more', async () => {
+// An uncaught error would end the process, and fails this run.
+it('the transport reconnects again when a server dies right after a reconnect', async () => {
   server.listen(0, '127.0.0.1');
   await once(server, 'listening');
   const { port } = server.address() as AddressInfo;

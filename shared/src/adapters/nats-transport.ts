@@ -4,62 +4,71 @@ import { PAYLOAD_BYTES_MAX } from '../protocol/limits.ts';
 import { checkOptions, dial, DIAL_MS, type Dialled, fromRandom, type NatsOptions } from './nats-dial.ts';
 import { Link } from './nats-link.ts';
 
-/** Carries frames over core NATS. While a pod changes servers a frame may arrive twice; the host drops the copy. */
+/**
+ * Carries frames over core NATS. During a server switch a frame may arrive twice; the host drops the
+ * duplicate.
+ */
 export interface NatsTransport extends Transport {
-  /** Resolves at the first connection, or when the transport is closed before it. Rejects when that server refuses the pod. */
+  /**
+   * Resolves at the first connection, or when the transport is closed before it. Rejects if that server
+   * refuses the process.
+   */
   readonly reached: Promise<void>;
-  /** Listens no more; what has arrived is still handed over, and answers still go out. */
+  /** Unsubscribes. Frames that have arrived are still delivered, and responses still go out. */
   quiesce(): Promise<void>;
-  /** Sends what is queued, then disconnects. */
+  /** Flushes queued frames, then disconnects. */
   close(): Promise<void>;
 }
 
 /**
- * Tries each server once, and throws when a setting cannot work or a server refuses the pod. If no server answers, the transport
- * starts disconnected and keeps trying, so that the pod can answer its probes meanwhile.
+ * Tries each server once, and throws if a setting is invalid or a server refuses the process. If no server
+ * responds, the transport starts disconnected and keeps trying, so that health checks can be served
+ * meanwhile.
  */
 export async function connectNats(options: NatsOptions): Promise<NatsTransport> {
   checkOptions(options);
   const missed = Promise.withResolvers<void>();
-  const transport = new Connected(options, missed.resolve);
+  const transport = new FailoverTransport(options, missed.resolve);
   await Promise.race([transport.reached, missed.promise]);
   return transport;
 }
 
-/** An advertised address may be the frozen server under another name: a pod that is in a hurry soon tries the next. */
+/**
+ * An advertised address may be the frozen server under another name, so a switch soon moves on to the next.
+ */
 const MOVE_GREETING_MS = 500;
-/** The old subscriptions stay until every server has heard of the new ones. Less than `lame_duck_grace_period`. */
+/** The old subscriptions stay until every server knows the new ones. Less than `lame_duck_grace_period`. */
 const OVERLAP_MS = 1_000;
-/** Permissions are mended by a reload of the servers, which tells no client. */
+/** Permissions are fixed by reloading the servers, which does not notify clients. */
 const DENIED_RETRY_MS = 1_000;
-/** A refusal is current for this long: longer than the pauses between attempts, and between echoes. */
+/** How long a refusal counts as current: longer than the pauses between attempts, and between heartbeats. */
 const REFUSED_MS = 3_000;
-/** After an outage of the bus, the other pods need about this long to reconnect and answer an echo. */
+/** After a bus outage, peers need about this long to reconnect and respond to a heartbeat. */
 const RECOVERING_MS = 2_000;
 const ALARM_AGAIN_MS = 60_000;
 
 /**
- * Keeps a pod on a working server.
+ * Keeps the process connected to a working server.
  *
  *     no connection yet, or lost      down; dial any server; subscribe; up
- *     lame duck, or server stalled    dial another; subscribe; send there; leave the old one. The pod is never down.
- *     stalled, and no other server    keep the connection and its frames until the server answers, or the client gives it up
+ *     lame duck, or server stalled    dial another; subscribe; send there; leave the old one. The bus never goes down.
+ *     stalled, and no other server    keep the connection and its frames until the server responds or the pings time out
  */
-class Connected implements NatsTransport {
-  /** A server that takes less is not used. */
+class FailoverTransport implements NatsTransport {
+  /** A server with a smaller `max_payload` is not used. */
   readonly payloadBytesMax = PAYLOAD_BYTES_MAX;
   readonly reached: Promise<void>;
   private readonly options: NatsOptions;
-  /** Undefined when the pod was refused, or closed first. */
+  /** Resolves to undefined if the process was refused, or the transport was closed first. */
   private readonly first: Promise<Dialled | undefined>;
-  /** The one that frames are sent on; undefined while the pod is down. */
+  /** The link that frames are sent on; undefined while disconnected. */
   private current: Link | undefined;
-  /** All that are open: also one that is not confirmed yet, and those that are being left. */
+  /** All open links, including an unconfirmed one and those being drained. */
   private readonly links = new Set<Link>();
   private wake: () => void = () => undefined;
   private isClosing = false;
   private refusedMs = Number.NEGATIVE_INFINITY;
-  /** When the pod last got a server after it had lost one, or left a stalled one. */
+  /** When the process last connected after losing a server or leaving a stalled one. */
   private regainedMs = Number.NEGATIVE_INFINITY;
   private wasDown = false;
   /** When each denied operation was last logged. */
@@ -91,11 +100,11 @@ class Connected implements NatsTransport {
   }
 
   listen(listener: TransportListener): void {
-    void this.stay(listener);
+    void this.stayConnected(listener);
   }
 
   send(subject: string, frame: Uint8Array, token: number): void {
-    // What is sent while the pod is down is dropped; the machine knows and fails fast.
+    // Frames sent while disconnected are dropped; the machine knows that the bus is down and fails fast.
     this.current?.publish(subject, frame, token);
   }
 
@@ -116,7 +125,7 @@ class Connected implements NatsTransport {
     return !this.isClosing && (this.current === undefined || this.current.trouble !== undefined);
   }
 
-  private async stay(listener: TransportListener): Promise<void> {
+  private async stayConnected(listener: TransportListener): Promise<void> {
     const first = await this.first;
     if (first === undefined || this.isClosing) return;
     let last = this.open(first, listener);
@@ -134,7 +143,7 @@ class Connected implements NatsTransport {
     }
   }
 
-  /** The server that failed comes last: a new connection to it helps where only the old connection was broken. */
+  /** Dials the failed server last: a new connection to it helps if only the old connection was broken. */
   private dialAfter(failed: Link): Promise<Dialled | undefined> {
     return dial(this.options, {
       servers: () => {
@@ -150,7 +159,7 @@ class Connected implements NatsTransport {
 
   private open(dialled: Dialled, listener: TransportListener): Link {
     const link = new Link(dialled, this.options, {
-      frame: (bytes, conversation) => listener.frame(bytes, conversation),
+      frame: (bytes, channel) => listener.frame(bytes, channel),
       undelivered: (token) => listener.undelivered(token),
       denied: (operation, subject) => this.denied(operation, subject),
       changed: (changed) => {
@@ -167,7 +176,7 @@ class Connected implements NatsTransport {
     return link;
   }
 
-  /** Sends on the link from now on, if its server takes the subscriptions. */
+  /** Makes the link the current one, if its server accepts the subscriptions. */
   private async adopt(link: Link, listener: TransportListener): Promise<void> {
     const outcome = await link.confirm();
     if (outcome !== 'subscribed' || this.isClosing) {
@@ -175,29 +184,29 @@ class Connected implements NatsTransport {
       await link.close();
       return;
     }
-    const before = this.current;
+    const previous = this.current;
     this.current = link;
-    if (before === undefined ? this.wasDown : before.trouble !== 'lame_duck')
+    if (previous === undefined ? this.wasDown : previous.trouble !== 'lame_duck')
       this.regainedMs = performance.now();
-    if (before === undefined) {
+    if (previous === undefined) {
       listener.connected(true);
       return;
     }
-    const fields = { reason: before.trouble ?? 'stalled' };
-    this.options.notice?.({ level: 'info', event: 'nats_server_changed', fields });
+    const fields = { reason: previous.trouble ?? 'stalled' };
+    this.options.log?.({ level: 'info', event: 'nats_server_changed', fields });
     if (fields.reason === 'stalled') listener.rerouted?.();
-    setTimeout(() => void before.leave(), OVERLAP_MS).unref();
+    setTimeout(() => void previous.leave(), OVERLAP_MS).unref();
   }
 
   private denied(operation: string, subject: string): void {
     const nowMs = performance.now();
     this.refusedMs = nowMs;
-    const what = `${operation} ${subject}`;
-    if (nowMs - (this.alarmedMs.get(what) ?? Number.NEGATIVE_INFINITY) < ALARM_AGAIN_MS) return;
-    this.alarmedMs.set(what, nowMs);
+    const denial = `${operation} ${subject}`;
+    if (nowMs - (this.alarmedMs.get(denial) ?? Number.NEGATIVE_INFINITY) < ALARM_AGAIN_MS) return;
+    this.alarmedMs.set(denial, nowMs);
     const { cluster, role } = this.options;
     const advice = `NATS must allow the subjects of --cluster ${cluster} (CIRCLET_CLUSTER) to the ${role} user of --nats-nkey-file`;
-    this.options.notice?.({
+    this.options.log?.({
       level: 'alarm',
       event: 'nats_permission_denied',
       fields: { operation, subject, advice },

@@ -9,7 +9,7 @@ it.each([
   ['24.7.0', 0],
   ['24.10.0', 0],
   ['25.0.0', 0],
-])('a pod on Node %s starts with exit code %i', (version, code) => {
+])('the version check on Node %s exits with code %i', (version, code) => {
   const program = `Object.defineProperty(process.versions, 'node', { value: '${version}' });
     (await import('${CHECK}')).requireNode();`;
   const { status, stderr } = spawnSync(process.execPath, ['--input-type=module', '-e', program], {

@@ -3,14 +3,14 @@ import { readFileSync } from 'node:fs';
 import { type SipKey, sipKey } from '../hash/siphash.ts';
 
 /**
- * The cluster's secrets, from a file of lines:
+ * The cluster's secrets, read from a file with one key per line:
  *
- *     cluster 9f86d081884c7d659a2feaa0c55ad015        keys digests and founding; fixed for the life of the cluster
+ *     cluster 9f86d081884c7d659a2feaa0c55ad015           keys digests and founding; can never be changed
  *     context k2 60303ae22b998861bce3b28f33eec1be sign   signs causal contexts
  *     context k1 fd61a03af4f77d870fc21e05e7e80095        still verifies them
  *
- * Exactly one context key signs. To rotate, add the new key without `sign` everywhere, then move `sign` to it, and keep
- * the old one for as long as clients hold contexts: 30 days at least (protocol.md, rule 18).
+ * Exactly one context key signs. To rotate, add the new key without `sign` everywhere, then move `sign` to
+ * it, and keep the old one for as long as clients hold contexts: at least 30 days (rule 18).
  */
 export interface Secrets {
   readonly clusterKey: SipKey;
@@ -65,7 +65,7 @@ export function parseSecrets(text: string, path: string): Secrets {
   return { clusterKey: derive(cluster, 'cluster'), contextKeys, signWith };
 }
 
-/** The text of a fresh secrets file. */
+/** Returns the text of a new secrets file. */
 export function newSecrets(): string {
   return `# Circlet secrets: keep private, give the same file to every pod of the cluster\ncluster ${newKey()}\ncontext k1 ${newKey()} sign\n`;
 }

@@ -1,8 +1,9 @@
 const SIGNALS = ['SIGTERM', 'SIGINT'] as const;
 
 /**
- * Until {@link stopOnSignal} there is nothing to stop, and these end the process at once. The first process of a container gets no signal that it
- * does not handle: without this, one that waits for the bus stayed until it was killed.
+ * Makes SIGTERM and SIGINT exit at once until {@link stopOnSignal} takes over. PID 1 in a container ignores
+ * signals that it does not handle, so a process that is still waiting for the bus would otherwise have to be
+ * killed.
  */
 export function exitOnSignal(): void {
   for (const signal of SIGNALS) process.on(signal, exit);
@@ -13,9 +14,9 @@ function exit(): void {
 }
 
 /**
- * Runs `stop` on the first SIGTERM or SIGINT and ends the process when it is done: with 0 if all went well, and with 1
- * if it did not within `withinMs`, because an orchestrator that has to kill us would have waited for nothing. What it returns
- * does the same without a signal.
+ * Runs `stop` on the first SIGTERM or SIGINT, then exits: with 0 on success, and with 1 if `stop` fails or
+ * takes longer than `withinMs`, so that the orchestrator need not wait to kill the process. The returned
+ * function does the same without a signal.
  */
 export function stopOnSignal(stop: () => Promise<void>, withinMs: number): () => void {
   let stopping = false;

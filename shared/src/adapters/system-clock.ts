@@ -4,7 +4,7 @@ export const systemClock: Clock = {
   now: () => ({ monoMs: performance.now(), wallMs: Date.now() }),
 };
 
-/** `setImmediate` runs after the I/O that has already arrived: a turn's batch is what came in together. */
+/** `setImmediate` runs after pending I/O, so a commit group contains everything that arrived together. */
 export function systemScheduler(): Scheduler {
   let timeout: NodeJS.Timeout | undefined;
   return {

@@ -2,7 +2,7 @@ import * as fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { must } from '../assert.ts';
 import { DecodeError, Reader, toHex, Writer } from '../codec/bytes.ts';
-import { bitFlips, cuts, readOrRefusal } from '../../testing/corruption.ts';
+import { bitFlips, truncations, readOrRefusal } from '../../testing/corruption.ts';
 import {
   type Context,
   contextOf,
@@ -51,11 +51,11 @@ function decode(bytes: Uint8Array): Context {
   return context;
 }
 
-/** A write that no execution makes. */
+/** A write that no execution generates. */
 const next = write(200, 'next', 1);
 
-describe('the context of a put (law 4)', () => {
-  it('covers exactly what was sent and its own write, though the replica holds more', () => {
+describe('the context of a put (design principle 4)', () => {
+  it("a put's context covers only the sent context and its own write, even if the replica holds more", () => {
     fc.assert(
       fc.property(plans, fc.nat({ max: 3 }), fc.nat({ max: 3 }), (plan, from, at) => {
         const execution = execute(plan);
@@ -71,7 +71,7 @@ describe('the context of a put (law 4)', () => {
         expect(next.dots.every((dot) => hasDot(returned.history, dot))).toBe(true);
         expect(returned.writes).toEqual([
           ...sent.writes
-            .filter(({ singleAttempt: isSole }) => !isSole)
+            .filter(({ singleAttempt: isSingleAttempt }) => !isSingleAttempt)
             .toSorted((a, b) => (a.writeId < b.writeId ? -1 : 1)),
           { writeId: next.writeId, singleAttempt: true },
         ]);
@@ -80,7 +80,7 @@ describe('the context of a put (law 4)', () => {
     );
   });
 
-  it("keeps a sibling that its holder never saw; with the replica's whole history the next put would lose it", () => {
+  it("a put's context spares an unseen sibling that the replica's whole history would destroy", () => {
     const unseen = delta(emptyContext, write(0, 'a', 1));
     const blind = write(1, 'a', 2);
     const replica = join(unseen, delta(emptyContext, blind));
@@ -95,7 +95,7 @@ describe('the context of a put (law 4)', () => {
   });
 
   // @rule 14
-  it('lets the next put replace this one and nothing else', () => {
+  it("a put's context lets the next put replace that write and nothing else", () => {
     const first = write(0, 'a', 1);
     const context = contextWith(emptyContext, first.writeId, first.dots, true);
     const other = delta(emptyContext, write(1, 'b', 1));
@@ -103,28 +103,28 @@ describe('the context of a put (law 4)', () => {
     expect(ids(state)).toEqual([writeIdOf(1), writeIdOf(2)].toSorted());
   });
 
-  it('holds every dot that attempts are known to have minted', () => {
+  it("a put's context holds every dot that its attempts are known to have minted", () => {
     const dots = [...write(0, 'a', 1).dots, ...write(0, 'b', 1).dots];
     const context = contextWith(emptyContext, writeIdOf(0), dots, false);
     expect(dots.every((dot) => hasDot(context.history, dot))).toBe(true);
     expect(context.writes).toEqual([{ writeId: writeIdOf(0), singleAttempt: false }]);
   });
 
-  it('names its write once, however often the put is made', () => {
+  it("a put's context names its write once, however often the put is retried", () => {
     const once = contextWith(emptyContext, next.writeId, next.dots, false);
     expect(contextWith(once, next.writeId, next.dots, false)).toEqual(once);
   });
 });
 
 describe('the context of a get', () => {
-  it('covers exactly the dots of a page, so that a put keeps the other pages', () => {
+  it("a page's context covers only its own dots, so a put keeps the other pages", () => {
     const whole = join(...[0, 1, 2].map((n) => delta(emptyContext, write(n, 'a', n + 1))));
     const page = stateOfOnly(whole.siblings.slice(0, 1));
     const put = delta(contextOf(page, NONE), next);
     expect(ids(join(whole, put))).toEqual([...ids(whole).slice(1), next.writeId].toSorted());
   });
 
-  it('of a page covers nothing that is dead: what a hidden sibling superseded is not lost with the hidden one', () => {
+  it("a page's context does not cover a write that a hidden sibling superseded", () => {
     const x = delta(emptyContext, write(0, 'a', 1));
     const hidden = delta(contextOf(x, NONE), write(1, 'b', 1));
     const whole = join(x, hidden, delta(emptyContext, write(2, 'c', 1)));
@@ -135,7 +135,7 @@ describe('the context of a get', () => {
     expect(ids(join(x, whole, put))).toEqual([writeIdOf(1), next.writeId].toSorted());
   });
 
-  it('says of each write shown whether it is sole', () => {
+  it("a get's context records which siblings are single-attempt", () => {
     const state = join(delta(emptyContext, write(0, 'a', 1)), delta(emptyContext, write(1, 'b', 1)));
     const context = contextOf(state, new Set([writeIdOf(1)]));
     expect(context.history).toBe(state.history);
@@ -147,8 +147,8 @@ describe('the context of a get', () => {
 });
 
 /**
- * A key overwritten `times` times under Idempotency-Keys through one lead, each time after a get of all there is. Every
- * write but the last is closed; the ids are numbers, so the sorted ones of a context are those of the first writes.
+ * Returns a key overwritten `times` times with Idempotency-Keys through one lead, each time after a complete
+ * get. Every write but the last is superseded. The ids are numbers, so they sort in write order.
  */
 function overwritten(times: number): KeyState {
   let state = emptyState;
@@ -161,11 +161,11 @@ const keyed = (n: number, lead: string, counter: number): Sibling => ({
   writeId: String(n).padStart(16, '0'),
 });
 
-/** As many closed ids as fit beside the history of one actor. */
+/** The most superseded ids that fit beside the history of one actor. */
 const MAX = 36;
 
-describe('the closed ids of a context', () => {
-  it('are all there are, up to so many', () => {
+describe('the superseded ids in a context', () => {
+  it('a context includes all superseded ids up to the size limit', () => {
     const state = overwritten(MAX + 1);
     expect(state.supersededIds).toHaveLength(MAX);
     const context = contextOf(state, new Set(state.supersededIds));
@@ -176,7 +176,7 @@ describe('the closed ids of a context', () => {
     expect(singleAttemptWrites(context)).toEqual([]);
   });
 
-  it('are left out when there are more, and the context is cut', () => {
+  it('a context with too many superseded ids omits them and is marked truncated', () => {
     const state = overwritten(MAX + 2);
     const context = contextOf(state, NONE);
     expect(context).toEqual({
@@ -189,58 +189,59 @@ describe('the closed ids of a context', () => {
   });
 
   // @rule 1
-  it('close second attempts before anything else of what closed them has arrived', () => {
+  it("a context's superseded ids remove duplicate attempts before the superseding writes arrive", () => {
     const state = overwritten(MAX + 1);
     const put = delta(contextOf(state, NONE), next);
     for (let n = 0; n < MAX + 1; n++) {
-      const twin = delta(emptyContext, keyed(n, 'b', 1));
-      expect(ids(join(twin, put))).toEqual([next.writeId]);
-      expect(ids(join(put, twin))).toEqual([next.writeId]);
+      const duplicate = delta(emptyContext, keyed(n, 'b', 1));
+      expect(ids(join(duplicate, put))).toEqual([next.writeId]);
+      expect(ids(join(put, duplicate))).toEqual([next.writeId]);
     }
   });
 
-  it('beyond that cost a false sibling that the next merge ends, and nothing else', () => {
+  it('a truncated context causes at worst a false sibling, which the next merge removes', () => {
     const state = overwritten(MAX + 6);
     const put = delta(contextOf(state, NONE), next);
     for (let n = 0; n < MAX + 6; n++) {
-      // A replica that has only the second attempt at a write closed since, and then the put.
+      // A replica that has only a duplicate attempt at a superseded write, and then the put.
       const attempt = keyed(n, 'b', 1);
-      const twin = delta(emptyContext, attempt);
+      const duplicate = delta(emptyContext, attempt);
       const isLeftOut = state.supersededIds.includes(attempt.writeId);
-      const behind = join(twin, put);
+      const behind = join(duplicate, put);
       expect(ids(behind)).toEqual([...(isLeftOut ? [attempt.writeId] : []), next.writeId].toSorted());
-      // Whatever it merges next from a replica that knows of the closing ends it: whole, in parts, or as a later put.
-      expect(everyMerge([state, put, twin], NONE)).toHaveLength(1);
+      // Any state from a replica that knows the write as superseded removes it: whole, in parts, or as a
+      // later put.
+      expect(everyMerge([state, put, duplicate], NONE)).toHaveLength(1);
       expect(ids(join(behind, state))).toEqual([next.writeId]);
       const caughtUp = join(state, delta(emptyContext, write(0, 'c', 1)));
       const inParts = partsOf(caughtUp, 1).reduce(
-        (own, part) => join(own, must(completePart(own, part), 'parts in order are taken')),
+        (own, part) => join(own, must(completePart(own, part), 'parts in order are accepted')),
         behind,
       );
       expect(hex(inParts)).toBe(hex(join(behind, caughtUp)));
       expect(ids(inParts)).toEqual([writeIdOf(0), next.writeId].toSorted());
-      // So does whoever reads both and writes again.
+      // So does a client that reads both and writes again.
       expect(ids(join(behind, delta(contextOf(behind, NONE), write(201, 'next', 2))))).toEqual([
         writeIdOf(201),
       ]);
     }
   });
 
-  it('do not grow with a client that puts with the context of its last put, which stays cut until a reap round', () => {
+  it('a context chained through many puts stays bounded, and truncated until a reap round', () => {
     let context: Context = emptyContext;
     for (let n = 0; n < 200; n++) {
       const attempt = keyed(n, 'a', n + 1);
       context = contextWith(context, attempt.writeId, attempt.dots, false);
       expect([isTruncated(context), context.writes.length]).toEqual(n <= MAX ? [false, n + 1] : [true, 1]);
     }
-    const folded = { ...overwritten(200), pruned: { at: 5, agedIds: [] } };
-    expect([4, 5].map((epoch) => isTruncated(withoutPruned({ ...context, epoch }, folded)))).toEqual([
+    const pruned = { ...overwritten(200), pruned: { at: 5, agedIds: [] } };
+    expect([4, 5].map((epoch) => isTruncated(withoutPruned({ ...context, epoch }, pruned)))).toEqual([
       false,
       true,
     ]);
   });
 
-  it('beyond that never take a write with them that the context did not cover', () => {
+  it('a truncated context never removes a write that it did not cover', () => {
     const state = overwritten(MAX + 6);
     const put = delta(contextOf(state, NONE), next);
     const unseen = delta(emptyContext, write(1, 'c', 1));
@@ -249,7 +250,7 @@ describe('the closed ids of a context', () => {
 });
 
 describe('the history of a context', () => {
-  it('is cut to the dots of its siblings when the key has had many leads', () => {
+  it("a context's history is truncated to its siblings' dots when the key has had many leads", () => {
     let state = emptyState;
     for (let n = 0; n < 100; n++)
       state = merge(state, delta({ history: state.history, writes: [] }, keyed(n, `lead-${n}`, 1)), {
@@ -261,7 +262,7 @@ describe('the history of a context', () => {
     });
   });
 
-  it('does not grow with a client that puts with the context of its last put between the puts of others', () => {
+  it("a context's history stays bounded when chained puts interleave with other clients' puts", () => {
     let context: Context = emptyContext;
     for (let n = 0; n < 1_000; n++) {
       const attempt = keyed(n, 'a', 2 * n + 1);
@@ -274,7 +275,7 @@ describe('the history of a context', () => {
 });
 
 describe('the delta of a put', () => {
-  it('gives the same wherever, whenever and however often it is merged', () => {
+  it("a put's delta gives the same result wherever, whenever and however often it is merged", () => {
     fc.assert(
       fc.property(
         plans,
@@ -300,13 +301,13 @@ describe('the delta of a put', () => {
     );
   });
 
-  it('closes the writes it has seen, but for sole ones and itself', () => {
+  it("a put's delta records the writes it has seen as superseded, except single-attempt ones and itself", () => {
     const seen = [0, 1, 2].map((n) => ({ writeId: writeIdOf(n), singleAttempt: n === 1 }));
     const put = delta({ ...emptyContext, writes: seen }, write(2, 'a', 1));
     expect(put.supersededIds).toEqual([writeIdOf(0)]);
   });
 
-  it('closes in sorted order, each id once', () => {
+  it("a put's delta has sorted, distinct superseded ids", () => {
     const seen = [3, 1, 2, 1].map((n) => ({ writeId: writeIdOf(n), singleAttempt: false }));
     expect(delta({ ...emptyContext, writes: seen }, next).supersededIds).toEqual(
       [1, 2, 3].map(writeIdOf).toSorted(),
@@ -314,8 +315,8 @@ describe('the delta of a put', () => {
   });
 });
 
-describe('an encoded context', () => {
-  it('comes back as it was', () => {
+describe('context encoding', () => {
+  it('a context survives encoding and decoding', () => {
     fc.assert(
       fc.property(plans, (plan) => {
         const { replicas, singleAttempt } = execute(plan);
@@ -327,10 +328,10 @@ describe('an encoded context', () => {
     );
   });
 
-  it('throws a DecodeError wherever it is cut, and on any changed bit or reads as exactly that', () => {
+  it('decoding refuses a context that is cut short, and refuses or exactly represents one with a flipped bit', () => {
     const whole = join(...[0, 1, 2].map((n) => delta(emptyContext, write(n, 'abc'.charAt(n), 2 * n + 1))));
     const bytes = encode(contextOf(whole, new Set([writeIdOf(1)])));
-    for (const cut of cuts(bytes)) expect(() => decode(cut)).toThrow(DecodeError);
+    for (const prefix of truncations(bytes)) expect(() => decode(prefix)).toThrow(DecodeError);
     for (const flipped of bitFlips(bytes)) {
       const context = readOrRefusal(() => decode(flipped));
       if (context instanceof DecodeError) continue;

@@ -1,7 +1,7 @@
 import * as fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { DecodeError, Reader, toHex, Writer } from '../codec/bytes.ts';
-import { bitFlips, cuts, readOrRefusal } from '../../testing/corruption.ts';
+import { bitFlips, truncations, readOrRefusal } from '../../testing/corruption.ts';
 import { compareDots, type Dot, isActorOf, makeActor } from './dot.ts';
 import {
   covers,
@@ -31,7 +31,7 @@ const ALL: readonly Dot[] = ACTORS.flatMap((actor) =>
   Array.from({ length: 14 }, (_, i) => ({ actor, counter: i + 1 })),
 );
 
-/** The dots of a history, asked one by one. */
+/** The dots of a history, found by testing each one. */
 const members = (history: History) => new Set(ALL.filter((dot) => hasDot(history, dot)).map(name));
 
 function encode(history: History): Uint8Array {
@@ -47,7 +47,7 @@ function decode(bytes: Uint8Array): History {
   return history;
 }
 
-/** Written without looking: [actor, gap, length, gap, length, ...]. */
+/** Encodes without validation: [actor, gap, length, gap, length, ...]. */
 function raw(...actors: readonly (readonly [string, ...number[]])[]): Uint8Array {
   const writer = new Writer();
   writer.varint(actors.length);
@@ -62,8 +62,8 @@ function raw(...actors: readonly (readonly [string, ...number[]])[]): Uint8Array
 
 const range = (first: number, last: number): History => ({ actors: [A], ranges: [[first, last]] });
 
-describe('a history, beside a plain set of dots', () => {
-  it('holds exactly what was added', () => {
+describe('a history compared with a plain set of dots', () => {
+  it('a history holds exactly the dots that were added', () => {
     fc.assert(
       fc.property(dots, (added) => {
         expect(members(historyOf(added))).toEqual(new Set(added.map(name)));
@@ -71,7 +71,7 @@ describe('a history, beside a plain set of dots', () => {
     );
   });
 
-  it('unites as sets do', () => {
+  it('the union of two histories is the union of their dots', () => {
     fc.assert(
       fc.property(dots, dots, (a, b) => {
         const both = union(historyOf(a), historyOf(b));
@@ -81,8 +81,8 @@ describe('a history, beside a plain set of dots', () => {
     );
   });
 
-  it('covers another when it is a superset', () => {
-    // All of the other, or all but one of its dots.
+  it('a history covers another exactly when it is a superset', () => {
+    // The history has all wanted dots, or all but one.
     fc.assert(
       fc.property(dots, dots, fc.option(fc.nat()), (others, wanted, missing) => {
         const left = missing === null ? undefined : wanted[missing % wanted.length];
@@ -95,13 +95,13 @@ describe('a history, beside a plain set of dots', () => {
     );
   });
 
-  it('does not cover another that begins inside its range and ends beyond it', () => {
+  it('a history does not cover a range that only overlaps its own', () => {
     expect(covers(range(1, 3), range(2, 3))).toBe(true);
     expect(covers(range(1, 3), range(2, 5))).toBe(false);
     expect(covers(range(2, 5), range(1, 3))).toBe(false);
   });
 
-  it('knows the last counter of every actor', () => {
+  it('a history reports the last counter of every actor', () => {
     fc.assert(
       fc.property(dots, (added) => {
         for (const actor of ACTORS) {
@@ -112,7 +112,7 @@ describe('a history, beside a plain set of dots', () => {
     );
   });
 
-  it('is never changed in place', () => {
+  it('a history is never modified in place', () => {
     fc.assert(
       fc.property(dots, dots, (a, b) => {
         const history = historyOf(a);
@@ -126,7 +126,7 @@ describe('a history, beside a plain set of dots', () => {
 });
 
 describe('the canonical form', () => {
-  it('is one per set of dots, whatever the way it was built', () => {
+  it('a set of dots has one encoding, however it was built', () => {
     fc.assert(
       fc.property(dots, fc.nat({ max: 30 }), (added, split) => {
         const atOnce = historyOf(added);
@@ -141,7 +141,7 @@ describe('the canonical form', () => {
     );
   });
 
-  it('tells different sets apart', () => {
+  it('different sets of dots have different encodings', () => {
     fc.assert(
       fc.property(dots, dots, (a, b) => {
         const same =
@@ -152,20 +152,20 @@ describe('the canonical form', () => {
     );
   });
 
-  it('fills gaps: dots 1, 3 and 2 are one range', () => {
+  it('dots 1, 3 and 2 merge into one range', () => {
     const history = historyOf([1, 3, 2].map((counter) => ({ actor: A, counter })));
     expect(history).toEqual({ actors: [A], ranges: [[1, 3]] });
   });
 
-  it('keeps gaps: dots 1 to 7 and 9 do not claim 8', () => {
+  it('a history of dots 1 to 7 and 9 does not claim 8', () => {
     const history = historyOf([1, 2, 3, 4, 5, 6, 7, 9].map((counter) => ({ actor: A, counter })));
     expect(history).toEqual({ actors: [A], ranges: [[1, 7, 9, 9]] });
     expect(hasDot(history, { actor: A, counter: 8 })).toBe(false);
   });
 });
 
-describe('an encoded history', () => {
-  it('comes back as it was, with counters up to 2^53-1', () => {
+describe('history encoding', () => {
+  it('a history survives encoding and decoding, with counters up to 2^53-1', () => {
     const wide = fc.array(
       fc.record({
         actor: fc.constantFrom(...ACTORS),
@@ -183,7 +183,7 @@ describe('an encoded history', () => {
     );
   });
 
-  it('reads what is canonical', () => {
+  it('a canonical history encoding decodes to the expected ranges', () => {
     expect(decode(raw([A, 1, 6, 2, 0], [B, 4, 0]))).toEqual({
       actors: [A, B],
       ranges: [
@@ -203,18 +203,18 @@ describe('an encoded history', () => {
     ['ranges that touch', raw([A, 1, 3, 1, 2]), 'ranges not canonical'],
     ['a last counter above 2^53-1', raw([A, 1, MAX]), 'counter above 2^53-1'],
     ['a first counter above 2^53-1', raw([A, 5, 0, MAX, 0]), 'counter above 2^53-1'],
-    ['an actor that is none', raw(['a', 1, 0], [A, 1, 0]), 'text outside its alphabet'],
+    ['an invalid actor', raw(['a', 1, 0], [A, 1, 0]), 'text outside its alphabet'],
     [
       '2^32 actors in a few bytes',
       Uint8Array.of(0x80, 0x80, 0x80, 0x80, 0x10, 1, 2, 3, 4, 5),
       'count larger',
     ],
-  ])('refuses %s', (_, bytes, reason) => {
+  ])('decoding a history refuses %s', (_, bytes, reason) => {
     expect(() => decode(bytes)).toThrow(DecodeError);
     expect(() => decode(bytes)).toThrow(reason);
   });
 
-  it('refuses 2^32 ranges in a few bytes', () => {
+  it('decoding a history refuses 2^32 ranges in a few bytes', () => {
     const bytes = raw([A, 1, 0]);
     const claim = Uint8Array.from([...bytes.slice(0, -3), 0x80, 0x80, 0x80, 0x80, 0x10, 1, 0]);
     expect(() => decode(claim)).toThrow('count larger than its data');
@@ -222,11 +222,11 @@ describe('an encoded history', () => {
 
   const GAPPED = encode(historyOf([...ALL.slice(0, 5), ...ALL.slice(7, 9), ...ALL.slice(20)]));
 
-  it('throws a DecodeError wherever it is cut', () => {
-    for (const cut of cuts(GAPPED)) expect(() => decode(cut)).toThrow(DecodeError);
+  it('decoding refuses a history that is cut short at any position', () => {
+    for (const prefix of truncations(GAPPED)) expect(() => decode(prefix)).toThrow(DecodeError);
   });
 
-  it('with any one bit changed is refused or is the encoding of another history', () => {
+  it('a history with one flipped bit is refused or decodes to a history with exactly that encoding', () => {
     for (const flipped of bitFlips(GAPPED)) {
       const history = readOrRefusal(() => decode(flipped));
       if (history instanceof DecodeError) continue;
@@ -235,17 +235,17 @@ describe('an encoded history', () => {
   });
 });
 
-describe('an actor', () => {
+describe('actors', () => {
   const boot = 'AAAAAAAAAAA';
 
-  it('is recognised by the very process that minted it', () => {
+  it('an actor is recognised only by the node and boot that created it', () => {
     expect(isActorOf(makeActor('node-1', boot, 35), 'node-1', boot)).toBe(true);
     expect(isActorOf(makeActor('node-1', 'BBBBBBBBBBB', 0), 'node-1', boot)).toBe(false);
     expect(isActorOf(makeActor('node-12', boot, 0), 'node-1', boot)).toBe(false);
     expect(isActorOf(makeActor('node', boot, 0), 'node-1', boot)).toBe(false);
   });
 
-  it('is written with any serial and node name', () => {
+  it('an actor can be encoded with any serial and node name', () => {
     for (const actor of [
       makeActor('a', boot, 0),
       makeActor('n'.repeat(63), '-_-_-_-_-_-', Number.MAX_SAFE_INTEGER),

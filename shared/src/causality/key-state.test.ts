@@ -12,9 +12,9 @@ import {
   plansWithLosses,
   reachable,
   shownBy,
-  solePlans,
+  singleAttemptPlans,
   statesOf,
-  uncut,
+  unsplit,
   writeIdOf,
 } from '../../testing/executions.ts';
 import { covers, hasDot, historyOf, lastCounter } from './history.ts';
@@ -53,9 +53,9 @@ const ids = (state: KeyState) => state.siblings.map(({ writeId }) => writeId);
 const hex = (state: KeyState) => toHex(encodeState(state));
 
 /**
- * The model of law 5 (design/models/collapse.mjs), with states merged, written and read by the code that ships: its
- * 3,948 states are ours. Those of which writes superseded which, and not only whether, are told apart too, for
- * invariants.md I4: no read of one or two replicas shows a write beside one that had seen it.
+ * An exhaustive model of design principle 5, which merges, writes and reads with the production code. It also
+ * distinguishes states by which write superseded which, in order to check invariant 4: no read of one or two
+ * replicas shows a write beside one that had seen it.
  */
 describe('every execution of two attempts at one write and two overwrites on three replicas', () => {
   const X = writeIdOf(0);
@@ -66,31 +66,32 @@ describe('every execution of two attempts at one write and two overwrites on thr
   interface Model {
     readonly replicas: readonly KeyState[];
     readonly attempts: readonly [boolean, boolean];
-    /** For each overwrite what its context had seen, sorted. */
+    /** For each overwrite, the sorted writes that its context had seen. */
     readonly seenBy: readonly (readonly WriteId[])[];
   }
 
   const superseded = ({ seenBy }: Model) => [...new Set(seenBy.flat())].toSorted();
 
-  /** As collapse.mjs tells states apart. */
-  const nameThere = (state: Model) =>
+  /** Distinguishes states by which writes are superseded, but not by which overwrite did it. */
+  const coarseName = (state: Model) =>
     [...state.replicas.map(hex), state.attempts.join(), state.seenBy.length, superseded(state).join()].join(
       ':',
     );
 
-  const nameHere = (state: Model) => [nameThere(state), ...state.seenBy.map((seen) => seen.join())].join(':');
+  const exactName = (state: Model) =>
+    [coarseName(state), ...state.seenBy.map((seen) => seen.join())].join(':');
 
   const merged = (a: KeyState, b: KeyState) => merge(a, b, singleAttempt).state;
 
   const viewOf = (state: Model, from: readonly number[]): KeyState =>
     from.map((i) => must(state.replicas[i], 'a replica')).reduce(merged);
 
-  /** What a client that is shown these writes has seen: with each, all that it had superseded. */
+  /** Returns what a client shown these writes has seen: each of them and all that it had superseded. */
   const seenIn = (state: Model, shown: readonly WriteId[]): readonly WriteId[] => [
     ...new Set([...shown, ...shown.flatMap((id) => state.seenBy[overwrites.indexOf(id)] ?? [])]),
   ];
 
-  const led = (state: Model, at: number, put: KeyState): readonly KeyState[] =>
+  const withMerged = (state: Model, at: number, put: KeyState): readonly KeyState[] =>
     state.replicas.map((replica, i) => (i === at ? merged(replica, put) : replica));
 
   function* next(state: Model): Generator<Model> {
@@ -99,13 +100,13 @@ describe('every execution of two attempts at one write and two overwrites on thr
       yield {
         ...state,
         attempts: [true, second],
-        replicas: led(state, 0, delta(emptyContext, attempt(0, 'a', 1))),
+        replicas: withMerged(state, 0, delta(emptyContext, attempt(0, 'a', 1))),
       };
     }
     if (!second) {
       const lead = must(state.replicas[1], 'replica B');
       const known = findWrite(lead, X) !== undefined || lead.supersededIds.includes(X);
-      const replicas = known ? state.replicas : led(state, 1, delta(emptyContext, attempt(0, 'b', 1)));
+      const replicas = known ? state.replicas : withMerged(state, 1, delta(emptyContext, attempt(0, 'b', 1)));
       yield { ...state, attempts: [first, true], replicas };
     }
     const n = state.seenBy.length + 1;
@@ -115,14 +116,14 @@ describe('every execution of two attempts at one write and two overwrites on thr
         const seenBy = [...state.seenBy, seenIn(state, ids(view)).toSorted()];
         for (const at of [0, 1, 2]) {
           const put = delta(contextOf(view, singleAttempt), attempt(n, 'y', n));
-          yield { ...state, seenBy, replicas: led(state, at, put) };
+          yield { ...state, seenBy, replicas: withMerged(state, at, put) };
         }
       }
     }
     for (const from of [0, 1, 2]) {
       for (const to of [0, 1, 2]) {
         if (from !== to)
-          yield { ...state, replicas: led(state, to, must(state.replicas[from], 'a replica')) };
+          yield { ...state, replicas: withMerged(state, to, must(state.replicas[from], 'a replica')) };
       }
     }
   }
@@ -132,15 +133,15 @@ describe('every execution of two attempts at one write and two overwrites on thr
     attempts: [false, false],
     seenBy: [],
   };
-  const states = reachable(start, nameHere, next);
+  const states = reachable(start, exactName, next);
 
-  it('has as many states as the model in the design', () => {
-    expect(new Set(states.map(nameThere)).size).toBe(3948);
+  it('the model of two attempts and two overwrites reaches the expected number of states', () => {
+    expect(new Set(states.map(coarseName)).size).toBe(3948);
     expect(states.length).toBe(4529);
   });
 
   // @rule 1
-  it('loses nothing, resurrects nothing, and does not depend on the order of merging', () => {
+  it('no execution of two attempts and two overwrites loses or resurrects a write, or depends on merge order', () => {
     const wrong: string[] = [];
     for (const state of states) {
       const written = [
@@ -151,20 +152,20 @@ describe('every execution of two attempts at one write and two overwrites on thr
       const expected = written.filter((id) => !dead.includes(id)).toSorted();
       const all = everyMerge(state.replicas, singleAttempt);
       const final = state.replicas.reduce(merged);
-      if (all.length !== 1) wrong.push(`order matters: ${nameHere(state)}`);
-      if (ids(final).join() !== expected.join()) wrong.push(`wrong siblings: ${nameHere(state)}`);
+      if (all.length !== 1) wrong.push(`order matters: ${exactName(state)}`);
+      if (ids(final).join() !== expected.join()) wrong.push(`wrong siblings: ${exactName(state)}`);
     }
     expect(wrong).toEqual([]);
   });
 
-  it('shows no write beside one that had seen it, whichever one or two replicas are read (I4)', () => {
+  it('no read of one or two replicas shows a write beside one that had seen it (invariant 4)', () => {
     let siblings = 0;
     const wrong = states.flatMap((state) =>
       READS.flatMap((from) => {
         const shown = ids(viewOf(state, from));
         if (shown.length > 1) siblings++;
         const seen = new Set(shown.flatMap((id) => state.seenBy[overwrites.indexOf(id)] ?? []));
-        return shown.some((id) => seen.has(id)) ? [`${from.join()} of ${nameHere(state)}`] : [];
+        return shown.some((id) => seen.has(id)) ? [`${from.join()} of ${exactName(state)}`] : [];
       }),
     );
     expect(wrong).toEqual([]);
@@ -172,8 +173,8 @@ describe('every execution of two attempts at one write and two overwrites on thr
   });
 });
 
-describe('merging, in any execution', () => {
-  it('comes to the same bytes in every order and grouping', () => {
+describe('merging in random executions', () => {
+  it('merging gives the same bytes in every order and grouping', () => {
     fc.assert(
       fc.property(plans, (plan) => {
         const { replicas, singleAttempt } = execute(plan);
@@ -184,7 +185,7 @@ describe('merging, in any execution', () => {
   });
 
   // @rule 15
-  it('changes nothing when repeated, with whatever was ever sent', () => {
+  it('merging any earlier message again changes nothing', () => {
     fc.assert(
       fc.property(plans, (plan) => {
         const execution = execute(plan);
@@ -193,8 +194,8 @@ describe('merging, in any execution', () => {
         for (const old of statesOf(execution))
           expect(hex(merge(old, old, singleAttempt).state)).toBe(hex(old));
         for (const { part, whole } of messages) {
-          // Whoever has seen everything has seen what a part requires.
-          const again = must(completePart(final, part), 'a part that is taken');
+          // A replica that has seen everything has seen what a part requires.
+          const again = must(completePart(final, part), 'the part is accepted');
           for (const old of [again, whole]) {
             expect(hex(merge(final, old, singleAttempt).state)).toBe(hex(final));
             expect(hex(merge(old, final, singleAttempt).state)).toBe(hex(final));
@@ -205,7 +206,7 @@ describe('merging, in any execution', () => {
     );
   });
 
-  it('ends with exactly the writes that no attempted write had seen', () => {
+  it('merging all replicas leaves exactly the writes that no attempted write had seen', () => {
     fc.assert(
       fc.property(plans, (plan) => {
         const execution = execute(plan);
@@ -216,7 +217,7 @@ describe('merging, in any execution', () => {
     );
   });
 
-  it('shows everywhere and at any time exactly the writes merged there less those that their contexts cover', () => {
+  it('every replica always shows exactly the writes it merged, minus those that their contexts cover', () => {
     fc.assert(
       fc.property(plansWithLosses, (plan) => {
         const { wrong, replicas, meanings } = execute(plan);
@@ -227,9 +228,9 @@ describe('merging, in any execution', () => {
     );
   });
 
-  it('shows no write beside one that had seen it, on any replica, where nothing is cut into pages or parts', () => {
+  it('without pages or parts, no replica shows a write beside one that had seen it', () => {
     fc.assert(
-      fc.property(plansWithLosses.map(uncut), (plan) => {
+      fc.property(plansWithLosses.map(unsplit), (plan) => {
         const execution = execute(plan);
         expect(execution.replicas.flatMap((replica) => falseSiblings(execution, replica))).toEqual([]);
       }),
@@ -237,17 +238,17 @@ describe('merging, in any execution', () => {
     );
   });
 
-  it('where something is, may do so on a replica that is behind, until it merges anything that covers the false sibling', () => {
+  it('with pages or parts, a lagging replica shows a false sibling only until it merges a state that covers it', () => {
     const count = { false: 0, ended: 0 };
     fc.assert(
       fc.property(plansWithLosses, (plan) => {
         const execution = execute(plan);
         const { replicas, meanings, writes, messages, singleAttempt } = execution;
         for (const [i, replica] of replicas.entries()) {
-          const own = must(meanings[i], 'what the replica means');
+          const own = must(meanings[i], 'the replica has a meaning');
           for (const id of falseSiblings(execution, replica)) {
             count.false++;
-            // Behind: there is a write whose context names this one, and nothing that was merged here covers it.
+            // The replica lags: some write's context covers this one, but nothing merged here does.
             expect(writes.some((write) => write.covers.has(id))).toBe(true);
             expect(own.covered.has(id)).toBe(false);
             for (const { part, means } of messages) {
@@ -267,16 +268,16 @@ describe('merging, in any execution', () => {
   });
 
   // @rule 1
-  it('closes no id when every write was attempted once', () => {
+  it('merging stores no superseded id when every write is single-attempt', () => {
     fc.assert(
-      fc.property(solePlans, (plan) => {
+      fc.property(singleAttemptPlans, (plan) => {
         const { replicas } = execute(plan);
         expect(replicas.flatMap(({ supersededIds }) => supersededIds)).toEqual([]);
       }),
     );
   });
 
-  it('never meets a dot under two writes', () => {
+  it('merging never finds one dot under two writes in a correct execution', () => {
     fc.assert(
       fc.property(plansWithLosses, (plan) => {
         const { replicas, messages, singleAttempt } = execute(plan);
@@ -290,7 +291,7 @@ describe('merging, in any execution', () => {
     );
   });
 
-  it('keeps siblings sorted, their dots in the history and their ids open', () => {
+  it('merging keeps siblings sorted, their dots in the history and their ids out of the superseded ids', () => {
     fc.assert(
       fc.property(plansWithLosses, (plan) => {
         for (const state of statesOf(execute(plan))) {
@@ -306,14 +307,14 @@ describe('merging, in any execution', () => {
   });
 });
 
-/** Siblings that another one shown beside them had seen, or that something between the two had (invariants.md, I4). */
+/** Returns the siblings that another sibling had seen, directly or transitively (invariant 4). */
 function falseSiblings(execution: Execution, state: KeyState): readonly WriteId[] {
   const seen = new Set(ids(state).flatMap((id) => [...execution.write(id).supersedes]));
   return ids(state).filter((id) => seen.has(id));
 }
 
-describe('two attempts at one write (protocol.md, rule 1)', () => {
-  // X, led by A and, when A's answer was lost, by B: one write with two dots.
+describe('two attempts at one write (rule 1)', () => {
+  // X was led by A and, after A's reply was lost, by B: one write with two dots.
   const atA = delta(emptyContext, attempt(0, 'a', 1));
   const atB = delta(emptyContext, attempt(0, 'b', 1));
   const tombstone = (seen: KeyState) =>
@@ -333,16 +334,16 @@ describe('two attempts at one write (protocol.md, rule 1)', () => {
     expect(liveSiblings(join(atB, tombstone(atA)))).toEqual([]);
   });
 
-  it('which replica merges first does not matter when a write has two dots', () => {
+  it('merge order does not matter when a write has two dots', () => {
     const states = [atA, atB, tombstone(atA)];
     expect(everyMerge(states, NONE)).toHaveLength(1);
     expect(ids(join(...states))).toEqual([writeIdOf(1)]);
   });
 
   // @rule 1
-  it('die with one dot that was seen to die, though nobody has seen the other', () => {
+  it('a write with two dots dies when either dot is superseded', () => {
     const both = join(atA, atB);
-    // It superseded A's attempt and names no ids: what it had seen was cut, as contexts with many closed writes are.
+    // It superseded A's attempt but names no ids, like a truncated context.
     const next = delta({ history: atA.history, writes: [] }, attempt(1, 'c', 1));
     expect(ids(join(both, next))).toEqual([writeIdOf(1)]);
     expect(join(both, next).supersededIds).toEqual([writeIdOf(0)]);
@@ -350,7 +351,7 @@ describe('two attempts at one write (protocol.md, rule 1)', () => {
   });
 
   // @rule 1
-  it('make one sibling that holds both dots', () => {
+  it('two attempts at one write merge into one sibling with both dots', () => {
     const both = join(atA, atB);
     expect(both.siblings).toEqual([
       { ...attempt(0, 'a', 1), dots: [...attempt(0, 'a', 1).dots, ...attempt(0, 'b', 1).dots] },
@@ -359,7 +360,7 @@ describe('two attempts at one write (protocol.md, rule 1)', () => {
   });
 
   // @rule 1
-  it('keep the earlier copy where a retry made them differ, and of two equally early the smaller check', () => {
+  it('of two differing attempts, a merge keeps the earlier one, and on a tie the smaller checksum', () => {
     const copies = [
       attempt(0, 'a', 1, { writtenAtMs: 5, check: 1 }),
       attempt(0, 'b', 1, { writtenAtMs: 4, check: 3, body: Uint8Array.of(7) }),
@@ -370,7 +371,7 @@ describe('two attempts at one write (protocol.md, rule 1)', () => {
   });
 
   // @rule 1
-  it('need no closed id where there was only one: a dead sole write is forgotten but for its dot', () => {
+  it('a superseded single-attempt write leaves only its dot, not its id', () => {
     const singleAttempt = new Set([writeIdOf(0)]);
     const overwrite = delta(contextOf(atA, singleAttempt), attempt(1, 'b', 1));
     expect(merge(atA, overwrite, singleAttempt).state).toMatchObject({
@@ -381,30 +382,30 @@ describe('two attempts at one write (protocol.md, rule 1)', () => {
   });
 });
 
-describe('some siblings of a state (protocol.md, rule 3)', () => {
+describe("a subset of a state's siblings (rule 3)", () => {
   const x = delta(emptyContext, attempt(0, 'a', 1));
   const whole = join(...[0, 1, 2, 3].map((n) => delta(emptyContext, attempt(n, 'a', n + 1))));
   const chunk = stateOfOnly(whole.siblings.slice(0, 2));
 
-  it('a chunk of a state does not kill the siblings it does not carry', () => {
+  it('a subset of a state does not remove the siblings that it omits', () => {
     expect(ids(chunk)).toHaveLength(2);
     expect(hex(join(whole, chunk))).toBe(hex(whole));
     expect(hex(join(chunk, whole))).toBe(hex(whole));
   });
 
-  it('with the full history it would have killed them', () => {
+  it('a subset with the full history would remove the siblings that it omits', () => {
     const wrong = { ...chunk, history: whole.history };
     expect(ids(join(whole, wrong))).toEqual(ids(chunk));
   });
 
-  it('nor what a sibling that it does not carry had superseded', () => {
+  it('a subset does not remove a write that an omitted sibling had superseded', () => {
     const later = join(x, delta(read(x), attempt(1, 'b', 1)), delta(emptyContext, attempt(2, 'c', 1)));
     const part = stateOfOnly(later.siblings.filter(({ writeId }) => writeId === writeIdOf(2)));
     expect(ids(join(x, part))).toEqual([writeIdOf(0), writeIdOf(2)].toSorted());
     expect(ids(join(x, part, later))).toEqual([writeIdOf(1), writeIdOf(2)].toSorted());
   });
 
-  it('have seen just their own dots, with all attempts, and close nothing', () => {
+  it('a subset has only the dots of its own siblings and no superseded ids', () => {
     const twice = join(x, delta(emptyContext, attempt(0, 'b', 1)));
     const later = join(whole, delta(read(whole), attempt(4, 'b', 7)), twice);
     expect(later.supersededIds).toHaveLength(4);
@@ -418,7 +419,7 @@ describe('some siblings of a state (protocol.md, rule 3)', () => {
     expect(stateOfOnly([])).toEqual(emptyState);
   });
 
-  it('bring to a replica whatever it has not seen', () => {
+  it('merging a subset adds the writes that a replica has not seen and removes none', () => {
     fc.assert(
       fc.property(plansWithLosses, fc.nat({ max: 255 }), (plan, mask) => {
         const execution = execute(plan);
@@ -427,7 +428,8 @@ describe('some siblings of a state (protocol.md, rule 3)', () => {
           const some = stateOfOnly(from.siblings.filter((_, i) => ((mask >> (i % 8)) & 1) === 1));
           for (const to of replicas) {
             const { state } = merge(to, some, singleAttempt);
-            // Nothing dies, and what the whole state kills or brings, it kills or brings ever after.
+            // Nothing dies, and merging the whole state afterwards gives the same result as without the
+            // subset.
             expect(ids(state)).toEqual(expect.arrayContaining([...ids(to)]));
             const all = merge(to, from, singleAttempt).state;
             expect(ids(state)).toEqual(expect.arrayContaining(ids(some).filter((id) => findWrite(all, id))));
@@ -440,19 +442,19 @@ describe('some siblings of a state (protocol.md, rule 3)', () => {
   });
 });
 
-describe('what a replica shows before it has merged the rest', () => {
+describe('a lagging replica', () => {
   const x = delta(emptyContext, attempt(0, 'a', 1));
 
-  it('is no second attempt beside a write made two overwrites later: its context names what was closed too', () => {
+  it("a context's superseded ids remove a duplicate attempt that is two overwrites old", () => {
     const overwritten = join(x, delta(read(x), attempt(1, 'a', 2)));
     const later = delta(read(overwritten), attempt(2, 'c', 1));
-    const twin = delta(emptyContext, attempt(0, 'b', 1));
-    expect(ids(join(twin, later))).toEqual([writeIdOf(2)]);
-    expect(everyMerge([overwritten, later, twin], NONE)).toHaveLength(1);
-    expect(ids(join(overwritten, later, twin))).toEqual([writeIdOf(2)]);
+    const duplicate = delta(emptyContext, attempt(0, 'b', 1));
+    expect(ids(join(duplicate, later))).toEqual([writeIdOf(2)]);
+    expect(everyMerge([overwritten, later, duplicate], NONE)).toHaveLength(1);
+    expect(ids(join(overwritten, later, duplicate))).toEqual([writeIdOf(2)]);
   });
 
-  it('is a false sibling where a write made from a page arrives before what the page had superseded', () => {
+  it('a put made from a page leaves a false sibling on a replica that lacks the write it replaced', () => {
     // K has superseded X; a page shows K and hides S; Z is put with it. The replica has X and nothing else.
     const k = delta(read(x), attempt(1, 'b', 1));
     const all = join(x, k, delta(emptyContext, attempt(2, 'c', 1)));
@@ -460,7 +462,7 @@ describe('what a replica shows before it has merged the rest', () => {
     const z = delta(read(page), attempt(3, 'b', 2));
     const behind = join(x, z);
     expect(ids(behind)).toEqual([writeIdOf(0), writeIdOf(3)].toSorted());
-    // K itself ends it, though K is dead by then; so does any state that has merged K.
+    // Merging K removes the false sibling, although K is dead by then; so does any state that has merged K.
     expect(ids(join(behind, k))).toEqual([writeIdOf(3)]);
     expect(ids(join(behind, all))).toEqual([writeIdOf(2), writeIdOf(3)].toSorted());
     expect(ids(join(behind, delta(read(k), attempt(4, 'd', 1))))).toEqual(
@@ -470,15 +472,15 @@ describe('what a replica shows before it has merged the rest', () => {
   });
 });
 
-describe('a delta', () => {
-  it("kills a stale replica's superseded value when it arrives with the context", () => {
+describe('deltas', () => {
+  it('a delta removes the superseded value from a stale replica', () => {
     const stale = delta(emptyContext, attempt(0, 'a', 1));
     const next = delta(read(stale), attempt(1, 'b', 1));
     expect(ids(join(stale, next))).toEqual([writeIdOf(1)]);
     expect(ids(join(next, stale))).toEqual([writeIdOf(1)]);
   });
 
-  it('keeps a concurrent tombstone and value side by side', () => {
+  it('a concurrent delete and put are kept as siblings', () => {
     const first = delta(emptyContext, attempt(0, 'a', 1));
     const deleted = delta(read(first), attempt(1, 'a', 2, { deleted: true, body: new Uint8Array(0) }));
     const rewritten = delta(read(first), attempt(2, 'b', 1));
@@ -488,7 +490,7 @@ describe('a delta', () => {
   });
 });
 
-describe('one dot under two different writes (law 3 broken by somebody)', () => {
+describe('one dot under two different writes (a violation of design principle 3)', () => {
   const x = delta(emptyContext, attempt(0, 'a', 1));
   const y = delta(emptyContext, attempt(1, 'a', 1));
 
@@ -512,13 +514,13 @@ describe('one dot under two different writes (law 3 broken by somebody)', () => 
     expect(everyMerge([must(one, 'a copy'), must(two, 'a copy'), x], NONE)).toHaveLength(1);
   });
 
-  it('both survive meeting either of them again', () => {
+  it('two writes under one dot both survive merging either of them again', () => {
     const both = join(x, y);
     expect(hex(join(both, x))).toBe(hex(both));
     expect(hex(join(y, both))).toBe(hex(both));
   });
 
-  it('both survive a part that carries one of them', () => {
+  it('two writes under one dot both survive a part that carries only one of them', () => {
     const both = join(x, y);
     for (const shown of both.siblings) {
       const part = stateOfOnly([shown]);
@@ -526,17 +528,17 @@ describe('one dot under two different writes (law 3 broken by somebody)', () => 
       expect(hex(join(both, part))).toBe(hex(both));
     }
     for (const part of partsOf(both, 1)) {
-      expect(hex(join(both, must(completePart(both, part), 'a part that is taken')))).toBe(hex(both));
+      expect(hex(join(both, must(completePart(both, part), 'the part is accepted')))).toBe(hex(both));
     }
   });
 
-  it('a write that has seen both supersedes both', () => {
+  it('a write that has seen two writes under one dot supersedes both', () => {
     const both = join(x, y);
     expect(ids(join(both, delta(read(both), attempt(2, 'b', 1))))).toEqual([writeIdOf(2)]);
   });
 });
 
-describe('siblings are exact (invariants.md, I4)', () => {
+describe('exact siblings (invariant 4)', () => {
   it('n blind puts give exactly n siblings', () => {
     fc.assert(
       fc.property(fc.integer({ min: 0, max: 40 }), fc.integer(), (n, seed) => {
@@ -579,7 +581,7 @@ describe('siblings are exact (invariants.md, I4)', () => {
         me.replica.siblings.length,
         merge(me.replica, other.replica, singleAttempt).state.siblings.length,
       );
-      // Half the time from what the last put returned, without reading again.
+      // Half the time the client reuses its last put's context instead of reading again.
       if (random() % 2 === 0) me.context = contextOf(me.replica, singleAttempt);
       const counter = lastCounter(me.replica.history, makeActor(me.lead, 'AAAAAAAAAAA', 0)) + 1;
       const write = attempt(0, me.lead, counter, { writeId: String(n).padStart(16, '0') });

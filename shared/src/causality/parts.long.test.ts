@@ -56,20 +56,20 @@ const hex = (state: KeyState) => toHex(encodeState(state));
 const ids = (state: KeyState) => state.siblings.map(({ writeId }) => writeId);
 const names = (state: KeyState) => ids(state).map((id) => id.replaceAll('.', ''));
 
-/** A replica that is sent a part: it merges it, or answers `incomplete`. */
-function sent(own: KeyState, part: StatePart, singleAttempt = NONE): KeyState | 'incomplete' {
+/** Sends a part to a replica, which merges it or refuses it as `incomplete`. */
+function receive(own: KeyState, part: StatePart, singleAttempt = NONE): KeyState | 'incomplete' {
   const incoming = completePart(own, part);
   return incoming === undefined ? 'incomplete' : merge(own, incoming, singleAttempt).state;
 }
 
-/** After parts that may be refused. */
+/** Returns a replica's state after these parts, some of which it may refuse. */
 const after = (own: KeyState, parts: readonly StatePart[], singleAttempt = NONE): KeyState =>
   parts.reduce((state, part) => {
-    const next = sent(state, part, singleAttempt);
+    const next = receive(state, part, singleAttempt);
     return next === 'incomplete' ? state : next;
   }, own);
 
-/** The two parts of a state that is cut in two. */
+/** Splits a state into exactly two parts. */
 function twoParts(state: KeyState): readonly [StatePart, StatePart] {
   const [first, last, ...more] = partsOf(state, 1);
   expect(more).toEqual([]);
@@ -83,26 +83,26 @@ describe('a part that arrives alone', () => {
   const senderOf = (k: string, s: string) => join(x, delta(read(x), write(k, 'b', 1)), blind(s, 'c', 1));
 
   // @rule 3
-  it('X survives on a receiver when S arrives and K, which superseded X, is lost with the disk of its sender', () => {
+  it('a part does not remove a write whose successor is in another, lost part', () => {
     const [withS, withK] = twoParts(senderOf('s2-k', 's1-s'));
     expect(names(withS.state)).toEqual(['s1-s']);
     const receiver = after(x, [withS]);
     expect(names(receiver)).toEqual(['s1-s', 'x']);
-    // All that the receiver spreads says so too.
+    // X also survives on the replicas that merge the receiver's state.
     expect(names(join(x, receiver, blind('y', 'd', 1)))).toEqual(['s1-s', 'x', 'y']);
     expect(names(after(receiver, [withK]))).toEqual(['s1-s', 's2-k']);
   });
 
-  it('nor is X lost when S comes in the last part, with everything the sender knows: it is refused', () => {
+  it('a last part that arrives alone is refused, so it removes nothing', () => {
     const [withK, withS] = twoParts(senderOf('s1-k', 's2-s'));
     expect(names(withS.state)).toEqual(['s2-s']);
-    expect(sent(x, withS)).toBe('incomplete');
-    // Of K the first part says nothing but that it is: beside X it is a false sibling, until the last part comes.
+    expect(receive(x, withS)).toBe('incomplete');
+    // The first part has K but not what K superseded, so X is a false sibling until the last part arrives.
     expect(names(after(x, [withS, withK]))).toEqual(['s1-k', 'x']);
     expect(names(after(x, [withS, withK, withS]))).toEqual(['s1-k', 's2-s']);
   });
 
-  it("with the whole history less K's dot, as rule 3 has it, X would be dead and K nowhere", () => {
+  it('a part with the whole history minus the omitted dots would lose a write without its successor', () => {
     const sender = senderOf('s2-k', 's1-s');
     const dots: readonly Dot[] = ['a', 'c'].map((lead) => ({
       actor: makeActor(lead, 'AAAAAAAAAAA', 0),
@@ -112,12 +112,12 @@ describe('a part that arrives alone', () => {
     expect(names(join(x, part))).toEqual(['s1-s']);
   });
 
-  it('closes nothing: a second attempt at X lives until what closed X arrives', () => {
+  it('an early part has no superseded ids, so a duplicate attempt survives until the last part', () => {
     const [withS, withK] = twoParts(senderOf('s2-k', 's1-s'));
-    const twin = blind('x', 'd', 1);
+    const duplicate = blind('x', 'd', 1);
     expect(withS.state.supersededIds).toEqual([]);
-    expect(names(after(twin, [withS]))).toEqual(['s1-s', 'x']);
-    expect(names(after(twin, [withS, withK]))).toEqual(['s1-s', 's2-k']);
+    expect(names(after(duplicate, [withS]))).toEqual(['s1-s', 'x']);
+    expect(names(after(duplicate, [withS, withK]))).toEqual(['s1-s', 's2-k']);
   });
 });
 
@@ -137,14 +137,14 @@ describe('the last part', () => {
   const four = join(...['p', 'q', 'r', 's'].map((name, i) => blind(name, 'a', i + 1)));
 
   // @rule 3
-  it('is refused until all others were seen, and merged ever after', () => {
+  it('the last part is refused until all others have been seen, and accepted from then on', () => {
     const parts = partsOf(four, 1);
     const last = must(parts.at(-1), 'a last part');
     expect(parts.map(({ requires }) => requires.length)).toEqual([0, 0, 0, 3]);
     for (const order of orders(parts)) {
       let own = emptyState;
       for (const [i, part] of order.entries()) {
-        const next = sent(own, part);
+        const next = receive(own, part);
         expect(next === 'incomplete').toBe(part === last && i < parts.length - 1);
         if (next !== 'incomplete') own = next;
       }
@@ -153,34 +153,34 @@ describe('the last part', () => {
     }
   });
 
-  it('is refused when one attempt at a write in the others was not seen', () => {
+  it("the last part is refused if the receiver lacks one attempt of an earlier part's write", () => {
     const twice = join(blind('p', 'a', 1), blind('p', 'b', 1), blind('q', 'a', 2));
     const [first, last] = twoParts(twice);
-    expect(sent(blind('p', 'a', 1), last)).toBe('incomplete');
-    expect(sent(blind('p', 'b', 1), last)).toBe('incomplete');
+    expect(receive(blind('p', 'a', 1), last)).toBe('incomplete');
+    expect(receive(blind('p', 'b', 1), last)).toBe('incomplete');
     expect(hex(after(blind('p', 'a', 1), [first, last]))).toBe(hex(twice));
   });
 
-  it('is refused by a disk that was lost after the others had arrived', () => {
+  it('the last part is refused if the receiver lost its disk after the earlier parts', () => {
     const parts = partsOf(four, 1);
     expect(names(after(emptyState, parts.slice(0, -1)))).toEqual(['p', 'q', 'r']);
-    expect(sent(emptyState, must(parts.at(-1), 'a last part'))).toBe('incomplete');
+    expect(receive(emptyState, must(parts.at(-1), 'a last part'))).toBe('incomplete');
   });
 
-  it('is merged where the others are known without having been sent', () => {
+  it('the last part is accepted if the receiver already has the writes of the other parts', () => {
     const known = join(blind('p', 'a', 1), blind('q', 'a', 2), blind('r', 'a', 3));
     expect(hex(after(known, partsOf(four, 1).slice(-1)))).toBe(hex(four));
   });
 
-  it('kills no sibling that the parts before brought', () => {
+  it('the last part removes no sibling that the earlier parts brought', () => {
     const parts = partsOf(four, 1);
     expect(names(after(emptyState, parts))).toEqual(['p', 'q', 'r', 's']);
-    // Without what it requires it would.
+    // Merged without its required dots, it would.
     const last = must(parts.at(-1), 'a last part');
     expect(names(join(four, last.state))).toEqual(['s']);
   });
 
-  it('does not bring back what the receiver saw die since, nor kill what killed it', () => {
+  it('the last part neither resurrects a write superseded meanwhile nor removes its successor', () => {
     const parts = partsOf(four, 1);
     const before = after(emptyState, parts.slice(0, -1));
     const newer = join(before, delta(read(before), write('z', 'b', 1)));
@@ -189,14 +189,15 @@ describe('the last part', () => {
     expect(hex(after(newer, parts.slice(-1)))).toBe(hex(join(newer, four)));
   });
 
-  it('is the whole state where all fits one part', () => {
+  it('a state that fits one part travels whole', () => {
     expect(partsOf(four, encodeState(four).length)).toEqual([{ state: four, requires: [] }]);
     expect(completePart(emptyState, { state: four, requires: [] })).toBe(four);
   });
 
-  it('says of a write in the others no more than the sender knew of it', () => {
-    // K has two dots. A reader of the second, and of more writes since than it names, hands out a context too short to close K by its
-    // id; a put with it leaves K alive beside it where only the first dot is, but knowing that the second is dead.
+  it("merging parts has the same effect as the whole state when the sender knows one of a write's two dots as dead", () => {
+    // K has two dots. A client reads the second, after so many overwrites that its context is truncated and
+    // lacks K's id. On a replica with only the first dot, its put leaves K alive but records the second dot
+    // as dead.
     const first = blind('y-k', 'a', 1);
     const second = blind('y-k', 'b', 1);
     const overwritten = Array.from({ length: 100 }).reduce<KeyState>(
@@ -205,21 +206,21 @@ describe('the last part', () => {
     );
     const sender = join(first, delta(read(overwritten), write('z', 'c', 1)));
     expect(names(sender)).toEqual(['y-k', 'z']);
-    // The receiver has both dots: merged whole, the state kills K there; in parts it must do the same.
+    // The receiver has both dots. Merged whole, the state removes K there; in parts it must do the same.
     const receiver = join(first, second);
     expect(names(join(receiver, sender))).toEqual(['z']);
     expect(hex(after(receiver, twoParts(sender)))).toBe(hex(join(receiver, sender)));
   });
 });
 
-describe('one dot under two different writes (law 3 broken by somebody)', () => {
-  it('both survive in parts, in any order', () => {
+describe('one dot under two different writes (a violation of design principle 3)', () => {
+  it('two writes under one dot both survive transfer in parts, in any order', () => {
     const both = join(blind('x', 'a', 1), blind('y', 'a', 1));
     const [first, last] = twoParts(both);
     expect(hex(after(both, [last, first, last]))).toBe(hex(both));
     expect(hex(after(emptyState, [last, first, last]))).toBe(hex(both));
     expect(names(after(blind('y', 'a', 1), [last, first]))).toEqual(['x', 'y']);
-    // What the receiver holds under the dot that is required sorts behind the part itself.
+    // The write that the receiver holds under the required dot sorts after the part's own sibling.
     const [before, other] = twoParts(join(blind('b', 'a', 1), blind('c', 'b', 1)));
     const later = blind('x', 'a', 1);
     expect(names(after(later, [other]))).toEqual(['c', 'x']);
@@ -240,15 +241,15 @@ function pick<T>(items: readonly T[], at: number): T {
   return must(items[at % items.length], 'something to pick from');
 }
 
-/** Every sibling of `before` that is gone has been superseded by one that `now` shows. */
+/** Returns the siblings of `before` that are gone although no sibling of `now` supersedes them. */
 function lostWrites(execution: Execution, before: KeyState, now: KeyState): readonly WriteId[] {
   const superseded = new Set(ids(now).flatMap((id) => [...execution.write(id).supersedes]));
   return ids(before).filter((id) => findWrite(now, id) === undefined && !superseded.has(id));
 }
 
-describe('parts, in any execution', () => {
+describe('parts in random executions', () => {
   // @rule 3
-  it('take from a receiver only what a sibling that it then holds has superseded', () => {
+  it('a part removes only writes that are superseded by a sibling the receiver then holds', () => {
     fc.assert(
       fc.property(plansWithLosses, fc.nat({ max: 400 }), (plan, at) => {
         const execution = execute(plan);
@@ -263,7 +264,7 @@ describe('parts, in any execution', () => {
     );
   });
 
-  it('but for the last take nothing at all, and the last does what the whole state would', () => {
+  it('early parts remove nothing, and the last part has the effect of the whole state', () => {
     fc.assert(
       fc.property(plansWithLosses, (plan) => {
         const { replicas, messages, singleAttempt } = execute(plan);
@@ -276,7 +277,7 @@ describe('parts, in any execution', () => {
     );
   });
 
-  it('in any order, with losses and repetitions, come to the whole state or to nothing that it would not say', () => {
+  it('reordered, lost and repeated parts either give the whole state or remove nothing', () => {
     const count = { whole: 0, refused: 0 };
     fc.assert(
       fc.property(deliveries, ({ plan, receiver, sender, maxBytes, arriving }) => {
@@ -289,27 +290,28 @@ describe('parts, in any execution', () => {
         let isWhole = false;
         let now = own;
         for (const part of arriving.map((at) => pick(parts, at))) {
-          const next = sent(now, part, singleAttempt);
+          const next = receive(now, part, singleAttempt);
           if (next !== 'incomplete') now = next;
           isWhole ||= part === parts.at(-1) && next !== 'incomplete';
           count.whole += Number(isWhole && parts.length > 1);
           count.refused += Number(next === 'incomplete');
-          // Until the whole has arrived nothing dies, and then it is as if it had come at once.
+          // Nothing dies until the last part is merged, and then the result is the same as for the whole
+          // state.
           expect(hex(now) === hex(merged) || (!isWhole && keepsAll(own, now))).toBe(true);
         }
-        // What did arrive has done no harm, and the rest is as welcome as before.
+        // The parts that arrived did no harm: the rest can still be merged.
         expect(hex(merge(now, state, singleAttempt).state)).toBe(hex(merged));
         expect(hex(after(now, parts, singleAttempt))).toBe(hex(merged));
         expect(hex(after(now, [...parts.toReversed(), ...parts], singleAttempt))).toBe(hex(merged));
       }),
       { numRuns: 2000 },
     );
-    // A run in which nothing was cut or nothing refused has shown nothing.
+    // The test proves nothing unless some states were split and some parts refused.
     expect(count.whole).toBeGreaterThan(100);
     expect(count.refused).toBeGreaterThan(20);
   });
 
-  it('travelled through the executions themselves: last parts were merged, and others were refused', () => {
+  it('the random executions include both merged and refused last parts', () => {
     const total = { merged: 0, refused: 0 };
     for (const plan of fc.sample(plansWithLosses, { seed: 1, numRuns: 500 })) {
       const { lastParts } = execute(plan);
@@ -321,7 +323,7 @@ describe('parts, in any execution', () => {
   });
 });
 
-/** What anybody may send: its own state, a put, or the merge of all replicas. */
+/** Returns the states that could be sent: a replica's state, a put, or the merge of all replicas. */
 function sendersOf({ replicas, messages, singleAttempt }: Execution): readonly KeyState[] {
   return [
     replicas.reduce((a, b) => merge(a, b, singleAttempt).state),
@@ -330,25 +332,26 @@ function sendersOf({ replicas, messages, singleAttempt }: Execution): readonly K
   ];
 }
 
-/** What is wrong with how a receiver takes a message. */
+/** Returns the error, if any, in how a receiver handles a message. */
 function wrongMerge(
   own: KeyState,
   { part, whole }: Message,
   singleAttempt: ReadonlySet<WriteId>,
 ): string | undefined {
-  const next = sent(own, part, singleAttempt);
+  const next = receive(own, part, singleAttempt);
   const isReady = part.requires.every((dot) => hasDot(own.history, dot));
   if (next === 'incomplete') return isReady ? 'refused though all it requires was seen' : undefined;
   if (!isReady) return 'merged without what it requires';
-  // The last part is the one that knows all the sender knows.
+  // The last part is the one with the sender's whole history.
   if (part.state.history === whole.history) {
     return hex(next) === hex(merge(own, whole, singleAttempt).state) ? undefined : 'not as the whole state';
   }
-  if (next.supersededIds.some((id) => findWrite(own, id) !== undefined)) return 'closed a write';
+  if (next.supersededIds.some((id) => findWrite(own, id) !== undefined))
+    return 'marked a write as superseded';
   return keepsAll(own, next) ? undefined : 'killed a sibling';
 }
 
-/** Every sibling of `before` lives. */
+/** Returns whether every sibling of `before` survives. */
 const keepsAll = (before: KeyState, now: KeyState) =>
   ids(before).every((id) => findWrite(now, id) !== undefined);
 
@@ -386,15 +389,15 @@ describe('every execution in parts', () => {
   function explore({ twice, overwrites, disksLost }: Bounds) {
     const singleAttempt = new Set(Array.from({ length: overwrites }, (_, i) => writeIdOf(2 + i)));
     const delivered = { refused: 0, mergedLast: 0 };
-    const called = new WeakMap<Replica, string>();
+    const nameCache = new WeakMap<Replica, string>();
     const nameOf = (replica: Replica): string => {
-      const known = called.get(replica);
+      const known = nameCache.get(replica);
       if (known !== undefined) return known;
       const { merged, covered } = replica.means;
       const name = [hex(replica.state), [...merged].toSorted().join(), [...covered].toSorted().join()].join(
         '/',
       );
-      called.set(replica, name);
+      nameCache.set(replica, name);
       return name;
     };
     const nameOfModel = ({ replicas, attempted, overwritten, lost }: Model) =>
@@ -473,7 +476,7 @@ describe('every execution in parts', () => {
     return { states: states.length, wrong: wrong.map(nameOfModel), ...delivered };
   }
 
-  /** A view with what its context covers: whole, and each sibling of several alone. */
+  /** Yields a view and what its context covers: first whole, then each of several siblings alone. */
   function* pagesOf({ state, means }: Replica): Generator<readonly [KeyState, ReadonlySet<WriteId>]> {
     yield [state, new Set([...means.merged, ...means.covered])];
     if (state.siblings.length < 2) return;
@@ -484,7 +487,7 @@ describe('every execution in parts', () => {
     { bounds: { twice: false, overwrites: 2, disksLost: 0 }, states: 24_429 },
     { bounds: { twice: true, overwrites: 1, disksLost: 1 }, states: 16_388 },
   ])(
-    'shows on every replica exactly what was merged there less what that covers: $states states with $bounds',
+    'in an exhaustive model of parts, every replica shows exactly the merged writes that are not covered: $states states with $bounds',
     ({ bounds, states }) => {
       const found = explore(bounds);
       expect(found.wrong).toEqual([]);
@@ -496,29 +499,29 @@ describe('every execution in parts', () => {
   );
 });
 
-describe('a history too large to travel beside siblings', () => {
-  const cut = (state: KeyState, maxBytes: number) => partsOf(state, maxBytes, 0);
+describe('a history too large to share a part with siblings', () => {
+  const split = (state: KeyState, maxBytes: number) => partsOf(state, maxBytes, 0);
 
   // @rule 3
-  it('is cut too, and in any order, with losses and repetitions, takes only what a sibling held there has superseded', () => {
-    const count = { cut: 0, refused: 0 };
+  it('the parts of a split history, however delivered, remove only writes that a held sibling supersedes', () => {
+    const count = { split: 0, refused: 0 };
     fc.assert(
       fc.property(deliveries, ({ plan, receiver, sender, maxBytes, arriving }) => {
         const execution = execute(plan);
         const { singleAttempt } = execution;
         const own = pick([emptyState, ...execution.replicas], receiver);
         const state = pick(sendersOf(execution), sender);
-        const parts = cut(state, maxBytes);
+        const parts = split(state, maxBytes);
         const merged = merge(own, state, singleAttempt).state;
         let now = own;
         for (const part of arriving.map((at) => pick(parts, at))) {
-          const next = sent(now, part, singleAttempt);
+          const next = receive(now, part, singleAttempt);
           count.refused += Number(next === 'incomplete');
           if (next === 'incomplete') continue;
           expect(lostWrites(execution, now, next)).toEqual([]);
           now = next;
         }
-        count.cut += Number(parts.filter(({ requires }) => requires.length > 0).length > 1);
+        count.split += Number(parts.filter(({ requires }) => requires.length > 0).length > 1);
         expect(hex(merge(now, state, singleAttempt).state)).toBe(hex(merged));
         expect(hex(after(now, parts, singleAttempt))).toBe(hex(merged));
         expect(hex(after(now, [...parts.toReversed(), ...parts], singleAttempt))).toBe(hex(merged));
@@ -526,45 +529,45 @@ describe('a history too large to travel beside siblings', () => {
       }),
       { numRuns: 2000 },
     );
-    expect(count.cut).toBeGreaterThan(200);
+    expect(count.split).toBeGreaterThan(200);
     expect(count.refused).toBeGreaterThan(20);
   });
 
-  it('is merged nowhere before all siblings are', () => {
+  it('no part of a split history is merged before all siblings have arrived', () => {
     fc.assert(
       fc.property(plansWithLosses, (plan) => {
         for (const state of statesOf(execute(plan)).filter(({ siblings }) => siblings.length > 0)) {
-          const parts = cut(state, 1);
+          const parts = split(state, 1);
           if (parts.length === 1) continue;
           const rest = parts.filter((part) => part.state.siblings.length === 0);
           expect(parts.slice(0, -rest.length).map((part) => ids(part.state))).toEqual(
             ids(state).map((id) => [id]),
           );
           const butOne = after(emptyState, parts.slice(1, -rest.length));
-          for (const part of rest) expect(sent(butOne, part)).toBe('incomplete');
+          for (const part of rest) expect(receive(butOne, part)).toBe('incomplete');
         }
       }),
       { numRuns: 200 },
     );
   });
 
-  // Two dots, one of them of a write that is dead; of its twin only the closed id is known. Whoever has one of the last two
-  // parts lacks what is in the other.
-  it('has no last part that tells all, which others have', () => {
+  // The history is spread over several parts, so a receiver that merged the last one may still lack the
+  // others.
+  it('merging the last part proves all others only when the history is not split', () => {
     const dead = join(blind('x', 'a', 1), blind('x', 'b', 1));
     const state = join(dead, delta(read(dead), write('y', 'c', 1)));
     expect(state.supersededIds).toHaveLength(1);
-    expect(lastPartProvesAll(cut(state, 1))).toBe(false);
-    expect(lastPartProvesAll(cut(join(dead), 1))).toBe(false);
-    expect(lastPartProvesAll(cut({ ...emptyState, supersededIds: state.supersededIds }, 1))).toBe(true);
+    expect(lastPartProvesAll(split(state, 1))).toBe(false);
+    expect(lastPartProvesAll(split(join(dead), 1))).toBe(false);
+    expect(lastPartProvesAll(split({ ...emptyState, supersededIds: state.supersededIds }, 1))).toBe(true);
     expect(
-      lastPartProvesAll(cut({ ...emptyState, supersededIds: ['a', 'b'].map((id) => id.padEnd(16)) }, 1)),
+      lastPartProvesAll(split({ ...emptyState, supersededIds: ['a', 'b'].map((id) => id.padEnd(16)) }, 1)),
     ).toBe(false);
     expect(lastPartProvesAll(partsOf(join(state, blind('z', 'd', 1)), 1))).toBe(true);
     expect(lastPartProvesAll(partsOf(state, 1))).toBe(true);
   });
 
-  it('fits frames, whatever it is made of', () => {
+  it('the parts of a very large history or list of superseded ids each fit a frame', () => {
     const ids_ = (n: number) => Array.from({ length: n }, (_, i) => String(i).padStart(16, '#'));
     const actor = (i: number) => makeActor('n'.repeat(63), 'AAAAAAAAAAA', 36 ** 5 + i);
     const holes = Array.from({ length: 60_000 }, (_, i) => [i * 1e10 + 1, i * 1e10 + 1]).flat();
@@ -591,8 +594,8 @@ describe('a history too large to travel beside siblings', () => {
   });
 });
 
-describe('assembling', () => {
-  it('gives back the state, whatever it was and however it was cut', () => {
+describe('assembling parts', () => {
+  it('assembling the parts of any state gives back that state', () => {
     fc.assert(
       fc.property(plansWithLosses, fc.integer({ min: 1, max: 500 }), (plan, maxBytes) => {
         for (const state of statesOf(execute(plan))) {
@@ -604,13 +607,13 @@ describe('assembling', () => {
     );
   });
 
-  it('of one part is that part', () => {
+  it('assembling a single part gives that part', () => {
     const state = blind('x', 'a', 1);
     expect(assemble([state])).toEqual(state);
     expect(assemble(partsOf(emptyState, 1).map((part) => part.state))).toEqual(emptyState);
   });
 
-  it('leaves the parts as they were', () => {
+  it('assembling does not modify the parts', () => {
     const parts = partsOf(join(blind('x', 'a', 1), blind('y', 'b', 1)), 1).map(({ state }) => state);
     const before = parts.map(hex);
     assemble(parts);
@@ -619,7 +622,7 @@ describe('assembling', () => {
   });
 });
 
-/** What a part takes in a message: its state, and what it requires. */
+/** Returns a part's size in a message: its state and its required dots. */
 function bytesOf({ state, requires }: StatePart): number {
   const dots = requires.reduce((sum, { actor, counter }) => sum + 1 + actor.length + varintBytes(counter), 0);
   return encodeState(state).length + (requires.length === 0 ? 0 : varintBytes(requires.length) + dots);
@@ -631,7 +634,7 @@ function varintBytes(value: number): number {
   return writer.size;
 }
 
-/** What is wrong with how a state is cut. */
+/** Returns the errors in how a state is split. */
 function wrongParts(state: KeyState, maxBytes: number): readonly string[] {
   const parts = partsOf(state, maxBytes);
   const carried = parts.flatMap((part) => ids(part.state));
@@ -640,7 +643,7 @@ function wrongParts(state: KeyState, maxBytes: number): readonly string[] {
   const isTooMuch = (part: StatePart) => part.state.siblings.length > 1 && bytesOf(part) > maxBytes;
   const isDamaged = (part: StatePart) => hex(decodeState(encodeState(part.state))) !== hex(part.state);
   return [
-    ...parts.filter(isDamaged).map((part) => `does not travel: ${hex(part.state)}`),
+    ...parts.filter(isDamaged).map((part) => `does not survive encoding: ${hex(part.state)}`),
     ...parts.filter(isTooMuch).map((part) => `${bytesOf(part)} bytes instead of ${maxBytes}`),
     ...(carried.join() === ids(state).join() ? [] : ['not every sibling in one part, in order']),
     ...(parts.length === 1 || parts.every((part) => part.state.siblings.length > 0) ? [] : ['an empty part']),
@@ -650,7 +653,7 @@ function wrongParts(state: KeyState, maxBytes: number): readonly string[] {
     ...(dotNames(required).join() === dotNames(dotsBefore).toSorted().join()
       ? []
       : ['requires something else']),
-    ...(encodeState(state).length > maxBytes || parts.length === 1 ? [] : ['cut though it fits']),
+    ...(encodeState(state).length > maxBytes || parts.length === 1 ? [] : ['split although it fits']),
     ...(hex(after(emptyState, parts)) === hex(state) ? [] : ['in order they are not the whole']),
     ...(hex(after(emptyState, [...parts.toReversed(), ...parts])) === hex(state) ? [] : ['reversed neither']),
   ];
@@ -661,7 +664,7 @@ const dotNames = (dots: readonly Dot[]) =>
   dots.map(({ actor, counter }) => `${actor} ${String(counter).padStart(16, '0')}`);
 
 describe('the parts of a state', () => {
-  it('travel, fit the limit with what they require, and carry each sibling once, in order', () => {
+  it('parts survive encoding, fit the size limit, and carry each sibling once, in order', () => {
     fc.assert(
       fc.property(plansWithLosses, fc.integer({ min: 1, max: 500 }), (plan, maxBytes) => {
         expect(statesOf(execute(plan)).flatMap((state) => wrongParts(state, maxBytes))).toEqual([]);
@@ -670,7 +673,7 @@ describe('the parts of a state', () => {
     );
   });
 
-  it('do that also when the dots of a part are holes in ranges of large counters', () => {
+  it('parts fit the size limit when their dots are scattered over large counters', () => {
     const sibling = fc.record({
       counters: fc.uniqueArray(fc.integer({ min: 1, max: 2 ** 45 - 1 }), { minLength: 1, maxLength: 5 }),
       bodyBytes: fc.nat({ max: 500 }),
@@ -681,7 +684,7 @@ describe('the parts of a state', () => {
         fc.integer({ min: 200, max: 5000 }),
         (some, maxBytes) => {
           const siblings = some.map(({ counters, bodyBytes }, n): Sibling => {
-            // Counters of different writes never meet.
+            // Counters of different writes never collide.
             const dots = counters.toSorted((a, b) => a - b).map((k) => ({ actor: A, counter: k * 32 + n }));
             const body = new Uint8Array(bodyBytes);
             return { writeId: writeIdOf(n), dots, deleted: false, writtenAtMs: n, check: n, body };
@@ -695,7 +698,7 @@ describe('the parts of a state', () => {
     );
   });
 
-  it('hold one sibling each when nothing fits, and are one when all does', () => {
+  it('a state splits into one part per sibling when nothing fits, and stays whole when all fits', () => {
     const four = join(...['p', 'q', 'r', 's'].map((name, i) => blind(name, 'a', i + 1)));
     expect(partsOf(four, 1).map(({ state }) => names(state))).toEqual([['p'], ['q'], ['r'], ['s']]);
     expect(partsOf(four, encodeState(four).length)).toHaveLength(1);
@@ -707,9 +710,9 @@ describe('the parts of a state', () => {
   it.each([
     { count: 1000, bodyBytes: 1500, largest: [] },
     { count: 3000, bodyBytes: 320, largest: [] },
-    // What the last part requires would not fit beside as much as could be carried with the bodies alone in view.
+    // The last part's required dots would not fit if parts were sized by their bodies alone.
     { count: 3000, bodyBytes: 0, largest: [520_000, 520_000, 300_000] },
-  ])('fit a frame each under the longest of names, %o', ({ count, bodyBytes, largest }) => {
+  ])('every part fits a frame with the longest actor names: %o', ({ count, bodyBytes, largest }) => {
     const siblings = Array.from({ length: count }, (_, n): Sibling => {
       const actor = makeActor(
         `${'n'.repeat(62)}${'abc'.charAt(n % 3)}`,
@@ -717,7 +720,7 @@ describe('the parts of a state', () => {
         Number.MAX_SAFE_INTEGER,
       );
       const body = new Uint8Array(largest[n - count + largest.length] ?? bodyBytes);
-      // No two counters of an actor in a row: every dot is a range.
+      // No actor has two consecutive counters, so every dot is a range of its own.
       return {
         ...write('', 'a', 1),
         writeId: String(n).padStart(16, '0'),

@@ -17,16 +17,20 @@ function written(name: string): Sibling {
   return { writeId: idOf(name), dots, deleted, writtenAtMs: 0, check: 0, body: new Uint8Array(0) };
 }
 
-/** What is there, what else was seen, and which writes are closed. */
-function state(alive: readonly string[], seen: readonly string[], closed: readonly string[] = []): KeyState {
+/** Builds a state from its siblings, the other dots in its history, and its superseded ids. */
+function state(
+  alive: readonly string[],
+  seen: readonly string[],
+  supersededIds: readonly string[] = [],
+): KeyState {
   const siblings = alive.map(written);
   const history = historyOf([...alive, ...seen].flatMap((name) => written(name).dots));
-  return { siblings, history, supersededIds: closed.map(idOf).toSorted() };
+  return { siblings, history, supersededIds: supersededIds.map(idOf).toSorted() };
 }
 
-describe('a reap round', () => {
+describe('pruning', () => {
   // @rule 8
-  it('takes away the dots of dead writes, and keeps those of what is there', () => {
+  it('pruning drops the dots of dead writes and keeps those of the siblings', () => {
     expect(prune(state(['a2', 'b1'], ['a1', 'c1', 'c2']), 7, NOW_MS)).toEqual({
       ...state(['a2', 'b1'], []),
       pruned: { at: 7, agedIds: [] },
@@ -34,7 +38,7 @@ describe('a reap round', () => {
   });
 
   // @rule 8
-  it('forgets a closed write in the next round, not in the one that finds it', () => {
+  it('pruning keeps a superseded id for one round and drops it in the next', () => {
     const first = prune(state(['a2'], ['a1'], ['a1']), 7, NOW_MS);
     expect(first).toMatchObject({ supersededIds: [idOf('a1')], pruned: { at: 7, agedIds: [idOf('a1')] } });
     const later = { ...(first ?? state([], [])), supersededIds: [idOf('a1'), idOf('b1')] };
@@ -45,14 +49,14 @@ describe('a reap round', () => {
   });
 
   // @rule 8
-  it('leaves nothing of a deletion that it finds as the last one left it', () => {
+  it('pruning removes the whole row when a tombstone is unchanged since the previous round', () => {
     const first = prune(state(['-a2'], ['a1'], ['a1']), 7, NOW_MS);
     expect(first?.siblings).toHaveLength(1);
     const second = first && prune(first, 9, NOW_MS);
     expect(second).toBeUndefined();
   });
 
-  it('keeps one deletion of several, and knows the others for one more round: they may have been made since the last', () => {
+  it('pruning keeps one of several tombstones, and the ids of the others for one more round', () => {
     const first = prune(state(['-a1'], []), 7, NOW_MS) ?? state([], []);
     const again = { ...first, ...state(['-a1', '-b1'], []) };
     const second = prune(again, 9, NOW_MS);
@@ -60,7 +64,7 @@ describe('a reap round', () => {
     expect(second && prune(second, 11, NOW_MS)).toBeUndefined();
   });
 
-  it('takes away a deletion beside a later value, and knows for one more round that it was written', () => {
+  it('pruning drops a tombstone beside a later value, and keeps its id for one more round', () => {
     const later = { ...written('b1'), writtenAtMs: 1 };
     const beside = { ...state(['-a1', 'b1'], []), siblings: [written('-a1'), later] };
     const first = prune(beside, 7, NOW_MS);
@@ -73,9 +77,9 @@ describe('a reap round', () => {
     expect(first && prune(first, 9, NOW_MS)?.supersededIds).toEqual([]);
   });
 
-  // Where the last write wins, the value would be back that lost to it.
+  // Otherwise last-write-wins readers would see the value that lost to the tombstone.
   // @rule 21
-  it('keeps the last deletion when no value beside it is later, and then finds nothing to do', () => {
+  it('pruning keeps the latest tombstone when no value beside it is later', () => {
     const at = (name: string, writtenAtMs: number) => ({ ...written(name), writtenAtMs });
     const siblings = [at('-a1', 5), at('-b1', 7), at('c1', 6)];
     const first = prune({ ...state(['-a1', '-b1', 'c1'], []), siblings }, 7, NOW_MS);
@@ -85,17 +89,17 @@ describe('a reap round', () => {
     expect(second && isPrunable(second, NOW_MS)).toBe(false);
   });
 
-  it('keeps a deletion that was written since', () => {
+  it('pruning keeps a tombstone that was written since the previous round', () => {
     const since = { ...state(['-a2'], ['a1']), pruned: { at: 7, agedIds: [] } };
     expect(prune(since, 9, NOW_MS)?.siblings).toHaveLength(1);
   });
 
-  it('is known wherever its replicas meet, in whatever order', () => {
+  it('pruned and unpruned states merge to the same result in any order', () => {
     const plain = state(['a2', 'b1'], ['a1', 'c1'], ['a1', 'c1']);
     const once = prune(plain, 7, NOW_MS) ?? plain;
     const twice = prune({ ...once, supersededIds: [...once.supersededIds, idOf('d1')] }, 9, NOW_MS) ?? plain;
     const sum = (states: readonly KeyState[]) =>
-      latin1(encodeState(states.reduce((all, each) => merge(all, each, new Set()).state)));
+      latin1(encodeState(states.reduce((all, next) => merge(all, next, new Set()).state)));
     const all = sum([plain, once, twice]);
     fc.assert(
       fc.property(
@@ -109,7 +113,7 @@ describe('a reap round', () => {
   });
 
   // @rule 21
-  it('makes a deletion of what has expired, and leaves nothing of it in the next', () => {
+  it('pruning turns an expired value into a tombstone, and removes it in the next round', () => {
     const brief = { ...written('a1'), ttlSeconds: 900, check: 7, body: Uint8Array.of(1) };
     const plain = { ...state(['a1'], []), siblings: [brief] };
     expect([isPrunable(plain, 899_999), prune(plain, 7, 899_999)]).toEqual([false, plain]);
@@ -119,18 +123,18 @@ describe('a reap round', () => {
       siblings: [{ ...written('a1'), deleted: true, ttlSeconds: 900 }],
       pruned: { at: 7, agedIds: [] },
     });
-    // A replica of before does not bring it back.
+    // An unpruned replica does not bring the value back.
     expect(merge(plain, first ?? plain, new Set())).toEqual({ state: first, doubleDots: 0 });
     expect(merge(first ?? plain, plain, new Set())).toEqual({ state: first, doubleDots: 0 });
     expect(first && prune(first, 9, 900_000)).toBeUndefined();
   });
 
-  it('does nothing twice', () => {
-    const folded = prune(state(['-a2'], ['a1'], ['a1']), 7, NOW_MS);
-    expect(folded && prune(folded, 7, NOW_MS)).toBe(folded);
+  it('pruning twice for the same round changes nothing', () => {
+    const pruned = prune(state(['-a2'], ['a1'], ['a1']), 7, NOW_MS);
+    expect(pruned && prune(pruned, 7, NOW_MS)).toBe(pruned);
   });
 
-  it('leaves a row alone that would hardly become smaller: most keys are written by one owner', () => {
+  it('pruning skips a row whose only dead dots belong to the actor of its sibling', () => {
     const plain = state(['a3'], ['a1', 'a2']);
     expect(isPrunable(plain, NOW_MS)).toBe(false);
     expect(prune(plain, 7, NOW_MS)).toBe(plain);

@@ -12,7 +12,7 @@ const siblingOf = (i: number): Sibling => ({
   body: new Uint8Array(0),
 });
 
-it('names the siblings that it was made for, however many there are', () => {
+it('a single-attempt mask marks exactly the siblings that it was built for', () => {
   fc.assert(
     fc.property(fc.array(fc.boolean(), { maxLength: 200 }), (marks) => {
       const siblings = marks.map((_, i) => siblingOf(i));

@@ -1,7 +1,7 @@
 import * as fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { DecodeError, toHex } from '../codec/bytes.ts';
-import { bitFlips, cuts, readOrRefusal } from '../../testing/corruption.ts';
+import { bitFlips, truncations, readOrRefusal } from '../../testing/corruption.ts';
 import { sipKey } from '../hash/siphash.ts';
 import { BODY_BYTES_MAX } from '../protocol/limits.ts';
 import { delta, emptyContext } from './context.ts';
@@ -18,7 +18,7 @@ const C = makeActor('c', 'AAAAAAAAAAA', 0);
 
 const hex = (state: KeyState) => toHex(encodeState(state));
 
-/** Every kind of state that can be: of replicas, of deltas, of parts, and all of it merged. */
+/** States of every kind: replicas, deltas, parts, and their merge. */
 const states: fc.Arbitrary<readonly KeyState[]> = plansWithLosses.map((plan) => statesOf(execute(plan)));
 
 const TOMBSTONE: Sibling = {
@@ -51,7 +51,7 @@ const PLAIN: Sibling = {
   body: Uint8Array.of(4),
 };
 
-/** A state with a gap in its history, large counters and closed ids. */
+/** A state with a gap in its history, large counters and superseded ids. */
 const RICH: KeyState = {
   siblings: [TOMBSTONE, TWICE_ATTEMPTED, PLAIN],
   history: {
@@ -69,17 +69,17 @@ const RICH_BODIES_BYTES = 4;
 const richWith = (changes: Partial<KeyState>) => encodeState({ ...RICH, ...changes });
 const decode = (bytes: Uint8Array) => readOrRefusal(() => decodeState(bytes));
 
-/** What is wrong with how `bytes` are read: they must be refused, or be the one encoding of a valid state. */
+/** Returns an error unless `bytes` are refused or are the canonical encoding of a valid state. */
 function misread(bytes: Uint8Array): string | undefined {
   const state = decode(bytes);
   if (state instanceof DecodeError) return undefined;
   if (hex(state) !== toHex(bytes)) return `${toHex(bytes)} is also ${hex(state)}`;
-  if (hex(merge(state, state, NONE).state) !== hex(state)) return `${hex(state)} is no valid state`;
+  if (hex(merge(state, state, NONE).state) !== hex(state)) return `${hex(state)} is not a valid state`;
   return undefined;
 }
 
-describe('an encoded state', () => {
-  it('comes back as it was', () => {
+describe('state encoding', () => {
+  it('a key state survives encoding and decoding', () => {
     fc.assert(
       fc.property(states, (all) => {
         for (const state of all) expect(decodeState(encodeState(state))).toEqual(state);
@@ -90,7 +90,7 @@ describe('an encoded state', () => {
     expect(decodeState(encodeState(emptyState))).toEqual(emptyState);
   });
 
-  it('is the same for the same state, however it came about', () => {
+  it('re-encoding a decoded state gives the same bytes', () => {
     fc.assert(
       fc.property(states, (all) => {
         for (const state of all) expect(hex(decodeState(encodeState(state)))).toBe(hex(state));
@@ -98,7 +98,7 @@ describe('an encoded state', () => {
     );
   });
 
-  it('has a head of a size known beforehand', () => {
+  it('headSize equals the size of the encoding without the bodies', () => {
     fc.assert(
       fc.property(states, (all) => {
         for (const state of all) {
@@ -110,7 +110,7 @@ describe('an encoded state', () => {
     );
   });
 
-  it('has bodies that are views, not copies', () => {
+  it('decoded bodies are views, not copies', () => {
     const bytes = encodeState(RICH);
     expect(decodeState(bytes).siblings.every(({ body }) => body.buffer === bytes.buffer)).toBe(true);
   });
@@ -119,23 +119,23 @@ describe('an encoded state', () => {
 /** Bytes that the sibling heads of a state take. */
 const headsBytes = (state: KeyState) => headSize(state) - headSize({ ...state, siblings: [] });
 
-describe('bytes that are no canonical encoding', () => {
-  it('with any one bit of the head changed are refused or mean exactly what they say', () => {
+describe('non-canonical bytes', () => {
+  it('a state with one flipped bit in its head is refused or decodes to a state with exactly that encoding', () => {
     const bytes = encodeState(RICH);
     const flipped = bitFlips(bytes, bytes.length - RICH_BODIES_BYTES);
     expect(flipped.flatMap((one) => misread(one) ?? [])).toEqual([]);
     expect(flipped.filter((one) => decode(one) instanceof DecodeError).length).toBeGreaterThan(100);
   });
 
-  it('are refused wherever an encoding is cut', () => {
-    for (const cut of cuts(encodeState(RICH))) expect(decode(cut)).toBeInstanceOf(DecodeError);
+  it('decoding refuses a state that is cut short at any position', () => {
+    for (const prefix of truncations(encodeState(RICH))) expect(decode(prefix)).toBeInstanceOf(DecodeError);
   });
 
-  it('are refused with one byte too many', () => {
+  it('decoding refuses a state with a trailing byte', () => {
     expect(() => decodeState(Uint8Array.from([...encodeState(RICH), 0]))).toThrow('trailing bytes');
   });
 
-  it('however they were made, are refused or mean exactly what they say', () => {
+  it('arbitrary bytes are refused or decode to a state with exactly that encoding', () => {
     const damaged = fc
       .tuple(
         states,
@@ -163,17 +163,17 @@ describe('bytes that are no canonical encoding', () => {
     ['siblings out of order', richWith({ siblings: [TWICE_ATTEMPTED, TOMBSTONE] }), 'write-ids out of order'],
     ['a sibling twice', richWith({ siblings: [TWICE_ATTEMPTED, TWICE_ATTEMPTED] }), 'write-ids out of order'],
     [
-      'closed ids out of order',
+      'superseded ids out of order',
       richWith({ supersededIds: RICH.supersededIds.toReversed() }),
       'write-ids out of order',
     ],
     [
-      'a closed id twice',
+      'a superseded id twice',
       richWith({ supersededIds: ['a'.repeat(16), 'a'.repeat(16)] }),
       'write-ids out of order',
     ],
     [
-      'a sibling that is closed',
+      'a sibling whose id is superseded',
       richWith({ supersededIds: [PLAIN.writeId] }),
       'a closed write among the siblings',
     ],
@@ -204,15 +204,15 @@ describe('bytes that are no canonical encoding', () => {
       richWith({ siblings: [{ ...PLAIN, body: new Uint8Array(BODY_BYTES_MAX + 1) }] }),
       'count larger',
     ],
-  ])('are refused with %s', (_, bytes, reason) => {
+  ])('decoding refuses a state with %s', (_, bytes, reason) => {
     expect(() => decodeState(bytes)).toThrow(DecodeError);
     expect(() => decodeState(bytes)).toThrow(reason);
   });
 
-  it('are refused with a dot of an actor outside the history', () => {
-    const of = (history: History): KeyState => ({ siblings: [PLAIN], history, supersededIds: [] });
-    // The index of the last actor, in a history that has lost it.
-    const complete = of(historyOf([{ actor: A, counter: 1 }, ...PLAIN.dots]));
+  it('decoding refuses a dot whose actor is not in the history', () => {
+    const withHistory = (history: History): KeyState => ({ siblings: [PLAIN], history, supersededIds: [] });
+    // The dot refers to the last actor, which this history lacks.
+    const complete = withHistory(historyOf([{ actor: A, counter: 1 }, ...PLAIN.dots]));
     const shorter = encodeState({
       siblings: [],
       history: historyOf([{ actor: A, counter: 1 }]),
@@ -227,20 +227,20 @@ describe('bytes that are no canonical encoding', () => {
 
   it.each([
     ['actors', [1]],
-    ['closed ids', [1, 0]],
+    ['superseded ids', [1, 0]],
     ['siblings', [1, 0, 0]],
-  ])('are refused at once when they claim 2^32 %s', (_, head) => {
+  ])('decoding immediately refuses a state that claims 2^32 %s', (_, head) => {
     const claim = Uint8Array.from([...head, 0x80, 0x80, 0x80, 0x80, 0x10, 1, 2, 3, 4, 5]);
     expect(() => decodeState(claim)).toThrow('count larger than its data');
   });
 });
 
-describe('a digest', () => {
+describe('state digests', () => {
   const KEY = sipKey(new Uint8Array(16).fill(1));
   const OTHER = sipKey(new Uint8Array(16).fill(2));
   const digest = (state: KeyState, key = KEY) => toHex(digestOf(key, state));
 
-  it('is equal exactly where states are', () => {
+  it('two states have the same digest exactly when they are equal', () => {
     fc.assert(
       fc.property(states, (all) => {
         const digests = new Map(all.map((state) => [hex(state), digest(state)]));
@@ -252,7 +252,7 @@ describe('a digest', () => {
     );
   });
 
-  it('changes with everything in a state but the bytes of a body, which its check stands for', () => {
+  it('a digest depends on every field except the body bytes, which the checksum represents', () => {
     const changed = (changes: Partial<Sibling>): KeyState => ({
       ...RICH,
       siblings: [{ ...TOMBSTONE, ...changes }, TWICE_ATTEMPTED, PLAIN],
@@ -290,7 +290,7 @@ describe('a digest', () => {
   );
 
   // @rule 25
-  it('under one key says nothing about the digest under another', () => {
+  it('digests under two different keys are uncorrelated', () => {
     let agreeing = 0;
     for (const state of picked) {
       const differing = BigInt(`0x${digest(state, KEY)}`) ^ BigInt(`0x${digest(state, OTHER)}`);
@@ -301,7 +301,7 @@ describe('a digest', () => {
   });
 
   // @rule 25
-  it('cannot be steered: values picked so that their digests cancel under one key do not under another (rule 25)', () => {
+  it('values chosen so that their digests cancel under one key do not cancel under another (rule 25)', () => {
     // Gaussian elimination over GF(2): among any 129 digests of 128 bits some subset has an XOR of zero.
     const basis = new Map<number, { readonly digest: bigint; readonly states: bigint }>();
     let cancelling = 0n;

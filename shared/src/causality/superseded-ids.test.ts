@@ -6,101 +6,105 @@ import { emptyState, merge, stateOfOnly } from './key-state.ts';
 import { decodeState, encodeState } from './state-codec.ts';
 import { numberedId, RUN_LENGTH_MAX, runId, SEQUENCE_MAX, sequencedId, sourceOf } from './write-id.ts';
 
-const of = (writer: string, sequence: number, content = 'abc') =>
+const idOf = (writer: string, sequence: number, content = 'abc') =>
   sequencedId(writer.repeat(6), sequence, content);
 const range = (first: number, last: number) => Array.from({ length: last - first + 1 }, (_, i) => first + i);
-const closing = (ids: readonly string[]) => compact(sortedIds(ids));
+const compacted = (ids: readonly string[]) => compact(sortedIds(ids));
 const NONE = new Set<string>();
 
-describe('the closed ids of a sequenced writer', () => {
-  it('are two for any number of consecutive writes', () => {
-    const closed = closing(range(1, 1_000).map((n) => of('w', n)));
-    expect(closed).toEqual([runId(sourceOf(of('w', 0)), { first: 1, last: 999 }), of('w', 1_000)]);
+describe('the superseded ids of a sequenced writer', () => {
+  it('any number of consecutive sequenced writes compacts to two ids', () => {
+    const supersededIds = compacted(range(1, 1_000).map((n) => idOf('w', n)));
+    expect(supersededIds).toEqual([runId(sourceOf(idOf('w', 0)), { first: 1, last: 999 }), idOf('w', 1_000)]);
   });
 
   // @rule 2
-  it('close exactly the numbers that were closed, whatever the order of merging', () => {
+  it('compaction marks exactly the superseded sequence numbers, in any merge order', () => {
     const write = fc.tuple(fc.constantFrom('a', 'b'), fc.integer({ min: 0, max: 15 }));
     fc.assert(
       fc.property(fc.array(fc.array(write), { minLength: 1 }), (replicas) => {
-        const lists = replicas.map((writes) => closing(writes.map(([writer, n]) => of(writer, n))));
+        const lists = replicas.map((writes) => compacted(writes.map(([writer, n]) => idOf(writer, n))));
         const join = (a: readonly string[], b: readonly string[]) => compact(unionOfSorted(a, b));
-        const closed = lists.reduce(join);
-        expect(lists.reduceRight(join)).toEqual(closed);
-        expect(compact(closed)).toBe(closed);
+        const supersededIds = lists.reduce(join);
+        expect(lists.reduceRight(join)).toEqual(supersededIds);
+        expect(compact(supersededIds)).toBe(supersededIds);
         for (const writer of ['a', 'b'])
           for (const n of range(0, 16))
-            expect(isSuperseded(closed, of(writer, n))).toBe(
+            expect(isSuperseded(supersededIds, idOf(writer, n))).toBe(
               replicas.flat().some(([w, m]) => w === writer && m === n),
             );
       }),
     );
   });
 
-  it('are bounded when the writer skips numbers, and never close a number that it skipped', () => {
-    const closed = closing(range(1, 100).map((n) => of('w', 2 * n)));
-    expect(closed).toHaveLength(RUNS_PER_WRITER_MAX + 1);
-    expect(range(1, 201).filter((n) => isSuperseded(closed, of('w', n)))).toEqual(
+  it('a writer that skips numbers keeps a bounded number of runs, which never cover a skipped number', () => {
+    const supersededIds = compacted(range(1, 100).map((n) => idOf('w', 2 * n)));
+    expect(supersededIds).toHaveLength(RUNS_PER_WRITER_MAX + 1);
+    expect(range(1, 201).filter((n) => isSuperseded(supersededIds, idOf('w', n)))).toEqual(
       range(100 - RUNS_PER_WRITER_MAX, 100).map((n) => 2 * n),
     );
   });
 
-  it('tell the newest write from another one under the same number', () => {
-    const closed = closing([of('w', 1), of('w', 2)]);
-    expect([isSuperseded(closed, of('w', 2)), isSuperseded(closed, of('w', 2, 'xyz'))]).toEqual([
-      true,
-      false,
-    ]);
+  it('the newest sequenced id distinguishes a retry from different content under the same number', () => {
+    const supersededIds = compacted([idOf('w', 1), idOf('w', 2)]);
+    expect([
+      isSuperseded(supersededIds, idOf('w', 2)),
+      isSuperseded(supersededIds, idOf('w', 2, 'xyz')),
+    ]).toEqual([true, false]);
   });
 
-  it('keep the newest numbers of a run that outgrows its id, up to the highest number', () => {
+  it('a run that outgrows its id keeps its newest numbers, up to the highest sequence number', () => {
     const last = SEQUENCE_MAX - 2;
-    const full = runId(sourceOf(of('w', 0)), { first: last - RUN_LENGTH_MAX + 1, last });
-    const closed = closing([full, of('w', last + 1), of('w', last + 2)]);
-    expect(closed).toHaveLength(2);
+    const full = runId(sourceOf(idOf('w', 0)), { first: last - RUN_LENGTH_MAX + 1, last });
+    const supersededIds = compacted([full, idOf('w', last + 1), idOf('w', last + 2)]);
+    expect(supersededIds).toHaveLength(2);
     const oldest = last + 2 - RUN_LENGTH_MAX;
-    expect([oldest - 1, oldest, SEQUENCE_MAX].map((n) => isSuperseded(closed, of('w', n)))).toEqual([
+    expect([oldest - 1, oldest, SEQUENCE_MAX].map((n) => isSuperseded(supersededIds, idOf('w', n)))).toEqual([
       false,
       true,
       true,
     ]);
   });
 
-  it('remove a second attempt at an old write, and keep a write of that writer that was never superseded', () => {
+  it('a run removes a duplicate attempt at an old write but keeps a write that it does not cover', () => {
     const sibling = (n: number) => ({
-      writeId: of('w', n),
+      writeId: idOf('w', n),
       dots: [{ actor: makeActor('b', 'AAAAAAAAAAA', n), counter: 1 }],
       deleted: false,
       writtenAtMs: 1,
       check: 0,
       body: new Uint8Array(0),
     });
-    const supersededIds = closing([1, 2, 3, 5, 6].map((n) => of('w', n)));
+    const supersededIds = compacted([1, 2, 3, 5, 6].map((n) => idOf('w', n)));
     const { state } = merge({ ...emptyState, supersededIds }, stateOfOnly([sibling(2), sibling(4)]), NONE);
     expect(state.siblings).toEqual([sibling(4)]);
   });
 
-  it('lose the mark of a reap round when they become part of a run, and still encode', () => {
-    const marked = { ...emptyState, supersededIds: [of('w', 1)], pruned: { at: 3, agedIds: [of('w', 1)] } };
-    const { state } = merge(marked, { ...emptyState, supersededIds: [of('w', 2)] }, NONE);
+  it('an aged id that joins a run leaves the prune mark, and the state still encodes', () => {
+    const marked = {
+      ...emptyState,
+      supersededIds: [idOf('w', 1)],
+      pruned: { at: 3, agedIds: [idOf('w', 1)] },
+    };
+    const { state } = merge(marked, { ...emptyState, supersededIds: [idOf('w', 2)] }, NONE);
     expect(decodeState(encodeState(state)).pruned).toEqual({ at: 3, agedIds: [] });
   });
 });
 
-describe('the closed ids of writes without an Idempotency-Key', () => {
+describe('the superseded ids of writes without an Idempotency-Key', () => {
   // @rule 1
-  it('go when a later id of the same issuer says that they are settled', () => {
+  it('a numbered id is dropped once a later id of the same issuer declares it settled', () => {
     const [settled, open, last] = [
       numberedId('issuer1', 4, 0),
       numberedId('issuer1', 5, 1),
       numberedId('issuer1', 9, 5),
     ];
     const other = numberedId('issuer2', 1, 0);
-    expect(closing([settled, open, last, other])).toEqual([open, last, other]);
+    expect(compacted([settled, open, last, other])).toEqual([open, last, other]);
   });
 });
 
-it('hashed ids stay as they are, also those that begin with a marker by chance', () => {
+it('compaction leaves hashed ids alone, even those that begin with a marker by chance', () => {
   const hashed = fc.tuple(
     fc.constantFrom(0xf0, 0xf1, 0xf2, 0xf3),
     fc.uint8Array({ minLength: 15, maxLength: 15 }),

@@ -11,13 +11,13 @@ function varintBytes(value: number): Uint8Array {
   return writer.finish();
 }
 
-/** `value` as a varint, and so many bytes after it. */
+/** Returns a reader over `value` as a varint, followed by `bytesAfter` bytes. */
 const claim = (value: number, bytesAfter: number) =>
   new Reader(Uint8Array.from([...varintBytes(value), ...new Uint8Array(bytesAfter)]));
 
 const readVarint = (...bytes: number[]) => new Reader(Uint8Array.from(bytes)).varint();
 
-describe('a varint', () => {
+describe('varints', () => {
   it.each([
     [0, '00'],
     [127, '7f'],
@@ -25,12 +25,12 @@ describe('a varint', () => {
     [300, 'ac02'],
     [2 ** 32, '8080808010'],
     [Number.MAX_SAFE_INTEGER, 'ffffffffffffff0f'],
-  ])('writes %i as %s', (value, hex) => {
+  ])('the varint %i is encoded as %s', (value, hex) => {
     expect(toHex(varintBytes(value))).toBe(hex);
     expect(new Reader(varintBytes(value)).varint()).toBe(value);
   });
 
-  it('comes back as it was', () => {
+  it('a varint survives encoding and decoding', () => {
     fc.assert(
       fc.property(integer, (value) => {
         const reader = new Reader(varintBytes(value));
@@ -40,13 +40,13 @@ describe('a varint', () => {
     );
   });
 
-  it('has one encoding: padding is refused', () => {
+  it('a padded varint is refused', () => {
     expect(() => readVarint(0x80, 0x00)).toThrow('padded varint');
     expect(() => readVarint(0xff, 0x80, 0x00)).toThrow('padded varint');
     expect(() => readVarint(0x80, 0x80, 0x80, 0x80, 0x80, 0x80, 0x80, 0x00)).toThrow('padded varint');
   });
 
-  it('is refused above 2^53-1', () => {
+  it('a varint above 2^53-1 is refused', () => {
     expect(() => readVarint(0x80, 0x80, 0x80, 0x80, 0x80, 0x80, 0x80, 0x10)).toThrow('varint above 2^53-1');
     expect(() => readVarint(0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0x7f)).toThrow('varint above 2^53-1');
     expect(() => readVarint(0x80, 0x80, 0x80, 0x80, 0x80, 0x80, 0x80, 0x80, 0x01)).toThrow(
@@ -54,11 +54,11 @@ describe('a varint', () => {
     );
   });
 
-  it.each([-1, 2 ** 53, Number.NaN, Number.POSITIVE_INFINITY])('is not written for %d', (value) => {
+  it.each([-1, 2 ** 53, Number.NaN, Number.POSITIVE_INFINITY])('writing %d as a varint throws', (value) => {
     expect(() => varintBytes(value)).toThrow(RangeError);
   });
 
-  it('is the only encoding of its value, whatever the bytes', () => {
+  it('any bytes that decode as a varint are the only encoding of its value', () => {
     fc.assert(
       fc.property(fc.uint8Array({ maxLength: 10 }), (bytes) => {
         const reader = new Reader(bytes);
@@ -71,7 +71,7 @@ describe('a varint', () => {
   });
 });
 
-describe('a writer', () => {
+describe('Writer', () => {
   type Op = ['u8' | 'u32' | 'varint', number] | ['bytes', Uint8Array] | ['latin1', string];
   const op: fc.Arbitrary<Op> = fc.oneof(
     fc.tuple(fc.constant('u8' as const), fc.nat({ max: 255 })),
@@ -96,7 +96,7 @@ describe('a writer', () => {
     return reader[kind]();
   }
 
-  it('is read back in the order written, however small it started', () => {
+  it("a writer's values are read back in order, whatever its initial size", () => {
     fc.assert(
       fc.property(fc.array(op), fc.nat({ max: 9 }), (ops, initialBytes) => {
         const writer = new Writer(initialBytes);
@@ -110,7 +110,7 @@ describe('a writer', () => {
     );
   });
 
-  it('gives a copy with finish and a view with view', () => {
+  it("a writer's finish returns a copy and its view does not", () => {
     const writer = new Writer(4);
     writer.u8(1);
     const copy = writer.finish();
@@ -123,8 +123,8 @@ describe('a writer', () => {
   });
 });
 
-describe('a reader', () => {
-  it('stays inside its window', () => {
+describe('Reader', () => {
+  it('a reader stays inside its window', () => {
     const reader = new Reader(Uint8Array.of(9, 1, 2, 9), 1, 3);
     expect(reader.left).toBe(2);
     expect([reader.u8(), reader.u8()]).toEqual([1, 2]);
@@ -133,15 +133,15 @@ describe('a reader', () => {
     expect(() => reader.latin1(1)).toThrow('truncated');
   });
 
-  it.each([0, 1, 2, 3])('does not read four bytes where %i are left', (length) => {
+  it.each([0, 1, 2, 3])('a reader refuses a u32 when only %i bytes are left', (length) => {
     expect(() => new Reader(new Uint8Array(length)).u32()).toThrow('truncated');
   });
 
-  it('refuses trailing bytes', () => {
+  it('a reader refuses trailing bytes', () => {
     expect(() => new Reader(Uint8Array.of(1)).finish()).toThrow('trailing bytes');
   });
 
-  it('refuses a count that the bytes left cannot hold, before anything is read', () => {
+  it('a reader refuses a count that the remaining bytes cannot hold', () => {
     expect(claim(5, 10).count(2)).toBe(5);
     expect(() => claim(6, 10).count(2)).toThrow('count larger than its data');
     expect(() => claim(5, 10).count(1, 4)).toThrow('count larger than its data');
@@ -149,7 +149,7 @@ describe('a reader', () => {
     expect(() => claim(Number.MAX_SAFE_INTEGER, 2).count(1 << 20)).toThrow('count larger than its data');
   });
 
-  it('gives views, not copies', () => {
+  it('a reader returns views, not copies', () => {
     const buffer = Uint8Array.of(1, 2, 3);
     const view = new Reader(buffer).bytes(2);
     buffer[0] = 7;
@@ -157,8 +157,8 @@ describe('a reader', () => {
   });
 });
 
-describe('small helpers', () => {
-  it('hold any bytes as a binary string and give them back', () => {
+describe('byte helpers', () => {
+  it('any bytes survive conversion to a binary string, and convert to hex', () => {
     fc.assert(
       fc.property(fc.uint8Array(), (bytes) => {
         expect(fromLatin1(latin1(bytes))).toEqual(bytes);
@@ -167,7 +167,7 @@ describe('small helpers', () => {
     );
   });
 
-  it('compare bytes as their hex does', () => {
+  it('equalBytes agrees with comparing the hex strings', () => {
     const few = fc.uint8Array({ maxLength: 2, max: 2 });
     fc.assert(
       fc.property(few, few, (a, b) => {

@@ -1,13 +1,13 @@
 /**
- * Bytes in and out of our canonical encodings: little-endian fixed integers and LEB128 varints up to 2^53-1,
- * the largest integer a JavaScript number holds exactly.
+ * The primitives of the canonical encodings: little-endian fixed integers, and LEB128 varints up to 2^53-1,
+ * the largest integer that a JavaScript number holds exactly.
  *
- * A reader trusts nothing: every length is compared with what is left before anything is allocated, a varint
- * has exactly one encoding (no padding, no overflow), and trailing bytes are an error. A canonical encoding
- * makes "equal states" and "equal bytes" the same statement.
+ * A reader trusts nothing: every length is checked against the remaining bytes before anything is allocated,
+ * a varint has exactly one encoding (no padding, no overflow), and trailing bytes are an error. Because
+ * encodings are canonical, two states are equal exactly when their bytes are.
  */
 
-/** The bytes are not an encoding of what was expected: bad input, never our bug. */
+/** The bytes are not a valid encoding of the expected type. This signals bad input, never a bug. */
 export class DecodeError extends Error {
   override name = 'DecodeError';
 }
@@ -62,7 +62,7 @@ export class Writer {
     this.length += value.length;
   }
 
-  /** A string of char codes 0-255, one byte each, without a length. */
+  /** Writes a string of char codes 0-255, one byte each, without a length. */
   latin1(value: string): void {
     this.reserve(value.length);
     const { buffer, length: at } = this;
@@ -71,7 +71,7 @@ export class Writer {
     this.length = at + length;
   }
 
-  /** What has been written, as a copy of exactly that size. */
+  /** Returns a copy of the bytes written. */
   finish(): Uint8Array {
     if (this.length > SHARED_BYTES_MAX) return this.buffer.slice(0, this.length);
     const copy = allocate(this.length);
@@ -79,7 +79,7 @@ export class Writer {
     return copy;
   }
 
-  /** What has been written, as a view that the next write may change. */
+  /** Returns a view of the bytes written, which the next write may change. */
   view(): Uint8Array {
     return this.buffer.subarray(0, this.length);
   }
@@ -88,12 +88,12 @@ export class Writer {
     this.length = 0;
   }
 
-  /** Forgets what was written from `size` on. */
+  /** Discards the bytes from offset `size` on. */
   truncate(size: number): void {
     this.length = size;
   }
 
-  /** Overwrites four bytes written before: for a length that is known only after what it counts. */
+  /** Overwrites four earlier bytes, for a length that is known only after its content is written. */
   setU32(at: number, value: number): void {
     const end = this.length;
     this.length = at;
@@ -111,8 +111,8 @@ export class Writer {
 }
 
 /**
- * Small results share slabs: an allocation of its own for each costs a microsecond and is slow to be collected. What
- * keeps a slice for long keeps its slab too, so nothing that is stored in memory for long is made here.
+ * Small results share slabs, because a separate allocation costs a microsecond and is slow to collect. A
+ * slice keeps its whole slab alive, so long-lived data must be copied out.
  */
 const SLAB_BYTES = 64 * 1024;
 const SHARED_BYTES_MAX = 4 * 1024;
@@ -181,7 +181,8 @@ export class Reader {
       if (byte < 0x80) {
         if (byte === 0) throw new DecodeError('padded varint');
         if (value > Number.MAX_SAFE_INTEGER) break;
-        // As an integer where it is one: V8 would box the sum, and every field that it is ever put into.
+        // Return a small integer where possible: V8 would box the sum, and every field that it is ever stored
+        // in.
         return value < 2 ** 31 ? value | 0 : value;
       }
       scale *= 0x80;
@@ -189,14 +190,17 @@ export class Reader {
     throw new DecodeError('varint above 2^53-1');
   }
 
-  /** A varint that counts things of at least `bytesEach` bytes: more than fit in what is left is refused unread. */
+  /**
+   * Reads a count of items of at least `bytesEach` bytes, and refuses one that the remaining bytes cannot
+   * hold.
+   */
   count(bytesEach: number, max = Number.MAX_SAFE_INTEGER): number {
     const n = this.varint();
     if (n > max || n * bytesEach > this.left) throw new DecodeError('count larger than its data');
     return n;
   }
 
-  /** A view, not a copy: it lives as long as the buffer it was read from. */
+  /** Returns a view into the underlying buffer, not a copy. */
   bytes(length: number): Uint8Array {
     if (length > this.left) throw new DecodeError('truncated');
     const start = this.at;
@@ -204,7 +208,7 @@ export class Reader {
     return this.buffer.subarray(start, this.at);
   }
 
-  /** A reader of the next `length` bytes alone. */
+  /** Returns a reader over only the next `length` bytes. */
   slice(length: number): Reader {
     if (length > this.left) throw new DecodeError('truncated');
     const start = this.at;
@@ -219,15 +223,15 @@ export class Reader {
     return latin1(this.buffer, start, this.at);
   }
 
-  /** A hash of the next `length` bytes, which stay unread. Anybody can make it collide. */
+  /** Hashes the next `length` bytes without consuming them. The hash is not collision-resistant. */
   hashAhead(length: number): number {
     let hash = 0;
     for (let i = 0; i < length; i++) hash = (Math.imul(hash, 31) + (this.buffer[this.at + i] as number)) | 0;
     return hash;
   }
 
-  /** Reads over `text` if that is what comes next. */
-  skips(text: string): boolean {
+  /** Consumes `text` and returns true if it comes next. */
+  skipIfNext(text: string): boolean {
     const { buffer, at } = this;
     const { length } = text;
     if (length > this.left) return false;
@@ -236,15 +240,15 @@ export class Reader {
     return true;
   }
 
-  /** Every byte must have been read. */
+  /** Throws unless every byte has been read. */
   finish(): void {
     if (this.at !== this.end) throw new DecodeError('trailing bytes');
   }
 }
 
-/** Bytes as a string of char codes 0-255: a cheap, exact map key for binary ids. */
+/** Returns bytes as a string of char codes 0-255: a cheap, exact map key for binary ids. */
 export function latin1(bytes: Uint8Array, start = 0, end = bytes.length): string {
-  // In one call: what is appended to becomes a tree of strings, which the next use must flatten.
+  // Build it in one call: appending creates a rope, which the next use has to flatten.
   const codes = CODES[end - start];
   if (codes === undefined) {
     const middle = (start + end) >>> 1;
@@ -254,7 +258,7 @@ export function latin1(bytes: Uint8Array, start = 0, end = bytes.length): string
   return String.fromCharCode(...codes);
 }
 
-/** Room for the arguments of that call, by their number. */
+/** Reusable argument arrays for that call, indexed by length. */
 const CODES = Array.from({ length: 65 }, (_, length) => [...new Uint8Array(length)]);
 
 /** The inverse of {@link latin1}. */
@@ -264,7 +268,7 @@ export function fromLatin1(text: string): Uint8Array {
   return bytes;
 }
 
-/** Below 0 when the first comes before the other: byte by byte, and a beginning before what goes on. */
+/** Compares lexicographically, so a prefix sorts first. */
 export function compareBytes(a: Uint8Array, b: Uint8Array): number {
   const shared = Math.min(a.length, b.length);
   for (let i = 0; i < shared; i++) {

@@ -1,7 +1,7 @@
 import * as fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { DecodeError, Reader, Writer } from './bytes.ts';
-import { cuts, readOrRefusal } from '../../testing/corruption.ts';
+import { truncations, readOrRefusal } from '../../testing/corruption.ts';
 import {
   ascii,
   bool,
@@ -67,8 +67,8 @@ const anything: fc.Arbitrary<Infer<typeof everything>> = fc.record({
   }),
 });
 
-describe('every schema', () => {
-  it('reads what it wrote', () => {
+describe('all schema types', () => {
+  it('every schema type reads what it wrote', () => {
     fc.assert(
       fc.property(anything, (value) => {
         expect(decode(everything, encode(everything, value))).toEqual(value);
@@ -76,18 +76,18 @@ describe('every schema', () => {
     );
   });
 
-  it('throws a DecodeError wherever the bytes are cut', () => {
+  it('a schema refuses bytes that are cut short at any position', () => {
     fc.assert(
       fc.property(anything, (value) => {
-        for (const cut of cuts(encode(everything, value))) {
-          expect(() => decode(everything, cut)).toThrow(DecodeError);
+        for (const prefix of truncations(encode(everything, value))) {
+          expect(() => decode(everything, prefix)).toThrow(DecodeError);
         }
       }),
       { numRuns: 50 },
     );
   });
 
-  it('refuses one byte too many', () => {
+  it('a schema refuses a trailing byte', () => {
     fc.assert(
       fc.property(anything, fc.nat({ max: 255 }), (value, extra) => {
         const encoded = Uint8Array.from([...encode(everything, value), extra]);
@@ -97,8 +97,8 @@ describe('every schema', () => {
     );
   });
 
-  it('reads any bytes either as a value with exactly that encoding or not at all', () => {
-    // Bytes with one changed, too: they get further than noise does.
+  it('arbitrary bytes are refused or decode to a value with exactly that encoding', () => {
+    // Include valid encodings with one byte changed: they get further than noise does.
     const nearly = fc.tuple(anything, fc.nat(), fc.nat({ max: 255 })).map(([value, at, byte]) => {
       const encoded = encode(everything, value);
       encoded[at % encoded.length] = byte;
@@ -115,31 +115,31 @@ describe('every schema', () => {
   });
 });
 
-/** A claim, and five bytes to make it good. */
+/** A claimed length, followed by five bytes of data. */
 const claim = (...head: number[]) => Uint8Array.from([...head, 1, 2, 3, 4, 5]);
 
-describe('a claimed length', () => {
+describe('claimed lengths', () => {
   const TWO_TO_32 = [0x80, 0x80, 0x80, 0x80, 0x10];
 
-  it('of 2^32 items in 10 bytes is refused before an item is read', () => {
+  it('a list that claims 2^32 items in 10 bytes is refused before an item is read', () => {
     let reads = 0;
     const counted: Schema<number> = { ...u8, read: (reader) => (reads++, reader.u8()) };
     expect(() => decode(list(counted, 2 ** 40), claim(...TWO_TO_32))).toThrow('count larger than its data');
     expect(reads).toBe(0);
   });
 
-  it('of 2^32 items is refused even where an item may be empty', () => {
+  it('a list that claims 2^32 items is refused even if items can be empty', () => {
     expect(() => decode(list(struct({}), 2 ** 40), claim(...TWO_TO_32))).toThrow(
       'count larger than its data',
     );
   });
 
-  it('of 2^32 bytes in 10 is refused', () => {
+  it('bytes or text that claim a length of 2^32 in 10 bytes are refused', () => {
     expect(() => decode(bytes(2 ** 40), claim(...TWO_TO_32))).toThrow('count larger than its data');
     expect(() => decode(ascii(2 ** 40, /./), claim(...TWO_TO_32))).toThrow('count larger than its data');
   });
 
-  it('above the maximum is refused although the bytes are there', () => {
+  it('a length above the maximum is refused even if the bytes are there', () => {
     expect(decode(bytes(5), claim(5))).toHaveLength(5);
     expect(() => decode(bytes(4), claim(5))).toThrow(DecodeError);
     expect(() => decode(list(u8, 4), claim(5))).toThrow(DecodeError);
@@ -147,7 +147,7 @@ describe('a claimed length', () => {
   });
 });
 
-describe('what is not a value', () => {
+describe('invalid values', () => {
   it.each<[string, Schema<unknown>, number[], string]>([
     ['a bool of 2', bool, [2], 'bool'],
     ['an optional of 2', optional(u8), [2, 0], 'bool'],
@@ -160,7 +160,7 @@ describe('what is not a value', () => {
       [2, 97, 10],
       'text outside its alphabet',
     ],
-  ])('%s is refused', (_, schema, input, reason) => {
+  ])('reading %s throws', (_, schema, input, reason) => {
     expect(() => decode(schema, Uint8Array.from(input))).toThrow(reason);
   });
 
@@ -169,13 +169,13 @@ describe('what is not a value', () => {
     ['text over its maximum', () => encode(ascii(2, /./), 'abc')],
     ['an id of another length', () => encode(id(2), 'abc')],
     ['a list over its maximum', () => encode(list(u8, 2), [1, 2, 3])],
-  ])('%s is not written', (_, write) => {
+  ])('writing %s throws', (_, write) => {
     expect(write).toThrow(RangeError);
   });
 });
 
-describe('a layout', () => {
-  it('names every field, type and maximum', () => {
+describe('layouts', () => {
+  it('a layout names every field, type and maximum', () => {
     expect(everything.layout).toBe(
       '{u8:u8,u32:u32,varint:varint,signed:signed,bool:bool,id:id4,color:word(red|green),bytes:bytes<=50,' +
         'name:ascii<=8^[a-z]*$,maybe:optional(varint),list:list<=5({id:id2,tags:list<=4(ascii<=3^[a-z]+$)})}',

@@ -1,9 +1,9 @@
 import { type Reader, type Writer, DecodeError } from './bytes.ts';
 
 /**
- * A schema says once how a value looks on the wire: it writes, it reads and checks, and it describes itself.
- * The descriptions of all schemas are hashed by `protocol/version.test.ts`, so no layout can change without
- * a new protocol version. Every variable length carries its maximum.
+ * A schema defines a value's wire format in one place: it writes, reads and validates, and describes its
+ * layout. `protocol/version.test.ts` hashes all layouts, so none can change unnoticed. Every variable length
+ * has a maximum.
  */
 export interface Schema<T> {
   write(writer: Writer, value: T): void;
@@ -51,7 +51,7 @@ export const signed: Schema<number> = {
   layout: 'signed',
 };
 
-/** Bytes behind their length. Reading gives a view into the frame. */
+/** Length-prefixed bytes. Reading gives a view into the frame. */
 export function bytes(max: number): Schema<Uint8Array> {
   return {
     write: (writer, value) => {
@@ -64,7 +64,7 @@ export function bytes(max: number): Schema<Uint8Array> {
   };
 }
 
-/** Bytes behind their length, held as a binary string. */
+/** Length-prefixed bytes, held as a binary string. */
 export function binary(max: number): Schema<string> {
   return {
     write: (writer, value) => {
@@ -92,9 +92,10 @@ export function id(length: number): Schema<string> {
 
 const KNOWN_TEXTS = 512;
 
-/** Text that matches `pattern` (which must allow ASCII only), behind its length. */
+/** Length-prefixed text that matches `pattern`, which must allow only ASCII. */
 export function ascii(max: number, pattern: RegExp): Schema<string> {
-  // The same few names are in every frame. One that was read before is not made, matched and hashed for a map again.
+  // The same few names are in every frame. Caching them saves allocating, matching and hashing each one
+  // again.
   const known = Array.from<string | undefined>({ length: KNOWN_TEXTS });
   return {
     write: (writer, value) => {
@@ -104,12 +105,12 @@ export function ascii(max: number, pattern: RegExp): Schema<string> {
     },
     read: (reader) => {
       const length = reader.count(1, max);
-      const place = reader.hashAhead(length) & (KNOWN_TEXTS - 1);
-      const before = known[place];
-      if (before?.length === length && reader.skips(before)) return before;
+      const slot = reader.hashAhead(length) & (KNOWN_TEXTS - 1);
+      const cached = known[slot];
+      if (cached?.length === length && reader.skipIfNext(cached)) return cached;
       const text = reader.latin1(length);
       if (!pattern.test(text)) throw new DecodeError('text outside its alphabet');
-      known[place] = text;
+      known[slot] = text;
       return text;
     },
     layout: `ascii<=${max}${pattern.source}`,
@@ -160,7 +161,7 @@ export function optional<T>(item: Schema<T>): Schema<T | undefined> {
 type Fields = Record<string, Schema<unknown>>;
 type Struct<F extends Fields> = { readonly [K in keyof F]: Infer<F[K]> };
 
-/** Fields in the order given; the names are part of the layout. */
+/** Fields in the order given. The names appear in the layout description but not on the wire. */
 export function struct<const F extends Fields>(fields: F): Schema<Struct<F>> {
   type T = Struct<F>;
   const names = Object.keys(fields);

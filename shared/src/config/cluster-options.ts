@@ -6,7 +6,7 @@ import { REPLICAS_MAX } from '../protocol/limits.ts';
 import type { FoundingConfig, FoundingMember } from '../ring/founding.ts';
 import { VNODES_MAX } from '../ring/position.ts';
 
-/** What every pod must be told, and told alike. */
+/** The options that both storage nodes and coordinators take. */
 export const clusterOptions = {
   cluster: text({
     pattern: CLUSTER_ID,
@@ -44,7 +44,7 @@ export const clusterOptions = {
   }),
 } as const;
 
-/** Files that prove to the bus who a pod is; see `adapters/nats-transport.ts`. */
+/** The files that authenticate a process to NATS; see `adapters/nats-dial.ts`. */
 export interface NatsCredentials {
   readonly nkeyFile: string;
   readonly caFile: string | undefined;
@@ -63,7 +63,10 @@ export const metricsHost = text({
   help: 'Address for health checks and metrics. They need no credentials, so admit only probes and Prometheus.',
 });
 
-/** What decides the ring. Only storage pods found a cluster; all others learn the result. */
+/**
+ * The options that determine the first topology. Only storage nodes found a cluster; coordinators learn the
+ * result.
+ */
 export const foundingOptions = {
   initialMembers: words({
     fallback: [],
@@ -88,27 +91,27 @@ export const foundingOptions = {
 
 const file = (path: string) => (path === '' ? undefined : path);
 
-/** Undefined with `--insecure-dev` alone. Throws {@link OptionError}. */
+/** Returns undefined for `--insecure-dev` without an nkey file. Throws {@link OptionError}. */
 export function natsCredentials(
-  of: Pick<
+  options: Pick<
     OptionValues<typeof clusterOptions>,
     'insecureDev' | 'natsNkeyFile' | 'natsCaFile' | 'natsCertFile' | 'natsKeyFile'
   >,
 ): NatsCredentials | undefined {
-  const nkeyFile = file(of.natsNkeyFile);
+  const nkeyFile = file(options.natsNkeyFile);
   if (nkeyFile === undefined) {
-    if (of.insecureDev) return undefined;
+    if (options.insecureDev) return undefined;
     throw new OptionError(
-      '--nats-nkey-file is needed: the bus has to know this pod. To run without credentials, on loopback only, give --insecure-dev',
+      '--nats-nkey-file is needed to authenticate to NATS. To run without credentials, on loopback only, give --insecure-dev',
     );
   }
-  if ((of.natsCertFile === '') !== (of.natsKeyFile === ''))
+  if ((options.natsCertFile === '') !== (options.natsKeyFile === ''))
     throw new OptionError('--nats-cert-file and --nats-key-file go together: give both, or none');
   return {
     nkeyFile,
-    caFile: file(of.natsCaFile),
-    certFile: file(of.natsCertFile),
-    keyFile: file(of.natsKeyFile),
+    caFile: file(options.natsCaFile),
+    certFile: file(options.natsCertFile),
+    keyFile: file(options.natsKeyFile),
   };
 }
 
@@ -121,7 +124,7 @@ export function ignoredNatsOptions(
   return ignoredOf(given, ['natsCaFile', 'natsCertFile', 'natsKeyFile'], why);
 }
 
-/** Undefined when no initial members are configured. Throws OptionError. */
+/** Returns undefined when no initial members are configured. Throws {@link OptionError}. */
 export function foundingConfig(
   cluster: string,
   initialMembers: readonly string[],

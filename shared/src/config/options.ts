@@ -1,15 +1,15 @@
 /**
- * One table for each process says what can be configured: from it come the environment names, the flags, `--help` and
- * the typed, frozen result. A flag beats the environment, the environment beats the default.
+ * One option. Each program declares a table of them, which yields its flags, environment variables, `--help`
+ * and typed, frozen configuration. A flag overrides the environment, which overrides the default.
  *
  *     --hint-keys-max 5000      CIRCLET_HINT_KEYS_MAX=5000
  *
- * `cluster` options must be the same in every pod and are compared when a pod meets the others; `process` options are
- * its own business.
+ * Options with scope `cluster` must be the same in every process and are compared when processes meet.
+ * Options with scope `process` may differ.
  */
 export interface Option<T> {
   readonly parse: (text: string) => T;
-  /** Undefined: must be given. */
+  /** The default. Undefined makes the option required. */
   readonly fallback: T | undefined;
   readonly scope: 'cluster' | 'process';
   /** What it does, and how to choose a value. */
@@ -23,7 +23,7 @@ export type OptionValues<T extends OptionTable> = {
 };
 
 export type Environment = Readonly<Record<string, string | undefined>>;
-/** The options that do not have their defaults by omission, each with the flag or variable that set it. */
+/** The options that were set explicitly, each with the flag or variable that set it. */
 export type Given<T extends OptionTable> = Pick<ReadonlyMap<keyof T, string>, 'get'>;
 
 /** The configuration is wrong; the message says which option, what was given and what is needed. */
@@ -87,19 +87,19 @@ export function readOptions<T extends OptionTable>(
 ): OptionValues<T> {
   const given = parseArgs(table, args);
   const values: Record<string, unknown> = {};
-  for (const [name, of] of Object.entries(table)) {
+  for (const [name, spec] of Object.entries(table)) {
     const fromFlag = given.get(name);
-    // An empty variable is one that is not set, as everywhere.
+    // An empty variable counts as unset.
     const raw = fromFlag ?? (env[envName(name)] || undefined);
     const source = fromFlag === undefined ? envName(name) : `--${flagName(name)}`;
     if (raw === undefined) {
-      if (of.fallback === undefined)
-        throw new OptionError(`--${flagName(name)} or ${envName(name)} is needed: ${of.help}`);
-      values[name] = of.fallback;
+      if (spec.fallback === undefined)
+        throw new OptionError(`--${flagName(name)} or ${envName(name)} is needed: ${spec.help}`);
+      values[name] = spec.fallback;
       continue;
     }
     try {
-      values[name] = of.parse(raw);
+      values[name] = spec.parse(raw);
     } catch (error) {
       if (!(error instanceof OptionError)) throw error;
       throw new OptionError(`${source}: ${error.message}, not "${raw}"`);
@@ -124,13 +124,13 @@ export function givenOptions<T extends OptionTable>(
 
 export function helpText(table: OptionTable): string {
   return Object.entries(table)
-    .map(([name, of]) => {
-      const argument = of.kind === 'flag' ? '' : ' VALUE';
+    .map(([name, spec]) => {
+      const argument = spec.kind === 'flag' ? '' : ' VALUE';
       const fallback =
-        of.fallback === undefined || of.fallback === false || of.fallback === ''
+        spec.fallback === undefined || spec.fallback === false || spec.fallback === ''
           ? ''
-          : ` (default ${describe(of.fallback)})`;
-      return `  --${flagName(name)}${argument}, ${envName(name)}\n      ${of.help}${fallback}`;
+          : ` (default ${describe(spec.fallback)})`;
+      return `  --${flagName(name)}${argument}, ${envName(name)}\n      ${spec.help}${fallback}`;
     })
     .join('\n');
 }

@@ -18,11 +18,11 @@ const VECTORS: [string, string][] = [
   ['1234567890'.repeat(8), '57edf4a22be3c955ac49da2e2107b67a'],
 ];
 
-it.each(VECTORS)('gives the RFC 1321 digest of %j', (text, digest) => {
+it.each(VECTORS)('md5 gives the RFC 1321 digest of %j', (text, digest) => {
   expect(hex(text)).toBe(digest);
 });
 
-it('agrees with node:crypto at every length around a block boundary', () => {
+it('md5 agrees with node:crypto at every length around a block boundary', () => {
   for (let length = 0; length < 1200; length++) {
     const message = randomBytes(length);
     expect(hex(message)).toBe(createHash('md5').update(message).digest('hex'));

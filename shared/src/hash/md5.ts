@@ -1,8 +1,8 @@
 /**
- * MD5 (RFC 1321), the hash by which Dynamo (SOSP'07, section 4.1) places keys on its ring. It is used for
- * placement only, never for integrity: all that is asked of it is an even spread, a fixed answer for ever, and
- * that nobody can aim many keys at one point cheaply. Written out here because it must run synchronously
- * inside pure code and on runtimes without `node:crypto`.
+ * MD5 (RFC 1321), the hash by which Dynamo (SOSP'07, section 4.1) places keys on its ring. It is used only
+ * for placement, never for integrity: it has to spread keys evenly, never change, and make it costly to aim
+ * many keys at one point. It is implemented here because it must run synchronously in pure code and on
+ * runtimes without `node:crypto`.
  */
 
 /** 128 bits as four 32-bit words, most significant first. */

@@ -18,16 +18,16 @@ const VECTORS: [number, string][] = [
 ];
 
 describe('SipHash-2-4-128', () => {
-  it.each(VECTORS)('gives the reference digest of %i bytes', (length, digest) => {
+  it.each(VECTORS)('siphash gives the reference digest of %i bytes', (length, digest) => {
     expect(toHex(siphash(key, input(length)))).toBe(digest);
   });
 
-  it('hashes a slice like a copy of it', () => {
+  it('siphash hashes a slice like a copy of it', () => {
     const data = input(200);
     expect(siphash(key, data, 13, 77)).toEqual(siphash(key, data.slice(13, 77)));
   });
 
-  it('changes with any bit of key or data', () => {
+  it('a siphash digest changes with any bit of key or data', () => {
     const seen = new Set([toHex(siphash(key, input(40)))]);
     for (let bit = 0; bit < 40 * 8; bit++) {
       const data = input(40);
@@ -42,7 +42,7 @@ describe('SipHash-2-4-128', () => {
     expect(seen.size).toBe(1 + 40 * 8 + 128);
   });
 
-  it('refuses a key that is not 16 bytes', () => {
+  it('sipKey refuses a key that is not 16 bytes', () => {
     expect(() => sipKey(input(15))).toThrow('16 bytes');
   });
 });

@@ -1,8 +1,8 @@
 /**
- * SipHash-2-4 with 128 bits of output (Aumasson and Bernstein 2012; reference implementation `siphash.c`): a keyed
- * pseudo-random function, fast on short inputs. Its key comes from the cluster secret, so that nobody who picks
- * keys and values can steer a digest (protocol.md, rule 25), and that a context nobody issued does not verify.
- * It is ours because it must run synchronously in pure code; a 64-bit word is a pair of 32-bit halves.
+ * SipHash-2-4 with 128 bits of output (Aumasson and Bernstein 2012; reference implementation `siphash.c`): a
+ * keyed pseudo-random function, fast on short inputs. Its key comes from the cluster secret, so a client
+ * cannot steer a digest by choosing keys and values (rule 25), or forge a context. It is implemented here
+ * because it must run synchronously in pure code. A 64-bit word is a pair of 32-bit halves.
  */
 
 /** 16 secret bytes, unpacked once: k0 low, k0 high, k1 low, k1 high. */
@@ -79,12 +79,12 @@ function rounds(times: number): void {
   v[7] = dh;
 }
 
-/** Out of the top bit of `a + b`, without a branch that nothing could predict (Hacker's Delight, 2-16). */
+/** Returns the carry of `a + b` without an unpredictable branch (Hacker's Delight, 2-16). */
 function carry(a: number, b: number, sum: number): number {
   return ((a & b) | ((a | b) & ~sum)) >>> 31;
 }
 
-/** The 16-byte digest of `data` under `key`. */
+/** Returns the 16-byte digest of `data` under `key`. */
 export function siphash(key: SipKey, data: Uint8Array, start = 0, end = data.length): Uint8Array {
   const [k0, k0h, k1, k1h] = key;
   v[0] = k0 ^ 0x70736575;

@@ -15,7 +15,7 @@ import {
   toP,
 } from '../../testing/host-rig.ts';
 
-const say = (event: string): Effect => ({ kind: 'log', entry: { level: 'info', event } });
+const logEffect = (event: string): Effect => ({ kind: 'log', entry: { level: 'info', event } });
 const sendTo = (name: string, message: Message): Effect => ({
   kind: 'send',
   to: { role: 'coordinator', name },
@@ -23,12 +23,12 @@ const sendTo = (name: string, message: Message): Effect => ({
 });
 const later = (afterMs: number, timer: string): Effect => ({ kind: 'schedule', afterMs, timer });
 
-describe('a turn', () => {
-  it('begins, handles all that has arrived, commits, and only then acts', () => {
+describe('commit groups', () => {
+  it('a host handles all queued events in one transaction and performs effects only after the commit', () => {
     const rig = new Rig().started();
     rig.script = (event) =>
       event.kind === 'message'
-        ? [sendTo('p', heartbeat(9)), say('noted'), { kind: 'respond', id: 4, answer: 'yes' }]
+        ? [sendTo('p', heartbeat(9)), logEffect('noted'), { kind: 'respond', id: 4, answer: 'yes' }]
         : [];
     rig.arrive(heartbeat(1));
     rig.host.deliver({ kind: 'asked', id: 7 });
@@ -36,23 +36,23 @@ describe('a turn', () => {
     rig.settle();
     expect(rig.log).toEqual([
       'begin',
-      'handle echo',
+      'handle heartbeat',
       'handle asked 7',
       'commit',
-      'notice noted',
+      'log noted',
       'respond 4 yes',
-      'send echo to circlet.test.reply.p',
+      'send heartbeat to circlet.test.reply.p',
     ]);
   });
 
-  it('comes first with the start, then with whether the bus is up', () => {
+  it("a machine's first events are the start and then the bus status", () => {
     const rig = new Rig();
     rig.bus.connected(true);
     rig.settle();
     expect(rig.log).toEqual(['begin', 'handle start', 'handle bus up', 'commit']);
   });
 
-  it('takes 512 events at most; the rest have turns of their own, in order', () => {
+  it('a commit group takes at most 512 events, and the rest follow in order', () => {
     const rig = new Rig().started();
     for (let id = 0; id < 1200; id++) rig.host.deliver({ kind: 'asked', id });
     rig.settle();
@@ -61,7 +61,7 @@ describe('a turn', () => {
     expect(asked).toEqual(Array.from({ length: 1200 }, (_, id) => `handle asked ${id}`));
   });
 
-  it('gives all its events one time', () => {
+  it('all events of a commit group see the same time', () => {
     const rig = new Rig().started();
     const times: number[] = [];
     rig.script = (_, __, now) => {
@@ -74,7 +74,7 @@ describe('a turn', () => {
     expect(times).toEqual([1000, 1000]);
   });
 
-  it('sends the epoch that the machine last said, from that effect on', () => {
+  it('frames carry a new epoch from the epoch effect onwards', () => {
     const rig = new Rig().started();
     rig.script = () => [
       sendTo('p', heartbeat(1)),
@@ -90,47 +90,47 @@ describe('a turn', () => {
   });
 });
 
-const failing = (rig: Rig, times: number) => {
+const failCommits = (rig: Rig, times: number) => {
   let left = times;
   rig.commits = () => {
     if (left-- > 0) throw new Error('disk is full');
   };
 };
 
-describe('a commit that fails', () => {
+describe('a failed commit', () => {
   // @rule 4, 20
-  it('performs no effect, undoes the turn, and starts another machine with another boot', () => {
+  it('a failed commit performs no effect, rolls back, and rebuilds the machine with a new boot id', () => {
     const rig = new Rig().started();
     rig.script = (event) =>
-      event.kind === 'message' ? [sendTo('p', heartbeat(9)), say('noted'), later(5, 't')] : [];
-    failing(rig, 1);
+      event.kind === 'message' ? [sendTo('p', heartbeat(9)), logEffect('noted'), later(5, 't')] : [];
+    failCommits(rig, 1);
     rig.arrive(heartbeat(1));
     rig.settle();
     rig.pass(100);
     expect(rig.log).toEqual([
       'begin',
-      'handle echo',
-      'notice machine_discarded',
+      'handle heartbeat',
+      'log machine_discarded',
       'rollback',
       'discarded',
       'begin',
       'handle start',
       'commit',
     ]);
-    expect([rig.host.boot, rig.lives]).toEqual([bootOf(1), [bootOf(0), bootOf(1)]]);
+    expect([rig.host.boot, rig.boots]).toEqual([bootOf(1), [bootOf(0), bootOf(1)]]);
     rig.script = () => [sendTo('p', heartbeat(1))];
     rig.arrive(heartbeat(1));
     rig.settle();
     expect(rig.frames[0]?.header.boot).toBe(bootOf(1));
   });
 
-  it('drops what else was queued and every timer of the machine that is gone', () => {
+  it('a failed commit drops the queued events and all timers of the discarded machine', () => {
     const rig = new Rig().started();
     rig.script = () => [later(50, 'old')];
     rig.host.deliver({ kind: 'asked', id: 0 });
     rig.settle();
     rig.script = () => [];
-    failing(rig, 1);
+    failCommits(rig, 1);
     for (let id = 1; id < 600; id++) rig.host.deliver({ kind: 'asked', id });
     rig.settle();
     rig.pass(200);
@@ -138,36 +138,36 @@ describe('a commit that fails', () => {
     expect(rig.log).not.toContain('handle timer old');
   });
 
-  // The transport says "connected" once. A machine that is not told never gets ready again.
-  it('tells the next machine that the bus is up, if it is', () => {
+  // The transport reports "connected" once. A machine that missed it would never become ready.
+  it('a rebuilt machine is told that the bus is up, if it is', () => {
     const rig = new Rig();
     rig.bus.connected(true);
     rig.started();
-    failing(rig, 1);
+    failCommits(rig, 1);
     rig.host.deliver({ kind: 'asked', id: 1 });
     rig.settle();
     expect(rig.log.slice(-4)).toEqual(['begin', 'handle start', 'handle bus up', 'commit']);
     rig.bus.connected(false);
     rig.settle();
     rig.forget();
-    failing(rig, 1);
+    failCommits(rig, 1);
     rig.host.deliver({ kind: 'asked', id: 2 });
     rig.settle();
     expect(rig.log.slice(-3)).toEqual(['begin', 'handle start', 'commit']);
   });
 
   // @rule 20
-  it('ends the process when the store cannot be trusted: nothing more is handled or sent', () => {
+  it('a fatal store error ends the process, and nothing more is handled or sent', () => {
     const rig = new Rig().started();
     rig.isFatal = () => true;
-    failing(rig, 1);
+    failCommits(rig, 1);
     rig.script = () => [sendTo('p', heartbeat(1))];
     rig.arrive(heartbeat(1));
     rig.settle();
     expect(rig.log).toEqual([
       'begin',
-      'handle echo',
-      'notice machine_discarded',
+      'handle heartbeat',
+      'log machine_discarded',
       'fatal Error: disk is full',
     ]);
     rig.arrive(heartbeat(2));
@@ -175,21 +175,21 @@ describe('a commit that fails', () => {
     rig.settle();
     rig.host.stop();
     expect(rig.log.at(-1)).toBe('fatal Error: disk is full');
-    expect([rig.frames, rig.lives]).toEqual([[], [bootOf(0)]]);
+    expect([rig.frames, rig.boots]).toEqual([[], [bootOf(0)]]);
   });
 
-  it('ends the process when a new machine fails again and again: a store that cannot be started from', () => {
+  it('a host ends the process when rebuilt machines keep failing', () => {
     const rig = new Rig();
-    failing(rig, Number.POSITIVE_INFINITY);
+    failCommits(rig, Number.POSITIVE_INFINITY);
     rig.settle();
     expect(rig.log.filter((line) => line === 'handle start')).toHaveLength(11);
     expect(rig.log.at(-1)).toBe('fatal Error: disk is full');
   });
 
-  it('is forgiven after a turn that worked', () => {
+  it('a successful commit resets the failure count', () => {
     const rig = new Rig().started();
     for (let i = 0; i < 30; i++) {
-      failing(rig, 1);
+      failCommits(rig, 1);
       rig.host.deliver({ kind: 'asked', id: i });
       rig.settle();
     }
@@ -199,32 +199,32 @@ describe('a commit that fails', () => {
 
 describe('a machine that throws', () => {
   // @rule 20
-  it('before it changed anything loses that event only: the others of the turn are handled and committed', () => {
+  it('a throw before any mutation drops only that event, and the rest of the group commits', () => {
     const rig = new Rig().started();
     rig.script = (event) => {
       if (event.kind === 'message' && event.message.kind === 'read') throw new Error('poison');
-      return [say('fine')];
+      return [logEffect('fine')];
     };
     rig.arrive(heartbeat(1), read(5), heartbeat(2));
     rig.settle();
     expect(rig.log).toEqual([
       'begin',
-      'handle echo',
+      'handle heartbeat',
       'handle read',
-      'notice event_dropped',
+      'log event_dropped',
       'dropped message',
-      'handle echo',
+      'handle heartbeat',
       'commit',
-      'notice fine',
-      'notice fine',
+      'log fine',
+      'log fine',
       'send refused to circlet.test.reply.p',
     ]);
     expect(rig.frames[0]?.messages).toEqual([{ kind: 'refused', id: 5, reason: 'internal', monoMs: 1000 }]);
     expect(rig.frames[0]?.header.toBoot).toBe(PEER.boot);
-    expect(rig.lives).toEqual([bootOf(0)]);
+    expect(rig.boots).toEqual([bootOf(0)]);
   });
 
-  it('on something that is no request answers nobody', () => {
+  it('a throw on an event that is not a replica request sends no refusal', () => {
     const rig = new Rig().started();
     rig.script = () => {
       throw new Error('poison');
@@ -240,10 +240,10 @@ describe('a machine that throws', () => {
   });
 
   // @rule 20
-  it('after it changed something is discarded with the whole turn', () => {
+  it('a throw after a mutation discards the machine and the whole commit group', () => {
     const rig = new Rig().started();
     rig.script = (event, machine) => {
-      if (event.kind !== 'asked') return [say('fine')];
+      if (event.kind !== 'asked') return [logEffect('fine')];
       machine.mutations++;
       throw new Error('half done');
     };
@@ -252,17 +252,17 @@ describe('a machine that throws', () => {
     rig.settle();
     expect(rig.log.slice(0, 6)).toEqual([
       'begin',
-      'handle echo',
+      'handle heartbeat',
       'handle asked 3',
-      'notice machine_discarded',
+      'log machine_discarded',
       'rollback',
       'discarded',
     ]);
     expect(rig.log).not.toContain('dropped asked');
-    expect(rig.lives).toHaveLength(2);
+    expect(rig.boots).toHaveLength(2);
   });
 
-  it('a fatal error is discarded whether or not it says that it changed anything', () => {
+  it('a fatal error discards the machine even without a mutation', () => {
     const rig = new Rig().started();
     rig.isFatal = () => true;
     rig.script = () => {
@@ -277,14 +277,14 @@ describe('a machine that throws', () => {
 
 const huge = (id: number): Message => ({ ...merge(id), singleAttempt: ['too short'] });
 
-describe('a message that no frame can carry', () => {
-  it('costs only itself: the other effects of the turn are performed, and a coordinator is told', () => {
+describe('an unsendable message', () => {
+  it('an unencodable message becomes a refusal to the coordinator, and the other effects are performed', () => {
     const rig = new Rig().started();
     rig.script = () => [
       sendTo('p', heartbeat(1)),
       sendTo('p', huge(2)),
       sendTo('p', heartbeat(3)),
-      say('fine'),
+      logEffect('fine'),
     ];
     rig.arrive(heartbeat(0));
     rig.settle();
@@ -296,7 +296,7 @@ describe('a message that no frame can carry', () => {
     expect(rig.events()).toEqual(['message_unsendable', 'fine']);
   });
 
-  it('also when it is larger than a frame', () => {
+  it('a message larger than a frame becomes a refusal, and the other messages are sent', () => {
     const rig = new Rig().started();
     rig.script = () => [
       sendTo('p', merge(2, FRAME_BYTES_MAX - 20)),
@@ -313,8 +313,8 @@ describe('a message that no frame can carry', () => {
   });
 });
 
-describe('an inbox that is full', () => {
-  it('sheds requests with busy at once, without touching machine or store, and still takes answers and gossip', () => {
+describe('a full inbox', () => {
+  it('a full inbox refuses replica requests as busy at once, but still queues other messages', () => {
     const rig = new Rig().started();
     for (let id = 0; id < 8192; id++) rig.host.deliver({ kind: 'asked', id });
     rig.arrive(read(1), merge(2), heartbeat(3));
@@ -325,21 +325,21 @@ describe('an inbox that is full', () => {
     expect(rig.frames[0]?.header.toBoot).toBe(PEER.boot);
     rig.forget();
     rig.settle();
-    expect(rig.log.filter((line) => line.startsWith('handle')).slice(-1)).toEqual(['handle echo']);
+    expect(rig.log.filter((line) => line.startsWith('handle')).slice(-1)).toEqual(['handle heartbeat']);
     rig.arrive(read(4));
     rig.settle();
     expect(rig.log.at(-2)).toBe('handle read');
   });
 
-  it('has a limit for everything else too', () => {
+  it('the inbox has a hard limit for all other messages too', () => {
     const rig = new Rig().started();
     for (let i = 0; i < 5; i++) rig.arrive(...Array.from({ length: 4096 }, (_, id) => heartbeat(id)));
     rig.settle();
-    expect(rig.log.filter((line) => line === 'handle echo')).toHaveLength(16_384);
+    expect(rig.log.filter((line) => line === 'handle heartbeat')).toHaveLength(16_384);
     expect(rig.events()).toContain('bad_frame');
   });
 
-  it('is full by bytes as well as by number', () => {
+  it('the inbox is limited by bytes as well as by count', () => {
     const rig = new Rig().started();
     for (let id = 0; id < 70; id++) rig.arrive(merge(id, 1_000_000));
     const shed = rig.frames.flatMap(({ messages }) => messages);
@@ -347,8 +347,8 @@ describe('an inbox that is full', () => {
     expect(shed.length).toBeLessThan(6);
   });
 
-  // Under load there is always something left in the inbox. Bytes of what was handled long ago must not count for ever.
-  it('forgets the bytes of what was handled, also when it never runs empty', () => {
+  // Under load the inbox never empties, so the bytes of handled events must be released anyway.
+  it('the inbox releases the bytes of handled events even if it never empties', () => {
     const rig = new Rig().started();
     for (let i = 0; i < 100; i++) {
       for (let k = 0; k < 520; k++) rig.host.deliver({ kind: 'asked', id: k });
@@ -359,8 +359,8 @@ describe('an inbox that is full', () => {
   });
 });
 
-describe('undelivered', () => {
-  it('of a life that is over says nothing of what this one sent', () => {
+describe('undelivered frames', () => {
+  it('an undelivered report for an earlier boot does not reach the rebuilt machine', () => {
     const rig = new Rig().started();
     const seen: unknown[] = [];
     rig.script = (event, machine) => {
@@ -376,13 +376,13 @@ describe('undelivered', () => {
       rig.host.deliver({ kind: 'asked', id });
       rig.settle();
     }
-    expect(rig.lives).toHaveLength(2);
+    expect(rig.boots).toHaveLength(2);
     rig.bus.undelivered(rig.frames[0]?.token ?? -1);
     rig.settle();
     expect(seen).toEqual([]);
   });
 
-  it('brings back whom the frame was for, and the requests in it', () => {
+  it("an undelivered report gives the machine the frame's receiver and request ids", () => {
     const rig = new Rig().started();
     const seen: unknown[] = [];
     rig.script = (event) => {
@@ -401,7 +401,7 @@ describe('undelivered', () => {
 });
 
 describe('timers', () => {
-  it('come back when they are due, in the order of their times, and once', () => {
+  it('timers fire once, when due, in time order', () => {
     const rig = new Rig().started();
     rig.script = (event) =>
       event.kind === 'asked' ? [later(30, 'c'), later(10, 'a'), later(20, 'b'), later(10, 'A')] : [];
@@ -418,7 +418,7 @@ describe('timers', () => {
     ]);
   });
 
-  it('may set others, sooner or later than those that wait', () => {
+  it('a timer that is due before a pending one fires first', () => {
     const rig = new Rig().started();
     rig.script = (event) => {
       if (event.kind === 'asked') return [later(100, 'slow')];
@@ -439,7 +439,7 @@ describe('timers', () => {
     ]);
   });
 
-  it('are handled in the turn that finds them due, though the alarm is late', () => {
+  it('a commit group handles due timers even if the alarm is late', () => {
     const rig = new Rig().started();
     rig.script = (event) => (event.kind === 'asked' ? [later(10, 't')] : []);
     rig.host.deliver({ kind: 'asked', id: 0 });
@@ -447,10 +447,10 @@ describe('timers', () => {
     rig.nowMs += 50;
     rig.arrive(heartbeat(1));
     rig.settle();
-    expect(rig.log.slice(-4)).toEqual(['begin', 'handle echo', 'handle timer t', 'commit']);
+    expect(rig.log.slice(-4)).toEqual(['begin', 'handle heartbeat', 'handle timer t', 'commit']);
   });
 
-  it('of a machine that replaced another work although an old alarm is set', () => {
+  it("a rebuilt machine's timers fire although an old alarm is still set", () => {
     const rig = new Rig().started();
     rig.script = () => [later(1000, 'old')];
     rig.host.deliver({ kind: 'asked', id: 0 });
@@ -470,14 +470,14 @@ describe('timers', () => {
   });
 });
 
-describe('stop', () => {
-  it('finishes what is queued, sends the answers, and takes nothing after', () => {
+describe('stopping', () => {
+  it('a stopping host handles the queued events, sends their responses, and accepts nothing more', () => {
     const rig = new Rig().started();
     rig.script = () => [sendTo('p', heartbeat(1)), later(5, 't')];
     for (let id = 0; id < 1000; id++) rig.host.deliver({ kind: 'asked', id });
     rig.host.stop();
     expect(rig.log.filter((line) => line.startsWith('handle asked'))).toHaveLength(1000);
-    // The last event says that it was the last.
+    // The final event is `stop`.
     expect(rig.log.filter((line) => line.startsWith('handle')).at(-1)).toBe('handle stop');
     expect(rig.frames.flatMap(({ messages }) => messages)).toHaveLength(1001);
     rig.forget();
@@ -489,7 +489,7 @@ describe('stop', () => {
     expect(rig.log).toEqual([]);
   });
 
-  it('ends with the first fatal error: what comes behind it is not handled on a store that failed', () => {
+  it('a stopping host handles nothing more after a fatal store error', () => {
     const rig = new Rig().started();
     rig.isFatal = () => true;
     rig.commits = () => {
@@ -504,33 +504,37 @@ describe('stop', () => {
   });
 });
 
-describe('frames that are not for us, or none', () => {
+describe('foreign and malformed frames', () => {
   const good = frameOf(PEER, read(1), heartbeat(2));
 
   it.each([
     [
-      'of another cluster',
+      'from another cluster',
       frameOf({ ...PEER, cluster: 'another!' }, read(1)),
       { reason: 'wrong_cluster', role: 'coordinator', name: 'p' },
     ],
-    ['of another version', Uint8Array.of(99, ...good.subarray(1)), { reason: 'unknown protocol version' }],
+    [
+      'of another protocol version',
+      Uint8Array.of(99, ...good.subarray(1)),
+      { reason: 'unknown protocol version' },
+    ],
     ['empty', new Uint8Array(0), { reason: 'truncated' }],
     ['cut short', good.subarray(0, good.length - 1), { reason: 'truncated' }],
-    ['with bytes behind the end', Uint8Array.of(...good, 7), { reason: 'truncated' }],
-    ['larger than any frame', new Uint8Array(2_000_000), { reason: 'frame too large' }],
-  ])('%s are counted, and nothing of them is used', (_, bytes, fields) => {
+    ['with trailing bytes', Uint8Array.of(...good, 7), { reason: 'truncated' }],
+    ['above the size limit', new Uint8Array(2_000_000), { reason: 'frame too large' }],
+  ])('a bad frame (%s) is counted and none of its messages is handled', (_, bytes, fields) => {
     const rig = new Rig().started();
     rig.bus.frame(bytes);
     rig.settle();
-    expect(rig.notices).toEqual([{ level: 'warn', event: 'bad_frame', fields }]);
-    expect(rig.log).toEqual(['notice bad_frame']);
-    // Even if its header could be read: that number is used up, the next is not.
+    expect(rig.logEvents).toEqual([{ level: 'warn', event: 'bad_frame', fields }]);
+    expect(rig.log).toEqual(['log bad_frame']);
+    // If the header was readable, its frame number is used up, but the next one is not.
     rig.bus.frame(frameOf({ ...PEER, number: 1 }, read(1), heartbeat(2)));
     rig.settle();
     expect(rig.log).toContain('handle read');
   });
 
-  it('with counters above 2^53, or lengths beyond the frame, are refused unread', () => {
+  it('frames with counters above 2^53 or lengths beyond the frame are refused', () => {
     const rig = new Rig().started();
     const evil = [
       [8, 9, 0, 0, 0, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0],
@@ -543,17 +547,17 @@ describe('frames that are not for us, or none', () => {
     expect(rig.events()).toEqual(['bad_frame', 'bad_frame', 'bad_frame', 'bad_frame']);
   });
 
-  it('with messages that this version does not know lose those only', () => {
+  it('unknown messages in a frame are skipped and the others are handled', () => {
     const rig = new Rig().started();
     const head = frameOf(PEER);
     rig.bus.frame(
       Uint8Array.of(...head, 250, 2, 0, 0, 0, 1, 2, ...frameOf(PEER, heartbeat(5)).subarray(head.length)),
     );
     rig.settle();
-    expect(rig.log).toEqual(['begin', 'handle echo', 'commit']);
+    expect(rig.log).toEqual(['begin', 'handle heartbeat', 'commit']);
   });
 
-  it('never make it throw, whatever bytes they are', () => {
+  it('arbitrary bytes from the bus never make the host throw', () => {
     const damaged = fc
       .tuple(fc.nat(), fc.nat({ max: 255 }), fc.nat())
       .map(([at, byte, cut]) =>
@@ -567,10 +571,10 @@ describe('frames that are not for us, or none', () => {
           for (const bytes of frames) rig.bus.frame(bytes);
           rig.settle();
           rig.forget();
-          // From somebody whose numbers no damage has touched.
+          // Use another sender, whose frame numbers the corruption has not touched.
           rig.bus.frame(frameOf({ ...PEER, boot: 'ANOTHERPEER' }, read(1), heartbeat(2)));
           rig.settle();
-          expect(rig.log).toEqual(['begin', 'handle read', 'handle echo', 'commit']);
+          expect(rig.log).toEqual(['begin', 'handle read', 'handle heartbeat', 'commit']);
         },
       ),
       { numRuns: 400 },
@@ -578,10 +582,10 @@ describe('frames that are not for us, or none', () => {
   });
 });
 
-describe('a frame to an earlier life', () => {
+describe('a frame for an earlier boot', () => {
   const stale = frameOf({ ...PEER, role: 'storage', toBoot: 'earlierlife' }, heartbeat(1));
 
-  it('of a coordinator is moot: whoever asked is gone', () => {
+  it('a coordinator drops a frame for an earlier boot', () => {
     const rig = new Rig({}, 'coordinator').started();
     rig.bus.frame(stale);
     rig.settle();
@@ -589,14 +593,14 @@ describe('a frame to an earlier life', () => {
     rig.bus.frame(frameOf({ ...PEER, role: 'storage', toBoot: bootOf(0), number: 1 }, heartbeat(1)));
     rig.bus.frame(frameOf({ ...PEER, role: 'storage', toBoot: undefined, number: 2 }, heartbeat(1)));
     rig.settle();
-    expect(rig.log.filter((line) => line === 'handle echo')).toHaveLength(2);
+    expect(rig.log.filter((line) => line === 'handle heartbeat')).toHaveLength(2);
   });
 
-  it('of a storage pod is for the machine to refuse: the sender must learn the new boot', () => {
+  it("a storage node's machine receives a frame for an earlier boot, so that it can report its new boot id", () => {
     const rig = new Rig().started();
     rig.bus.frame(stale);
     rig.settle();
-    expect(rig.log).toContain('handle echo');
+    expect(rig.log).toContain('handle heartbeat');
   });
 });
 
@@ -608,9 +612,9 @@ it.each([
   ['storage', 'reply', true],
   ['storage', 'request', false],
   ['storage', 'discover', false],
-] as const)('a frame of a %s that is heard as a %s is handled: %s', (role, conversation, isHandled) => {
+] as const)('a frame from a %s on the %s channel is handled: %s', (role, channel, isHandled) => {
   const rig = new Rig().started();
-  rig.bus.frame(frameOf({ ...PEER, role, toBoot: undefined }, read(1)), conversation);
+  rig.bus.frame(frameOf({ ...PEER, role, toBoot: undefined }, read(1)), channel);
   rig.settle();
   expect([rig.log.includes('handle read'), rig.events()]).toEqual([
     isHandled,
@@ -618,11 +622,11 @@ it.each([
   ]);
 });
 
-describe('a frame that comes twice (rule 14)', () => {
+describe('duplicate frames (rule 14)', () => {
   const handled = (rig: Rig) => rig.log.filter((line) => line.startsWith('handle'));
   const frame = frameOf(PEER, read(1), merge(2));
 
-  it('is handled once, and the copy is answered with nothing', () => {
+  it('a duplicate frame is dropped without a response', () => {
     const rig = new Rig().started();
     rig.script = () => [sendTo('p', heartbeat(9))];
     for (let i = 0; i < 3; i++) rig.bus.frame(frame);
@@ -631,22 +635,25 @@ describe('a frame that comes twice (rule 14)', () => {
     rig.settle();
     expect(handled(rig)).toEqual(['handle read', 'handle merge']);
     expect(rig.frames).toHaveLength(1);
-    expect(rig.notices).toEqual([]);
+    expect(rig.logEvents).toEqual([]);
   });
 
-  it.each([1, 1000, 65_535, 65_536, 200_000])('also when %i others came between', (others) => {
-    const rig = new Rig().started();
-    rig.bus.frame(frame);
-    const other = frameOf({ ...PEER, number: others });
-    for (let number = 1; number < others; number += 50) rig.bus.frame(frameOf({ ...PEER, number }));
-    rig.bus.frame(other);
-    rig.settle();
-    rig.bus.frame(frame);
-    rig.settle();
-    expect(handled(rig)).toEqual(['handle read', 'handle merge']);
-  });
+  it.each([1, 1000, 65_535, 65_536, 200_000])(
+    'a duplicate frame is dropped when the frame numbers have advanced by %i',
+    (others) => {
+      const rig = new Rig().started();
+      rig.bus.frame(frame);
+      const other = frameOf({ ...PEER, number: others });
+      for (let number = 1; number < others; number += 50) rig.bus.frame(frameOf({ ...PEER, number }));
+      rig.bus.frame(other);
+      rig.settle();
+      rig.bus.frame(frame);
+      rig.settle();
+      expect(handled(rig)).toEqual(['handle read', 'handle merge']);
+    },
+  );
 
-  it('also when the first was shed with busy: its client may have been told that nothing was done', () => {
+  it('a duplicate of a frame refused as busy is dropped, since its client may have been told that nothing was done', () => {
     const rig = new Rig().started();
     for (let id = 0; id < 8192; id++) rig.host.deliver({ kind: 'asked', id });
     rig.bus.frame(frame);
@@ -661,7 +668,7 @@ describe('a frame that comes twice (rule 14)', () => {
     expect(rig.log).toEqual([]);
   });
 
-  it('also when the machine refused the first', () => {
+  it('a duplicate of a frame that the machine refused is dropped', () => {
     const rig = new Rig().started();
     rig.script = (event) =>
       event.kind === 'message' && event.message.kind === 'merge'
@@ -675,10 +682,10 @@ describe('a frame that comes twice (rule 14)', () => {
     expect(rig.frames.flatMap(({ messages }) => messages)).toMatchObject([{ reason: 'not_ready' }]);
   });
 
-  it('also when the machine threw on the first, and when it was discarded with it', () => {
+  it('a duplicate frame is dropped even if the original made the machine throw or be discarded', () => {
     const rig = new Rig().started();
     rig.script = (_, machine) => {
-      machine.mutations += rig.lives.length - 1;
+      machine.mutations += rig.boots.length - 1;
       throw new Error('poison');
     };
     rig.bus.frame(frame);
@@ -691,11 +698,11 @@ describe('a frame that comes twice (rule 14)', () => {
       if (event.kind !== 'message') return [];
       throw new Error('poison');
     };
-    failing(rig, 1);
+    failCommits(rig, 1);
     const second = frameOf({ ...PEER, number: 1 }, merge(3));
     rig.bus.frame(second);
     rig.settle();
-    expect(rig.lives).toHaveLength(2);
+    expect(rig.boots).toHaveLength(2);
     rig.script = () => [sendTo('p', heartbeat(9))];
     rig.forget();
     rig.bus.frame(frame);
@@ -704,14 +711,14 @@ describe('a frame that comes twice (rule 14)', () => {
     expect(rig.log).toEqual([]);
   });
 
-  it('also when nothing of the first could be read: it is counted once', () => {
+  it('duplicates of an unreadable frame are counted once', () => {
     const rig = new Rig().started();
     for (let i = 0; i < 3; i++) rig.bus.frame(frame.subarray(0, -1));
     expect(rig.events()).toEqual(['bad_frame']);
   });
 
-  // Another process knows no numbers. The request was for the life before, and it is for the machine to say so.
-  it('the second time to another life is refused as wrong_boot: it reaches the machine, which sees whom it was for', () => {
+  // A new process has no replay window. The request is for the previous boot, so the machine refuses it.
+  it('a duplicate that reaches a restarted node carries the old boot id, so the machine can refuse it as wrong_boot', () => {
     const first = new Rig().started();
     first.bus.frame(frame);
     first.settle();
@@ -731,7 +738,7 @@ describe('a frame that comes twice (rule 14)', () => {
     ]);
   });
 
-  it('is no copy when another sender, or another life of this one, gave it the same number', () => {
+  it('frames with the same number from different senders or boots are not duplicates', () => {
     const rig = new Rig().started();
     for (let number = 0; number < 100; number++) {
       for (const [name, boot] of [
@@ -745,7 +752,7 @@ describe('a frame that comes twice (rule 14)', () => {
     expect(handled(rig)).toHaveLength(300);
   });
 
-  it('is no copy when a pod of another cluster used the number: it cannot use up ours', () => {
+  it('frames from another cluster do not use up frame numbers', () => {
     const rig = new Rig().started();
     rig.bus.frame(frameOf({ ...PEER, cluster: 'another!' }, read(1)));
     rig.bus.frame(frameOf({ ...PEER, cluster: 'another!', number: 99_999_999 }, read(1)));
@@ -754,7 +761,7 @@ describe('a frame that comes twice (rule 14)', () => {
     expect(handled(rig)).toEqual(['handle read', 'handle merge']);
   });
 
-  it('among others that are out of order, of which all are handled', () => {
+  it('among reordered and duplicated frames, each is handled exactly once', () => {
     const order = fc.uniqueArray(fc.nat({ max: 60_000 }), { minLength: 1, maxLength: 200, size: 'max' });
     fc.assert(
       fc.property(order, fc.infiniteStream(fc.nat()), (numbers, picks) => {
@@ -771,46 +778,46 @@ describe('a frame that comes twice (rule 14)', () => {
     );
   });
 
-  it('is one number for each frame that a host sends: what one sends, another takes, over many turns and lives', () => {
+  it('a host numbers its frames uniquely across commit groups and rebuilds', () => {
     const rig = new Rig().started();
     const numbers = new Set<string>();
     rig.script = (event) =>
       event.kind === 'asked' ? [sendTo('p', heartbeat(event.id)), sendTo('q', heartbeat(event.id))] : [];
     for (let id = 0; id < 300; id++) {
-      if (id % 50 === 49) failing(rig, 1);
+      if (id % 50 === 49) failCommits(rig, 1);
       rig.host.deliver({ kind: 'asked', id });
       rig.settle();
     }
     for (const { header } of rig.frames) numbers.add(`${header.boot} ${header.number}`);
-    expect(rig.lives).toHaveLength(7);
+    expect(rig.boots).toHaveLength(7);
     expect(rig.frames.length).toBe(2 * (300 - 6));
     expect(numbers.size).toBe(rig.frames.length);
   });
 });
 
-describe('an onlooker', () => {
+describe('a host observer', () => {
   const traced: Message = { kind: 'traced', traceId: 't'.repeat(16), spanId: 's'.repeat(8) };
 
-  it('is told what requests belong to and how turns went, and its word travels before theirs', () => {
-    const told: string[] = [];
+  it('an observer sees trace contexts and commit groups, and its trace context precedes the message', () => {
+    const observed: string[] = [];
     const rig = new Rig({
       observer: {
         isInterested: true,
-        onTraced: (message) => told.push(`traced ${message.kind}`),
+        onTraced: (message) => observed.push(`traced ${message.kind}`),
         traceFor: (message) => (message.kind === 'merge' ? traced : undefined),
-        onCommit: ({ events, effects }) => told.push(`turned ${events.length} ${effects.length}`),
+        onCommit: ({ events, effects }) => observed.push(`committed ${events.length} ${effects.length}`),
       },
     }).started();
-    told.length = 0;
+    observed.length = 0;
     rig.script = (event) =>
       event.kind === 'message' ? [sendTo('p', merge(8)), sendTo('p', heartbeat(9))] : [];
     rig.arrive(traced, read(1));
     rig.settle();
-    expect(told).toEqual(['traced read', 'turned 1 2']);
+    expect(observed).toEqual(['traced read', 'committed 1 2']);
     expect(rig.frames[0]?.messages.map(({ kind }) => kind)).toEqual(['traced', 'merge', 'heartbeat']);
   });
 
-  it('has its word in the same frame as what it is about, also when that has no room in the last one', () => {
+  it('a trace context shares a frame with its message, even when that message starts a new frame', () => {
     const rig = new Rig({
       observer: {
         isInterested: false,
@@ -819,7 +826,7 @@ describe('an onlooker', () => {
         onCommit: () => undefined,
       },
     }).started();
-    // 1 MB is a frame: two of these are none.
+    // A frame holds 1 MB, so two of these do not fit in one.
     const large = (id: number): Message => ({ ...merge(id), state: new Uint8Array(600_000) });
     rig.script = (event) => (event.kind === 'message' ? [sendTo('p', large(8)), sendTo('p', large(9))] : []);
     rig.arrive(read(1));
@@ -829,7 +836,7 @@ describe('an onlooker', () => {
       expect(messages.slice(0, 2).map(({ kind }) => kind)).toEqual(['traced', 'merge']);
   });
 
-  it('is not needed: what is said for it reaches no machine', () => {
+  it('without an observer, trace contexts are dropped before they reach the machine', () => {
     const rig = new Rig().started();
     rig.arrive(traced, read(1));
     rig.settle();

@@ -1,7 +1,7 @@
 import { expect, it } from 'vitest';
 import { heartbeat, read, Rig } from '../../testing/host-rig.ts';
 
-it('a turn of slow events ends after 25 ms, and an echo behind them is handled first in the next', () => {
+it('a commit group of slow events ends after 25 ms, and a queued heartbeat goes first in the next', () => {
   const rig = new Rig().started();
   rig.script = (event) => {
     if (event.kind === 'message' && event.message.kind === 'read') rig.nowMs += 15;
@@ -11,23 +11,23 @@ it('a turn of slow events ends after 25 ms, and an echo behind them is handled f
   rig.settle();
   expect(rig.log.join(', ').split(', commit')).toEqual([
     'begin, handle read, handle read',
-    ', begin, handle echo, handle read, handle read',
+    ', begin, handle heartbeat, handle read, handle read',
     ', begin, handle read',
     '',
   ]);
 });
 
-it('a pod that is behind drops pushed repairs beyond two, but no requested rows, and takes all again once it has caught up', () => {
-  const rows = (answers: number) => ({
+it('a host that is behind queues at most two pushed repairs, but never drops requested rows', () => {
+  const rows = (requestId: number) => ({
     kind: 'rowsResponse' as const,
-    requestId: answers,
+    requestId,
     page: 0,
     pages: 1,
     more: false,
     entries: [],
   });
   const rig = new Rig().started();
-  const handled = () => rig.log.filter((line) => line === 'handle rowsTold').length;
+  const handled = () => rig.log.filter((line) => line === 'handle rowsResponse').length;
   rig.script = () => {
     rig.nowMs += 30;
     return [];

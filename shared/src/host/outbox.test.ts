@@ -28,8 +28,8 @@ function outbox(role: 'storage' | 'coordinator' = 'storage'): {
 const ids = (frame: SentFrame | undefined) =>
   frame?.messages.map((message) => ('id' in message ? message.id : undefined));
 
-describe('an outbox', () => {
-  it('puts all messages to one pod into one frame, in order, and sends nothing before it is flushed', () => {
+describe('Outbox', () => {
+  it('an outbox packs all messages for one receiver into one frame, in order, and sends it on flush', () => {
     const { box, frames } = outbox();
     box.add(toP, heartbeat(1));
     box.add({ role: 'storage', name: 'b' }, heartbeat(2));
@@ -41,7 +41,7 @@ describe('an outbox', () => {
     expect(frames).toHaveLength(2);
   });
 
-  it('keeps apart what is for two lives of a pod, and says in the header which is meant', () => {
+  it('an outbox uses separate frames for different boots of one receiver', () => {
     const { box, frames } = outbox();
     box.add({ ...toP, boot: 'AAAAAAAAAAA' }, heartbeat(1));
     box.add({ ...toP, boot: 'BBBBBBBBBBB' }, heartbeat(2));
@@ -50,7 +50,7 @@ describe('an outbox', () => {
     expect(frames.map(({ header }) => header.toBoot)).toEqual(['AAAAAAAAAAA', 'BBBBBBBBBBB', undefined]);
   });
 
-  it('says who sends, and in which epoch: none at first, then what it was told when the frame was begun', () => {
+  it('a frame header names the sender and the epoch at the time the frame was begun', () => {
     const { box, frames } = outbox();
     box.add(toP, heartbeat(1));
     box.setEpoch(4, 'x'.repeat(16));
@@ -66,7 +66,7 @@ describe('an outbox', () => {
     ]);
   });
 
-  it('sends to subjects that are made of names and nothing else', () => {
+  it('an outbox derives subjects from the cluster, roles and names alone', () => {
     const { box, frames } = outbox();
     box.add(toP, heartbeat(1));
     box.add({ role: 'storage', name: 'b' }, heartbeat(1));
@@ -83,7 +83,7 @@ describe('an outbox', () => {
     ]);
   });
 
-  it('drops what was not sent when it is told to, and works on', () => {
+  it('an outbox drops unsent messages on discard and keeps working', () => {
     const { box, frames } = outbox();
     box.add(toP, heartbeat(1));
     box.discard();
@@ -95,8 +95,8 @@ describe('an outbox', () => {
   });
 });
 
-describe('a frame that is full', () => {
-  it('goes at once, and the next message begins another', () => {
+describe('full frames', () => {
+  it('a full frame is sent at once, and the next message starts another', () => {
     const { box, frames } = outbox();
     for (let id = 0; id < 5; id++) box.add(toP, merge(id, 400_000));
     expect(frames.map(ids)).toEqual([
@@ -107,7 +107,7 @@ describe('a frame that is full', () => {
     expect(frames.map(ids)).toEqual([[0, 1], [2, 3], [4]]);
   });
 
-  it('is never larger than a payload, holds no more messages than a receiver takes, and loses none', () => {
+  it('an outbox keeps frames within the size limit and loses no message', () => {
     const sizes = fc.array(fc.oneof(fc.nat({ max: 100 }), fc.nat({ max: 600_000 }), fc.constant(1_031_000)), {
       maxLength: 30,
     });
@@ -123,14 +123,14 @@ describe('a frame that is full', () => {
     );
   });
 
-  it('is full at 4096 messages too', () => {
+  it('a frame holds at most 4096 messages', () => {
     const { box, frames } = outbox();
     for (let id = 0; id < FRAME_MESSAGES_MAX + 1; id++) box.add(toP, heartbeat(id));
     box.flush();
     expect(frames.map(({ messages }) => messages.length)).toEqual([FRAME_MESSAGES_MAX, 1]);
   });
 
-  it('takes nothing of a message that cannot be written, and keeps what it had', () => {
+  it('an unencodable message leaves the open frame intact', () => {
     const { box, frames } = outbox();
     box.add(toP, heartbeat(1));
     expect(() => box.add(toP, { ...merge(2), singleAttempt: ['too short'] })).toThrow(RangeError);
@@ -141,8 +141,8 @@ describe('a frame that is full', () => {
   });
 });
 
-describe('a frame that found nobody', () => {
-  it('is known by its number: to whom it went, and which requests were in it', () => {
+describe('undelivered frames', () => {
+  it("an outbox looks up a sent frame's receiver and request ids by its number", () => {
     const { box, frames } = outbox('coordinator');
     const b = { role: 'storage' as const, name: 'b', boot: 'BBBBBBBBBBB' };
     for (const id of [7, 8]) box.add(b, merge(id, 600_000));
@@ -153,7 +153,7 @@ describe('a frame that found nobody', () => {
     expect(found[0]?.to).toEqual(b);
   });
 
-  it('is known by the number that its header bears, which no other frame of this life has', () => {
+  it("a frame's token is the unique number in its header", () => {
     const step = fc.oneof(
       fc.record({
         to: fc.constantFrom('p', 'q', 'r'),
@@ -165,14 +165,14 @@ describe('a frame that found nobody', () => {
     fc.assert(
       fc.property(fc.array(step, { maxLength: 40, size: 'max' }), (steps) => {
         const { box, frames } = outbox();
-        steps.forEach((each, id) => {
-          if (each === 'flush') box.flush();
-          else if (each === 'discard') box.discard();
-          else if (each === 'epoch') box.setEpoch(id, 'x'.repeat(16));
+        steps.forEach((action, id) => {
+          if (action === 'flush') box.flush();
+          else if (action === 'discard') box.discard();
+          else if (action === 'epoch') box.setEpoch(id, 'x'.repeat(16));
           else {
             const add = () =>
-              box.add({ role: 'coordinator', name: each.to, boot: each.boot }, merge(id, each.bytes));
-            if (each.bytes === FRAME_BYTES_MAX) expect(add).toThrow(RangeError);
+              box.add({ role: 'coordinator', name: action.to, boot: action.boot }, merge(id, action.bytes));
+            if (action.bytes === FRAME_BYTES_MAX) expect(add).toThrow(RangeError);
             else add();
           }
         });
@@ -187,7 +187,7 @@ describe('a frame that found nobody', () => {
     );
   });
 
-  it('is forgotten when 4096 others have gone since, and never taken for one of them', () => {
+  it('an outbox forgets a frame after 4096 later ones and never confuses it with them', () => {
     const { box, frames } = outbox();
     const one = () => {
       box.add(toP, heartbeat(frames.length));

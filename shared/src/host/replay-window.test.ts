@@ -6,7 +6,7 @@ import { ReplayWindow, SENDERS_MAX } from './replay-window.ts';
 const WINDOW = 65_536;
 const [A, B] = ['AAAAAAAAAAA', 'BBBBBBBBBBB'];
 
-/** What it must do, in the fewest words: a set, and the highest number, under which the window ends. */
+/** A reference implementation: a set, and the highest number, which fixes the window. */
 class Model {
   private readonly seen = new Set<number>();
   highest = -1;
@@ -19,7 +19,10 @@ class Model {
   }
 }
 
-/** How the next number lies to the highest: mostly near it, often at an edge of the window or of a word, at times far. */
+/**
+ * The next number relative to the highest: mostly near it, often at an edge of the window or of a word,
+ * sometimes far.
+ */
 const jumps = fc.oneof(
   { weight: 6, arbitrary: fc.integer({ min: -40, max: 3 }) },
   { weight: 2, arbitrary: fc.integer({ min: -WINDOW - 3, max: -WINDOW + 40 }) },
@@ -29,19 +32,19 @@ const jumps = fc.oneof(
 );
 const starts = fc.constantFrom(0, 1, WINDOW - 20, 2 ** 31 - 20, 2 ** 32 - 20, 2 ** 32 + WINDOW - 20, 2 ** 52);
 
-describe('which frames have been seen', () => {
-  it('are exactly those that were there, as far back as the window goes; older ones count as seen', () => {
+describe('duplicate detection', () => {
+  it('a replay window detects exactly the duplicates within it, and treats older numbers as seen', () => {
     const seen = { first: 0, copy: 0, old: 0 };
     fc.assert(
-      fc.property(starts, fc.array(jumps, { maxLength: 120, size: 'max' }), (start, asked) => {
-        const received = new ReplayWindow();
+      fc.property(starts, fc.array(jumps, { maxLength: 120, size: 'max' }), (start, moves) => {
+        const window = new ReplayWindow();
         const model = new Model();
         let number = start;
-        for (const jump of asked) {
+        for (const jump of moves) {
           const isOld = number <= model.highest - WINDOW;
           const isFirst = model.isFirst(number);
           seen[isOld ? 'old' : isFirst ? 'first' : 'copy']++;
-          expect(received.isFirst(A, number, 0)).toBe(isFirst);
+          expect(window.isFirst(A, number, 0)).toBe(isFirst);
           number = Math.max(0, model.highest + jump);
         }
       }),
@@ -50,130 +53,130 @@ describe('which frames have been seen', () => {
     expect(Math.min(...Object.values(seen))).toBeGreaterThan(100);
   });
 
-  it('are told apart by sender, each with a window of its own', () => {
+  it('each sender has its own replay window', () => {
     const steps = fc.array(fc.record({ boot: fc.constantFrom(A, B, 'CCCCCCCCCCC'), jump: jumps }), {
       maxLength: 80,
       size: 'max',
     });
     fc.assert(
-      fc.property(steps, (asked) => {
-        const received = new ReplayWindow();
+      fc.property(steps, (moves) => {
+        const window = new ReplayWindow();
         const models = new Map<string, Model>();
-        for (const { boot, jump } of asked) {
+        for (const { boot, jump } of moves) {
           const model = models.get(boot) ?? new Model();
           models.set(boot, model);
           const number = Math.max(0, model.highest + jump);
-          expect(received.isFirst(boot, number, 0)).toBe(model.isFirst(number));
+          expect(window.isFirst(boot, number, 0)).toBe(model.isFirst(number));
         }
       }),
       { numRuns: 100 },
     );
   });
 
-  it('are every one of a long row, once, in order and in reverse', () => {
-    const received = new ReplayWindow();
-    for (let n = 0; n < 3 * WINDOW; n++) expect(received.isFirst(A, n, 0)).toBe(true);
-    for (let n = 3 * WINDOW; n-- > 0; ) if (received.isFirst(A, n, 0)) expect.unreachable(`${n} twice`);
-    for (let n = WINDOW; n-- > 0; ) expect(received.isFirst(B, n, 0)).toBe(true);
+  it('a replay window accepts each number of a long run once, in ascending or descending order', () => {
+    const window = new ReplayWindow();
+    for (let n = 0; n < 3 * WINDOW; n++) expect(window.isFirst(A, n, 0)).toBe(true);
+    for (let n = 3 * WINDOW; n-- > 0; ) if (window.isFirst(A, n, 0)) expect.unreachable(`${n} twice`);
+    for (let n = WINDOW; n-- > 0; ) expect(window.isFirst(B, n, 0)).toBe(true);
   });
 });
 
 describe('the edges of the window', () => {
-  it('the oldest number in it is known, and one older counts as seen though it never was', () => {
-    const received = new ReplayWindow();
+  it('the oldest number in the window is tracked, and an older one counts as seen', () => {
+    const window = new ReplayWindow();
     const highest = 3 * WINDOW;
-    received.isFirst(A, highest, 0);
-    expect(received.isFirst(A, highest - WINDOW, 0)).toBe(false);
-    expect([
-      received.isFirst(A, highest - WINDOW + 1, 0),
-      received.isFirst(A, highest - WINDOW + 1, 0),
-    ]).toEqual([true, false]);
+    window.isFirst(A, highest, 0);
+    expect(window.isFirst(A, highest - WINDOW, 0)).toBe(false);
+    expect([window.isFirst(A, highest - WINDOW + 1, 0), window.isFirst(A, highest - WINDOW + 1, 0)]).toEqual([
+      true,
+      false,
+    ]);
   });
 
   it.each([WINDOW - 1, WINDOW, WINDOW + 1, 2 * WINDOW, 100 * WINDOW, 2 ** 40])(
-    'after a jump by %i what lies between has not been seen',
+    'after a jump by %i, the skipped numbers count as unseen',
     (jump) => {
-      const received = new ReplayWindow();
-      for (let n = 0; n < 100; n++) received.isFirst(A, n, 0);
+      const window = new ReplayWindow();
+      for (let n = 0; n < 100; n++) window.isFirst(A, n, 0);
       const highest = 99 + jump;
-      expect(received.isFirst(A, highest, 0)).toBe(true);
-      // Each has the place in the window that one of the first hundred had.
+      expect(window.isFirst(A, highest, 0)).toBe(true);
+      // These numbers reuse the bits of the first hundred.
       for (let n = Math.max(100, highest - WINDOW + 1); n < highest; n += 7) {
-        if (!received.isFirst(A, n, 0)) expect.unreachable(`${n} was never there`);
+        if (!window.isFirst(A, n, 0)) expect.unreachable(`${n} was never seen`);
       }
-      expect(received.isFirst(A, highest, 0)).toBe(false);
+      expect(window.isFirst(A, highest, 0)).toBe(false);
     },
   );
 
   // Bits are found with 32-bit arithmetic.
   it.each([2 ** 31, 2 ** 32, 2 ** 32 * WINDOW, Number.MAX_SAFE_INTEGER - WINDOW])(
-    'numbers wrap nothing: %i and those behind it are not those of the beginning',
+    'frame numbers from %i on are not confused with those from 0 on',
     (base) => {
-      const received = new ReplayWindow();
-      for (let n = 0; n < 64; n++) received.isFirst(A, n, 0);
-      for (let n = 0; n < 64; n++) expect(received.isFirst(A, base + n, 0)).toBe(true);
+      const window = new ReplayWindow();
+      for (let n = 0; n < 64; n++) window.isFirst(A, n, 0);
+      for (let n = 0; n < 64; n++) expect(window.isFirst(A, base + n, 0)).toBe(true);
       for (let n = 0; n < 64; n++) {
-        expect([received.isFirst(A, base + n, 0), received.isFirst(A, n, 0)]).toEqual([false, false]);
+        expect([window.isFirst(A, base + n, 0), window.isFirst(A, n, 0)]).toEqual([false, false]);
       }
     },
   );
 });
 
-describe('a sender', () => {
-  it('that goes on is remembered for ever, however slowly it speaks', () => {
-    const received = new ReplayWindow();
-    received.isFirst(A, 0, 0);
+describe('tracked senders', () => {
+  it('a sender that keeps sending, however slowly, is never forgotten', () => {
+    const window = new ReplayWindow();
+    window.isFirst(A, 0, 0);
     const pause = TIMEOUT_MS_MAX + 30_000;
     for (let i = 1; i < 200; i++) {
-      expect(received.isFirst(A, i, i * pause)).toBe(true);
-      expect(received.isFirst(A, 0, i * pause)).toBe(false);
+      expect(window.isFirst(A, i, i * pause)).toBe(true);
+      expect(window.isFirst(A, 0, i * pause)).toBe(false);
     }
   });
 
-  it('that only its copies are heard of is remembered too', () => {
-    const received = new ReplayWindow();
-    received.isFirst(A, 7, 0);
-    for (let nowMs = 0; nowMs < 3_600_000; nowMs += 100_000)
-      expect(received.isFirst(A, 7, nowMs)).toBe(false);
+  it('a sender that sends only duplicates is not forgotten', () => {
+    const window = new ReplayWindow();
+    window.isFirst(A, 7, 0);
+    for (let nowMs = 0; nowMs < 3_600_000; nowMs += 100_000) expect(window.isFirst(A, 7, nowMs)).toBe(false);
   });
 
-  // What it could still repeat has a deadline of at most TIMEOUT_MS_MAX, and is refused as expired.
-  it('that is silent for twice the longest deadline is forgotten, and no sooner', () => {
-    const received = new ReplayWindow();
-    received.isFirst(A, 7, 1000);
-    received.isFirst(B, 0, 1000 + 2 * TIMEOUT_MS_MAX);
-    expect(received.isFirst(A, 7, 1000 + 2 * TIMEOUT_MS_MAX)).toBe(false);
-    expect(received.isFirst(A, 7, 1000 + 10 * TIMEOUT_MS_MAX)).toBe(true);
-    expect(received.isFirst(A, 7, 1000 + 10 * TIMEOUT_MS_MAX)).toBe(false);
+  // Any request that it could still repeat has a deadline of at most TIMEOUT_MS_MAX, and is refused as
+  // expired.
+  it('a sender is forgotten after twice the longest deadline of silence, and no sooner', () => {
+    const window = new ReplayWindow();
+    window.isFirst(A, 7, 1000);
+    window.isFirst(B, 0, 1000 + 2 * TIMEOUT_MS_MAX);
+    expect(window.isFirst(A, 7, 1000 + 2 * TIMEOUT_MS_MAX)).toBe(false);
+    expect(window.isFirst(A, 7, 1000 + 10 * TIMEOUT_MS_MAX)).toBe(true);
+    expect(window.isFirst(A, 7, 1000 + 10 * TIMEOUT_MS_MAX)).toBe(false);
   });
 
-  it('is forgotten while others speak: what is remembered is bounded by who spoke lately', () => {
-    const received = new ReplayWindow();
+  it('idle senders are forgotten while others keep sending', () => {
+    const window = new ReplayWindow();
     const boots = Array.from({ length: 2000 }, (_, i) => `boot-${String(i).padStart(6, '0')}`);
-    boots.forEach((boot, i) => received.isFirst(boot, 5, i * 1000));
+    boots.forEach((boot, i) => window.isFirst(boot, 5, i * 1000));
     const nowMs = 2_000_000;
-    const remembered = boots.filter((boot) => !received.isFirst(boot, 5, nowMs));
+    const remembered = boots.filter((boot) => !window.isFirst(boot, 5, nowMs));
     expect(remembered.length).toBeLessThanOrEqual(241);
     expect(remembered.length).toBeGreaterThanOrEqual(119);
   });
 
-  it('costs 8 KiB: a thousand of them fit in a few megabytes', () => {
-    const received = new ReplayWindow();
+  it('the replay windows of a thousand senders fit in a few megabytes', () => {
+    const window = new ReplayWindow();
     const before = process.memoryUsage().arrayBuffers;
-    for (let i = 0; i < 1000; i++) received.isFirst(`boot-${i}`, 1, 0);
+    for (let i = 0; i < 1000; i++) window.isFirst(`boot-${i}`, 1, 0);
     expect(process.memoryUsage().arrayBuffers - before).toBeLessThan(20 * 1024 * 1024);
-    expect(received.isFirst('boot-0', 1, 0)).toBe(false);
+    expect(window.isFirst('boot-0', 1, 0)).toBe(false);
   });
 
-  it('are remembered of so many senders; of others it cannot be told, so they are not to be handled', () => {
-    const received = new ReplayWindow();
+  it('a replay window that tracks the maximum number of senders reports itself full for new ones', () => {
+    const window = new ReplayWindow();
     const boot = (i: number) => `${i}`.padStart(11, 'x');
     for (let i = 0; i < SENDERS_MAX; i++) {
-      expect(received.isFull(boot(i), 0)).toBe(false);
-      received.isFirst(boot(i), 0, 0);
+      expect(window.isFull(boot(i), 0)).toBe(false);
+      window.isFirst(boot(i), 0, 0);
     }
-    expect([received.isFull(boot(0), 0), received.isFull(A, 0)]).toEqual([false, true]);
-    // Two minutes later none of them was heard again.
-    expect(received.isFull(A, 121_000)).toBe(false);
+    expect([window.isFull(boot(0), 0), window.isFull(A, 0)]).toEqual([false, true]);
+    // Two minutes later all of them have been forgotten.
+    expect(window.isFull(A, 121_000)).toBe(false);
   });
 });

@@ -1,14 +1,15 @@
 import type { Words128 } from '../hash/md5.ts';
 
 /**
- * The hash of a range is the XOR of its rows': it changes with a row by two XORs, whatever the order, and that of a range
- * is that of its parts (invertible Bloom filters and Cassandra's trees pay for a rebuild instead).
+ * The hash of an empty range. A range's hash is the XOR of its rows' hashes, so updating a row takes two XORs
+ * in any order, and a parent is the XOR of its children. (Invertible Bloom filters and Cassandra's trees need
+ * a rebuild instead.)
  *
- * XOR is linear, so it must not be fed what a client can choose (protocol.md, rule 25): a row's hash is its place in the
- * ring XOR the digest of its state, a pseudo-random function under the cluster's secret that no answer to a client shows.
- * Two rows never share one: every state holds write-ids, and a write-id belongs to one key.
+ * XOR is linear, so its inputs must not be under a client's control (rule 25). A row's hash is its ring
+ * position XOR the digest of its state, which is keyed with the cluster secret and never shown to clients.
+ * Two rows never share a hash: every state holds write ids, and a write id belongs to one key.
  */
-export const NOTHING: Words128 = [0, 0, 0, 0];
+export const EMPTY_HASH: Words128 = [0, 0, 0, 0];
 
 /** `digest` is the 16-byte binary string that replicas compare states by. */
 export function rowHash(prefix: number, digest: string): Words128 {
@@ -25,22 +26,22 @@ export function xor(a: Words128, b: Words128): Words128 {
   return [a[0] ^ b[0], a[1] ^ b[1], a[2] ^ b[2], a[3] ^ b[3]];
 }
 
-export function isNothing([a, b, c, d]: Words128): boolean {
+export function isEmptyHash([a, b, c, d]: Words128): boolean {
   return (a | b | c | d) === 0;
 }
 
-/** All of it as a 16-byte binary string: what two owners compare first. */
-export function wholeHash(hash: Words128): string {
+/** Returns the full hash as a 16-byte binary string. Two owners compare these first. */
+export function fullHash(hash: Words128): string {
   return shortHash(hash) + text(hash[2]) + text(hash[3]);
 }
 
-/** Half of it: enough to find where two trees differ that are known to, and half the bytes. */
+/** Returns half of the hash, which is enough to locate a difference between trees already known to differ. */
 export function shortHash(hash: Words128): string {
   return text(hash[0]) + text(hash[1]);
 }
 
-export const NOTHING_SHORT = shortHash(NOTHING);
-export const NOTHING_WHOLE = wholeHash(NOTHING);
+export const EMPTY_SHORT_HASH = shortHash(EMPTY_HASH);
+export const EMPTY_FULL_HASH = fullHash(EMPTY_HASH);
 
 function word(digest: string, at: number): number {
   return (
@@ -51,6 +52,6 @@ function word(digest: string, at: number): number {
   );
 }
 
-function text(of: number): string {
-  return String.fromCharCode(of >>> 24, (of >>> 16) & 0xff, (of >>> 8) & 0xff, of & 0xff);
+function text(bits: number): string {
+  return String.fromCharCode(bits >>> 24, (bits >>> 16) & 0xff, (bits >>> 8) & 0xff, bits & 0xff);
 }

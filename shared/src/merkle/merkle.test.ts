@@ -2,13 +2,13 @@ import * as fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import type { Words128 } from '../hash/md5.ts';
 import {
-  isNothing,
-  NOTHING,
-  NOTHING_SHORT,
-  NOTHING_WHOLE,
+  isEmptyHash,
+  EMPTY_HASH,
+  EMPTY_SHORT_HASH,
+  EMPTY_FULL_HASH,
   rowHash,
   shortHash,
-  wholeHash,
+  fullHash,
   xor,
 } from './hash.ts';
 import { childOf, FANOUT, isRange, LEVEL_MAX, prefixesOf, rangeOf, wholeVnode } from './range.ts';
@@ -69,9 +69,9 @@ describe('the hash of a row', () => {
   it('is another for another place, and for another state', () => {
     fc.assert(
       fc.property(prefix, prefix, digest, digest, (a, b, x, y) => {
-        const isSame = isNothing(xor(rowHash(a, x), rowHash(b, x)));
+        const isSame = isEmptyHash(xor(rowHash(a, x), rowHash(b, x)));
         expect(isSame).toBe(a === b);
-        expect(isNothing(xor(rowHash(a, x), rowHash(a, y)))).toBe(x === y);
+        expect(isEmptyHash(xor(rowHash(a, x), rowHash(a, y)))).toBe(x === y);
       }),
     );
   });
@@ -79,12 +79,12 @@ describe('the hash of a row', () => {
   it('is written whole and short, and nothing has a form of its own', () => {
     fc.assert(
       fc.property(words, (hash) => {
-        expect(wholeHash(hash)).toHaveLength(16);
-        expect(wholeHash(hash).startsWith(shortHash(hash))).toBe(true);
-        expect(rowHash(0, wholeHash(hash))).toEqual(hash);
+        expect(fullHash(hash)).toHaveLength(16);
+        expect(fullHash(hash).startsWith(shortHash(hash))).toBe(true);
+        expect(rowHash(0, fullHash(hash))).toEqual(hash);
       }),
     );
-    expect([shortHash(NOTHING), wholeHash(NOTHING)]).toEqual([NOTHING_SHORT, NOTHING_WHOLE]);
+    expect([shortHash(EMPTY_HASH), fullHash(EMPTY_HASH)]).toEqual([EMPTY_SHORT_HASH, EMPTY_FULL_HASH]);
   });
 });
 
@@ -98,7 +98,7 @@ describe('a tree', () => {
           const width = FANOUT ** (TREE_DEPTH - level);
           for (let index = 0; index < FANOUT ** level; index++) {
             const below = rows.filter(([leaf]) => Math.floor(leaf / width) === index).map(([, row]) => row);
-            expect(tree.hash(level, index)).toEqual(below.reduce(xor, NOTHING));
+            expect(tree.hash(level, index)).toEqual(below.reduce(xor, EMPTY_HASH));
           }
         }
       }),

@@ -10,7 +10,10 @@ export interface Range {
 }
 
 export const FANOUT = 16;
-/** The 52 bits of a prefix less the 12 of the most vnodes: below that, a range of such a ring is one prefix. */
+/**
+ * With the maximum number of vnodes, 40 of a prefix's 52 bits remain, so a range at this level is a single
+ * prefix.
+ */
 export const LEVEL_MAX = 10;
 
 export function wholeVnode(vnode: number): Range {
@@ -21,19 +24,21 @@ export function childOf({ vnode, level, index }: Range, child: number): Range {
   return { vnode, level: level + 1, index: index * FANOUT + child };
 }
 
-/** Whether a ring of so many vnodes has it: what comes off the wire is any three numbers. */
+/**
+ * Returns whether the range exists in a ring of this size. A range from the wire can be any three numbers.
+ */
 export function isRange({ vnode, level, index }: Range, vnodes: number): boolean {
   return vnode < vnodes && level <= LEVEL_MAX && index < FANOUT ** level;
 }
 
-/** The prefixes in it: from the first, to the end without it. */
+/** Returns the half-open interval of prefixes in the range. */
 export function prefixesOf({ vnode, level, index }: Range, vnodes: number): readonly [number, number] {
   const width = widthOf(level, vnodes);
   const first = (vnode * FANOUT ** level + index) * width;
   return [first, first + width];
 }
 
-/** The range of this level in which a prefix lies. */
+/** Returns the range of this level that contains a prefix. */
 export function rangeOf(prefix: number, level: number, vnodes: number): Range {
   const at = Math.floor(prefix / widthOf(level, vnodes));
   const perVnode = FANOUT ** level;

@@ -3,16 +3,16 @@ import { must } from '../assert.ts';
 import { DOCUMENT_BYTES_MAX } from '../protocol/paxos.ts';
 import { NODES_MAX, REPLICAS_MAX } from '../protocol/limits.ts';
 import {
-  carried,
+  throughWire,
   clusterOf,
-  course,
+  runChange,
   disk,
   documentsOf,
   membersOf,
   ownersOf,
   pod,
-  secondsOf,
-  everyCourse,
+  transitionReplicasOf,
+  everyChangeRun,
 } from '../../testing/topology-changes.ts';
 import {
   beginChange,
@@ -42,22 +42,24 @@ function reasonOf(make: () => unknown): string {
 describe('a cluster with fewer members than copies', () => {
   it('grows: a slot is added for each that joins, and the new one is read when it has everything', () => {
     const one = clusterOf(1);
-    const two = course(one, { kind: 'join', members: [pod('b')] });
+    const two = runChange(one, { kind: 'join', members: [pod('b')] });
     expect(ownersOf(two.filling)).toEqual(Array.from({ length: 16 }, () => ['a']));
-    expect(secondsOf(two.filling)).toEqual(Array.from({ length: 16 }, () => [undefined, 'b']));
+    expect(transitionReplicasOf(two.filling)).toEqual(Array.from({ length: 16 }, () => [undefined, 'b']));
     expect(transfersOf(two.filling)[3]).toEqual({ vnode: 3, slot: 1, from: undefined, to: 'b' });
     expect(ownersOf(two.switching)).toEqual(Array.from({ length: 16 }, () => ['a', 'b']));
-    expect(secondsOf(two.switching)).toEqual(Array.from({ length: 16 }, () => [undefined, undefined]));
+    expect(transitionReplicasOf(two.switching)).toEqual(
+      Array.from({ length: 16 }, () => [undefined, undefined]),
+    );
 
-    const three = course(two.after, { kind: 'join', members: [pod('c')] });
-    expect(secondsOf(three.filling)[0]).toEqual([undefined, undefined, 'c']);
+    const three = runChange(two.after, { kind: 'join', members: [pod('c')] });
+    expect(transitionReplicasOf(three.filling)[0]).toEqual([undefined, undefined, 'c']);
     expect(ownersOf(three.after)).toEqual(Array.from({ length: 16 }, () => ['a', 'b', 'c']));
-    const four = course(three.after, { kind: 'join', members: [pod('d')] });
+    const four = runChange(three.after, { kind: 'join', members: [pod('d')] });
     expect(four.after.owners.every((row) => row.length === 3)).toBe(true);
   });
 
   it('grows by several at once, by slots that are added and slots that are handed on', () => {
-    const { filling, after } = course(clusterOf(2), { kind: 'join', members: [pod('c'), pod('d')] });
+    const { filling, after } = runChange(clusterOf(2), { kind: 'join', members: [pod('c'), pod('d')] });
     const transfers = transfersOf(filling);
     expect(filling.move?.transitionReplicas.every((row) => row.length === 3)).toBe(true);
     expect(transfers.filter(({ from }) => from === undefined)).toHaveLength(16);
@@ -82,10 +84,10 @@ describe('a cluster with fewer members than copies', () => {
 describe('a weight', () => {
   it('gives a member more, and takes it away again', () => {
     const four = clusterOf(4, { replicas: 1 });
-    const heavier = course(four, { kind: 'weight', name: 'b', weight: 3 });
+    const heavier = runChange(four, { kind: 'weight', name: 'b', weight: 3 });
     const held = (topology: Topology) => ownersOf(topology).filter(([name]) => name === 'b').length;
     expect(held(heavier.after)).toBe(8);
-    const lighter = course(heavier.after, { kind: 'weight', name: 'b', weight: 1 });
+    const lighter = runChange(heavier.after, { kind: 'weight', name: 'b', weight: 1 });
     expect(held(lighter.after)).toBe(4);
     expect(lighter.after.members).toEqual(four.members);
   });
@@ -114,7 +116,7 @@ describe('a member without slots', () => {
     ['is replaced', { kind: 'replace', name: idle, by: pod('n'), isDead: false }],
     ['joins', { kind: 'join', members: [pod('n')] }],
   ])('%s in as many steps as any other, since others have to hear of it', (_, change) => {
-    const { filling, after } = course(two, change);
+    const { filling, after } = runChange(two, change);
     expect(transfersOf(filling)).toEqual([]);
     expect(ownersOf(after)).toEqual(ownersOf(two));
   });
@@ -133,7 +135,7 @@ describe('a dead member is replaced while slots move', () => {
   // @rule 10
   it('by one that has its slots, and the change goes on', () => {
     let replaced = 0;
-    everyCourse(({ waves }) => {
+    everyChangeRun(({ waves }) => {
       for (const document of waves.flatMap(({ filling, switching }) => [filling, switching])) {
         for (const { name, state } of document.members) {
           let after: Topology;
@@ -146,12 +148,12 @@ describe('a dead member is replaced while slots move', () => {
           replaced++;
           expect(after.epoch).toBe(document.epoch + 1);
           expect(ownersOf(after)).toEqual(renamed(ownersOf(document), name));
-          expect(secondsOf(after)).toEqual(renamed(secondsOf(document), name));
+          expect(transitionReplicasOf(after)).toEqual(renamed(transitionReplicasOf(document), name));
           const isRead =
             state !== 'joining' &&
             // Some may not have heard yet that it is read no more.
             (state !== 'leaving' ||
-              [...ownersOf(document), ...secondsOf(document)].some((row) => row.includes(name)));
+              [...ownersOf(document), ...transitionReplicasOf(document)].some((row) => row.includes(name)));
           expect(after.members.find((of) => of.name === by.name)).toEqual({
             ...by,
             state: isRead ? 'refilling' : state,
@@ -347,14 +349,14 @@ describe('a change is refused', () => {
     ['a member is refilling', refilling, join(pod('o')), 'n is being refilled: wait until it is done'],
   ])('when %s', (_, topology, change, reason) => {
     expect(reasonOf(() => beginChange(topology, change))).toBe(reason);
-    expect(carried(reason)).toBe(reason);
+    expect(throughWire(reason)).toBe(reason);
   });
 
   it('and so is to cancel what is not under way, or what is read already', () => {
     expect(reasonOf(() => cancelChange(four))).toBe('no change is under way');
     const late = 'the new owners are read already: wait until it is done, and turn it back by another change';
     expect(reasonOf(() => cancelChange(switchReads(filling)))).toBe(late);
-    expect(carried(late)).toBe(late);
+    expect(throughWire(late)).toBe(late);
   });
 
   it('in words that fit also when the names are the longest', () => {
@@ -376,7 +378,7 @@ describe('a change is refused', () => {
       () => beginChange(of, weight(long, 1)),
       () => beginChange(crowded, replace(must(membersOf(crowded)[0], 'one'), pod(other))),
     ].map(reasonOf);
-    for (const reason of reasons) expect(carried(reason)).toBe(reason);
+    for (const reason of reasons) expect(throughWire(reason)).toBe(reason);
   });
 
   it('steps that do not follow are our own mistake', () => {
@@ -402,7 +404,7 @@ it('members that stand in other zones than was known: copies move only where the
   const before = clusterOf(6);
   expect(new Set(before.members.map(({ zone }) => zone)).size).toBe(1);
   const members = before.members.map(({ name }, i) => ({ name, zone: ['x', 'y', 'z'][i % 3] ?? '' }));
-  const { after, waves } = course(before, { kind: 'zones', members });
+  const { after, waves } = runChange(before, { kind: 'zones', members });
   expect(after.members.map(({ name, zone }) => ({ name, zone }))).toEqual(members);
   const zonesOf = (row: readonly number[]) => new Set(row.map((i) => after.members[i]?.zone)).size;
   expect(after.owners.map(zonesOf)).toEqual(after.owners.map(() => 3));
@@ -480,10 +482,10 @@ describe('the largest cluster', { timeout: 60_000 }, () => {
     const comers = Array.from({ length: 32 }, (_, i) =>
       pod(longName(NODES_MAX - 32 + i), { disk: disk(5000 + i), zone: 'z'.repeat(63) }),
     );
-    const grown = course(before, { kind: 'join', members: comers });
+    const grown = runChange(before, { kind: 'join', members: comers });
     expect(grown.after.members).toHaveLength(NODES_MAX);
     const names = membersOf(grown.after).filter((_, i) => i % 2 === 0);
-    const halved = course(grown.after, { kind: 'leave', names });
+    const halved = runChange(grown.after, { kind: 'leave', names });
     expect(halved.after.members).toHaveLength(127);
     for (const of of [grown, halved]) {
       for (const document of documentsOf(of)) {

@@ -2,23 +2,23 @@ import * as fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { must } from '../assert.ts';
 import {
-  carried,
+  throughWire,
   clusterOf,
-  course,
+  runChange,
   disk,
   documentsOf,
   membersOf,
   ownersOf,
   planned,
   pod,
-  refilled,
-  secondsOf,
+  withAllRefilled,
+  transitionReplicasOf,
   NAMES,
   anyName,
   aCluster,
-  aLife,
-  live,
-  everyCourse,
+  aSequence,
+  runSequence,
+  everyChangeRun,
 } from '../../testing/topology-changes.ts';
 import {
   beginChange,
@@ -43,7 +43,7 @@ const bySlot = (transfers: readonly Transfer[]) =>
 /** By vnode and slot, the two nodes of a slot, or its one. */
 const pairsOf = (topology: Topology) => {
   const owners = ownersOf(topology);
-  return secondsOf(topology).map((seconds, vnode) =>
+  return transitionReplicasOf(topology).map((seconds, vnode) =>
     seconds.map((second, slot) =>
       [owners[vnode]?.[slot], second].filter((name) => name !== undefined).toSorted(),
     ),
@@ -52,7 +52,7 @@ const pairsOf = (topology: Topology) => {
 
 describe('any change of the members', { timeout: 30_000 }, () => {
   it('goes through sound documents, one epoch each, which every pod reads as they were written', () => {
-    everyCourse((of) => {
+    everyChangeRun((of) => {
       const { before, waves } = of;
       const documents = documentsOf(of);
       for (const document of [...documents, ...waves.map(({ filling }) => cancelChange(filling))]) {
@@ -67,7 +67,7 @@ describe('any change of the members', { timeout: 30_000 }, () => {
   });
 
   it('reads those of before until the new have everything, and those of after from then on', () => {
-    everyCourse(({ waves, after: end }) => {
+    everyChangeRun(({ waves, after: end }) => {
       for (const { before, filling, switching, after } of waves) {
         expect(ownersOf(filling)).toEqual(ownersOf(before));
         expect(ownersOf(switching)).toEqual(ownersOf(after));
@@ -78,20 +78,20 @@ describe('any change of the members', { timeout: 30_000 }, () => {
   });
 
   it('has the same two nodes for a slot in both phases', () => {
-    everyCourse(({ waves }) => {
+    everyChangeRun(({ waves }) => {
       for (const { filling, switching } of waves) expect(pairsOf(switching)).toEqual(pairsOf(filling));
     });
   });
 
   it('leaves every owner that stays in its slot, through all steps', () => {
-    everyCourse((of) => {
+    everyChangeRun((of) => {
       const next = ownersOf(of.after);
       for (const document of documentsOf(of)) {
         for (const [vnode, row] of ownersOf(of.before).entries()) {
           for (const [slot, name] of row.entries()) {
             if (next[vnode]?.includes(name) !== true) continue;
             expect(ownersOf(document)[vnode]?.[slot]).toBe(name);
-            expect(secondsOf(document)[vnode]?.[slot]).toBeUndefined();
+            expect(transitionReplicasOf(document)[vnode]?.[slot]).toBeUndefined();
           }
         }
       }
@@ -101,12 +101,14 @@ describe('any change of the members', { timeout: 30_000 }, () => {
   // @rule 10
   it('keeps a majority of each key out of what moves at once, so that all who are filled can die (rule 10)', () => {
     let laterWaves = 0;
-    everyCourse((of) => {
+    everyChangeRun((of) => {
       laterWaves += of.waves.length - 1;
       const { replicas } = of.before;
       for (const document of documentsOf(of)) {
         for (const [vnode, row] of ownersOf(document).entries()) {
-          const moving = row.filter((_, slot) => secondsOf(document)[vnode]?.[slot] !== undefined).length;
+          const moving = row.filter(
+            (_, slot) => transitionReplicasOf(document)[vnode]?.[slot] !== undefined,
+          ).length;
           // Of one or two copies a majority is all; and so it is while there are fewer members than copies.
           if (replicas < 3 || row.length < replicas) expect(moving).toBeLessThanOrEqual(1);
           else expect(row.length - moving).toBeGreaterThan(replicas / 2);
@@ -127,8 +129,8 @@ describe('any change of the members', { timeout: 30_000 }, () => {
     fc.assert(
       fc.property(zones, (its) => {
         const comers = its.map((zone, i) => pod(must(NAMES[3 + i], 'a name'), { zone }));
-        const grown = course(before, { kind: 'join', members: comers });
-        const shrunk = course(grown.after, { kind: 'leave', names: comers.map(({ name }) => name) });
+        const grown = runChange(before, { kind: 'join', members: comers });
+        const shrunk = runChange(grown.after, { kind: 'leave', names: comers.map(({ name }) => name) });
         for (const of of [grown, shrunk]) {
           laterWaves += of.waves.length - 1;
           for (const document of documentsOf(of)) expect(new Set(zonesOf(document))).toEqual(new Set([3]));
@@ -140,7 +142,7 @@ describe('any change of the members', { timeout: 30_000 }, () => {
   });
 
   it('lets whoever comes be seen to join, and whoever goes to leave, and then nobody', () => {
-    everyCourse(({ before, filling, waves, after }) => {
+    everyChangeRun(({ before, filling, waves, after }) => {
       const [old, next] = [membersOf(before), membersOf(after)];
       expect(membersOf(filling)).toEqual([...new Set([...old, ...next])].toSorted());
       const states = filling.members.map(({ name }) =>
@@ -157,7 +159,7 @@ describe('any change of the members', { timeout: 30_000 }, () => {
   });
 
   it('ends with the owners that the planner gives those who stay, and makes no copy more than that', () => {
-    everyCourse(
+    everyChangeRun(
       ({ before, filling, waves, after }) => {
         const plan = planned(before, membersOf(after), after);
         expect(sorted(ownersOf(after))).toEqual(sorted(plan));
@@ -193,14 +195,14 @@ describe('any change of the members', { timeout: 30_000 }, () => {
   });
 
   it('that is cancelled leaves the members, owners and weights of before', () => {
-    everyCourse(({ before, filling }) => {
+    everyChangeRun(({ before, filling }) => {
       expect(cancelChange(filling)).toEqual({ ...before, epoch: filling.epoch + 1 });
     });
   });
 
   it('that is cancelled in a later wave leaves all members, with what they have by then', () => {
     let seen = 0;
-    everyCourse(({ before, waves }) => {
+    everyChangeRun(({ before, waves }) => {
       for (const { filling } of waves.slice(1)) {
         seen++;
         const left = cancelChange(filling);
@@ -215,7 +217,7 @@ describe('any change of the members', { timeout: 30_000 }, () => {
   });
 
   it('of one member for another moves the slots of the one to the other and nothing else', () => {
-    everyCourse(
+    everyChangeRun(
       ({ change, before, filling, waves, after }) => {
         if (change.kind !== 'replace') return;
         expect(waves).toHaveLength(1);
@@ -233,8 +235,8 @@ describe('any change of the members', { timeout: 30_000 }, () => {
   it('of one step has the same slots: of a dead member for another, or of weights that move nothing', () => {
     const seen = { replace: 0, weight: 0 };
     fc.assert(
-      fc.property(aLife, (life) => {
-        for (const { change, before, after } of live(life).leaps) {
+      fc.property(aSequence, (life) => {
+        for (const { change, before, after } of runSequence(life).singleSteps) {
           expect(validateTopology(after)).toBeUndefined();
           expect(decodeTopology(encodeTopology(after))).toEqual(after);
           expect(after.epoch).toBe(before.epoch + 1);
@@ -266,15 +268,15 @@ describe('any change of the members', { timeout: 30_000 }, () => {
   it('that cannot be is refused in words that fit the message that carries them', () => {
     const reasons = new Set<string>();
     fc.assert(
-      fc.property(aLife, (life) => {
-        for (const reason of live(life).refusals) reasons.add(reason);
+      fc.property(aSequence, (life) => {
+        for (const reason of runSequence(life).refusals) reasons.add(reason);
       }),
       { numRuns: 300 },
     );
     expect(reasons.size).toBeGreaterThan(20);
     for (const reason of reasons) {
       expect(reason).toMatch(/^[ -~]{10,200}$/);
-      expect(carried(reason)).toBe(reason);
+      expect(throughWire(reason)).toBe(reason);
     }
   });
 });
@@ -308,7 +310,7 @@ describe('anything that is asked', { timeout: 30_000 }, () => {
     cancelChange,
     (topology) => (topology.move?.phase === 'filling' ? switchReads(topology) : topology),
     (topology) => (topology.move?.phase === 'switching' ? finishChange(topology) : topology),
-    refilled,
+    withAllRefilled,
   ];
 
   it('at any time gives a sound document or a refusal, and nothing else', () => {

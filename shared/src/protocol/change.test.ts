@@ -1,6 +1,6 @@
 import { describe, expect, it } from 'vitest';
 import { DecodeError, Reader, Writer } from '../codec/bytes.ts';
-import { bitFlips, cuts, readOrRefusal } from '../../testing/corruption.ts';
+import { bitFlips, truncations, readOrRefusal } from '../../testing/corruption.ts';
 import type { Infer, Schema } from '../codec/schema.ts';
 import {
   candidate,
@@ -61,7 +61,7 @@ describe.each(MESSAGES)('a %s', (_, schema, value) => {
   it('is read as it was written; cut short or with more behind it, it is refused', () => {
     const bytes = written(schema, value as never);
     expect(read(schema, bytes)).toEqual(value);
-    for (const wrong of [...cuts(bytes), Uint8Array.of(...bytes, 0)])
+    for (const wrong of [...truncations(bytes), Uint8Array.of(...bytes, 0)])
       expect(readOrRefusal(() => read(schema, wrong))).toBeInstanceOf(DecodeError);
   });
 

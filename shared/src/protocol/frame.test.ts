@@ -2,7 +2,7 @@ import * as fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { must } from '../assert.ts';
 import { DecodeError, Reader } from '../codec/bytes.ts';
-import { bitFlips, cuts, readOrRefusal } from '../../testing/corruption.ts';
+import { bitFlips, truncations, readOrRefusal } from '../../testing/corruption.ts';
 import { NO_TOPOLOGY } from '../ring/topology.ts';
 import { addressOf, decodeFrame, FrameBuilder, type FrameHeader, readHeader } from './frame.ts';
 import { BODY_BYTES_MAX, CONTEXT_BYTES_MAX, FRAME_BYTES_MAX, FRAME_MESSAGES_MAX } from './limits.ts';
@@ -87,7 +87,7 @@ describe('a frame that is cut short', () => {
   const ends = new Set(samples.map((_, i) => frameOf(HEADER, ...samples.slice(0, i)).length));
 
   it('at any byte is refused, or ends behind a message and has those before it', () => {
-    for (const cut of cuts(bytes)) {
+    for (const cut of truncations(bytes)) {
       const read = readOrRefusal(() => decodeFrame(cut));
       if (ends.has(cut.length)) {
         const { messages } = read as ReturnType<typeof decodeFrame>;
@@ -102,7 +102,7 @@ describe('a frame that is cut short', () => {
     for (const message of samples) {
       const body = bodyOf(message);
       const { tag } = schemaOf(message.kind);
-      for (const cut of cuts(body)) {
+      for (const cut of truncations(body)) {
         expect(readOrRefusal(() => decodeFrame(after(raw(tag, cut))))).toBeInstanceOf(DecodeError);
       }
     }

@@ -1,7 +1,7 @@
 import { describe, expect, it } from 'vitest';
 import { must } from '../assert.ts';
 import { DecodeError } from '../codec/bytes.ts';
-import { bitFlips, cuts, readOrRefusal } from '../../testing/corruption.ts';
+import { bitFlips, truncations, readOrRefusal } from '../../testing/corruption.ts';
 import { sipKey } from '../hash/siphash.ts';
 import { NODES_MAX } from '../protocol/limits.ts';
 import {
@@ -85,7 +85,7 @@ const SWITCHING: Topology = {
     ],
   },
 };
-function moving(of: Topology, change: Partial<NonNullable<Topology['moveSchema']>>): Topology {
+function moving(of: Topology, change: Partial<NonNullable<Topology['move']>>): Topology {
   return { ...of, move: { ...must(of.move, 'a move'), ...change } };
 }
 const waiting = (vnode: number, its: readonly number[]) =>
@@ -247,7 +247,7 @@ describe('a topology', () => {
   it('in damaged bytes is refused, or another one that is sound', () => {
     for (const topology of Object.values(SOUND)) {
       const bytes = encodeTopology(topology);
-      for (const cut of cuts(bytes))
+      for (const cut of truncations(bytes))
         expect(readOrRefusal(() => decodeTopology(cut))).toBeInstanceOf(DecodeError);
       for (const flipped of bitFlips(bytes)) {
         const read = readOrRefusal(() => decodeTopology(flipped));

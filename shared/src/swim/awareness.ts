@@ -1,10 +1,10 @@
 /**
- * Lifeguard's local health score: 0 is well. A node that misses answers it had reason to expect first doubts itself,
- * and probes slower and waits longer before it accuses others. Being accused does not raise it, unlike in Lifeguard:
- * any peer could then slow our failure detection by lying about us.
+ * Lifeguard's local health score; 0 is healthy. A node that misses expected responses first suspects itself:
+ * it probes more slowly and waits longer before accusing others. Unlike in Lifeguard, being accused does not
+ * raise the score, because any peer could then slow this node's failure detection with false accusations.
  */
 export class Awareness {
-  /** 0 (well) to max. */
+  /** 0 (healthy) to max. */
   score = 0;
   private readonly max: number;
 
@@ -17,7 +17,7 @@ export class Awareness {
     this.score = Math.min(this.max, Math.max(0, this.score + delta));
   }
 
-  /** `ms` stretched by the present ill health, between once and max + 1 times. */
+  /** Stretches `ms` by the current score, by a factor of 1 to max + 1. */
   scale(ms: number): number {
     return ms * (this.score + 1);
   }

@@ -1,8 +1,8 @@
 /** Local tuning of one node's failure detector. Nothing here is on the wire: nodes may differ while a change rolls out. */
 export interface SwimConfig {
   /**
-   * One probe per this many milliseconds. Every member is looked at once per roster round, so halving it halves the
-   * time to notice a crash and doubles the idle traffic (two messages sent per node and interval).
+   * One probe per this many milliseconds. Every member is probed once per roster round, so halving it halves
+   * the time to detect a crash and doubles the idle traffic (two messages sent per node and interval).
    */
   readonly probeIntervalMs: number;
   /**
@@ -14,24 +14,31 @@ export interface SwimConfig {
   /** Helpers asked per silent target. With 20 % loss each way, 3 cut false failures from 36 % of probes to about 7 %. */
   readonly indirectProbes: number;
   /**
-   * Shortest wait from our own failed probe to `down`, as a multiple of max(1, log10(members + 1)) x interval: the
-   * time an accusation takes to reach the accused and its answer to come back.
+   * The shortest wait from our own failed probe to `down`, as a multiple of max(1, log10(members + 1)) x
+   * interval: the time for an accusation to reach the accused and for its refutation to come back.
    */
   readonly suspicionMultiplier: number;
   /**
-   * Longest wait, as a multiple of the shortest: used while nobody confirms, which is how the world looks from a node
-   * whose own network is ill. Lifeguard takes 6; 3 is enough here, because hearsay alone never ends in `down`.
+   * The longest wait, as a multiple of the shortest. It applies while no peer confirms, as happens when this
+   * node's own network is faulty. Lifeguard uses 6; 3 is enough here, because hearsay alone never leads to
+   * `down`.
    */
   readonly suspicionMaxMultiplier: number;
   /** Independent accusers after which the wait is at its shortest (Lifeguard's K); capped by members - 2. */
   readonly confirmationsWanted: number;
-  /** An update rides on this many x ceil(log10(members + 1)) messages of each node. Below 3, loss starts to eat news. */
+  /**
+   * Each node piggybacks an update on this many x ceil(log10(members + 1)) messages. Below 3, message loss
+   * starts to drop updates.
+   */
   readonly transmitMultiplier: number;
-  /** Most updates in one message, sent or believed. 16 names of 64 bytes keep a message near 1 KiB, one packet. */
+  /**
+   * The most updates sent or accepted in one message. 16 names of 64 bytes keep a message near 1 KiB, one
+   * packet.
+   */
   readonly updatesPerMessageMax: number;
   /**
-   * Ceiling of the local health score; interval and timeout stretch by score + 1. High forgives an overloaded node
-   * more and lets it notice crashes later: 4 means five times later at worst.
+   * The ceiling of the local health score; interval and timeout stretch by score + 1. A higher value is more
+   * tolerant of an overloaded node but detects crashes later: with 4, up to five times later.
    */
   readonly awarenessMax: number;
 }
@@ -58,7 +65,8 @@ export function swimConfig(config: Partial<SwimConfig> = {}): SwimConfig {
     throw new RangeError('probeTimeoutMs must be above 0 and below half of probeIntervalMs');
   if (!(merged.suspicionMultiplier > 0 && merged.suspicionMaxMultiplier >= 1))
     throw new RangeError('suspicionMultiplier must be above 0 and suspicionMaxMultiplier at least 1');
-  // Two places are reserved: a message may carry a claim about its receiver and one about the target it asks for.
+  // Two entries are reserved: one for a claim about the receiver, one for a claim about a ping request's
+  // target.
   if (!(merged.updatesPerMessageMax >= 3)) throw new RangeError('updatesPerMessageMax must be at least 3');
   return merged;
 }

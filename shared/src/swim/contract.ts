@@ -2,18 +2,21 @@ import type { Liveness, MemberUpdate } from './member.ts';
 
 interface Envelope {
   readonly seq: number;
-  /** The sender's own incarnation: the one claim that nobody else can make for it. */
+  /** The sender's own incarnation, which no other member can assert for it. */
   readonly incarnation: number;
-  /** Piggybacked claims about others, and about the receiver when the sender thinks ill of it. At most 16. */
+  /**
+   * Piggybacked claims about others, and about the receiver if the sender considers it suspect or down. At
+   * most 16.
+   */
   readonly updates: readonly MemberUpdate[];
 }
 
-/** The codec vouches for the types of the fields; their ranges are checked by the machine. */
+/** The codec guarantees the field types; the machine checks their ranges. */
 export type SwimMessage =
   | ({ readonly kind: 'ping' } & Envelope)
   | ({ readonly kind: 'ack' } & Envelope)
   | ({ readonly kind: 'pingRequest'; readonly target: string } & Envelope)
-  /** A helper's answer. `reached: false` says that the helper is well and the target silent. */
+  /** A helper's response. `reached: false` means that the helper is healthy and the target silent. */
   | ({ readonly kind: 'pingReport'; readonly reached: boolean } & Envelope);
 
 /** Handed back to `Swim.timer` by the host, never cancelled: one whose generation has passed is ignored. */
@@ -24,10 +27,11 @@ export type SwimTimer = { readonly generation: number; readonly dueMs: number } 
 );
 
 /**
- * What a peer did wrong, for the host to count. The offending part of the message had no effect; only a member's word
- * about itself, and words about us, are believed up to the jump limit when they exceed it.
+ * A protocol violation by a peer, for the host to count. The offending part of the message has no effect,
+ * with one exception: a member's claim about itself, or a claim about us, that exceeds the jump limit is
+ * accepted up to the limit.
  */
-export type SwimNotice = 'outside roster' | 'version jump refused' | 'malformed' | 'too many updates';
+export type SwimViolation = 'outside roster' | 'version jump refused' | 'malformed' | 'too many updates';
 
 export type SwimEffect =
   | { readonly kind: 'send'; readonly to: string; readonly message: SwimMessage }
@@ -35,4 +39,9 @@ export type SwimEffect =
   /** A member's status changed in our view. */
   | { readonly kind: 'changed'; readonly name: string; readonly status: Liveness }
   /** `about` is the member in question; the same as `from` when the sender itself is. */
-  | { readonly kind: 'notice'; readonly notice: SwimNotice; readonly from: string; readonly about: string };
+  | {
+      readonly kind: 'notice';
+      readonly notice: SwimViolation;
+      readonly from: string;
+      readonly about: string;
+    };

@@ -6,15 +6,18 @@ interface Entry {
   transmits: number;
 }
 
-/** How many messages of one node an update rides on: enough for an epidemic to reach all members (SWIM 4.1). */
+/**
+ * Returns how many of one node's messages carry an update: enough to reach all members epidemically (SWIM
+ * 4.1).
+ */
 export function transmitLimit(members: number, multiplier: number): number {
   return multiplier * Math.ceil(Math.log10(members + 1));
 }
 
 /**
- * Updates waiting to ride on messages: at most one per member, so it is never longer than the roster. A newer update
- * about a member replaces the older and starts afresh. What was sent least goes first, then what came last: under
- * pressure fresh news beats old, and nothing starves.
+ * Updates waiting to be piggybacked: at most one per member, so the queue is never longer than the roster. A
+ * newer update about a member replaces the older one and resets its count. The least transmitted go first,
+ * then the newest, so fresh updates win under pressure and none starves.
  */
 export class Dissemination {
   private readonly entries = new Map<string, Entry>();
@@ -33,7 +36,10 @@ export class Dissemination {
     this.entries.delete(name);
   }
 
-  /** Up to `max` updates for one message, none about `skip`; each is dropped after its `limit`-th transmission. */
+  /**
+   * Returns up to `max` updates for one message, none about `skip`. Each is dropped after its `limit`-th
+   * transmission.
+   */
   take(max: number, limit: number, skip: readonly string[] = []): MemberUpdate[] {
     const chosen = [...this.entries.values()]
       .filter((entry) => !skip.includes(entry.update.name))

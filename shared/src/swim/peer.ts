@@ -9,10 +9,17 @@ import {
 import { newSuspicion, type Suspicion } from './suspicion.ts';
 
 /**
- * What became of a claim: `adopted` (our mind changed), `confirmed` (one more accuser of a suspect), `outdated` (an
- * accusation its member has since refuted), `known` (nothing new), or why it was refused.
+ * The outcome of a claim: `adopted` (our view changed), `confirmed` (one more accuser of a suspect),
+ * `outdated` (an accusation that the member has since refuted), `known` (nothing new), or the reason for
+ * refusing it.
  */
-export type Hearing = 'adopted' | 'confirmed' | 'outdated' | 'known' | 'malformed' | 'version jump refused';
+export type ClaimOutcome =
+  | 'adopted'
+  | 'confirmed'
+  | 'outdated'
+  | 'known'
+  | 'malformed'
+  | 'version jump refused';
 
 /** One other member in our view. */
 export class Peer {
@@ -21,7 +28,10 @@ export class Peer {
   incarnation = 0;
   /** Present exactly while the status is `suspect`. */
   suspicion: Suspicion | undefined;
-  /** The highest incarnation it told us itself: lies about it never run further ahead than it can follow in one step. */
+  /**
+   * The highest incarnation that the peer reported itself. Claims about it are limited to what it can refute
+   * in one step.
+   */
   private proven = 0;
   private readonly changed: (name: string, status: Liveness) => void;
 
@@ -42,13 +52,15 @@ export class Peer {
     if (isChange) this.changed(this.name, status);
   }
 
-  /** Forgets the case so far: we have had a sign of life, or cannot vouch for its absence. It stays suspect. */
-  reopenCase(): void {
+  /**
+   * Discards the evidence so far, after the peer responded or this node was paused. The peer stays suspect.
+   */
+  resetSuspicion(): void {
     if (this.suspicion !== undefined) this.suspicion = newSuspicion();
   }
 
-  /** A claim about this peer by `from`, another member or itself. */
-  hear(from: string, update: MemberUpdate): Hearing {
+  /** Applies a claim about this peer made by `from`, another member or the peer itself. */
+  hear(from: string, update: MemberUpdate): ClaimOutcome {
     if (!isIncarnation(update.incarnation)) return 'malformed';
     if (update.incarnation > this.proven + INCARNATION_JUMP_MAX) return 'version jump refused';
     const claim = asHearsay(update);
@@ -65,9 +77,10 @@ export class Peer {
   }
 
   /**
-   * Its own incarnation, in a message from itself. Beyond the limit it is believed step by step, not refused: a node
-   * that knows nothing yet must be able to catch up with a member that refuted thousands of times. The limit is one
-   * higher than for hearsay, so that the highest possible lie can be refuted in one step. False if the limit bit.
+   * Applies the incarnation in a message from the peer itself, and returns false if it was capped. A jump
+   * beyond the limit is followed step by step instead of refused, so that a new node can catch up with a
+   * member that has refuted thousands of times. The limit is one higher than for hearsay, so that the highest
+   * possible lie can be refuted in one step.
    */
   hearItself(incarnation: number): boolean {
     const credible = Math.min(incarnation, this.proven + INCARNATION_JUMP_MAX + 1);

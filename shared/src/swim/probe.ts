@@ -22,20 +22,21 @@ export class Probe {
     return this.helpers !== undefined;
   }
 
-  askedHelpers(names: readonly string[]): void {
+  setHelpers(names: readonly string[]): void {
     this.helpers = names;
   }
 
-  /** Whether `from` was asked to help in this cycle, and so may report. */
-  reportedBy(from: string, seq: number): boolean {
+  /** Records a helper's report. Returns false unless `from` was asked to help in this cycle. */
+  acceptReport(from: string, seq: number): boolean {
     if (seq !== this.seq || !this.helpers?.includes(from)) return false;
     this.wasHelped = true;
     return true;
   }
 
   /**
-   * Whether nobody at all spoke to us in this cycle, so that we may be the deaf one. One report, even of failure,
-   * clears us. (Lifeguard counts every missed nack; then helpers that died too would make us slow just when many do.)
+   * Whether no helper responded in this cycle, which suggests that this node is the faulty one. One report,
+   * even of failure, rules that out. (Lifeguard counts every missed nack; helpers that died too would then
+   * slow detection just when many fail.)
    */
   get isUnheard(): boolean {
     return !this.wasHelped;

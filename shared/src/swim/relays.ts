@@ -7,8 +7,8 @@ export interface Relay {
 }
 
 /**
- * The pings we sent for others. A member probes one target at a time, so one place per origin suffices: a new request
- * replaces the old, and no peer can make us remember more than the roster has names.
+ * The pings that this node sent as a helper. A member probes one target at a time, so one entry per origin
+ * suffices: a new request replaces the old, and no peer can grow the map beyond the roster.
  */
 export class Relays {
   private readonly byOrigin = new Map<string, Relay>();
@@ -17,20 +17,20 @@ export class Relays {
     this.byOrigin.set(relay.origin, relay);
   }
 
-  /** Whether the relay of `origin` is still the one numbered `seq`. */
+  /** Returns whether the relay of `origin` is still the one numbered `seq`. */
   has(origin: string, seq: number): boolean {
     return this.byOrigin.get(origin)?.seq === seq;
   }
 
   /** Ends the relay whose target answered, if there is one. */
-  answered(target: string, seq: number): Relay | undefined {
+  onAck(target: string, seq: number): Relay | undefined {
     for (const relay of this.byOrigin.values())
       if (relay.seq === seq && relay.target === target) return this.close(relay);
     return undefined;
   }
 
   /** Ends the relay of `origin` if `seq` is still its current one. */
-  expired(origin: string, seq: number): Relay | undefined {
+  onTimeout(origin: string, seq: number): Relay | undefined {
     const relay = this.byOrigin.get(origin);
     return relay?.seq === seq ? this.close(relay) : undefined;
   }

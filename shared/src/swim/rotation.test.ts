@@ -1,7 +1,7 @@
 import * as fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { Prng } from '../prng.ts';
-import { drawn, Rotation } from './rotation.ts';
+import { sample, Rotation } from './rotation.ts';
 
 const NAMES = ['a', 'b', 'c', 'd', 'e'];
 
@@ -26,7 +26,7 @@ describe('rotation', () => {
 
   it('takes urgent names first, but only every second turn', () => {
     const made = rotation();
-    for (const name of ['c', 'a', 'b']) made.hasten(name);
+    for (const name of ['c', 'a', 'b']) made.prioritise(name);
     const taken = turns(made, 6);
     expect(taken[0]).toBe('c');
     expect(made.hasUrgent).toBe(false);
@@ -39,7 +39,7 @@ describe('rotation', () => {
         const made = rotation(seed);
         const seen = new Set<string | undefined>();
         for (let turn = 0; turn < 2 * (2 * NAMES.length - 1); turn += 1) {
-          for (const name of [...alarms, 'a']) made.hasten(name);
+          for (const name of [...alarms, 'a']) made.prioritise(name);
           seen.add(made.next());
         }
         expect(seen.size).toBe(NAMES.length);
@@ -49,7 +49,7 @@ describe('rotation', () => {
 
   it('ignores an alarm about a name that is not in it', () => {
     const made = rotation();
-    made.hasten('z');
+    made.prioritise('z');
     expect(made.hasUrgent).toBe(false);
   });
 
@@ -58,7 +58,7 @@ describe('rotation', () => {
       fc.property(fc.integer(), (seed) => {
         const made = rotation(seed);
         const before = turns(made, 2);
-        made.hasten('e');
+        made.prioritise('e');
         made.reset([...NAMES.slice(0, 4), 'x']);
         expect(made.hasUrgent).toBe(false);
         const left = NAMES.slice(0, 4).filter((name) => !before.includes(name));
@@ -77,11 +77,11 @@ describe('a draw', () => {
     fc.assert(
       fc.property(fc.nat(20), fc.nat(25), fc.integer(), (size, count, seed) => {
         const items = Array.from({ length: size }, (_, i) => i);
-        const draw = drawn(items, new Prng(seed).next, count);
+        const draw = sample(items, new Prng(seed).next, count);
         expect(new Set(draw).size).toBe(Math.min(size, count));
         expect(draw.every((item) => items.includes(item))).toBe(true);
         expect(items).toHaveLength(size);
-        expect(drawn(items, new Prng(seed).next)).toHaveLength(size);
+        expect(sample(items, new Prng(seed).next)).toHaveLength(size);
       }),
     );
   });

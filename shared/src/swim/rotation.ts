@@ -1,5 +1,5 @@
-/** `count` of `items` drawn without replacement, by default all of them in a random order. */
-export function drawn<T>(items: readonly T[], random: () => number, count = items.length): T[] {
+/** Draws `count` of `items` without replacement; by default all of them, in random order. */
+export function sample<T>(items: readonly T[], random: () => number, count = items.length): T[] {
   const left = [...items];
   const result: T[] = [];
   while (left.length > 0 && result.length < count)
@@ -8,9 +8,9 @@ export function drawn<T>(items: readonly T[], random: () => number, count = item
 }
 
 /**
- * Whom to probe next. Rounds over the whole roster, reshuffled each time, bound the time to look at anybody: at most
- * 2n - 1 turns of the round (SWIM 4.3). Urgent names jump the queue, but only every second turn: a peer that keeps raising alarms
- * about some must not blind us to the others.
+ * Chooses the next member to probe. Rounds over the whole roster, reshuffled each time, bound the wait for
+ * any member to 2n - 1 probes of the round (SWIM 4.3). Urgent names jump the queue, but only on every second
+ * probe, so a peer that keeps raising alarms about some members cannot starve the others.
  */
 export class Rotation {
   private readonly random: () => number;
@@ -24,8 +24,9 @@ export class Rotation {
   }
 
   /**
-   * Replaces the names, which must come in a deterministic order. The round goes on without those that left; new ones
-   * enter it at a random place (SWIM 4.3), so that a roster that changes often starves nobody.
+   * Replaces the names, which must be in a deterministic order. The round continues without those that left.
+   * New ones enter it at a random position (SWIM 4.3), so that a frequently changing roster starves no
+   * member.
    */
   reset(names: readonly string[]): void {
     const added = names.filter((name) => !this.names.includes(name));
@@ -40,11 +41,11 @@ export class Rotation {
   }
 
   /** Puts `name` at the front; names not in rotation are ignored. */
-  hasten(name: string): void {
+  prioritise(name: string): void {
     if (this.names.includes(name)) this.urgent.add(name);
   }
 
-  /** The next name, or undefined when there is nobody to probe. */
+  /** Returns the next name, or undefined if there is no member to probe. */
   next(): string | undefined {
     const [urgent] = this.urgent;
     this.lastWasUrgent = urgent !== undefined && !this.lastWasUrgent;
@@ -54,7 +55,7 @@ export class Rotation {
   }
 
   private nextInRound(): string | undefined {
-    if (this.round.length === 0) this.round = drawn(this.names, this.random);
+    if (this.round.length === 0) this.round = sample(this.names, this.random);
     return this.round.pop();
   }
 }

@@ -1,13 +1,16 @@
 import type { SwimConfig } from './config.ts';
 
 /**
- * The case against one suspect as this node sees it. Hearsay fills `accusers`; only our own failed probe sets
- * `failedAtMs` and so starts the clock that may end in `down`.
+ * This node's evidence against one suspect. Hearsay fills `accusers`; only our own failed probe sets
+ * `failedAtMs` and so starts the timer that may end in `down`.
  */
 export interface Suspicion {
-  /** Other members that accused it at this incarnation. Each speaks first hand: accusations are never relayed. */
+  /**
+   * Other members that accused it at this incarnation. Each is first-hand, since accusations are never
+   * relayed.
+   */
   readonly accusers: Set<string>;
-  /** When our own probe of it first failed, directly and indirectly, with no sign of life since. */
+  /** When our own probe first failed, directly and indirectly, with no response since. */
   failedAtMs: number | undefined;
   /** The only suspicion timer that still counts. */
   generation: number | undefined;
@@ -23,9 +26,10 @@ type SuspicionConfig = Pick<
 >;
 
 /**
- * Milliseconds from our own failed probe to `down` (Lifeguard IV-B). Starts at the maximum and shrinks with the
- * logarithm of the confirmations, so that the first one counts most: a node that alone sees a failure is likelier ill
- * itself. With nobody who could confirm (two members) it is the minimum at once.
+ * Returns the milliseconds from our own failed probe to `down` (Lifeguard IV-B). It starts at the maximum and
+ * shrinks with the logarithm of the confirmations, so the first one counts most: a node that is alone in
+ * seeing a failure is more likely faulty itself. With two members no peer can confirm, so the minimum
+ * applies.
  */
 export function suspicionTimeoutMs(members: number, confirmations: number, config: SuspicionConfig): number {
   const min = config.suspicionMultiplier * Math.max(1, Math.log10(members + 1)) * config.probeIntervalMs;

@@ -35,7 +35,7 @@ describe('without faults', () => {
     everywhere((cluster) => {
       cluster.runFor(57_000);
       expect(cluster.changes).toEqual([]);
-      expect(cluster.notices).toEqual([]);
+      expect(cluster.violations).toEqual([]);
       expect(cluster.totalSent() / cluster.size / 60).toBeLessThanOrEqual(2.05);
     });
   });
@@ -154,7 +154,7 @@ describe('a partition', () => {
   it('of one pair, either way or both, changes nothing: helpers reach around it', () => {
     everywhere((cluster) => {
       const [a, b] = [cluster.name(0), cluster.name(1)];
-      for (const cut of [() => cluster.cuts.add(`${a}>${b}`), () => cluster.cutBothWays(a, b)]) {
+      for (const cut of [() => cluster.partitions.add(`${a}>${b}`), () => cluster.partition(a, b)]) {
         cut();
         cluster.runFor(60_000);
       }
@@ -165,7 +165,7 @@ describe('a partition', () => {
   it('of one pair does not keep a suspicion alive: the refutation comes around it too', () => {
     everywhere((cluster) => {
       const [a, b, c] = [cluster.name(0), cluster.name(1), cluster.name(2)];
-      cluster.cutBothWays(a, b);
+      cluster.partition(a, b);
       const updates: MemberUpdate[] = [{ name: b, status: 'suspect', incarnation: 0 }];
       cluster.forge(c, a, { kind: 'ack', seq: 1, incarnation: 0, updates });
       expect(cluster.swim(a).status(b)).toBe('suspect');
@@ -179,10 +179,10 @@ describe('a partition', () => {
     everywhere((cluster) => {
       const middle = Math.floor(cluster.size / 2);
       for (const left of cluster.names.slice(0, middle))
-        for (const right of cluster.names.slice(middle)) cluster.cutBothWays(left, right);
+        for (const right of cluster.names.slice(middle)) cluster.partition(left, right);
       cluster.runFor(60_000);
       expect(cluster.swim(cluster.name(0)).status(cluster.name(middle))).toBe('down');
-      cluster.cuts.clear();
+      cluster.partitions.clear();
       expect(
         cluster.runUntil(() => cluster.agree(cluster.names, 'alive'), backMs(cluster.size)),
       ).toBeDefined();
@@ -192,7 +192,7 @@ describe('a partition', () => {
   it('that makes one node deaf convinces nobody else that others are dead', () => {
     everywhere((cluster) => {
       const deaf = cluster.name(0);
-      for (const name of cluster.names) cluster.cuts.add(`${name}>${deaf}`);
+      for (const name of cluster.names) cluster.partitions.add(`${name}>${deaf}`);
       cluster.runFor(60_000);
       const verdicts = cluster.changes.filter(
         ({ observer, status }) => observer !== deaf && status === 'down',
@@ -272,8 +272,8 @@ describe('a liar that accuses everybody ten times a second', () => {
       expect(cluster.changes.filter(({ status }) => status === 'down')).toEqual([]);
       expect((cluster.totalSent() - before) / cluster.size / 30).toBeLessThan(8);
       expect(cluster.largestMessage).toBeLessThanOrEqual(16);
-      expect(cluster.notices.some(({ notice }) => notice === 'malformed')).toBe(true);
-      expect(cluster.notices.some(({ notice }) => notice === 'version jump refused')).toBe(true);
+      expect(cluster.violations.some(({ notice }) => notice === 'malformed')).toBe(true);
+      expect(cluster.violations.some(({ notice }) => notice === 'version jump refused')).toBe(true);
       expect(
         cluster.runUntil(() => cluster.agree(cluster.names, 'alive'), backMs(cluster.size)),
       ).toBeDefined();

@@ -1,7 +1,7 @@
 import { unreachable } from '../assert.ts';
 import { Awareness } from './awareness.ts';
 import { type SwimConfig, swimConfig } from './config.ts';
-import type { SwimEffect, SwimMessage, SwimNotice, SwimTimer } from './contract.ts';
+import type { SwimEffect, SwimMessage, SwimViolation, SwimTimer } from './contract.ts';
 import { Dissemination, transmitLimit } from './dissemination.ts';
 import {
   INCARNATION_JUMP_MAX,
@@ -13,7 +13,7 @@ import {
 import { Peer } from './peer.ts';
 import { Probe } from './probe.ts';
 import { type Relay, Relays } from './relays.ts';
-import { drawn, Rotation } from './rotation.ts';
+import { sample, Rotation } from './rotation.ts';
 import { suspicionTimeoutMs } from './suspicion.ts';
 
 export interface SwimOptions {
@@ -25,28 +25,32 @@ export interface SwimOptions {
 
 type DistributiveOmit<T, K extends PropertyKey> = T extends unknown ? Omit<T, K> : never;
 
-/** A message before the envelope that every one gets. */
+/** A message without the common envelope. */
 type Body = DistributiveOmit<SwimMessage, 'incarnation' | 'updates'>;
 
 /**
- * SWIM with suspicion (Das, Gupta, Motivala 2002, 4.2) and Lifeguard (Dadgar et al. 2018) for a roster that is given.
+ * SWIM with suspicion (Das, Gupta, Motivala 2002, 4.2) and Lifeguard (Dadgar et al. 2018), for a given
+ * roster.
  *
  *                     own probe failed, or hearsay of suspect | down
  *           alive  --------------------------------------------------->  suspect
  *             ^  ^______________ higher incarnation ____________________/   |
- *             |                                                             | own probe failed, and no sign
- *             |                                                             v of life for the timeout
+ *             |                                                             | own probe failed, and no
+ *             |                                                             v response for the timeout
  *             +----------------- higher incarnation ---------------------  down
  *
- * Three rules keep liars and sick nodes harmless:
- * - nobody is `down` here unless our own probe of it failed, directly and through helpers, and then neither a later probe
- *   nor a refutation reached us for the suspicion timeout;
- * - an accusation is never relayed: a node accuses only whom its own probe missed, so accusers are independent;
- * - who is accused learns it from everyone who believes it, in each message to it, and refutes.
+ * Three rules make lying and faulty nodes harmless:
+ * - a member is `down` only if our own probe of it failed, directly and through helpers, and then neither an
+ *   ack nor a refutation arrived for the suspicion timeout;
+ * - an accusation is never relayed: a node accuses only members that its own probe missed, so accusers are
+ *   independent;
+ * - every node that believes an accusation includes it in each message to the accused, which can then refute
+ *   it.
  *
- * Dead members stay in the rotation, so two halves of a healed partition find each other. Every pair of members talks
- * directly once in a while and each says what it thinks of the other: lost gossip delays agreement, never prevents it.
- * `nowMs` is monotonic. Methods return effects in the order they are to be performed, and never throw.
+ * Members that are down stay in the rotation, so the two sides of a healed partition find each other. Every
+ * pair of members talks directly from time to time and exchanges its views of each other, so lost gossip only
+ * delays agreement. `nowMs` is monotonic. Methods return effects in the order they are to be performed, and
+ * never throw.
  */
 export class Swim {
   private readonly self: string;
@@ -60,9 +64,12 @@ export class Swim {
   private peers: ReadonlyMap<string, Peer> = new Map();
   private isMember = false;
   private incarnation = 0;
-  /** Names probes, relays and timers; starts at random so that acks to an earlier life of this node match nothing. */
+  /**
+   * Numbers probes, relays and timers. It starts at random, so that acks meant for an earlier boot match
+   * nothing.
+   */
   private lastNumber: number;
-  /** The probe that was neither answered nor given up. */
+  /** The probe in progress. */
   private probe: Probe | undefined;
   private period: number | undefined;
   private periodIsEarly = false;
@@ -108,43 +115,44 @@ export class Swim {
       this.hearItself(peer, message.incarnation);
       this.hearUpdates(from, message.updates, nowMs);
       this.handle(from, message, nowMs);
-      this.lookEarly(nowMs);
+      this.probeEarly(nowMs);
     }
     return this.flush();
   }
 
   timer(timer: SwimTimer, nowMs: number): SwimEffect[] {
     if (!this.isCurrent(timer)) return [];
-    // A timer this late means that we slept. What we failed to hear meanwhile says nothing about others.
-    if (nowMs - timer.dueMs > this.config.probeIntervalMs) this.wakeUp();
+    // A timer this late means that this process was paused, so missed responses say nothing about its peers.
+    if (nowMs - timer.dueMs > this.config.probeIntervalMs) this.onResume();
     switch (timer.kind) {
       case 'period':
-        if (this.probe !== undefined) this.failed(this.probe, nowMs);
+        if (this.probe !== undefined) this.onProbeFailed(this.probe, nowMs);
         this.beginPeriod(nowMs, false);
         break;
       case 'ackTimeout':
         if (this.probe !== undefined) this.askHelpers(this.probe);
         break;
       case 'relayTimeout':
-        this.report(this.relays.expired(timer.origin, timer.generation), false);
+        this.report(this.relays.onTimeout(timer.origin, timer.generation), false);
         break;
       case 'suspicion':
-        this.convict(timer.name);
+        this.markDown(timer.name);
         break;
     }
     return this.flush();
   }
 
   /**
-   * The bus had nobody listening at `name`. A hint to look now, never a verdict: a subscription made a moment ago
-   * looks the same. Names outside the roster and members that are down are ignored.
+   * Handles the bus's report that `name` has no subscriber. It triggers a probe but is never a verdict,
+   * because a subscription made a moment ago looks the same. Names outside the roster and members that are
+   * down are ignored.
    */
   unreachable(name: string, nowMs: number): SwimEffect[] {
     const peer = this.peers.get(name);
     if (peer === undefined || peer.status === 'down') return [];
     if (this.probe?.target === name) this.askHelpers(this.probe);
-    else this.rotation.hasten(name);
-    this.lookEarly(nowMs);
+    else this.rotation.prioritise(name);
+    this.probeEarly(nowMs);
     return this.flush();
   }
 
@@ -179,40 +187,40 @@ export class Swim {
   }
 
   /**
-   * Looks at whoever became urgent, if this period's question is settled. Of two periods at most one begins early, so
-   * alarms, true or false, no more than double the probing.
+   * Starts the next period early for an urgent member, if the current probe is finished. At most every second
+   * period starts early, so alarms, true or false, at most double the probing.
    */
-  private lookEarly(nowMs: number): void {
+  private probeEarly(nowMs: number): void {
     const isIdle = this.period !== undefined && this.probe === undefined && !this.periodIsEarly;
     if (isIdle && this.rotation.hasUrgent) this.beginPeriod(nowMs, true);
   }
 
   private askHelpers(probe: Probe): void {
-    // The dead need no second opinion; a ping per round is enough to see one rise.
+    // A member that is down needs no indirect probes; one ping per round detects its return.
     if (probe.isIndirect || this.peers.get(probe.target)?.status === 'down') return;
-    const able = [...this.peers.values()].filter(
+    const candidates = [...this.peers.values()].filter(
       ({ name, status }) => status !== 'down' && name !== probe.target,
     );
-    const helpers = drawn(able, this.random, this.config.indirectProbes);
-    probe.askedHelpers(helpers.map(({ name }) => name));
+    const helpers = sample(candidates, this.random, this.config.indirectProbes);
+    probe.setHelpers(helpers.map(({ name }) => name));
     const request = { kind: 'pingRequest', seq: probe.seq, target: probe.target } as const;
     for (const helper of helpers) this.send(helper.name, request, probe.target);
   }
 
-  private answered(probe: Probe): void {
+  private onProbeAcked(probe: Probe): void {
     this.probe = undefined;
     this.awareness.add(-1);
     const peer = this.peers.get(probe.target);
     if (peer?.suspicion !== undefined) this.withdraw(peer);
   }
 
-  /** It stays suspect until it refutes, but we accuse it no longer. */
+  /** Stops accusing the peer. It stays suspect until it refutes. */
   private withdraw(peer: Peer): void {
-    peer.reopenCase();
+    peer.resetSuspicion();
     this.news.forget(peer.name);
   }
 
-  private failed(probe: Probe, nowMs: number): void {
+  private onProbeFailed(probe: Probe, nowMs: number): void {
     const peer = this.peers.get(probe.target);
     if (peer === undefined || peer.status === 'down') return;
     if (probe.isUnheard) this.awareness.add(1);
@@ -223,7 +231,10 @@ export class Swim {
     this.armSuspicion(peer, nowMs);
   }
 
-  /** Starts the clock on a suspect, or shortens it after a confirmation; without a failure of our own there is none. */
+  /**
+   * Starts a suspect's timer, or shortens it after a confirmation. Without a failed probe of our own there is
+   * no timer.
+   */
   private armSuspicion(peer: Peer, nowMs: number): void {
     const { suspicion } = peer;
     if (suspicion?.failedAtMs === undefined) return;
@@ -234,31 +245,32 @@ export class Swim {
     this.schedule({ kind: 'suspicion', name: peer.name, generation, dueMs }, nowMs);
   }
 
-  private convict(name: string): void {
+  private markDown(name: string): void {
     const peer = this.peers.get(name);
     if (peer?.suspicion?.failedAtMs === undefined) return;
     peer.adopt('down', peer.incarnation);
     this.news.enqueue(peer.claim);
   }
 
-  private wakeUp(): void {
+  private onResume(): void {
     this.awareness.add(1);
     this.probe = undefined;
     for (const peer of this.peers.values()) {
       if (peer.suspicion === undefined) continue;
       this.withdraw(peer);
-      this.rotation.hasten(peer.name);
+      this.rotation.prioritise(peer.name);
     }
   }
 
-  // Hearing.
+  // Receiving claims.
 
   private hearItself(peer: Peer, incarnation: number): void {
     const before = peer.incarnation;
     if (!peer.hearItself(incarnation)) this.notice('version jump refused', peer.name, peer.name);
     if (peer.incarnation > before) this.news.enqueue(peer.claim);
-    // It talks, yet we hold it for dead or dying: our ping will tell it so, and its ack will refute.
-    else if (peer.status !== 'alive') this.rotation.hasten(peer.name);
+    // It is sending, yet we consider it suspect or down. Our ping will carry that claim, and its ack will
+    // refute it.
+    else if (peer.status !== 'alive') this.rotation.prioritise(peer.name);
   }
 
   private hearUpdates(from: string, updates: readonly MemberUpdate[], nowMs: number): void {
@@ -274,12 +286,12 @@ export class Swim {
 
   private hearAbout(peer: Peer, from: string, update: MemberUpdate, nowMs: number): void {
     const before = peer.status;
-    const hearing = peer.hear(from, update);
-    switch (hearing) {
+    const outcome = peer.hear(from, update);
+    switch (outcome) {
       case 'adopted':
         if (peer.status === 'alive') this.news.enqueue(peer.claim);
-        // Believe, but look: whatever hearsay changed is looked at next.
-        if (peer.status !== before) this.rotation.hasten(peer.name);
+        // Accept the hearsay but verify it: a member whose status changed is probed next.
+        if (peer.status !== before) this.rotation.prioritise(peer.name);
         break;
       case 'confirmed':
         this.armSuspicion(peer, nowMs);
@@ -291,7 +303,7 @@ export class Swim {
       case 'known':
         break;
       default:
-        this.notice(hearing, from, peer.name);
+        this.notice(outcome, from, peer.name);
     }
   }
 
@@ -302,11 +314,11 @@ export class Swim {
     }
     if (update.incarnation > this.incarnation + INCARNATION_JUMP_MAX)
       this.notice('version jump refused', from, this.self);
-    // Needs no gossip of its own: every message we send carries the number, and whoever learns it from us relays it.
+    // This needs no gossip: every message we send carries the number, and its receivers relay it.
     this.incarnation = refutation(this.incarnation, update);
   }
 
-  // Answering.
+  // Responding.
 
   private handle(from: string, message: SwimMessage, nowMs: number): void {
     switch (message.kind) {
@@ -314,14 +326,14 @@ export class Swim {
         this.send(from, { kind: 'ack', seq: message.seq });
         break;
       case 'ack':
-        if (this.probe?.target === from && this.probe.seq === message.seq) this.answered(this.probe);
-        else this.report(this.relays.answered(from, message.seq), true);
+        if (this.probe?.target === from && this.probe.seq === message.seq) this.onProbeAcked(this.probe);
+        else this.report(this.relays.onAck(from, message.seq), true);
         break;
       case 'pingRequest':
         this.relay(from, message.seq, message.target, nowMs);
         break;
       case 'pingReport':
-        if (this.probe?.reportedBy(from, message.seq) && message.reached) this.answered(this.probe);
+        if (this.probe?.acceptReport(from, message.seq) && message.reached) this.onProbeAcked(this.probe);
         break;
     }
   }
@@ -342,7 +354,10 @@ export class Swim {
     if (relay !== undefined) this.send(relay.origin, { kind: 'pingReport', seq: relay.originSeq, reached });
   }
 
-  /** Sends with piggybacked news; what we think ill of the receiver, and of `subject`, always rides along (buddy system). */
+  /**
+   * Sends with piggybacked updates. Accusations against the receiver and `subject` are always included
+   * (Lifeguard's buddy system).
+   */
   private send(to: string, body: Body, subject: string = to): void {
     const accused: MemberUpdate[] = [];
     for (const name of new Set([to, subject])) {
@@ -351,8 +366,8 @@ export class Swim {
     }
     const room = this.config.updatesPerMessageMax - accused.length;
     const limit = transmitLimit(this.peers.size + 1, this.config.transmitMultiplier);
-    const told = accused.map(({ name }) => name);
-    const updates = [...accused, ...this.news.take(room, limit, told)];
+    const included = accused.map(({ name }) => name);
+    const updates = [...accused, ...this.news.take(room, limit, included)];
     const message = { ...body, incarnation: this.incarnation, updates };
     this.effects.push({ kind: 'send', to, message });
   }
@@ -388,7 +403,7 @@ export class Swim {
     this.effects.push({ kind: 'schedule', timer, afterMs: timer.dueMs - nowMs });
   }
 
-  private notice(notice: SwimNotice, from: string, about: string): void {
+  private notice(notice: SwimViolation, from: string, about: string): void {
     this.effects.push({ kind: 'notice', notice, from, about });
   }
 

@@ -4,7 +4,7 @@ import { historyOf } from '@circlet/shared/causality/history.ts';
 import type { KeyState, WriteId } from '@circlet/shared/causality/key-state.ts';
 import { md5 } from '@circlet/shared/hash/md5.ts';
 import { sipKey } from '@circlet/shared/hash/siphash.ts';
-import { wholeHash } from '@circlet/shared/merkle/hash.ts';
+import { fullHash } from '@circlet/shared/merkle/hash.ts';
 import { type FullKey, fullKey } from '@circlet/shared/ring/key.ts';
 import { positionOf, prefixOf } from '@circlet/shared/ring/position.ts';
 import { encodeRow, stateFields } from '@circlet/storage/core/store/row.ts';
@@ -33,7 +33,7 @@ export function locate(n: number): Locator {
 }
 
 export function writeIdOf(n: number, version: number): WriteId {
-  return wholeHash(md5(text.encode(`write ${version} of ${n}`)));
+  return fullHash(md5(text.encode(`write ${version} of ${n}`)));
 }
 
 export function stateOf(n: number, version: number): KeyState {

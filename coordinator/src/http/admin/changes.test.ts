@@ -1,5 +1,5 @@
 import { connect } from 'node:net';
-import { move, planSchema, progressSchema } from '@circlet/api/changes.ts';
+import { moveSchema, planSchema, progressSchema } from '@circlet/api/changes.ts';
 import { latin1 } from '@circlet/shared/codec/bytes.ts';
 import { beginChange, finishChange, switchReads, transfersOf } from '@circlet/shared/placement/change.ts';
 import type { Topology } from '@circlet/shared/ring/topology.ts';
@@ -255,7 +255,7 @@ describe('DELETE /v1/changes', () => {
 
 describe('GET /v1/changes', () => {
   const changeStatus = async (test: AdminTest) =>
-    move.strict().parse(await (await test.send('GET', '/v1/changes')).json());
+    moveSchema.strict().parse(await (await test.send('GET', '/v1/changes')).json());
 
   it('the change status is empty while nothing moves', async () => {
     const test = new AdminTest();

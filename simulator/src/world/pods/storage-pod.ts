@@ -1,6 +1,6 @@
 import { Host } from '@circlet/shared/host/host.ts';
 import type { Transaction } from '@circlet/shared/host/ports.ts';
-import { wholeHash } from '@circlet/shared/merkle/hash.ts';
+import { fullHash } from '@circlet/shared/merkle/hash.ts';
 import { wholeVnode } from '@circlet/shared/merkle/range.ts';
 import type { StorageEvent, StorageTimer } from '@circlet/storage/core/effects.ts';
 import { StorageNode } from '@circlet/storage/core/node.ts';
@@ -62,7 +62,7 @@ export class StoragePod extends Pod {
    */
   rootOf(vnode: number): string | undefined {
     const trees = this.node?.['components'].antiEntropy['state']?.trees;
-    return trees?.isBuilt(vnode) === true ? wholeHash(trees.hash(wholeVnode(vnode))) : undefined;
+    return trees?.isBuilt(vnode) === true ? fullHash(trees.hash(wholeVnode(vnode))) : undefined;
   }
 
   protected override boot(process: Process): void {

@@ -1,4 +1,4 @@
-import { wholeHash } from '@circlet/shared/merkle/hash.ts';
+import { fullHash } from '@circlet/shared/merkle/hash.ts';
 import { wholeVnode } from '@circlet/shared/merkle/range.ts';
 import { positionOf, prefixOf } from '@circlet/shared/ring/position.ts';
 import { beforeEach, describe, expect, it } from 'vitest';
@@ -44,7 +44,7 @@ describe('Merkle exchange tasks', () => {
     sinceMs: step.now.monoMs,
     roots: Array.from({ length: RING.vnodes }, (_, vnode) => ({ vnode, hash: hashOf(vnode) })),
   });
-  const ours = (vnode: number) => wholeHash(trees.hash(wholeVnode(vnode)));
+  const ours = (vnode: number) => fullHash(trees.hash(wholeVnode(vnode)));
 
   it.each([
     { brings: 'new rows', isNew: true, compared: [false, false, false] },

@@ -1,13 +1,13 @@
 import { unreachable } from '@circlet/shared/assert.ts';
 import type { Words128 } from '@circlet/shared/hash/md5.ts';
 import {
-  isNothing,
-  NOTHING,
-  NOTHING_SHORT,
-  NOTHING_WHOLE,
+  isEmptyHash,
+  EMPTY_HASH,
+  EMPTY_SHORT_HASH,
+  EMPTY_FULL_HASH,
   rowHash,
   shortHash,
-  wholeHash,
+  fullHash,
   xor,
 } from '@circlet/shared/merkle/hash.ts';
 import {
@@ -114,7 +114,7 @@ export class MerkleExchange {
     const roots = [];
     for (let vnode = 0; vnode < this.ring.vnodes; vnode++) {
       if (this.canCompare(vnode, peer) && !this.mustDefer(vnode, `to ${peer}`, nowMs))
-        roots.push({ vnode, hash: wholeHash(this.trees.hash(wholeVnode(vnode))) });
+        roots.push({ vnode, hash: fullHash(this.trees.hash(wholeVnode(vnode))) });
     }
     return roots.length === 0 ? undefined : { kind: 'treeRoots', roots };
   }
@@ -236,24 +236,24 @@ export class MerkleExchange {
       this.budget.rows--;
       if (!this.canCompare(vnode, peer) || this.mustDefer(vnode, `from ${peer}`, step.now.monoMs)) continue;
       const ours = this.trees.hash(wholeVnode(vnode));
-      if (hash === wholeHash(ours)) continue;
+      if (hash === fullHash(ours)) continue;
       this.lastActiveMs.set(vnode, step.now.monoMs);
-      this.describe(step, peer, wholeVnode(vnode), ours, hash === NOTHING_WHOLE && !isStale);
+      this.describe(step, peer, wholeVnode(vnode), ours, hash === EMPTY_FULL_HASH && !isStale);
     }
   }
 
   private compareNodes(step: Step, peer: string, range: Range, { hashes, full }: TreeNodes): void {
     this.childrenOf(range).forEach((ours, child) => {
-      const theirs = hashes[child] ?? NOTHING_SHORT;
+      const theirs = hashes[child] ?? EMPTY_SHORT_HASH;
       if (theirs === shortHash(ours)) return;
-      if (!full) this.describe(step, peer, childOf(range, child), ours, theirs === NOTHING_SHORT);
-      else if (theirs !== NOTHING_SHORT) this.inquire(step, peer, childOf(range, child), ours);
+      if (!full) this.describe(step, peer, childOf(range, child), ours, theirs === EMPTY_SHORT_HASH);
+      else if (theirs !== EMPTY_SHORT_HASH) this.inquire(step, peer, childOf(range, child), ours);
     });
   }
 
   /** Prompts a peer with a full disk to list a range, or to send all of it if this node has nothing there. */
   private inquire(step: Step, peer: string, range: Range, ours: Words128): void {
-    if (isNothing(ours) || range.level === LEVEL_MAX) this.sendRows(step, peer, range, []);
+    if (isEmptyHash(ours) || range.level === LEVEL_MAX) this.sendRows(step, peer, range, []);
     else this.sendNodes(step, peer, range);
   }
 
@@ -271,7 +271,7 @@ export class MerkleExchange {
    * hashes.
    */
   private describe(step: Step, peer: string, range: Range, ours: Words128, isEmptyThere: boolean): void {
-    if (isNothing(ours)) {
+    if (isEmptyHash(ours)) {
       if (!this.store.readOnly) this.sendRows(step, peer, range, []);
       return;
     }
@@ -317,13 +317,13 @@ export class MerkleExchange {
     const level = range.level + 1;
     const children = Array.from({ length: FANOUT }, (_, child) => childOf(range, child));
     if (level <= TREE_DEPTH) return children.map((child) => this.trees.hash(child));
-    const sums: Words128[] = children.map(() => NOTHING);
+    const sums: Words128[] = children.map(() => EMPTY_HASH);
     const limits = { entries: ROWS_SUMMED_MAX, bytes: Number.POSITIVE_INFINITY };
     const { entries } = rowsIn(this.store, range, this.ring.vnodes, limits);
     this.budget.read(entries);
     for (const entry of entries) {
       const child = rangeOf(entry.at.prefix, level, this.ring.vnodes).index % FANOUT;
-      sums[child] = xor(sums[child] ?? NOTHING, hashOf(entry));
+      sums[child] = xor(sums[child] ?? EMPTY_HASH, hashOf(entry));
     }
     return sums;
   }
@@ -376,7 +376,7 @@ export class MerkleExchange {
         break;
       }
       // A corrupt row counts as missing: it stays in `theirs` and is requested.
-      if (isNothing(hash)) continue;
+      if (isEmptyHash(hash)) continue;
       const peerRow = theirs.get(prefix - first);
       if (full) {
         const isKnown = peerRow?.hash === shortHash(hash) || peerRow?.hash === this.covered.get(prefix);

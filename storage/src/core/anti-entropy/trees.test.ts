@@ -1,5 +1,5 @@
 import { Writer } from '@circlet/shared/codec/bytes.ts';
-import { isNothing, xor } from '@circlet/shared/merkle/hash.ts';
+import { isEmptyHash, xor } from '@circlet/shared/merkle/hash.ts';
 import { wholeVnode } from '@circlet/shared/merkle/range.ts';
 import { LEAVES } from '@circlet/shared/merkle/tree.ts';
 import { Prng } from '@circlet/shared/prng.ts';
@@ -148,7 +148,7 @@ describe('Merkle trees', () => {
         for (const [at, n] of [...last].toSorted(() => prng.next() - 0.5)) b.write(at, n);
         const differs = () =>
           [0, 1, 2, 3].some(
-            (vnode) => !isNothing(xor(a.trees.hash(wholeVnode(vnode)), b.trees.hash(wholeVnode(vnode)))),
+            (vnode) => !isEmptyHash(xor(a.trees.hash(wholeVnode(vnode)), b.trees.hash(wholeVnode(vnode)))),
           );
         expect(differs()).toBe(false);
         b.write(one.at, one.n);

@@ -1,7 +1,7 @@
 import { DecodeError, latin1, Reader, Writer } from '@circlet/shared/codec/bytes.ts';
 import { type Infer, id, list, struct, varint } from '@circlet/shared/codec/schema.ts';
 import type { Words128 } from '@circlet/shared/hash/md5.ts';
-import { isNothing, NOTHING, rowHash, wholeHash, xor } from '@circlet/shared/merkle/hash.ts';
+import { isEmptyHash, EMPTY_HASH, rowHash, fullHash, xor } from '@circlet/shared/merkle/hash.ts';
 import { prefixesOf, type Range, rangeOf } from '@circlet/shared/merkle/range.ts';
 import { LEAVES, MerkleTree, TREE_DEPTH } from '@circlet/shared/merkle/tree.ts';
 import { VNODES_MAX } from '@circlet/shared/ring/position.ts';
@@ -41,7 +41,7 @@ export class Trees {
 
   /** Returns the hash of a tree node at level {@link TREE_DEPTH} or above. */
   hash({ vnode, level, index }: Range): Words128 {
-    return this.trees.get(vnode)?.hash(level, index) ?? NOTHING;
+    return this.trees.get(vnode)?.hash(level, index) ?? EMPTY_HASH;
   }
 
   /** Returns a lower bound on the number of rows under a tree node. */
@@ -53,8 +53,8 @@ export class Trees {
   changed(at: Locator, before: Row | undefined, after: Row | undefined): void {
     this.invalidateSaved();
     if (!this.isCounted(at)) return;
-    const oldHash = before === undefined ? NOTHING : rowHash(at.prefix, before.digest);
-    const newHash = after === undefined ? NOTHING : rowHash(at.prefix, after.digest);
+    const oldHash = before === undefined ? EMPTY_HASH : rowHash(at.prefix, before.digest);
+    const newHash = after === undefined ? EMPTY_HASH : rowHash(at.prefix, after.digest);
     this.toggle(at.prefix, xor(oldHash, newHash));
   }
 
@@ -69,7 +69,7 @@ export class Trees {
    */
   recount(leaf: Range): 'right' | 'damaged' | 'short' {
     const [first, end] = prefixesOf(leaf, this.vnodes);
-    let sum = NOTHING;
+    let sum = EMPTY_HASH;
     let hasCorrupt = false;
     for (const entry of this.store.scan('rows', justBefore(first), ROWS_MAX, end)) {
       if (!this.isCounted(entry.at)) continue;
@@ -77,7 +77,7 @@ export class Trees {
       hasCorrupt ||= entry.kind === 'corrupt';
     }
     const difference = xor(sum, this.hash(leaf));
-    if (isNothing(difference)) return 'right';
+    if (isEmptyHash(difference)) return 'right';
     this.toggle(first, difference);
     return hasCorrupt ? 'damaged' : 'short';
   }
@@ -110,7 +110,7 @@ export class Trees {
     for (const [vnode, tree] of this.trees) {
       for (let leaf = 0; leaf < LEAVES; leaf++) {
         const hash = tree.hash(TREE_DEPTH, leaf);
-        if (!isNothing(hash)) yield { at: vnode * LEAVES + leaf, hash: wholeHash(hash) };
+        if (!isEmptyHash(hash)) yield { at: vnode * LEAVES + leaf, hash: fullHash(hash) };
       }
     }
   }
@@ -145,7 +145,7 @@ export class Trees {
   }
 
   private toggle(prefix: number, row: Words128): void {
-    if (isNothing(row)) return;
+    if (isEmptyHash(row)) return;
     const { vnode, index } = rangeOf(prefix, TREE_DEPTH, this.vnodes);
     this.tree(vnode).toggle(index, row);
   }
@@ -166,7 +166,7 @@ export class Trees {
 
 /** Returns the hash of a scanned row. A corrupt row hashes to nothing. */
 export function hashOf(entry: Entry): Words128 {
-  return entry.kind === 'corrupt' ? NOTHING : rowHash(entry.at.prefix, decodeRow(entry.value).digest);
+  return entry.kind === 'corrupt' ? EMPTY_HASH : rowHash(entry.at.prefix, decodeRow(entry.value).digest);
 }
 
 /**

@@ -1,6 +1,6 @@
 import { must } from '@circlet/shared/assert.ts';
 import { DecodeError } from '@circlet/shared/codec/bytes.ts';
-import { bitFlips, cuts, readOrRefusal } from '@circlet/shared/testing/corruption.ts';
+import { bitFlips, truncations, readOrRefusal } from '@circlet/shared/testing/corruption.ts';
 import { DOCUMENT_BYTES_MAX, type PaxosMessage, ROUND_MAX } from '@circlet/shared/protocol/paxos.ts';
 import { FRAME_BYTES_MAX, NODES_MAX, REPLICAS_MAX } from '@circlet/shared/protocol/limits.ts';
 import { VNODES_MAX } from '@circlet/shared/ring/position.ts';
@@ -29,7 +29,7 @@ describe('encoding of Paxos messages', () => {
 
   it.each(SAMPLES)('a truncated or overlong $kind message is rejected', (message) => {
     const bytes = encode(message);
-    for (const malformed of [...cuts(bytes), Uint8Array.of(...bytes, 0)]) {
+    for (const malformed of [...truncations(bytes), Uint8Array.of(...bytes, 0)]) {
       expect(readOrRefusal(() => decode(message.kind, malformed))).toBeInstanceOf(DecodeError);
     }
   });

@@ -1,7 +1,7 @@
 import type { IdsAtReapEpoch } from '@circlet/shared/causality/prune.ts';
 import { fromLatin1, latin1 } from '@circlet/shared/codec/bytes.ts';
 import { type SipKey, siphash } from '@circlet/shared/hash/siphash.ts';
-import { NOTHING_WHOLE, rowHash, wholeHash } from '@circlet/shared/merkle/hash.ts';
+import { EMPTY_FULL_HASH, rowHash, fullHash } from '@circlet/shared/merkle/hash.ts';
 import { rangeOf } from '@circlet/shared/merkle/range.ts';
 import { BUSY_ROWS_MAX, type BusyRow } from '@circlet/shared/protocol/reaping.ts';
 import type { StoredRow } from '../replica/replica.ts';
@@ -46,7 +46,7 @@ export class BusyRows {
     const state = before && stateOf(before);
     const closed = { all: state?.supersededIds ?? [], old: state?.pruned?.agedIds ?? [] };
     if (closed.all.length === 0 && this.rows.size >= BUSY_ROWS_MAX) return;
-    const hash = before === undefined ? NOTHING_WHOLE : wholeHash(rowHash(prefix, before.digest));
+    const hash = before === undefined ? EMPTY_FULL_HASH : fullHash(rowHash(prefix, before.digest));
     this.rows.set(latin1(key), { vnode: rangeOf(prefix, 0, this.vnodes).vnode, hash, closed });
     this.ids += closed.all.length;
   }

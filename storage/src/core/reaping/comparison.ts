@@ -1,4 +1,4 @@
-import { NOTHING_WHOLE, rowHash, wholeHash, xor } from '@circlet/shared/merkle/hash.ts';
+import { EMPTY_FULL_HASH, rowHash, fullHash, xor } from '@circlet/shared/merkle/hash.ts';
 import type { BusyRow, ReapReport } from '@circlet/shared/protocol/reaping.ts';
 import type { Ring } from '@circlet/shared/ring/topology.ts';
 
@@ -34,7 +34,7 @@ export function compareOwners(
     const owners = members
       .filter(({ name }) => ring.isOwner(vnode, name))
       .map((owner) => ({
-        root: owner.roots.get(vnode) ?? NOTHING_WHOLE,
+        root: owner.roots.get(vnode) ?? EMPTY_FULL_HASH,
         rows: new Map(owner.busy.get(vnode)?.map((row) => [row.key, row])),
       }));
     const isLeftOut = ({ key, old }: BusyRow): boolean =>
@@ -47,5 +47,5 @@ export function compareOwners(
 }
 
 function rootWithout(root: string, { hash }: BusyRow): string {
-  return wholeHash(xor(rowHash(0, root), rowHash(0, hash)));
+  return fullHash(xor(rowHash(0, root), rowHash(0, hash)));
 }

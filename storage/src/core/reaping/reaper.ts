@@ -1,4 +1,4 @@
-import { wholeHash, isNothing } from '@circlet/shared/merkle/hash.ts';
+import { fullHash, isEmptyHash } from '@circlet/shared/merkle/hash.ts';
 import { rangeOf, wholeVnode } from '@circlet/shared/merkle/range.ts';
 import { Writer } from '@circlet/shared/codec/bytes.ts';
 import type { SipKey } from '@circlet/shared/hash/siphash.ts';
@@ -290,7 +290,7 @@ export class Reaper {
     for (let vnode = 0; vnode < ring.vnodes; vnode++) {
       if (!trees.isBuilt(vnode)) return undefined;
       const hash = trees.hash(wholeVnode(vnode));
-      if (!isNothing(hash)) roots.push({ vnode, hash: wholeHash(hash) });
+      if (!isEmptyHash(hash)) roots.push({ vnode, hash: fullHash(hash) });
     }
     const hints = this.options.store.scan('hints', undefined, HINTS_MAX);
     if (hints.length === HINTS_MAX) return undefined;

@@ -178,7 +178,7 @@ interface AdoptedTopology {
  * Returns the move that `after` cancelled. Only a cancelled move ends directly after filling; after missed
  * epochs it is unknown.
  */
-function cancelledMove(before: Topology | undefined, after: Topology): Topology['moveSchema'] {
+function cancelledMove(before: Topology | undefined, after: Topology): Topology['move'] {
   const isOver = before?.move?.phase === 'filling' && after.move === undefined;
   return isOver && after.epoch === before.epoch + 1 ? before.move : undefined;
 }

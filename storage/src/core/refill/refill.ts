@@ -1,5 +1,5 @@
 import { DecodeError } from '@circlet/shared/codec/bytes.ts';
-import { NOTHING_SHORT, shortHash } from '@circlet/shared/merkle/hash.ts';
+import { EMPTY_SHORT_HASH, shortHash } from '@circlet/shared/merkle/hash.ts';
 import { prefixesOf, wholeVnode } from '@circlet/shared/merkle/range.ts';
 import type { Filling } from '@circlet/shared/protocol/change.ts';
 import type { MessageOf } from '@circlet/shared/protocol/message.ts';
@@ -151,7 +151,7 @@ export class Refill {
   private request(step: Step, source: PendingSource): void {
     const { vnode, first } = source;
     const parts = partHashes(this.trees, vnode);
-    const isListed = source.isCompared || parts.every((hash) => hash === NOTHING_SHORT);
+    const isListed = source.isCompared || parts.every((hash) => hash === EMPTY_SHORT_HASH);
     const limits = { entries: ROWS_COMPARED_MAX, bytes: BYTES_READ_MAX };
     const { positions, reached: end } = isListed
       ? scanRange(this.store, first, source.end, limits)

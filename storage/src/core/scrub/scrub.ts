@@ -1,5 +1,5 @@
 import type { Words128 } from '@circlet/shared/hash/md5.ts';
-import { isNothing, NOTHING, xor } from '@circlet/shared/merkle/hash.ts';
+import { isEmptyHash, EMPTY_HASH, xor } from '@circlet/shared/merkle/hash.ts';
 import { type Range, rangeOf, wholeVnode } from '@circlet/shared/merkle/range.ts';
 import { LEAVES, TREE_DEPTH } from '@circlet/shared/merkle/tree.ts';
 import type { Now } from '@circlet/shared/host/machine.ts';
@@ -106,15 +106,15 @@ export class Scrub {
     const vnodes = new Map<number, Words128>();
     for (const [leaf, { hash }] of sums) {
       const vnode = Math.floor(leaf / LEAVES);
-      vnodes.set(vnode, xor(vnodes.get(vnode) ?? NOTHING, hash));
+      vnodes.set(vnode, xor(vnodes.get(vnode) ?? EMPTY_HASH, hash));
     }
     let vanished = 0;
     for (let at = this.next; at < end; ) {
       const vnode = Math.floor(at / LEAVES);
       const until = Math.min(end, (vnode + 1) * LEAVES);
       const coversVnode = until - at === LEAVES;
-      const difference = xor(vnodes.get(vnode) ?? NOTHING, this.trees.hash(wholeVnode(vnode)));
-      if (this.trees.isBuilt(vnode) && !(coversVnode && isNothing(difference))) {
+      const difference = xor(vnodes.get(vnode) ?? EMPTY_HASH, this.trees.hash(wholeVnode(vnode)));
+      if (this.trees.isBuilt(vnode) && !(coversVnode && isEmptyHash(difference))) {
         for (let leaf = at; leaf < until; leaf++) {
           const { hash, hasCorrupt } = sums.get(leaf) ?? NO_ROWS;
           if (this.isShort(this.leaf(leaf), hash) && !hasCorrupt) vanished++;
@@ -131,7 +131,7 @@ export class Scrub {
    * step.
    */
   private isShort(leaf: Range, hash: Words128): boolean {
-    return !isNothing(xor(hash, this.trees.hash(leaf))) && this.trees.recount(leaf) === 'short';
+    return !isEmptyHash(xor(hash, this.trees.hash(leaf))) && this.trees.recount(leaf) === 'short';
   }
 
   private get leaves(): number {
@@ -165,4 +165,4 @@ const PASS_MS_MIN = 60_000;
 const SLICE_BYTES_MIN = 1024 * 1024;
 const BYTES_PER_ROW = 2 * 1024;
 const NOTHING_FOUND: ScrubFindings = { suspects: [], vanished: 0, unindexed: [] };
-const NO_ROWS: Sum = { hash: NOTHING, hasCorrupt: false };
+const NO_ROWS: Sum = { hash: EMPTY_HASH, hasCorrupt: false };
