@@ -1,3 +1,10 @@
+// When a coordinator retries a write through a second lead, the write has two dots. A client may see and
+// supersede only one of them, and the other would bring the value back when it turns up. Replicas therefore
+// remember superseded write ids (rule 1).
+//
+// The later scenarios cover keys with more superseded ids than a context can carry. Such a context is
+// truncated, and only a replica that knows the omitted ids may apply the write.
+
 import type { Context } from '@circlet/shared/causality/context.ts';
 import type { Message } from '@circlet/shared/protocol/message.ts';
 import { describe, expect, it } from 'vitest';

@@ -1,3 +1,7 @@
+// No dot is ever issued twice (design principle 3, rule 4). If two writes shared a dot, replicas would treat
+// them as one and lose the other. A lead therefore starts a new actor whenever it cannot be sure of its last
+// counter.
+
 import { describe, expect, it } from 'vitest';
 import { Story } from '../story.ts';
 

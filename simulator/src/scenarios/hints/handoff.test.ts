@@ -1,3 +1,7 @@
+// Hinted handoff (rules 5 and 6). A fallback keeps one state per key, with the slots that still need it, and
+// deletes it only when each target has durably stored that exact state. A hint counts towards W, so dropping
+// it early could lose an acknowledged write.
+
 import { describe, expect, it } from 'vitest';
 import { keyNamed, Story } from '../story.ts';
 import { DAY_MS } from '../../world/world.ts';

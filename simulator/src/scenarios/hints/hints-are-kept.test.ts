@@ -1,3 +1,6 @@
+// An acknowledged hint is never dropped (rule 6). Limits apply when a hint is accepted, a hint follows its
+// slot to a new owner, and only an operator can discard one.
+
 import { must } from '@circlet/shared/assert.ts';
 import { describe, expect, it } from 'vitest';
 import { keyNamed, Story } from '../story.ts';

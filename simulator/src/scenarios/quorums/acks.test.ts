@@ -1,3 +1,6 @@
+// A successful write has W committed copies on W different replicas. These scenarios try to make one copy
+// count twice: with duplicated replies, with a hint for an owner that also replies, and with a cloned disk.
+
 import { describe, expect, it } from 'vitest';
 import { Story } from '../story.ts';
 

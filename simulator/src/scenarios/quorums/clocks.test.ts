@@ -1,3 +1,7 @@
+// A request carries its deadline in the receiver's clock, from an offset that the coordinator measures (rule
+// 15). With one shared deadline, a node whose clock is ahead would refuse everything, and one that is behind
+// would apply writes long after their clients gave up.
+
 import { describe, expect, it } from 'vitest';
 import { Story } from '../story.ts';
 import { DAY_MS } from '../../world/world.ts';

@@ -1,3 +1,7 @@
+// Lead requests can be duplicated, lost or delayed (rule 14). These scenarios show that a duplicate mints no
+// second dot, that a failure says `none` only if no lead can have committed, and when the coordinator tries
+// another lead.
+
 import { describe, expect, it } from 'vitest';
 import { Story } from '../story.ts';
 

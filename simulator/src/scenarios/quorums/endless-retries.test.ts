@@ -1,3 +1,6 @@
+// A client may retry a write under its Idempotency-Key any number of times. Each retry can mint another dot
+// on a fallback. These scenarios show that this blocks no handoff, leaks no memory and keeps contexts small.
+
 import { describe, expect, it } from 'vitest';
 import { Story } from '../story.ts';
 

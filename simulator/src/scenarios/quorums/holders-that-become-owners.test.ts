@@ -1,3 +1,6 @@
+// A membership change can make a fallback an owner of keys for which it still holds hints. Reads must keep
+// finding those writes, and the hints must not stall the change (rule 7).
+
 import { must } from '@circlet/shared/assert.ts';
 import { positionOf, vnodeOf } from '@circlet/shared/ring/position.ts';
 import { expect, it } from 'vitest';

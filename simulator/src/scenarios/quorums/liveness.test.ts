@@ -1,3 +1,6 @@
+// Availability and latency under load when pods crash, hang or restart. Requests that the failure does not
+// directly affect must neither fail nor slow down.
+
 import { describe, expect, it } from 'vitest';
 import type { ClientCall } from '../../world/call.ts';
 import { keyNamed, Story } from '../story.ts';

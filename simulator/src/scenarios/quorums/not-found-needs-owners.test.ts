@@ -1,3 +1,10 @@
+// A fallback that holds nothing is no evidence that a key is absent (rule 7). If empty fallbacks counted
+// towards R, an existing key would read as 404, If-None-Match would pass, and a delete without a context
+// would delete nothing.
+//
+// The converse also holds: a write that exists only in hints must be found, although the owners know nothing
+// of it.
+
 import { describe, expect, it } from 'vitest';
 import type { Failure } from '@circlet/coordinator/core/client.ts';
 import { Story } from '../story.ts';

@@ -1,3 +1,6 @@
+// The quorum parameters W, PW, R and PR with dead or hung owners: when fallbacks count, and what a failure
+// reports.
+
 import { describe, expect, it } from 'vitest';
 import { Story } from '../story.ts';
 

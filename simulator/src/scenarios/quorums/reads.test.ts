@@ -1,3 +1,6 @@
+// The read path: read repair, digests and hedges, corrupt rows, and session reads, which send a context and
+// must return a state at least that new.
+
 import { describe, expect, it } from 'vitest';
 import { Story } from '../story.ts';
 

@@ -1,3 +1,7 @@
+// A coordinator stops using a node that does not reply, and all its clients share that verdict. One client's
+// short timeout must not make healthy nodes look dead, but a node that really is unresponsive must still be
+// avoided.
+
 import { expect, it } from 'vitest';
 import { Story } from '../story.ts';
 

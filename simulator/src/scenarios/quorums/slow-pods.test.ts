@@ -1,3 +1,6 @@
+// A refill must make progress from a very slow source. If the receiver kept replacing its request before the
+// response arrived, it would discard every response and never finish.
+
 import { expect, it } from 'vitest';
 import { keyNamed, Story } from '../story.ts';
 

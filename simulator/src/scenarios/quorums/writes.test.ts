@@ -1,3 +1,6 @@
+// The write path: conditions, deletes, the sibling limit, retries of writes that are already superseded, and
+// clusters with fewer members than N.
+
 import { etagOf } from '@circlet/coordinator/core/request/etag.ts';
 import { historyOf } from '@circlet/shared/causality/history.ts';
 import { describe, expect, it } from 'vitest';

@@ -1,3 +1,6 @@
+// A key that is written continuously never has the same state on all owners at once. Reap rounds must still
+// prune it, and must still reap the other keys of its vnode (rule 8).
+
 import type { Context } from '@circlet/shared/causality/context.ts';
 import { describe, expect, it } from 'vitest';
 import { type RequestOptions, Story } from '../story.ts';

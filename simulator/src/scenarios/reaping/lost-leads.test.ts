@@ -1,3 +1,7 @@
+// Replicas refuse state that was read before a reap round began, so a coordinator with a write in flight must
+// have its lead reconfirm it (rule 8). These scenarios show that the response stays truthful when the lead
+// has lost the write or the write is superseded.
+
 import { describe, expect, it } from 'vitest';
 import { Story } from '../story.ts';
 

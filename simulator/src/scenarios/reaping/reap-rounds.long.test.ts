@@ -1,3 +1,10 @@
+// A reap round removes tombstones and prunes histories, once every member has attested that it holds no older
+// copy (rule 8). Afterwards nothing records the delete, so any old copy that got back in would resurrect the
+// value. These scenarios try late frames, old disks, backups and hints.
+//
+// They also show that a context which names reaped dots is still accepted (rule 9). Otherwise a session read
+// with it would fail with 503 forever.
+
 import { emptyState } from '@circlet/shared/causality/key-state.ts';
 import { headSize } from '@circlet/shared/causality/state-codec.ts';
 import { describe, expect, it } from 'vitest';
@@ -160,6 +167,8 @@ describe('reap rounds (rule 8)', () => {
     expect(story.found(story.get('p', { key: dead, r: 3 })).values).toEqual([]);
   });
 
+  // Epochs start again in a new generation. If the restored rows kept their high reap epochs, C would claim
+  // that the dot of "three" had been pruned.
   // @rule 9
   it('reap rounds of an earlier generation do not let a stale owner satisfy a session read in the new one', () => {
     const story = reapingCluster(15, { storage: 3 });

@@ -1,3 +1,7 @@
+// Expiry hides a value at the coordinator and changes nothing on the replicas (rule 21). If replicas dropped
+// expired values by their own clocks, the fastest clock would delete them for all. Reap rounds reclaim the
+// space later.
+
 import { describe, expect, it } from 'vitest';
 import { Story } from '../story.ts';
 

@@ -1,3 +1,6 @@
+// Only a reap round removes anything from a key state (design principle 6). With reaping off, a tombstone
+// stays forever, so no old copy can bring its value back, however much time has passed.
+
 import { describe, expect, it } from 'vitest';
 import { Story } from '../story.ts';
 import { DAY_MS } from '../../world/world.ts';

@@ -1,3 +1,7 @@
+// Automatic membership, as on Kubernetes: each pod starts with the zone of its machine and asks to join or
+// leave by itself, and no operator plans or commits a change. These scenarios show when the cluster acts on
+// such a request and when it must hold back.
+
 import { must } from '@circlet/shared/assert.ts';
 import { expect, it } from 'vitest';
 import { keyNamed, Story } from '../story.ts';

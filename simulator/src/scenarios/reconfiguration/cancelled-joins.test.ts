@@ -1,3 +1,6 @@
+// A node whose join was cancelled keeps the rows that it had fetched, and takes no part in later reap rounds.
+// If it could join again as an empty node, those rows would bring deleted values back (rules 8 and 10).
+
 import { describe, expect, it } from 'vitest';
 import { keyNamed, Story } from '../story.ts';
 

@@ -1,3 +1,7 @@
+// Membership changes that involve dead nodes (rule 10). A change must not start if it would wait forever for
+// a dead member, and a joining node that dies must not take write availability from keys whose old owners are
+// healthy.
+
 import { describe, expect, it } from 'vitest';
 import { keyNamed, Story } from '../story.ts';
 

@@ -1,3 +1,6 @@
+// A coordinator never returns to an older topology of its cluster (rule 11). It would otherwise send requests
+// to owners that have since been replaced.
+
 import { describe, expect, it } from 'vitest';
 import { Story } from '../story.ts';
 

@@ -1,3 +1,7 @@
+// A cluster can be wiped and founded again under the same name. Its epochs then start again at 1, so a
+// coordinator or disk from the earlier generation has a higher epoch. These scenarios show that the old
+// topology never takes over the new cluster (rules 11 and 12).
+
 import { decodeTopology } from '@circlet/shared/ring/topology.ts';
 import { describe, expect, it } from 'vitest';
 import type { Disk } from '../../world/disk.ts';
