@@ -95,7 +95,7 @@ it('pods that start while NATS is down respond to probes, report NATS as the cau
   expect(await put()).toMatchObject({ status: 503, problem: { reason: 'bus_down' } });
   await expect(circletOutput(cluster, 'status')).rejects.toMatchObject({
     code: 5,
-    stderr: expect.stringContaining('reaches no NATS server'),
+    stderr: expect.stringContaining('cannot reach a NATS server'),
   });
   await supervisor.start('nats-0');
   expect(await starts).toEqual(pods.map(() => ({ status: 'fulfilled' })));

@@ -72,7 +72,7 @@ describe('backup', () => {
     const ran = await run('storage-0');
     expect(ran.code).toBe(EXIT.failure);
     expect(ran.stderr).toMatch(
-      /^circlet: cannot back up: backup_refused \(409\): storage-0 has no place for backups: start it with --backup-dir\. \[trace \w{32}\]\n$/,
+      /^circlet: cannot back up: backup_refused \(409\): storage-0 has no backup directory: start it with --backup-dir\. \[trace \w{32}\]\n$/,
     );
   });
 

@@ -71,7 +71,7 @@ test('set changes what it names, takes back what has no value, and leaves the ot
 test('set says what the cluster refuses, and asks it nothing of what is no property', async () => {
   const refused = await run('set', bucket, 'r=4');
   expect([refused.code, refused.stdout.length]).toEqual([EXIT.usage, 0]);
-  expect(refused.stderr).toContain('r can be 3 at most: there are so many copies of a key.');
+  expect(refused.stderr).toContain('r must be at most 3, the number of replicas of a key.');
   expect((await run('set', bucket, 'r')).code).toBe(EXIT.usage);
   expect((await run('set', '..', 'r=1')).code).toBe(EXIT.usage);
   expect(proxy.seen).toHaveLength(2);

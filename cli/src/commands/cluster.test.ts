@@ -366,7 +366,7 @@ describe('where', () => {
     const ran = await run('watch', '--admin', cluster.url);
     expect(ran.code).toBe(EXIT.failure);
     expect(ran.stderr).toContain(
-      'not_found (404, no_route): There is nothing at this path. GET /openapi.json of the public port lists what there is. Name the admin listener of a coordinator (its --admin-listen) with --admin or CIRCLET_ADMIN.',
+      'not_found (404, no_route): No route matches this path. GET /openapi.json on the public port lists the routes. Name the admin listener of a coordinator (its --admin-listen) with --admin or CIRCLET_ADMIN.',
     );
   });
 

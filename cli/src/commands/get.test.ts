@@ -220,7 +220,7 @@ test('a quorum that was missed: what was needed, what was there, and what to do'
   const ran = await get(bucket, 'k', '--pr', '2');
   expect([ran.code, ran.stdout.length]).toEqual([5, 0]);
   expect(ran.stderr).toMatch(
-    /^circlet: cannot read b\d+\/k: quorum_unavailable \(503, nodes_down\): .* 2 owners of this key were needed, and 1 could be had\. .* "circlet status" shows which nodes are down\. \[trace \w{32}\]\n$/,
+    /^circlet: cannot read b\d+\/k: quorum_unavailable \(503, nodes_down\): .* 2 owners of this key were needed, but 1 could be reached\. .* "circlet status" shows which nodes are down\. \[trace \w{32}\]\n$/,
   );
 });
 

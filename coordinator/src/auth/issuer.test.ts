@@ -201,7 +201,7 @@ describe("the provider's keys", () => {
     expect(provider.requests.filter((path) => path === '/keys')).toHaveLength(2);
   });
 
-  it('a provider that is down is not asked again for each token', async () => {
+  it('a provider that is down is not contacted again for each token', async () => {
     const provider = await mockProvider(KEY);
     provider.override = () => ({ status: 503 });
     const { status } = await coordinator({ issuer: provider.issuer, fetchGapMs: 600_000 });

@@ -125,7 +125,7 @@ async function download(url: string): Promise<string> {
   if (response.ok) return text;
   const needsCredentials = response.status === 401 || response.status === 403;
   throw new Error(
-    `${url} answers ${response.status}${needsCredentials ? ': give the keys with --oidc-jwks' : ''}`,
+    `${url} responded ${response.status}${needsCredentials ? ': give the keys with --oidc-jwks' : ''}`,
   );
 }
 

@@ -21,7 +21,7 @@ function broken(breakIt: (cluster: MemoryCluster) => unknown) {
 }
 
 it.each<[string, string, (cluster: MemoryCluster) => unknown]>([
-  ['bus_down', 'no NATS server', (cluster) => (cluster.connected = false)],
+  ['bus_down', 'cannot reach a NATS server', (cluster) => (cluster.connected = false)],
   ['bus_down', 'storage pods is unknown', (cluster) => (cluster.busFault = 'stalled')],
   [
     'bus_refused',

@@ -115,10 +115,10 @@ export class ChangeRequests {
       .filter(({ keys }) => keys !== 0);
   }
 
-  private respond(answer: TopologyChangeResponse, planDigest: TopologyDigest | undefined): HandlerResult {
-    if (answer.kind === 'untold')
-      return { problem: noResponseProblem(answer.why, planDigest !== undefined), headers: {} };
-    const { status, document, epoch, reason } = answer;
+  private respond(response: TopologyChangeResponse, planDigest: TopologyDigest | undefined): HandlerResult {
+    if (response.kind === 'untold')
+      return { problem: noResponseProblem(response.why, planDigest !== undefined), headers: {} };
+    const { status, document, epoch, reason } = response;
     switch (status) {
       case 'refused':
         return { problem: refused(reason), headers: {} };
@@ -127,7 +127,7 @@ export class ChangeRequests {
         const ring = ringOf(this.port.cluster);
         return uncachedReply(200, {
           status,
-          digest: hexOf(answer.digest),
+          digest: hexOf(response.digest),
           epoch: document.epoch,
           transfers: transferStats(document, this.bytesOf),
           givenUp: this.givenUp(document),
@@ -140,12 +140,12 @@ export class ChangeRequests {
       case 'proposed':
         return uncachedReply(202, {
           status,
-          digest: hexOf(planDigest ?? answer.digest),
+          digest: hexOf(planDigest ?? response.digest),
         } satisfies ChangeProgress);
       case 'chosen':
         return uncachedReply(200, {
           status,
-          digest: hexOf(planDigest ?? answer.digest),
+          digest: hexOf(planDigest ?? response.digest),
           epoch,
         } satisfies ChangeProgress);
       default:

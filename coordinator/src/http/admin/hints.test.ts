@@ -96,7 +96,7 @@ describe('POST /v1/hints/losses', () => {
       { status: 'losing', ...sums },
       { status: 'lost', ...sums },
     ]);
-    expect(test.discardRequests).toEqual([undefined, 5, 5].map((look) => ({ ...PAIR, look })));
+    expect(test.discardRequests).toEqual([undefined, 5, 5].map((previewId) => ({ ...PAIR, previewId })));
   });
 
   it.each<[HintDiscardResponse, number, string, string | undefined]>([

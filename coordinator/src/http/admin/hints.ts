@@ -102,9 +102,9 @@ function parsePreviewId(path: string): number {
   return Number(text);
 }
 
-function respond(answer: HintDiscardResponse): HandlerResult {
-  if (answer.kind === 'untold') return { problem: noResponseProblem(answer.why), headers: {} };
-  const { status, previewId, keys, bytes, oldestAgeMs } = answer;
+function respond(response: HintDiscardResponse): HandlerResult {
+  if (response.kind === 'untold') return { problem: noResponseProblem(response.why), headers: {} };
+  const { status, previewId, keys, bytes, oldestAgeMs } = response;
   switch (status) {
     case 'shown':
       return uncachedReply(200, {
