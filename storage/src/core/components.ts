@@ -170,11 +170,11 @@ export class Components {
     });
     this.handoff.adopt(this.hints);
     this.hintDiscard.adopt(this.hints);
+    this.proposer.adopt(step, ring);
+    this.planner.adopt(ring);
     this.refillScheduler.clear();
     this.refillClient.adopt(ring, trees, isMember);
     this.refillServer.adopt(ring, trees);
-    this.proposer.adopt(step, ring);
-    this.planner.adopt(ring);
     // A non-member has no reconfiguration and so keeps its rows: nothing proves that they exist elsewhere.
     this.reconfiguration = self && new Reconfiguration(this, ring, self, trees, this.hints);
     this.readiness.setOpen(!this.hasOutdatedRows);
