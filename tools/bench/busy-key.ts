@@ -1,10 +1,11 @@
 import { Command } from 'commander';
 import { startLocalCluster } from '@circlet/cluster/local-cluster.ts';
-import { type Answered, Client, type Measured, measure } from './load.ts';
+import { type BenchResponse, Client, type PhaseResult, measure } from './load.ts';
 
 /**
- * `npm run bench:busy-key`: whether a key gets dearer the more often it was written. Each workload rewrites one key, and
- * then alternates between that key and a new one, so that both are measured on the same warm processes at the same time.
+ * `npm run bench:busy-key`: whether writes to a key get more expensive the more often it has been written.
+ * Each workload rewrites one key, then alternates between that key and a new one, so that both are measured
+ * on the same warm processes at the same time.
  */
 interface Workload {
   readonly name: string;
@@ -26,9 +27,9 @@ const RATIO_MAX = 1.5;
 const VALUE = Buffer.alloc(256, 1);
 
 const command = new Command('bench:busy-key')
-  .argument('[workloads...]', `some of ${WORKLOADS.map(({ name }) => name).join(', ')}`)
+  .argument('[workloads...]', `any of ${WORKLOADS.map(({ name }) => name).join(', ')}`)
   .option('--writes <n>', 'rewrites of the key before it is measured', Number, 100_000)
-  .option('--window <n>', 'writes of each measurement', Number, 1_000)
+  .option('--window <n>', 'writes per measurement', Number, 1_000)
   .parse();
 const { writes, window } = command.opts<{ writes: number; window: number }>();
 const unknown = command.args.find((name) => !WORKLOADS.some((workload) => workload.name === name));
@@ -37,7 +38,9 @@ if (unknown !== undefined) command.error(`there is no workload "${unknown}"`);
 const cluster = await startLocalCluster({ storage: 3, coordinators: 2 });
 const http = new Client(cluster.urls, 64);
 
-/** One key and its writers. Where siblings are kept, each write reads first and replaces what it read. */
+/**
+ * One key and its writers. In a bucket that keeps siblings, each write reads first and replaces what it read.
+ */
 class BusyKey {
   headBytes = 0;
   refused = 0;
@@ -50,7 +53,7 @@ class BusyKey {
     this.path = `/v1/kv/${workload.bucket}/${workload.name}-${name}`;
   }
 
-  async rewrite(operations: number): Promise<Measured> {
+  async rewrite(operations: number): Promise<PhaseResult> {
     const { name, writers } = this.workload;
     const run = (writer: number): Promise<void> => this.write(writer);
     const measured = await measure({
@@ -68,7 +71,9 @@ class BusyKey {
     const { bucket, isSequenced } = this.workload;
     const headers: Record<string, string> = {};
     if (bucket === 'siblings') {
-      const context = this.noted(await http.request(writer, 'GET', this.path)).headers['circlet-context'];
+      const context = this.recordResponse(await http.request(writer, 'GET', this.path)).headers[
+        'circlet-context'
+      ];
       if (typeof context === 'string') headers['circlet-context'] = context;
     }
     if (isSequenced) {
@@ -76,20 +81,21 @@ class BusyKey {
       headers['idempotency-key'] = `writer-${writer}`;
       headers['circlet-sequence'] = `${this.sequences[writer]}`;
     }
-    this.noted(await http.request(writer, 'PUT', this.path, VALUE, headers));
+    this.recordResponse(await http.request(writer, 'PUT', this.path, VALUE, headers));
   }
 
-  private noted(answer: Answered): Answered {
-    if (answer.status > 300 && answer.status !== 404) throw new Error(`answered ${answer.status}`);
-    const fields = Object.entries(answer.headers).map(([name, value]) => `${name}: ${String(value)}\r\n`);
+  private recordResponse(response: BenchResponse): BenchResponse {
+    if (response.status > 300 && response.status !== 404)
+      throw new Error(`unexpected status ${response.status}`);
+    const fields = Object.entries(response.headers).map(([name, value]) => `${name}: ${String(value)}\r\n`);
     this.headBytes = Math.max(this.headBytes, fields.join('').length);
-    return answer;
+    return response;
   }
 }
 
 const median = (numbers: readonly number[]): number =>
   numbers.toSorted((a, b) => a - b)[numbers.length >> 1] ?? Number.NaN;
-const say = (...cells: readonly (string | number)[]): boolean =>
+const printRow = (...cells: readonly (string | number)[]): boolean =>
   process.stdout.write(
     `${cells.map((cell, i) => (i === 0 ? `${cell}`.padEnd(18) : `${cell}`.padStart(12))).join('')}\n`,
   );
@@ -107,7 +113,7 @@ async function compare(workload: Workload): Promise<boolean> {
     oldUs.push((await old.rewrite(window)).serverCpuUs);
   }
   const ratio = median(oldUs) / median(newUs);
-  say(
+  printRow(
     workload.name,
     median(newUs).toFixed(0),
     median(oldUs).toFixed(0),
@@ -120,9 +126,9 @@ async function compare(workload: Workload): Promise<boolean> {
 
 try {
   const { status } = await http.request(0, 'PUT', '/v1/buckets/lww', Buffer.from('{"reconcile": "lww"}'));
-  if (status !== 200) throw new Error(`the bucket was not set: ${status}`);
-  process.stdout.write(`Server CPU per write of a new key, and of one after ${writes} rewrites\n`);
-  say('workload', 'new, µs', 'old, µs', 'ratio', 'head, bytes', 'refused');
+  if (status !== 200) throw new Error(`could not configure the bucket: status ${status}`);
+  process.stdout.write(`Server CPU per write, for a new key and for a key after ${writes} rewrites\n`);
+  printRow('workload', 'new, µs', 'old, µs', 'ratio', 'head, bytes', 'refused');
   for (const workload of WORKLOADS) {
     const isWanted = command.args.length === 0 || command.args.includes(workload.name);
     if (isWanted && !(await compare(workload))) process.exitCode = 1;

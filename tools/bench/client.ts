@@ -3,8 +3,9 @@ import { type Bucket, connect } from '@circlet/client/index.ts';
 import { startCluster } from '@circlet/cluster/testing.ts';
 
 /**
- * `npm run bench:client`: the CPU time that the client's process spends on a call, with its `node:http` transport and with
- * Node's `fetch`. The cluster runs in another process. The transports take turns, and the median round of each counts.
+ * `npm run bench:client`: the client's CPU time per call, with its `node:http` transport and with Node's
+ * `fetch`. The cluster runs in another process. The transports alternate, and the median round of each is
+ * reported.
  */
 const { calls, rounds, concurrency } = new Command('bench:client')
   .option('--calls <n>', 'calls in each round', Number, 2_000)
@@ -14,13 +15,13 @@ const { calls, rounds, concurrency } = new Command('bench:client')
   .opts<{ calls: number; rounds: number; concurrency: number }>();
 
 const VALUE = { text: 'x'.repeat(245) };
-type Call = (bucket: Bucket<unknown>, key: string) => Promise<unknown>;
-const CALLS: Record<string, Call> = {
+type BucketCall = (bucket: Bucket<unknown>, key: string) => Promise<unknown>;
+const CALLS: Record<string, BucketCall> = {
   set: (bucket, key) => bucket.set(key, VALUE),
   get: (bucket, key) => bucket.get(key),
 };
 
-async function cpuUsPerCall(bucket: Bucket<unknown>, call: Call): Promise<number> {
+async function cpuUsPerCall(bucket: Bucket<unknown>, call: BucketCall): Promise<number> {
   let started = 0;
   const before = process.cpuUsage();
   const lanes = Array.from({ length: concurrency }, async (_, lane) => {

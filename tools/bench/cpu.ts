@@ -1,28 +1,32 @@
 import { execFileSync } from 'node:child_process';
 import { readFileSync } from 'node:fs';
 
-/** What processes have used, from /proc: the figure that survives a noisy machine. Linux only. */
+/**
+ * Resource usage of processes, read from /proc (Linux only). CPU time is more stable than throughput on a
+ * noisy machine.
+ */
 const TICK_US = 1e6 / Number(execFileSync('getconf', ['CLK_TCK'], { encoding: 'utf8' }));
 
-/** User plus system microseconds of all threads of the processes so far. */
+/** Returns the user plus system CPU time of the processes so far, over all threads, in microseconds. */
 export function cpuUs(pids: readonly number[]): number {
   let ticks = 0;
   for (const pid of pids) {
     const stat = readFileSync(`/proc/${pid}/stat`, 'utf8');
-    // Behind the name, which may contain anything: state is the first field, utime the 12th, stime the 13th.
+    // The process name may contain any character, so count from its end: state is the first field, utime the
+    // 12th, stime the 13th.
     const fields = stat.slice(stat.lastIndexOf(')') + 2).split(' ');
     ticks += Number(fields[11]) + Number(fields[12]);
   }
   return ticks * TICK_US;
 }
 
-/** The most memory that the process has had resident, MiB. */
+/** Returns the peak resident memory of the process. */
 export function peakMiB(pid: number): number {
   const status = readFileSync(`/proc/${pid}/status`, 'utf8');
   return Number(/^VmHWM:\s+(\d+)/m.exec(status)?.[1]) / 1024;
 }
 
-/** Cache flushes that all disks of the machine have completed. */
+/** Returns the number of cache flushes that the machine's disks have completed. */
 export function deviceFlushes(): number {
   return readFileSync('/proc/diskstats', 'utf8')
     .split('\n')

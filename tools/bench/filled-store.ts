@@ -5,7 +5,7 @@ import { positionOf, prefixOf } from '@circlet/shared/ring/position.ts';
 import type { Locator } from '@circlet/storage/core/store/store.ts';
 import { SqliteStore } from '@circlet/storage/sqlite/sqlite-store.ts';
 
-/** The n-th of many keys of the bucket `bench`. */
+/** Returns the name of the nth key in the bucket `bench`. */
 export const nameOf = (n: number) => `k${String(n).padStart(8, '0')}`;
 
 const bytesOf = (text: string) => new TextEncoder().encode(text);
@@ -15,23 +15,28 @@ function locatorOf(name: string): Locator {
   return { prefix: prefixOf(positionOf(key)), key };
 }
 
-/** Gives a stopped pod the keys that a day of writes would have: every one the row of the first, under a name of its own. */
+/**
+ * Fills a stopped pod's store by copying the first key's row to `keys` keys, which is much faster than
+ * writing them. Returns the row count.
+ */
 export async function fillStore(dataDir: string, keys: number): Promise<number> {
   const store = new SqliteStore({ path: join(dataDir, 'store.sqlite'), cacheKiB: 64 * 1024 });
   try {
     const row = store.get('rows', locatorOf(nameOf(0)));
     if (row.kind !== 'found') throw new Error(`the row to copy is ${row.kind}`);
     const locators = Array.from({ length: keys }, (_, n) => locatorOf(nameOf(n)));
-    // In ring order, as the file lies: in any other each would rewrite another page.
+    // Insert in ring order, the order of the file. In any other order each row would rewrite a different
+    // page.
     locators.sort((a, b) => a.prefix - b.prefix);
     for (let n = 0; n < keys; n += 10_000) {
       store.begin();
-      for (const at of locators.slice(n, n + 10_000)) store.put('rows', at, row.value);
+      for (const locator of locators.slice(n, n + 10_000)) store.put('rows', locator, row.value);
       store.commit();
       // Ctrl-C is handled only between turns of the event loop.
       await setImmediate();
     }
-    // The Merkle trees that the pod saved when it stopped do not have these rows, and would be mended leaf by leaf for hours.
+    // Discard the Merkle trees that the pod saved on shutdown. They lack these rows, and correcting them leaf
+    // by leaf would take hours.
     store.begin();
     store.writeMeta('trees', new Uint8Array(0));
     store.commit();

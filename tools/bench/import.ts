@@ -7,24 +7,25 @@ import { formatTable } from '../../cli/src/output/table.ts';
 import type { Measurement, ReaderName } from './import-reader.ts';
 
 /**
- * `npm run bench:import`: the CPU time and peak memory of reading generated files for `circlet import`, without a cluster. Each
- * measurement has a process of its own. Exits with 1 if a reader of ours loses records, or its memory grows with the file.
+ * `npm run bench:import`: the CPU time and peak memory of reading generated files for `circlet import`,
+ * without a cluster. Each measurement runs in its own process. Exits with 1 if Circlet's reader loses
+ * records, or if its memory grows with the file size.
  */
 const { megabytes, large, before } = new Command('bench:import')
   .option('--megabytes <n>', 'size of the files on which readers are compared', Number, 20)
   .option(
     '--large [files...]',
-    'instead, compare the peak memory for 100 MB and 1 GB, of all files or of these',
+    'instead, compare peak memory at 100 MB and 1 GB, for the named files or for all',
   )
   .option('--before <commit>', 'a commit with the earlier readers', '47e5820')
   .parse()
   .opts<{ megabytes: number; large?: true | string[]; before: string }>();
-if (!(megabytes > 0)) throw new Error('--megabytes has to be a number above 0');
+if (!(megabytes > 0)) throw new Error('--megabytes must be a positive number');
 
 const GROWTH_MAX = 1.5;
 const ROOT = join(import.meta.dirname, '../..');
 
-interface Shape {
+interface FileShape {
   readonly file: string;
   readonly head: string;
   readonly row: (id: number) => string;
@@ -37,16 +38,16 @@ const jsonRow = (id: number): string =>
   `{"id":${id},"name":"Zürich ${id}","also":"Zurich, Zurigo","population":${id * 7},"at":[47.36667,8.55]}`;
 const HEADER = 'id,name,also,country,kind,population,latitude,longitude\n';
 
-const CSV: Shape = { file: 'rows.csv', head: HEADER, row: csvRow, tail: '' };
-const NDJSON: Shape = { file: 'rows.ndjson', head: '', row: (id) => `${jsonRow(id)}\n`, tail: '' };
-const ARRAY: Shape = {
+const CSV: FileShape = { file: 'rows.csv', head: HEADER, row: csvRow, tail: '' };
+const NDJSON: FileShape = { file: 'rows.ndjson', head: '', row: (id) => `${jsonRow(id)}\n`, tail: '' };
+const ARRAY: FileShape = {
   file: 'array.json',
   head: '[',
   row: (id) => (id === 0 ? '' : ',') + jsonRow(id),
   tail: ']',
 };
 /** Each of these is one record that never ends. */
-const ENDLESS: readonly Shape[] = [
+const ENDLESS: readonly FileShape[] = [
   { file: 'open-quote.csv', head: `${HEADER}0,"`, row: () => `${'x'.repeat(99)}\n`, tail: '' },
   { file: 'one-line.ndjson', head: '', row: jsonRow, tail: '' },
   { file: 'open-quote.json', head: '[{"id":"', row: () => 'x'.repeat(100), tail: '' },
@@ -68,8 +69,8 @@ function print(rows: readonly Readonly<Record<string, string | number>>[]): void
   process.stdout.write(formatTable(columns, rows));
 }
 
-/** Returns the number of rows. */
-function generate({ file, head, row, tail }: Shape, size: number): number {
+/** Writes a file of about `size` MB, and returns its number of rows. */
+function generate({ file, head, row, tail }: FileShape, size: number): number {
   const fd = openSync(join(folder, file), 'w');
   writeFileSync(fd, head);
   let rows = 0;
@@ -83,7 +84,7 @@ function generate({ file, head, row, tail }: Shape, size: number): number {
   return rows;
 }
 
-function measure(reader: ReaderName, { file }: Shape): Measurement {
+function measure(reader: ReaderName, { file }: FileShape): Measurement {
   const args = [join(import.meta.dirname, 'import-reader.ts'), reader, join(folder, file), folder];
   return JSON.parse(execFileSync(process.execPath, args, { encoding: 'utf8' }));
 }
@@ -95,14 +96,15 @@ function compareReaders(): void {
   });
   execFileSync('tar', ['-x', '-C', folder], { input: archive });
   symlinkSync(join(ROOT, 'node_modules'), join(folder, 'node_modules'));
-  const cases: [Shape, ReaderName[], string][] = [
+  const cases: [FileShape, ReaderName[], string][] = [
     [CSV, ['current', 'before', 'csv-parse'], '1,"Best" city,,,,,,\n'],
     [NDJSON, ['current', 'before'], '{"id":tru}\n'],
     [ARRAY, ['current', '@streamparser/json'], ',{"id":tru}'],
   ];
   const table = cases.flatMap(([shape, readers, malformed]) => {
     const rows = generate(shape, megabytes);
-    // Without other quotes, as most CSV is: a later quote would end the damage by chance.
+    // Leave out all other quotes, as in most CSV files: a later quote would close the malformed one by
+    // chance.
     const row = (id: number): string =>
       id === 1 ? malformed : shape.row(id).replace(/,"Zurich, Zurigo"/, ',Zurich');
     const damaged = { ...shape, file: `damaged-${shape.file}`, row };
@@ -117,7 +119,7 @@ function compareReaders(): void {
         'MB/CPU-s': Math.round(megabytes / cpuSeconds),
         'records/CPU-s': Math.round(records / cpuSeconds),
         'peak MiB': peakMiB,
-        'kept beside a malformed one': `${kept} of ${good}`,
+        'kept around a malformed record': `${kept} of ${good}`,
       };
     });
   });

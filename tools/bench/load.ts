@@ -11,7 +11,7 @@ export interface Phase {
   readonly servers: Readonly<Record<string, readonly number[]>>;
 }
 
-export interface Measured {
+export interface PhaseResult {
   readonly name: string;
   readonly operations: number;
   readonly errors: number;
@@ -24,7 +24,8 @@ export interface Measured {
   readonly p999Ms: number;
 }
 
-export async function measure({ name, clients, operations, run, servers }: Phase): Promise<Measured> {
+/** Runs a phase and returns its throughput, latency and server CPU per successful operation. */
+export async function measure({ name, clients, operations, run, servers }: Phase): Promise<PhaseResult> {
   const latencies: number[] = [];
   let next = 0;
   let errors = 0;
@@ -64,13 +65,13 @@ export async function measure({ name, clients, operations, run, servers }: Phase
   };
 }
 
-export interface Answered {
+export interface BenchResponse {
   readonly status: number;
   readonly headers: Record<string, string | string[] | undefined>;
   readonly body: Buffer;
 }
 
-/** The least HTTP client that keeps connections: what it costs is not the servers'. */
+/** A minimal keep-alive HTTP client, so that the load generator takes little CPU from the servers. */
 export class Client {
   private readonly pools: readonly Pool[];
 
@@ -86,13 +87,13 @@ export class Client {
     path: string,
     body: Buffer | null = null,
     headers: Record<string, string> = {},
-  ): Promise<Answered> {
+  ): Promise<BenchResponse> {
     const pool = this.pools[client % this.pools.length] as Pool;
-    const answer = await pool.request({ method, path, body, headers });
+    const response = await pool.request({ method, path, body, headers });
     return {
-      status: answer.statusCode,
-      headers: answer.headers,
-      body: Buffer.from(await answer.body.arrayBuffer()),
+      status: response.statusCode,
+      headers: response.headers,
+      body: Buffer.from(await response.body.arrayBuffer()),
     };
   }
 

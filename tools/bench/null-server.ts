@@ -1,7 +1,9 @@
 import { serve } from '@hono/node-server';
 import { Hono } from 'hono';
 
-/** The floor of the HTTP layer: Hono on node-server with one route that stores nothing. Prints its port. */
+/**
+ * The baseline for the HTTP layer: Hono on node-server with one route that stores nothing. Prints its port.
+ */
 const app = new Hono();
 const value = Buffer.alloc(256, 'x');
 app.put('/kv/:key', async (c) => {

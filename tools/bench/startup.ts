@@ -21,7 +21,7 @@ const { rounds } = new Command('bench:startup')
   .option('--rounds <n>', 'starts of each server', Number, 15)
   .parse()
   .opts<{ rounds: number }>();
-if (!Number.isInteger(rounds) || rounds < 1) throw new Error('--rounds has to be a whole number from 1');
+if (!Number.isInteger(rounds) || rounds < 1) throw new Error('--rounds must be a positive integer');
 
 const TOKEN = randomUUID();
 const KEY_PATH = '/v1/kv/bench/key';
@@ -48,7 +48,10 @@ function statusOf(port: number, path: string): Promise<number | undefined> {
   });
 }
 
-/** Both servers print their port, so nothing polls beside them while they start. */
+/**
+ * Returns the time from spawn to the first 200. Both servers print their port, so no polling competes with
+ * them while they start.
+ */
 async function startupMs({ args, env, path }: Server, cache: NodeJS.ProcessEnv): Promise<number> {
   const beganMs = performance.now();
   const child = spawn(process.execPath, args, {
@@ -77,7 +80,10 @@ async function emptyServer(directory: string): Promise<Server> {
   return { args: [join(directory, 'null-server.mjs')], env: {}, path: '/kv/key' };
 }
 
-/** As it is deployed: with the flags of its first line, an access file, and a bucket that has properties. */
+/**
+ * Configures a coordinator as it is deployed: with the V8 flags of its shebang line, an access file, and a
+ * bucket that has properties.
+ */
 async function coordinator(cluster: LocalCluster, directory: string): Promise<Server> {
   for (const [path, body] of [
     ['/v1/buckets/bench', '{"reconcile": "lww"}'],

@@ -9,28 +9,27 @@ import { cpuUs } from './cpu.ts';
 import { Client, measure } from './load.ts';
 
 /**
- * `npm run bench:telemetry`: what traces cost the servers, as a ratio of CPU per operation. Two clusters take short turns, so that
- * whatever else the machine does meets both alike, and their CPU counts between the turns too: that is when spans are sent.
- * The one that is started first tends to cost some per cent more, so each comparison is made in both orders, with new clusters.
+ * `npm run bench:telemetry`: the overhead of tracing, as a ratio of server CPU per operation. Two clusters
+ * alternate in short rounds, so that other load on the machine affects both equally. CPU time between a
+ * cluster's rounds counts too, because spans are exported then. The cluster that starts first tends to use a
+ * few per cent more, so each comparison runs in both orders, with new clusters.
  */
 const { clients, rounds, against } = new Command('bench:telemetry')
   .option('--clients <n>', 'callers in the closed loop', Number, 32)
-  .option(
-    '--rounds <n>',
-    'turns of each cluster, of a thousand operations; as many come before and do not count',
-    Number,
-    150,
-  )
-  .option('--against <dir>', 'another checkout to run beside them, without traces')
+  .option('--rounds <n>', 'rounds of 1,000 operations per cluster, after as many warm-up rounds', Number, 150)
+  .option('--against <dir>', 'another checkout to compare with, without traces')
   .parse()
   .opts<{ clients: number; rounds: number; against?: string }>();
 
-const TURN_OPERATIONS = 1_000;
+const ROUND_OPERATIONS = 1_000;
 const KEYS = 5_000;
 const VALUE = Buffer.alloc(256, 'v');
-const say = (line: string) => process.stdout.write(`${line}\n`);
+const print = (line: string) => process.stdout.write(`${line}\n`);
 
-/** By the ratio that is sampled: requests whose span has arrived. An SDK that drops them would look cheap. */
+/**
+ * The number of request spans received, by sampling ratio. An SDK that dropped spans would otherwise look
+ * cheap.
+ */
 const arrived = new Map<number, number>();
 const collector = createServer((request, response) => {
   const ratio = Number(request.url?.slice(1));
@@ -43,11 +42,12 @@ const collector = createServer((request, response) => {
     () => response.destroy(),
   );
 }).listen(0, '127.0.0.1');
-// As real ones do: Node's five seconds would end the connection between any two batches.
+// Keep connections open, as real collectors do. Node's default of five seconds would close the connection
+// between any two exports.
 collector.keepAliveTimeout = 60_000;
 await once(collector, 'listening');
 
-interface Case {
+interface BenchCase {
   readonly name: string;
   readonly ratio: number;
   readonly cluster: LocalCluster;
@@ -55,7 +55,7 @@ interface Case {
   readonly contexts: Map<number, string>;
 }
 
-async function started(name: string, ratio: number, root?: string): Promise<Case> {
+async function startCase(name: string, ratio: number, root?: string): Promise<BenchCase> {
   const env = {
     OTEL_EXPORTER_OTLP_TRACES_ENDPOINT: `http://127.0.0.1:${(collector.address() as AddressInfo).port}/${ratio}`,
     OTEL_TRACES_SAMPLER: 'parentbased_traceidratio',
@@ -68,8 +68,8 @@ async function started(name: string, ratio: number, root?: string): Promise<Case
   return { name, ratio, cluster, client: new Client(cluster.urls, clients), contexts: new Map() };
 }
 
-/** A put that replaces the last one, and a get of it. */
-async function putAndGet({ client, contexts }: Case, caller: number, key: number): Promise<void> {
+/** Overwrites a key and reads it back. */
+async function putAndGet({ client, contexts }: BenchCase, caller: number, key: number): Promise<void> {
   const path = `/v1/kv/bench/k${key}`;
   const context = contexts.get(key);
   const put = await client.request(
@@ -84,38 +84,47 @@ async function putAndGet({ client, contexts }: Case, caller: number, key: number
   if (put.status !== 204 || get.status !== 200) throw new Error(`${put.status} ${get.status}`);
 }
 
-async function play(cases: readonly Case[], what: string, times: number): Promise<void> {
-  const pairs = TURN_OPERATIONS / 2;
+async function runRounds(cases: readonly BenchCase[], label: string, times: number): Promise<void> {
+  const pairs = ROUND_OPERATIONS / 2;
   for (let round = 0; round < times; round++) {
-    if (round % 25 === 0) say(`${what}: round ${round + 1} of ${times}`);
-    // Always in one order: a cluster with two turns in a row would find the caches warm.
-    for (const of of cases) {
-      const run = (caller: number, n: number) => putAndGet(of, caller, (round * pairs + n) % KEYS);
-      const { errors } = await measure({ name: of.name, clients, operations: pairs, run, servers: {} });
+    if (round % 25 === 0) print(`${label}: round ${round + 1} of ${times}`);
+    // Keep the order fixed: a cluster that ran twice in a row would find the CPU caches warm.
+    for (const benchCase of cases) {
+      const run = (caller: number, n: number) => putAndGet(benchCase, caller, (round * pairs + n) % KEYS);
+      const { errors } = await measure({
+        name: benchCase.name,
+        clients,
+        operations: pairs,
+        run,
+        servers: {},
+      });
       if (errors > 0)
-        throw new Error(`${errors} requests to "${of.name}" failed, so its figure would say nothing`);
+        throw new Error(`${errors} requests to "${benchCase.name}" failed, so its measurement is invalid`);
     }
   }
 }
 
-type Setup = Parameters<typeof started>;
+type Setup = Parameters<typeof startCase>;
 
-/** Microseconds of server CPU for an operation of each, after as many rounds that do not count. */
+/**
+ * Returns each setup's server CPU per operation in microseconds, measured after the same number of warm-up
+ * rounds.
+ */
 async function costs(times: number, setups: readonly Setup[]): Promise<readonly number[]> {
-  const cases: Case[] = [];
+  const cases: BenchCase[] = [];
   try {
-    for (const setup of setups) cases.push(await started(...setup));
-    await play(cases, 'warming up', times);
+    for (const setup of setups) cases.push(await startCase(...setup));
+    await runRounds(cases, 'warming up', times);
     arrived.clear();
     const before = cases.map(({ cluster }) => cpuUs(cluster.pids()));
     const beganMs = performance.now();
-    await play(cases, 'measuring', times);
-    const operations = times * TURN_OPERATIONS;
+    await runRounds(cases, 'measuring', times);
+    const operations = times * ROUND_OPERATIONS;
     const perSecond = Math.round((1000 * operations) / (performance.now() - beganMs));
     const used = cases.map(({ cluster }, i) => (cpuUs(cluster.pids()) - (before[i] ?? 0)) / operations);
     for (const [i, { name, ratio }] of cases.entries()) {
       const share = (100 * (arrived.get(ratio) ?? 0)) / operations;
-      say(
+      print(
         `  ${name.padEnd(10)} ${used[i]?.toFixed(0)} µs, ${perSecond} operations a second, traces of ${share.toFixed(1)} % arrived`,
       );
     }
@@ -128,7 +137,9 @@ async function costs(times: number, setups: readonly Setup[]): Promise<readonly 
   }
 }
 
-/** A line of the table: the ratio to a cluster without traces, and what it was in each order. */
+/**
+ * Returns a table row: the CPU ratio to a cluster without traces, followed by the ratio in each start order.
+ */
 async function compare(times: number, setup: Setup): Promise<string> {
   const [offFirst = 0, second = 0] = await costs(times, [['off', 0], setup]);
   const [first = 0, offSecond = 0] = await costs(times, [setup, ['off', 0]]);
@@ -137,14 +148,15 @@ async function compare(times: number, setup: Setup): Promise<string> {
 }
 
 try {
-  // What runs for one request in a hundred takes longer to be compiled, and a small difference takes longer to be seen.
+  // The 1 % case needs the most rounds: its tracing code takes longer to be optimised, and its small overhead
+  // longer to measure.
   const few = Math.ceil(rounds / 4);
   const table = [
     await compare(rounds, ['1 %', 0.01]),
     await compare(few, ['100 %', 1]),
-    await compare(few, against === undefined ? ['off again', 0] : ['the other', 0, resolve(against)]),
+    await compare(few, against === undefined ? ['off again', 0] : ['against', 0, resolve(against)]),
   ];
-  say(`\nserver CPU per operation (half puts, half gets), as a ratio to no traces\n${table.join('\n')}`);
+  print(`\nserver CPU per operation (half puts, half gets), as a ratio to no traces\n${table.join('\n')}`);
 } catch (error) {
   process.stderr.write(`bench:telemetry: ${error instanceof Error ? error.message : String(error)}\n`);
   process.exitCode = 1;

@@ -6,8 +6,11 @@ import type { Owner } from './owner.ts';
 import type { Pair } from './pair.ts';
 import { locate, rowOf, stateOf, writeIdOf } from './states.ts';
 
-/** The one that is behind has nothing of the key, or it has what the write of the other replaced. */
-export type Kind = 'missing' | 'older';
+/**
+ * How the lagging owner differs: it lacks the key, or it holds the version that the other owner's write
+ * replaced.
+ */
+export type DifferenceKind = 'missing' | 'older';
 
 /** A write that only one owner has. */
 export interface Difference {
@@ -17,7 +20,9 @@ export interface Difference {
 
 const MERGES_PER_COMMIT = 500;
 
-/** Makes owners differ as they do in earnest: a coordinator's merge reaches one of them and not the other. */
+/**
+ * Makes the owners diverge as they do in production: a coordinator's merge request reaches only one of them.
+ */
 export class Differences {
   private readonly pair: Pair;
   private readonly filled: number;
@@ -32,10 +37,10 @@ export class Differences {
   }
 
   /**
-   * No key twice in a row, so that what is changed is not in the page cache because it was changed just
-   * before.
+   * Picks the next keys to diverge. It cycles through the keys, so that a key is not in the page cache merely
+   * from its last change.
    */
-  draw(kind: Kind, count: number): readonly Difference[] {
+  draw(kind: DifferenceKind, count: number): readonly Difference[] {
     return Array.from({ length: count }, () => {
       const n = kind === 'missing' ? this.filled + this.added++ : this.replaced++ % this.filled;
       const version = (this.versions.get(n) ?? (kind === 'missing' ? 0 : 1)) + 1;
@@ -50,7 +55,7 @@ export class Differences {
       const events = differences
         .slice(from, from + MERGES_PER_COMMIT)
         .map((each) => ({ kind: 'message' as const, from: coordinatorOf(ahead), message: this.merge(each) }));
-      const effects = ahead.turn(events, nowMs);
+      const effects = ahead.runGroup(events, nowMs);
       const merged = effects.filter(
         (effect) => effect.kind === 'send' && effect.message.kind === 'mergeReply',
       );
@@ -74,12 +79,12 @@ export class Differences {
   }
 }
 
-/** What has to travel at least: the states that one has and the other needs, and nothing to find them by. */
-export function leastBytes(differences: readonly Difference[]): number {
+/** Returns the lower bound on traffic: the size of the differing states, without the cost of finding them. */
+export function minimumBytes(differences: readonly Difference[]): number {
   return differences.reduce((sum, { n, version }) => sum + encodeState(stateOf(n, version)).length, 0);
 }
 
-/** Whether the owner has the write, and nothing older, newer or beside it. */
+/** Returns whether the owner holds exactly this write, with no other version or sibling. */
 export function hasArrived({ store }: Owner, { n, version }: Difference): boolean {
   const found = store.get('rows', locate(n));
   return found.kind === 'found' && decodeRow(found.value).digest === decodeRow(rowOf(n, version)).digest;

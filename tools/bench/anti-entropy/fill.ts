@@ -5,7 +5,8 @@ import { locate, rowOf } from './states.ts';
 const ROWS_PER_COMMIT = 50_000;
 
 /**
- * Gives both the same rows, in ring order, as the file lies: in any other each row would write another page.
+ * Writes the same rows to both owners, in ring order (the order of the file). In any other order each row
+ * would write a different page.
  */
 export function fill(pair: Pair, keys: number): void {
   const prefixes = Float64Array.from({ length: keys }, (_, n) => locate(n).prefix);
@@ -18,31 +19,34 @@ export function fill(pair: Pair, keys: number): void {
     );
     for (const { store } of pair.owners) {
       store.begin();
-      for (const [at, row] of rows) store.put('rows', at, row);
+      for (const [locator, row] of rows) store.put('rows', locator, row);
       store.commit();
     }
     process.stderr.write(`filling both stores: ${Math.min(keys, from + ROWS_PER_COMMIT)} of ${keys} keys\n`);
   }
 }
 
-export interface Built {
+export interface TreeBuildResult {
   readonly rows: number;
   readonly virtualMs: number;
-  /** Of both owners. */
+  /** The total for both owners. */
   readonly cpuMs: number;
 }
 
-/** Starts the machines and lets them sum their trees from the rows; until then they compare nothing. */
-export function buildTrees(pair: Pair, keys: number): Built {
+/**
+ * Starts the nodes and waits until they have built their Merkle trees from the rows. They compare nothing
+ * before that.
+ */
+export function buildTrees(pair: Pair, keys: number): TreeBuildResult {
   const built = new Set<string>();
-  pair.onNotice = ({ name }, { event, level }) => {
+  pair.onLog = ({ name }, { event, level }) => {
     if (event === 'trees_built') built.add(name);
-    if (level === 'alarm') throw new Error(`${name} says ${event}`);
+    if (level === 'alarm') throw new Error(`${name} raised the alarm ${event}`);
   };
   const beganUs = ownCpuUs();
   const beganMs = pair.nowMs;
-  pair.begin();
-  // 10,000 rows a second, and a while to come up.
+  pair.start();
+  // A node scans 10,000 rows per second. The limit allows ten times as long, plus a minute to start.
   pair.runUntil(() => built.size === pair.owners.length, keys + 60_000, 'all trees built');
   return { rows: keys, virtualMs: pair.nowMs - beganMs, cpuMs: (ownCpuUs() - beganUs) / 1000 };
 }

@@ -4,39 +4,44 @@ import { join } from 'node:path';
 import { Command } from 'commander';
 import { Differences } from './differences.ts';
 import { buildTrees, fill } from './fill.ts';
-import { type Begins, type Measured, measure, measureQuiet, type Quiet } from './measure.ts';
+import { type Initiator, type RepairResult, measure, measureQuiet, type QuietResult } from './measure.ts';
 import { Pair } from './pair.ts';
 import { count, ms, table } from './table.ts';
 
 /**
- * `npm run bench:anti-entropy`: what it costs two owners with n keys to find that they are equal, and to
- * become equal when d of them differ. Messages, bytes and virtual time are the same in every run with the
- * same options; CPU moves with the machine.
+ * `npm run bench:anti-entropy`: what it costs two owners with n keys to confirm that they are equal, and to
+ * converge when d keys differ. Messages, bytes and virtual time are deterministic for the same options; CPU
+ * time depends on the machine.
  */
 const numbers = (list: string) => list.split(',').filter(Boolean).map(Number);
 const options = new Command('bench:anti-entropy')
-  .option('--keys <n>', 'keys of both owners', Number, 1_000_000)
-  .option('--differing <list>', 'how many of them differ, one measurement each', numbers, [0, 1, 100, 10_000])
+  .option('--keys <n>', 'keys on each owner', Number, 1_000_000)
+  .option(
+    '--differing <list>',
+    'numbers of differing keys, one measurement each',
+    numbers,
+    [0, 1, 100, 10_000],
+  )
   .option(
     '--growth <list>',
-    'smaller stores of which 100 keys differ; "" for none',
+    'smaller store sizes, each measured with 100 differing keys; "" for none',
     numbers,
     [10_000, 100_000],
   )
   .parse()
   .opts<{ keys: number; differing: readonly number[]; growth: readonly number[] }>();
 
-if (options.differing.some((d) => d > options.keys)) throw new Error('more keys differ than there are');
+if (options.differing.some((d) => d > options.keys)) throw new Error('--differing must not exceed --keys');
 
-const say = (line: string) => process.stdout.write(`${line}\n`);
+const print = (line: string) => process.stdout.write(`${line}\n`);
 const GROWTH_DIFFERING = 100;
 
 interface Results {
-  readonly quiet: Quiet | undefined;
-  readonly measured: readonly Measured[];
+  readonly quiet: QuietResult | undefined;
+  readonly measured: readonly RepairResult[];
 }
 
-/** Both stores are made, measured and thrown away. */
+/** Creates both stores, measures them and deletes them. */
 function run(keys: number, differing: readonly number[]): Results {
   const directory = mkdtempSync(join(tmpdir(), 'circlet-anti-entropy-'));
   const pair = new Pair(directory);
@@ -46,18 +51,18 @@ function run(keys: number, differing: readonly number[]): Results {
     const filledMs = performance.now();
     const built = buildTrees(pair, keys);
     const perMillion = built.cpuMs / pair.owners.length / (keys / 1e6);
-    say(
+    print(
       `${count(keys)} keys: filled in ${count((filledMs - beganMs) / 1000)} s; trees built in ` +
-        `${count(built.virtualMs / 1000)} virtual s, ${count(perMillion)} ms CPU for a million rows of one`,
+        `${count(built.virtualMs / 1000)} virtual s, ${count(perMillion)} ms CPU per million rows per owner`,
     );
     const differences = new Differences(pair, keys);
     const quiet = differing.includes(0) ? measureQuiet(pair) : undefined;
-    const measured: Measured[] = [];
-    // Not shown: the first walk of a process pays for the compiler.
+    const measured: RepairResult[] = [];
+    // Warm-up, not reported: the first exchange in a process includes JIT compilation.
     measure(pair, differences, { keys, differing: GROWTH_DIFFERING, kind: 'missing', begins: 'ahead' });
     for (const d of differing.filter((each) => each > 0)) {
       for (const kind of ['missing', 'older'] as const) {
-        for (const begins of ['ahead', 'behind'] as const satisfies readonly Begins[])
+        for (const begins of ['ahead', 'behind'] as const satisfies readonly Initiator[])
           measured.push(measure(pair, differences, { keys, differing: d, kind, begins }));
       }
     }
@@ -68,30 +73,30 @@ function run(keys: number, differing: readonly number[]): Results {
   }
 }
 
-function rowOf(of: Measured): readonly string[] {
+function rowOf(result: RepairResult): readonly string[] {
   return [
-    ...[of.keys, of.differing].map(count),
-    of.kind,
-    of.begins,
-    ...[of.rounds, of.messages, of.frames, of.bytes, of.leastBytes].map(count),
-    (of.bytes / of.leastBytes).toFixed(2),
-    count(of.states),
-    ...[of.aheadMs, of.behindMs, of.framesMs].map(ms),
-    count(of.virtualMs),
+    ...[result.keys, result.differing].map(count),
+    result.kind,
+    result.begins,
+    ...[result.rounds, result.messages, result.frames, result.bytes, result.leastBytes].map(count),
+    (result.bytes / result.leastBytes).toFixed(2),
+    count(result.states),
+    ...[result.aheadMs, result.behindMs, result.framesMs].map(ms),
+    count(result.virtualMs),
   ];
 }
 
-const COSTS =
+const COST_COLUMNS =
   'n,d,kind,begins,rounds,messages,frames,bytes,least,ratio,states,ahead ms,behind ms,frames ms,virtual ms';
 const KINDS = ['treeRoots', 'treeNodes', 'treeRows', 'rowsRequest', 'rowsResponse'] as const;
 
-/** Where the bytes went, for each key that differed. */
-function shareOf(of: Measured): readonly string[] {
-  const each = (bytes: number) => (bytes / of.differing).toFixed(1);
-  const known = KINDS.map((kind) => of.bytesOf[kind] ?? 0);
-  const headers = of.bytes - known.reduce((sum, bytes) => sum + bytes, 0);
-  const names = [count(of.keys), count(of.differing), of.kind, of.begins];
-  return [...names, ...[...known, headers, of.bytes, of.leastBytes].map(each)];
+/** Returns the bytes per differing key, broken down by message kind. */
+function byteBreakdownOf(result: RepairResult): readonly string[] {
+  const each = (bytes: number) => (bytes / result.differing).toFixed(1);
+  const known = KINDS.map((kind) => result.bytesOf[kind] ?? 0);
+  const headers = result.bytes - known.reduce((sum, bytes) => sum + bytes, 0);
+  const names = [count(result.keys), count(result.differing), result.kind, result.begins];
+  return [...names, ...[...known, headers, result.bytes, result.leastBytes].map(each)];
 }
 
 const smaller = options.growth
@@ -102,11 +107,11 @@ const grown = [...smaller.flatMap((each) => each.measured), ...measured];
 
 if (quiet !== undefined) {
   const { rounds, counts, cpuMs } = quiet;
-  say('\nequal owners (d = 0)');
+  print('\nequal owners (d = 0)');
   const cells = [counts.messages / rounds, counts.frames / rounds, counts.bytes / rounds, counts.states];
-  say(
+  print(
     table(
-      ['rounds', 'messages a round', 'frames a round', 'bytes a round', 'states', 'ms CPU a round, both'],
+      ['rounds', 'messages/round', 'frames/round', 'bytes/round', 'states', 'ms CPU/round, both owners'],
       [
         [
           count(rounds),
@@ -117,12 +122,14 @@ if (quiet !== undefined) {
     ),
   );
 }
-say('\nd keys differ; CPU ms of the turns of both owners, and of encoding and decoding frames');
-say(table(COSTS.split(','), measured.map(rowOf)));
-say('\nbytes for each key that differs');
-say(table(['n', 'd', 'kind', 'begins', ...KINDS, 'headers', 'all', 'least'], measured.map(shareOf)));
+print("\nd keys differ; CPU ms for each owner's event handling, and for encoding and decoding frames");
+print(table(COST_COLUMNS.split(','), measured.map(rowOf)));
+print('\nbytes per differing key');
+print(
+  table(['n', 'd', 'kind', 'begins', ...KINDS, 'headers', 'all', 'least'], measured.map(byteBreakdownOf)),
+);
 if (smaller.length > 0) {
-  say(`\ngrowth with n, d = ${GROWTH_DIFFERING}`);
+  print(`\ngrowth with n, d = ${GROWTH_DIFFERING}`);
   const rows = grown.filter(({ differing }) => differing === GROWTH_DIFFERING);
-  say(table(COSTS.split(','), rows.map(rowOf)));
+  print(table(COST_COLUMNS.split(','), rows.map(rowOf)));
 }

@@ -2,23 +2,27 @@ import { assert } from '@circlet/shared/assert.ts';
 import { latin1 } from '@circlet/shared/codec/bytes.ts';
 import type { MessageOf } from '@circlet/shared/protocol/message.ts';
 import { isAntiEntropyMessage } from '@circlet/storage/core/anti-entropy/anti-entropy.ts';
-import { type Difference, type Differences, hasArrived, type Kind, leastBytes } from './differences.ts';
+import {
+  type Difference,
+  type Differences,
+  hasArrived,
+  type DifferenceKind,
+  minimumBytes,
+} from './differences.ts';
 import type { Owner } from './owner.ts';
 import type { Pair } from './pair.ts';
 import { locate } from './states.ts';
-import { type Counts, Traffic } from './traffic.ts';
+import { type TrafficCounts, Traffic } from './traffic.ts';
 
-/** Which of the two says first what it has: the walk then looks at it from the other end. */
-export type Begins = 'ahead' | 'behind';
+/** The owner that sends its tree roots first. The exchange runs in the opposite direction for each. */
+export type Initiator = 'ahead' | 'behind';
 
-export interface Measured extends Counts {
+export interface RepairResult extends TrafficCounts {
   readonly keys: number;
   readonly differing: number;
-  readonly kind: Kind;
-  readonly begins: Begins;
-  /**
-   * Messages that began a round, until all was equal: with many differences a walk takes longer than a round.
-   */
+  readonly kind: DifferenceKind;
+  readonly begins: Initiator;
+  /** The rounds started before the owners converged. With many differences, an exchange outlasts a round. */
   readonly rounds: number;
   readonly leastBytes: number;
   readonly aheadMs: number;
@@ -28,9 +32,9 @@ export interface Measured extends Counts {
   readonly virtualMs: number;
 }
 
-export interface Quiet {
+export interface QuietResult {
   readonly rounds: number;
-  readonly counts: Counts;
+  readonly counts: TrafficCounts;
   readonly cpuMs: number;
 }
 
@@ -38,9 +42,10 @@ const LIMIT_MS = 600_000;
 const QUIET_ROUNDS = 12;
 
 /**
- * Both have said the same of every vnode since anything else was said: no walk goes on, and nothing differs.
+ * Detects convergence: both owners have sent equal roots for every vnode, and no other anti-entropy message
+ * has arrived since.
  */
-class Settled {
+class ConvergenceDetector {
   private readonly roots = new Map<string, string>();
   private readonly pair: Pair;
 
@@ -48,89 +53,98 @@ class Settled {
     this.pair = pair;
   }
 
-  see(from: string, message: MessageOf<'treeRoots'> | undefined): void {
+  observe(from: string, message: MessageOf<'treeRoots'> | undefined): void {
     if (message === undefined) this.roots.clear();
     else if (message.roots.length === 256) this.roots.set(from, message.roots.map(({ hash }) => hash).join());
   }
 
-  get isSo(): boolean {
+  get hasConverged(): boolean {
     const [a, b] = this.pair.owners.map(({ name }) => this.roots.get(name));
     return a !== undefined && a === b;
   }
 }
 
 /**
- * Makes the owners differ right before a round of the one that is to begin, and counts until they are equal
- * again.
+ * Makes the owners diverge just before the initiating owner's next round, and measures until they have
+ * converged.
  */
 export function measure(
   pair: Pair,
   differences: Differences,
-  what: { readonly keys: number; readonly differing: number; readonly kind: Kind; readonly begins: Begins },
-): Measured {
-  const { kind, differing, begins } = what;
+  scenario: {
+    readonly keys: number;
+    readonly differing: number;
+    readonly kind: DifferenceKind;
+    readonly begins: Initiator;
+  },
+): RepairResult {
+  const { kind, differing, begins } = scenario;
   afterRoundOf(pair, begins === 'ahead' ? pair.behind : pair.ahead);
   const drawn = differences.draw(kind, differing);
   differences.write(drawn);
 
   const traffic = new Traffic();
-  const settled = new Settled(pair);
-  const left = new Map(drawn.map((each) => [latin1(locate(each.n).key), each]));
-  const cpu = cpuOf(pair);
+  const convergence = new ConvergenceDetector(pair);
+  const remaining = new Map(drawn.map((each) => [latin1(locate(each.n).key), each]));
+  const cpu = startCpuTimer(pair);
   let beganMs: number | undefined;
   let equalMs: number | undefined;
   let rounds = 0;
-  /** What was counted when something was last said that is not the beginning of a round. */
-  let atLast: Counts = traffic.soFar();
+  /** The counts at the last anti-entropy message that did not start a round. */
+  let lastCounts: TrafficCounts = traffic.snapshot();
   pair.onFrame = (frame) => {
-    // It took a millisecond to arrive.
+    // The frame was sent a millisecond before it arrived.
     if (beganMs === undefined) assert(frame.from === pair[begins].name, `${begins} begins`);
     beganMs ??= pair.nowMs - 1;
     traffic.count(frame);
     for (const message of frame.messages) {
       if (message.kind === 'treeRoots') {
-        settled.see(frame.from, message);
+        convergence.observe(frame.from, message);
         if (equalMs === undefined) rounds++;
       } else if (isAntiEntropyMessage(message)) {
-        settled.see(frame.from, undefined);
-        atLast = traffic.soFar();
+        convergence.observe(frame.from, undefined);
+        lastCounts = traffic.snapshot();
       }
     }
   };
   pair.onHandled = (messages) => {
     for (const message of messages) {
       if (message.kind === 'rowsResponse')
-        for (const { key } of message.entries) strike(pair.behind, left, key);
+        for (const { key } of message.entries) removeIfRepaired(pair.behind, remaining, key);
     }
-    if (left.size === 0) equalMs ??= pair.nowMs;
+    if (remaining.size === 0) equalMs ??= pair.nowMs;
   };
-  pair.runUntil(() => settled.isSo && left.size === 0, LIMIT_MS, `equal: ${left.size} keys are left`);
+  pair.runUntil(
+    () => convergence.hasConverged && remaining.size === 0,
+    LIMIT_MS,
+    `equal: ${remaining.size} keys are left`,
+  );
   for (const each of drawn) {
     for (const owner of pair.owners) assert(hasArrived(owner, each), `${owner.name} has key ${each.n}`);
   }
   return {
-    ...what,
-    ...atLast,
+    ...scenario,
+    ...lastCounts,
     rounds,
-    leastBytes: leastBytes(drawn),
+    leastBytes: minimumBytes(drawn),
     ...cpu(),
     virtualMs: (equalMs ?? pair.nowMs) - (beganMs ?? pair.nowMs),
   };
 }
 
-/** What owners that are equal say to each other. */
-export function measureQuiet(pair: Pair): Quiet {
+/** Measures the traffic between two owners that are already equal. */
+export function measureQuiet(pair: Pair): QuietResult {
   const traffic = new Traffic();
-  const cpu = cpuOf(pair);
+  const cpu = startCpuTimer(pair);
   pair.onFrame = (frame) => traffic.count(frame);
   pair.onHandled = () => undefined;
-  // Each of the two begins one in five seconds.
+  // Each owner starts a round every five seconds.
   pair.run((QUIET_ROUNDS / 2) * 5_000);
   const { aheadMs, behindMs, framesMs } = cpu();
-  return { rounds: QUIET_ROUNDS, counts: traffic.soFar(), cpuMs: aheadMs + behindMs + framesMs };
+  return { rounds: QUIET_ROUNDS, counts: traffic.snapshot(), cpuMs: aheadMs + behindMs + framesMs };
 }
 
-/** Runs until a round of this owner has come to nothing. */
+/** Runs until this owner has finished a round that found no differences. */
 function afterRoundOf(pair: Pair, owner: Owner): void {
   let hasBegun = false;
   pair.onHandled = () => undefined;
@@ -141,15 +155,19 @@ function afterRoundOf(pair: Pair, owner: Owner): void {
   pair.run(200);
 }
 
-function strike(owner: Owner, left: Map<string, Difference>, key: Uint8Array): void {
+function removeIfRepaired(owner: Owner, remaining: Map<string, Difference>, key: Uint8Array): void {
   const name = latin1(key);
-  const difference = left.get(name);
-  if (difference !== undefined && hasArrived(owner, difference)) left.delete(name);
+  const difference = remaining.get(name);
+  if (difference !== undefined && hasArrived(owner, difference)) remaining.delete(name);
 }
 
-/** What was used since, milliseconds. */
-function cpuOf({ ahead, behind }: Pair): () => Pick<Measured, 'aheadMs' | 'behindMs' | 'framesMs'> {
-  const used = () => [ahead.turnsUs, behind.turnsUs, ahead.framesUs + behind.framesUs].map((us) => us / 1000);
+/** Returns a function that reports the CPU milliseconds used since this call. */
+function startCpuTimer({
+  ahead,
+  behind,
+}: Pair): () => Pick<RepairResult, 'aheadMs' | 'behindMs' | 'framesMs'> {
+  const used = () =>
+    [ahead.eventsUs, behind.eventsUs, ahead.framesUs + behind.framesUs].map((us) => us / 1000);
   const before = used();
   return () => {
     const [aheadMs = 0, behindMs = 0, framesMs = 0] = used().map((ms, i) => ms - (before[i] ?? 0));

@@ -9,8 +9,8 @@ import { SqliteStore } from '@circlet/storage/sqlite/sqlite-store.ts';
 import { CLUSTER_KEY } from './states.ts';
 
 /**
- * One storage machine on its SQLite file, and what its turns cost. The options are the defaults of a pod but
- * for the scrub: it reads rows whether owners differ or not, so here it reads hardly any.
+ * A pod's default options, except that the scrub is almost off: it reads rows whether or not the owners
+ * differ.
  */
 export const REPAIR: RepairOptions = {
   everyMs: 5_000,
@@ -19,15 +19,16 @@ export const REPAIR: RepairOptions = {
 };
 const CACHE_KIB = 64 * 1024;
 
+/** One storage node on its SQLite file, with the CPU time that it spends on anti-entropy. */
 export class Owner {
   readonly name: string;
   readonly boot: string;
   readonly store: SqliteStore;
   epoch = 0;
   topology = NO_TOPOLOGY;
-  /** CPU of the process, all its threads, in turns that are about anti-entropy. */
-  turnsUs = 0;
-  /** The same for frames that are: their encoding at the sender and their decoding at the receiver. */
+  /** The process's CPU time, over all threads, in commit groups that contain anti-entropy events. */
+  eventsUs = 0;
+  /** The CPU time spent on encoding and decoding frames that contain anti-entropy messages. */
   framesUs = 0;
   private readonly seed: number;
   private node: StorageNode | undefined;
@@ -36,7 +37,7 @@ export class Owner {
 
   constructor(name: string, directory: string, seed: number) {
     this.name = name;
-    this.boot = `thislife${String(seed).padStart(3, '0')}`;
+    this.boot = `thisboot${String(seed).padStart(3, '0')}`;
     this.seed = seed;
     const newDisk = () => Buffer.from(name.padEnd(16, '0'));
     this.store = new SqliteStore({
@@ -46,8 +47,8 @@ export class Owner {
     });
   }
 
-  /** The machine reads its store when it begins: what is in there must be in there by now. */
-  begin(): void {
+  /** Creates the node. It reads its store at this point, so fill the store first. */
+  start(): void {
     this.node = new StorageNode({
       name: this.name,
       boot: this.boot,
@@ -64,20 +65,20 @@ export class Owner {
     });
   }
 
-  /** One transaction, as in a host. */
-  turn(events: readonly StorageEvent[], monoMs: number): readonly StorageEffect[] {
+  /** Handles the events in one transaction, as the host does. */
+  runGroup(events: readonly StorageEvent[], monoMs: number): readonly StorageEffect[] {
     const { node, store } = this;
-    if (node === undefined) throw new Error(`${this.name} has not begun`);
+    if (node === undefined) throw new Error(`${this.name} has not been started`);
     const now = { monoMs, wallMs: 1_700_000_000_000 + monoMs };
     const beganUs = ownCpuUs();
     store.begin();
     const effects = events.flatMap((event) => node.handle(event, now));
     store.commit();
-    if (events.some(isRepair)) this.turnsUs += ownCpuUs() - beganUs;
+    if (events.some(isRepair)) this.eventsUs += ownCpuUs() - beganUs;
     return effects;
   }
 
-  /** A turn's messages to one receiver share a frame, as long as they fit. */
+  /** Packs a commit group's messages for one receiver into as few frames as possible. */
   framesOf(messages: readonly Message[]): readonly Uint8Array[] {
     const beganUs = ownCpuUs();
     const { builder } = this;
@@ -107,7 +108,10 @@ export function ownCpuUs(): number {
   return user + system;
 }
 
-/** Rounds begin with the timer of the hints. */
+/**
+ * Returns whether the event belongs to anti-entropy. `tick` counts because rounds start on that timer, which
+ * hinted handoff shares.
+ */
 function isRepair(event: StorageEvent): boolean {
   if (event.kind === 'message') return isAntiEntropyMessage(event.message);
   return event.kind === 'timer' && (event.timer.kind === 'repair' || event.timer.kind === 'tick');

@@ -8,25 +8,25 @@ import { isAntiEntropyMessage } from '@circlet/storage/core/anti-entropy/anti-en
 import type { StorageEffect, StorageEvent } from '@circlet/storage/core/effects.ts';
 import { Owner, ownCpuUs } from './owner.ts';
 
-export interface FrameSeen {
+export interface ReceivedFrame {
   readonly from: string;
   readonly bytes: number;
   readonly messages: readonly Message[];
 }
 
 /**
- * Two owners of everything and the bus between them, on a clock that jumps to whatever is due next. Frames
- * are real: what is sent is encoded, travels for a millisecond, and is decoded.
+ * Two nodes that both own every key, and the bus between them, on a virtual clock. Frames are real: each is
+ * encoded, travels for a millisecond, and is decoded.
  */
 export class Pair {
   nowMs = 0;
   readonly ahead: Owner;
   readonly behind: Owner;
-  /** Frames with something of anti-entropy in them, when they arrive. */
-  onFrame: (frame: FrameSeen) => void = () => undefined;
-  /** Messages that an owner has handled and committed. */
+  /** Called when a frame with an anti-entropy message arrives. */
+  onFrame: (frame: ReceivedFrame) => void = () => undefined;
+  /** Called after an owner has handled and committed the messages. */
   onHandled: (messages: readonly Message[]) => void = () => undefined;
-  onNotice: (by: Owner, notice: LogEvent) => void = () => undefined;
+  onLog: (owner: Owner, entry: LogEvent) => void = () => undefined;
   private readonly queue = new TimerQueue<() => void>();
 
   constructor(directory: string) {
@@ -39,10 +39,10 @@ export class Pair {
     return [this.ahead, this.behind];
   }
 
-  /** Half a second apart: two pods do not look at their clocks in the same instant. */
-  begin(): void {
+  /** Starts the owners half a second apart, since the timers of real pods do not fire at the same instant. */
+  start(): void {
     this.owners.forEach((owner, i) => {
-      owner.begin();
+      owner.start();
       this.queue.push(i * 500, () => {
         this.handle(owner, [{ kind: 'start' }]);
         this.handle(owner, [{ kind: 'bus', up: true }]);
@@ -50,13 +50,13 @@ export class Pair {
     });
   }
 
-  /** Goes on until something is so. Throws when it has not come to that after `limitMs`. */
-  runUntil(isSo: () => boolean, limitMs: number, what: string): void {
+  /** Runs until `isDone` holds. Throws after `limitMs` of virtual time. */
+  runUntil(isDone: () => boolean, limitMs: number, description: string): void {
     const endMs = this.nowMs + limitMs;
-    while (!isSo()) {
+    while (!isDone()) {
       const dueMs = this.queue.nextMs;
       if (dueMs === undefined || dueMs > endMs)
-        throw new Error(`after ${limitMs} virtual ms: not yet ${what}`);
+        throw new Error(`timed out after ${limitMs} virtual ms, waiting for: ${description}`);
       this.nowMs = dueMs;
       this.queue.pop(dueMs)?.();
     }
@@ -69,14 +69,14 @@ export class Pair {
   }
 
   handle(owner: Owner, events: readonly StorageEvent[]): readonly StorageEffect[] {
-    const effects = owner.turn(events, this.nowMs);
+    const effects = owner.runGroup(events, this.nowMs);
     const outgoing = new Map<Owner, Message[]>();
     for (const effect of effects) {
       switch (effect.kind) {
         case 'send':
           for (const to of this.owners) {
-            const isMeant = effect.to.role === 'storage' && [to.name, '*'].includes(effect.to.name);
-            if (!isMeant) continue;
+            const isRecipient = effect.to.role === 'storage' && [to.name, '*'].includes(effect.to.name);
+            if (!isRecipient) continue;
             const messages = outgoing.get(to) ?? [];
             messages.push(effect.message);
             outgoing.set(to, messages);
@@ -92,10 +92,10 @@ export class Pair {
           owner.topology = effect.topology;
           break;
         case 'log':
-          this.onNotice(owner, effect.entry);
+          this.onLog(owner, effect.entry);
           break;
         default:
-          throw new Error(`a storage pod has nothing to ${effect.kind}`);
+          throw new Error(`unexpected effect from a storage node: ${effect.kind}`);
       }
     }
     for (const [to, messages] of outgoing) this.send(owner, to, messages);
@@ -130,7 +130,9 @@ export class Pair {
       epoch: 1,
       replicas: 2,
       members: members.map((member) => ({ ...member, state: 'active' as const })),
-      owners: placement.map((names) => names.map((name) => members.findIndex((of) => of.name === name))),
+      owners: placement.map((names) =>
+        names.map((name) => members.findIndex((member) => member.name === name)),
+      ),
       move: undefined,
       reaping: undefined,
       reaped: undefined,

@@ -11,14 +11,17 @@ import { encodeRow, stateFields } from '@circlet/storage/core/store/row.ts';
 import type { Locator } from '@circlet/storage/core/store/store.ts';
 
 /**
- * What owners have of a key, by its number: the `version`-th of writes that each replaced the one before. One
- * sibling with one dot, as nearly every key has, minted in an earlier life of a pod; ids and values that do
- * not repeat, so that nothing is smaller or cheaper than it would be in earnest.
+ * Generates the state of key number `n` after `version` successive overwrites. Like nearly every real key, it
+ * has one sibling with one dot, minted in an earlier boot of a node. Ids and values do not repeat, so nothing
+ * is smaller or cheaper than in production.
  */
 export const CLUSTER_KEY = sipKey(new Uint8Array(16).fill(7));
 const VALUE_BYTES = 256;
-/** Not the life that runs here: a pod takes dots of its own life that it did not issue for a clone's. */
-const EARLIER_BOOT = 'earlierlife';
+/**
+ * Must differ from the running boot: a node that sees dots of its current boot that it did not mint concludes
+ * that it has a clone.
+ */
+const EARLIER_BOOT = 'earlierboot';
 
 const text = new TextEncoder();
 const bucket = text.encode('bench');
@@ -51,7 +54,7 @@ export function stateOf(n: number, version: number): KeyState {
   return { siblings: [sibling], history: historyOf(dots), supersededIds: [] };
 }
 
-/** The row of an owner that knows that the write has no twin, as nearly all are known to have none. */
+/** Returns the row of an owner that knows the write to be single-attempt, as nearly all writes are. */
 export function rowOf(n: number, version: number): Uint8Array {
   const local = {
     own: undefined,
@@ -61,15 +64,15 @@ export function rowOf(n: number, version: number): Uint8Array {
     covered: [],
     hintedAtMs: 0,
   };
-  const sealed = stateFields(CLUSTER_KEY, stateOf(n, version), new Set([writeIdOf(n, version)]));
-  return encodeRow({ ...sealed, ...local });
+  const fields = stateFields(CLUSTER_KEY, stateOf(n, version), new Set([writeIdOf(n, version)]));
+  return encodeRow({ ...fields, ...local });
 }
 
 function bodyOf(n: number, version: number): Uint8Array {
   const body = new Uint8Array(VALUE_BYTES);
   let word = (n * 0x9e3779b1 + version) | 0;
   for (let i = 0; i < VALUE_BYTES; i++) {
-    // A generator of 32 bits is enough for bytes that differ from key to key.
+    // A 32-bit generator is enough to make the bytes differ from key to key.
     word = (Math.imul(word, 1_664_525) + 1_013_904_223) | 0;
     body[i] = word >>> 24;
   }

@@ -1,4 +1,4 @@
-/** Columns of figures as text, as wide as what is in them. */
+/** Formats a table with right-aligned columns. */
 export function table(head: readonly string[], rows: readonly (readonly string[])[]): string {
   const widths = head.map((title, i) =>
     Math.max(...[title, ...rows.map((row) => row[i] ?? '')].map(({ length }) => length)),

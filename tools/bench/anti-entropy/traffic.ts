@@ -1,27 +1,27 @@
 import { Writer } from '@circlet/shared/codec/bytes.ts';
 import { type Message, type MessageKind, schemaOf } from '@circlet/shared/protocol/message.ts';
 import { isAntiEntropyMessage } from '@circlet/storage/core/anti-entropy/anti-entropy.ts';
-import type { FrameSeen } from './pair.ts';
+import type { ReceivedFrame } from './pair.ts';
 
-/** What went over the wire, both ways. */
-export interface Counts {
+/** The traffic in both directions. */
+export interface TrafficCounts {
   readonly messages: number;
   readonly frames: number;
-  /** Of whole frames, headers and all. */
+  /** The size of the frames, including their headers. */
   readonly bytes: number;
   readonly states: number;
-  /** Bytes of the messages themselves; what is left of the whole is headers. */
+  /** The size of the messages, by kind. The rest of `bytes` is frame headers. */
   readonly bytesOf: Readonly<Partial<Record<MessageKind, number>>>;
 }
 
-export class Traffic implements Counts {
+export class Traffic implements TrafficCounts {
   messages = 0;
   frames = 0;
   bytes = 0;
   states = 0;
   readonly bytesOf: Partial<Record<MessageKind, number>> = {};
 
-  count({ bytes, messages }: FrameSeen): void {
+  count({ bytes, messages }: ReceivedFrame): void {
     this.frames++;
     this.bytes += bytes;
     for (const message of messages.filter(isAntiEntropyMessage)) {
@@ -31,14 +31,14 @@ export class Traffic implements Counts {
     }
   }
 
-  soFar(): Counts {
+  snapshot(): TrafficCounts {
     const { messages, frames, bytes, states, bytesOf } = this;
     return { messages, frames, bytes, states, bytesOf: { ...bytesOf } };
   }
 }
 
 const writer = new Writer();
-/** In front of every message of a frame: its tag and its length. */
+/** The tag and the length that precede each message in a frame. */
 const TAG_BYTES = 5;
 
 function sizeOf(message: Message): number {

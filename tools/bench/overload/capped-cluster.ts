@@ -14,9 +14,9 @@ export interface CappedCluster {
   readonly port: number;
   /** Why the pods run without a cgroup, if they do. */
   readonly uncapped: string | undefined;
-  /** The most that was resident since the last call, MiB. Throws when a process has been killed. */
+  /** Returns the peak resident MiB since the last call. Throws if a process has been killed. */
   peaks(): Readonly<Record<keyof typeof LIMITS_MIB, number>>;
-  /** Lines that the coordinator has logged. */
+  /** Returns the number of lines that the coordinator has logged. */
   logLines(): number;
   down(): Promise<void>;
 }
@@ -32,9 +32,11 @@ const COORDINATOR = 'coordinator-0';
 
 export async function startCappedCluster(isCapped = true): Promise<CappedCluster> {
   const limits = Object.fromEntries(STORAGE.map((name) => [name, LIMITS_MIB.storage]));
-  const cap = isCapped ? capMemory({ ...limits, [COORDINATOR]: LIMITS_MIB.coordinator }) : 'not asked for';
+  const cap = isCapped
+    ? capMemory({ ...limits, [COORDINATOR]: LIMITS_MIB.coordinator })
+    : 'disabled by --uncapped';
   const removeCap = () => (typeof cap === 'string' ? undefined : cap.remove());
-  // As in a container, whose file system cannot be written: each pod compiles its sources itself.
+  // As in a container with a read-only file system, each pod compiles its own sources.
   const env = { NODE_DISABLE_COMPILE_CACHE: '1', ...(typeof cap === 'string' ? {} : cap.env) };
   const cluster = await startLocalCluster({ storage: STORAGE.length, env });
   const down = async () => {
@@ -44,7 +46,7 @@ export async function startCappedCluster(isCapped = true): Promise<CappedCluster
   const [url = ''] = cluster.urls;
   const port = Number(new URL(url).port);
   try {
-    await untilSucceeds('every owner takes writes', () => clientAt(url).put('b', 'k', 'v', { w: 'all' }));
+    await untilSucceeds('every owner accepts writes', () => clientAt(url).put('b', 'k', 'v', { w: 'all' }));
     await fill(port);
   } catch (error) {
     await down();

@@ -1,14 +1,14 @@
 import { connect, type Socket } from 'node:net';
 
-export interface Answer {
-  /** 0 when the connection was closed before the response was whole. */
+export interface ResponseSummary {
+  /** 0 if the connection closed before the response was complete. */
   readonly status: number;
   readonly retryAfterSeconds: number | undefined;
-  /** Of the body, which is not kept. */
+  /** The size of the body, which is discarded. */
   readonly bytes: number;
 }
 
-/** The bytes of a request, made once and sent many times. */
+/** Encodes a request, so that it can be built once and sent many times. */
 export function requestOf(method: string, path: string, body?: Buffer): readonly Buffer[] {
   const length = body === undefined ? '' : `Content-Length: ${body.length}\r\n`;
   const head = Buffer.from(`${method} ${path} HTTP/1.1\r\nHost: localhost\r\n${length}\r\n`);
@@ -24,23 +24,23 @@ const INBOUND = Buffer.allocUnsafe(256 * 1024);
 export class Connection {
   private readonly port: number;
   private socket: Socket | undefined;
-  private settle: ((answer: Answer) => void) | undefined;
+  private settle: ((response: ResponseSummary) => void) | undefined;
   private head = '';
-  private answer: Answer | undefined;
+  private response: ResponseSummary | undefined;
   private bytesLeft = 0;
 
   constructor(port: number) {
     this.port = port;
   }
 
-  /** `isStalled`: it resolves with the head of the response, and reads no further. */
-  send(request: readonly Buffer[], isStalled = false): Promise<Answer> {
+  /** Sends a request. With `isStalled`, resolves on the response head and reads no further. */
+  send(request: readonly Buffer[], isStalled = false): Promise<ResponseSummary> {
     this.socket ??= this.open(isStalled);
     const { socket } = this;
     return new Promise((resolve) => {
       this.settle = resolve;
       this.head = '';
-      this.answer = undefined;
+      this.response = undefined;
       for (const piece of request) socket.write(piece);
     });
   }
@@ -52,8 +52,8 @@ export class Connection {
   private open(isStalled: boolean): Socket {
     const callback = (length: number) => {
       this.read(length);
-      if (this.answer === undefined || (this.bytesLeft > 0 && !isStalled)) return true;
-      this.settle?.(this.answer);
+      if (this.response === undefined || (this.bytesLeft > 0 && !isStalled)) return true;
+      this.settle?.(this.response);
       return !isStalled;
     };
     const onread = { buffer: isStalled ? INBOUND.subarray(0, 4_096) : INBOUND, callback };
@@ -68,7 +68,7 @@ export class Connection {
   }
 
   private read(length: number): void {
-    if (this.answer !== undefined) {
+    if (this.response !== undefined) {
       this.bytesLeft -= length;
       return;
     }
@@ -80,7 +80,7 @@ export class Connection {
     const bytes = Number(/^content-length: (\d+)/im.exec(this.head)?.[1] ?? 0);
     const retryAfter = /^retry-after: (\d+)/im.exec(this.head)?.[1];
     const retryAfterSeconds = retryAfter === undefined ? undefined : Number(retryAfter);
-    this.answer = { status: Number(this.head.slice(9, 12)), retryAfterSeconds, bytes };
+    this.response = { status: Number(this.head.slice(9, 12)), retryAfterSeconds, bytes };
     this.bytesLeft = bytes - (before + length - headBytes);
   }
 }
