@@ -84,7 +84,7 @@ function temporaryFolder(): { readonly path: string } & Disposable {
   };
 }
 
-/** The command shows its own progress and report. */
+/** Runs the CLI, which prints its own progress and report. */
 async function circlet(args: readonly string[], url: string, cwd: string): Promise<void> {
   const child = spawn(process.execPath, [CIRCLET, ...args, '--url', url], {
     cwd,
@@ -95,7 +95,10 @@ async function circlet(args: readonly string[], url: string, cwd: string): Promi
   if (code !== 0) throw new Error(`circlet ${args[0]} ended with ${code ?? signal}`);
 }
 
-/** Reads with the client, so that a fault that `export` and `import` share cannot hide itself. */
+/**
+ * Compares the bucket with the source rows. It reads with the client, so that a bug shared by `export` and
+ * `import` cannot hide.
+ */
 async function compare(url: string, rows: readonly Row[]): Promise<string[]> {
   const { raw } = connect({ url });
   const expected = new Map(rows.map((row) => [row.id, row]));

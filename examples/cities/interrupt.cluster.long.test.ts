@@ -7,7 +7,8 @@ import { expect, it, onTestFinished } from 'vitest';
 
 const ROOT = join(import.meta.dirname, '../..');
 const hasProc = process.platform === 'linux';
-if (!hasProc) process.stderr.write('SKIPPED: processes left after Ctrl-C, which are looked up in /proc\n');
+if (!hasProc)
+  process.stderr.write('SKIPPED: the Ctrl-C tests, because they need /proc to find leftover processes\n');
 
 /** Runs an npm script as a terminal does, in a process group of its own. Its descendants are recognised by their TMPDIR. */
 function npmRun(args: (directory: string) => readonly string[]) {
@@ -44,7 +45,7 @@ function npmRun(args: (directory: string) => readonly string[]) {
   };
 }
 
-/** Empty once the process has ended, and for those of other users. */
+/** Reads a file in /proc. Returns an empty string if the process has exited or belongs to another user. */
 function procFile(pid: string, file: string): string {
   try {
     return readFileSync(`/proc/${pid}/${file}`, 'latin1');

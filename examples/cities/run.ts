@@ -7,14 +7,17 @@ import { atExit } from '@circlet/shared/adapters/at-exit.ts';
 import { type CityRecord, cities } from './dataset.ts';
 
 /**
- * The main job on real input: a data set is imported through the HTTP API into five storage pods and two coordinators
- * over a real nats-server. In the middle one storage pod is killed, a second is frozen for ten seconds, and the NATS
- * server is restarted. Then everything is healed, and every record must read back byte-equal at `r=all` through either
- * coordinator, with no hint left anywhere.
+ * Imports a real data set through the HTTP API into five storage pods and two coordinators, over a real
+ * nats-server. During the import one storage pod is killed, a second is frozen for ten seconds, and the NATS
+ * server is restarted. After recovery, no hint may be left, and every record must read back byte for byte at
+ * `r=all` through both coordinators.
  */
 export interface CitiesOptions {
   readonly records?: number;
-  /** The import is fed no faster than would take this long, so that it is still running when things break. */
+  /**
+   * The minimum duration of the import. The input is throttled, so that the import is still running when the
+   * faults occur.
+   */
   readonly feedMs: number;
   readonly frozenMs: number;
   readonly say: (line: string) => void;
@@ -31,7 +34,7 @@ export interface CitiesReport {
   readonly hintsLeft: number;
 }
 
-/** What `circlet import -o json` reports, as far as it is used here. */
+/** The fields of the `circlet import -o json` report that are used here. */
 interface ImportReport {
   readonly stored: number;
   readonly failed: number;
@@ -58,9 +61,9 @@ export async function runCities({
   say(`${records.length} records; starting 5 storage pods, 2 coordinators, 1 nats-server`);
   const cluster = await startLocalCluster({ storage: 5, coordinators: 2 });
   try {
-    const trouble = new Trouble(cluster, frozenMs, say);
-    const importing = await importAll(cluster, records, feedMs, trouble);
-    await trouble.finished();
+    const faults = new FaultSchedule(cluster, frozenMs, say);
+    const importing = await importAll(cluster, records, feedMs, faults);
+    await faults.finished();
     say(`imported: ${importing.stored} acknowledged in ${importing.seconds.toFixed(1)} s; healing`);
     const healedInMs = await heal(cluster, say);
     const hintsLeft = await hintsHeld(cluster);
@@ -71,7 +74,7 @@ export async function runCities({
     return {
       records: records.length,
       import: importing,
-      hintsAtPeak: trouble.hintsAtPeak,
+      hintsAtPeak: faults.hintsAtPeak,
       healedInMs,
       reads,
       readsPerSecond: reads / seconds,
@@ -83,8 +86,8 @@ export async function runCities({
   }
 }
 
-/** What goes wrong, and at which share of the import. */
-class Trouble {
+/** Injects each fault when the import reaches a given fraction of the records. */
+class FaultSchedule {
   hintsAtPeak = 0;
   private readonly cluster: LocalCluster;
   private readonly frozenMs: number;
@@ -104,7 +107,7 @@ class Trouble {
     ];
   }
 
-  /** Called with the share of the records that the import has taken so far. */
+  /** Runs the steps that are due. `share` is the fraction of the records that the import has consumed. */
   progress(share: number): void {
     while (this.steps[0] !== undefined && share >= this.steps[0].at)
       this.running.push(this.steps.shift()?.run() ?? Promise.resolve());
@@ -112,7 +115,7 @@ class Trouble {
 
   async finished(): Promise<void> {
     await Promise.all(this.running);
-    if (this.steps.length > 0) throw new Error('the import ended before everything had gone wrong');
+    if (this.steps.length > 0) throw new Error('the import ended before all faults were injected');
   }
 
   private async kill(): Promise<void> {
@@ -146,7 +149,7 @@ async function importAll(
   cluster: LocalCluster,
   records: readonly CityRecord[],
   feedMs: number,
-  trouble: Trouble,
+  faults: FaultSchedule,
 ): Promise<ImportReport> {
   const args = [
     'import',
@@ -175,7 +178,7 @@ async function importAll(
     if (aheadMs > 20) await new Promise((wake) => setTimeout(wake, aheadMs));
     if (!child.stdin.write(`${line}\n`)) await Promise.race([once(child.stdin, 'drain'), exit]);
     if (child.exitCode !== null) break;
-    trouble.progress((i + 1) / records.length);
+    faults.progress((i + 1) / records.length);
   }
   child.stdin.end();
   const [code] = await exit;
@@ -183,7 +186,10 @@ async function importAll(
   return JSON.parse(report) as ImportReport;
 }
 
-/** Starts what is dead and waits until nobody owes anybody anything. Milliseconds it took. */
+/**
+ * Restarts the killed pod and waits until all nodes are alive and all hints are delivered. Returns the
+ * milliseconds that this took.
+ */
 async function heal(cluster: LocalCluster, say: (line: string) => void): Promise<number> {
   const startMs = performance.now();
   await cluster.supervisor.start('storage-1');
@@ -206,13 +212,15 @@ async function isHealed({ urls }: LocalCluster): Promise<boolean> {
   return views.flat().every((node) => node.status === 'alive');
 }
 
-/** Hints held by all nodes together, as the coordinator that knows of most says. */
+/**
+ * Returns the total number of hints on all nodes. If the coordinators disagree, it takes the highest total.
+ */
 async function hintsHeld({ urls }: LocalCluster): Promise<number> {
   const views = await Promise.all(urls.map(nodesSeenBy));
   return Math.max(...views.map((nodes) => nodes.reduce((sum, { hints }) => sum + (hints.held ?? 0), 0)));
 }
 
-/** Every record through every coordinator at r=all, compared byte by byte. */
+/** Reads every record through every coordinator at r=all, and compares it byte for byte. */
 async function readBack(
   { urls }: LocalCluster,
   records: readonly CityRecord[],
@@ -227,8 +235,8 @@ async function readBack(
   const reader = async (): Promise<void> => {
     for (let i = next++; i < wanted.length; i = next++) {
       const { url, client, record } = wanted[i] as (typeof wanted)[number];
-      const flaw = await differenceOf(client, record).catch(failureText);
-      if (flaw !== undefined) different.push(`${record.key} through ${url}: ${flaw}`);
+      const difference = await differenceOf(client, record).catch(failureText);
+      if (difference !== undefined) different.push(`${record.key} through ${url}: ${difference}`);
     }
   };
   await Promise.all(Array.from({ length: READERS }, reader));
@@ -239,7 +247,7 @@ async function differenceOf(client: RawClient, { key, line }: CityRecord): Promi
   const { siblings } = await client.get(BUCKET, key, { r: 'all' });
   if (siblings.length !== 1) return `${siblings.length} versions`;
   const value = Buffer.from(siblings[0]?.value ?? []);
-  return value.equals(Buffer.from(line)) ? undefined : `other bytes: ${value.toString().slice(0, 100)}`;
+  return value.equals(Buffer.from(line)) ? undefined : `different bytes: ${value.toString().slice(0, 100)}`;
 }
 
 function failureText(error: unknown): string {

@@ -1,13 +1,14 @@
 import type { Merge, Samples } from 'circlet/reconcile';
 
 /**
- * The shopping cart of the Dynamo paper, where an "add to cart" is never lost. There, "deleted items can resurface" (section 4.4): a cart
- * without an item does not say whether it was taken out or never put in, so the item comes back from any sibling that still has it.
+ * The shopping cart of the Dynamo paper, where an "add to cart" is never lost. In the paper, "deleted items
+ * can resurface" (section 4.4): a cart without an item does not show whether the item was removed or never
+ * added, so it returns from any sibling that still has it.
  *
- * Here a removal is not a gap but a fact of its own: each device counts, for each item, how many it has ever put in and taken out,
- * and never counts down. There are `added - removed` in the cart, over all devices. Merged, each count is the highest that was seen, so
- * nothing that was put in or taken out is forgotten, and nothing counts twice. A device writes one change after the other, each with
- * the context of its last.
+ * This cart records removals explicitly. For each item, each device counts how many it has ever added and
+ * removed, and neither count ever decreases. The quantity is the sum of `added - removed` over all devices. A
+ * merge takes the maximum of each count, so no change is lost or counted twice. Each device must write its
+ * changes in sequence, each with the context of its previous write.
  */
 export const merge: Merge = (siblings) => {
   const merged: Cart = Object.create(null);
@@ -28,7 +29,10 @@ export const samples: Samples = [
   { tea: { phone: { added: 3, removed: 3 } }, cup: { laptop: { added: 1, removed: 0 } } },
 ];
 
-/** Item, then device. Without a prototype, as an item may have any name, such as "constructor". */
+/**
+ * Counts by item, then by device. The objects have no prototype, because an item may have any name, such as
+ * "constructor".
+ */
 type Cart = Record<string, Record<string, Counts>>;
 
 interface Counts {
@@ -36,10 +40,12 @@ interface Counts {
   readonly removed: number;
 }
 
-/** What is no cart is not merged, rather than lost: then the client gets the siblings. */
+/**
+ * Throws for a value that is not a cart. The client then receives the unmerged siblings, so nothing is lost.
+ */
 function membersOf(value: unknown): [string, unknown][] {
   if (typeof value !== 'object' || value === null || Array.isArray(value))
-    throw new TypeError('this is no cart');
+    throw new TypeError('the value is not a cart');
   return Object.entries(value);
 }
 
@@ -47,7 +53,7 @@ function highest(known: Counts = { added: 0, removed: 0 }, { added, removed }: C
   return { added: Math.max(known.added, added), removed: Math.max(known.removed, removed) };
 }
 
-/** What a shop shows: how many of each item there are. */
+/** Returns the quantity of each item, as a shop would display it. */
 export function quantities(cart: Cart): Readonly<Record<string, number>> {
   const items = Object.entries(cart).map(([item, devices]) => {
     const counts = Object.values(devices);

@@ -1,10 +1,11 @@
 import type { Merge, Samples } from 'circlet/reconcile';
 
 /**
- * Keeps what any sibling has: objects are united key by key, and arrays as sets. Where two have different plain values, the greater
- * one wins, of strings the later in the alphabet: which write was later nobody knows, but all coordinators choose the same.
+ * Keeps the contents of every sibling: objects are merged key by key, and arrays as sets. Of two different
+ * scalars the greater wins (for strings, the later in sort order). The order of concurrent writes is unknown,
+ * but this way all coordinators choose the same value.
  *
- * What one client takes out of an object or an array comes back when another has written at the same time.
+ * A member or element that one client removes comes back if another client writes concurrently.
  */
 export const merge: Merge = (siblings) => {
   const values = siblings.map((sibling) => sibling.json());
@@ -21,7 +22,7 @@ export const samples: Samples = [
 
 type Members = Readonly<Record<string, unknown>>;
 
-/** Also of a value with itself, which sorts the sets in it. */
+/** Merges two values. Merging a value with itself normalises it, by sorting its arrays. */
 function unite(one: unknown, other: unknown): unknown {
   const [kind, otherKind] = [kindOf(one), kindOf(other)];
   if (kind !== otherKind) return kind > otherKind ? unite(one, one) : unite(other, other);
@@ -32,7 +33,7 @@ function unite(one: unknown, other: unknown): unknown {
 
 function uniteObjects(one: Members, other: Members): Members {
   const united = new Map(Object.entries(one).map(([key, value]) => [key, unite(value, value)]));
-  // Null is less than anything, and so is what is not there.
+  // A missing member is merged with itself, which only normalises it.
   for (const [key, value] of Object.entries(other)) united.set(key, unite(united.get(key) ?? value, value));
   return Object.fromEntries(united);
 }
@@ -42,7 +43,7 @@ function uniteSets(one: readonly unknown[], other: readonly unknown[]): unknown[
   return [...byText.keys()].toSorted().map((text) => byText.get(text));
 }
 
-/** Equal for equal values, in whatever order their keys were written. */
+/** Returns canonical JSON: equal values give the same text, whatever the order of their keys. */
 function textOf(value: unknown): string {
   return JSON.stringify(value, (_, part: unknown) =>
     kindOf(part) === KINDS.indexOf('object')
@@ -51,7 +52,7 @@ function textOf(value: unknown): string {
   );
 }
 
-/** From the least to the greatest. */
+/** The JSON types in ascending order. Of two values of different types, the higher type wins. */
 const KINDS = ['null', 'boolean', 'number', 'string', 'array', 'object'];
 
 function kindOf(value: unknown): number {

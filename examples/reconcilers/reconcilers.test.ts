@@ -11,30 +11,33 @@ function merged(merge: Merge, ...values: unknown[]): unknown {
   return JSON.parse(Buffer.from(value).toString());
 }
 
-it.each(Object.entries({ cart, jsonUnion, maxNumber }))('%s keeps the laws', (_, { merge, samples }) => {
-  expect(check(merge, samples)).toMatchObject({ skipped: 0 });
-});
+it.each(Object.entries({ cart, jsonUnion, maxNumber }))(
+  'the %s reconciler satisfies the merge laws',
+  (_, { merge, samples }) => {
+    expect(check(merge, samples)).toMatchObject({ skipped: 0 });
+  },
+);
 
-describe('the cart', () => {
+describe('the cart reconciler', () => {
   const before = { tea: { phone: { added: 2, removed: 0 } } };
 
   function shown(...siblings: unknown[]): unknown {
     return cart.quantities(merged(cart.merge, ...siblings) as Parameters<typeof cart.quantities>[0]);
   }
 
-  it('keeps what two devices add at the same time, also of one item', () => {
+  it('a merged cart keeps concurrent additions from two devices, even of the same item', () => {
     const phone = { tea: { phone: { added: 3, removed: 0 } } };
     const laptop = { tea: { phone: { added: 2, removed: 0 }, laptop: { added: 1, removed: 0 } } };
     expect(shown(before, phone, laptop)).toEqual({ tea: 4 });
   });
 
-  it('does not bring back what was taken out while another device added something else', () => {
+  it('a removed item stays out of the cart when another device concurrently adds a different item', () => {
     const emptied = { tea: { phone: { added: 2, removed: 2 } } };
     const withCup = { ...before, cup: { laptop: { added: 1, removed: 0 } } };
     expect(shown(emptied, withCup)).toEqual({ cup: 1 });
   });
 
-  it('takes an item of any name, and leaves alone what is no cart', () => {
+  it('the cart reconciler accepts any item name, and rejects a value that is not a cart', () => {
     const odd: unknown = JSON.parse('{"constructor": {"__proto__": {"added": 1, "removed": 0}}}');
     expect(shown(odd, before)).toEqual({ constructor: 1, tea: 2 });
     for (const value of [5, ['tea'], { tea: 2 }, { tea: { phone: 2 } }])
@@ -42,7 +45,7 @@ describe('the cart', () => {
   });
 });
 
-it('the union keeps what any has, and the greater of two plain values', () => {
+it('the JSON union keeps the members of every sibling, and the greater of two scalars', () => {
   const one = { name: 'Ada', tags: ['b', { y: 1, x: 2 }], address: { city: 'London' }, age: null };
   const other = {
     name: 'Bea',
@@ -60,7 +63,7 @@ it('the union keeps what any has, and the greater of two plain values', () => {
   });
 });
 
-it('the largest number wins, and what is no number stays beside it', () => {
+it('the max-number reconciler picks the largest number, and rejects a value that is not a number', () => {
   expect(merged(maxNumber.merge, 3, 12, -4)).toBe(12);
   expect(() => merged(maxNumber.merge, 3, '"12"')).toThrow(TypeError);
 });

@@ -9,18 +9,21 @@ const CLIENTS = 4;
 const ROUNDS = 60;
 const VALUE_BYTES_MAX = 100_000;
 
-/** What a bucket with this module answers: one value of all siblings, and the context of all of them. */
+/**
+ * Reads as a bucket with this reconciler would: one value merged from all siblings, with a context that
+ * covers them all.
+ */
 function read(story: Story, via: string) {
-  const answer = story.response(story.get(via, { timeoutMs: 500 }));
-  if (answer.kind !== 'read') return undefined;
-  const { state, context } = answer.read;
+  const response = story.response(story.get(via, { timeoutMs: 500 }));
+  if (response.kind !== 'read') return undefined;
+  const { state, context } = response.read;
   const values = state.siblings.map((sibling) => storedSample(valueOf(sibling, VALUE_BYTES_MAX)));
   const { value } =
     values.length === 0 ? storedSample([]) : mergeStored(merge, values, { bucket: 'bucket', key: 'key' });
   return { elements: JSON.parse(Buffer.from(value).toString()) as readonly number[], context };
 }
 
-/** Clients that each read the list, add an element and write it back, while pods die and lose each other. */
+/** Each client reads the list, adds an element and writes it back, while pods restart and are partitioned. */
 it.each([1, 2, 3, 4, 5, 6])('a merged bucket loses no acknowledged element under faults (%i)', (seed) => {
   const story = new Story({ seed, storage: 5 });
   const { world } = story;
@@ -33,7 +36,7 @@ it.each([1, 2, 3, 4, 5, 6])('a merged bucket loses no acknowledged element under
       world.partition([oneOf(world.coordinators)], [oneOf(world.storage), oneOf(world.storage)]);
     if (round % 10 === 7) world.restart(oneOf(world.storage));
     if (round % 10 === 9) world.heal();
-    // All of them have read before any of them writes.
+    // All clients read before any of them writes.
     const seen = Array.from({ length: CLIENTS }, () => {
       const via = oneOf(world.coordinators);
       return { via, ...read(story, via) };

@@ -3,14 +3,12 @@ import { join } from 'node:path';
 import { promisify } from 'node:util';
 import { expect, it } from 'vitest';
 
-const canPart = spawnSync('unshare', ['--net', '--mount', 'iptables', '-L']).status === 0;
-if (!canPart)
-  process.stderr.write(
-    'SKIPPED: machines that are cut off, as network namespaces and iptables cannot be had here\n',
-  );
+const canPartition = spawnSync('unshare', ['--net', '--mount', 'iptables', '-L']).status === 0;
+if (!canPartition)
+  process.stderr.write('SKIPPED: the chaos test, because network namespaces or iptables are unavailable\n');
 
-it.runIf(canPart)(
-  'a minute of kills, freezes, partitions and full disks on ten machines loses nothing',
+it.runIf(canPartition)(
+  'a minute of kills, freezes, partitions and full disks on ten machines loses no acknowledged write',
   async () => {
     const main = join(import.meta.dirname, 'main.ts');
     const { stdout } = await promisify(execFile)(process.execPath, [main, '--seconds', '60']);

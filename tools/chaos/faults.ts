@@ -2,18 +2,21 @@ import { must } from '@circlet/shared/assert.ts';
 import type { Machines } from './machines.ts';
 import { COORDINATORS, NATS, type Pods, STORAGE } from './pods.ts';
 
-/** What happens, and how it is made good. */
+/** An injected fault and the function that reverts it. */
 interface Fault {
-  readonly what: string;
+  readonly description: string;
   readonly undo: () => void;
 }
 
-/** In turn, so that a short run has them all. */
-export const KINDS = ['kill', 'freeze', 'part', 'split', 'deafen', 'fill'] as const;
+/** The kinds are injected in rotation, so that even a short run covers them all. */
+export const KINDS = ['kill', 'freeze', 'partition', 'breakLink', 'partitionOneWay', 'fillDisk'] as const;
 
-/** One fault at a time befalls the machines: two of them can be more than two copies survive, and nothing would be learnt from it. */
+/**
+ * Injects one fault at a time. Two at once can exceed what a write with two copies survives, so a loss would
+ * prove nothing.
+ */
 export class Faults {
-  begun = 0;
+  injected = 0;
   readonly counts = new Map<string, number>();
   private readonly machines: Machines;
   private readonly pods: Pods;
@@ -25,10 +28,10 @@ export class Faults {
     this.random = random;
   }
 
-  /** Returns what undoes it. */
-  begin(): Fault {
-    const fault = this[must(KINDS[this.begun++ % KINDS.length], 'a kind')]();
-    const [kind = ''] = fault.what.split(':');
+  /** Injects the next fault. */
+  inject(): Fault {
+    const fault = this[must(KINDS[this.injected++ % KINDS.length], 'a kind')]();
+    const [kind = ''] = fault.description.split(':');
     this.counts.set(kind, (this.counts.get(kind) ?? 0) + 1);
     return fault;
   }
@@ -36,59 +39,68 @@ export class Faults {
   private kill(): Fault {
     const pod = this.victim();
     this.pods.signal(pod, 'SIGKILL');
-    return { what: `killed: ${pod}`, undo: () => this.pods.start(pod) };
+    return { description: `killed: ${pod}`, undo: () => this.pods.start(pod) };
   }
 
   private freeze(): Fault {
     const pod = this.victim();
     this.pods.signal(pod, 'SIGSTOP');
-    return { what: `frozen: ${pod}`, undo: () => this.pods.signal(pod, 'SIGCONT') };
+    return { description: `frozen: ${pod}`, undo: () => this.pods.signal(pod, 'SIGCONT') };
   }
 
-  /** Some machines on either side, of every kind. */
-  private part(): Fault {
+  /** Partitions the machines into two random groups, regardless of their roles. */
+  private partition(): Fault {
     const left = this.machines.names.filter(() => this.random() < 0.5);
     const right = this.machines.names.filter((name) => !left.includes(name));
-    for (const a of left) for (const b of right) this.cutBoth(a, b);
-    return { what: `parted: ${left.join(' ')} | ${right.join(' ')}`, undo: () => this.machines.heal() };
+    for (const a of left) for (const b of right) this.blockBothWays(a, b);
+    return {
+      description: `partitioned: ${left.join(' ')} | ${right.join(' ')}`,
+      undo: () => this.machines.heal(),
+    };
   }
 
-  /** Two machines do not hear each other, and everybody else hears both. */
-  private split(): Fault {
+  /** Partitions a NATS server from one other machine. All other links keep working. */
+  private breakLink(): Fault {
     const a = this.pick(NATS);
     const b = this.pick(
       this.random() < 0.5 ? NATS.filter((name) => name !== a) : [...STORAGE, ...COORDINATORS],
     );
-    this.cutBoth(a, b);
-    return { what: `split: ${a} ${b}`, undo: () => this.machines.heal() };
+    this.blockBothWays(a, b);
+    return { description: `link broken: ${a} ${b}`, undo: () => this.machines.heal() };
   }
 
-  /** One is heard and hears nothing, or the other way round. */
-  private deafen(): Fault {
-    const one = this.pick(this.machines.names);
-    const isDeaf = this.random() < 0.5;
+  /** Partitions one machine in one direction: it can send but not receive, or the reverse. */
+  private partitionOneWay(): Fault {
+    const target = this.pick(this.machines.names);
+    const isInbound = this.random() < 0.5;
     for (const other of this.machines.names)
-      if (other !== one) this.machines.cut(isDeaf ? other : one, isDeaf ? one : other);
-    return { what: `${isDeaf ? 'deaf' : 'mute'}: ${one}`, undo: () => this.machines.heal() };
+      if (other !== target) this.machines.block(isInbound ? other : target, isInbound ? target : other);
+    return {
+      description: `${isInbound ? 'inbound blocked' : 'outbound blocked'}: ${target}`,
+      undo: () => this.machines.heal(),
+    };
   }
 
-  private fill(): Fault {
+  private fillDisk(): Fault {
     const pod = this.pick(STORAGE);
     this.pods.fill(pod);
-    return { what: `full: ${pod}`, undo: () => this.pods.empty(pod) };
+    return { description: `disk full: ${pod}`, undo: () => this.pods.empty(pod) };
   }
 
-  /** At first one with a disk: a short run has no second. */
+  /**
+   * Picks a storage pod in the first rotation, because a short run has no second one. Later it picks any
+   * machine.
+   */
   private victim(): string {
-    return this.pick(this.begun <= KINDS.length ? STORAGE : this.machines.names);
+    return this.pick(this.injected <= KINDS.length ? STORAGE : this.machines.names);
   }
 
-  private cutBoth(a: string, b: string): void {
-    this.machines.cut(a, b);
-    this.machines.cut(b, a);
+  private blockBothWays(a: string, b: string): void {
+    this.machines.block(a, b);
+    this.machines.block(b, a);
   }
 
-  private pick<T>(of: readonly T[]): T {
-    return of[Math.floor(this.random() * of.length)] as T;
+  private pick<T>(items: readonly T[]): T {
+    return items[Math.floor(this.random() * items.length)] as T;
   }
 }

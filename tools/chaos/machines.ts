@@ -2,11 +2,11 @@ import { execFileSync } from 'node:child_process';
 import { mkdirSync } from 'node:fs';
 
 /**
- * Machines that are none: each is a network namespace with an address of its own, on one switch. All of it lives in the namespace that this
- * process was started in (`main.ts`), and is gone with it.
+ * Emulated machines: each is a network namespace with its own address, attached to one bridge. They all exist
+ * inside the namespaces that `main.ts` creates for this process, and disappear with it.
  */
 const SWITCH = 'switch';
-const NAMES = '/run/netns';
+const NETNS_DIR = '/run/netns';
 const addressOf = (host: number) => `10.77.0.${host}`;
 const run = (command: string, ...args: readonly string[]) => {
   execFileSync(command, args, { stdio: ['ignore', 'ignore', 'pipe'] });
@@ -17,9 +17,9 @@ export class Machines {
 
   constructor(names: readonly string[]) {
     this.hosts = new Map(names.map((name, i) => [name, i + 1]));
-    // Where `ip` keeps their names: those of others stay out of it.
-    mkdirSync(NAMES, { recursive: true });
-    run('mount', '-t', 'tmpfs', 'tmpfs', NAMES);
+    // `ip` registers namespaces in this directory. A private mount keeps them apart from the host's.
+    mkdirSync(NETNS_DIR, { recursive: true });
+    run('mount', '-t', 'tmpfs', 'tmpfs', NETNS_DIR);
     run('ip', 'link', 'set', 'lo', 'up');
     run('ip', 'link', 'add', SWITCH, 'type', 'bridge');
     run('ip', 'address', 'add', `${addressOf(254)}/24`, 'dev', SWITCH);
@@ -43,17 +43,17 @@ export class Machines {
     return addressOf(this.hosts.get(name) ?? 0);
   }
 
-  /** What a command becomes that is to run there. */
-  at(name: string, command: string, args: readonly string[]) {
+  /** Wraps a command so that it runs on the named machine. */
+  commandOn(name: string, command: string, args: readonly string[]) {
     return { command: 'ip', args: ['netns', 'exec', name, command, ...args] };
   }
 
-  /** From now on nothing that `from` sends arrives at `to`. */
-  cut(from: string, to: string): void {
+  /** Drops all packets from `from` to `to`. */
+  block(from: string, to: string): void {
     run('ip', 'netns', 'exec', to, 'iptables', '-A', 'INPUT', '-s', this.address(from), '-j', 'DROP');
   }
 
-  /** Everybody hears everybody. */
+  /** Removes all partitions. */
   heal(): void {
     for (const name of this.names) run('ip', 'netns', 'exec', name, 'iptables', '-F', 'INPUT');
   }

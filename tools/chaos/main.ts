@@ -11,14 +11,15 @@ import { program } from 'commander';
 import { Faults, KINDS } from './faults.ts';
 import { Machines } from './machines.ts';
 import { COORDINATORS, NATS, Pods, STORAGE } from './pods.ts';
-import { Sets } from './sets.ts';
+import { SetWorkload } from './sets.ts';
 
 /**
- * `npm run chaos`: ten machines on this one, in network namespaces, while clients write and machines are killed, frozen, cut off and filled up. It ends with an
- * error when an acknowledged write is not there at the end. Needs root on Linux; everything that it makes is gone with it.
+ * `npm run chaos`: runs a cluster on ten emulated machines (network namespaces). While clients write, it
+ * kills, freezes and partitions the machines and fills their disks. It fails if an acknowledged write is
+ * missing at the end. Needs root on Linux. All processes, mounts and network devices disappear when it exits.
  */
 const FAULT_MS_MAX = 8_000;
-/** Of every fifth: NATS gives a silent route up after 15 s. */
+/** The duration of every fifth fault: longer than the 15 s after which NATS drops a silent route. */
 const LONG_FAULT_MS = 20_000;
 const CALM_MS_MAX = 3_000;
 const HEALED_MS = 120_000;
@@ -26,20 +27,20 @@ const HEALED_MS = 120_000;
 const INSIDE = 'CIRCLET_CHAOS_INSIDE';
 
 program
-  .description('Break a cluster of real processes, and look for writes that are lost')
-  .option('--seconds <n>', 'how long', Number, 600)
-  .option('--seed <n>', 'what is drawn', Number, Date.now() % 2 ** 31)
+  .description('Inject faults into a cluster of real processes, and check for lost writes')
+  .option('--seconds <n>', 'duration of the run', Number, 600)
+  .option('--seed <n>', 'random seed', Number, Date.now() % 2 ** 31)
   .parse();
 const { seconds, seed } = program.opts<{ readonly seconds: number; readonly seed: number }>();
 
-if (process.env[INSIDE] === undefined) await enter();
+if (process.env[INSIDE] === undefined) await runInNamespaces();
 else await run();
 
-/** This again, in namespaces of its own: when it ends, however it does, so does everything in them. */
-async function enter(): Promise<void> {
-  const apart = ['--net', '--mount', '--pid', '--fork', '--kill-child', '--mount-proc'];
+/** Runs this script again in new namespaces. However it ends, the kernel then removes everything in them. */
+async function runInNamespaces(): Promise<void> {
+  const namespaceFlags = ['--net', '--mount', '--pid', '--fork', '--kill-child', '--mount-proc'];
   const self = [process.execPath, import.meta.filename, '--seconds', `${seconds}`, '--seed', `${seed}`];
-  const inside = spawn('unshare', [...apart, ...self], {
+  const inside = spawn('unshare', [...namespaceFlags, ...self], {
     env: { ...process.env, [INSIDE]: '1' },
     stdio: 'inherit',
   });
@@ -59,26 +60,27 @@ async function run(): Promise<void> {
   for (const name of pods.names) pods.start(name);
   await until('all pods are ready', allReady, 60_000);
 
-  const sets = new Sets(
+  const sets = new SetWorkload(
     COORDINATORS.map((name) => pods.url(name)),
     random,
   );
   const faults = new Faults(machines, pods, random);
   const endMs = performance.now() + seconds * 1_000;
-  while ((performance.now() < endMs || faults.begun < KINDS.length) && sets.violations.length === 0) {
+  while ((performance.now() < endMs || faults.injected < KINDS.length) && sets.violations.length === 0) {
     await sleep(random() * CALM_MS_MAX);
-    const { what, undo } = faults.begin();
-    await sleep(faults.begun % 5 === 0 ? LONG_FAULT_MS : 1_000 + random() * FAULT_MS_MAX);
+    const { description, undo } = faults.inject();
+    await sleep(faults.injected % 5 === 0 ? LONG_FAULT_MS : 1_000 + random() * FAULT_MS_MAX);
     undo();
-    const left = Math.max(0, Math.round((endMs - performance.now()) / 1_000));
-    process.stdout.write(`${left} s left  ${sets.succeeded} written  ${what}\n`);
+    const secondsLeft = Math.max(0, Math.round((endMs - performance.now()) / 1_000));
+    process.stdout.write(`${secondsLeft} s left  ${sets.succeeded} written  ${description}\n`);
   }
   await sets.stop();
   await sets.check(HEALED_MS);
   const violations = [...sets.violations, ...pods.violations];
-  if (sets.succeeded < seconds) violations.push('too few writes were acknowledged to show anything');
-  const told = [...faults.counts].map(([kind, count]) => `${count} ${kind}`).join(', ');
-  process.stdout.write(`Seed ${seed}: ${sets.succeeded} acknowledged writes; ${told}\n`);
+  if (sets.succeeded < seconds)
+    violations.push('too few writes were acknowledged for the run to be meaningful');
+  const faultSummary = [...faults.counts].map(([kind, count]) => `${count} ${kind}`).join(', ');
+  process.stdout.write(`Seed ${seed}: ${sets.succeeded} acknowledged writes; ${faultSummary}\n`);
   if (violations.length > 0) {
     process.stderr.write(`${violations.join('\n')}\nThe logs are in ${directory}\n`);
     process.exit(1);

@@ -15,14 +15,17 @@ export const STORAGE = ['storage-0', 'storage-1', 'storage-2', 'storage-3', 'sto
 export const COORDINATORS = ['coordinator-0', 'coordinator-1'];
 
 const ROOT = join(import.meta.dirname, '../..');
-/** Of each disk: a file that fills it is written in no time. */
+/** The size of each disk, small enough to fill quickly. */
 const DISK_MIB = 192;
 const STOP_MS = 20_000;
-const BUG =
+const BUG_LOG_LINE =
   /^.*"(?:event_dropped|http_handler_failed|message_unsendable|identity_clone|row_lost|hint_lost)".*$/gm;
 export const TOKEN = 'chaos';
 
-/** A cluster as it runs in production, credentials and all: each pod on a machine and a disk of its own. */
+/**
+ * A cluster configured as in production, including credentials. Each pod has its own machine, and each
+ * storage pod its own disk.
+ */
 export class Pods {
   private readonly machines: Machines;
   private readonly directory: string;
@@ -54,7 +57,7 @@ export class Pods {
       ...STORAGE.map((name, i) =>
         this.pod('storage', name, {
           CIRCLET_DATA_DIR: join(this.disk(name), 'store'),
-          CIRCLET_INITIAL_MEMBERS: STORAGE.map((of, n) => `${of}=zone-${n % 3}`).join(','),
+          CIRCLET_INITIAL_MEMBERS: STORAGE.map((peer, n) => `${peer}=zone-${n % 3}`).join(','),
           CIRCLET_ZONE: `zone-${i % 3}`,
           CIRCLET_VNODES: '64',
         }),
@@ -84,12 +87,12 @@ export class Pods {
     this.children.set(name, child);
   }
 
-  /** What pods did that no fault excuses. */
+  /** Unexpected exits and logged bugs, which no injected fault can explain. */
   get violations(): readonly string[] {
     const bugs = [...this.specs.values()].flatMap(
-      ({ logFile }) => readFileSync(logFile, 'utf8').match(BUG) ?? [],
+      ({ logFile }) => readFileSync(logFile, 'utf8').match(BUG_LOG_LINE) ?? [],
     );
-    return [...this.died.map((name) => `${name} ended by itself`), ...bugs];
+    return [...this.died.map((name) => `${name} exited unexpectedly`), ...bugs];
   }
 
   signal(name: string, signal: NodeJS.Signals): void {
@@ -108,9 +111,9 @@ export class Pods {
     }
   }
 
-  /** Until {@link empty}, the pod's disk has no room. */
+  /** Fills the pod's disk until {@link empty} is called. */
   fill(name: string): void {
-    // It ends with an error when the disk is full, which is what it is for.
+    // `dd` fails when the disk is full, as intended.
     spawnSync('dd', ['if=/dev/zero', `of=${this.filler(name)}`, 'bs=1M'], { stdio: 'ignore' });
   }
 
@@ -141,7 +144,9 @@ export class Pods {
   private nats(name: string, authorization: string): ChildSpec {
     const server = findNatsServer();
     if (server === undefined) throw new Error(NATS_SERVER_MISSING);
-    const routes = NATS.filter((of) => of !== name).map((of) => `nats://${this.machines.address(of)}:6222`);
+    const routes = NATS.filter((peer) => peer !== name).map(
+      (peer) => `nats://${this.machines.address(peer)}:6222`,
+    );
     const config = this.file(
       `${name}.conf`,
       `server_name: ${name}
@@ -159,7 +164,7 @@ ${authorization}`,
   private pod(role: Role, name: string, env: Readonly<Record<string, string>>): ChildSpec {
     return this.spec(name, process.execPath, [join(ROOT, role, `bin/${role}.mjs`)], {
       CIRCLET_NAME: name,
-      CIRCLET_NATS_SERVERS: NATS.map((of) => `nats://${this.machines.address(of)}:4222`).join(','),
+      CIRCLET_NATS_SERVERS: NATS.map((peer) => `nats://${this.machines.address(peer)}:4222`).join(','),
       CIRCLET_NATS_NKEY_FILE: join(this.directory, `${role}.seed`),
       CIRCLET_SECRETS_FILE: join(this.directory, 'secrets'),
       CIRCLET_METRICS_HOST: '0.0.0.0',
@@ -176,7 +181,7 @@ ${authorization}`,
   ): ChildSpec {
     return {
       name,
-      ...this.machines.at(name, command, args),
+      ...this.machines.commandOn(name, command, args),
       env,
       logFile: join(this.directory, `${name}.log`),
     };

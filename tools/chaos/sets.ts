@@ -7,23 +7,27 @@ const KEYS = 200;
 const WORKERS = 8;
 const ALL_OWNERS = { r: 3, pr: 3 };
 
-interface Seen {
+interface SetRead {
   readonly elements: ReadonlySet<string>;
-  /** Each by the element that its write added. */
+  /** The siblings, each identified by the element that its write added. */
   readonly siblings: readonly string[];
   readonly context: string | undefined;
 }
 
 /**
- * Each key holds a set. Workers read it with all its siblings, add an element that nobody else adds, and write the union back with the context of what they
- * read. So an element that was acknowledged is in the set for good, whatever was concurrent: if it is not, a write was lost. And a worker that
- * shows the context of its last answer sees what it has added itself. No write stands beside one that it replaced, or beside itself;
- * and other keys are written and deleted, and stay so.
+ * The chaos workload and its checker. Each key holds a set. A worker reads all siblings, adds a unique
+ * element, and writes the union back with the context of the read. Other keys are written once and deleted.
+ * The checks are:
+ *
+ * - An acknowledged element stays in its set, whatever was concurrent. A missing element is a lost write.
+ * - A worker that reads with the context of its last write sees the elements that it added.
+ * - No write is a sibling of itself or of a write that it replaced.
+ * - Deleted keys stay deleted.
  */
-export class Sets {
+export class SetWorkload {
   readonly violations: string[] = [];
   private readonly urls: readonly string[];
-  /** By element, the siblings that its write replaces. */
+  /** For each attempted element, the siblings that its write replaces. */
   private readonly attempted = new Map<string, readonly string[]>();
   private readonly deleted: string[] = [];
   private readonly acknowledged = new Map<string, string[]>();
@@ -36,7 +40,7 @@ export class Sets {
   }
 
   get succeeded(): number {
-    return [...this.acknowledged.values()].reduce((sum, of) => sum + of.length, 0);
+    return [...this.acknowledged.values()].reduce((sum, elements) => sum + elements.length, 0);
   }
 
   async stop(): Promise<void> {
@@ -44,10 +48,13 @@ export class Sets {
     await Promise.all(this.workers);
   }
 
-  /** When all faults are over. Hints have to come home; the owners of each key have to become equal, if only by these reads, and to have everything. */
+  /**
+   * Runs the final checks, after the last fault. All hints must be delivered, and each key's owners must
+   * converge (read repair by these reads is allowed) and hold every acknowledged element.
+   */
   async check(withinMs: number): Promise<void> {
     try {
-      await until('no hint is left', () => this.areHintsHome(), withinMs);
+      await until('no hint is left', () => this.areHintsDelivered(), withinMs);
       for (const key of [...this.acknowledged.keys(), ...this.deleted])
         await until(`the owners of ${key} are equal`, () => this.areOwnersEqual(key), withinMs);
     } catch (error) {
@@ -55,7 +62,7 @@ export class Sets {
     }
     for (const key of this.deleted) {
       const seen = await this.read(this.client(0), key, ALL_OWNERS);
-      if (seen?.elements.size !== 0) this.violations.push(`${key} was deleted, and is not said to be`);
+      if (seen?.elements.size !== 0) this.violations.push(`${key} was deleted, but does not read as deleted`);
     }
     for (const [key, elements] of this.acknowledged) {
       const seen = await this.read(this.client(0), key, ALL_OWNERS);
@@ -67,16 +74,16 @@ export class Sets {
       if (lost.length > 0) this.violations.push(`${key} has lost ${lost.join(', ')}`);
       const invented = [...seen.elements].filter((element) => !this.attempted.has(element));
       if (invented.length > 0)
-        this.violations.push(`${key} has ${invented.join(', ')}, which nobody has added`);
+        this.violations.push(`${key} has ${invented.join(', ')}, which no worker added`);
     }
   }
 
-  /** The coordinators in turn. */
+  /** Returns a client for the nth request, rotating through the coordinators. */
   private client(n: number): RawClient {
     return clientAt(this.urls[n % this.urls.length], TOKEN);
   }
 
-  private async areHintsHome(): Promise<boolean> {
+  private async areHintsDelivered(): Promise<boolean> {
     const nodes = await this.attempt('the nodes', this.client(0).nodes());
     return nodes?.every(({ status, hints }) => status === 'alive' && hints.held === 0) ?? false;
   }
@@ -100,23 +107,23 @@ export class Sets {
     for (let n = 0; !this.isOver; n++) {
       if (n % 51 === 0) await this.writeAndDelete(this.client(n), `d${name}.${n}`);
       const key = `k${Math.floor(random() * KEYS)}`;
-      const mine = own.get(key);
-      const seen = await this.read(this.client(n), key, { context: mine?.context });
+      const ownWrites = own.get(key);
+      const seen = await this.read(this.client(n), key, { context: ownWrites?.context });
       if (seen === undefined) continue;
-      const missed = mine?.elements.filter((element) => !seen.elements.has(element)) ?? [];
+      const missed = ownWrites?.elements.filter((element) => !seen.elements.has(element)) ?? [];
       if (missed.length > 0)
-        this.violations.push(`${name} does not see ${missed.join(', ')} in ${key}, which it has added`);
+        this.violations.push(`worker ${name} does not see its own ${missed.join(', ')} in ${key}`);
       const element = `${name}.${n}`;
       this.attempted.set(element, seen.siblings);
       const context = await this.write(this.client(n), key, [...seen.elements, element], seen.context);
       if (context === undefined) continue;
       this.acknowledged.set(key, [...(this.acknowledged.get(key) ?? []), element]);
-      own.set(key, { elements: [...(mine?.elements ?? []), element], context });
+      own.set(key, { elements: [...(ownWrites?.elements ?? []), element], context });
     }
   }
 
-  /** Undefined when there is no answer, or none that says what is there. */
-  private async read(client: RawClient, key: string, options: RawGetOptions): Promise<Seen | undefined> {
+  /** Reads a set and checks its siblings. Returns undefined if the read fails. */
+  private async read(client: RawClient, key: string, options: RawGetOptions): Promise<SetRead | undefined> {
     const read = await this.attempt(key, client.get('sets', key, options));
     if (read === undefined) return undefined;
     // A tombstone beside a value counts as a sibling, with an element that no worker has added.
@@ -128,7 +135,7 @@ export class Sets {
     return { elements: new Set(sets.flatMap((set) => set.split(' '))), siblings, context: read.context };
   }
 
-  /** The context of the write, if it was acknowledged. */
+  /** Returns the write's context if it was acknowledged. */
   private async write(
     client: RawClient,
     key: string,
@@ -138,13 +145,13 @@ export class Sets {
     return (await this.attempt(key, client.put('sets', key, set.join(' '), { context })))?.context;
   }
 
-  /** Undefined when the call fails, as it may under faults. Only a 500 is a violation. */
-  private async attempt<T>(about: string, call: Promise<T>): Promise<T | undefined> {
+  /** Returns undefined if the call fails, which is allowed under faults. Only a 500 is a violation. */
+  private async attempt<T>(subject: string, call: Promise<T>): Promise<T | undefined> {
     try {
       return await call;
     } catch (error) {
       if (!(error instanceof CircletError)) throw error;
-      if (error.status === 500) this.violations.push(`a request for ${about} is answered with 500`);
+      if (error.status === 500) this.violations.push(`a request for ${subject} returned 500`);
       return undefined;
     }
   }

@@ -5,59 +5,63 @@ import type { Prng } from '@circlet/shared/prng.ts';
 import type { Address } from '@circlet/shared/host/machine.ts';
 import { FrameBuilder, readHeader } from '@circlet/shared/protocol/frame.ts';
 import { subjectOf } from '@circlet/shared/protocol/subjects.ts';
-import { mutated } from './mutate.ts';
+import { mutate } from './mutate.ts';
 
-const KEPT_MAX = 2_000;
+const SAMPLES_MAX = 2_000;
 
-/** Hears what the pods of a cluster tell each other, and says it again with mistakes, as somebody who has their secret could. */
-export class Liar {
-  private readonly kept: { readonly subject: string; readonly bytes: Uint8Array }[] = [];
+/**
+ * Records the frames that a cluster's pods exchange and resends them mutated, as a sender with the cluster's
+ * secret could.
+ */
+export class FrameFuzzer {
+  private readonly samples: { readonly subject: string; readonly bytes: Uint8Array }[] = [];
   private readonly cluster: string;
-  private readonly mouth: Transport;
+  private readonly transport: Transport;
   private readonly prng: Prng;
-  private readonly lies = new WeakSet<Uint8Array>();
-  private heard = 0;
-  private said = 0;
+  private readonly sentFrames = new WeakSet<Uint8Array>();
+  private recordedCount = 0;
+  private sentCount = 0;
 
   constructor(bus: MemoryBus, cluster: string, pods: readonly Address[], prng: Prng) {
     this.cluster = cluster;
     this.prng = prng;
-    this.mouth = bus.connect(cluster, 'coordinator', 'liar');
+    this.transport = bus.connect(cluster, 'coordinator', 'liar');
     for (const pod of pods)
       bus.connect(cluster, pod.role, pod.name).listen({
-        frame: (bytes) => this.keep(pod, bytes),
+        frame: (bytes) => this.record(pod, bytes),
         undelivered: () => undefined,
         connected: () => undefined,
       });
   }
 
-  /** Undefined while nothing was heard. */
-  lie(): Uint8Array | undefined {
-    const pick = () => this.kept[this.prng.u32() % this.kept.length];
+  /** Sends one mutated frame and returns it. Returns undefined if no frame has been recorded yet. */
+  sendMutated(): Uint8Array | undefined {
+    const pick = () => this.samples[this.prng.u32() % this.samples.length];
     const [sample, other] = [pick(), pick()];
     if (sample === undefined || other === undefined) return undefined;
     const reader = new Reader(sample.bytes);
     const header = readHeader(reader);
     const messages = sample.bytes.subarray(sample.bytes.length - reader.left);
-    const number = this.said++;
-    const life = Math.floor(number / LIES_PER_LIFE);
-    const boot = LIE + life.toString(36).padStart(11 - LIE.length, '0');
+    const number = this.sentCount++;
+    const bootNumber = Math.floor(number / FRAMES_PER_BOOT);
+    const boot = BOOT_PREFIX + bootNumber.toString(36).padStart(11 - BOOT_PREFIX.length, '0');
     const builder = new FrameBuilder();
     builder.begin({ ...header, boot, toBoot: undefined, number });
-    const head = number % 16 === 0 ? mutated(builder.finish(), other.bytes, this.prng) : builder.finish();
-    const frame = Buffer.concat([head, mutated(messages, other.bytes, this.prng)]);
-    this.lies.add(frame);
-    this.mouth.send(sample.subject, frame, 0);
+    const head = number % 16 === 0 ? mutate(builder.finish(), other.bytes, this.prng) : builder.finish();
+    const frame = Buffer.concat([head, mutate(messages, other.bytes, this.prng)]);
+    this.sentFrames.add(frame);
+    this.transport.send(sample.subject, frame, 0);
     return frame;
   }
 
-  private keep(pod: Address, bytes: Uint8Array): void {
-    if (this.lies.has(bytes) || (this.heard >= KEPT_MAX && this.prng.u32() % 100 > 0)) return;
+  private record(pod: Address, bytes: Uint8Array): void {
+    if (this.sentFrames.has(bytes) || (this.recordedCount >= SAMPLES_MAX && this.prng.u32() % 100 > 0))
+      return;
     const { role } = readHeader(new Reader(bytes));
     const subject = subjectOf(this.cluster, role, pod);
-    this.kept[this.heard++ % KEPT_MAX] = { subject, bytes: bytes.slice() };
+    this.samples[this.recordedCount++ % SAMPLES_MAX] = { subject, bytes: bytes.slice() };
   }
 }
 
-const LIE = 'lie';
-const LIES_PER_LIFE = 1_000;
+const BOOT_PREFIX = 'lie';
+const FRAMES_PER_BOOT = 1_000;

@@ -5,7 +5,7 @@ import { expect, it } from 'vitest';
 
 const SECONDS = 120;
 
-it('two minutes of requests and frames with mistakes in them break nothing, in 512 MB', async () => {
+it('a cluster survives two minutes of mutated requests and frames within 512 MB', async () => {
   const main = join(import.meta.dirname, 'main.ts');
   const { stdout } = await promisify(execFile)(process.execPath, [
     '--max-old-space-size=256',

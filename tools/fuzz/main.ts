@@ -6,13 +6,14 @@ import { MemoryBus } from '@circlet/shared/adapters/memory-bus.ts';
 import type { Address } from '@circlet/shared/host/machine.ts';
 import { Prng } from '@circlet/shared/prng.ts';
 import { program } from 'commander';
-import { Liar } from './frames.ts';
+import { FrameFuzzer } from './frames.ts';
 import { badRequest, samples, send } from './requests.ts';
 
 /**
- * `npm run fuzz`: a cluster in this process is sent requests with mistakes in them, and another one frames, for half of the time each. It ends with the first
- * input that breaks anything: an exception that nobody caught, a 500, an event that a machine threw on, others who are not served, more memory than a pod may
- * have. That is kept in `.scratch/`.
+ * `npm run fuzz`: sends mutated HTTP requests to one in-process cluster and mutated bus frames to another,
+ * for half of the time each. It stops at the first uncaught exception, 500 response, exception in a state
+ * machine, failure to serve a well-behaved client, or breach of the memory limit. The last inputs are then
+ * saved in `.scratch/`.
  */
 const MB_MAX = 512;
 const AT_ONCE = 64;
@@ -24,32 +25,35 @@ const PODS: readonly Address[] = [
     boot: undefined,
   })),
 ];
-/** The alarms of a machine that met its own bug. */
-const BUGS = ['event_dropped', 'machine_discarded', 'http_handler_failed'];
+/** The log events that a pod emits when it hits a bug. */
+const BUG_EVENTS = ['event_dropped', 'machine_discarded', 'http_handler_failed'];
 
 program
   .description('Look for input that breaks a pod')
-  .option('--seconds <n>', 'how long', Number, 120)
-  .option('--seed <n>', 'what is drawn', Number, Date.now() % 2 ** 31)
+  .option('--seconds <n>', 'duration of the run', Number, 120)
+  .option('--seed <n>', 'random seed', Number, Date.now() % 2 ** 31)
   .parse();
 const { seconds, seed } = program.opts<{ readonly seconds: number; readonly seed: number }>();
 const prng = new Prng(seed);
-let last: readonly Uint8Array[] = [];
-let mbMost = 0;
+let lastInputs: readonly Uint8Array[] = [];
+let peakMb = 0;
 let served = 0;
 
-function broken(what: string): never {
+function fail(reason: string): never {
   const directory = join(import.meta.dirname, '../../.scratch', `fuzz-${seed}`);
   mkdirSync(directory, { recursive: true });
-  for (const [i, bytes] of last.entries()) writeFileSync(join(directory, `${i}`), bytes);
-  process.stderr.write(`fuzz: ${what}\nSeed ${seed}. What was sent last is in ${directory}\n`);
+  for (const [i, bytes] of lastInputs.entries()) writeFileSync(join(directory, `${i}`), bytes);
+  process.stderr.write(`fuzz: ${reason}\nSeed ${seed}. The last inputs are in ${directory}\n`);
   process.exit(1);
 }
 
-/** Calls `attack` until the time is over, and looks after each round how the cluster is. */
+/**
+ * Starts a cluster and runs rounds of input against it for half of the time, checking memory after each
+ * round.
+ */
 async function phase(
   name: string,
-  attack: (of: {
+  prepare: (target: {
     readonly url: string;
     readonly bus: MemoryBus;
   }) => Promise<{ readonly round: () => Promise<number> }>,
@@ -63,77 +67,82 @@ async function phase(
     version: 'fuzz',
     bus,
     notice: (pod, { event, fields }) => {
-      if (BUGS.includes(event)) broken(`${event} at ${pod}: ${JSON.stringify(fields)}`);
+      if (BUG_EVENTS.includes(event)) fail(`${event} at ${pod}: ${JSON.stringify(fields)}`);
     },
-    fatal: (error) => broken(`a pod ended: ${String(error)}`),
+    fatal: (error) => fail(`a pod exited: ${String(error)}`),
   });
-  const { round } = await attack({ url: cluster.url, bus });
+  const { round } = await prepare({ url: cluster.url, bus });
   const endMs = performance.now() + (seconds * 1000) / 2;
   let count = 0;
   for (let shownMs = 0; performance.now() < endMs; ) {
     count += await round();
     const mb = process.memoryUsage.rss() / 1e6;
-    mbMost = Math.max(mbMost, mb);
-    if (mb > MB_MAX) broken(`${mb.toFixed(0)} MB are in use, and ${MB_MAX} are allowed`);
+    peakMb = Math.max(peakMb, mb);
+    if (mb > MB_MAX) fail(`${mb.toFixed(0)} MB are in use, and ${MB_MAX} are allowed`);
     if (performance.now() - shownMs < 10_000) continue;
     shownMs = performance.now();
     process.stdout.write(`${name}: ${count}, ${mb.toFixed(0)} MB\n`);
   }
-  if (count < seconds) broken(`only ${count} ${name} were sent`);
+  if (count < seconds) fail(`only ${count} ${name} were sent`);
   await cluster.stop();
   rmSync(dataDir, { recursive: true, force: true });
 }
 
-process.on('uncaughtException', (error) => broken(`nobody caught ${error.stack ?? String(error)}`));
-process.on('unhandledRejection', (error) => broken(`nobody caught ${String(error)}`));
-// Whatever else runs here comes first.
+process.on('uncaughtException', (error) => fail(`uncaught exception: ${error.stack ?? String(error)}`));
+process.on('unhandledRejection', (error) => fail(`unhandled rejection: ${String(error)}`));
+// Yield the CPU to other processes, such as tests that run at the same time.
 setPriority(19);
 
 await phase('requests', async ({ url }) => {
   const port = Number(new URL(url).port);
-  const others = `${url}/v1/kv/others/k`;
+  const bystanderUrl = `${url}/v1/kv/others/k`;
   await fetch(`${url}/v1/kv/b/k`, { method: 'PUT', body: 'v' });
   const context = (await fetch(`${url}/v1/kv/b/k`)).headers.get('circlet-context') ?? '';
   await fetch(`${url}/v1/kv/b/l`, { method: 'PUT', body: 'v' });
   const { cursor } = (await (await fetch(`${url}/v1/kv/b?limit=1`)).json()) as { readonly cursor: string };
   const good = samples(context, cursor);
-  let othersContext = {};
+  let bystanderHeaders = {};
   return {
     async round() {
-      last = Array.from({ length: AT_ONCE }, () => badRequest(good, prng));
-      const answers = await Promise.all(last.map((bytes) => send(port, bytes)));
-      served += answers.filter((answer) => answer.startsWith('HTTP/1.1 204')).length;
-      const bug = answers.findIndex((answer) => answer.startsWith('HTTP/1.1 500'));
+      lastInputs = Array.from({ length: AT_ONCE }, () => badRequest(good, prng));
+      const responses = await Promise.all(lastInputs.map((bytes) => send(port, bytes)));
+      served += responses.filter((response) => response.startsWith('HTTP/1.1 204')).length;
+      const bug = responses.findIndex((response) => response.startsWith('HTTP/1.1 500'));
       if (bug >= 0) {
-        last = last.slice(bug, bug + 1);
-        broken(`a request is a 500: ${answers[bug]}`);
+        lastInputs = lastInputs.slice(bug, bug + 1);
+        fail(`a request returned 500: ${responses[bug]}`);
       }
-      const { status, headers } = await fetch(others, { method: 'PUT', body: 'v', headers: othersContext });
-      othersContext = { 'circlet-context': headers.get('circlet-context') };
-      if (status !== 204) broken(`somebody else gets ${status}`);
+      const { status, headers } = await fetch(bystanderUrl, {
+        method: 'PUT',
+        body: 'v',
+        headers: bystanderHeaders,
+      });
+      bystanderHeaders = { 'circlet-context': headers.get('circlet-context') };
+      if (status !== 204) fail(`a well-formed request from another client returned ${status}`);
       return AT_ONCE;
     },
   };
 });
 
-if (served === 0) broken('no write was answered, so nothing behind the parsers was tried');
+if (served === 0) fail('no write succeeded, so no code behind the parsers was exercised');
 
 await phase('frames', async ({ url, bus }) => {
-  const liar = new Liar(bus, 'local', PODS, prng);
+  const fuzzer = new FrameFuzzer(bus, 'local', PODS, prng);
   return {
     async round() {
-      // So that there is something to hear. What comes of it is not looked at: who has the cluster's secret can keep it from serving.
+      // Generate traffic to record. The results are not checked: a sender with the cluster's secret can stop
+      // it from serving.
       const value = `${url}/v1/kv/b/${prng.u32() % 100}`;
       await Promise.all([
         fetch(value, { method: 'PUT', body: 'v', signal: AbortSignal.timeout(500) }).catch(() => undefined),
         fetch(value, { signal: AbortSignal.timeout(500) }).catch(() => undefined),
       ]);
-      last = Array.from({ length: 2 * AT_ONCE }, () => liar.lie() ?? new Uint8Array(0));
+      lastInputs = Array.from({ length: 2 * AT_ONCE }, () => fuzzer.sendMutated() ?? new Uint8Array(0));
       await new Promise((wake) => setImmediate(wake));
-      return last.length;
+      return lastInputs.length;
     },
   };
 });
 
-process.stdout.write(`Nothing broke in ${seconds} s, seed ${seed}; at most ${mbMost.toFixed(0)} MB.\n`);
+process.stdout.write(`Nothing broke in ${seconds} s, seed ${seed}; at most ${peakMb.toFixed(0)} MB.\n`);
 process.exit(0);

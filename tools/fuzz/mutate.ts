@@ -1,6 +1,8 @@
 import type { Prng } from '@circlet/shared/prng.ts';
 
-/** What breaks parsers: the ends of integer ranges, lengths that lie, bytes that mean something in text. */
+/**
+ * Input that tends to break parsers: integer limits, wrong lengths, and characters with a special meaning.
+ */
 const TOKENS = [
   '\0',
   '\r\n',
@@ -39,11 +41,11 @@ const NUMBERS = [
   [0x7f, 0xff, 0xff, 0xff],
 ];
 
-/** `sample` with some of its bytes changed, taken out, doubled, or from `other`. */
-export function mutated(sample: Uint8Array, other: Uint8Array, prng: Prng): Uint8Array {
+/** Returns `sample` with some bytes changed, removed, duplicated, or spliced in from `other`. */
+export function mutate(sample: Uint8Array, other: Uint8Array, prng: Prng): Uint8Array {
   let bytes = [...sample];
   const below = (n: number) => (n === 0 ? 0 : prng.u32() % n);
-  const pick = <T>(of: readonly T[]): T => of[below(of.length)] as T;
+  const pick = <T>(items: readonly T[]): T => items[below(items.length)] as T;
   for (let left = 1 + below(4); left > 0; left--) {
     const at = below(bytes.length + 1);
     const length = 1 + below(Math.min(64, bytes.length));

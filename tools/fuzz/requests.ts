@@ -1,6 +1,6 @@
 import { connect } from 'node:net';
 import type { Prng } from '@circlet/shared/prng.ts';
-import { mutated } from './mutate.ts';
+import { mutate } from './mutate.ts';
 
 interface Sample {
   readonly head: string;
@@ -10,7 +10,7 @@ interface Sample {
 const put = { op: 'put', bucket: 'b', key: 'k', valueBase64: 'dg==', contentType: 'text/plain' };
 const batch = JSON.stringify({ operations: [put, { op: 'get', bucket: 'b', key: 'k' }] });
 
-/** Requests that are in order, of each kind that there is. */
+/** Returns valid requests of each kind, as seeds for mutation. */
 export function samples(context: string, cursor: string): readonly Sample[] {
   const json = 'Content-Type: application/json';
   return [
@@ -49,32 +49,36 @@ export function samples(context: string, cursor: string): readonly Sample[] {
 
 const bytes = (text: string) => new TextEncoder().encode(text);
 
-/** One of them with mistakes in it, and its length as it is, but for one in four. */
-export function badRequest(of: readonly Sample[], prng: Prng): Uint8Array {
-  const pick = () => of[prng.u32() % of.length] as Sample;
+/**
+ * Returns a mutated sample. Three in four keep a correct Content-Length; the fourth is mutated after it has
+ * been framed.
+ */
+export function badRequest(seeds: readonly Sample[], prng: Prng): Uint8Array {
+  const pick = () => seeds[prng.u32() % seeds.length] as Sample;
   const { head, body } = pick();
   const other = pick();
-  const isWhole = prng.u32() % 4 === 0;
-  const change = (text: string, by: string) =>
-    isWhole ? bytes(text) : mutated(bytes(text), bytes(by), prng);
+  const mutatesFraming = prng.u32() % 4 === 0;
+  const change = (text: string, donor: string) =>
+    mutatesFraming ? bytes(text) : mutate(bytes(text), bytes(donor), prng);
   const sentBody = prng.u32() % 2 === 0 ? change(body, other.body) : bytes(body);
   const sentHead = prng.u32() % 2 === 0 ? change(head, other.head) : bytes(head);
   const rest = bytes(`\r\nHost: x\r\nConnection: close\r\nContent-Length: ${sentBody.length}\r\n\r\n`);
   const all = Buffer.concat([sentHead, rest, sentBody]);
-  return isWhole ? mutated(all, bytes(other.head), prng) : all;
+  return mutatesFraming ? mutate(all, bytes(other.head), prng) : all;
 }
 
-const PATIENCE_MS = 250;
+const TIMEOUT_MS = 250;
 
-/** What comes back, as far as it does before the connection ends. */
+/** Sends raw bytes, and returns whatever arrives before the connection closes. */
 export function send(port: number, request: Uint8Array): Promise<string> {
   return new Promise((resolve) => {
     const chunks: Buffer[] = [];
     const socket = connect({ port, host: '127.0.0.1' });
-    // Not at once: a server drops the answer to who has hung up. But it waits for the rest of a request that was cut.
-    socket.setTimeout(PATIENCE_MS, () => socket.destroy());
+    // Do not half-close, because the server would drop its response. Time out instead: the server waits for
+    // the rest of a truncated request.
+    socket.setTimeout(TIMEOUT_MS, () => socket.destroy());
     socket.on('data', (chunk: Buffer) => chunks.push(chunk));
-    // A connection that is closed in our face is an answer too.
+    // A connection reset is an acceptable outcome.
     socket.on('error', () => undefined);
     socket.on('close', () => resolve(Buffer.concat(chunks).toString('latin1')));
     socket.write(request);

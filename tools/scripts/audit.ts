@@ -1,7 +1,8 @@
 import { spawnSync } from 'node:child_process';
 
 /**
- * `npm run audit`: fails when something that we ship has a hole that is known, and serious. A mirror of the registry may not know: then it says so.
+ * `npm run audit`: fails if a production dependency has a known high or critical vulnerability. A registry
+ * mirror may not support audits; the script then reports that it was skipped.
  */
 interface Report {
   readonly metadata?: { readonly vulnerabilities: Readonly<Record<string, number>> };
@@ -11,13 +12,13 @@ interface Report {
 const { stdout } = spawnSync('npm', ['audit', '--omit=dev', '--json'], { encoding: 'utf8' });
 const report = read(stdout);
 if (report?.metadata === undefined) {
-  process.stderr.write('SKIPPED: whether dependencies have known holes, as this registry does not tell\n');
+  process.stderr.write('SKIPPED: the dependency audit, because the registry returned no audit report\n');
 } else {
   const serious = Object.entries(report.vulnerabilities ?? {}).filter(([, { severity }]) =>
     ['high', 'critical'].includes(severity),
   );
   for (const [name, { severity, range }] of serious)
-    process.stderr.write(`${name} ${range}: ${severity}. "npm audit" says more\n`);
+    process.stderr.write(`${name} ${range}: ${severity}. Run "npm audit" for details\n`);
   if (serious.length > 0) process.exitCode = 1;
 }
 

@@ -2,7 +2,10 @@ import { spawnSync } from 'node:child_process';
 import { accessSync, constants } from 'node:fs';
 import { delimiter, join } from 'node:path';
 
-/** Programs that some tests need, with their Debian packages. Without one, its tests say that they are skipped. */
+/**
+ * Programs that some tests need, with their Debian packages. If one is missing, its tests report that they
+ * are skipped.
+ */
 const DEBIAN = {
   'nats-server': 'nats-server',
   nginx: 'nginx',
@@ -13,10 +16,13 @@ const DEBIAN = {
 const CONDA = ['deno', 'bun'] as const;
 const CONDA_PREFIX = join(import.meta.dirname, '../../.tools');
 
-/** Python and Go run two snippets of the docs where they happen to be installed. */
+/** Python and Go are optional: if installed, they run two snippets of the docs. */
 type Program = keyof typeof DEBIAN | (typeof CONDA)[number] | 'python3' | 'go';
 
-/** The first one on the PATH, in /usr/sbin, where Debian puts servers, or among those that this script installed. */
+/**
+ * Looks for a program on the PATH, then in /usr/sbin (where Debian puts servers), then among those that this
+ * script installed.
+ */
 export function findProgram(name: Program): string | undefined {
   const folders = [...(process.env['PATH'] ?? '').split(delimiter), '/usr/sbin', join(CONDA_PREFIX, 'bin')];
   return folders.map((folder) => join(folder, name)).find(isExecutable);

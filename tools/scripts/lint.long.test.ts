@@ -3,7 +3,10 @@ import { mkdirSync, rmSync, writeFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { afterEach, expect, it } from 'vitest';
 
-/** Laws 1 and 2 are lint rules; these tests prove that they bite, by breaking each in the folder it protects. */
+/**
+ * Lint rules enforce design principles 1 and 2. These tests violate each rule in the folders that it covers,
+ * and expect a lint error.
+ */
 const ROOT = join(import.meta.dirname, '../..');
 let written: string[] = [];
 
@@ -35,22 +38,22 @@ const BANNED = [
   ['the environment', 'export const x = process.env;', 'process'],
   ['output', 'console.log(1);', 'console'],
   ['a promise', 'export const x = Promise.resolve(1);', 'Promise'],
-  ['a date in words', 'export const x = new Intl.DateTimeFormat().format();', 'Intl'],
-  ['a deadline of its own', 'export const x = AbortSignal.timeout(5);', 'AbortSignal'],
-  ['a turn of the event loop', 'export const x = new MessageChannel();', 'MessageChannel'],
+  ['date formatting', 'export const x = new Intl.DateTimeFormat().format();', 'Intl'],
+  ['a timeout signal', 'export const x = AbortSignal.timeout(5);', 'AbortSignal'],
+  ['a message channel', 'export const x = new MessageChannel();', 'MessageChannel'],
   ['a socket', "export const x = new WebSocket('ws://x');", 'WebSocket'],
-  ['waiting for memory', 'export const x = Atomics;', 'Atomics'],
-  ['the machine', 'export const x = navigator.hardwareConcurrency;', 'navigator'],
-  ['the collector of garbage', 'export const x = new WeakRef({});', 'WeakRef'],
-  ['randomness taken apart', 'export const { random } = Math;', 'Math.random'],
+  ['atomics', 'export const x = Atomics;', 'Atomics'],
+  ['hardware information', 'export const x = navigator.hardwareConcurrency;', 'navigator'],
+  ['weak references', 'export const x = new WeakRef({});', 'WeakRef'],
+  ['destructured randomness', 'export const { random } = Math;', 'Math.random'],
   ['asynchrony', 'export async function x() {}', 'async'],
-  ['a module of Node', "import { x } from 'node:fs';\nexport const y = x;", 'node:fs'],
+  ['a Node module', "import { x } from 'node:fs';\nexport const y = x;", 'node:fs'],
   ['a package', "import { Hono } from 'hono';\nexport const y = Hono;", 'hono'],
   ['an adapter', "import { x } from './adapters/nats-transport.ts';\nexport const y = x;", 'adapters'],
 ] as const;
 
 for (const file of PURE) {
-  it.each(BANNED)(`law 1: ${dirname(file)} may not use %s`, (_, source, named) => {
+  it.each(BANNED)(`design principle 1: ${dirname(file)} may not use %s`, (_, source, named) => {
     const report = lint(file, source);
     expect(report).toMatch(/restricted|not allowed/);
     expect(report).toContain(named);
@@ -89,12 +92,12 @@ it.each([
   ['storage/src/core/lint-probe.ts', './../sqlite/sqlite-store.ts'],
   ['shared/src/lint-probe.ts', '../../tools/bench/cpu.ts'],
   ['shared/src/lint-probe.ts', './ring/../../../storage/src/pod.ts'],
-])('law 2: %s may not import %s', (file, target) => {
+])('design principle 2: %s may not import %s', (file, target) => {
   expect(lint(file, `import { x } from '${target}';\nexport const y = x;\n`)).toContain(
     'no-restricted-imports',
   );
 });
 
-it('clean code in the same places passes', () => {
+it('the linter accepts clean code in the deterministic folders', () => {
   for (const file of PURE) expect(lint(file, 'export const x = 1;\n')).toContain('0 warnings and 0 errors');
 });

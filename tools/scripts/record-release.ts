@@ -7,7 +7,10 @@ import { wireLayout } from '@circlet/shared/protocol/message.ts';
 import { anyHeader, anyKinds } from '@circlet/shared/testing/messages.ts';
 import * as fc from 'fast-check';
 
-/** Run on the commit of a release: writes down what it says on the wire, for the tests of the next one. */
+/**
+ * Records the wire layouts and sample frames for the next release's compatibility tests. Run it on the
+ * release commit.
+ */
 const frames = Object.values(anyKinds).flatMap((kind, seed) =>
   fc.sample(fc.tuple(anyHeader, fc.oneof(kind)), { seed, numRuns: 2 }).map(([header, message]) => {
     const builder = new FrameBuilder();

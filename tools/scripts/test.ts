@@ -10,36 +10,37 @@ const filters = process.argv.slice(isLong ? 3 : 2);
 
 /** With a path, `npm test` runs whatever tests are there, long or not. */
 const hasPath = filters.some((path) => existsSync(path));
-const runsUsual = !isLong;
+const runsDefault = !isLong;
 const runsLong = isLong || hasPath;
 
 process.exitCode = (await allPass()) ? 0 : 1;
 
 async function allPass(): Promise<boolean> {
-  if (runsUsual && !(await passes('unit'))) return false;
+  if (runsDefault && !(await passes('unit'))) return false;
   if (runsLong && !(await passes('long'))) return false;
   if (findNatsServer() === undefined) {
     process.stdout.write(`SKIPPED: the tests with real processes. ${NATS_SERVER_MISSING}\n`);
     return true;
   }
-  if (runsUsual && !(await passes('cluster'))) return false;
+  if (runsDefault && !(await passes('cluster'))) return false;
   if (!runsLong) return true;
-  // The tests that mostly wait run beside the others, and their output comes last.
-  const held: Buffer[] = [];
-  const results = await Promise.all([passes('cluster-long'), passes('waiting', held)]);
-  process.stdout.write(Buffer.concat(held));
+  // The tests that mostly wait run concurrently with the others, and their output is printed last.
+  const buffered: Buffer[] = [];
+  const results = await Promise.all([passes('cluster-long'), passes('waiting', buffered)]);
+  process.stdout.write(Buffer.concat(buffered));
   return !results.includes(false);
 }
 
-/** Runs one project. Its output is collected in `held` if that is given. */
-async function passes(project: string, held?: Buffer[]): Promise<boolean> {
-  const output = held === undefined ? 'inherit' : 'pipe';
-  // A file that is named is in one of the projects only. One that is misspelt is not there, and fails.
+/** Runs one project. Its output is collected in `buffered` if that is given. */
+async function passes(project: string, buffered?: Buffer[]): Promise<boolean> {
+  const output = buffered === undefined ? 'inherit' : 'pipe';
+  // An existing file belongs to one project only, so the others may be empty. A misspelt path still fails.
   const mayBeEmpty = hasPath ? ['--passWithNoTests'] : [];
   const args = ['run', '--project', project, ...filters, ...mayBeEmpty];
   const tests = spawn('vitest', args, { stdio: ['inherit', output, output] });
   atExit(() => tests.kill('SIGINT'));
-  for (const stream of [tests.stdout, tests.stderr]) stream?.on('data', (chunk: Buffer) => held?.push(chunk));
+  for (const stream of [tests.stdout, tests.stderr])
+    stream?.on('data', (chunk: Buffer) => buffered?.push(chunk));
   const [status] = await once(tests, 'close');
   return status === 0;
 }

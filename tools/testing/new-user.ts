@@ -18,7 +18,7 @@ export interface Running {
 export class NewUser {
   readonly home = realpathSync(mkdtempSync(join(tmpdir(), 'circlet-user-')));
   readonly env: NodeJS.ProcessEnv = {
-    ...Object.fromEntries(Object.entries(process.env).filter(([name]) => !OF_THE_TEST_RUN.test(name))),
+    ...Object.fromEntries(Object.entries(process.env).filter(([name]) => !TEST_RUN_VARIABLES.test(name))),
     PATH: (process.env['PATH'] ?? '')
       .split(delimiter)
       .filter((folder) => !folder.includes('node_modules'))
@@ -28,7 +28,7 @@ export class NewUser {
   };
   private readonly running = new Set<Running>();
 
-  /** A git repository with the files of this working tree, committed or not. */
+  /** Creates a git repository with the files of this working tree, committed or not. */
   cloneRepository(): string {
     const clone = join(this.home, 'circlet');
     const listed = execFileSync('git', ['ls-files', '-z', '-co', '--exclude-standard'], {
@@ -93,6 +93,9 @@ export class NewUser {
   }
 }
 
-/** npm's settings in upper case are the user's own: npm passes its state on in lower case. */
-const OF_THE_TEST_RUN =
+/**
+ * Variables of the test run, which a new user would not have. Upper-case npm settings are the user's own and
+ * are kept; npm passes its state in lower case.
+ */
+const TEST_RUN_VARIABLES =
   /^(npm_(?!config_(registry|cafile|proxy|https_proxy)$)|INIT_CWD$|NODE$|NODE_ENV$|VITEST|OTEL_|CIRCLET_(?!NATS_SERVER$))/;

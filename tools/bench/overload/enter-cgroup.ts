@@ -2,8 +2,8 @@ import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 
 /**
- * Preloaded into a pod by `memory-cap.ts`. It moves the process into the cgroup of its name and starts it again there, as a
- * container would: all of its memory is charged to the cgroup, and V8 sizes its heap by the limit.
+ * Preloaded into a pod by `memory-cap.ts`. Moves the process into the pod's cgroup and re-executes it there.
+ * As in a container, all of its memory is then charged to the cgroup, and V8 sizes its heap by the limit.
  */
 const { MEMORY_CAP_DIR: directory, NODE_OPTIONS: _, ...env } = process.env;
 if (directory !== undefined) {

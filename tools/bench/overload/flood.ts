@@ -3,8 +3,8 @@ import { Client } from '../load.ts';
 import { Connection, requestOf } from './connection.ts';
 import type { Load } from './loads.ts';
 
-export interface Flooded {
-  /** What succeeded, as `goodput` counts it. */
+export interface FloodResult {
+  /** The total of successful requests, or of their response bytes. */
   readonly good: number;
   /** Successful requests, or their response bytes, per second. */
   readonly goodput: number;
@@ -14,45 +14,47 @@ export interface Flooded {
   readonly refusalMs: number | undefined;
   /** The longest time that a small GET on a new connection took; one is made every 250 ms. */
   readonly newConnectionMs: number;
-  /** Every status that `GET /v1/cluster/nodes` showed for a storage pod. */
-  readonly seenAs: readonly string[];
+  /** Every status that `GET /v1/cluster/nodes` reported for a storage node. */
+  readonly nodeStatuses: readonly string[];
 }
 
 export interface FloodOptions {
   readonly port: number;
   readonly seconds: number;
-  /** Clients ignore Retry-After and ask again at once. */
+  /** Clients ignore Retry-After and retry at once. */
   readonly isImpatient?: boolean;
 }
 
-/** A closed loop on new connections, which are all opened at once. */
+/** Runs the load as a closed loop on new connections, all opened at once. */
 export async function flood(
   load: Load,
   { port, seconds, isImpatient = false }: FloodOptions,
-): Promise<Flooded> {
+): Promise<FloodResult> {
   const watcher = new Client([`http://127.0.0.1:${port}`], 1);
-  const seenAs = new Set(await statusesOfNodes(watcher));
+  const nodeStatuses = new Set(await statusesOfNodes(watcher));
   const statuses: Record<number, number> = {};
   const refusals: number[] = [];
   const beganMs = performance.now();
-  const isOn = () => performance.now() < beganMs + seconds * 1_000;
+  const isRunning = () => performance.now() < beganMs + seconds * 1_000;
   let [sent, good, lastMs, newConnectionMs] = [0, 0, beganMs, 0];
 
   const client = async (connection: Connection) => {
     do {
       const sentMs = performance.now();
-      const answer = await connection.send(load.request(sent++), load.isStalled);
-      const status = answer.status === 429 && answer.retryAfterSeconds === undefined ? -429 : answer.status;
+      const response = await connection.send(load.request(sent++), load.isStalled);
+      const status =
+        response.status === 429 && response.retryAfterSeconds === undefined ? -429 : response.status;
       statuses[status] = (statuses[status] ?? 0) + 1;
       if (status >= 200 && status <= 300) {
-        good += load.countsBytes ? answer.bytes : 1;
+        good += load.countsBytes ? response.bytes : 1;
         lastMs = performance.now();
       }
       if (status === 429) refusals.push(performance.now() - sentMs);
-      // With jitter, as clients should: else all that were refused together come back together.
-      if (!isImpatient && answer.retryAfterSeconds !== undefined && isOn())
-        await delay(answer.retryAfterSeconds * 1_000 * (1 + Math.random()));
-    } while (isOn() && load.isStalled !== true);
+      // Add jitter, as clients should. Otherwise requests that were rejected together would be retried
+      // together.
+      if (!isImpatient && response.retryAfterSeconds !== undefined && isRunning())
+        await delay(response.retryAfterSeconds * 1_000 * (1 + Math.random()));
+    } while (isRunning() && load.isStalled !== true);
   };
   const newcomer = async () => {
     const [connection, sentMs] = [new Connection(port), performance.now()];
@@ -62,9 +64,9 @@ export async function flood(
   };
   const watch = async () => {
     const newcomers: Promise<void>[] = [];
-    while (isOn()) {
+    while (isRunning()) {
       newcomers.push(newcomer());
-      for (const status of await statusesOfNodes(watcher)) seenAs.add(status);
+      for (const status of await statusesOfNodes(watcher)) nodeStatuses.add(status);
       await delay(250);
     }
     await Promise.all(newcomers);
@@ -83,13 +85,13 @@ export async function flood(
     statuses,
     refusalMs: refusals.toSorted((a, b) => a - b)[refusals.length >> 1],
     newConnectionMs,
-    seenAs: [...seenAs],
+    nodeStatuses: [...nodeStatuses],
   };
 }
 
 async function statusesOfNodes(client: Client): Promise<readonly string[]> {
   const { status, body } = await client.request(0, 'GET', '/v1/cluster/nodes');
-  if (status !== 200) throw new Error(`GET /v1/cluster/nodes was answered ${status}`);
+  if (status !== 200) throw new Error(`GET /v1/cluster/nodes returned ${status}`);
   const { nodes } = JSON.parse(body.toString()) as { readonly nodes: readonly { readonly status: string }[] };
   return nodes.map((node) => node.status);
 }

@@ -1,7 +1,7 @@
 import { BATCH_BYTES_MAX, VALUE_BYTES_MAX } from '@circlet/shared/protocol/limits.ts';
 import { Connection, requestOf } from './connection.ts';
 
-/** What a crowd of clients asks for, again and again. All of it is within the documented limits. */
+/** The requests that many clients send repeatedly. All are within the documented limits. */
 export interface Load {
   readonly name: string;
   readonly clients: number;
@@ -9,18 +9,18 @@ export interface Load {
   readonly request: (n: number) => readonly Buffer[];
   /** Goodput is counted in response bytes, because a batch or a page can succeed in part. Otherwise in requests. */
   readonly countsBytes?: true;
-  /** Each client asks once and does not read the response. */
+  /** Each client sends one request and does not read the response. */
   readonly isStalled?: true;
 }
 
 const LARGEST = Buffer.alloc(VALUE_BYTES_MAX, 7);
 const MEDIUM = LARGEST.subarray(0, 64 * 1024);
-/** About the largest value that takes the path of small ones. */
+/** About the largest value that is still handled as a small one. */
 const MODEST = LARGEST.subarray(0, 15 * 1024);
 const SMALL = LARGEST.subarray(0, 256);
 const KEYS = 64;
 const SIBLING_KEYS = 3;
-/** As many values of the largest size as a key takes. */
+/** The most values of the maximum size that one key can hold. */
 const SIBLINGS = 15;
 
 /** Stores what the loads read. */
@@ -28,7 +28,7 @@ export async function fill(port: number): Promise<void> {
   const connection = new Connection(port);
   const put = async (path: string, value: Buffer) => {
     const { status } = await connection.send(requestOf('PUT', `/v1/kv/${path}?w=all&timeout=30000`, value));
-    if (status !== 204) throw new Error(`PUT ${path} was answered ${status}`);
+    if (status !== 204) throw new Error(`PUT ${path} returned ${status}`);
   };
   for (let n = 0; n < KEYS; n++) {
     await put(`largest/${n}`, LARGEST);
@@ -55,7 +55,7 @@ function batchGets(bucket: string, count: number): Load['request'] {
   return () => request;
 }
 
-/** The keys stand apart from the values, so that each batch names new ones without a copy of the values being made. */
+/** Keeps keys and values in separate buffers, so that each batch has new keys without copying the values. */
 function batchPuts(): Load['request'] {
   const value = Buffer.from(LARGEST.toString('base64'));
   const count = Math.floor(BATCH_BYTES_MAX / (value.length + 100));

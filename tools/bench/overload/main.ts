@@ -5,9 +5,10 @@ import { flood } from './flood.ts';
 import { type Load, LOADS } from './loads.ts';
 
 /**
- * Goodput and memory under overload: each load with 64 clients and then with its crowd, on one cluster.
+ * Goodput and memory under overload. Each load runs with 64 clients and then with its full number, on one
+ * cluster.
  *
- *     npm run bench:overload -- [--seconds 15] [--impatient] [--uncapped] [LOAD...]
+ *    npm run bench:overload -- [--seconds 15] [--impatient] [--uncapped] [LOAD...]
  */
 const { values, positionals } = parseArgs({
   allowPositionals: true,
@@ -24,7 +25,7 @@ const unknown = positionals.find((name) => !names.includes(name));
 if (unknown !== undefined) throw new Error(`there is no load "${unknown}"; there are ${names.join(', ')}`);
 
 const row = (...cells: readonly (string | number)[]) => process.stdout.write(`| ${cells.join(' | ')} |\n`);
-const counted = (statuses: Readonly<Record<number, number>>) =>
+const formatStatuses = (statuses: Readonly<Record<number, number>>) =>
   Object.entries(statuses)
     .map(([status, count]) => `${count} x ${status}`)
     .join(', ');
@@ -42,7 +43,7 @@ try {
     '429 p50, ms',
     'new connection, longest ms',
     'peak RSS coordinator / storage / NATS, MiB',
-    'pods seen as',
+    'node statuses',
     'log lines',
   ];
   row(...columns);
@@ -50,9 +51,9 @@ try {
   const options = { port: capped.port, seconds, isImpatient: values.impatient };
   const run = async (load: Load) => {
     const beforeUs = cpuUs(capped.cluster.pids());
-    const flooded = await flood(load, options);
-    // Other work on the machine changes this less than it changes the rate.
-    return { ...flooded, perCpu: flooded.good / (cpuUs(capped.cluster.pids()) - beforeUs) };
+    const result = await flood(load, options);
+    // Goodput per CPU time is less sensitive to other work on the machine than goodput per second.
+    return { ...result, perCpu: result.good / (cpuUs(capped.cluster.pids()) - beforeUs) };
   };
   for (const load of LOADS.filter(({ name }) => positionals.length === 0 || positionals.includes(name))) {
     const few = await run({ ...load, clients: 64 });
@@ -63,12 +64,12 @@ try {
       load.clients,
       load.isStalled ? '' : (many.goodput / few.goodput).toFixed(2),
       load.isStalled ? '' : (many.perCpu / few.perCpu).toFixed(2),
-      counted(few.statuses),
-      counted(many.statuses),
+      formatStatuses(few.statuses),
+      formatStatuses(many.statuses),
       many.refusalMs?.toFixed(0) ?? '',
       many.newConnectionMs.toFixed(0),
       Object.values(capped.peaks()).join(' / '),
-      [...new Set([...few.seenAs, ...many.seenAs])].join(', '),
+      [...new Set([...few.nodeStatuses, ...many.nodeStatuses])].join(', '),
       capped.logLines() - linesBefore,
     );
   }

@@ -10,7 +10,10 @@ export interface MemoryCap {
   remove(): void;
 }
 
-/** Returns the reason instead where no cgroup can be made: that takes root, or a delegated cgroup with the memory controller. */
+/**
+ * Creates the cgroups, or returns the reason why it cannot. It needs root, or a delegated cgroup with the
+ * memory controller.
+ */
 export function capMemory(limitsMiB: Readonly<Record<string, number>>): MemoryCap | string {
   const made: string[] = [];
   const make = (directory: string) => {

@@ -25,7 +25,7 @@ it.each(LOADS.filter(({ name }) => NAMES.includes(name)))(
     expect(storage).toBeLessThan(LIMITS_MIB.storage);
     expect(nats).toBeLessThan(LIMITS_MIB.nats);
     expect(good).toBeGreaterThan(0);
-    // A machine that stalls can add a 503 or a 504; the benchmark shows that the load does not.
+    // A stall of the machine can cause a 503 or a 504. The benchmark shows that the load alone does not.
     const unexpected = Object.keys(statuses).filter(
       (status) => !/^(?:200|204|300|429|503|504)$/.test(status),
     );

@@ -35,7 +35,7 @@ export async function bundle(
   return output.filter((file) => file.type === 'chunk');
 }
 
-/** The launcher reads a pod's V8 flags from this line. */
+/** Returns the source's shebang line, from which the launcher reads a pod's V8 flags. */
 function shebangOf(source: string): string {
   return /^#!.*/.exec(readFileSync(source, 'utf8'))?.[0] ?? '';
 }
@@ -52,8 +52,8 @@ const PREFIXED_BUILTINS: Plugin = {
 const FILE_URL = /new URL\('([^']+\.(?:ts|mjs))', import\.meta\.url\)/g;
 
 /**
- * Emits the entries, and every file that the code names as `new URL('../../../scripts/build/x.ts', import.meta.url)`: a worker, a child process or another
- * entry. The URL then leads to the compiled file.
+ * Emits the entries, and every file that the code references with `new URL(path, import.meta.url)`: a worker,
+ * a child process or another entry. The URL is rewritten to point to the compiled file.
  */
 function entryPoints(entries: Readonly<Record<string, string>>): Plugin {
   const references = new Map<string, string>();

@@ -7,7 +7,7 @@ interface Manifest {
   readonly license?: string;
 }
 
-/** The licences of the libraries that these modules belong to. A bundle has to carry them. */
+/** Returns the licence texts of the libraries that these modules belong to. A bundle must include them. */
 export function noticesOf(moduleIds: readonly string[]): string {
   const packages = new Set(
     moduleIds.flatMap((id) => /^\/.*\/node_modules\/(?:@[^/]+\/)?[^/]+/.exec(id) ?? []),

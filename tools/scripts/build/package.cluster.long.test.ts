@@ -50,7 +50,7 @@ describe.each([
     cpSync(join(ROOT, 'examples/reconcilers/max-number.ts'), join(project, 'reconcilers/max-number.ts'));
   }, 300_000);
 
-  it('holds compiled code with declarations, source maps and licences, and installs nothing else', () => {
+  it('the package holds compiled code with declarations, source maps and licences, and installs nothing else', () => {
     const files = readdirSync(join(project, 'node_modules/circlet'), { recursive: true, encoding: 'utf8' });
     expect(files).toEqual(
       expect.arrayContaining([
@@ -67,7 +67,7 @@ describe.each([
     expect(readdirSync(join(project, 'node_modules/.bin'))).toEqual(['circlet']);
   });
 
-  it('runs "circlet dev" with traces and a reconciler, and keeps the data over a restart', async () => {
+  it('the installed "circlet dev" runs with traces and a reconciler, and keeps its data across a restart', async () => {
     const [port] = await freePorts(1);
     const url = `http://127.0.0.1:${port}`;
     const circlet = async (args: string) =>
@@ -84,7 +84,7 @@ describe.each([
     expect(await (await fetch(`${url}/v1/kv/scores/alice`)).text()).toBe('7');
   });
 
-  it("runs an application's test with the client and startCluster on the project's own Node", async () => {
+  it("an application uses the installed client and startCluster on the project's own Node", async () => {
     writeFileSync(join(project, 'app.mjs'), APPLICATION);
     expect(await user.run('node app.mjs', project)).toEqual({ stdout: 'Zürich\n', stderr: '' });
   });
@@ -92,7 +92,9 @@ describe.each([
   // The two installs hold the same build, so the rest is checked for one of them.
   if (source === 'git') return;
 
-  it("says in one line that it uses a newer Node, and leaves the project's Node alone", async ({ skip }) => {
+  it("the installed CLI reports in one line that it uses a newer Node, and leaves the project's Node alone", async ({
+    skip,
+  }) => {
     const own = (await user.run('node --version', project)).stdout;
     skip(Number.parseInt(own.slice(1)) >= 24, 'the Node of this machine is new enough');
     expect(await user.run('npx circlet --version', project)).toEqual({
@@ -102,7 +104,7 @@ describe.each([
     expect((await user.run('npx -c "node --version"', project)).stdout).toBe(own);
   });
 
-  it('runs "circlet storage" and "circlet coordinator" as a traced cluster over NATS', async () => {
+  it('the installed "circlet storage" and "circlet coordinator" form a traced cluster over NATS', async () => {
     const [nats, http, ...metrics] = await freePorts(6);
     writeFileSync(join(project, 'secrets'), newSecrets());
     const traces = new TraceStore();
@@ -134,7 +136,7 @@ describe.each([
     await expect.poll(services, SOON).toEqual(new Set(['circlet-coordinator', 'circlet-storage']));
   });
 
-  it('has declarations that check an application without any other package', async () => {
+  it("the package's declarations type-check an application without any other package", async () => {
     const typed = `
       import { connect } from 'circlet/client';
       import type { Merge } from 'circlet/reconcile';
