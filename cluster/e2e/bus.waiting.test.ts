@@ -202,7 +202,7 @@ it('a pod fails at startup on an invalid NATS address', async () => {
   for (const server of ['nats://localhost:port', 'ws://localhost:4222'])
     await expect(
       connectNats({ servers: [server], cluster: 'c', role: 'storage', name: 'a' }),
-    ).rejects.toThrow('is no address of a NATS server');
+    ).rejects.toThrow('is not a NATS server address');
 });
 
 it('a pod fails at startup when NATS rejects its credentials', async () => {

@@ -102,7 +102,7 @@ export function natsCredentials(
   if (nkeyFile === undefined) {
     if (options.insecureDev) return undefined;
     throw new OptionError(
-      '--nats-nkey-file is needed to authenticate to NATS. To run without credentials, on loopback only, give --insecure-dev',
+      '--nats-nkey-file is needed: NATS must authenticate this process. To run without credentials, on loopback only, give --insecure-dev',
     );
   }
   if ((options.natsCertFile === '') !== (options.natsKeyFile === ''))

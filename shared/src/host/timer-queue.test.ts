@@ -8,8 +8,8 @@ function drained<T>(queue: TimerQueue<T>, nowMs = Number.POSITIVE_INFINITY): rea
   return items;
 }
 
-describe('a timer queue', () => {
-  it('gives what is due, earliest first, and keeps the rest', () => {
+describe('TimerQueue', () => {
+  it('a timer queue returns due items earliest first and keeps the rest', () => {
     const queue = new TimerQueue<string>();
     for (const [dueMs, item] of [
       [30, 'c'],
@@ -24,7 +24,7 @@ describe('a timer queue', () => {
     expect([queue.nextMs, queue.pop(99)]).toEqual([undefined, undefined]);
   });
 
-  it('gives equal times in the order in which they were set, also around a pop', () => {
+  it('a timer queue returns items with equal times in insertion order', () => {
     const queue = new TimerQueue<number>();
     for (let i = 0; i < 50; i++) queue.push(5, i);
     expect(queue.pop(5)).toBe(0);
@@ -32,15 +32,15 @@ describe('a timer queue', () => {
     expect(drained(queue)).toEqual(Array.from({ length: 50 }, (_, i) => i + 1));
   });
 
-  it('does what a stable sort does, whatever goes in and out', () => {
+  it('a timer queue behaves like a stable sort under any pushes and pops', () => {
     const steps = fc.array(
       fc.oneof({ weight: 3, arbitrary: fc.nat({ max: 20 }) }, fc.record({ popAt: fc.nat({ max: 20 }) })),
     );
     fc.assert(
-      fc.property(steps, (asked) => {
+      fc.property(steps, (operations) => {
         const queue = new TimerQueue<number>();
         let model: { readonly dueMs: number; readonly item: number }[] = [];
-        asked.forEach((step, item) => {
+        operations.forEach((step, item) => {
           if (typeof step === 'number') {
             queue.push(step, item);
             model.push({ dueMs: step, item });

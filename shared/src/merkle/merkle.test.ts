@@ -24,8 +24,8 @@ const word = fc.integer({ min: -(2 ** 31), max: 2 ** 31 - 1 });
 const words: fc.Arbitrary<Words128> = fc.tuple(word, word, word, word);
 const digest = fc.uint8Array({ minLength: 16, maxLength: 16 }).map((bytes) => String.fromCharCode(...bytes));
 
-describe('a range', () => {
-  it('is divided into ranges that follow each other and come to the whole', () => {
+describe('ranges', () => {
+  it('the children of a range cover it without gap or overlap', () => {
     fc.assert(
       fc.property(vnodes, prefix, fc.nat({ max: LEVEL_MAX - 1 }), (q, at, level) => {
         const range = rangeOf(at, level, q);
@@ -42,7 +42,7 @@ describe('a range', () => {
     );
   });
 
-  it('of every level is found by its prefixes, down to whole numbers of them', () => {
+  it('a range of any level has integer bounds and is found from its first and last prefix', () => {
     fc.assert(
       fc.property(vnodes, prefix, (q, at) => {
         for (let level = 0; level <= LEVEL_MAX; level++) {
@@ -56,7 +56,7 @@ describe('a range', () => {
     );
   });
 
-  it('outside the ring is none', () => {
+  it('a range outside the ring is invalid', () => {
     expect(isRange(wholeVnode(15), 16)).toBe(true);
     expect(isRange(wholeVnode(16), 16)).toBe(false);
     expect(isRange({ vnode: 0, level: 1, index: 16 }, 16)).toBe(false);
@@ -64,9 +64,9 @@ describe('a range', () => {
   });
 });
 
-describe('the hash of a row', () => {
+describe('row hashes', () => {
   // @rule 25
-  it('is another for another place, and for another state', () => {
+  it("a row's hash depends on both its position and its state", () => {
     fc.assert(
       fc.property(prefix, prefix, digest, digest, (a, b, x, y) => {
         const isSame = isEmptyHash(xor(rowHash(a, x), rowHash(b, x)));
@@ -76,7 +76,7 @@ describe('the hash of a row', () => {
     );
   });
 
-  it('is written whole and short, and nothing has a form of its own', () => {
+  it('a short hash is a prefix of the full hash, which loses no bits', () => {
     fc.assert(
       fc.property(words, (hash) => {
         expect(fullHash(hash)).toHaveLength(16);
@@ -88,8 +88,8 @@ describe('the hash of a row', () => {
   });
 });
 
-describe('a tree', () => {
-  it('has in every node the XOR of the leaves below it', () => {
+describe('MerkleTree', () => {
+  it('every node of a Merkle tree is the XOR of the leaves below it', () => {
     fc.assert(
       fc.property(fc.array(fc.tuple(fc.nat({ max: LEAVES - 1 }), words), { maxLength: 50 }), (rows) => {
         const tree = new MerkleTree();
@@ -106,7 +106,7 @@ describe('a tree', () => {
     );
   });
 
-  it('forgets a row that is taken away as if it had never been', () => {
+  it('toggling a row twice removes it from a Merkle tree', () => {
     fc.assert(
       fc.property(fc.nat({ max: LEAVES - 1 }), words, words, (leaf, stays, goes) => {
         const tree = new MerkleTree();
@@ -116,7 +116,7 @@ describe('a tree', () => {
     );
   });
 
-  it('counts the leaves that have rows', () => {
+  it('a Merkle tree counts the non-empty leaves below a node', () => {
     const tree = new MerkleTree();
     for (const leaf of [0, 1, 15, 16, 255]) tree.toggle(leaf, [1, 2, 3, 4]);
     expect([tree.leavesWithRows(0, 0), tree.leavesWithRows(1, 0), tree.leavesWithRows(1, 1)]).toEqual([

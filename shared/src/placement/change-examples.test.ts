@@ -39,8 +39,8 @@ function reasonOf(make: () => unknown): string {
   throw new Error('was not refused');
 }
 
-describe('a cluster with fewer members than copies', () => {
-  it('grows: a slot is added for each that joins, and the new one is read when it has everything', () => {
+describe('a cluster with fewer members than replicas', () => {
+  it('each join adds a slot to an undersized cluster, and the new node is read once it is filled', () => {
     const one = clusterOf(1);
     const two = runChange(one, { kind: 'join', members: [pod('b')] });
     expect(ownersOf(two.filling)).toEqual(Array.from({ length: 16 }, () => ['a']));
@@ -58,7 +58,7 @@ describe('a cluster with fewer members than copies', () => {
     expect(four.after.owners.every((row) => row.length === 3)).toBe(true);
   });
 
-  it('grows by several at once, by slots that are added and slots that are handed on', () => {
+  it('several nodes can join an undersized cluster at once, through added and transferred slots', () => {
     const { filling, after } = runChange(clusterOf(2), { kind: 'join', members: [pod('c'), pod('d')] });
     const transfers = transfersOf(filling);
     expect(filling.move?.transitionReplicas.every((row) => row.length === 3)).toBe(true);
@@ -68,21 +68,21 @@ describe('a cluster with fewer members than copies', () => {
     expect(held).toEqual([12, 12, 12, 12]);
   });
 
-  it('is as it was when its growth is cancelled', () => {
+  it('cancelling a join restores an undersized cluster', () => {
     const two = clusterOf(2);
     const filling = beginChange(two, { kind: 'join', members: [pod('c')] });
     expect(cancelChange(filling)).toEqual({ ...two, epoch: 3 });
   });
 
-  it('is not left by any', () => {
+  it('no member may leave an undersized cluster', () => {
     expect(reasonOf(() => beginChange(clusterOf(2), { kind: 'leave', names: ['a'] }))).toBe(
       '1 member would be left for 2 copies of each key: let others join first',
     );
   });
 });
 
-describe('a weight', () => {
-  it('gives a member more, and takes it away again', () => {
+describe('weights', () => {
+  it('raising a weight gives a member more vnodes, and lowering it takes them back', () => {
     const four = clusterOf(4, { replicas: 1 });
     const heavier = runChange(four, { kind: 'weight', name: 'b', weight: 3 });
     const held = (topology: Topology) => ownersOf(topology).filter(([name]) => name === 'b').length;
@@ -92,18 +92,18 @@ describe('a weight', () => {
     expect(lighter.after.members).toEqual(four.members);
   });
 
-  it('that moves nothing is one step, and needs nobody to be ready', () => {
+  it('a weight change that moves nothing takes a single epoch', () => {
     const three = clusterOf(3);
     expect(beginChange(three, { kind: 'weight', name: 'b', weight: 3 })).toEqual({
       ...three,
       epoch: 2,
-      members: three.members.map((of) => (of.name === 'b' ? { ...of, weight: 3 } : of)),
+      members: three.members.map((member) => (member.name === 'b' ? { ...member, weight: 3 } : member)),
     });
   });
 });
 
 describe('a member without slots', () => {
-  // Of one vnode with one copy, one of the two has nothing.
+  // With one vnode and one replica, one of the two members owns nothing.
   const two = clusterOf(2, { vnodes: 1, replicas: 1 });
   const [[owner] = []] = ownersOf(two);
   const idle = must(
@@ -115,25 +115,25 @@ describe('a member without slots', () => {
     ['leaves', { kind: 'leave', names: [idle] }],
     ['is replaced', { kind: 'replace', name: idle, by: pod('n'), isDead: false }],
     ['joins', { kind: 'join', members: [pod('n')] }],
-  ])('%s in as many steps as any other, since others have to hear of it', (_, change) => {
+  ])('a member without slots %s through the usual phases, so that all nodes learn of it', (_, change) => {
     const { filling, after } = runChange(two, change);
     expect(transfersOf(filling)).toEqual([]);
     expect(ownersOf(after)).toEqual(ownersOf(two));
   });
 
-  it('is replaced when it is dead: nobody misses a copy', () => {
+  it('a dead member without slots can be replaced, since no copy is lost', () => {
     const after = beginChange(two, { kind: 'replace', name: idle, by: pod('n'), isDead: true });
     expect(membersOf(after)).toEqual([must(owner, 'an owner'), 'n']);
   });
 });
 
-describe('a dead member is replaced while slots move', () => {
+describe('replacing a dead member while slots move', () => {
   const by = pod('new', { disk: disk(2 ** 31) });
   const renamed = (rows: readonly (readonly (string | undefined)[])[], name: string) =>
-    rows.map((row) => row.map((of) => (of === name ? by.name : of)));
+    rows.map((row) => row.map((owner) => (owner === name ? by.name : owner)));
 
   // @rule 10
-  it('by one that has its slots, and the change goes on', () => {
+  it("a dead member's replacement takes over its slots, and the running change continues", () => {
     let replaced = 0;
     everyChangeRun(({ waves }) => {
       for (const document of waves.flatMap(({ filling, switching }) => [filling, switching])) {
@@ -151,10 +151,10 @@ describe('a dead member is replaced while slots move', () => {
           expect(transitionReplicasOf(after)).toEqual(renamed(transitionReplicasOf(document), name));
           const isRead =
             state !== 'joining' &&
-            // Some may not have heard yet that it is read no more.
+            // Some coordinators may not know yet that it is no longer read.
             (state !== 'leaving' ||
               [...ownersOf(document), ...transitionReplicasOf(document)].some((row) => row.includes(name)));
-          expect(after.members.find((of) => of.name === by.name)).toEqual({
+          expect(after.members.find((member) => member.name === by.name)).toEqual({
             ...by,
             state: isRead ? 'refilling' : state,
           });
@@ -164,7 +164,7 @@ describe('a dead member is replaced while slots move', () => {
     expect(replaced).toBeGreaterThan(500);
   });
 
-  it('and is a member after a cancel when the dead one would be', () => {
+  it("after a cancel, a dead member's replacement is a member only if the dead one would have been", () => {
     const before = clusterOf(4);
     const filling = beginChange(before, { kind: 'join', members: [pod('n')] });
     const after = (name: string) =>
@@ -173,7 +173,7 @@ describe('a dead member is replaced while slots move', () => {
     expect(after('b')).toEqual(['a', 'c', 'd', 'new']);
   });
 
-  it('only when somebody else has whole what it had: the old owner, of a slot that has moved', () => {
+  it('a dead member can be replaced only if another node, such as the former owner, has a complete copy', () => {
     const filling = beginChange(clusterOf(3, { replicas: 1 }), { kind: 'join', members: [pod('n')] });
     const dead = (name: string): Change => ({ kind: 'replace', name, by, isDead: true });
     expect(reasonOf(() => beginChange(filling, dead('a')))).toMatch(/only copy/);
@@ -181,15 +181,17 @@ describe('a dead member is replaced while slots move', () => {
   });
 });
 
-describe('a disk that is lost while slots move', () => {
+describe('a disk lost while slots move', () => {
   const emptied = (topology: Topology, name: string, state: 'refilling' | 'active'): Topology => ({
     ...topology,
     epoch: topology.epoch + 1,
-    members: topology.members.map((of) => (of.name === name ? { ...of, disk: disk(77), state } : of)),
+    members: topology.members.map((member) =>
+      member.name === name ? { ...member, disk: disk(77), state } : member,
+    ),
   });
 
   it.each(['refilling', 'active'] as const)(
-    'and was that of one who joins: it is no member after a cancel, also when it is %s by now',
+    'cancelling removes a joining node that lost its disk, even if it is %s by now',
     (state) => {
       for (const count of [1, 2, 5]) {
         const before = clusterOf(count);
@@ -202,7 +204,7 @@ describe('a disk that is lost while slots move', () => {
   );
 });
 
-describe('a change is refused', () => {
+describe('refused changes', () => {
   const four = clusterOf(4);
   const filling = beginChange(four, { kind: 'join', members: [pod('n')] });
   const refilling = beginChange(four, { kind: 'replace', name: 'd', by: pod('n'), isDead: true });
@@ -219,62 +221,62 @@ describe('a change is refused', () => {
   const [first = ''] = membersOf(full);
 
   it.each<[string, Topology, Change, string]>([
-    ['nobody joins', four, join(), 'name the pods that are to join'],
-    ['nobody leaves', four, leave(), 'name the members that are to leave'],
-    ['a member joins', four, join(pod('n'), pod('b')), 'b is a member already'],
-    ['a pod joins twice', four, join(pod('n'), pod('n', { disk: disk(9) })), 'n is named twice'],
+    ['no node is named to join', four, join(), 'name the pods that are to join'],
+    ['no member is named to leave', four, leave(), 'name the members that are to leave'],
+    ['an existing member joins', four, join(pod('n'), pod('b')), 'b is a member already'],
+    ['a node joins twice', four, join(pod('n'), pod('n', { disk: disk(9) })), 'n is named twice'],
     [
-      'two pods join with one disk',
+      'two nodes join with one disk',
       four,
       join(pod('n'), pod('o', { disk: pod('n').disk })),
       'n and o have the same disk',
     ],
     [
-      'a pod joins with the disk of a member',
+      "a node joins with a member's disk",
       four,
       join(pod('n', { disk: disk(2) })),
       'n has the disk of b, which is a member',
     ],
     [
-      'a pod joins without weight',
+      'a node joins with weight 0',
       four,
       join(pod('n', { weight: 0 })),
       'n cannot have weight 0: it is a whole number of 1 to 64',
     ],
     [
-      'a pod joins with too much weight',
+      'a node joins with too high a weight',
       four,
       join(pod('n', { weight: 65 })),
       'n cannot have weight 65: it is a whole number of 1 to 64',
     ],
     [
-      'more members than there can be',
+      'the cluster would have too many members',
       full,
       join(pod('n'), pod('o')),
       'there would be 257 members, and a cluster has at most 255',
     ],
-    ['a stranger leaves', four, leave('a', 'n'), 'n is not a member'],
+    ['a non-member leaves', four, leave('a', 'n'), 'n is not a member'],
     ['a member leaves twice', four, leave('a', 'a'), 'a is named twice'],
     [
-      'too many leave',
+      'too many members leave',
       four,
       leave('a', 'b'),
       '2 members would be left for 3 copies of each key: let others join first',
     ],
     [
-      'all leave',
+      'all members leave',
       four,
       leave('a', 'b', 'c', 'd'),
       'no members would be left for 3 copies of each key: let others join first',
     ],
     [
-      'the last leaves',
+      'the last member leaves',
       clusterOf(1),
       leave('a'),
       'no members would be left for 1 copy of each key: let others join first',
     ],
-    ['a stranger is replaced', four, replace('x', pod('n')), 'x is not a member'],
-    ['a dead stranger is replaced', four, replace('x', pod('n'), true), 'x is not a member'],
+    ['a non-member is replaced', four, replace('x', pod('n')), 'x is not a member'],
+    ['a dead non-member is replaced', four, replace('x', pod('n'), true), 'x is not a member'],
     [
       'a member is replaced by itself',
       four,
@@ -287,8 +289,13 @@ describe('a change is refused', () => {
       replace('a', pod('a', { disk: disk(9) }), true),
       'a cannot take its own place',
     ],
-    ['a member is replaced by another', four, replace('a', pod('b')), 'b is a member already'],
-    ['a dead member is replaced by another', four, replace('a', pod('b'), true), 'b is a member already'],
+    ['a member is replaced by another member', four, replace('a', pod('b')), 'b is a member already'],
+    [
+      'a dead member is replaced by another member',
+      four,
+      replace('a', pod('b'), true),
+      'b is a member already',
+    ],
     [
       'a member is replaced on its own disk',
       four,
@@ -308,19 +315,19 @@ describe('a change is refused', () => {
       `a cluster has at most 255 members, and n would be one more until ${first} has left`,
     ],
     [
-      'a dead sole member is replaced',
+      'the only member is dead and is replaced',
       clusterOf(1),
       replace('a', pod('n'), true),
       'a has the only copy of some keys, and is down: start it, and replace it while it is up',
     ],
     [
-      'a dead member with only copies is replaced',
+      'a dead member with the only copy of some keys is replaced',
       clusterOf(3, { replicas: 1 }),
       replace('a', pod('n'), true),
       'a has the only copy of some keys, and is down: start it, and replace it while it is up',
     ],
-    ['a stranger has a weight', four, weight('n', 2), 'n is not a member'],
-    ['a weight is as it was', four, weight('b', 1), 'b has weight 1 already'],
+    ['a non-member is given a weight', four, weight('n', 2), 'n is not a member'],
+    ['a weight is unchanged', four, weight('b', 1), 'b has weight 1 already'],
     ['a weight is 0', four, weight('b', 0), 'b cannot have weight 0: it is a whole number of 1 to 64'],
     [
       'a weight is too large',
@@ -329,67 +336,67 @@ describe('a change is refused', () => {
       'b cannot have weight 255: it is a whole number of 1 to 64',
     ],
     [
-      'another is filling',
+      'another change is filling',
       filling,
       leave('a'),
       'another change is under way: wait until it is done, or cancel it',
     ],
     [
-      'another is switching',
+      'another change is switching',
       switchReads(filling),
       leave('a'),
       'another change is under way: wait until it is done, and replace whoever is down for good',
     ],
     [
-      'a dead member is replaced whose keys the others have not got back yet',
+      'a dead member is replaced while the other owner of its keys is refilling',
       beginChange(clusterOf(2), replace('a', pod('n'), true)),
       replace('b', pod('o'), true),
       'b has the only copy of some keys, and is down: start it, and replace it while it is up',
     ],
     ['a member is refilling', refilling, join(pod('o')), 'n is being refilled: wait until it is done'],
-  ])('when %s', (_, topology, change, reason) => {
+  ])('a change is refused when %s', (_, topology, change, reason) => {
     expect(reasonOf(() => beginChange(topology, change))).toBe(reason);
     expect(throughWire(reason)).toBe(reason);
   });
 
-  it('and so is to cancel what is not under way, or what is read already', () => {
+  it('a cancel is refused when no change is running or reads have already switched', () => {
     expect(reasonOf(() => cancelChange(four))).toBe('no change is under way');
     const late = 'the new owners are read already: wait until it is done, and turn it back by another change';
     expect(reasonOf(() => cancelChange(switchReads(filling)))).toBe(late);
     expect(throughWire(late)).toBe(late);
   });
 
-  it('in words that fit also when the names are the longest', () => {
+  it('refusal reasons fit a changeResponse even with the longest node names', () => {
     const [long, other] = ['x'.repeat(63), 'y'.repeat(63)];
     const config = clusterOf(3);
-    const members = config.members.map((of, i) => ({ ...of, name: i === 2 ? long : of.name }));
-    const of = { ...config, members };
+    const members = config.members.map((member, i) => ({ ...member, name: i === 2 ? long : member.name }));
+    const base = { ...config, members };
     const crowded = crowd(NODES_MAX, 8, (i) => `${'v'.repeat(60)}${String(i).padStart(3, '0')}`);
     const reasons = [
-      () => beginChange(of, leave(long, long)),
-      () => beginChange(of, leave(other)),
-      () => beginChange(of, join(pod(long))),
-      () => beginChange(of, join(pod(other, { disk: disk(3) }))),
-      () => beginChange(of, join(pod(other, { weight: -1.797e308 }))),
-      () => beginChange(of, join(pod(other), pod('o', { disk: pod(other).disk }))),
-      () => beginChange(of, replace(long, pod(long))),
+      () => beginChange(base, leave(long, long)),
+      () => beginChange(base, leave(other)),
+      () => beginChange(base, join(pod(long))),
+      () => beginChange(base, join(pod(other, { disk: disk(3) }))),
+      () => beginChange(base, join(pod(other, { weight: -1.797e308 }))),
+      () => beginChange(base, join(pod(other), pod('o', { disk: pod(other).disk }))),
+      () => beginChange(base, replace(long, pod(long))),
       () => beginChange(clusterOfOne(long), replace(long, pod(other), true)),
-      () => beginChange(of, weight(long, 0)),
-      () => beginChange(of, weight(long, 1)),
+      () => beginChange(base, weight(long, 0)),
+      () => beginChange(base, weight(long, 1)),
       () => beginChange(crowded, replace(must(membersOf(crowded)[0], 'one'), pod(other))),
     ].map(reasonOf);
     for (const reason of reasons) expect(throughWire(reason)).toBe(reason);
   });
 
-  it('steps that do not follow are our own mistake', () => {
-    expect(() => switchReads(four)).toThrow('only what is filled is switched to');
-    expect(() => switchReads(switchReads(filling))).toThrow('only what is filled is switched to');
-    expect(() => finishChange(filling)).toThrow('only what was switched to is finished');
-    expect(() => finishChange(four)).toThrow('only what was switched to is finished');
+  it('a phase transition out of order fails an assertion', () => {
+    expect(() => switchReads(four)).toThrow('reads switch only from the filling phase');
+    expect(() => switchReads(switchReads(filling))).toThrow('reads switch only from the filling phase');
+    expect(() => finishChange(filling)).toThrow('a change finishes only from the switching phase');
+    expect(() => finishChange(four)).toThrow('a change finishes only from the switching phase');
   });
 });
 
-it('a member that owns nothing yet, and loses its disk while others join, does not leave for that', () => {
+it('a member that owns nothing and loses its disk during a join is active after its refill, not leaving', () => {
   const before = clusterOf(6, { vnodes: 4, replicas: 1 });
   const idle = must(
     before.members.find((_, i) => !before.owners.some((row) => row.includes(i))),
@@ -400,7 +407,7 @@ it('a member that owns nothing yet, and loses its disk while others join, does n
   expect(after.members.find(({ name }) => name === idle)?.state).toBe('active');
 });
 
-it('members that stand in other zones than was known: copies move only where they share one', () => {
+it('a zone change moves only the replicas that would share a zone', () => {
   const before = clusterOf(6);
   expect(new Set(before.members.map(({ zone }) => zone)).size).toBe(1);
   const members = before.members.map(({ name }, i) => ({ name, zone: ['x', 'y', 'z'][i % 3] ?? '' }));
@@ -412,44 +419,50 @@ it('members that stand in other zones than was known: copies move only where the
   const moved = waves.flatMap(({ filling }) => transfersOf(filling).filter(({ from }) => from !== undefined));
   expect(shared).toBeGreaterThan(0);
   expect(moved).toHaveLength(shared);
-  // They are all where they should be, or it would be asked for again.
+  // The placement is stable; otherwise the change would be requested again.
   expect(beginChange(after, { kind: 'zones', members }).move).toBeUndefined();
   expect(
-    reasonOf(() => beginChange(after, { kind: 'zones', members: [{ name: 'nobody', zone: 'x' }] })),
+    reasonOf(() => beginChange(after, { kind: 'zones', members: [{ name: 'stranger', zone: 'x' }] })),
   ).toMatch(/not a member/);
 });
 
-describe('n takes the place of a', () => {
+describe('node n replaces member a', () => {
   const filling = (replicas: number) =>
     beginChange(clusterOf(3, { replicas }), { kind: 'replace', name: 'a', by: pod('n'), isDead: false });
   const lost = ({ lost: epochs }: Topology) => epochs.filter((epoch) => epoch > 0);
 
-  it.each([1, 2, 3])('and all owners but a lose their disks: a is not replaced as a dead one (N=%i)', (N) => {
-    const gone = ['n', 'b', 'c'].slice(0, N);
-    const after = gone.reduce((of, name, i) => withDisk(of, name, disk(77 + i)), switchReads(filling(N)));
-    expect(lost(after)).toEqual([]);
-    const by = pod('x', { disk: disk(99) });
-    expect(() => beginChange(after, { kind: 'replace', name: 'a', by, isDead: true })).toThrow(/only copy/);
-  });
+  it.each([1, 2, 3])(
+    'a former owner cannot be replaced as dead when all other owners have lost their disks (N=%i)',
+    (N) => {
+      const gone = ['n', 'b', 'c'].slice(0, N);
+      const after = gone.reduce(
+        (topology, name, i) => withDisk(topology, name, disk(77 + i)),
+        switchReads(filling(N)),
+      );
+      expect(lost(after)).toEqual([]);
+      const by = pod('x', { disk: disk(99) });
+      expect(() => beginChange(after, { kind: 'replace', name: 'a', by, isDead: true })).toThrow(/only copy/);
+    },
+  );
 
-  it('and has everything when a loses its disk: what counts as the loss is that of its own', () => {
+  it('a vnode is marked lost in the epoch in which its future owner, the last holder, loses its disk', () => {
     const first = withDisk(filling(1), 'a', disk(77));
     const second = withDisk(first, 'n', disk(78));
     expect(new Set(lost(second))).toEqual(new Set([second.epoch]));
   });
 });
 
-it('a change that would take everything from a member is refused: it would be taken for one that leaves', () => {
+it('a weight change that would leave a member owning nothing is refused', () => {
   const few = clusterOf(4, { vnodes: 4, replicas: 1 });
   expect(reasonOf(() => beginChange(few, { kind: 'weight', name: 'a', weight: 64 }))).toMatch(/own nothing/);
 });
 
 function clusterOfOne(name: string): Topology {
   const one = clusterOf(1);
-  return { ...one, members: one.members.map((of) => ({ ...of, name })) };
+  return { ...one, members: one.members.map((member) => ({ ...member, name })) };
 }
 
-/** Many members with round robin for a placement, since planning one is not the point. */
+/** Builds a large cluster with a round-robin placement, to avoid the cost of planning. */
 function crowd(count: number, vnodes: number, nameOf = (i: number) => `node-${String(i).padStart(3, '0')}`) {
   const topology: Topology = {
     cluster: 'c'.repeat(32),
@@ -477,18 +490,18 @@ function crowd(count: number, vnodes: number, nameOf = (i: number) => `node-${St
 describe('the largest cluster', { timeout: 60_000 }, () => {
   const longName = (i: number) => `${'v'.repeat(60)}${String(i).padStart(3, '0')}`;
 
-  it('is reached, changed and left by half of it with documents that fit', () => {
+  it('every topology fits a message while a cluster grows to the maximum size and then halves', () => {
     const before = crowd(NODES_MAX - 32, VNODES_MAX, longName);
-    const comers = Array.from({ length: 32 }, (_, i) =>
+    const newcomers = Array.from({ length: 32 }, (_, i) =>
       pod(longName(NODES_MAX - 32 + i), { disk: disk(5000 + i), zone: 'z'.repeat(63) }),
     );
-    const grown = runChange(before, { kind: 'join', members: comers });
+    const grown = runChange(before, { kind: 'join', members: newcomers });
     expect(grown.after.members).toHaveLength(NODES_MAX);
     const names = membersOf(grown.after).filter((_, i) => i % 2 === 0);
     const halved = runChange(grown.after, { kind: 'leave', names });
     expect(halved.after.members).toHaveLength(127);
-    for (const of of [grown, halved]) {
-      for (const document of documentsOf(of)) {
+    for (const run of [grown, halved]) {
+      for (const document of documentsOf(run)) {
         const bytes = encodeTopology(document);
         expect(bytes.length).toBeLessThan(DOCUMENT_BYTES_MAX);
         expect(decodeTopology(bytes)).toEqual(document);
@@ -498,8 +511,8 @@ describe('the largest cluster', { timeout: 60_000 }, () => {
 });
 
 describe('speed', () => {
-  // Measured: 15 ms. It is planned within one turn of a pod that serves requests.
-  it('plans a tenth member of 256 vnodes while nobody notices', { timeout: 1000 }, () => {
+  // Planning takes about 15 ms and runs within one commit group of a node that is serving requests.
+  it('planning a tenth member for 256 vnodes takes under a second', { timeout: 1000 }, () => {
     const nine = clusterOf(9, { vnodes: 256 });
     const filling = beginChange(nine, { kind: 'join', members: [pod('n')] });
     expect(transfersOf(filling)).toHaveLength(76);

@@ -34,27 +34,27 @@ import { decodeTopology, encodeTopology, validateTopology, type Topology } from 
 
 const sorted = (rows: readonly (readonly (string | undefined)[])[]) =>
   rows.map((row) => row.map(String).toSorted());
-/** Of each vnode, in how many its owners are. */
+/** For each vnode, the number of zones that its owners span. */
 const zonesOf = ({ members, owners }: Topology) =>
   owners.map((row) => new Set(row.map((index) => must(members[index], 'a member').zone)).size);
 const bySlot = (transfers: readonly Transfer[]) =>
   transfers.toSorted((a, b) => a.vnode - b.vnode || a.slot - b.slot);
 
-/** By vnode and slot, the two nodes of a slot, or its one. */
+/** By vnode and slot, the slot's one or two nodes. */
 const pairsOf = (topology: Topology) => {
   const owners = ownersOf(topology);
-  return transitionReplicasOf(topology).map((seconds, vnode) =>
-    seconds.map((second, slot) =>
-      [owners[vnode]?.[slot], second].filter((name) => name !== undefined).toSorted(),
+  return transitionReplicasOf(topology).map((row, vnode) =>
+    row.map((transition, slot) =>
+      [owners[vnode]?.[slot], transition].filter((name) => name !== undefined).toSorted(),
     ),
   );
 };
 
-describe('any change of the members', { timeout: 30_000 }, () => {
-  it('goes through sound documents, one epoch each, which every pod reads as they were written', () => {
-    everyChangeRun((of) => {
-      const { before, waves } = of;
-      const documents = documentsOf(of);
+describe('random membership changes', { timeout: 30_000 }, () => {
+  it('every step of a change is a valid topology with the next epoch, and survives encoding', () => {
+    everyChangeRun((run) => {
+      const { before, waves } = run;
+      const documents = documentsOf(run);
       for (const document of [...documents, ...waves.map(({ filling }) => cancelChange(filling))]) {
         expect(validateTopology(document)).toBeUndefined();
         expect(decodeTopology(encodeTopology(document))).toEqual(document);
@@ -66,7 +66,7 @@ describe('any change of the members', { timeout: 30_000 }, () => {
     });
   });
 
-  it('reads those of before until the new have everything, and those of after from then on', () => {
+  it('a change reads the old owners while filling and the new owners after the switch', () => {
     everyChangeRun(({ waves, after: end }) => {
       for (const { before, filling, switching, after } of waves) {
         expect(ownersOf(filling)).toEqual(ownersOf(before));
@@ -77,17 +77,17 @@ describe('any change of the members', { timeout: 30_000 }, () => {
     });
   });
 
-  it('has the same two nodes for a slot in both phases', () => {
+  it('a moving slot has the same two nodes in both phases', () => {
     everyChangeRun(({ waves }) => {
       for (const { filling, switching } of waves) expect(pairsOf(switching)).toEqual(pairsOf(filling));
     });
   });
 
-  it('leaves every owner that stays in its slot, through all steps', () => {
-    everyChangeRun((of) => {
-      const next = ownersOf(of.after);
-      for (const document of documentsOf(of)) {
-        for (const [vnode, row] of ownersOf(of.before).entries()) {
+  it('an owner that stays keeps its slot through every step of a change', () => {
+    everyChangeRun((run) => {
+      const next = ownersOf(run.after);
+      for (const document of documentsOf(run)) {
+        for (const [vnode, row] of ownersOf(run.before).entries()) {
           for (const [slot, name] of row.entries()) {
             if (next[vnode]?.includes(name) !== true) continue;
             expect(ownersOf(document)[vnode]?.[slot]).toBe(name);
@@ -99,17 +99,17 @@ describe('any change of the members', { timeout: 30_000 }, () => {
   });
 
   // @rule 10
-  it('keeps a majority of each key out of what moves at once, so that all who are filled can die (rule 10)', () => {
+  it("each wave leaves a majority of every vnode's slots untouched (rule 10)", () => {
     let laterWaves = 0;
-    everyChangeRun((of) => {
-      laterWaves += of.waves.length - 1;
-      const { replicas } = of.before;
-      for (const document of documentsOf(of)) {
+    everyChangeRun((run) => {
+      laterWaves += run.waves.length - 1;
+      const { replicas } = run.before;
+      for (const document of documentsOf(run)) {
         for (const [vnode, row] of ownersOf(document).entries()) {
           const moving = row.filter(
             (_, slot) => transitionReplicasOf(document)[vnode]?.[slot] !== undefined,
           ).length;
-          // Of one or two copies a majority is all; and so it is while there are fewer members than copies.
+          // With N < 3, or fewer members than N, a majority cannot be spared, so one slot moves at a time.
           if (replicas < 3 || row.length < replicas) expect(moving).toBeLessThanOrEqual(1);
           else expect(row.length - moving).toBeGreaterThan(replicas / 2);
         }
@@ -118,22 +118,22 @@ describe('any change of the members', { timeout: 30_000 }, () => {
     expect(laterWaves).toBeGreaterThan(5);
   });
 
-  it('has the owners of a key in as many zones as copies at every step', () => {
+  it('owners that span N zones before and after a change do so at every step', () => {
     const three = clusterOf(3);
     const before = {
       ...three,
-      members: three.members.map((of, i) => ({ ...of, zone: must(['x', 'y', 'z'][i], 'a zone') })),
+      members: three.members.map((member, i) => ({ ...member, zone: must(['x', 'y', 'z'][i], 'a zone') })),
     };
     const zones = fc.array(fc.constantFrom('x', 'y', 'z'), { minLength: 2, maxLength: 5 });
     let laterWaves = 0;
     fc.assert(
-      fc.property(zones, (its) => {
-        const comers = its.map((zone, i) => pod(must(NAMES[3 + i], 'a name'), { zone }));
-        const grown = runChange(before, { kind: 'join', members: comers });
-        const shrunk = runChange(grown.after, { kind: 'leave', names: comers.map(({ name }) => name) });
-        for (const of of [grown, shrunk]) {
-          laterWaves += of.waves.length - 1;
-          for (const document of documentsOf(of)) expect(new Set(zonesOf(document))).toEqual(new Set([3]));
+      fc.property(zones, (drawn) => {
+        const newcomers = drawn.map((zone, i) => pod(must(NAMES[3 + i], 'a name'), { zone }));
+        const grown = runChange(before, { kind: 'join', members: newcomers });
+        const shrunk = runChange(grown.after, { kind: 'leave', names: newcomers.map(({ name }) => name) });
+        for (const run of [grown, shrunk]) {
+          laterWaves += run.waves.length - 1;
+          for (const document of documentsOf(run)) expect(new Set(zonesOf(document))).toEqual(new Set([3]));
         }
       }),
       { numRuns: 100 },
@@ -141,7 +141,7 @@ describe('any change of the members', { timeout: 30_000 }, () => {
     expect(laterWaves).toBeGreaterThan(50);
   });
 
-  it('lets whoever comes be seen to join, and whoever goes to leave, and then nobody', () => {
+  it('new members are joining and departing ones leaving during a change, and all are active after it', () => {
     everyChangeRun(({ before, filling, waves, after }) => {
       const [old, next] = [membersOf(before), membersOf(after)];
       expect(membersOf(filling)).toEqual([...new Set([...old, ...next])].toSorted());
@@ -149,7 +149,7 @@ describe('any change of the members', { timeout: 30_000 }, () => {
         old.includes(name) ? (next.includes(name) ? 'active' : 'leaving') : 'joining',
       );
       expect(filling.members.map(({ state }) => state)).toEqual(states);
-      const later = waves.flatMap((of, i) => (i === 0 ? [of.switching] : [of.filling, of.switching]));
+      const later = waves.flatMap((wave, i) => (i === 0 ? [wave.switching] : [wave.filling, wave.switching]));
       for (const { members } of later)
         expect(members.map(({ state }) => state)).toEqual(
           states.map((state) => (state === 'joining' ? 'active' : state)),
@@ -158,14 +158,14 @@ describe('any change of the members', { timeout: 30_000 }, () => {
     });
   });
 
-  it('ends with the owners that the planner gives those who stay, and makes no copy more than that', () => {
+  it("a change ends with the planner's placement and makes no extra copy", () => {
     everyChangeRun(
       ({ before, filling, waves, after }) => {
         const plan = planned(before, membersOf(after), after);
         expect(sorted(ownersOf(after))).toEqual(sorted(plan));
-        const was = ownersOf(before);
+        const previous = ownersOf(before);
         const fresh = plan.flatMap((row, vnode) =>
-          row.filter((name) => was[vnode]?.includes(name) === false).map((to) => ({ vnode, to })),
+          row.filter((name) => previous[vnode]?.includes(name) === false).map((to) => ({ vnode, to })),
         );
         const transfers = transfersOf(filling);
         expect(transfers).toHaveLength(fresh.length);
@@ -173,18 +173,18 @@ describe('any change of the members', { timeout: 30_000 }, () => {
           fresh.map(({ vnode, to }) => `${vnode}/${to}`).toSorted(),
         );
         for (const { vnode, slot, from, to } of transfers) {
-          expect(was[vnode]?.[slot]).toBe(from);
+          expect(previous[vnode]?.[slot]).toBe(from);
           expect(ownersOf(after)[vnode]?.[slot]).toBe(to);
         }
         const made: Transfer[] = [];
         for (const wave of waves) {
           const later = wave.after.move === undefined ? [] : transfersOf(wave.after);
           const all = transfersOf(wave.filling);
-          const its = all.slice(0, all.length - later.length);
-          made.push(...its);
-          // Where a copy is added there was nobody, so nobody is left to write to when it is read.
+          const current = all.slice(0, all.length - later.length);
+          made.push(...current);
+          // An added slot has no former owner, so it has no transition replica after the switch.
           expect(bySlot(transfersOf(wave.switching))).toEqual(
-            bySlot([...its.filter(({ from }) => from !== undefined), ...later]),
+            bySlot([...current.filter(({ from }) => from !== undefined), ...later]),
           );
         }
         expect(bySlot(made)).toEqual(bySlot(transfers));
@@ -194,13 +194,13 @@ describe('any change of the members', { timeout: 30_000 }, () => {
     );
   });
 
-  it('that is cancelled leaves the members, owners and weights of before', () => {
+  it('cancelling the first wave restores the previous members, owners and weights', () => {
     everyChangeRun(({ before, filling }) => {
       expect(cancelChange(filling)).toEqual({ ...before, epoch: filling.epoch + 1 });
     });
   });
 
-  it('that is cancelled in a later wave leaves all members, with what they have by then', () => {
+  it('cancelling a later wave keeps all members and the slots already moved', () => {
     let seen = 0;
     everyChangeRun(({ before, waves }) => {
       for (const { filling } of waves.slice(1)) {
@@ -216,48 +216,53 @@ describe('any change of the members', { timeout: 30_000 }, () => {
     expect(seen).toBeGreaterThan(5);
   });
 
-  it('of one member for another moves the slots of the one to the other and nothing else', () => {
+  it("a replacement moves the old member's slots to the new one and nothing else", () => {
     everyChangeRun(
       ({ change, before, filling, waves, after }) => {
         if (change.kind !== 'replace') return;
         expect(waves).toHaveLength(1);
         const { name, by } = change;
         expect(ownersOf(after)).toEqual(
-          ownersOf(before).map((row) => row.map((of) => (of === name ? by.name : of))),
+          ownersOf(before).map((row) => row.map((owner) => (owner === name ? by.name : owner))),
         );
         expect(transfersOf(filling).every(({ from, to }) => from === name && to === by.name)).toBe(true);
-        expect(after.members.find((of) => of.name === by.name)).toEqual({ ...by, state: 'active' });
+        expect(after.members.find((member) => member.name === by.name)).toEqual({ ...by, state: 'active' });
       },
       ['replace'],
     );
   });
 
-  it('of one step has the same slots: of a dead member for another, or of weights that move nothing', () => {
+  it('replacing a dead member, or a weight change that moves nothing, keeps all slots and takes one epoch', () => {
     const seen = { replace: 0, weight: 0 };
     fc.assert(
-      fc.property(aSequence, (life) => {
-        for (const { change, before, after } of runSequence(life).singleSteps) {
+      fc.property(aSequence, (sequence) => {
+        for (const { change, before, after } of runSequence(sequence).singleSteps) {
           expect(validateTopology(after)).toBeUndefined();
           expect(decodeTopology(encodeTopology(after))).toEqual(after);
           expect(after.epoch).toBe(before.epoch + 1);
           if (change.kind === 'weight') {
             seen.weight++;
             expect(after.members).toEqual(
-              before.members.map((of) => (of.name === change.name ? { ...of, weight: change.weight } : of)),
+              before.members.map((member) =>
+                member.name === change.name ? { ...member, weight: change.weight } : member,
+              ),
             );
             expect(after.owners).toEqual(before.owners);
             continue;
           }
-          if (change.kind !== 'replace') throw new Error(`a leap of ${change.kind}`);
+          if (change.kind !== 'replace') throw new Error(`unexpected single-step ${change.kind}`);
           seen.replace++;
           const { name, by } = change;
           expect(ownersOf(after)).toEqual(
-            ownersOf(before).map((row) => row.map((of) => (of === name ? by.name : of))),
+            ownersOf(before).map((row) => row.map((owner) => (owner === name ? by.name : owner))),
           );
-          expect(after.members.filter((of) => of.name !== by.name)).toEqual(
-            before.members.filter((of) => of.name !== name),
+          expect(after.members.filter((member) => member.name !== by.name)).toEqual(
+            before.members.filter((member) => member.name !== name),
           );
-          expect(after.members.find((of) => of.name === by.name)).toEqual({ ...by, state: 'refilling' });
+          expect(after.members.find((member) => member.name === by.name)).toEqual({
+            ...by,
+            state: 'refilling',
+          });
         }
       }),
       { numRuns: 600 },
@@ -265,11 +270,11 @@ describe('any change of the members', { timeout: 30_000 }, () => {
     expect(Math.min(seen.replace, seen.weight)).toBeGreaterThan(30);
   });
 
-  it('that cannot be is refused in words that fit the message that carries them', () => {
+  it('every refusal reason fits a changeResponse', () => {
     const reasons = new Set<string>();
     fc.assert(
-      fc.property(aSequence, (life) => {
-        for (const reason of runSequence(life).refusals) reasons.add(reason);
+      fc.property(aSequence, (sequence) => {
+        for (const reason of runSequence(sequence).refusals) reasons.add(reason);
       }),
       { numRuns: 300 },
     );
@@ -281,7 +286,7 @@ describe('any change of the members', { timeout: 30_000 }, () => {
   });
 });
 
-describe('anything that is asked', { timeout: 30_000 }, () => {
+describe('arbitrary change requests', { timeout: 30_000 }, () => {
   const someName = fc.oneof(anyName, fc.constantFrom('x'.repeat(63), '0'));
   const anyWeight = fc.oneof(
     fc.nat({ max: 255 }),
@@ -313,13 +318,16 @@ describe('anything that is asked', { timeout: 30_000 }, () => {
     withAllRefilled,
   ];
 
-  it('at any time gives a sound document or a refusal, and nothing else', () => {
+  it('any change request in any phase yields a valid topology or a refusal', () => {
     const seen = { documents: 0, refusals: 0 };
-    const asked = fc.array(fc.tuple(anything, fc.constantFrom(...steps)), { minLength: 1, maxLength: 8 });
+    const anyRequests = fc.array(fc.tuple(anything, fc.constantFrom(...steps)), {
+      minLength: 1,
+      maxLength: 8,
+    });
     fc.assert(
-      fc.property(aCluster, asked, (cluster, asks) => {
+      fc.property(aCluster, anyRequests, (cluster, requests) => {
         let topology = cluster;
-        for (const [change, step] of asks) {
+        for (const [change, step] of requests) {
           for (const make of [() => beginChange(topology, change), () => step(topology)]) {
             try {
               topology = make();

@@ -38,7 +38,7 @@ function build(edges: readonly Edge[]) {
 const costOf = (edges: readonly Edge[], units: readonly number[]) =>
   edges.reduce((total, { cost }, at) => total + cost * units[at]!, 0);
 
-/** What leaves each vertex minus what enters it. */
+/** Returns each vertex's outflow minus its inflow. */
 function surplus(edges: readonly Edge[], units: readonly number[]): number[] {
   const net = Array.from({ length: VERTICES }, () => 0);
   for (const [at, { from, to }] of edges.entries()) {
@@ -48,7 +48,7 @@ function surplus(edges: readonly Edge[], units: readonly number[]): number[] {
   return net;
 }
 
-/** Every way to load the arcs so that only the sources have units to give and only the sink takes them. */
+/** Yields every assignment of flow to the arcs in which only the sources emit and only the sink absorbs. */
 function* allFlows(edges: readonly Edge[], sources: readonly number[]): Generator<number[]> {
   const units = edges.map(() => 0);
   for (;;) {
@@ -65,7 +65,7 @@ function* allFlows(edges: readonly Edge[], sources: readonly number[]): Generato
 }
 
 describe('min-cost flow', () => {
-  it('sends as much as any flow can, and no flow that sends as much is cheaper', () => {
+  it('the flow is maximal, and no flow of that size is cheaper', () => {
     fc.assert(
       fc.property(smallNetwork, (edges) => {
         const network = build(edges);
@@ -87,7 +87,7 @@ describe('min-cost flow', () => {
     );
   });
 
-  it('keeps what a first source sent while a second one sends, at the least cost of both', () => {
+  it("a second source keeps the first source's flow, at the least combined cost", () => {
     fc.assert(
       fc.property(smallNetwork, (edges) => {
         const network = build(edges);
@@ -107,7 +107,7 @@ describe('min-cost flow', () => {
     );
   });
 
-  it('gives an arc back, and gets its cost refunded, when more flow needs it', () => {
+  it('flow is rerouted off an arc, with its cost refunded, when that admits more flow', () => {
     const network = build([
       { from: SECOND, to: SOURCE, capacity: 2, cost: 0 },
       { from: SOURCE, to: 3, capacity: 1, cost: 0 },
@@ -122,7 +122,7 @@ describe('min-cost flow', () => {
     expect(network.carried()).toEqual([2, 1, 0, 1, 1, 1, 0]);
   });
 
-  it('follows a path of a hundred thousand arcs', () => {
+  it('a path of a hundred thousand arcs does not overflow the stack', () => {
     const network = new FlowNetwork();
     const source = network.vertex();
     let end = source;

@@ -23,7 +23,7 @@ function plan(
 const equalNodes = (count: number, zones = 1): PlannedMember[] =>
   Array.from({ length: count }, (_, at) => ({ name: `node-${at}`, zone: `zone-${at % zones}`, weight: 1 }));
 
-// --- The laws, computed by other means than the planner's ---
+// --- The planner's guarantees, computed independently ---
 
 const seatsOf = ({ replicas, members }: Plan) => Math.min(replicas, members.length);
 
@@ -35,7 +35,7 @@ const tally = (names: readonly string[]) => {
 
 const nodesByZone = (members: readonly PlannedMember[]) => Map.groupBy(members, ({ zone }) => zone);
 
-/** zone -> most replicas of a vnode: what one gets at most when seats are dealt out one by one, zone after zone. */
+/** Returns each zone's limit of replicas per vnode, by dealing out the seats one by one, zone after zone. */
 function zoneLimits(members: readonly PlannedMember[], seats: number): Map<string, number> {
   const zones = nodesByZone(members);
   const dealt = new Map<string, number>();
@@ -64,15 +64,15 @@ function pour(total: number, parts: readonly { weight: number; limit: number }[]
   return at(high);
 }
 
-/** name -> the whole numbers of replicas that the node may hold. */
-function quotas(of: Plan): Map<string, { least: number; most: number }> {
-  const limits = zoneLimits(of.members, seatsOf(of));
-  const zones = [...nodesByZone(of.members)].map(([zone, nodes]) => ({
-    nodes: nodes.map((node) => ({ ...node, limit: of.vnodes })),
+/** Returns the range of replicas that each node may hold. */
+function quotas(result: Plan): Map<string, { least: number; most: number }> {
+  const limits = zoneLimits(result.members, seatsOf(result));
+  const zones = [...nodesByZone(result.members)].map(([zone, nodes]) => ({
+    nodes: nodes.map((node) => ({ ...node, limit: result.vnodes })),
     weight: nodes.reduce((sum, node) => sum + node.weight, 0),
-    limit: limits.get(zone)! * of.vnodes,
+    limit: limits.get(zone)! * result.vnodes,
   }));
-  const parts = pour(of.vnodes * seatsOf(of), zones);
+  const parts = pour(result.vnodes * seatsOf(result), zones);
   const shares = zones.flatMap(({ nodes }, at) =>
     pour(parts[at]!, nodes).map((share, node) => [nodes[node]!.name, share] as const),
   );
@@ -81,12 +81,12 @@ function quotas(of: Plan): Map<string, { least: number; most: number }> {
   );
 }
 
-/** name -> the whole numbers of vnodes that the node may lead. */
-function leadQuotas(of: Plan): Map<string, { least: number; most: number }> {
-  const held = tally(of.after.flat());
+/** Returns the range of vnodes that each node may lead. */
+function leadQuotas(result: Plan): Map<string, { least: number; most: number }> {
+  const held = tally(result.after.flat());
   return new Map(
-    of.members.map(({ name }) => {
-      const share = held(name) / seatsOf(of);
+    result.members.map(({ name }) => {
+      const share = held(name) / seatsOf(result);
       return [name, { least: Math.floor(share), most: Math.ceil(share) }];
     }),
   );
@@ -95,7 +95,7 @@ function leadQuotas(of: Plan): Map<string, { least: number; most: number }> {
 const movesOf = ({ before, after }: Plan): number =>
   after.flatMap((owners, vnode) => owners.filter((owner) => !before?.[vnode]?.includes(owner))).length;
 
-/** Vnodes in which an owner that was there before, in a slot that there still is, sits in another one. */
+/** Counts the vnodes in which a remaining owner changed slots although its old slot still exists. */
 const swapsOf = ({ before, after }: Plan): number =>
   after.filter((owners, vnode) =>
     before?.[vnode]?.some(
@@ -104,14 +104,14 @@ const swapsOf = ({ before, after }: Plan): number =>
   ).length;
 
 /**
- * True when the same laws allow fewer moves. A placement is a flow, so if there is a better one then there is a cycle
- * "i takes a replica, j gives one up; j takes one, k gives one up; ..." that saves a move; `slack` stands in where a
- * node may simply hold one more or one less. Floyd-Warshall finds it.
+ * Returns whether the same constraints allow fewer moves. A placement is a flow, so a better one implies a
+ * cycle "i takes a replica, j gives one up; j takes one, k gives one up; ..." that saves a move. `slack` is
+ * the vertex for a node that may simply hold one more or one less. Floyd-Warshall finds such a cycle.
  */
-function canSaveMoves(of: Plan): boolean {
-  const { before, members, after } = of;
-  const limits = zoneLimits(members, seatsOf(of));
-  const bounds = quotas(of);
+function canSaveMoves(result: Plan): boolean {
+  const { before, members, after } = result;
+  const limits = zoneLimits(members, seatsOf(result));
+  const bounds = quotas(result);
   const held = tally(after.flat());
   const slack = members.length;
   const gain = Array.from({ length: slack + 1 }, () => Array.from({ length: slack + 1 }, () => Infinity));
@@ -143,57 +143,58 @@ function canSaveMoves(of: Plan): boolean {
   return gain.some((row, at) => row[at]! < 0);
 }
 
-const LAWS: Record<string, (of: Plan) => boolean> = {
-  'every vnode has its owners, all different and all members': (of) => {
-    const names = new Set(of.members.map(({ name }) => name));
+const GUARANTEES: Record<string, (result: Plan) => boolean> = {
+  'every vnode has its owners, all different and all members': (result) => {
+    const names = new Set(result.members.map(({ name }) => name));
     return (
-      of.after.length === of.vnodes &&
-      of.after.every(
+      result.after.length === result.vnodes &&
+      result.after.every(
         (owners) =>
-          owners.length === seatsOf(of) &&
+          owners.length === seatsOf(result) &&
           new Set(owners).size === owners.length &&
           owners.every((owner) => names.has(owner)),
       )
     );
   },
-  'no zone is above its limit': (of) => {
-    const zoneOf = new Map(of.members.map(({ name, zone }) => [name, zone]));
-    const limits = zoneLimits(of.members, seatsOf(of));
-    return of.after.every((owners) => {
+  'no zone is above its limit': (result) => {
+    const zoneOf = new Map(result.members.map(({ name, zone }) => [name, zone]));
+    const limits = zoneLimits(result.members, seatsOf(result));
+    return result.after.every((owners) => {
       const inZone = tally(owners.map((owner) => zoneOf.get(owner)!));
       return [...limits].every(([zone, limit]) => inZone(zone) <= limit);
     });
   },
-  'no zone is above ceil(owners / zones) if all have that many nodes': (of) => {
-    const zones = [...nodesByZone(of.members).values()];
-    const evenly = Math.ceil(seatsOf(of) / zones.length);
+  'no zone is above ceil(owners / zones) if all have that many nodes': (result) => {
+    const zones = [...nodesByZone(result.members).values()];
+    const evenly = Math.ceil(seatsOf(result) / zones.length);
     if (zones.some((nodes) => nodes.length < evenly)) return true;
-    return of.after.every((owners) =>
+    return result.after.every((owners) =>
       zones.every((nodes) => nodes.filter(({ name }) => owners.includes(name)).length <= evenly),
     );
   },
-  'every node holds its share, rounded down or up': (of) => {
-    const held = tally(of.after.flat());
-    return [...quotas(of)].every(([name, { least, most }]) => held(name) >= least && held(name) <= most);
+  'every node holds its share, rounded down or up': (result) => {
+    const held = tally(result.after.flat());
+    return [...quotas(result)].every(([name, { least, most }]) => held(name) >= least && held(name) <= most);
   },
-  'every node leads its part of what it holds, rounded down or up': (of) => {
-    const leads = tally(of.after.map((owners) => owners[0]!));
-    return [...leadQuotas(of)].every(
+  'every node leads its part of what it holds, rounded down or up': (result) => {
+    const leads = tally(result.after.map((owners) => owners[0]!));
+    return [...leadQuotas(result)].every(
       ([name, { least, most }]) => leads(name) >= least && leads(name) <= most,
     );
   },
-  'kept owners keep their slots, or one changes places with the lead': (of) =>
-    of.after.every((owners, vnode) => {
-      const old = of.before?.[vnode]?.slice(0, owners.length) ?? [];
+  'kept owners keep their slots, or one changes places with the lead': (result) =>
+    result.after.every((owners, vnode) => {
+      const old = result.before?.[vnode]?.slice(0, owners.length) ?? [];
       const displaced = old.filter((owner, slot) => owners.includes(owner) && owners[slot] !== owner);
       return displaced.every((owner) => owner === old[0] || owner === owners[0]);
     }),
-  'no replica moves that could stay': (of) => !canSaveMoves(of),
+  'no replica moves that could stay': (result) => !canSaveMoves(result),
 };
 
-const brokenLaws = (of: Plan) => Object.keys(LAWS).filter((law) => !LAWS[law]!(of));
+const brokenGuarantees = (result: Plan) =>
+  Object.keys(GUARANTEES).filter((guarantee) => !GUARANTEES[guarantee]!(result));
 
-// --- What clusters look like ---
+// --- Random clusters ---
 
 const membersOf = (max: { nodes: number; zones: number; weight: number }) =>
   fc.uniqueArray(
@@ -211,8 +212,8 @@ const cluster = fc.record({
 });
 const vnodes = fc.constantFrom(1, 2, 8, 64, 256);
 
-/** The same cluster again and again: nodes come, go, change zone and weight, and the replicas change. */
-const lives = fc.oneof(
+/** Successive configurations of one cluster: nodes join, leave, change zone and weight, and N changes. */
+const sequences = fc.oneof(
   fc.array(cluster, { minLength: 1, maxLength: 3 }),
   cluster.chain(({ members, replicas }) =>
     fc
@@ -221,25 +222,28 @@ const lives = fc.oneof(
   ),
 );
 
-function live(life: readonly { members: PlannedMember[]; replicas: number }[], ringSize: number): Plan[] {
+function planAll(
+  sequence: readonly { members: PlannedMember[]; replicas: number }[],
+  ringSize: number,
+): Plan[] {
   const plans: Plan[] = [];
-  for (const { members, replicas } of life) {
+  for (const { members, replicas } of sequence) {
     plans.push(plan(plans.at(-1)?.after, members, { vnodes: ringSize, replicas }));
   }
   return plans;
 }
 
-describe('any placement', { timeout: 30_000 }, () => {
-  it('keeps zones apart, nodes and leads balanced, and moves no replica it could keep', () => {
+describe('random placements', { timeout: 30_000 }, () => {
+  it('a placement spreads zones, balances replicas and leads, and moves no replica that could stay', () => {
     fc.assert(
-      fc.property(lives, vnodes, (life, ringSize) => {
-        for (const step of live(life, ringSize)) expect(brokenLaws(step)).toEqual([]);
+      fc.property(sequences, vnodes, (sequence, ringSize) => {
+        for (const step of planAll(sequence, ringSize)) expect(brokenGuarantees(step)).toEqual([]);
       }),
       { numRuns: 150 },
     );
   });
 
-  it('does so from a placement that obeys no law', () => {
+  it('the planner meets its guarantees starting from an arbitrary placement', () => {
     const chaos = cluster.chain(({ members, replicas }) =>
       fc.record({
         members: fc.constant(members),
@@ -254,13 +258,13 @@ describe('any placement', { timeout: 30_000 }, () => {
     );
     fc.assert(
       fc.property(chaos, ({ members, replicas, before }) => {
-        expect(brokenLaws(plan(before, members, { vnodes: 64, replicas }))).toEqual([]);
+        expect(brokenGuarantees(plan(before, members, { vnodes: 64, replicas }))).toEqual([]);
       }),
       { numRuns: 150 },
     );
   });
 
-  it('does not depend on the order of the members', () => {
+  it('a placement does not depend on the order of the members', () => {
     const shuffled = cluster.chain(({ members, replicas }) =>
       fc.record({
         members: fc.constant(members),
@@ -281,10 +285,10 @@ describe('any placement', { timeout: 30_000 }, () => {
     );
   });
 
-  it('stays as it is when nothing has changed', () => {
+  it('replanning an unchanged cluster changes nothing', () => {
     fc.assert(
-      fc.property(lives, vnodes, (life, ringSize) => {
-        const { after, members, replicas } = live(life, ringSize).at(-1)!;
+      fc.property(sequences, vnodes, (sequence, ringSize) => {
+        const { after, members, replicas } = planAll(sequence, ringSize).at(-1)!;
         expect(planPlacement(after, members, { vnodes: ringSize, replicas })).toEqual(after);
       }),
       { numRuns: 80 },
@@ -292,14 +296,14 @@ describe('any placement', { timeout: 30_000 }, () => {
   });
 });
 
-// --- Every placement there is, for clusters small enough to try them all ---
+// --- Exhaustive search, for small clusters ---
 
 interface Option {
   readonly names: readonly string[];
   readonly cost: number;
 }
 
-/** The least total cost of one option per vnode that leaves every node within its bounds. */
+/** Returns the least total cost of one option per vnode that leaves every node within its bounds. */
 function cheapest(
   rows: readonly (readonly Option[])[],
   quotasByName: ReadonlyMap<string, { least: number; most: number }>,
@@ -331,39 +335,42 @@ function choose(names: readonly string[], count: number): string[][] {
   return names.flatMap((name, at) => choose(names.slice(at + 1), count - 1).map((rest) => [name, ...rest]));
 }
 
-function fewestMoves(of: Plan): number {
-  const limits = zoneLimits(of.members, seatsOf(of));
-  const zoneOf = new Map(of.members.map(({ name, zone }) => [name, zone]));
-  const allowed = choose([...zoneOf.keys()], seatsOf(of)).filter((owners) => {
+function fewestMoves(result: Plan): number {
+  const limits = zoneLimits(result.members, seatsOf(result));
+  const zoneOf = new Map(result.members.map(({ name, zone }) => [name, zone]));
+  const allowed = choose([...zoneOf.keys()], seatsOf(result)).filter((owners) => {
     const inZone = tally(owners.map((owner) => zoneOf.get(owner)!));
     return [...limits].every(([zone, limit]) => inZone(zone) <= limit);
   });
-  const rows = Array.from({ length: of.vnodes }, (_, vnode) =>
+  const rows = Array.from({ length: result.vnodes }, (_, vnode) =>
     allowed.map((names) => ({
       names,
-      cost: names.filter((name) => !of.before?.[vnode]?.includes(name)).length,
+      cost: names.filter((name) => !result.before?.[vnode]?.includes(name)).length,
     })),
   );
-  return cheapest(rows, quotas(of));
+  return cheapest(rows, quotas(result));
 }
 
-/** For the owners that were chosen: the fewest vnodes in which a kept owner changes slots to balance the leads. */
-function fewestSwaps(of: Plan): number {
-  const rows = of.after.map((owners, vnode) => {
-    const old = of.before?.[vnode]?.slice(0, owners.length) ?? [];
+/**
+ * Returns the fewest vnodes in which a remaining owner must change slots to balance the leads, given the
+ * owners.
+ */
+function fewestSwaps(result: Plan): number {
+  const rows = result.after.map((owners, vnode) => {
+    const old = result.before?.[vnode]?.slice(0, owners.length) ?? [];
     const isLeadGone = !owners.some((owner) => owner === old[0]);
     return owners.map((lead) => ({
       names: [lead],
       cost: lead === old[0] || (isLeadGone && !old.includes(lead)) ? 0 : 1,
     }));
   });
-  return cheapest(rows, leadQuotas(of));
+  return cheapest(rows, leadQuotas(result));
 }
 
-describe('against every placement there is', { timeout: 30_000 }, () => {
+describe('comparison with exhaustive search', { timeout: 30_000 }, () => {
   const tiny = fc.record({
     ringSize: fc.constantFrom(2, 4),
-    life: fc.array(
+    sequence: fc.array(
       fc.record({
         members: fc.uniqueArray(
           fc.record({
@@ -379,10 +386,10 @@ describe('against every placement there is', { timeout: 30_000 }, () => {
     ),
   });
 
-  it('no lawful placement moves fewer replicas, none of its owners could be seated with fewer swaps', () => {
+  it("no valid placement needs fewer moves or fewer slot swaps than the planner's", () => {
     fc.assert(
-      fc.property(tiny, ({ life, ringSize }) => {
-        for (const step of live(life, ringSize)) {
+      fc.property(tiny, ({ sequence, ringSize }) => {
+        for (const step of planAll(sequence, ringSize)) {
           expect(movesOf(step)).toBe(fewestMoves(step));
           expect(swapsOf(step)).toBe(fewestSwaps(step));
         }
@@ -393,14 +400,14 @@ describe('against every placement there is', { timeout: 30_000 }, () => {
 });
 
 describe('one zone of equal nodes', { timeout: 30_000 }, () => {
-  // Small enough that every case was tried once: in weighted clusters a lone gap can need a second move.
+  // This holds for equal nodes in these ranges. With weights, a single gap can need a second move.
   const equals = fc.record({
     nodes: fc.integer({ min: 2, max: 63 }),
     replicas: fc.integer({ min: 1, max: 5 }),
     ringSize: fc.constantFrom(16, 64, 256),
   });
 
-  it('gives a node that joins its share and moves nothing else', () => {
+  it("among equal nodes, a join moves only the new node's share", () => {
     fc.assert(
       fc.property(equals, ({ nodes, replicas, ringSize }) => {
         const size = { vnodes: ringSize, replicas };
@@ -412,7 +419,7 @@ describe('one zone of equal nodes', { timeout: 30_000 }, () => {
     );
   });
 
-  it('moves exactly what a leaving node held', () => {
+  it('among equal nodes, a leave moves exactly what the leaving node held', () => {
     fc.assert(
       fc.property(equals, fc.nat(), ({ nodes, replicas, ringSize }, pick) => {
         fc.pre(nodes > replicas);
@@ -429,7 +436,7 @@ describe('one zone of equal nodes', { timeout: 30_000 }, () => {
     );
   });
 
-  it('lets the other nodes share the leads of one that fails', () => {
+  it('the leads of a failed node fall evenly on the other nodes', () => {
     const placement = planPlacement(undefined, equalNodes(3), { vnodes: 256, replicas: 3 });
     for (const { name } of equalNodes(3)) {
       const successors = tally(placement.filter(([lead]) => lead === name).map(([, second]) => second!));
@@ -437,7 +444,7 @@ describe('one zone of equal nodes', { timeout: 30_000 }, () => {
     }
   });
 
-  it('lets no other node hold half of what one that fails held', () => {
+  it("no single node shares half of a failed node's vnodes or leads", () => {
     for (const nodes of [8, 16, 32]) {
       const placement = planPlacement(undefined, equalNodes(nodes), { vnodes: 256, replicas: 3 });
       for (const { name } of equalNodes(nodes)) {
@@ -462,28 +469,28 @@ function heldBy(members: readonly PlannedMember[], size: { vnodes: number; repli
 }
 
 describe('shares', () => {
-  it('follow the weights', () => {
+  it('shares are proportional to weights', () => {
     const members = [node('a', 'x'), node('b', 'x'), node('c', 'x', 2), node('d', 'x', 4)];
     expect(heldBy(members, { vnodes: 64, replicas: 1 })).toEqual({ a: 8, b: 8, c: 16, d: 32 });
   });
 
-  it('stop at one replica of a vnode per node, and the others take the rest by weight', () => {
-    // Of 128 replicas d is due 64 * 4 / 3 but there are 64 vnodes.
+  it("a node's share is capped at one replica per vnode, and the others take the rest by weight", () => {
+    // By weight d is due 128 * 8 / 12 replicas, but there are only 64 vnodes.
     const members = [node('a', 'x'), node('b', 'x'), node('c', 'x', 2), node('d', 'x', 8)];
     expect(heldBy(members, { vnodes: 64, replicas: 2 })).toEqual({ a: 16, b: 16, c: 32, d: 64 });
   });
 
-  it('are equal for three zones of unequal size, since each holds one replica of every vnode', () => {
+  it('with N zones, every zone holds one replica of each vnode whatever its size', () => {
     const members = [node('a', 'x'), node('b', 'y'), node('c', 'y'), node('d', 'z'), node('e', 'z', 3)];
     expect(heldBy(members, { vnodes: 64, replicas: 3 })).toEqual({ a: 64, b: 32, c: 32, d: 16, e: 48 });
   });
 
-  it('go by the weight of the zones where zones are free to hold more or less', () => {
+  it('with more zones than replicas, zones share by weight', () => {
     const members = [node('a', 'x'), node('b', 'y'), node('c', 'z', 2)];
     expect(heldBy(members, { vnodes: 64, replicas: 1 })).toEqual({ a: 16, b: 16, c: 32 });
   });
 
-  it('of a zone with too few nodes go to the others', () => {
+  it('other zones take the share of a zone with too few nodes', () => {
     // 5 owners in 2 zones would be 3 and 2, but x has a single node.
     const members = [node('a', 'x'), ...['b', 'c', 'd', 'e', 'f'].map((name) => node(name, 'y'))];
     const placement = planPlacement(undefined, members, { vnodes: 64, replicas: 5 });
@@ -492,7 +499,7 @@ describe('shares', () => {
 });
 
 describe('slots', () => {
-  it('stay where they are when a node joins, but for the few leads it takes over', () => {
+  it('a join leaves owners in their slots, except for a few leads that the new node takes over', () => {
     const size = { vnodes: 256, replicas: 3 };
     const before = planPlacement(undefined, equalNodes(5), size);
     const joined = plan(before, equalNodes(6), size);
@@ -500,7 +507,7 @@ describe('slots', () => {
     expect(swapsOf(joined)).toBeLessThan(10);
   });
 
-  it('of a node that is replaced go to its successor', () => {
+  it('a replacement takes over the slots of the node that it replaces', () => {
     const size = { vnodes: 64, replicas: 3 };
     const members = equalNodes(6);
     const before = planPlacement(undefined, members, size);
@@ -512,7 +519,7 @@ describe('slots', () => {
     );
   });
 
-  it('are added behind the others when there are to be more replicas', () => {
+  it('raising N adds slots after the existing ones', () => {
     const before = planPlacement(undefined, equalNodes(6), { vnodes: 64, replicas: 2 });
     const more = plan(before, equalNodes(6), { vnodes: 64, replicas: 3 });
     expect(swapsOf(more)).toBe(0);
@@ -520,17 +527,17 @@ describe('slots', () => {
     expect(more.after.map((owners) => owners.slice(0, 2))).toEqual(before);
   });
 
-  it('vanish without a move when there are to be fewer replicas', () => {
+  it('lowering N moves no replica', () => {
     const before = planPlacement(undefined, equalNodes(6), { vnodes: 64, replicas: 3 });
     const fewer = plan(before, equalNodes(6), { vnodes: 64, replicas: 2 });
     expect(movesOf(fewer)).toBe(0);
-    expect(brokenLaws(fewer)).toEqual([]);
+    expect(brokenGuarantees(fewer)).toEqual([]);
   });
 });
 
 describe('epoch 1', () => {
-  // Pods of one version and of the next may found a cluster together. A change here needs a new protocol version.
-  it('is fixed for three nodes', () => {
+  // Nodes of two releases may found a cluster together, so a change here needs a new protocol version.
+  it('the first placement of three nodes is pinned', () => {
     expect(planPlacement(undefined, equalNodes(3), { vnodes: 8, replicas: 2 })).toEqual([
       ['node-0', 'node-2'],
       ['node-1', 'node-0'],
@@ -543,7 +550,7 @@ describe('epoch 1', () => {
     ]);
   });
 
-  it('is fixed for weighted nodes in zones', () => {
+  it('the first placement of weighted nodes in zones is pinned', () => {
     const members = equalNodes(11, 3).map((member, at) => ({ ...member, weight: 1 + (at % 4) }));
     const placement = planPlacement(undefined, members, { vnodes: 256, replicas: 3 });
     expect(createHash('sha256').update(JSON.stringify(placement)).digest('hex')).toBe(
@@ -553,23 +560,25 @@ describe('epoch 1', () => {
 });
 
 describe('speed', () => {
-  // Measured: 10, 100 and 400 ms. A busy machine passes; work that grows with the square of the ring does not.
-  it('plans 256 vnodes on 64 nodes', { timeout: 1000 }, () => {
+  // These take about 10, 100 and 400 ms. The timeouts allow for a busy machine, but not for quadratic work.
+  it('planning 256 vnodes on 64 nodes takes under a second', { timeout: 1000 }, () => {
     expect(planPlacement(undefined, equalNodes(64, 4), { vnodes: 256, replicas: 3 }).length).toBe(256);
   });
 
-  it('plans 1024 vnodes on 64 nodes, and a change of half of them', { timeout: 3000 }, () => {
+  it('planning 1024 vnodes on 64 nodes, then removing half of them, takes under three seconds', {
+    timeout: 3000,
+  }, () => {
     const size = { vnodes: 1024, replicas: 3 };
     const before = planPlacement(undefined, equalNodes(64, 3), size);
     expect(plan(before, equalNodes(32, 3), size).after.length).toBe(1024);
   });
 
-  it('plans the largest cluster', { timeout: 10_000 }, () => {
+  it('planning 4096 vnodes with 7 replicas takes under ten seconds', { timeout: 10_000 }, () => {
     expect(planPlacement(undefined, equalNodes(64, 5), { vnodes: 4096, replicas: 7 }).length).toBe(4096);
   });
 });
 
-describe('nonsense', () => {
+describe('invalid input', () => {
   const one = equalNodes(1);
   const size = { vnodes: 2, replicas: 1 };
   const weighing = (weight: number) => one.map((member) => ({ ...member, weight }));
@@ -587,7 +596,7 @@ describe('nonsense', () => {
     ['no replicas', undefined, one, { ...size, replicas: 0 }, 'replicas must be a positive integer: 0'],
     ['another ring', [['node-0']], one, size, 'the current placement has 1 vnodes, not 2'],
     ['a double owner', [['x', 'x'], []], one, size, 'vnode 0 has an owner twice: x, x'],
-  ])('is refused: %s', (_, current, members, wanted, message) => {
+  ])('the planner refuses %s', (_, current, members, wanted, message) => {
     expect(() => planPlacement(current, members, wanted)).toThrow(new Error(message));
   });
 });

@@ -28,18 +28,18 @@ function read<T>(schema: Schema<T>, bytes: Uint8Array): T {
   return value;
 }
 
-/** As it comes to the other side. */
+/** Returns the value after a round trip through the schema. */
 const through = <T>(schema: Schema<T>, value: T): T => read(schema, written(schema, value as never));
 
 const CANDIDATE = { disk: 'd'.repeat(32), zone: 'zone-1', weight: 1 };
-const ASK: ChangeRequestMessage = {
+const REQUEST: ChangeRequestMessage = {
   id: 1,
   verb: 'join',
   names: ['n'],
   weight: 0,
   commits: '\xff'.repeat(16),
 };
-const TOLD: ChangeResponse = {
+const RESPONSE: ChangeResponse = {
   id: 1,
   status: 'planned',
   digest: '\x00'.repeat(16),
@@ -50,22 +50,22 @@ const FILLING = { left: 300, total: 2 ** 40, bytes: Number.MAX_SAFE_INTEGER };
 
 const MESSAGES: readonly (readonly [string, Schema<unknown>, unknown])[] = [
   ['candidate', candidate, CANDIDATE],
-  ['changeRequest', changeRequest, ASK],
-  ['changeAsk without a document', changeRequest, { ...ASK, commits: undefined }],
-  ['changeResponse', changeResponse, TOLD],
+  ['changeRequest', changeRequest, REQUEST],
+  ['changeRequest without a digest', changeRequest, { ...REQUEST, commits: undefined }],
+  ['changeResponse', changeResponse, RESPONSE],
   ['moved', moved, { isDone: true }],
   ['filling', filling, FILLING],
 ];
 
-describe.each(MESSAGES)('a %s', (_, schema, value) => {
-  it('is read as it was written; cut short or with more behind it, it is refused', () => {
+describe.each(MESSAGES)('the %s message', (_, schema, value) => {
+  it('a change message survives encoding, and is refused when cut short or followed by extra bytes', () => {
     const bytes = written(schema, value as never);
     expect(read(schema, bytes)).toEqual(value);
     for (const wrong of [...truncations(bytes), Uint8Array.of(...bytes, 0)])
       expect(readOrRefusal(() => read(schema, wrong))).toBeInstanceOf(DecodeError);
   });
 
-  it('with a bit changed is refused, or another one in its only form', () => {
+  it('a change message with a flipped bit is refused or decodes to another message with exactly that encoding', () => {
     for (const flipped of bitFlips(written(schema, value as never))) {
       const other = readOrRefusal(() => read(schema, flipped));
       if (other instanceof DecodeError) continue;
@@ -75,42 +75,53 @@ describe.each(MESSAGES)('a %s', (_, schema, value) => {
   });
 });
 
-describe('what asks for a change', () => {
+describe('changeRequest', () => {
   const names = (count: number) => Array.from({ length: count }, (_, i) => `n${i}`);
 
-  it.each(['join', 'leave', 'replace', 'weight', 'cancel'] as const)('can ask to %s', (verb) => {
-    expect(through(changeRequest, { ...ASK, verb })).toEqual({ ...ASK, verb });
-  });
+  it.each(['join', 'leave', 'replace', 'weight', 'cancel'] as const)(
+    'a changeRequest can carry the verb %s',
+    (verb) => {
+      expect(through(changeRequest, { ...REQUEST, verb })).toEqual({ ...REQUEST, verb });
+    },
+  );
 
-  it('of more pods than are planned at once is not written, and not read', () => {
-    const most = { ...ASK, names: names(CHANGED_MAX) };
+  it('a changeRequest with too many names can be neither written nor read', () => {
+    const most = { ...REQUEST, names: names(CHANGED_MAX) };
     expect(through(changeRequest, most)).toEqual(most);
-    expect(() => written(changeRequest, { ...ASK, names: names(CHANGED_MAX + 1) })).toThrow(RangeError);
+    expect(() => written(changeRequest, { ...REQUEST, names: names(CHANGED_MAX + 1) })).toThrow(RangeError);
     const bytes = written(changeRequest, most);
-    // The count lies behind the id and the verb.
+    // The count follows the id and the verb.
     expect(bytes[2]).toBe(CHANGED_MAX);
     expect(() => read(changeRequest, bytes.with(2, CHANGED_MAX + 1))).toThrow('count larger than its data');
   });
 
-  it.each(['', 'N', 'a.b', '-a', 'x'.repeat(64), 'é'])('of a pod called %j is refused', (name) => {
-    expect(() => through(changeRequest, { ...ASK, names: [name] })).toThrow(/text outside|characters where/);
-  });
+  it.each(['', 'N', 'a.b', '-a', 'x'.repeat(64), 'é'])(
+    'a changeRequest with the node name %j is refused',
+    (name) => {
+      expect(() => through(changeRequest, { ...REQUEST, names: [name] })).toThrow(
+        /text outside|characters where/,
+      );
+    },
+  );
 
-  it('has words that there are, and the digest of a document or none', () => {
-    const bytes = written(changeRequest, ASK);
+  it('a changeRequest with an unknown verb or a malformed digest is refused', () => {
+    const bytes = written(changeRequest, REQUEST);
     expect(() => read(changeRequest, bytes.with(1, 5))).toThrow('unknown word');
-    expect(() => written(changeRequest, { ...ASK, commits: 'short' })).toThrow(RangeError);
+    expect(() => written(changeRequest, { ...REQUEST, commits: 'short' })).toThrow(RangeError);
   });
 });
 
-describe('what is told of a change', () => {
-  it.each(['planned', 'proposed', 'chosen', 'refused'] as const)('can be that it is %s', (status) => {
-    expect(through(changeResponse, { ...TOLD, status })).toEqual({ ...TOLD, status });
-  });
+describe('changeResponse', () => {
+  it.each(['planned', 'proposed', 'chosen', 'refused'] as const)(
+    'a changeResponse can carry the status %s',
+    (status) => {
+      expect(through(changeResponse, { ...RESPONSE, status })).toEqual({ ...RESPONSE, status });
+    },
+  );
 
-  it('has a document that is no larger than the largest, and fits a frame with it', () => {
+  it('a changeResponse with the largest topology fits a frame, and a larger one is refused', () => {
     const largest: ChangeResponse = {
-      ...TOLD,
+      ...RESPONSE,
       document: new Uint8Array(DOCUMENT_BYTES_MAX),
       reason: 'x'.repeat(200),
     };
@@ -130,25 +141,25 @@ describe('what is told of a change', () => {
     const larger = { ...largest, document: new Uint8Array(DOCUMENT_BYTES_MAX + 1) };
     expect(() => written(changeResponse, larger)).toThrow(RangeError);
     const bytes = written(changeResponse, largest);
-    // The lowest byte of the length, which lies behind the id, the status and the digest.
+    // The lowest byte of the length, which follows the id, the status and the digest.
     expect(() => read(changeResponse, bytes.with(18, 0x81))).toThrow('count larger than its data');
   });
 
   it.each(['a\nb', 'a\tb', 'caf\u00e9', '\x7f', '\x00', '\x1b[2J'])(
-    'has no reason that a terminal would do more with than show it: %j',
+    'a changeResponse refuses a reason that is not printable ASCII: %j',
     (reason) => {
-      expect(() => through(changeResponse, { ...TOLD, reason })).toThrow('text outside its alphabet');
+      expect(() => through(changeResponse, { ...RESPONSE, reason })).toThrow('text outside its alphabet');
     },
   );
 
-  it('has a reason of one line of 200 characters, or none', () => {
+  it("a changeResponse's reason has 0 to 200 characters", () => {
     for (const reason of ['', ' ', '~', 'x'.repeat(200)])
-      expect(through(changeResponse, { ...TOLD, reason }).reason).toBe(reason);
-    expect(() => written(changeResponse, { ...TOLD, reason: 'x'.repeat(201) })).toThrow(RangeError);
+      expect(through(changeResponse, { ...RESPONSE, reason }).reason).toBe(reason);
+    expect(() => written(changeResponse, { ...RESPONSE, reason: 'x'.repeat(201) })).toThrow(RangeError);
   });
 });
 
-describe('who wants to join', () => {
+describe('candidate', () => {
   it.each([
     ['disk', 'd'.repeat(31)],
     ['disk', 'D'.repeat(32)],
@@ -156,15 +167,15 @@ describe('who wants to join', () => {
     ['zone', ''],
     ['zone', 'z one'],
     ['zone', 'z'.repeat(64)],
-  ])('with a %s like %j is refused', (field, value) => {
+  ])('a candidate whose %s is %j is refused', (field, value) => {
     expect(() => through(candidate, { ...CANDIDATE, [field]: value })).toThrow(
       /text outside|characters where/,
     );
   });
 });
 
-describe('a step of a move', () => {
-  it('is done or not, and nothing else', () => {
+describe('moved', () => {
+  it('a moved message accepts only a boolean', () => {
     expect([0, 1].map((byte) => read(moved, Uint8Array.of(byte)).isDone)).toEqual([false, true]);
     for (const byte of [2, 255]) expect(() => read(moved, Uint8Array.of(byte))).toThrow(DecodeError);
   });

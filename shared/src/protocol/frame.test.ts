@@ -30,7 +30,7 @@ function frameOf(header: FrameHeader, ...messages: readonly Message[]): Uint8Arr
 
 const HEAD = frameOf(HEADER);
 const heartbeat = (id: number): Message => ({ kind: 'heartbeat', id, sentMs: 300 });
-/** Tag, length, and what is said to be the message. */
+/** A tag, a length and an arbitrary body. */
 const raw = (tag: number, body: readonly number[] | Uint8Array, length = body.length) =>
   Uint8Array.of(tag, length, length >>> 8, length >>> 16, length >>> 24, ...body);
 const after = (...parts: readonly Uint8Array[]) =>
@@ -41,8 +41,8 @@ const samples = kinds.map((kind) =>
   must(fc.sample<Message>(anyKinds[kind], { numRuns: 1, seed: 42 })[0], 'one'),
 );
 
-describe('a frame', () => {
-  it.each(kinds)('carries every %s there is', (kind) => {
+describe('frames', () => {
+  it.each(kinds)('any %s message survives a frame', (kind) => {
     fc.assert(
       fc.property(anyHeader, anyKinds[kind], (header, message) => {
         const frame = decodeFrame(frameOf(header, message));
@@ -52,7 +52,7 @@ describe('a frame', () => {
     );
   });
 
-  it('carries many messages of all kinds, in order', () => {
+  it('a frame carries many messages of all kinds, in order', () => {
     fc.assert(
       fc.property(anyHeader, fc.array(anyMessage, { maxLength: 20 }), (header, messages) => {
         const bytes = frameOf(header, ...messages);
@@ -64,54 +64,57 @@ describe('a frame', () => {
     );
   });
 
-  it('may be empty, and says whom to answer: that life of the sender', () => {
+  it("a frame may be empty, and its reply address names the sender's boot", () => {
     expect(decodeFrame(HEAD)).toEqual({ header: HEADER, messages: [] });
     expect(addressOf(HEADER)).toEqual({ role: 'storage', name: 'a', boot: 'AAAAAAAAAAA' });
   });
 
-  it('has its header checked before anything behind it is looked at', () => {
+  it("a frame's header can be read even if its messages are malformed", () => {
     const bytes = after(raw(1, [255, 255, 255]));
     expect(readHeader(new Reader(bytes))).toEqual(HEADER);
     expect(() => decodeFrame(bytes)).toThrow(DecodeError);
   });
 
-  it.each([0, 2, 99, 255])('of version %i is none', (version) => {
-    const bytes = HEAD.with(0, PROTOCOL_VERSION + version);
-    if (version === 0) expect(decodeFrame(bytes)).toBeDefined();
-    else expect(() => decodeFrame(bytes)).toThrow('unknown protocol version');
-  });
+  it.each([0, 2, 99, 255])(
+    'a frame whose version is the current one plus %i is read only if the versions match',
+    (version) => {
+      const bytes = HEAD.with(0, PROTOCOL_VERSION + version);
+      if (version === 0) expect(decodeFrame(bytes)).toBeDefined();
+      else expect(() => decodeFrame(bytes)).toThrow('unknown protocol version');
+    },
+  );
 });
 
-describe('a frame that is cut short', () => {
+describe('truncated frames', () => {
   const bytes = frameOf(HEADER, ...samples);
   const ends = new Set(samples.map((_, i) => frameOf(HEADER, ...samples.slice(0, i)).length));
 
-  it('at any byte is refused, or ends behind a message and has those before it', () => {
-    for (const cut of truncations(bytes)) {
-      const read = readOrRefusal(() => decodeFrame(cut));
-      if (ends.has(cut.length)) {
+  it('a frame cut short is refused, unless it ends exactly after a message', () => {
+    for (const prefix of truncations(bytes)) {
+      const read = readOrRefusal(() => decodeFrame(prefix));
+      if (ends.has(prefix.length)) {
         const { messages } = read as ReturnType<typeof decodeFrame>;
-        expect(frameOf(HEADER, ...messages)).toEqual(cut);
+        expect(frameOf(HEADER, ...messages)).toEqual(prefix);
       } else {
         expect(read).toBeInstanceOf(DecodeError);
       }
     }
   });
 
-  it('within a message is refused for every kind, also when the length is cut with it', () => {
+  it('a truncated message of any kind is refused, even if its length field matches', () => {
     for (const message of samples) {
       const body = bodyOf(message);
       const { tag } = schemaOf(message.kind);
-      for (const cut of truncations(body)) {
-        expect(readOrRefusal(() => decodeFrame(after(raw(tag, cut))))).toBeInstanceOf(DecodeError);
+      for (const prefix of truncations(body)) {
+        expect(readOrRefusal(() => decodeFrame(after(raw(tag, prefix))))).toBeInstanceOf(DecodeError);
       }
     }
   });
 });
 
-describe('a frame with more in it than it should have', () => {
+describe('frames with excess content', () => {
   it.each(samples.map((message) => [message.kind, message] as const))(
-    'bytes behind a %s are refused: within its length, and behind it',
+    'trailing bytes after a %s message are refused, inside or outside its length',
     (kind, message) => {
       const body = bodyOf(message);
       const { tag } = schemaOf(kind);
@@ -127,7 +130,7 @@ describe('a frame with more in it than it should have', () => {
     (tag) => schemaByTag(tag) === undefined,
   );
 
-  it('loses messages of tags that this version does not know, and no others', () => {
+  it("a frame's messages with unknown tags are skipped and the others are read", () => {
     expect(unknown.length).toBe(256 - kinds.length);
     for (const tag of unknown) {
       const bytes = after(
@@ -152,7 +155,7 @@ describe('a frame with more in it than it should have', () => {
     );
   });
 
-  it('has lengths larger than what is left refused, known tag or not', () => {
+  it('a message length beyond the end of the frame is refused, whether or not the tag is known', () => {
     for (const tag of [8, 250]) {
       for (const length of [3, 4, 1000, 0x7fffffff, 0x80000000, 0xffffffff]) {
         expect(() => decodeFrame(after(raw(tag, [1, 2], length)))).toThrow('truncated');
@@ -163,8 +166,8 @@ describe('a frame with more in it than it should have', () => {
     }
   });
 
-  // Nothing may be allocated for a count before it is known that so much can be there.
-  it('has counts within a message that are larger than its data refused unread', () => {
+  // Nothing may be allocated for a count until the data is known to be large enough.
+  it('a count inside a message that exceeds its data is refused', () => {
     const huge = [0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0x0f];
     for (const count of [huge, [0xff, 0xff, 0xff, 0x7f], [100]]) {
       expect(() => decodeFrame(after(raw(14, count)))).toThrow('count larger than its data');
@@ -174,7 +177,7 @@ describe('a frame with more in it than it should have', () => {
   });
 });
 
-describe('the size of a frame', () => {
+describe('frame size', () => {
   const merge = (bytes: number): Message => ({
     kind: 'merge',
     id: 1,
@@ -188,7 +191,7 @@ describe('the size of a frame', () => {
   });
   const room = FRAME_BYTES_MAX - frameOf(HEADER, merge(100_000)).length + 100_000;
 
-  it('is what the bus takes, to the byte, for writing and for reading', () => {
+  it('the frame size limit is exact for both writing and reading', () => {
     const largest = frameOf(HEADER, merge(room));
     expect(largest).toHaveLength(FRAME_BYTES_MAX);
     expect(decodeFrame(largest).messages).toHaveLength(1);
@@ -201,7 +204,7 @@ describe('the size of a frame', () => {
     expect(() => decodeFrame(larger)).toThrow('frame too large');
   });
 
-  it('is kept by a builder, which says that a message has no room and loses nothing', () => {
+  it('a frame builder rejects a message that has no room and keeps the others', () => {
     const builder = new FrameBuilder();
     builder.begin(HEADER);
     expect(builder.add(heartbeat(1))).toBe(true);
@@ -210,7 +213,7 @@ describe('the size of a frame', () => {
     expect(decodeFrame(builder.finish()).messages).toEqual([heartbeat(1), heartbeat(2)]);
   });
 
-  it('has room for a put of the largest value with the largest context and key', () => {
+  it('a frame has room for a put with the largest value, context and key', () => {
     const [lead] = fc.sample(anyKinds.lead, { numRuns: 1, seed: 1 });
     const writes = Array.from({ length: Math.floor(CONTEXT_BYTES_MAX / 17) }, (_, i) => ({
       writeId: String(i).padStart(16, '#'),
@@ -228,7 +231,7 @@ describe('the size of a frame', () => {
     expect(() => frameOf(HEADER, more)).toThrow(RangeError);
   });
 
-  it('is at most 4096 messages, for writing and for reading', () => {
+  it('a frame holds at most 4096 messages, for both writing and reading', () => {
     const builder = new FrameBuilder();
     builder.begin(HEADER);
     for (let i = 0; i < FRAME_MESSAGES_MAX; i++) expect(builder.add(heartbeat(i))).toBe(true);
@@ -240,7 +243,7 @@ describe('the size of a frame', () => {
     );
   });
 
-  it('begins anew with each frame of a builder', () => {
+  it('a frame builder starts empty for each frame', () => {
     const builder = new FrameBuilder();
     for (let number = 0; number < 3; number++) {
       builder.begin({ ...HEADER, number });
@@ -254,7 +257,7 @@ describe('the size of a frame', () => {
   });
 });
 
-describe('a header', () => {
+describe('frame headers', () => {
   it.each([
     ['a role', { role: 'observer' }],
     ['a name', { name: 'a.b' }],
@@ -265,13 +268,13 @@ describe('a header', () => {
     ['a boot', { boot: 'a.b.c.d.e.f' }],
     ['a boot', { toBoot: '>>>>>>>>>>>' }],
     ['a mark', { cluster: 'cluster' }],
-  ])('with %s that is none is not written, or not read: %j', (_, wrong) => {
+  ])('a header with %s that is invalid cannot be written and read back: %j', (_, wrong) => {
     const write = () => frameOf({ ...HEADER, ...wrong } as FrameHeader);
     const read = () => decodeFrame(write());
     expect(read).toThrow(/bytes where|text outside|unknown word|characters where/);
   });
 
-  it('with any bit changed is another header, or none', () => {
+  it('a header with a flipped bit is refused or decodes to a different header', () => {
     for (const bytes of bitFlips(HEAD)) {
       const read = readOrRefusal(() => decodeFrame(bytes));
       expect(read instanceof DecodeError ? undefined : read.header).not.toEqual(HEADER);
@@ -279,8 +282,8 @@ describe('a header', () => {
   });
 });
 
-describe('bytes that are no frame', () => {
-  /** A frame with some of its bytes changed, taken out or doubled. */
+describe('arbitrary bytes', () => {
+  /** A frame with some bytes changed, removed or inserted. */
   const damaged = fc
     .tuple(
       fc.array(anyMessage, { maxLength: 4 }),
@@ -305,7 +308,7 @@ describe('bytes that are no frame', () => {
     );
   const inputs = fc.oneof(fc.uint8Array({ maxLength: 200 }), damaged, behindATag);
 
-  it('are refused with a DecodeError and nothing else; what is read is what would be written', () => {
+  it('arbitrary bytes either throw a DecodeError or decode to a frame that re-encodes consistently', () => {
     const seen = { read: 0, refused: 0 };
     fc.assert(
       fc.property(inputs, (bytes) => {
@@ -316,7 +319,7 @@ describe('bytes that are no frame', () => {
         }
         seen.read++;
         const again = frameOf(read.header, ...read.messages);
-        // One encoding for each frame: what differs was a message of an unknown tag.
+        // Each frame has one encoding, so the lengths differ only if a message had an unknown tag.
         if (again.length === bytes.length) expect(again).toEqual(bytes);
         expect(decodeFrame(again)).toEqual(read);
       }),

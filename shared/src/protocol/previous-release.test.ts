@@ -4,20 +4,21 @@ import { decodeFrame, FrameBuilder } from './frame.ts';
 import { wireLayout } from './message.ts';
 import previous from './previous-release.json' with { type: 'json' };
 
-// Pods of two releases meet while a cluster is upgraded. The file was made by the code of the older one: tools/scripts/record-release.ts.
+// Two releases share a cluster during an upgrade. tools/scripts/record-release.ts records the older one's
+// frames.
 
-it('every message of the previous release has the tag and the layout that it had', () => {
+it('every message of the previous release keeps its tag and layout', () => {
   expect(wireLayout().split('\n')).toEqual(expect.arrayContaining(previous.layouts));
 });
 
-it('frames that the previous one made say what they said, and are made again to the byte', () => {
+it('frames of the previous release decode to the same content and re-encode to the same bytes', () => {
   expect(new Set(previous.frames.map(({ kind }) => kind)).size).toBe(previous.layouts.length);
   for (const { kind, hex, says } of previous.frames) {
     const frame = decodeFrame(new Uint8Array(Buffer.from(hex, 'hex')));
-    const said = JSON.stringify(frame, (_, value: unknown) =>
+    const decoded = JSON.stringify(frame, (_, value: unknown) =>
       value instanceof Uint8Array ? toHex(value) : value,
     );
-    expect(JSON.parse(said), kind).toEqual(JSON.parse(says));
+    expect(JSON.parse(decoded), kind).toEqual(JSON.parse(says));
     const builder = new FrameBuilder();
     builder.begin(frame.header);
     for (const message of frame.messages) builder.add(message);

@@ -19,13 +19,11 @@ import { PROTOCOL_VERSION } from './version.ts';
 const VERSION_FILE = join(import.meta.dirname, 'version.ts');
 
 const WHAT_TO_DO = `
-What travels between pods has changed, and pods of two versions meet while a cluster is upgraded. So:
-
-  1. Leave the messages that there are as they are, and add one with a new tag: older pods skip it.
-  2. Say so in the history in shared/src/protocol/version.ts. Only where that cannot be done, raise PROTOCOL_VERSION:
-     pods refuse every frame that begins with another number, so also say how a cluster gets over it.
+The wire format has changed, and two releases share a cluster during an upgrade. So:
+  1. Leave existing messages as they are and add one with a new tag, which older releases skip.
+  2. List it in shared/src/protocol/version.ts. Raise PROTOCOL_VERSION only if there is no other way:
+     a process refuses every frame of another version, so also document how a cluster upgrades.
   3. Put the hash that this test received into version.test.ts.
-
 Never renumber a message or reuse a retired tag. If nothing should have changed, find out what did.
 `;
 
@@ -121,7 +119,7 @@ const MOVING: Topology = {
   },
 };
 
-/** What the layouts only name: how it looks in bytes, and what is computed from it on both sides. */
+/** Returns sample encodings, and values that both sides compute, for what the layouts only name. */
 function samples(): readonly string[] {
   const header = {
     cluster: identityOf('circlet', KEY, 'storage', 'a').clusterMark,
@@ -138,7 +136,12 @@ function samples(): readonly string[] {
   builder.add({ kind: 'heartbeat', id: 1, sentMs: 300 });
   builder.add({ kind: 'refused', id: 2 ** 40, reason: 'internal', monoMs: 0 });
   const roster = rosterDigest(KEY, CONFIG, DISKS);
-  const said = withSeal(KEY, { config: configDigest(KEY, CONFIG), name: 'a', disk: DISKS[0] ?? '', roster });
+  const announcement = withSeal(KEY, {
+    config: configDigest(KEY, CONFIG),
+    name: 'a',
+    disk: DISKS[0] ?? '',
+    roster,
+  });
   const context = { history: STATE.history, writes: [{ writeId: X, singleAttempt: true }] };
   return [
     toHex(encodeState(STATE)),
@@ -147,7 +150,7 @@ function samples(): readonly string[] {
     toHex(encodeTopology(TOPOLOGY)),
     toHex(encodeTopology(MOVING)),
     encoded(rosterSchema, DISKS),
-    encoded(presence, said),
+    encoded(presence, announcement),
     toHex(builder.finish()),
     ...(['storage', 'coordinator'] as const).flatMap((role) => listenSubjects('circlet', role, 'a')),
     subjectOf('circlet', 'coordinator', { role: 'storage', name: '*' }),
@@ -155,7 +158,7 @@ function samples(): readonly string[] {
 }
 
 describe('the wire protocol', () => {
-  it('has the layouts that belong to its version', () => {
+  it('the wire layouts match the hash pinned for this protocol version', () => {
     const layouts = [
       String(PROTOCOL_VERSION),
       frameLayout,
@@ -168,13 +171,13 @@ describe('the wire protocol', () => {
     );
   });
 
-  it('has the bytes that belong to its version', () => {
+  it('sample encodings match the hash pinned for this protocol version', () => {
     expect(sha256(String(PROTOCOL_VERSION), ...samples()), WHAT_TO_DO).toBe(
       'd8e4132fc0dbc73c2516949d1b26796e71f7fb7e756c0e2f1f15aa50df92caf9',
     );
   });
 
-  it('has a line of history for every version there was', () => {
+  it('version.ts describes every protocol version', () => {
     const lines = readFileSync(VERSION_FILE, 'utf8').match(/^ \* (\d+) {2}\S.*$/gm) ?? [];
     expect(
       lines.map((line) => Number(/\d+/.exec(line)?.[0])),
@@ -182,15 +185,15 @@ describe('the wire protocol', () => {
     ).toEqual(Array.from({ length: PROTOCOL_VERSION }, (_, i) => i + 1));
   });
 
-  it('has its version in the first byte of every frame, which it fits', () => {
+  it('the protocol version is the first byte of a frame', () => {
     expect(PROTOCOL_VERSION).toBeLessThan(256);
     expect(samples()[7]?.slice(0, 2)).toBe(PROTOCOL_VERSION.toString(16).padStart(2, '0'));
   });
 
-  it('names every field, so that a change of meaning can be seen too', () => {
+  it('the layouts name every field, so that a change of meaning is noticed too', () => {
     for (const word of ['number:varint', 'toBoot:optional', 'topology:id16'])
       expect(frameLayout).toContain(word);
-    for (const word of ['lead', 'owedSlots:u8', 'history_full', 'presence:{config:id16']) {
+    for (const word of ['lead', 'hintSlots:u8', 'history_full', 'presence:{config:id16']) {
       expect(wireLayout()).toContain(word);
     }
   });
@@ -201,40 +204,40 @@ describe('message tags', () => {
     .split('\n')
     .map((line) => Number(/^\d+/.exec(line)?.[0]));
 
-  it('are distinct, fit a byte, and none is 0', () => {
+  it('message tags are distinct, non-zero and fit a byte', () => {
     expect(new Set(tags).size).toBe(tags.length);
     for (const tag of tags) expect(tag > 0 && tag < 256).toBe(true);
   });
 
-  it('and names belong together for ever', () => {
+  it('every message keeps its tag', () => {
     const names = wireLayout()
       .split('\n')
       .map((line) => line.split(' ').slice(0, 2).join(' '));
-    // Append only. A retired one stays here as `16 -`, and is never given again.
+    // Append only. A retired tag stays here as `16 -` and is never reused.
     expect(names).toEqual([
       '1 lead',
-      '2 led',
+      '2 leadReply',
       '3 merge',
-      '4 merged',
+      '4 mergeReply',
       '5 read',
-      '6 found',
+      '6 readReply',
       '7 refused',
-      '8 echo',
-      '9 echoed',
+      '8 heartbeat',
+      '9 heartbeatAck',
       '10 swim',
       '11 hintOffer',
       '12 hintPull',
       '13 hintPage',
       '14 hintAck',
-      '15 topologyAsk',
-      '16 topologyTold',
-      '17 foundingCall',
-      '18 foundingAnswer',
+      '15 topologyRequest',
+      '16 topologyResponse',
+      '17 foundingRequest',
+      '18 foundingResponse',
       '19 treeRoots',
       '20 treeNodes',
       '21 treeRows',
-      '22 rowsAsk',
-      '23 rowsTold',
+      '22 rowsRequest',
+      '23 rowsResponse',
       '24 epochPrepare',
       '25 epochPromise',
       '26 epochAccept',
@@ -242,21 +245,21 @@ describe('message tags', () => {
       '28 epochRefused',
       '29 epochChosen',
       '30 replace',
-      '31 refillAsk',
-      '32 refillTold',
+      '31 refillRequest',
+      '32 refillResponse',
       '33 candidate',
-      '34 changeAsk',
-      '35 changeTold',
+      '34 changeRequest',
+      '35 changeResponse',
       '36 moved',
       '37 hintRefused',
-      '38 lossAsk',
-      '39 lossTold',
-      '40 backupAsk',
-      '41 reapCall',
+      '38 discardRequest',
+      '39 discardResponse',
+      '40 backupRequest',
+      '41 reapRequest',
       '42 reapReady',
-      '43 reapTold',
+      '43 reapReport',
       '44 list',
-      '45 listed',
+      '45 listReply',
       '46 traced',
       '47 volunteer',
       '48 sequencePassed',
@@ -268,8 +271,8 @@ describe('message tags', () => {
   });
 });
 
-describe('the mark of a cluster', () => {
-  it('is another for another id, and for another secret', () => {
+describe('cluster marks', () => {
+  it('a cluster mark depends on both the cluster id and the secret', () => {
     const marks = [
       identityOf('circlet', KEY, 'storage', 'a'),
       identityOf('circle', KEY, 'storage', 'a'),

@@ -36,25 +36,25 @@ const OTHERS: readonly (readonly [what: string, config: FoundingConfig])[] = [
   ['a name', { ...CONFIG, members: [A, B, member('d')] }],
   ['a zone', { ...CONFIG, members: [A, { ...B, zone: 'y' }, C] }],
   ['a weight', { ...CONFIG, members: [A, { ...B, weight: 2 }, C] }],
-  ['one member less', { ...CONFIG, members: [A, B] }],
-  ['one member more', { ...CONFIG, members: [A, B, C, member('d')] }],
+  ['the member list (one fewer)', { ...CONFIG, members: [A, B] }],
+  ['the member list (one more)', { ...CONFIG, members: [A, B, C, member('d')] }],
 ];
 
-describe('the digest of a configuration', () => {
+describe('configuration digests', () => {
   // @rule 12
-  it.each(OTHERS)('is another when %s is another', (_, config) => {
+  it.each(OTHERS)('the configuration digest changes with %s', (_, config) => {
     expect(configDigest(KEY, config)).not.toBe(configDigest(KEY, CONFIG));
   });
 
-  it('is the same for the same, takes the cluster’s key, and has 16 bytes', () => {
+  it('the configuration digest is deterministic, keyed and 16 bytes long', () => {
     expect(configDigest(KEY, structuredClone(CONFIG))).toBe(configDigest(KEY, CONFIG));
     expect(configDigest(OTHER_KEY, CONFIG)).not.toBe(configDigest(KEY, CONFIG));
     expect(configDigest(KEY, CONFIG)).toHaveLength(16);
   });
 });
 
-describe('the digest of a roster', () => {
-  it('is another when any disk in it is another, or the disks have changed places', () => {
+describe('roster digests', () => {
+  it('the roster digest changes with any disk, and with the order of the disks', () => {
     const digests = [
       ROSTER,
       [disk(9), disk(2), disk(3)],
@@ -65,32 +65,32 @@ describe('the digest of a roster', () => {
     expect(new Set(digests).size).toBe(digests.length);
   });
 
-  it.each(OTHERS.slice(0, 6))('is another when %s is another', (_, config) => {
+  it.each(OTHERS.slice(0, 6))('the roster digest changes with %s', (_, config) => {
     expect(rosterDigest(KEY, config, ROSTER)).not.toBe(rosterDigest(KEY, CONFIG, ROSTER));
   });
 
-  it('takes the cluster’s key, and is never the mark of who has not signed', () => {
+  it('the roster digest is keyed and differs from the unsigned mark', () => {
     const digest = rosterDigest(KEY, CONFIG, ROSTER);
     expect(rosterDigest(OTHER_KEY, CONFIG, ROSTER)).not.toBe(digest);
     expect(digest).toHaveLength(16);
     expect(digest).not.toBe(UNSIGNED);
-    // A configuration alone and one with a roster are not confused.
+    // A configuration alone and one with an empty roster have different digests.
     expect(rosterDigest(KEY, CONFIG, [])).not.toBe(configDigest(KEY, CONFIG));
   });
 });
 
-const SAID = {
+const ANNOUNCEMENT = {
   config: configDigest(KEY, CONFIG),
   name: 'a',
   disk: disk(1),
   roster: rosterDigest(KEY, CONFIG, ROSTER),
 };
 
-describe('a presence', () => {
-  it('is genuine as it was sealed, and under the key of its cluster only', () => {
-    for (const said of [SAID, { ...SAID, roster: UNSIGNED }]) {
-      expect(hasValidSeal(KEY, withSeal(KEY, said))).toBe(true);
-      expect(hasValidSeal(OTHER_KEY, withSeal(KEY, said))).toBe(false);
+describe('presence seals', () => {
+  it("a presence's seal is valid only under its cluster's key", () => {
+    for (const announcement of [ANNOUNCEMENT, { ...ANNOUNCEMENT, roster: UNSIGNED }]) {
+      expect(hasValidSeal(KEY, withSeal(KEY, announcement))).toBe(true);
+      expect(hasValidSeal(OTHER_KEY, withSeal(KEY, announcement))).toBe(false);
     }
   });
 
@@ -100,12 +100,12 @@ describe('a presence', () => {
     ['disk', disk(2)],
     ['roster', UNSIGNED],
     ['seal', UNSIGNED],
-  ])('is not when its %s was changed', (field, value) => {
-    expect(hasValidSeal(KEY, { ...withSeal(KEY, SAID), [field]: value })).toBe(false);
+  ])("a presence's seal is invalid after its %s is changed", (field, value) => {
+    expect(hasValidSeal(KEY, { ...withSeal(KEY, ANNOUNCEMENT), [field]: value })).toBe(false);
   });
 
-  it('is not when any bit of it was flipped on the way', () => {
-    const good = withSeal(KEY, SAID);
+  it("a presence's seal is invalid after any bit is flipped", () => {
+    const good = withSeal(KEY, ANNOUNCEMENT);
     const writer = new Writer();
     presence.write(writer, good);
     const bytes = writer.finish();
@@ -114,10 +114,10 @@ describe('a presence', () => {
       const damaged = bytes.map((byte, at) => (at === bit >> 3 ? byte ^ (1 << (bit & 7)) : byte));
       try {
         const reader = new Reader(damaged);
-        const said = presence.read(reader);
+        const announcement = presence.read(reader);
         reader.finish();
         read++;
-        expect(hasValidSeal(KEY, said)).toBe(false);
+        expect(hasValidSeal(KEY, announcement)).toBe(false);
       } catch (error) {
         expect(error).toMatchObject({ name: 'DecodeError' });
       }
@@ -126,13 +126,13 @@ describe('a presence', () => {
     expect(presence.read(new Reader(bytes))).toEqual(good);
   });
 
-  // Fields lie behind each other in what is sealed: none may reach into the next.
-  it('is not when a name and a disk were cut at another place', () => {
+  // The sealed fields are concatenated, so the boundary between them must be unambiguous.
+  it("a presence's seal is invalid for another name and disk", () => {
     fc.assert(
       fc.property(fc.stringMatching(/^[a-z0-9]{1,20}$/), fc.nat({ max: 15 }), (name, n) => {
-        const said = { ...SAID, name: `a${n.toString(16)}`, disk: disk(n) };
-        const moved = { ...said, name, disk: disk(n + 1) };
-        expect(hasValidSeal(KEY, { ...moved, seal: withSeal(KEY, said).seal })).toBe(false);
+        const announcement = { ...ANNOUNCEMENT, name: `a${n.toString(16)}`, disk: disk(n) };
+        const moved = { ...announcement, name, disk: disk(n + 1) };
+        expect(hasValidSeal(KEY, { ...moved, seal: withSeal(KEY, announcement).seal })).toBe(false);
       }),
     );
   });
@@ -160,7 +160,7 @@ const configs = fc
   );
 
 describe('epoch 1', () => {
-  it('is a sound topology of exactly these members, active, each on its disk of the roster', () => {
+  it('epoch 1 is a valid topology with exactly the configured members, active and on their roster disks', () => {
     fc.assert(
       fc.property(configs, (config) => {
         const roster = config.members.map((_, i) => disk(i + 1));
@@ -169,7 +169,7 @@ describe('epoch 1', () => {
         expect(topology).toMatchObject({ cluster: 'circlet', epoch: 1, replicas: config.replicas });
         expect(topology.owners).toHaveLength(config.vnodes);
         expect(topology.members).toEqual(
-          config.members.map((each, i) => ({ ...each, disk: roster[i], state: 'active' })),
+          config.members.map((founder, i) => ({ ...founder, disk: roster[i], state: 'active' })),
         );
         expect(decodeTopology(encodeTopology(topology))).toEqual(topology);
       }),
@@ -177,17 +177,17 @@ describe('epoch 1', () => {
     );
   });
 
-  it('is a function of what was signed: the same bytes wherever it is computed', () => {
+  it('epoch 1 is a deterministic function of the signed roster', () => {
     const first = encodeTopology(foundTopology(KEY, CONFIG, ROSTER));
     expect(encodeTopology(foundTopology(KEY, structuredClone(CONFIG), [...ROSTER]))).toEqual(first);
     expect(encodeTopology(foundTopology(KEY, CONFIG, [disk(1), disk(2), disk(4)]))).not.toEqual(first);
-    // Who owns what does not hang on the disks.
+    // The placement does not depend on the disks.
     expect(foundTopology(KEY, CONFIG, [disk(7), disk(8), disk(9)]).owners).toEqual(
       foundTopology(KEY, CONFIG, ROSTER).owners,
     );
   });
 
-  it('cannot be computed from a roster that lacks a disk', () => {
+  it('epoch 1 cannot be computed from a roster that lacks a disk', () => {
     expect(() => foundTopology(KEY, CONFIG, ROSTER.slice(1))).toThrow('names the disk of every member');
   });
 });

@@ -17,20 +17,20 @@ it('a full key splits into the bucket and key that made it', () => {
   );
 });
 
-const of = (bucketLength: number, keyLength: number) =>
+const keyOfSize = (bucketLength: number, keyLength: number) =>
   fullKey(new Uint8Array(bucketLength), new Uint8Array(keyLength));
 
 it.each([
   ['nothing', new Uint8Array(0)],
-  ['no bucket', of(0, 5)],
-  ['no key', of(5, 0)],
+  ['no bucket', keyOfSize(0, 5)],
+  ['no key', keyOfSize(5, 0)],
   ['a bucket longer than the bytes', Uint8Array.of(4, 1, 2, 3)],
-  ['a bucket over its maximum', of(BUCKET_BYTES_MAX + 1, 1)],
-  ['a key over its maximum', of(1, KEY_BYTES_MAX + 1)],
+  ['a bucket over its maximum', keyOfSize(BUCKET_BYTES_MAX + 1, 1)],
+  ['a key over its maximum', keyOfSize(1, KEY_BYTES_MAX + 1)],
 ])('bytes with %s are not a full key', (_, full) => {
   expect(() => checkFullKey(full)).toThrow(DecodeError);
 });
 
 it('the largest bucket and key make a full key', () => {
-  expect(() => checkFullKey(of(BUCKET_BYTES_MAX, KEY_BYTES_MAX))).not.toThrow();
+  expect(() => checkFullKey(keyOfSize(BUCKET_BYTES_MAX, KEY_BYTES_MAX))).not.toThrow();
 });

@@ -17,7 +17,10 @@ const utf8 = new TextEncoder();
 const keyOf = (bucket: string, key: string) => fullKey(utf8.encode(bucket), utf8.encode(key));
 const placeOf = (bucket: string, key: string) => positionHex(positionOf(keyOf(bucket, key)));
 
-/** Computed by other code (node:crypto and BigInt). Never change a line: a store that places a key elsewhere has lost it. */
+/**
+ * Computed independently, with node:crypto and BigInt. Never change a line: a store that placed a key
+ * elsewhere would lose it.
+ */
 const GOLDEN: readonly [bucket: string, key: string, position: string, vnodeOf256: number, prefix: number][] =
   [
     ['b', 'k', 'de3eae59b816fa23d898a13675a79ae6', 222, 3909772711264623],
@@ -50,32 +53,35 @@ const GOLDEN: readonly [bucket: string, key: string, position: string, vnodeOf25
   ];
 
 describe('the golden vectors', () => {
-  it.each(GOLDEN)('place %j / %j at %s, vnode %i, prefix %i', (bucket, key, hex, vnode, prefix) => {
-    const position = positionOf(keyOf(bucket, key));
-    expect(positionHex(position)).toBe(hex);
-    expect(vnodeOf(position, 256)).toBe(vnode);
-    expect(prefixOf(position)).toBe(prefix);
-  });
+  it.each(GOLDEN)(
+    'the key %j / %j is placed at %s, vnode %i, prefix %i',
+    (bucket, key, hex, vnode, prefix) => {
+      const position = positionOf(keyOf(bucket, key));
+      expect(positionHex(position)).toBe(hex);
+      expect(vnodeOf(position, 256)).toBe(vnode);
+      expect(prefixOf(position)).toBe(prefix);
+    },
+  );
 
-  it('reach the largest bucket and key there can be', () => {
+  it('the golden vectors include the largest bucket and key', () => {
     const sizes = GOLDEN.map(([bucket, key]) => [utf8.encode(bucket).length, utf8.encode(key).length].join());
     expect(sizes).toContain([BUCKET_BYTES_MAX, KEY_BYTES_MAX].join());
   });
 
-  it('are all different', () => {
+  it('the golden positions are all different', () => {
     expect(new Set(GOLDEN.map(([, , hex]) => hex)).size).toBe(GOLDEN.length);
   });
 
-  it('tell two spellings of one text apart: nothing is normalised', () => {
+  it('two Unicode spellings of a key have different positions', () => {
     expect('Zürich').toBe('Zu\u0308rich'.normalize('NFC'));
     expect(placeOf('cities', 'Zürich')).not.toBe(placeOf('cities', 'Zu\u0308rich'));
   });
 
-  it('tell where the bucket ends', () => {
+  it("a key's position depends on where the bucket ends", () => {
     expect(placeOf('ab', 'c')).not.toBe(placeOf('a', 'bc'));
   });
 
-  it('are the MD5 of the full key, as node:crypto has it', () => {
+  it("the golden positions equal node:crypto's MD5 of the full key", () => {
     for (const [bucket, key, hex] of GOLDEN) {
       expect(createHash('md5').update(keyOf(bucket, key)).digest('hex')).toBe(hex);
     }
@@ -93,7 +99,7 @@ function withPrefix(prefix: number, below: number): Position {
 }
 
 describe('the ring', () => {
-  it('spreads 100,000 ordinary keys evenly over 256 vnodes', () => {
+  it('100,000 ordinary keys spread evenly over 256 vnodes', () => {
     const counts = Array.from({ length: 256 }, () => 0);
     for (let n = 0; n < 100_000; n++) {
       const vnode = vnodeOf(positionOf(keyOf('users', `user-${n}`)), 256);
@@ -111,7 +117,7 @@ describe('the ring', () => {
   const word = fc.oneof(fc.nat({ max: 2 ** 32 - 1 }), fc.constantFrom(0, 1, 2 ** 31, 2 ** 32 - 1));
   const position: fc.Arbitrary<Position> = fc.tuple(word, word, word, word);
 
-  it('orders prefixes and vnodes as it orders positions', () => {
+  it('prefixes and vnodes sort in the same order as positions', () => {
     // Positions that share a first word, too: those differ low in the prefix or below it.
     const pair = fc.tuple(position, position, fc.boolean()).map(([a, b, near]): [Position, Position] => {
       return [a, near ? [a[0], b[1], b[2], b[3]] : b];
@@ -128,7 +134,7 @@ describe('the ring', () => {
     );
   });
 
-  it('has the top 52 bits of the position as its prefix', () => {
+  it('a prefix is the top 52 bits of the position', () => {
     fc.assert(
       fc.property(position, (one) => {
         expect(BigInt(prefixOf(one))).toBe(BigInt(`0x${positionHex(one)}`) >> 76n);
@@ -137,7 +143,7 @@ describe('the ring', () => {
   });
 
   it.each([1, 2, 256, 1024, VNODES_MAX])(
-    'is cut by %i vnodes into ranges without gap or overlap',
+    'the prefix ranges of %i vnodes cover the ring without gap or overlap',
     (vnodes) => {
       let end = 0;
       for (let vnode = 0; vnode < vnodes; vnode++) {
@@ -152,7 +158,7 @@ describe('the ring', () => {
   );
 
   it.each([1, 2, 256, 1024, VNODES_MAX])(
-    'with %i vnodes gives a vnode exactly the prefixes of its range',
+    "with %i vnodes, a position's vnode matches the range of its prefix",
     (vnodes) => {
       for (let vnode = 0; vnode < vnodes; vnode++) {
         const [from, to] = prefixRange(vnode, vnodes);

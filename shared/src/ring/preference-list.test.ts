@@ -34,30 +34,31 @@ const ring = new Ring(
 );
 const lists = Array.from({ length: VNODES }, (_, vnode) => new PreferenceLists(ring).of(vnode));
 
-describe('a preference list', () => {
-  it('has the owners in slot order, and behind them every other member once', () => {
+describe('preference lists', () => {
+  it('a preference list has the owners in slot order, then every other member once', () => {
     for (const { owners, fallbacks } of lists) {
       expect(owners).toEqual(['c', 'a', 'b']);
       expect(fallbacks.toSorted()).toEqual(['d', 'e', 'f', 'g']);
     }
   });
 
-  it('names a lead, and no owner leads more than its part of the vnodes', () => {
+  it('leads are spread evenly over the owners', () => {
     for (const name of ['a', 'b', 'c']) {
       const times = lists.filter(({ lead }) => lead === name).length;
       expect(Math.abs(times - VNODES / 3)).toBeLessThan(1);
     }
   });
 
-  // Whoever founds a cluster alone keeps slot 0 of every vnode, and led every write for good.
-  it('spreads the leads over all members also when they came one by one', () => {
+  // A node that founds a cluster alone keeps slot 0 of every vnode, so leading by slot 0 would give it every
+  // write.
+  it('leads are spread evenly even when the members joined one by one', () => {
     const pod = (i: number) => ({ name: `n${i}`, disk: String(i).repeat(32), zone: 'z', weight: 1 });
     const config = { cluster: 'test', vnodes: VNODES, replicas: 3, members: [pod(1)] };
     let topology = foundTopology(KEY, config, [pod(1).disk]);
     for (let count = 2; count <= 6; count++) {
       topology = finishChange(switchReads(beginChange(topology, { kind: 'join', members: [pod(count)] })));
-      const its = new PreferenceLists(new Ring(topology, KEY));
-      const leads = topology.owners.map((_, vnode) => its.of(vnode).lead);
+      const preferences = new PreferenceLists(new Ring(topology, KEY));
+      const leads = topology.owners.map((_, vnode) => preferences.of(vnode).lead);
       for (const { name } of topology.members) {
         const times = leads.filter((lead) => lead === name).length;
         expect(Math.abs(times - VNODES / count)).toBeLessThan(3);
@@ -65,13 +66,13 @@ describe('a preference list', () => {
     }
   });
 
-  it('is the same for every coordinator', () => {
+  it('every coordinator computes the same preference lists', () => {
     const other = new PreferenceLists(ring);
     expect(lists.map((_, vnode) => other.of(vnode))).toEqual(lists);
   });
 
   // Coordinators of two releases work side by side while a cluster is upgraded.
-  it('is the same for coordinators of every release', () => {
+  it('the order of fallbacks is pinned across releases', () => {
     expect([0, 1, 255].map((vnode) => must(lists[vnode], 'a list').fallbacks.join(''))).toEqual([
       'dgef',
       'gdef',
@@ -79,25 +80,25 @@ describe('a preference list', () => {
     ]);
   });
 
-  it('has an order of its own for each vnode, so that all others share what a dead owner leaves', () => {
+  it("each vnode has its own order of fallbacks, so a dead owner's load is spread", () => {
     const first = lists.map(({ fallbacks: [name] }) => name);
-    // Of 256 draws from four, each comes 64 times, give or take 7: four deviations are never seen.
+    // Of 256 draws from four, each comes 64 times, give or take 7. The bound is four deviations.
     for (const name of ['d', 'e', 'f', 'g']) {
-      const times = first.filter((each) => each === name).length;
+      const times = first.filter((candidate) => candidate === name).length;
       expect(Math.abs(times - VNODES / 4)).toBeLessThan(28);
     }
   });
 });
 
-/** g joins and takes the last slot of every even vnode from b; e and f leave, and own nothing any more. */
+/** g joins and takes the last slot of every even vnode from b; e and f are leaving and own nothing. */
 const MOVING: Topology = {
   ...ring.topology,
-  members: ring.topology.members.map((of) =>
-    of.name === 'g'
-      ? { ...of, state: 'joining' as const }
-      : of.name === 'e' || of.name === 'f'
-        ? { ...of, state: 'leaving' as const }
-        : of,
+  members: ring.topology.members.map((member) =>
+    member.name === 'g'
+      ? { ...member, state: 'joining' as const }
+      : member.name === 'e' || member.name === 'f'
+        ? { ...member, state: 'leaving' as const }
+        : member,
   ),
   move: {
     phase: 'filling',
@@ -114,26 +115,26 @@ const MOVING: Topology = {
 
 describe('a preference list while slots move', () => {
   const moving = new Ring(MOVING, sipKey(new Uint8Array(16)));
-  const its = new PreferenceLists(moving);
+  const preferences = new PreferenceLists(moving);
 
-  it('has beside each owner whoever takes its writes too, and none of them among the fallbacks', () => {
-    expect(its.of(0)).toMatchObject({
+  it('a preference list has the transition replica of each moving slot, which is not a fallback', () => {
+    expect(preferences.of(0)).toMatchObject({
       owners: ['c', 'a', 'b'],
       transitionReplicas: [undefined, undefined, 'g'],
     });
-    expect(its.of(1).transitionReplicas).toEqual([undefined, undefined, undefined]);
+    expect(preferences.of(1).transitionReplicas).toEqual([undefined, undefined, undefined]);
     for (let vnode = 0; vnode < VNODES; vnode++) {
-      // The one that is joining is none of them anywhere.
+      // The joining member is never a fallback.
       const expected = ['d', 'e', 'f'];
-      expect(its.of(vnode).fallbacks.toSorted()).toEqual(expected);
+      expect(preferences.of(vnode).fallbacks.toSorted()).toEqual(expected);
     }
     expect(lists.every(({ transitionReplicas }) => transitionReplicas.length === 0)).toBe(true);
   });
 
-  it('asks those who leave last to keep hints, in the order of the vnode among themselves and the others', () => {
+  it("leaving members come last among the fallbacks, otherwise in the vnode's usual order", () => {
     const first = new Set<string>();
     for (let vnode = 0; vnode < VNODES; vnode++) {
-      const { fallbacks } = its.of(vnode);
+      const { fallbacks } = preferences.of(vnode);
       const before = must(lists[vnode], 'a list').fallbacks.filter((name) => fallbacks.includes(name));
       const leaves = (name: string) => name === 'e' || name === 'f';
       expect(fallbacks).toEqual([...before.filter((name) => !leaves(name)), ...before.filter(leaves)]);
@@ -142,10 +143,10 @@ describe('a preference list while slots move', () => {
     expect(first).toEqual(new Set(['e,f', 'f,e']));
   });
 
-  it('is the same for every coordinator that has the document, in whatever order it asks', () => {
+  it('preference lists depend only on the topology, not on the order of look-ups', () => {
     const others = new PreferenceLists(
       new Ring(decodeTopology(moving.bytes), sipKey(new Uint8Array(16).fill(9))),
     );
-    for (let vnode = VNODES - 1; vnode >= 0; vnode--) expect(others.of(vnode)).toEqual(its.of(vnode));
+    for (let vnode = VNODES - 1; vnode >= 0; vnode--) expect(others.of(vnode)).toEqual(preferences.of(vnode));
   });
 });

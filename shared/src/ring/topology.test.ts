@@ -42,7 +42,7 @@ const OWNED: Topology = {
   lost: [],
 };
 
-/** d comes, and takes a slot of a and one of b. */
+/** d joins, and takes one slot from a and one from b. */
 const FILLING: Topology = {
   ...OWNED,
   members: OWNED.members.with(3, member('d', 3, 'joining')),
@@ -85,12 +85,12 @@ const SWITCHING: Topology = {
     ],
   },
 };
-function moving(of: Topology, change: Partial<NonNullable<Topology['move']>>): Topology {
-  return { ...of, move: { ...must(of.move, 'a move'), ...change } };
+function moving(base: Topology, change: Partial<NonNullable<Topology['move']>>): Topology {
+  return { ...base, move: { ...must(base.move, 'a move'), ...change } };
 }
-const waiting = (vnode: number, its: readonly number[]) =>
-  moving(WAITING, { later: must(WAITING.move, 'a move').later.with(vnode, its) });
-/** Two members that become three: a third copy of each key is made. */
+const waiting = (vnode: number, indices: readonly number[]) =>
+  moving(WAITING, { later: must(WAITING.move, 'a move').later.with(vnode, indices) });
+/** Two members become three, so a third replica of each key is added. */
 const GROWING: Topology = {
   ...FILLING,
   replicas: 3,
@@ -110,7 +110,7 @@ const GROWING: Topology = {
     weights: [1, 1, 0],
   },
 };
-/** Another slot of the first vnode goes to c when that of d is done. */
+/** Another slot of the first vnode goes to c in a later wave. */
 const WAITING = moving(FILLING, {
   later: [
     [_, 2],
@@ -119,17 +119,17 @@ const WAITING = moving(FILLING, {
     [_, _],
   ],
 });
-const SOUND = { OWNED, FILLING, SWITCHING, GROWING, WAITING };
+const VALID = { OWNED, FILLING, SWITCHING, GROWING, WAITING };
 
-const row = (of: Topology, vnode: number, its: readonly number[]) =>
-  moving(of, { transitionReplicas: must(of.move, 'a move').transitionReplicas.with(vnode, its) });
+const row = (base: Topology, vnode: number, indices: readonly number[]) =>
+  moving(base, { transitionReplicas: must(base.move, 'a move').transitionReplicas.with(vnode, indices) });
 const weighing = (...weights: number[]): Topology => ({
   ...OWNED,
-  members: OWNED.members.map((each, i) => ({ ...each, weight: weights[i] ?? 1 })),
+  members: OWNED.members.map((entry, i) => ({ ...entry, weight: weights[i] ?? 1 })),
 });
 
-describe('a topology', () => {
-  it.each(Object.entries(SOUND))('like %s is sound, and is read as it was written', (__, topology) => {
+describe('topology validation', () => {
+  it.each(Object.entries(VALID))('the topology %s is valid and survives encoding', (__, topology) => {
     expect(validateTopology(topology)).toBeUndefined();
     expect(decodeTopology(encodeTopology(topology))).toEqual(topology);
   });
@@ -150,58 +150,58 @@ describe('a topology', () => {
     ['eight copies', { ...OWNED, replicas: 8 }, 'replicas out of range'],
     ['no vnodes', { ...OWNED, owners: [] }, 'vnodes not a power of two'],
     ['three vnodes', { ...OWNED, owners: OWNED.owners.slice(1) }, 'vnodes not a power of two'],
-    ['fewer copies than it wants', { ...OWNED, replicas: 3 }, 'not N distinct owners'],
-    ['more copies than it wants', { ...OWNED, replicas: 1 }, 'not N distinct owners'],
+    ['fewer owners than N', { ...OWNED, replicas: 3 }, 'not N distinct owners'],
+    ['more owners than N', { ...OWNED, replicas: 1 }, 'not N distinct owners'],
     ['no owners', { ...FILLING, owners: FILLING.owners.map(() => []) }, 'not N distinct owners'],
     ['an owner too few', { ...OWNED, owners: OWNED.owners.with(2, [2]) }, 'not N distinct owners'],
     [
-      'an owner too few while they move',
+      'an owner too few during a move',
       { ...FILLING, owners: FILLING.owners.with(2, [2]) },
       'not N distinct owners',
     ],
     ['an owner too many', { ...OWNED, owners: OWNED.owners.with(2, [2, 0, 1]) }, 'not N distinct owners'],
     [
-      'one owner too many, and twice',
+      'an extra, duplicate owner',
       { ...OWNED, owners: OWNED.owners.with(2, [2, 0, 0]) },
       'not N distinct owners',
     ],
     ['an owner twice', { ...OWNED, owners: OWNED.owners.with(2, [2, 2]) }, 'not N distinct owners'],
     [
-      'an owner behind the last',
+      'an owner index past the last member',
       { ...OWNED, owners: OWNED.owners.with(2, [2, 4]) },
       'owner outside the members',
     ],
-    ['nobody for an owner', { ...OWNED, owners: OWNED.owners.with(2, [2, _]) }, 'owner outside the members'],
+    ['NO_NODE as an owner', { ...OWNED, owners: OWNED.owners.with(2, [2, _]) }, 'owner outside the members'],
     ['a move since epoch 0', moving(FILLING, { since: 0 }), 'a move of another time'],
     ['a move of the next epoch', moving(FILLING, { since: 8 }), 'a move of another time'],
     ['a weight too few', moving(FILLING, { weights: [1, 1, 1] }), 'not a weight for each member'],
     ['a weight too many', moving(FILLING, { weights: [1, 1, 1, 0, 1] }), 'not a weight for each member'],
     ['no weights', moving(FILLING, { weights: [] }), 'not a weight for each member'],
-    ['a weight of 65 before', moving(FILLING, { weights: [1, 65, 1, 0] }), 'not a weight for each member'],
+    ['a previous weight of 65', moving(FILLING, { weights: [1, 65, 1, 0] }), 'not a weight for each member'],
     [
       'an owner that a cancel would remove',
       moving(FILLING, { weights: [1, 0, 1, 0] }),
       'an owner that was no member',
     ],
     [
-      'a vnode that has no seconds',
+      'a vnode without a row of transition replicas',
       moving(FILLING, { transitionReplicas: FILLING.owners.slice(1) }),
       'not all vnodes have second nodes',
     ],
     [
-      'seconds of a vnode that is not there',
+      'transition replicas for a vnode that does not exist',
       moving(FILLING, {
         transitionReplicas: [...must(FILLING.move, 'a move').transitionReplicas, [_, _]],
       }),
       'not all vnodes have second nodes',
     ],
     [
-      'fewer seconds than owners',
+      'fewer transition slots than owners',
       moving(FILLING, { transitionReplicas: [[_], [_], [_], [_]] }),
       'not N second nodes',
     ],
     [
-      'more seconds than copies',
+      'more transition slots than N',
       moving(FILLING, {
         transitionReplicas: [
           [_, _, 3],
@@ -212,28 +212,44 @@ describe('a topology', () => {
       }),
       'not N second nodes',
     ],
-    ['seconds of unequal length', row(GROWING, 1, [_, _]), 'not N second nodes'],
-    ['seconds of unequal length', row({ ...GROWING, replicas: 4 }, 1, [_, _, 2, _]), 'not N second nodes'],
-    ['a second behind the last member', row(FILLING, 0, [4, _]), 'second node outside the members'],
-    ['a second right before nobody', row(FILLING, 0, [_ - 1, _]), 'second node outside the members'],
-    ['a second that owns the slot', row(FILLING, 0, [0, _]), 'a node has two slots of a vnode'],
-    ['a second that owns another slot', row(FILLING, 0, [1, _]), 'a node has two slots of a vnode'],
-    ['a second of two slots', row(FILLING, 0, [3, 3]), 'a node has two slots of a vnode'],
-    ['later owners of some vnodes', moving(WAITING, { later: [[_, 2]] }), 'not N later owners'],
-    ['later owners of some slots', waiting(1, [_]), 'not N later owners'],
+    ['a row of transition replicas that is too short', row(GROWING, 1, [_, _]), 'not N second nodes'],
+    [
+      'a row of transition replicas that is too long',
+      row({ ...GROWING, replicas: 4 }, 1, [_, _, 2, _]),
+      'not N second nodes',
+    ],
+    ['a transition replica past the last member', row(FILLING, 0, [4, _]), 'second node outside the members'],
+    [
+      'a transition replica just below NO_NODE',
+      row(FILLING, 0, [_ - 1, _]),
+      'second node outside the members',
+    ],
+    ['a transition replica that owns its slot', row(FILLING, 0, [0, _]), 'a node has two slots of a vnode'],
+    [
+      'a transition replica that owns another slot',
+      row(FILLING, 0, [1, _]),
+      'a node has two slots of a vnode',
+    ],
+    ['one transition replica for two slots', row(FILLING, 0, [3, 3]), 'a node has two slots of a vnode'],
+    ['later owners for only some vnodes', moving(WAITING, { later: [[_, 2]] }), 'not N later owners'],
+    ['later owners for only some slots', waiting(1, [_]), 'not N later owners'],
     ['a later owner of a slot that moves', waiting(0, [2, _]), 'a slot that moves twice'],
-    ['a later owner behind the last member', waiting(0, [_, 4]), 'second node outside the members'],
+    ['a later owner past the last member', waiting(0, [_, 4]), 'second node outside the members'],
     ['a later owner that owns a slot', waiting(1, [_, 1]), 'a node has two slots of a vnode'],
-    ['a later owner that is a second', waiting(0, [_, 3]), 'a node has two slots of a vnode'],
-    ['an added slot for nobody', row(GROWING, 1, [_, _, _]), 'a slot without an owner'],
-    ['a slot that is added too late', moving(GROWING, { phase: 'switching' }), 'a slot without an owner'],
-  ])('with %s is refused, and no pod takes it from another', (__, topology, flaw) => {
-    expect(validateTopology(topology)).toBe(flaw);
-    expect(() => decodeTopology(encodeTopology(topology))).toThrow(new DecodeError(`topology: ${flaw}`));
-    expect(() => new Ring(topology, KEY)).toThrow(flaw);
+    ['a later owner that is a transition replica', waiting(0, [_, 3]), 'a node has two slots of a vnode'],
+    ['an added slot without a node', row(GROWING, 1, [_, _, _]), 'a slot without an owner'],
+    [
+      'a slot added in the switching phase',
+      moving(GROWING, { phase: 'switching' }),
+      'a slot without an owner',
+    ],
+  ])('a topology with %s is refused by validation, decoding and Ring', (__, topology, error) => {
+    expect(validateTopology(topology)).toBe(error);
+    expect(() => decodeTopology(encodeTopology(topology))).toThrow(new DecodeError(`topology: ${error}`));
+    expect(() => new Ring(topology, KEY)).toThrow(error);
   });
 
-  it('has no more members than a byte can name beside nobody', () => {
+  it('a topology has at most 255 members, so that every index fits a byte beside NO_NODE', () => {
     const crowd = (count: number): Topology => ({
       ...OWNED,
       members: Array.from({ length: count }, (__, i) => member(`n${String(i).padStart(3, '0')}`, i)),
@@ -244,11 +260,11 @@ describe('a topology', () => {
     expect(validateTopology(crowd(NODES_MAX + 1))).toBe('too many members');
   });
 
-  it('in damaged bytes is refused, or another one that is sound', () => {
-    for (const topology of Object.values(SOUND)) {
+  it('corrupt topology bytes are refused or decode to another valid topology', () => {
+    for (const topology of Object.values(VALID)) {
       const bytes = encodeTopology(topology);
-      for (const cut of truncations(bytes))
-        expect(readOrRefusal(() => decodeTopology(cut))).toBeInstanceOf(DecodeError);
+      for (const prefix of truncations(bytes))
+        expect(readOrRefusal(() => decodeTopology(prefix))).toBeInstanceOf(DecodeError);
       for (const flipped of bitFlips(bytes)) {
         const read = readOrRefusal(() => decodeTopology(flipped));
         if (read instanceof DecodeError) continue;
@@ -260,11 +276,11 @@ describe('a topology', () => {
   });
 });
 
-describe('the ring of a topology', () => {
+describe('Ring', () => {
   const ring = (topology: Topology) => new Ring(topology, KEY);
   const vnodes = [0, 1, 2, 3];
 
-  it('that does not move has nobody beside the owners', () => {
+  it('a ring without a move has no transition replicas', () => {
     const owned = ring(OWNED);
     expect(owned.isMoving).toBe(false);
     expect(vnodes.map((vnode) => owned.transitionReplicas(vnode))).toEqual([[], [], [], []]);
@@ -274,7 +290,7 @@ describe('the ring of a topology', () => {
     expect(owned.slots).toBe(2);
   });
 
-  it('that moves has a second for each slot that does, by slot', () => {
+  it('a moving ring has a transition replica for each moving slot', () => {
     const filling = ring(FILLING);
     expect(filling.isMoving).toBe(true);
     expect(filling.transitionReplicas(0)).toEqual(['d', undefined]);
@@ -285,7 +301,7 @@ describe('the ring of a topology', () => {
     expect(ring(SWITCHING).transitionReplicas(0)).toEqual(['a', undefined]);
   });
 
-  it('that moves is kept by the owners and the seconds: the same in both phases', () => {
+  it('the write replicas are the owners and transition replicas, and are the same in both phases', () => {
     expect(vnodes.map((vnode) => ring(FILLING).writeReplicas(vnode))).toEqual([
       ['a', 'b', 'd'],
       ['b', 'c'],
@@ -299,7 +315,7 @@ describe('the ring of a topology', () => {
     }
   });
 
-  it('has the same slot for a node as owner and as second, and none for a stranger', () => {
+  it('a node has the same slot as owner and as transition replica, and other nodes have none', () => {
     const slots = (topology: Topology) =>
       vnodes.map((vnode) => ['a', 'b', 'c', 'd', 'e'].map((name) => ring(topology).slotOf(vnode, name)));
     expect(slots(FILLING)).toEqual([
@@ -312,7 +328,7 @@ describe('the ring of a topology', () => {
     expect(ring(FILLING).slotOf(4, 'a')).toBe(-1);
   });
 
-  it('has those for owners that are read, and no seconds', () => {
+  it('isOwner is true for the nodes that are read, not for transition replicas', () => {
     expect(ring(FILLING).isOwner(0, 'a')).toBe(true);
     expect(ring(FILLING).isOwner(0, 'd')).toBe(false);
     expect(ring(SWITCHING).isOwner(0, 'a')).toBe(false);
@@ -321,7 +337,7 @@ describe('the ring of a topology', () => {
     expect(ring(FILLING).isOwner(4, 'a')).toBe(false);
   });
 
-  it('counts a slot that is being added, for which there is no owner yet', () => {
+  it('a ring counts a slot that is being added and has no owner yet', () => {
     const growing = ring(GROWING);
     expect(growing.slots).toBe(3);
     expect([growing.owners(0), growing.transitionReplicas(0)]).toEqual([
@@ -333,7 +349,7 @@ describe('the ring of a topology', () => {
     expect([ring(OWNED).slots, ring(FILLING).slots, ring(SWITCHING).slots]).toEqual([2, 2, 2]);
   });
 
-  it('has another digest for another phase, and for another key', () => {
+  it('a topology digest changes with the phase and with the key', () => {
     const digests = [
       ring(OWNED),
       ring(FILLING),

@@ -1,7 +1,7 @@
 import { expect, it } from 'vitest';
 import { Awareness } from './awareness.ts';
 
-it('stretches time by the score, which stays between 0 and its maximum', () => {
+it('the health score stretches timeouts and stays between 0 and its maximum', () => {
   const awareness = new Awareness(4);
   expect(awareness.scale(300)).toBe(300);
   awareness.add(-1);

@@ -1,7 +1,7 @@
 import { expect, it } from 'vitest';
 import { SWIM_DEFAULTS, swimConfig } from './config.ts';
 
-it('overlays the defaults', () => {
+it('a partial SWIM config overlays the defaults', () => {
   expect(swimConfig()).toEqual(SWIM_DEFAULTS);
   expect(swimConfig({ probeIntervalMs: 2_000 })).toEqual({ ...SWIM_DEFAULTS, probeIntervalMs: 2_000 });
 });
@@ -13,6 +13,6 @@ it.each([
   { suspicionMultiplier: 0 },
   { suspicionMaxMultiplier: 0.5 },
   { updatesPerMessageMax: 2 },
-])('refuses %j', (config) => {
+])('the SWIM config refuses %j', (config) => {
   expect(() => swimConfig(config)).toThrow(RangeError);
 });

@@ -14,20 +14,20 @@ describe('transmit limit', () => {
     [10, 8],
     [99, 8],
     [100, 12],
-  ])('%i members: %i transmissions', (members, limit) => {
+  ])('with %i members an update is transmitted %i times', (members, limit) => {
     expect(transmitLimit(members, 4)).toBe(limit);
   });
 });
 
 describe('piggyback queue', () => {
-  it('drops an update after its last transmission', () => {
+  it('an update is dropped after its last transmission', () => {
     const queue = new Dissemination();
     queue.enqueue(update('a'));
     expect([1, 2, 3].map(() => names(queue.take(16, 2)))).toEqual([['a'], ['a'], []]);
     expect(queue.size).toBe(0);
   });
 
-  it('replaces what it holds about a member and transmits the news in full', () => {
+  it('a newer update about a member replaces the older one and restarts its count', () => {
     const queue = new Dissemination();
     queue.enqueue(update('a', 1));
     queue.take(16, 2);
@@ -36,7 +36,7 @@ describe('piggyback queue', () => {
     expect([1, 2, 3].map(() => queue.take(16, 2))).toEqual([[update('a', 2)], [update('a', 2)], []]);
   });
 
-  it('sends the least sent first, and the newest of those', () => {
+  it('the least transmitted updates go first, and the newest among those', () => {
     const queue = new Dissemination();
     for (const name of ['a', 'b', 'c']) queue.enqueue(update(name));
     expect(names(queue.take(2, 4))).toEqual(['c', 'b']);
@@ -45,7 +45,7 @@ describe('piggyback queue', () => {
     expect(names(queue.take(2, 4))).toEqual(['d', 'b']);
   });
 
-  it('says nothing about those it is told to skip, and keeps it for later', () => {
+  it('a skipped update is kept for a later message', () => {
     const queue = new Dissemination();
     queue.enqueue(update('a'));
     queue.enqueue(update('b'));
@@ -53,14 +53,14 @@ describe('piggyback queue', () => {
     expect(names(queue.take(16, 1))).toEqual(['a']);
   });
 
-  it('forgets', () => {
+  it('forgetting a member drops its update', () => {
     const queue = new Dissemination();
     queue.enqueue(update('a'));
     queue.forget('a');
     expect(queue.take(16, 4)).toEqual([]);
   });
 
-  it('transmits each of any set of updates exactly up to the limit, never more than asked at once', () => {
+  it('every update is transmitted exactly up to the limit, and no message exceeds the maximum', () => {
     fc.assert(
       fc.property(
         fc.nat(40),

@@ -30,11 +30,11 @@ describe('precedence', () => {
     ['down@1', true, 'suspect@1'],
     ['down@1', false, 'down@1'],
     ['down@0', false, 'alive@1'],
-  ])('%s overrides: %s, over %s', (newer, expected, older) => {
+  ])('the claim %s wins (%s) against %s', (newer, expected, older) => {
     expect(overrides(parse(newer), parse(older))).toBe(expected);
   });
 
-  it('is a strict total order', () => {
+  it('claim precedence is a strict total order', () => {
     fc.assert(
       fc.property(claim, claim, claim, (a, b, c) => {
         const isEqual = a.status === b.status && a.incarnation === b.incarnation;
@@ -46,7 +46,7 @@ describe('precedence', () => {
 });
 
 describe('hearsay', () => {
-  it('never weighs more than suspicion', () => {
+  it('a second-hand claim of down counts only as suspect', () => {
     expect(asHearsay({ name: 'a', status: 'down', incarnation: 7 })).toEqual({
       name: 'a',
       status: 'suspect',
@@ -67,11 +67,11 @@ describe('refutation', () => {
     [3, `down@${3 + INCARNATION_JUMP_MAX}`, 4 + INCARNATION_JUMP_MAX],
     [3, `down@${Number.MAX_SAFE_INTEGER}`, 4 + INCARNATION_JUMP_MAX],
     [3, `alive@${Number.MAX_SAFE_INTEGER}`, 3 + INCARNATION_JUMP_MAX],
-  ])('own %i, told %s, becomes %i', (own, told, expected) => {
-    expect(refutation(own, parse(told))).toBe(expected);
+  ])('a member at incarnation %i that hears %s moves to %i', (own, heard, expected) => {
+    expect(refutation(own, parse(heard))).toBe(expected);
   });
 
-  it('overrides every accusation within the limit', () => {
+  it('a refutation overrides every accusation within the jump limit', () => {
     fc.assert(
       fc.property(fc.nat(3_000), claim, (own, accusation) => {
         const refuted = { status: 'alive', incarnation: refutation(own, accusation) } as const;
@@ -82,7 +82,7 @@ describe('refutation', () => {
   });
 });
 
-it('takes only safe non-negative integers for incarnations', () => {
+it('only safe non-negative integers are valid incarnations', () => {
   expect([0, 1, Number.MAX_SAFE_INTEGER].every(isIncarnation)).toBe(true);
   expect([-1, 0.5, Number.NaN, Number.POSITIVE_INFINITY, 2 ** 53].some(isIncarnation)).toBe(false);
 });

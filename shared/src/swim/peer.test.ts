@@ -10,7 +10,7 @@ function peer(): { peer: Peer; changes: Liveness[] } {
 const claim = (status: Liveness, incarnation: number) => ({ name: 'x', status, incarnation });
 
 describe('hearsay', () => {
-  it('makes a suspect, counts each accuser once, and yields to a refutation', () => {
+  it('hearsay makes a peer suspect, counts each accuser once, and yields to a refutation', () => {
     const { peer: x, changes } = peer();
     expect(x.hear('a', claim('down', 0))).toBe('adopted');
     expect(x.hear('a', claim('suspect', 0))).toBe('known');
@@ -23,7 +23,7 @@ describe('hearsay', () => {
     expect(changes).toEqual(['suspect', 'alive']);
   });
 
-  it('starts a new case when the incarnation rises', () => {
+  it('an accusation at a higher incarnation resets the accusers', () => {
     const { peer: x, changes } = peer();
     x.hear('a', claim('suspect', 0));
     x.hear('b', claim('suspect', 4));
@@ -32,7 +32,7 @@ describe('hearsay', () => {
     expect(changes).toEqual(['suspect']);
   });
 
-  it('does not wake the dead at their own incarnation', () => {
+  it('a peer that is down becomes alive only at a higher incarnation', () => {
     const { peer: x } = peer();
     x.adopt('down', 3);
     expect(x.hear('a', claim('alive', 3))).toBe('known');
@@ -41,7 +41,7 @@ describe('hearsay', () => {
     expect(x.hear('a', claim('alive', 4))).toBe('adopted');
   });
 
-  it('refuses jumps and nonsense', () => {
+  it('claims with excessive jumps or invalid incarnations are refused', () => {
     const { peer: x, changes } = peer();
     expect(x.hear('a', claim('down', INCARNATION_JUMP_MAX + 1))).toBe('version jump refused');
     expect(x.hear('a', claim('down', Number.MAX_SAFE_INTEGER))).toBe('version jump refused');
@@ -50,7 +50,7 @@ describe('hearsay', () => {
     expect(changes).toEqual([]);
   });
 
-  it('measures jumps from what the member said itself, not from the last lie', () => {
+  it('jumps are measured from the incarnation that the peer itself reported', () => {
     const { peer: x } = peer();
     expect(x.hear('liar', claim('suspect', INCARNATION_JUMP_MAX))).toBe('adopted');
     expect(x.hear('liar', claim('suspect', INCARNATION_JUMP_MAX + 1))).toBe('version jump refused');
@@ -59,8 +59,8 @@ describe('hearsay', () => {
   });
 });
 
-describe('its own word', () => {
-  it('counts for alive, and only when it is higher', () => {
+describe("a peer's own incarnation", () => {
+  it("a peer's own message makes it alive only with a higher incarnation", () => {
     const { peer: x } = peer();
     x.adopt('down', 3);
     expect(x.hearItself(3)).toBe(true);
@@ -69,7 +69,7 @@ describe('its own word', () => {
     expect(x.claim).toEqual(claim('alive', 4));
   });
 
-  it('catches up by steps with a member that is far ahead', () => {
+  it('a node catches up in steps with a peer whose incarnation is far ahead', () => {
     const { peer: x } = peer();
     const heard = Array.from({ length: 6 }, () => x.hearItself(5_000));
     expect(heard).toEqual([false, false, false, false, true, true]);

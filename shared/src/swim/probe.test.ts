@@ -1,7 +1,7 @@
 import { expect, it } from 'vitest';
 import { Probe } from './probe.ts';
 
-it('takes reports only from the helpers it asked, about this cycle', () => {
+it('a probe accepts reports only from its helpers and for its own cycle', () => {
   const probe = new Probe('target', 7);
   expect(probe.acceptReport('helper', 7)).toBe(false);
   probe.setHelpers(['helper']);

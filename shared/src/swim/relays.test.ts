@@ -3,7 +3,7 @@ import { Relays } from './relays.ts';
 
 const relay = { origin: 'o', originSeq: 70, target: 't', seq: 7 };
 
-it('ends a relay once, by the answer of its target or by its timeout', () => {
+it("a relay ends once, by its target's ack or by its timeout", () => {
   const relays = new Relays();
   relays.open(relay);
   expect(relays.onAck('x', 7)).toBeUndefined();
@@ -16,7 +16,7 @@ it('ends a relay once, by the answer of its target or by its timeout', () => {
   expect(relays.has('o', 7)).toBe(false);
 });
 
-it('keeps one relay per origin', () => {
+it('a new relay replaces the previous one of the same origin', () => {
   const relays = new Relays();
   relays.open(relay);
   relays.open({ ...relay, target: 'u', seq: 8 });

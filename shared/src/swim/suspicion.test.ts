@@ -5,7 +5,7 @@ import { suspicionTimeoutMs } from './suspicion.ts';
 
 describe('suspicion timeout', () => {
   it.each<[members: number, confirmations: number, ms: number]>([
-    // Nobody could confirm.
+    // No peer could confirm.
     [1, 0, 4_000],
     [2, 0, 4_000],
     // One could.
@@ -24,11 +24,11 @@ describe('suspicion timeout', () => {
     [99, 0, 24_000],
     [99, 3, 8_000],
     [999, 3, 12_000],
-  ])('%i members, %i confirmations: %i ms', (members, confirmations, ms) => {
+  ])('with %i members and %i confirmations the suspicion timeout is %i ms', (members, confirmations, ms) => {
     expect(suspicionTimeoutMs(members, confirmations, SWIM_DEFAULTS)).toBe(ms);
   });
 
-  it('never grows with a confirmation and stays between its ends', () => {
+  it('the suspicion timeout never grows with a confirmation and stays within its bounds', () => {
     fc.assert(
       fc.property(fc.integer({ min: 1, max: 500 }), fc.nat(20), (members, confirmations) => {
         const now = suspicionTimeoutMs(members, confirmations, SWIM_DEFAULTS);
@@ -40,7 +40,7 @@ describe('suspicion timeout', () => {
     );
   });
 
-  it('scales with the probe interval', () => {
+  it('the suspicion timeout scales with the probe interval', () => {
     const slow = { ...SWIM_DEFAULTS, probeIntervalMs: 5_000 };
     expect(suspicionTimeoutMs(3, 1, slow)).toBe(20_000);
   });

@@ -4,17 +4,27 @@ import { must } from '../assert.ts';
 import type { MemberUpdate } from './member.ts';
 import { VirtualCluster } from '../../testing/swim-cluster.ts';
 
-/*
- * Bounds in simulated milliseconds, for n members, the default config and delays of 1-20 ms; beside each the worst seen
- * with 3, 8 and 16 members: 3,500 seeds for a crash, 1,500 for a pause, 500 for half crashed, 200 under lies.
+/**
+ * Bounds in simulated milliseconds, for n members, the default config and delays of 1-20 ms. Each comment
+ * gives the worst case measured with 3, 8 and 16 members, over 3,500 seeds for a crash, 1,500 for a pause,
+ * 500 for half crashed and 200 under lies.
  */
-/** 8.0 s, 13.0 s, 15.7 s. Without any luck: 2n - 1 periods until we probe it ourselves and the longest suspicion. */
+/**
+ * 8.0 s, 13.0 s, 15.7 s. The theoretical worst case is 2n - 1 periods until our own probe, plus the longest
+ * suspicion.
+ */
 const crashSeenMs = (n: number): number => 10_000 + 1_000 * n;
 /** 8.0 s (12.0 with 4), 21.4 s, 39.6 s: each dead member costs periods, and fewer are left to confirm. */
 const halfSeenMs = (n: number): number => 20_000 + 3_000 * n;
-/** 2.0 s, 8.1 s, 5.4 s. Whatever gossip loses, everyone probes everyone within 2n - 1 periods and is refuted then. */
+/**
+ * 2.0 s, 8.1 s, 5.4 s. Even if gossip is lost, each node probes every other within 2n - 1 periods and gets
+ * its refutation.
+ */
 const backMs = (n: number): number => 2_000 + 2_000 * n;
-/** 3.4 s, 9.4 s, 16.4 s (under lies and 20 % loss): first the stretched periods of shaken nodes must end. */
+/**
+ * 3.4 s, 9.4 s, 16.4 s (under lies and 20 % loss): the stretched periods of nodes with a bad health score
+ * must end first.
+ */
 const calmMs = (n: number): number => 10_000 + backMs(n);
 
 const seed = fc.nat();
@@ -31,7 +41,7 @@ const everywhere = (check: (cluster: VirtualCluster) => void, numRuns = 40): voi
   );
 
 describe('without faults', () => {
-  it('nobody is ever suspected, and everyone sends two messages a second whatever the size', () => {
+  it('without faults no member is suspected, and each sends two messages a second whatever the cluster size', () => {
     everywhere((cluster) => {
       cluster.runFor(57_000);
       expect(cluster.changes).toEqual([]);
@@ -40,7 +50,7 @@ describe('without faults', () => {
     });
   });
 
-  it('a cluster of one and of two is quiet too', () => {
+  it('without faults no member of a one- or two-node cluster is suspected', () => {
     for (const members of [1, 2]) {
       const cluster = new VirtualCluster({ size: members, seed: 1 });
       cluster.runFor(60_000);
@@ -50,7 +60,7 @@ describe('without faults', () => {
 });
 
 describe('a crash', () => {
-  it('is seen by all within the bound, and blamed on nobody else', () => {
+  it('all members detect a crash within the bound, and suspect no other member', () => {
     everywhere((cluster) => {
       const dead = cluster.name(0);
       cluster.crash(dead);
@@ -59,7 +69,7 @@ describe('a crash', () => {
     });
   });
 
-  it('of half the members is seen by the other half', () => {
+  it('when half the members crash, the other half detects it', () => {
     everywhere((cluster) => {
       const half = cluster.names.slice(0, Math.floor(cluster.size / 2));
       for (const name of half) cluster.crash(name);
@@ -68,13 +78,13 @@ describe('a crash', () => {
     });
   });
 
-  it('of the other of two is seen without anybody to ask', () => {
+  it('in a two-node cluster a crash is detected without helpers', () => {
     const cluster = new VirtualCluster({ size: 2, seed: 3 });
     cluster.crash(cluster.name(1));
     expect(cluster.runUntil(() => cluster.agree([cluster.name(1)], 'down'), 7_000)).toBeDefined();
   });
 
-  it('costs each member a bounded number of messages, whatever the size', () => {
+  it('a crash costs each member a bounded number of messages, whatever the cluster size', () => {
     const rates = [5, 16].map((members) => {
       const cluster = new VirtualCluster({ size: members, seed: 11, busHints: true });
       cluster.runFor(3_000);
@@ -98,7 +108,7 @@ describe('a crash', () => {
 
 describe('a pause of ten seconds', () => {
   it.each(['kept', 'lost'] as const)(
-    'is forgiven by all within the bound (mail %s), and blames nobody',
+    'a paused member is alive again within the bound, and no other is suspected (its messages %s)',
     (mail) => {
       everywhere((cluster) => {
         const sleeper = cluster.name(0);
@@ -117,7 +127,7 @@ describe('a pause of ten seconds', () => {
 });
 
 describe('a restart', () => {
-  it('from incarnation 0 returns within the bound, after a short and after a long absence', () => {
+  it('a member restarted at incarnation 0 is alive again within the bound, after a short or a long absence', () => {
     everywhere((cluster) => {
       const [first, second] = [cluster.name(0), cluster.name(1)];
       for (const absentMs of [500, 40_000]) {
@@ -133,7 +143,7 @@ describe('a restart', () => {
     }, 15);
   });
 
-  it('finds its way back even if its old number is thousands away', () => {
+  it('a restarted member is alive again even if its old incarnation was in the thousands', () => {
     const cluster = new VirtualCluster({ size: 5, seed: 5 });
     const name = cluster.name(0);
     for (let i = 0; i < 3; i += 1) {
@@ -151,18 +161,18 @@ describe('a restart', () => {
 });
 
 describe('a partition', () => {
-  it('of one pair, either way or both, changes nothing: helpers reach around it', () => {
+  it('a partition between two members changes no status, because helpers relay the probes', () => {
     everywhere((cluster) => {
       const [a, b] = [cluster.name(0), cluster.name(1)];
-      for (const cut of [() => cluster.partitions.add(`${a}>${b}`), () => cluster.partition(a, b)]) {
-        cut();
+      for (const split of [() => cluster.partitions.add(`${a}>${b}`), () => cluster.partition(a, b)]) {
+        split();
         cluster.runFor(60_000);
       }
       expect(cluster.changes).toEqual([]);
     });
   });
 
-  it('of one pair does not keep a suspicion alive: the refutation comes around it too', () => {
+  it('a refutation gets around a partition between two members', () => {
     everywhere((cluster) => {
       const [a, b, c] = [cluster.name(0), cluster.name(1), cluster.name(2)];
       cluster.partition(a, b);
@@ -175,7 +185,7 @@ describe('a partition', () => {
     });
   });
 
-  it('into halves heals by itself', () => {
+  it('the two halves of a partitioned cluster find each other after it heals', () => {
     everywhere((cluster) => {
       const middle = Math.floor(cluster.size / 2);
       for (const left of cluster.names.slice(0, middle))
@@ -189,7 +199,7 @@ describe('a partition', () => {
     }, 20);
   });
 
-  it('that makes one node deaf convinces nobody else that others are dead', () => {
+  it('a node that receives nothing cannot convince the others that their peers are down', () => {
     everywhere((cluster) => {
       const deaf = cluster.name(0);
       for (const name of cluster.names) cluster.partitions.add(`${name}>${deaf}`);
@@ -204,7 +214,7 @@ describe('a partition', () => {
 });
 
 describe('20 % loss', () => {
-  it('causes verdicts that are all taken back once it stops', () => {
+  it('all false verdicts caused by message loss are withdrawn once it stops', () => {
     everywhere((cluster) => {
       cluster.loss = 0.2;
       cluster.runFor(60_000);
@@ -215,7 +225,7 @@ describe('20 % loss', () => {
     });
   });
 
-  it('in a pair, where nobody can help, makes false verdicts that are refuted', () => {
+  it('in a two-node cluster, message loss causes false verdicts that are later refuted', () => {
     let verdicts = 0;
     for (let from = 0; from < 20; from += 1) {
       const cluster = new VirtualCluster({ size: 2, seed: from });
@@ -230,7 +240,7 @@ describe('20 % loss', () => {
     expect(verdicts).toBeGreaterThan(0);
   });
 
-  it('does not hide a crash', () => {
+  it('20 % message loss does not hide a crash', () => {
     everywhere((cluster) => {
       cluster.loss = 0.2;
       cluster.crash(cluster.name(0));
@@ -241,7 +251,10 @@ describe('20 % loss', () => {
   });
 });
 
-/** One message of lies to everybody else: all but the liar are dead, at numbers absurd, known or just plausible. */
+/**
+ * Sends every other member a message claiming that all but the liar are down, at absurd, current or plausible
+ * incarnations.
+ */
 function lie(cluster: VirtualCluster, round: number): void {
   const victims = cluster.names.slice(1);
   for (const to of victims) {
@@ -264,8 +277,8 @@ function underLies(cluster: VirtualCluster): void {
   }
 }
 
-describe('a liar that accuses everybody ten times a second', () => {
-  it('makes nobody down, costs little, and leaves no trace', () => {
+describe('a liar that accuses all members ten times a second', () => {
+  it('a liar gets no member marked down, causes little traffic, and leaves no lasting effect', () => {
     everywhere((cluster) => {
       const before = cluster.totalSent();
       underLies(cluster);
@@ -280,7 +293,7 @@ describe('a liar that accuses everybody ten times a second', () => {
     }, 15);
   });
 
-  it('does not do better with the help of 20 % loss', () => {
+  it('a liar combined with 20 % loss causes few false verdicts, and none that lasts', () => {
     everywhere((cluster) => {
       cluster.loss = 0.2;
       underLies(cluster);
@@ -292,13 +305,13 @@ describe('a liar that accuses everybody ten times a second', () => {
     }, 10);
   });
 
-  it('does not blind us to a member that does die', () => {
+  it('a liar does not prevent the detection of a real crash', () => {
     everywhere((cluster) => {
       const dead = cluster.name(cluster.size - 1);
       cluster.crash(dead);
       underLies(cluster);
-      // Each higher number restarts the case and spends one of the 1,000 that the dead can no longer raise: 35 s at
-      // worst with 16 members after 30 s of lies.
+      // Each higher incarnation restarts the suspicion, until the jump limit of 1,000 is used up, since the
+      // dead member cannot raise it. The worst case measured is 35 s, with 16 members after 30 s of lies.
       const limitMs = halfSeenMs(cluster.size);
       expect(cluster.runUntil(() => cluster.agree([dead], 'down'), limitMs)).toBeDefined();
     }, 10);

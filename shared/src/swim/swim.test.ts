@@ -15,7 +15,7 @@ const only = <K extends Kind>(effects: readonly SwimEffect[], kind: K): Effect<K
 const sends = (effects: readonly SwimEffect[]): string[] =>
   only(effects, 'send').map(({ to, message }) => `${message.kind} ${to}`);
 
-const notices = (effects: readonly SwimEffect[]): string[] =>
+const violations = (effects: readonly SwimEffect[]): string[] =>
   only(effects, 'notice').map(({ notice, about }) => `${notice}: ${about}`);
 
 const changes = (effects: readonly SwimEffect[]): string[] =>
@@ -28,7 +28,7 @@ function timer(effects: readonly SwimEffect[], kind: SwimTimer['kind']): SwimTim
   return found.timer;
 }
 
-/** Fires at its hour. */
+/** Fires a timer exactly when it is due. */
 const fire = (swim: Swim, due: SwimTimer): SwimEffect[] => swim.timer(due, due.dueMs);
 
 function sent(effects: readonly SwimEffect[], kind: SwimMessage['kind']): SwimMessage & { to: string } {
@@ -37,7 +37,7 @@ function sent(effects: readonly SwimEffect[], kind: SwimMessage['kind']): SwimMe
   return { ...found.message, to: found.to };
 }
 
-/** A message that asks for nothing, to carry updates: an ack that no probe waits for. */
+/** A message that only carries updates: an ack that no probe is waiting for. */
 const gossip = (updates: readonly MemberUpdate[], incarnation = 0): SwimMessage => ({
   kind: 'ack',
   seq: 1,
@@ -83,10 +83,10 @@ function failedCycle(swim: Swim): SwimEffect[] {
   return fire(swim, timer(begun, 'period'));
 }
 
-/** Period by period, `dead` is silent and all others answer, until it is down; the effects of the last period. */
-function bury(swim: Swim, dead: string): SwimEffect[] {
+/** Runs periods in which all but `dead` respond, until it is down. Returns the effects of the last period. */
+function runUntilDown(swim: Swim, dead: string): SwimEffect[] {
   let effects = started(swim);
-  for (let turn = 0; turn < 20 && swim.status(dead) !== 'down'; turn += 1) {
+  for (let i = 0; i < 20 && swim.status(dead) !== 'down'; i += 1) {
     effects = nextPeriod(swim, dead, effects);
     const verdict = only(effects, 'schedule').find((effect) => effect.timer.kind === 'suspicion');
     if (verdict !== undefined) fire(swim, verdict.timer);
@@ -94,7 +94,7 @@ function bury(swim: Swim, dead: string): SwimEffect[] {
   return effects;
 }
 
-/** Ends the period that `begun` started: its target answers unless it is `dead`. */
+/** Ends the period that `begun` started. Its target responds unless it is `dead`. */
 function nextPeriod(swim: Swim, dead: string, begun: readonly SwimEffect[]): SwimEffect[] {
   const { to, seq } = sent(begun, 'ping');
   const due = timer(begun, 'period');
@@ -102,8 +102,8 @@ function nextPeriod(swim: Swim, dead: string, begun: readonly SwimEffect[]): Swi
   return fire(swim, due);
 }
 
-describe('a probe', () => {
-  it('starts within the first interval and goes to another member', () => {
+describe('probes', () => {
+  it('the first probe starts within one interval and goes to another member', () => {
     const swim = machine('a');
     const first = timer(swim.start(500), 'period');
     expect(first.dueMs).toBeGreaterThanOrEqual(500);
@@ -114,13 +114,13 @@ describe('a probe', () => {
     expect(timer(begun, 'period').dueMs - first.dueMs).toBe(1_000);
   });
 
-  it('asks three helpers after the timeout, and believes one that reached the target', () => {
+  it('after the ack timeout a node asks three helpers, and trusts one that reached the target', () => {
     const swim = machine('a', 'b', 'c', 'd', 'e');
     const begun = started(swim);
     const { to: target, seq } = sent(begun, 'ping');
-    const asked = fire(swim, timer(begun, 'ackTimeout'));
-    const helpers = only(asked, 'send').map(({ to }) => to);
-    expect(only(asked, 'send').map((effect) => effect.message)).toEqual(
+    const requested = fire(swim, timer(begun, 'ackTimeout'));
+    const helpers = only(requested, 'send').map(({ to }) => to);
+    expect(only(requested, 'send').map((effect) => effect.message)).toEqual(
       helpers.map(() => ({ kind: 'pingRequest', seq, target, incarnation: 0, updates: [] })),
     );
     expect(new Set([...helpers, target, 'me']).size).toBe(5);
@@ -129,7 +129,7 @@ describe('a probe', () => {
     expect(changes(fire(swim, timer(begun, 'period')))).toEqual([]);
   });
 
-  it('does not believe a report from one it did not ask, nor an ack from another member', () => {
+  it('a probe ignores a report from a non-helper and an ack from another member', () => {
     const swim = machine('a', 'b');
     const begun = started(swim);
     const { to: target, seq } = sent(begun, 'ping');
@@ -141,7 +141,7 @@ describe('a probe', () => {
     expect(changes(fire(swim, timer(begun, 'period')))).toEqual([`${target} suspect`]);
   });
 
-  it('still counts a direct ack after the timeout', () => {
+  it('a direct ack still counts after the ack timeout', () => {
     const swim = machine('a', 'b');
     const begun = started(swim);
     const { to, seq } = sent(begun, 'ping');
@@ -150,7 +150,7 @@ describe('a probe', () => {
     expect(changes(fire(swim, timer(begun, 'period')))).toEqual([]);
   });
 
-  it('ends in suspicion, then, if silence lasts, in down: each told once to others', () => {
+  it('a failed probe makes its target suspect, and continued silence makes it down', () => {
     const swim = machine('a');
     const suspected = failedCycle(swim);
     expect(changes(suspected)).toEqual(['a suspect']);
@@ -159,7 +159,7 @@ describe('a probe', () => {
     expect(swim.members()).toEqual([claim('a', 'down'), claim('me', 'alive')]);
   });
 
-  it('that nobody at all answered makes the next one slower, until one is answered', () => {
+  it('a probe without any response slows the next one, until a probe is acked', () => {
     const swim = machine('a');
     const slow = failedCycle(swim);
     const slowMs = timer(slow, 'period').dueMs - timer(slow, 'ackTimeout').dueMs;
@@ -169,7 +169,7 @@ describe('a probe', () => {
     expect(timer(quick, 'period').dueMs - timer(quick, 'ackTimeout').dueMs).toBe(1_000 - 300);
   });
 
-  it('that failed is told to others, until the member answers', () => {
+  it('a node gossips its own failed probe until the member responds', () => {
     const swim = machine('a', 'b');
     let begun = started(swim);
     while (swim.status('a') === 'alive') begun = nextPeriod(swim, 'a', begun);
@@ -179,9 +179,9 @@ describe('a probe', () => {
     expect(sent(swim.receive('b', ping(), 0), 'ack').updates).toEqual([]);
   });
 
-  it('of the dead is a single ping', () => {
+  it('a member that is down is probed with a single ping and no helpers', () => {
     const swim = machine('a', 'b');
-    let begun = bury(swim, 'a');
+    let begun = runUntilDown(swim, 'a');
     expect(swim.status('a')).toBe('down');
     while (sent(begun, 'ping').to !== 'a') begun = nextPeriod(swim, 'a', begun);
     expect(fire(swim, timer(begun, 'ackTimeout'))).toEqual([]);
@@ -190,18 +190,18 @@ describe('a probe', () => {
 });
 
 describe('helpers', () => {
-  it('are never the dead', () => {
+  it('a member that is down is never chosen as a helper', () => {
     const swim = machine('a', 'b', 'c', 'd');
-    let begun = bury(swim, 'a');
+    let begun = runUntilDown(swim, 'a');
     while (sent(begun, 'ping').to === 'a') begun = nextPeriod(swim, 'a', begun);
     const { to } = sent(begun, 'ping');
-    const asked = only(fire(swim, timer(begun, 'ackTimeout')), 'send').map((effect) => effect.to);
-    expect(asked.toSorted()).toEqual(['b', 'c', 'd'].filter((name) => name !== to));
+    const requested = only(fire(swim, timer(begun, 'ackTimeout')), 'send').map((effect) => effect.to);
+    expect(requested.toSorted()).toEqual(['b', 'c', 'd'].filter((name) => name !== to));
   });
 });
 
-describe('a message', () => {
-  it('carries no more than 16 updates, what the receiver must refute among them', () => {
+describe('messages', () => {
+  it('a message carries at most 16 updates, including any accusation against its receiver', () => {
     const names = Array.from({ length: 40 }, (_, i) => `n${String(i).padStart(2, '0')}`);
     const swim = machine(...names);
     for (const name of names) swim.receive(name, gossip([], 1), 0);
@@ -214,7 +214,7 @@ describe('a message', () => {
 });
 
 describe('stale timers', () => {
-  it('are ignored: the period, once it was replaced', () => {
+  it('a replaced period timer is ignored', () => {
     const swim = machine('a');
     const first = timer(swim.start(0), 'period');
     const second = timer(swim.start(0), 'period');
@@ -223,7 +223,7 @@ describe('stale timers', () => {
     expect(fire(swim, second)).toEqual([]);
   });
 
-  it('are ignored: the ack timeout after the ack', () => {
+  it('an ack timeout that fires after the ack is ignored', () => {
     const swim = machine('a', 'b');
     const begun = started(swim);
     const { to, seq } = sent(begun, 'ping');
@@ -231,7 +231,7 @@ describe('stale timers', () => {
     expect(fire(swim, timer(begun, 'ackTimeout'))).toEqual([]);
   });
 
-  it('are ignored: the suspicion after a refutation, and after a newer suspicion', () => {
+  it('a suspicion timer is ignored after a refutation or a newer suspicion', () => {
     const swim = machine('a', 'b');
     const begun = started(swim);
     const { to } = sent(begun, 'ping');
@@ -244,7 +244,7 @@ describe('stale timers', () => {
     expect(swim.status(to)).toBe('suspect');
   });
 
-  it('are ignored: those of members that left', () => {
+  it('the timers of members that left are ignored', () => {
     const swim = machine('a');
     const suspected = failedCycle(swim);
     swim.setRoster(['me']);
@@ -253,15 +253,15 @@ describe('stale timers', () => {
   });
 });
 
-describe('a node that slept', () => {
-  it('draws no conclusion from what it did not hear', () => {
+describe('a paused node', () => {
+  it('a node that was paused does not suspect the target of its interrupted probe', () => {
     const swim = machine('a');
     const begun = started(swim);
     const due = timer(begun, 'period');
     expect(changes(swim.timer(due, due.dueMs + 10_000))).toEqual([]);
   });
 
-  it('gives its suspects another chance', () => {
+  it('a node that was paused does not mark its suspects down', () => {
     const swim = machine('a');
     const suspected = failedCycle(swim);
     const verdict = timer(suspected, 'suspicion');
@@ -271,7 +271,7 @@ describe('a node that slept', () => {
 });
 
 describe('hearsay', () => {
-  it('of death is suspicion, and makes us look ourselves', () => {
+  it('hearsay of down makes a member suspect and triggers our own probe', () => {
     const swim = machine('a', 'b', 'c');
     const begun = started(swim);
     const { to, seq } = sent(begun, 'ping');
@@ -283,7 +283,7 @@ describe('hearsay', () => {
     expect(sent(heard, 'ping').updates).toContainEqual(claim(other, 'suspect'));
   });
 
-  it('alone never makes anybody down, whatever is claimed and however often', () => {
+  it('hearsay alone never marks a member down, whatever is claimed and however often', () => {
     const update = fc.record({
       name: fc.constantFrom('a', 'b', 'c', 'me', 'stranger'),
       status: fc.constantFrom<Liveness>('alive', 'suspect', 'down'),
@@ -319,19 +319,19 @@ describe('hearsay', () => {
     );
   });
 
-  it('is not repeated by us, unless our own probe agrees', () => {
+  it('an accusation is not relayed unless our own probe confirms it', () => {
     const swim = machine('a', 'b', 'c');
     const first = swim.receive('a', ping(0, [claim('b', 'suspect')]), 0);
     expect(sent(first, 'ack').updates).toEqual([]);
   });
 
-  it('of life is passed on', () => {
+  it('a claim that a member is alive is relayed', () => {
     const swim = machine('a', 'b', 'c');
     swim.receive('a', gossip([claim('b', 'alive', 1)]), 0);
     expect(sent(swim.receive('c', ping(), 1), 'ack').updates).toEqual([claim('b', 'alive', 1)]);
   });
 
-  it('that is outdated is corrected in the answer', () => {
+  it('an outdated accusation is corrected in the ack', () => {
     const swim = machine('a', 'b', 'c');
     swim.receive('b', gossip([], 3), 0);
     for (let i = 0; i < 10; i += 1) swim.receive('c', ping(), 1);
@@ -340,7 +340,7 @@ describe('hearsay', () => {
     expect(sent(corrected, 'ack').updates).toEqual([claim('b', 'alive', 3)]);
   });
 
-  it('confirms a failure we saw: each accuser shortens the wait once', () => {
+  it('each new accuser shortens the suspicion timeout once, after our own probe has failed', () => {
     const swim = machine('a', 'b', 'c', 'd');
     const begun = started(swim);
     const { to } = sent(begun, 'ping');
@@ -357,7 +357,7 @@ describe('hearsay', () => {
     expect(fire(swim, alone)).toEqual([]);
   });
 
-  it('shortens nothing while our own probe has not failed', () => {
+  it('accusers start no suspicion timer while our own probe has not failed', () => {
     const swim = machine('a', 'b', 'c', 'd');
     started(swim);
     for (const accuser of ['b', 'c', 'd'])
@@ -365,7 +365,7 @@ describe('hearsay', () => {
     expect(swim.status('a')).toBe('suspect');
   });
 
-  it('gives the same view in any order, grouping and repetition', () => {
+  it('the same claims give the same view in any order, grouping and repetition', () => {
     // Holds for all claims about others, whatever their incarnations, and for those about ourselves within the limit.
     const update = fc.oneof(
       fc.record({
@@ -404,7 +404,7 @@ describe('hearsay', () => {
 });
 
 describe('an accused member', () => {
-  it('hears of it in whatever we send it, until it refutes', () => {
+  it('every message to an accused member carries the accusation until it refutes', () => {
     const swim = machine('a', 'b');
     swim.receive('b', gossip([claim('a', 'suspect', 2)]), 0);
     for (let i = 0; i < 20; i += 1)
@@ -413,17 +413,17 @@ describe('an accused member', () => {
     expect(sent(swim.receive('a', ping(3), 31), 'ack').updates).not.toContainEqual(claim('a', 'suspect', 2));
   });
 
-  it('hears of it through helpers when we cannot reach it', () => {
+  it('an accusation reaches an unreachable member through the helpers', () => {
     const swim = machine('a', 'b');
     const begun = started(swim);
     const { to: target } = sent(begun, 'ping');
     const helper = target === 'a' ? 'b' : 'a';
     swim.receive(helper, gossip([claim(target, 'suspect', 1)]), 10);
-    const asked = fire(swim, timer(begun, 'ackTimeout'));
-    expect(sent(asked, 'pingRequest').updates).toEqual([claim(target, 'suspect', 1)]);
+    const requested = fire(swim, timer(begun, 'ackTimeout'));
+    expect(sent(requested, 'pingRequest').updates).toEqual([claim(target, 'suspect', 1)]);
   });
 
-  it('that answers without refuting stays suspect, but the case starts anew', () => {
+  it('a member that acks without refuting stays suspect, but its suspicion timer is reset', () => {
     const swim = machine('a');
     const suspected = failedCycle(swim);
     const { seq } = sent(suspected, 'ping');
@@ -433,9 +433,9 @@ describe('an accused member', () => {
     expect(swim.status('a')).toBe('suspect');
   });
 
-  it('that talks while we hold it for dead is probed at once', () => {
+  it('a member that sends a message while marked down is probed at once', () => {
     const swim = machine('a', 'b');
-    let begun = bury(swim, 'a');
+    let begun = runUntilDown(swim, 'a');
     while (sent(begun, 'ping').to !== 'b') begun = nextPeriod(swim, 'a', begun);
     swim.receive('b', ack(sent(begun, 'ping').seq), 30_000);
     const spoke = swim.receive('a', ping(), 30_100);
@@ -445,50 +445,52 @@ describe('an accused member', () => {
   });
 });
 
-describe('accused ourselves', () => {
-  it('we refute with the next number in the very answer', () => {
+describe('accusations against this node', () => {
+  it('an accused node refutes with the next incarnation in its ack', () => {
     const swim = machine('a');
     expect(sent(swim.receive('a', ping(0, [claim('me', 'down', 4)]), 0), 'ack').incarnation).toBe(5);
     expect(sent(swim.receive('a', ping(0, [claim('me', 'suspect', 4)]), 1), 'ack').incarnation).toBe(5);
     expect(swim.status('me')).toBe('alive');
   });
 
-  it('we climb step by step to a number from an earlier life', () => {
+  it('a restarted node climbs in steps to the incarnation of its earlier boot', () => {
     const swim = machine('a');
     const heard = [1, 2, 3].map(() => swim.receive('a', ping(0, [claim('me', 'down', 2_500)]), 0));
     expect(heard.map((effects) => sent(effects, 'ack').incarnation)).toEqual([1_001, 2_002, 2_501]);
-    expect(heard.map(notices)).toEqual([['version jump refused: me'], ['version jump refused: me'], []]);
+    expect(heard.map(violations)).toEqual([['version jump refused: me'], ['version jump refused: me'], []]);
   });
 
-  it('we do not let a liar spend our numbers', () => {
+  it("a liar cannot exhaust a node's incarnation numbers", () => {
     const swim = machine('a');
     const lie = claim('me', 'down', Number.MAX_SAFE_INTEGER);
     expect(sent(swim.receive('a', ping(0, [lie]), 0), 'ack').incarnation).toBe(1_001);
-    expect(notices(swim.receive('a', ping(0, [claim('me', 'down', 2 ** 53)]), 0))).toEqual(['malformed: me']);
+    expect(violations(swim.receive('a', ping(0, [claim('me', 'down', 2 ** 53)]), 0))).toEqual([
+      'malformed: me',
+    ]);
   });
 });
 
 describe('a helper', () => {
   const request: SwimMessage = { kind: 'pingRequest', seq: 40, target: 'b', incarnation: 0, updates: [] };
 
-  it('pings for another and reports what it found', () => {
+  it('a helper pings the target and reports its ack', () => {
     const swim = machine('a', 'b');
-    const asked = swim.receive('a', request, 0);
-    expect(sends(asked)).toEqual(['ping b']);
-    const found = swim.receive('b', ack(sent(asked, 'ping').seq), 20);
+    const requested = swim.receive('a', request, 0);
+    expect(sends(requested)).toEqual(['ping b']);
+    const found = swim.receive('b', ack(sent(requested, 'ping').seq), 20);
     expect(sent(found, 'pingReport')).toMatchObject({ to: 'a', seq: 40, reached: true });
-    expect(fire(swim, timer(asked, 'relayTimeout'))).toEqual([]);
+    expect(fire(swim, timer(requested, 'relayTimeout'))).toEqual([]);
   });
 
-  it('reports silence, so that the asker knows it was heard', () => {
+  it('a helper reports a silent target, so the requester knows that it was heard', () => {
     const swim = machine('a', 'b');
-    const asked = swim.receive('a', request, 0);
-    const silent = fire(swim, timer(asked, 'relayTimeout'));
+    const requested = swim.receive('a', request, 0);
+    const silent = fire(swim, timer(requested, 'relayTimeout'));
     expect(sent(silent, 'pingReport')).toMatchObject({ to: 'a', seq: 40, reached: false });
-    expect(swim.receive('b', ack(sent(asked, 'ping').seq), 400)).toEqual([]);
+    expect(swim.receive('b', ack(sent(requested, 'ping').seq), 400)).toEqual([]);
   });
 
-  it('works for one question of each asker at a time', () => {
+  it('a helper keeps only the latest request of each requester', () => {
     const swim = machine('a', 'b', 'c');
     const first = swim.receive('a', request, 0);
     const second = swim.receive('a', { ...request, seq: 41, target: 'c' }, 1);
@@ -497,15 +499,15 @@ describe('a helper', () => {
     expect(sent(found, 'pingReport')).toMatchObject({ seq: 41, reached: true });
   });
 
-  it('pings nobody outside the roster', () => {
+  it('a helper does not ping a node outside the roster', () => {
     const swim = machine('a', 'b');
     const effects = swim.receive('a', { ...request, target: 'stranger' }, 0);
     expect(effects).toEqual([{ kind: 'notice', notice: 'outside roster', from: 'a', about: 'stranger' }]);
   });
 });
 
-describe('the hint that nobody listens', () => {
-  it('sends the current probe to helpers at once, and is no verdict', () => {
+describe('the bus reports no subscriber', () => {
+  it('a no-subscriber report sends the current probe to helpers at once, and changes no status', () => {
     const swim = machine('a', 'b', 'c');
     const begun = started(swim);
     const { to } = sent(begun, 'ping');
@@ -516,7 +518,7 @@ describe('the hint that nobody listens', () => {
     expect(fire(swim, timer(begun, 'ackTimeout'))).toEqual([]);
   });
 
-  it('starts a probe early, but not twice in a row', () => {
+  it('a no-subscriber report starts a probe early, but not twice in a row', () => {
     const swim = machine('a', 'b', 'c');
     const begun = started(swim);
     const { to, seq } = sent(begun, 'ping');
@@ -529,7 +531,7 @@ describe('the hint that nobody listens', () => {
     expect(swim.unreachable(y, 30)).toEqual([]);
   });
 
-  it('says nothing new about the dead and about strangers', () => {
+  it('a no-subscriber report about a member that is down, or a non-member, is ignored', () => {
     const swim = machine('a');
     const suspected = failedCycle(swim);
     fire(swim, timer(suspected, 'suspicion'));
@@ -546,10 +548,10 @@ describe('bad input', () => {
     ['a negative incarnation', 'a', ping(-1), ['malformed: a']],
     ['an unsafe incarnation', 'a', ping(2 ** 53), ['malformed: a']],
     ['a sequence that is no number', 'a', { ...ping(), seq: Number.NaN }, ['malformed: a']],
-  ])('%s gets no answer', (_, from, bad, expected) => {
+  ])('a ping with bad input (%s) is counted and gets no ack', (_, from, bad, expected) => {
     const swim = machine('a', 'b');
     const effects = swim.receive(from, bad, 0);
-    expect(notices(effects)).toEqual(expected);
+    expect(violations(effects)).toEqual(expected);
     expect(effects).toHaveLength(1);
   });
 
@@ -558,31 +560,31 @@ describe('bad input', () => {
     ['with a jump', claim('b', 'down', 1_001), 'version jump refused: b'],
     ['with an unsafe incarnation', claim('b', 'down', 2 ** 53), 'malformed: b'],
     ['with a fraction', claim('b', 'alive', 0.5), 'malformed: b'],
-  ])('an update %s is ignored; the message is answered', (_, update, expected) => {
+  ])('an update %s is ignored, and its ping is still acked', (_, update, expected) => {
     const swim = machine('a', 'b');
     const before = swim.members();
     const effects = swim.receive('a', ping(0, [update]), 0);
-    expect(notices(effects)).toEqual([expected]);
+    expect(violations(effects)).toEqual([expected]);
     expect(sends(effects)).toEqual(['ack a']);
     expect(swim.members()).toEqual(before);
   });
 
-  it('more updates than the cap are not looked at', () => {
+  it('updates beyond the per-message maximum are ignored', () => {
     const swim = machine('a', 'b');
     const updates = [...Array.from({ length: 16 }, () => claim('b', 'alive')), claim('b', 'down')];
-    expect(notices(swim.receive('a', ping(0, updates), 0))).toEqual(['too many updates: a']);
+    expect(violations(swim.receive('a', ping(0, updates), 0))).toEqual(['too many updates: a']);
     expect(swim.status('b')).toBe('alive');
   });
 });
 
 describe('the roster', () => {
-  it('is what members() lists, sorted, ourselves alive', () => {
+  it('members() lists the roster sorted by name, with this node alive', () => {
     const swim = machine('b', 'a', 'b');
     expect(swim.members()).toEqual([claim('a', 'alive'), claim('b', 'alive'), claim('me', 'alive')]);
     expect(swim.status('stranger')).toBeUndefined();
   });
 
-  it('keeps what is known of those that stay and forgets those that leave', () => {
+  it('a roster change keeps the state of remaining members and forgets those that left', () => {
     const swim = machine('a', 'b');
     swim.receive('b', gossip([claim('a', 'suspect', 4)]), 0);
     swim.setRoster(['me', 'a', 'c']);
@@ -595,7 +597,7 @@ describe('the roster', () => {
     expect(swim.status('a')).toBe('alive');
   });
 
-  it('without ourselves: we listen and do not probe', () => {
+  it('a node outside its own roster listens but does not probe', () => {
     const swim = new Swim({ self: 'me', random: () => 0.5 });
     swim.setRoster(['a', 'b']);
     expect(sends(started(swim))).toEqual([]);
@@ -605,7 +607,7 @@ describe('the roster', () => {
   });
 });
 
-it('behaves the same from the same seed', () => {
-  const [one, other] = [1, 2].map(() => bury(machine('a', 'b', 'c', 'd'), 'c'));
+it('a SWIM machine behaves the same from the same seed', () => {
+  const [one, other] = [1, 2].map(() => runUntilDown(machine('a', 'b', 'c', 'd'), 'c'));
   expect(one).toEqual(other);
 });
