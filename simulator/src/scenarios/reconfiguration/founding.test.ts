@@ -3,21 +3,21 @@ import { Story } from '../story.ts';
 import { World } from '../../world/world.ts';
 
 const isReady = (world: World) => (id: string) => world.isRunning(id) && world.node(id).readiness.ready;
-const everyStart = (world: World) => {
+const startAllStopped = (world: World) => {
   for (const id of [...world.storage, ...world.coordinators]) if (!world.isRunning(id)) world.start(id);
 };
 
 // @rule 12
-describe('a cluster is founded once, by all of its initial members (rule 12)', () => {
-  it('when all start together', () => {
+describe('founding (rule 12)', () => {
+  it('initial members that start together found one cluster within 2 s', () => {
     const world = new World({ seed: 1, storage: 3, start: false });
-    everyStart(world);
+    startAllStopped(world);
     expect(world.until(() => world.storage.every(isReady(world)), 5_000)).toBeLessThan(2_000);
     const digests = world.coordinators.map((id) => world.coordinator(id).ring?.digest);
     expect(new Set(digests).size).toBe(1);
   });
 
-  it('when one comes a minute late: until then nothing is served', () => {
+  it('a cluster serves nothing until its last initial member has started', () => {
     const world = new World({ seed: 2, storage: 3, start: false });
     for (const id of ['n1', 'n2', 'p', 'q']) world.start(id);
     world.run(60_000);
@@ -28,10 +28,10 @@ describe('a cluster is founded once, by all of its initial members (rule 12)', (
     expect(world.until(() => world.usable('p').length === 3, 5_000)).toBeLessThan(3_000);
   });
 
-  it('when one dies after it signed, and comes back', () => {
+  it('founding completes after a member crashes right after signing and restarts', () => {
     const world = new World({ seed: 3, storage: 3, start: false });
     world.crashOn('n2', { kind: 'foundingResponse' }, 'afterCommit');
-    everyStart(world);
+    startAllStopped(world);
     world.until(() => !world.isRunning('n2'), 5_000);
     world.run(2_000);
     world.restart('n2');
@@ -39,7 +39,7 @@ describe('a cluster is founded once, by all of its initial members (rule 12)', (
     expect(world.alarms).toEqual([]);
   });
 
-  it('and not again by its only founder, which lost its disk after others had joined', () => {
+  it("a cluster's only founder that loses its disk after others joined is refilled, and founds no second cluster", () => {
     const story = new Story({ seed: 5, storage: 1 });
     const { world } = story;
     const names = ['n2', 'n3'];
@@ -49,8 +49,8 @@ describe('a cluster is founded once, by all of its initial members (rule 12)', (
     }
     world.run(3_000);
     expect(world.operator.change('n1', { verb: 'join', names })).toBeUndefined();
-    const isWhole = () => world.newest?.members.filter(({ state }) => state === 'active').length === 3;
-    expect(world.until(() => isWhole() && world.newest?.move === undefined, 60_000)).toBeDefined();
+    const areActive = () => world.newest?.members.filter(({ state }) => state === 'active').length === 3;
+    expect(world.until(() => areActive() && world.newest?.move === undefined, 60_000)).toBeDefined();
     world.run(5_000);
     story.written(story.put('p', 'X', { w: 3 }));
     world.crash('n1');
@@ -60,7 +60,7 @@ describe('a cluster is founded once, by all of its initial members (rule 12)', (
     expect(world.node('n1').topology?.members).toHaveLength(3);
   });
 
-  it('and not again by two that lost their disks while the third is away', () => {
+  it('two members that lose their disks while the third is down found no second cluster', () => {
     const story = new Story({ seed: 4, storage: 3 });
     const { world, A, B, C } = story;
     story.written(story.put('p', 'X', { w: 3 }));
@@ -80,11 +80,11 @@ describe('a cluster is founded once, by all of its initial members (rule 12)', (
     expect(story.found(story.get('q')).values).toEqual(['X']);
   });
 
-  it('nor when the bus delivers once more what the third signed long ago', () => {
+  it("replaying the third member's old signature does not let two empty members found a second cluster", () => {
     const world = new World({ seed: 5, storage: 3, start: false });
     const signed = ['foundingRequest', 'foundingResponse'] as const;
     const taps = signed.map((kind) => world.tap({ from: 'n3', kind }, 'watch'));
-    everyStart(world);
+    startAllStopped(world);
     world.until(() => world.storage.every(isReady(world)), 5_000);
     for (const id of world.storage) world.crash(id);
     for (const id of ['n1', 'n2']) {
@@ -100,21 +100,21 @@ describe('a cluster is founded once, by all of its initial members (rule 12)', (
     expect(world.store('n1').readMeta('topology')).toBeUndefined();
   });
 
-  it('and a pod whose disk is not in the topology takes no hints off those who hold them', () => {
+  it('a node whose disk is not in the topology does not take the hints for its name', () => {
     const story = new Story({ seed: 6 });
     const { world, A } = story;
     const disk = world.cloneDisk(A);
     world.crash(A);
     world.run(3_000);
     story.written(story.put('p', 'X', { w: 3 }));
-    // Nobody hears that it could be replaced.
+    // Drop its replace requests, so that the empty disk never enters the topology.
     const calls = world.tap({ from: A, kind: 'replace' }, 'drop');
     world.wipe(A);
     world.restart(A);
     world.run(10_000);
     expect(story.hints()).toBe(1);
     expect(calls.seen).toBeGreaterThan(3);
-    // The disk is found again.
+    // Reattach the old disk.
     world.crash(A);
     world.replaceDisk(A, disk);
     world.restart(A);

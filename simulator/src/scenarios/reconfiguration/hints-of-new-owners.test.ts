@@ -6,38 +6,40 @@ import { keyNamed, Story } from '../story.ts';
 const strict = { sloppy: false };
 const all = Array.from({ length: 120 }, (_, i) => keyNamed(`k${i}`));
 
-/** n4 holds hints of keys that it comes to keep itself, as it is given more. */
 // @rule 10
-describe('a fallback that becomes an owner of what it holds for others (rule 10)', () => {
-  it.each([2, 3])('does not stand for two copies when its disk is lost after the move (N=%i)', (replicas) => {
-    const story = new Story({ seed: 1, storage: 4, replicas });
-    const { world } = story;
-    const away = replicas === 2 ? ['n1'] : ['n1', 'n2'];
-    const keys = all.filter(
-      (key) =>
-        !story.ownersOf(key).includes('n4') && away.every((each) => story.ownersOf(key).includes(each)),
-    );
-    for (const node of away) world.crash(node);
-    world.run(5_000);
-    for (const key of keys) story.written(story.put('p', 'V', { key, w: 2 }));
-    const undelivered = world.tap({ from: 'n4', kind: 'hintPage' }, 'drop');
-    for (const node of away) world.start(node);
-    world.run(100);
-    expect(world.operator.change('n3', { verb: 'weight', names: ['n4'], weight: 3 })).toBeUndefined();
-    world.run(30_000);
-    expect(world.newest?.move?.phase).toBe('switching');
-    world.crash('n4');
-    world.wipe('n4');
-    undelivered.stop();
-    world.start('n4');
-    expect(world.until(() => world.memberState('n4') === 'refilling', 120_000)).toBeDefined();
-    expect(world.until(() => world.memberState('n4') === 'active', 300_000)).toBeDefined();
-    world.run(20_000);
-    for (const key of keys)
-      expect(story.found(story.get('q', { key, r: replicas, ...strict })).values).toEqual(['V']);
-  });
+describe('a fallback that becomes an owner of keys that it holds hints for (rule 10)', () => {
+  it.each([2, 3])(
+    'a write survives when a hint holder that became its owner loses its disk during the move (N=%i)',
+    (replicas) => {
+      const story = new Story({ seed: 1, storage: 4, replicas });
+      const { world } = story;
+      const away = replicas === 2 ? ['n1'] : ['n1', 'n2'];
+      const keys = all.filter(
+        (key) =>
+          !story.ownersOf(key).includes('n4') && away.every((each) => story.ownersOf(key).includes(each)),
+      );
+      for (const node of away) world.crash(node);
+      world.run(5_000);
+      for (const key of keys) story.written(story.put('p', 'V', { key, w: 2 }));
+      const undelivered = world.tap({ from: 'n4', kind: 'hintPage' }, 'drop');
+      for (const node of away) world.start(node);
+      world.run(100);
+      expect(world.operator.change('n3', { verb: 'weight', names: ['n4'], weight: 3 })).toBeUndefined();
+      world.run(30_000);
+      expect(world.newest?.move?.phase).toBe('switching');
+      world.crash('n4');
+      world.wipe('n4');
+      undelivered.stop();
+      world.start('n4');
+      expect(world.until(() => world.memberState('n4') === 'refilling', 120_000)).toBeDefined();
+      expect(world.until(() => world.memberState('n4') === 'active', 300_000)).toBeDefined();
+      world.run(20_000);
+      for (const key of keys)
+        expect(story.found(story.get('q', { key, r: replicas, ...strict })).values).toEqual(['V']);
+    },
+  );
 
-  it('does not show a value that it has a delete of on its own disk', () => {
+  it('a transition replica does not serve a stale hint of a key whose tombstone it holds in a row', () => {
     const story = new Story({ seed: 1, storage: 4 });
     const { world } = story;
     const others = all.filter((key) => !story.ownersOf(key).includes('n4'));

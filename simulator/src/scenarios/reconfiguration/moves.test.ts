@@ -9,8 +9,8 @@ const strict = { sloppy: false };
 const keys = Array.from({ length: 60 }, (_, i) => keyNamed(`k${i}`));
 const MOVE_MS_MAX = 120_000;
 
-/** Pods with empty disks that are in no topology. */
-function newPods(story: Story, ...names: readonly string[]): void {
+/** Starts nodes with empty disks that are not members yet. */
+function startSpareNodes(story: Story, ...names: readonly string[]): void {
   for (const name of names) {
     story.world.addStorage(name, name);
     story.world.start(name);
@@ -18,7 +18,7 @@ function newPods(story: Story, ...names: readonly string[]): void {
   story.world.run(3_000);
 }
 
-/** Runs until no vnode moves, and asks something every now and then meanwhile. */
+/** Runs until the move is complete, and calls `meanwhile` every 100 ms. */
 function untilMoved(story: Story, meanwhile: (i: number) => void = () => undefined): void {
   const { world } = story;
   const endMs = world.nowMs + MOVE_MS_MAX;
@@ -30,7 +30,7 @@ function untilMoved(story: Story, meanwhile: (i: number) => void = () => undefin
   world.run(5_000);
 }
 
-/** The names of those who own the key now. */
+/** Returns the key's owners in coordinator p's current topology. */
 function ownersNow({ world }: Story, key: Uint8Array): readonly string[] {
   const ring = must(world.coordinator('p').ring, 'p knows the cluster');
   return ring.owners(vnodeOf(positionOf(key), ring.vnodes));
@@ -38,7 +38,10 @@ function ownersNow({ world }: Story, key: Uint8Array): readonly string[] {
 
 const names = (story: Story) => story.world.newest?.members.map(({ name, state }) => `${name} ${state}`);
 
-/** Reads and writes each key in turn, through two coordinators, and remembers what is to be there. */
+/**
+ * A client that reads and overwrites the keys in turn with strict quorums, and checks every value that it
+ * reads.
+ */
 class Load {
   private readonly story: Story;
   private readonly values = new Map<FullKey, string>();
@@ -53,16 +56,16 @@ class Load {
     const { story } = this;
     const key = keys[this.n++ % keys.length] ?? keyNamed('k0');
     const { context, values } = story.found(story.get('q', { key, ...strict }));
-    this.demand(key, values);
+    this.expectLastWritten(key, values);
     this.put(key, `during ${this.n}`, context);
   }
 
-  /** Every owner of every key has the last value, and nobody else has a row. */
+  /** Checks that every key has its last value, and that exactly its owners have a row. */
   check(): void {
     const { story } = this;
     const { world } = story;
     for (const key of keys) {
-      this.demand(key, story.found(story.get('q', { key, r: 3, ...strict })).values);
+      this.expectLastWritten(key, story.found(story.get('q', { key, r: 3, ...strict })).values);
     }
     story.settle(5_000);
     const members = world.newest?.members.map(({ name }) => name) ?? [];
@@ -70,13 +73,13 @@ class Load {
       const holders = members.filter((node) => story.row(node, 'rows', key) !== undefined);
       const owners = ownersNow(story, key).toSorted();
       if (holders.join() !== owners.join())
-        throw new Error(`${holders.join()} hold a key of ${owners.join()}`);
+        throw new Error(`the key is on ${holders.join()}, but its owners are ${owners.join()}`);
     }
   }
 
-  private demand(key: FullKey, values: readonly string[]): void {
+  private expectLastWritten(key: FullKey, values: readonly string[]): void {
     const wanted = this.values.get(key);
-    if (values.join() !== wanted) throw new Error(`${values.join()} is there, and ${wanted} was written`);
+    if (values.join() !== wanted) throw new Error(`read ${values.join()}, but the last write was ${wanted}`);
   }
 
   private put(key: FullKey, value: string, context: Context | undefined): void {
@@ -87,19 +90,19 @@ class Load {
 }
 
 // @rule 10
-describe('members that come and go (rule 10)', () => {
-  it('two join three: every key is where it is to be, nothing is lost, and writes go on', () => {
+describe('membership changes (rule 10)', () => {
+  it('two nodes join three under load, and every key ends up on exactly its owners', () => {
     const story = new Story({ seed: 1, storage: 3 });
     const { world } = story;
     const load = new Load(story);
-    newPods(story, 'n4', 'n5');
+    startSpareNodes(story, 'n4', 'n5');
     expect(world.operator.change('n1', { verb: 'join', names: ['n4', 'n5'] })).toBeUndefined();
     untilMoved(story, () => load.step());
     expect(names(story)).toEqual(['n1', 'n2', 'n3', 'n4', 'n5'].map((name) => `${name} active`));
     load.check();
   });
 
-  it('two of five leave: what they had is with the others before they go', () => {
+  it('two of five nodes leave under load, and hand over their data first', () => {
     const story = new Story({ seed: 2, storage: 5 });
     const { world } = story;
     const load = new Load(story);
@@ -111,7 +114,7 @@ describe('members that come and go (rule 10)', () => {
     load.check();
   });
 
-  it('one that dies right after it has left keeps its rows, and ends when it is drained', () => {
+  it('a node that crashes right after it has left keeps its rows, and exits when it is drained', () => {
     const story = new Story({ seed: 2, storage: 4 });
     const { world } = story;
     for (const key of keys) story.written(story.put('p', 'V', { key }));
@@ -128,7 +131,7 @@ describe('members that come and go (rule 10)', () => {
     expect(world.until(() => !world.isRunning('n4'), 10_000)).toBeDefined();
   });
 
-  it('two of five are drained at once, and one of them dies in the middle: they go one after the other, and end', () => {
+  it('two nodes that are drained at once both leave and exit, although one crashes midway', () => {
     const story = new Story({ seed: 21, storage: 5 });
     const { world } = story;
     const load = new Load(story);
@@ -139,7 +142,7 @@ describe('members that come and go (rule 10)', () => {
     world.crash(first);
     world.run(5_000);
     expect(world.newest?.members).toHaveLength(5);
-    // It has forgotten that it was told, and ends with the change all the same.
+    // The restarted node has forgotten the drain, but still exits when the change completes.
     world.start(first);
     const areGone = () => !world.isRunning('n1') && !world.isRunning('n5');
     for (let i = 0; !areGone(); i++) {
@@ -153,7 +156,7 @@ describe('members that come and go (rule 10)', () => {
     load.check();
   });
 
-  it('one that is drained while there are as many as copies says why it cannot go, and serves until there is another', () => {
+  it('a node that is drained in a cluster of N members reports why it cannot leave, and serves until another node joins', () => {
     const story = new Story({ seed: 22, storage: 3 });
     const { world } = story;
     const load = new Load(story);
@@ -161,7 +164,7 @@ describe('members that come and go (rule 10)', () => {
     world.run(10_000);
     load.step();
     expect(world.node('n2').draining).toMatch(/^cannot leave yet: .*3/);
-    newPods(story, 'n4');
+    startSpareNodes(story, 'n4');
     expect(world.operator.change('n1', { verb: 'join', names: ['n4'] })).toBeUndefined();
     expect(world.until(() => !world.isRunning('n2'), MOVE_MS_MAX)).toBeDefined();
     world.run(5_000);
@@ -169,24 +172,27 @@ describe('members that come and go (rule 10)', () => {
     load.check();
   });
 
-  it('one that is drained ends only when others know that it has left: those who stay could not decide it without it', () => {
+  it('a drained node exits only when the remaining members know that it has left, since they could not decide that without it', () => {
     const story = new Story({ seed: 24, storage: 2, replicas: 1 });
     const { world } = story;
     world.drain('n1');
     expect(world.until(() => world.newest?.move?.phase === 'switching', MOVE_MS_MAX)).toBeDefined();
     world.run(100);
-    const deaf = world.tap({ from: 'n1', to: 'n2', kind: ['epochChosen', 'topologyResponse'] }, 'drop');
+    const lostTopology = world.tap(
+      { from: 'n1', to: 'n2', kind: ['epochChosen', 'topologyResponse'] },
+      'drop',
+    );
     expect(world.until(() => world.newest?.members.length === 1, MOVE_MS_MAX)).toBeDefined();
     world.run(5_000);
     expect(world.isRunning('n1')).toBe(true);
     expect(world.node('n1').draining).toBe('has left, and waits until most members know');
-    deaf.stop();
+    lostTopology.stop();
     expect(world.until(() => !world.isRunning('n1'), 30_000)).toBeDefined();
     expect(world.node('n2').readiness.ready).toBe(true);
     story.written(story.put('p', 'v', { key: keyNamed('alone'), w: 1, ...strict }));
   });
 
-  it('one that is drained says whom it waits for', () => {
+  it('a draining node reports which members it is waiting for', () => {
     const story = new Story({ seed: 25, storage: 4 });
     const { world } = story;
     const { newest } = world;
@@ -203,7 +209,7 @@ describe('members that come and go (rule 10)', () => {
     expect(world.until(() => !world.isRunning('n1'), MOVE_MS_MAX)).toBeDefined();
   });
 
-  it('one that has left with hints that nobody fetched does not end by itself', () => {
+  it('a replaced node with undelivered hints does not exit when it is drained', () => {
     const story = new Story({ seed: 26, storage: 4, spares: 0 });
     const { world } = story;
     const key = keyNamed('k');
@@ -214,7 +220,7 @@ describe('members that come and go (rule 10)', () => {
     story.written(story.put('p', 'v', { key, w: 3 }));
     expect(story.row(holder, 'hints', key)).toBeDefined();
     world.crash(holder);
-    newPods(story, 'n5');
+    startSpareNodes(story, 'n5');
     world.start(owner);
     world.run(30_000);
     const asked = world.operator.change(owner, { verb: 'replace', names: [holder, 'n5'] });
@@ -228,14 +234,14 @@ describe('members that come and go (rule 10)', () => {
     expect(world.node(holder).draining).toMatch(/nobody fetched its hints \(1\)/);
   });
 
-  it('one that is only stopped is a member still', () => {
+  it('a node that is stopped without a drain remains a member', () => {
     const story = new Story({ seed: 23, storage: 4 });
     const { world } = story;
     const { newest } = world;
     world.stop('n2');
     world.run(30_000);
     expect(world.newest).toEqual(newest);
-    // Nor does a drain that was under way keep it from stopping.
+    // A drain in progress does not keep the node from stopping either.
     world.start('n2');
     world.run(3_000);
     world.drain('n2');
@@ -243,22 +249,22 @@ describe('members that come and go (rule 10)', () => {
     expect(world.isRunning('n2')).toBe(false);
   });
 
-  it('one takes the place of another', () => {
+  it('a new node replaces a live member under load', () => {
     const story = new Story({ seed: 3, storage: 4 });
     const { world } = story;
     const load = new Load(story);
-    newPods(story, 'n9');
+    startSpareNodes(story, 'n9');
     expect(world.operator.change('n1', { verb: 'replace', names: ['n2', 'n9'] })).toBeUndefined();
     untilMoved(story, () => load.step());
     expect(names(story)).toEqual(['n1', 'n3', 'n4', 'n9'].map((name) => `${name} active`));
     load.check();
   });
 
-  it('one takes the place of a dead one, whose disk counts for nothing from then on', () => {
+  it('a new node replaces a dead member, and the old disk is ignored when it returns', () => {
     const story = new Story({ seed: 4, storage: 4 });
     const { world } = story;
     const load = new Load(story);
-    newPods(story, 'n9');
+    startSpareNodes(story, 'n9');
     world.crash('n2');
     world.run(60_000);
     expect(world.operator.change('n1', { verb: 'replace', names: ['n2', 'n9'] })).toBeUndefined();
@@ -272,20 +278,21 @@ describe('members that come and go (rule 10)', () => {
     load.step();
   });
 
-  // A dead one held every change up for ever: nothing could be begun, and what is read from the new cannot be cancelled.
+  // Otherwise the dead member would block the move forever: no other change can start, and a move cannot be
+  // cancelled once reads have switched.
   it.each(['filling', 'switching'] as const)(
-    'one that dies for good while the others are %s is replaced, and the change goes on',
+    'a member that dies for good in phase %s can be replaced, and the move then completes',
     (phase) => {
       const story = new Story({ seed: 17, storage: 4 });
       const { world } = story;
       const load = new Load(story);
-      newPods(story, 'n5', 'n9');
-      const still = world.tap({ kind: 'moved' }, 'drop');
+      startSpareNodes(story, 'n5', 'n9');
+      const moveReports = world.tap({ kind: 'moved' }, 'drop');
       expect(world.operator.change('n1', { verb: 'join', names: ['n5'] })).toBeUndefined();
-      if (phase === 'switching') still.stop();
+      if (phase === 'switching') moveReports.stop();
       world.until(() => world.newest?.move?.phase === phase, MOVE_MS_MAX);
       world.crash('n3');
-      still.stop();
+      moveReports.stop();
       for (let i = 0; i < 60; i++) {
         world.run(1_000);
         load.step();
@@ -298,7 +305,7 @@ describe('members that come and go (rule 10)', () => {
     },
   );
 
-  it('one is given more weight, and takes what that comes to', () => {
+  it('a member whose weight is raised takes over more vnodes', () => {
     const story = new Story({ seed: 5, storage: 4 });
     const { world } = story;
     const load = new Load(story);
@@ -307,15 +314,15 @@ describe('members that come and go (rule 10)', () => {
     load.check();
     const { members = [], owners = [] } = world.newest ?? {};
     const at = members.findIndex(({ name }) => name === 'n3');
-    expect(owners.filter((of) => of.includes(at))).toHaveLength(16);
+    expect(owners.filter((slots) => slots.includes(at))).toHaveLength(16);
   });
 
-  it('a second change is refused until the first is done, and one that is cancelled leaves all as it was', () => {
+  it('a second change is refused while one is under way, and a cancel restores the previous topology', () => {
     const story = new Story({ seed: 6, storage: 4 });
     const { world } = story;
     const load = new Load(story);
     const before = world.newest;
-    newPods(story, 'n5');
+    startSpareNodes(story, 'n5');
     const slow = world.tap({ to: 'n5', kind: 'refillResponse' }, 'drop');
     expect(world.operator.change('n1', { verb: 'join', names: ['n5'] })).toBeUndefined();
     expect(world.operator.change('n1', { verb: 'leave', names: ['n2'] })).toMatch(
@@ -329,7 +336,7 @@ describe('members that come and go (rule 10)', () => {
     load.check();
   });
 
-  it('goes on when each of those who have a part in it dies in the middle', () => {
+  it('a join completes although its old and new owners crash in turn', () => {
     const story = new Story({
       seed: 7,
       storage: 4,
@@ -337,7 +344,7 @@ describe('members that come and go (rule 10)', () => {
     });
     const { world } = story;
     const load = new Load(story);
-    newPods(story, 'n5', 'n6');
+    startSpareNodes(story, 'n5', 'n6');
     expect(world.operator.change('n1', { verb: 'join', names: ['n5', 'n6'] })).toBeUndefined();
     const epochs = new Set<number>();
     let next = 0;
@@ -354,11 +361,11 @@ describe('members that come and go (rule 10)', () => {
     load.check();
   });
 
-  it('waits for one that is away, and takes writes all the same', () => {
+  it('a move waits for a member that is down, and writes continue meanwhile', () => {
     const story = new Story({ seed: 8, storage: 5 });
     const { world } = story;
     const load = new Load(story);
-    newPods(story, 'n6');
+    startSpareNodes(story, 'n6');
     world.crash('n2');
     world.run(30_000);
     expect(world.operator.change('n1', { verb: 'join', names: ['n6'] })).toBeUndefined();
@@ -373,7 +380,7 @@ describe('members that come and go (rule 10)', () => {
   });
 
   // @rule 6
-  it('one that leaves hands over the hints it holds before it goes', () => {
+  it('a leaving node delivers its hints before it leaves', () => {
     const story = new Story({ seed: 9, storage: 5 });
     const { world, A, D } = story;
     world.crash(A);
@@ -389,8 +396,8 @@ describe('members that come and go (rule 10)', () => {
     expect(story.holds(A)).toEqual(['V']);
   });
 
-  // Seed 3028 of 8b4db7f: it was never free of a hint that nobody could be given.
-  it('one that leaves does not wait for ever for a hint that has gone bad', () => {
+  // A corrupt hint can never be delivered.
+  it('a leaving node does not wait forever for a corrupt hint', () => {
     const story = new Story({ seed: 15, storage: 5 });
     const { world, A, D } = story;
     world.crash(A);
@@ -404,21 +411,21 @@ describe('members that come and go (rule 10)', () => {
     expect([world.newest?.members.length, world.logCount('hint_lost')]).toEqual([4, 1]);
   });
 
-  // Seed 1344 of the first campaign with moves: it had said that it holds none, and took one before it was gone.
-  it('one that is about to go takes no hints any more', () => {
+  // The node has already reported that it holds no hints, so a hint that it accepted now would leave with it.
+  it('a leaving node accepts no new hints in the last phase of the move', () => {
     const story = new Story({ seed: 12, storage: 4 });
     const { world, A, B, C, D } = story;
     const asked = A === 'n1' ? 'n2' : 'n1';
     expect(world.operator.change(asked, { verb: 'leave', names: [D] })).toBeUndefined();
     world.until(() => world.newest?.move?.phase === 'switching', MOVE_MS_MAX);
-    // The last step is not chosen for a while.
+    // Hold the move in its last phase.
     const silent = world.tap({ kind: 'moved' }, 'drop');
     world.run(1_000);
     world.isolate(C);
     const quorum = { w: 3, timeoutMs: 1_000 };
     expect(story.failed(story.put('p', 'X', quorum))).toMatchObject({ need: 3, got: 2 });
     expect([story.row(D, 'hints'), story.holds(A).length + story.holds(B).length]).toEqual([undefined, 2]);
-    // Seed 903979 of its day: nobody is overloaded when it is all that can be reached.
+    // With only the leaving node reachable, the error must be quorum_unavailable, not overloaded.
     for (const owner of [A, B]) world.isolate(owner);
     world.run(3_000);
     expect(story.failed(story.put('p', 'Y', { ...quorum, w: 1 }))).toMatchObject({
@@ -431,7 +438,7 @@ describe('members that come and go (rule 10)', () => {
     expect([world.newest?.members.length, story.hints()]).toEqual([3, 0]);
   });
 
-  it('nor for a key whose hint has gone bad there, which it does not wait for', () => {
+  it('a leaving node accepts no new hint for a key whose earlier hint was corrupt', () => {
     const story = new Story({ seed: 12, storage: 4 });
     const { world, A, C, D } = story;
     const quorum = { w: 3, timeoutMs: 1_000 };
@@ -450,11 +457,10 @@ describe('members that come and go (rule 10)', () => {
     expect(story.row(D, 'hints')).toBeUndefined();
   });
 
-  // Seed 4459 of a27ae0b: the change was cancelled, and the hint was gone with the pod.
-  it('one that is on its way in takes no hints, which would go with it when that is cancelled', () => {
+  it('a joining node accepts no hints, which would be lost if the join were cancelled', () => {
     const story = new Story({ seed: 16, storage: 3 });
     const { world, A, B } = story;
-    newPods(story, 'n4');
+    startSpareNodes(story, 'n4');
     const slow = world.tap({ to: 'n4', kind: 'refillResponse' }, 'drop');
     expect(world.operator.change(B, { verb: 'join', names: ['n4'] })).toBeUndefined();
     world.run(3_000);
@@ -468,11 +474,11 @@ describe('members that come and go (rule 10)', () => {
     expect(story.hints()).toBe(0);
   });
 
-  it('one whose disk is lost meanwhile is refilled first', () => {
+  it('a join completes although a member loses its disk during the move', () => {
     const story = new Story({ seed: 10, storage: 4 });
     const { world } = story;
     const load = new Load(story);
-    newPods(story, 'n5');
+    startSpareNodes(story, 'n5');
     const slow = world.tap({ to: 'n5', kind: 'refillResponse' }, 'drop');
     expect(world.operator.change('n1', { verb: 'join', names: ['n5'] })).toBeUndefined();
     world.crash('n3');
@@ -486,7 +492,7 @@ describe('members that come and go (rule 10)', () => {
   });
 
   it.each(['filling', 'switching'] as const)(
-    'one that leaves, and loses its disk while the others are %s, leaves all the same',
+    'a leaving member that loses its disk in phase %s still leaves',
     (phase) => {
       const story = new Story({ seed: 13, storage: 4 });
       const { world } = story;
@@ -495,41 +501,41 @@ describe('members that come and go (rule 10)', () => {
       if (phase === 'switching') slow.stop();
       expect(world.operator.change('n1', { verb: 'leave', names: ['n3'] })).toBeUndefined();
       world.until(() => world.newest?.move?.phase === phase, MOVE_MS_MAX);
-      const still = world.tap({ kind: 'moved' }, 'drop');
+      const moveReports = world.tap({ kind: 'moved' }, 'drop');
       world.crash('n3');
       world.wipe('n3');
       world.start('n3');
       world.run(20_000);
       slow.stop();
-      still.stop();
+      moveReports.stop();
       untilMoved(story, () => load.step());
       expect(names(story)).toEqual(['n1', 'n2', 'n4'].map((name) => `${name} active`));
       load.check();
     },
   );
 
-  // Seed 204 of the first campaign with moves: the question that was open named one who would never answer it.
-  it('a damaged row does not wait for the answer of an owner that has left', () => {
+  // The repair has a request open to B when B leaves.
+  it('the repair of a corrupt row does not wait for a response from an owner that has left', () => {
     const repair = { everyMs: 5_000, bytesPerSecond: 8_000_000, scrubRowsPerSecond: 100 };
     const story = new Story({ seed: 14, storage: 5, repair });
     const { world, A, B } = story;
     story.written(story.put('p', 'V', { w: 3 }));
     story.settle();
-    const unheard = world.tap({ from: B, to: A, kind: 'rowsResponse' }, 'drop');
+    const lostResponses = world.tap({ from: B, to: A, kind: 'rowsResponse' }, 'drop');
     story.corrupt(A);
     story.response(story.get('p', { r: 3, timeoutMs: 1_000 }));
-    world.until(() => unheard.seen > 0, 10_000);
-    expect(unheard.seen).toBeGreaterThan(0);
+    world.until(() => lostResponses.seen > 0, 10_000);
+    expect(lostResponses.seen).toBeGreaterThan(0);
     expect(world.operator.change(A, { verb: 'leave', names: [B] })).toBeUndefined();
     untilMoved(story);
-    unheard.stop();
+    lostResponses.stop();
     expect(ownersNow(story, story.key)).toContain(A);
     world.until(() => !story.isSuspect(A), 300_000);
     expect(story.isSuspect(A)).toBe(false);
   });
 
-  // Seed 1114 of its day.
-  it('rows that were damaged where they are kept no more are asked about no more, which would keep others waiting', () => {
+  // Such requests would go on forever, and their responses would delay other repairs.
+  it('a node stops repairing corrupt rows of vnodes that it no longer owns', () => {
     const repair = { everyMs: 5_000, bytesPerSecond: 8_000_000, scrubRowsPerSecond: 100 };
     const story = new Story({ seed: 15, storage: 3, repair });
     const { world, A } = story;
@@ -538,7 +544,7 @@ describe('members that come and go (rule 10)', () => {
     for (const key of keys) story.corrupt(A, 'rows', key);
     const asked = world.tap({ from: A, kind: 'rowsRequest' }, 'watch');
     world.until(() => asked.seen >= keys.length, 60_000);
-    newPods(story, 'n4', 'n5');
+    startSpareNodes(story, 'n4', 'n5');
     expect(world.operator.change(A, { verb: 'join', names: ['n4', 'n5'] })).toBeUndefined();
     untilMoved(story);
     const kept = keys.filter((key) => ownersNow(story, key).includes(A));
@@ -549,25 +555,25 @@ describe('members that come and go (rule 10)', () => {
     expect(asked.seen).toBe(before);
   });
 
-  it('a newcomer that was down while it was filled has what was written meanwhile before it is read', () => {
+  it('a joining node that was down while it was filled has the writes it missed before it serves reads', () => {
     const story = new Story({ seed: 16, storage: 3 });
     const { world } = story;
     for (const key of keys) story.written(story.put('p', 'before', { key, w: 3 }));
-    newPods(story, 'n4');
-    const told = world.tap({ to: 'n4', kind: 'refillResponse' }, 'watch');
+    startSpareNodes(story, 'n4');
+    const responses = world.tap({ to: 'n4', kind: 'refillResponse' }, 'watch');
     expect(world.operator.change('n1', { verb: 'join', names: ['n4'] })).toBeUndefined();
-    // It has most of what it is to have.
+    // n4 has fetched most of its rows by now.
     world.until(() => world.store('n4').count('rows') > 35, 60_000);
-    expect(told.seen).toBeGreaterThan(0);
+    expect(responses.seen).toBeGreaterThan(0);
     world.crash('n4');
     world.run(5_000);
     for (const key of keys) story.written(story.put('q', 'meanwhile', { key, w: 2 }));
     world.start('n4');
     expect(world.until(() => world.newest?.move?.phase === 'switching', MOVE_MS_MAX)).toBeDefined();
-    const has = keys.filter((key) => story.holds('n4', key).includes('meanwhile'));
+    const filled = keys.filter((key) => story.holds('n4', key).includes('meanwhile'));
     world.run(1_000);
-    expect(has).toEqual(keys.filter((key) => ownersNow(story, key).includes('n4')));
-    expect(has.length).toBeGreaterThan(20);
+    expect(filled).toEqual(keys.filter((key) => ownersNow(story, key).includes('n4')));
+    expect(filled.length).toBeGreaterThan(20);
   });
 
   it.each([
@@ -575,17 +581,17 @@ describe('members that come and go (rule 10)', () => {
     { verb: 'leave', names: ['n2'] },
     { verb: 'replace', names: ['n3', 'n6'] },
     { verb: 'weight', names: ['n4'], weight: 3 },
-  ] as const)('moves what it has to and hardly more: $verb', (change) => {
+  ] as const)('a $verb transfers under 1.05 times the data that the new owners need', (change) => {
     const story = new Story({ seed: 11, storage: 5 });
     const { world } = story;
     for (const key of keys) story.written(story.put('p', 'v'.repeat(2_000), { key, w: 3 }));
     story.settle();
-    newPods(story, 'n6', 'n7');
+    startSpareNodes(story, 'n6', 'n7');
     const before = keys.map((key) => ownersNow(story, key));
-    const told = world.tap({ kind: 'refillResponse' }, 'watch');
+    const responses = world.tap({ kind: 'refillResponse' }, 'watch');
     expect(world.operator.change('n1', change)).toBeUndefined();
     untilMoved(story);
-    const sent = told.frames.flatMap(({ messages }) =>
+    const sent = responses.frames.flatMap(({ messages }) =>
       messages.flatMap((message) => (message.kind === 'refillResponse' ? message.entries : [])),
     );
     const wanted = keys.flatMap((key, i) =>

@@ -1,8 +1,11 @@
 import { describe, expect, it } from 'vitest';
 import { Story } from '../story.ts';
 
-/** All disks are wiped and a cluster of the same name is founded on them, at epoch 1 again; `stays` keeps running. */
-function foundedAnew(story: Story, stays: readonly string[]): void {
+/**
+ * Wipes all disks and founds a new cluster of the same name, at epoch 1 again. The coordinators in `stays`
+ * keep running.
+ */
+function foundAgain(story: Story, stays: readonly string[]): void {
   const { world } = story;
   for (const id of world.storage) world.crash(id);
   for (const id of world.storage) world.wipe(id);
@@ -13,18 +16,18 @@ function foundedAnew(story: Story, stays: readonly string[]): void {
 }
 
 // @rule 11
-describe('a cluster that is founded anew (rule 11)', () => {
-  it('is not stopped by a coordinator that knows the old one, which learns the new one', () => {
+describe('a cluster that is founded again (rule 11)', () => {
+  it('a coordinator with the old topology does not stop the new cluster, and adopts its topology', () => {
     const story = new Story({ seed: 1, storage: 3 });
     const { world } = story;
-    // It would learn the new one from echoes, before it is asked anything.
-    const told = world.tap({ to: 'p', kind: 'topologyResponse' }, 'drop');
-    foundedAnew(story, ['p']);
+    // Otherwise p would learn the new topology through heartbeats before it sends a request.
+    const responses = world.tap({ to: 'p', kind: 'topologyResponse' }, 'drop');
+    foundAgain(story, ['p']);
     expect(world.usable('q')).toHaveLength(3);
     story.written(story.put('q', 'X'));
     story.response(story.get('p', { timeoutMs: 500 }));
-    expect(told.seen).toBeGreaterThan(0);
-    told.stop();
+    expect(responses.seen).toBeGreaterThan(0);
+    responses.stop();
     world.run(5_000);
     expect(world.usable('q')).toHaveLength(3);
     story.written(story.put('q', 'Y'));
@@ -33,22 +36,22 @@ describe('a cluster that is founded anew (rule 11)', () => {
     expect(world.logCount('topology_conflict')).toBe(0);
   });
 
-  it('is found by a coordinator that knows the old one, though nobody asks it for anything', () => {
+  it('an idle coordinator with the old topology finds the new cluster', () => {
     const story = new Story({ seed: 2, storage: 3 });
-    foundedAnew(story, ['p', 'q']);
+    foundAgain(story, ['p', 'q']);
     story.world.run(5_000);
     story.written(story.put('p', 'X'));
     expect(story.found(story.get('q')).values).toEqual(['X']);
   });
 
-  it('is not stopped by frames that its pods sent in the old one', () => {
+  it('frames replayed from the old cluster do not stop the new one', () => {
     const story = new Story({ seed: 3, storage: 3 });
     const { world } = story;
     const old = (['swim', 'merge'] as const).map((kind) => world.tap({ kind }, 'watch'));
     story.written(story.put('p', 'old'));
     world.run(3_000);
     for (const tap of old) expect(tap.seen).toBeGreaterThan(0);
-    foundedAnew(story, []);
+    foundAgain(story, []);
     for (let i = 0; i < 20; i++) {
       for (const tap of old) tap.replay();
       world.run(500);
@@ -61,14 +64,17 @@ describe('a cluster that is founded anew (rule 11)', () => {
 });
 
 // @rule 11
-describe('what clients were told before a cluster was founded anew on backups', () => {
+describe('contexts from before a cluster was founded again from backups', () => {
   const repair = { everyMs: 3_000, bytesPerSecond: 8_000_000, scrubRowsPerSecond: 100, reapEveryMs: 100_000 };
   const skew = () => ({ monoMs: 0, wallMs: 1.8e12 });
-  const areWhole = ({ world }: Story) =>
+  const becomeActive = ({ world }: Story) =>
     world.until(() => world.storage.every((id) => world.memberState(id) === 'active'), 60_000) !== undefined;
 
-  /** "three" was written when the backups had been made, and the new cluster has reaped since. */
-  function reaped() {
+  /**
+   * Writes "three" after the backups, restores the cluster from them, and waits for a reap round. `later` is
+   * a backup that has "three".
+   */
+  function restoredAndReaped() {
     const story = new Story({ seed: 15, storage: 3, repair, skew });
     const { world, A, B } = story;
     const one = story.written(story.put('p', 'one', { w: 3 }));
@@ -81,19 +87,19 @@ describe('what clients were told before a cluster was founded anew on backups', 
     for (const id of [...world.coordinators, ...world.storage]) world.crash(id);
     for (const [id, backup] of backups) world.restore(id, backup);
     for (const id of [...world.storage, ...world.coordinators]) world.start(id);
-    expect(areWhole(story)).toBe(true);
+    expect(becomeActive(story)).toBe(true);
     expect(world.until(() => world.newest?.reaped !== undefined, 400_000)).toBeDefined();
     world.run(20_000);
     return { story, context, later };
   }
 
-  it('is missed when it was in no backup: the new cluster has forgotten nothing of it', () => {
-    const { story, context } = reaped();
+  it('a session read fails for a write that no backup had, instead of taking it for reaped', () => {
+    const { story, context } = restoredAndReaped();
     expect(story.failed(story.get('p', { context })).code).toBe('stale_replicas');
   });
 
-  it('and was deleted since, stays deleted when a later backup brings it', () => {
-    const { story, context, later } = reaped();
+  it('a delete with a context from the old cluster still applies when a later backup restores the value', () => {
+    const { story, context, later } = restoredAndReaped();
     const { world, B } = story;
     const rounds = world.newest?.reaped?.atMs;
     story.written(story.remove('p', { context, w: 3 }));
@@ -101,7 +107,7 @@ describe('what clients were told before a cluster was founded anew on backups', 
     world.restore(B, later);
     world.start(B);
     world.run(5_000);
-    expect(areWhole(story)).toBe(true);
+    expect(becomeActive(story)).toBe(true);
     world.run(10_000);
     expect(world.newest?.reaped?.atMs).toBe(rounds);
     expect(story.found(story.get('p', { r: 3 })).values).toEqual([]);

@@ -4,15 +4,14 @@ import { keyNamed, Story } from '../story.ts';
 
 const repair = { everyMs: 3_000, bytesPerSecond: 8_000_000, scrubRowsPerSecond: 100 };
 
-/** What was right when it was proposed and is chosen when it is not any more (rule 11). */
 // @rule 11
-describe('a topology that was to be the next while there was no majority', () => {
-  it('does not replace a member that is back: it may have the only copy of what two were needed for', () => {
+describe('a topology proposed while there was no majority', () => {
+  it('a stale proposal does not replace a member that is back, which may hold the last copy of a quorum write', () => {
     const story = new Story({ seed: 1, storage: 3, repair });
     const { world, A, B, C } = story;
     world.crash(C);
     story.written(story.put('p', 'W', { w: 2, sloppy: false }));
-    // The power fails. C is up first, and A without its volume: on an empty directory.
+    // The power fails. C starts first, and A starts on an empty directory because its volume is missing.
     world.crash(A);
     world.crash(B);
     world.start(C);
@@ -20,7 +19,7 @@ describe('a topology that was to be the next while there was no majority', () =>
     world.start('empty');
     world.run(60_000);
     world.crash('empty');
-    // Now with its volume, and B has lost its own.
+    // A restarts with its volume, and then B loses its disk. Only A has W now.
     world.start(A);
     world.run(10_000);
     expect(world.memberState(A)).toBe('active');
@@ -31,7 +30,7 @@ describe('a topology that was to be the next while there was no majority', () =>
     expect([A, B, C].map((id) => story.holds(id))).toEqual([['W'], ['W'], ['W']]);
   });
 
-  it('nor with the vote of that very member: a disk that can vote is not lost', () => {
+  it("a member's own vote does not complete a stale proposal to replace its disk", () => {
     const story = new Story({ seed: 1, storage: 3, repair });
     const { world, A, B, C } = story;
     world.crash(C);
@@ -39,7 +38,8 @@ describe('a topology that was to be the next while there was no majority', () =>
     world.start('empty');
     const accept = world.tap({ kind: 'epochAccept' }, 'drop');
     expect(world.until(() => accept.seen > 0, 120_000)).toBeDefined();
-    // Whoever asked for that has accepted it, and the two others can make it a majority.
+    // The proposer has accepted the replacement. With the third member down, only C's vote could make a
+    // majority.
     world.crash('empty');
     world.crash(must(accept.frames[0], 'one was seen').from === A ? B : A);
     accept.stop();
@@ -48,7 +48,7 @@ describe('a topology that was to be the next while there was no majority', () =>
     expect(world.memberState(C)).toBe('active');
   });
 
-  it('does not do so either when whoever had accepted it alone comes back an hour later', () => {
+  it('a replacement that only its proposer accepted is not chosen when the proposer returns an hour later', () => {
     const story = new Story({ seed: 1, storage: 3, repair });
     const { world, A, B, C } = story;
     story.written(story.put('p', 'V', { w: 3 }));
@@ -70,7 +70,7 @@ describe('a topology that was to be the next while there was no majority', () =>
     expect([A, B, C].map((id) => world.memberState(id))).toEqual(['active', 'active', 'active']);
   });
 
-  it('does not end a move when the new owner has lost its disk meanwhile: the old one has everything still', () => {
+  it('a stale proposal does not finish a move after the new owner lost its disk, so the old owner keeps its rows', () => {
     const story = new Story({ seed: 2, storage: 2, replicas: 1, repair });
     const { world } = story;
     const keys = Array.from({ length: 60 }, (_, i) => keyNamed(`k${i}`));
@@ -80,12 +80,12 @@ describe('a topology that was to be the next while there was no majority', () =>
     world.run(3_000);
     expect(world.operator.change('n1', { verb: 'join', names: ['n3'] })).toBeUndefined();
     expect(world.until(() => world.newest?.move?.phase === 'switching', 120_000)).toBeDefined();
-    // n1 calls for the last step, and at that moment the other two are gone, one of them with its disk.
-    const asked = world.tap({ from: 'n1', kind: 'epochPrepare' }, 'drop');
-    expect(world.until(() => asked.seen > 0, 60_000)).toBeDefined();
+    // As n1 proposes the last step, the other two nodes crash, and n3 loses its disk.
+    const prepares = world.tap({ from: 'n1', kind: 'epochPrepare' }, 'drop');
+    expect(world.until(() => prepares.seen > 0, 60_000)).toBeDefined();
     world.crash('n2');
     world.crash('n3');
-    asked.stop();
+    prepares.stop();
     world.run(30_000);
     world.wipe('n3');
     world.start('n2');

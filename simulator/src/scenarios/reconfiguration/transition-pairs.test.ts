@@ -6,7 +6,10 @@ import { keyNamed, Story } from '../story.ts';
 const strict = { sloppy: false };
 const keys = Array.from({ length: 60 }, (_, i) => keyNamed(`k${i}`));
 
-/** n4 takes the key's slot from n1, and has fetched all that there is. The next step waits. */
+/**
+ * Starts a join in which n4 takes one key's slot from n1, and holds it in `phase` after n4 has fetched
+ * everything.
+ */
 function stoppedIn(phase: 'filling' | 'switching') {
   const story = new Story({ seed: 1, storage: 3 });
   const { world } = story;
@@ -31,10 +34,10 @@ function stoppedIn(phase: 'filling' | 'switching') {
 }
 
 // @rule 10
-describe('a write that the new owner of a slot misses after it was filled (rule 10)', () => {
-  it('is found by every quorum, though one of the two who acknowledged it loses its disk (seed 928394)', () => {
+describe("a write that a slot's new owner misses after it was filled (rule 10)", () => {
+  it('a write that the new owner missed is never reported as not found, although an acknowledging owner loses its disk', () => {
     const { story, world, key, nextStep } = stoppedIn('filling');
-    const unfed = world.tap(
+    const lostWrites = world.tap(
       { to: 'n4', kind: ['lead', 'merge', 'hintPage', 'rowsResponse', 'refillResponse'] },
       'drop',
     );
@@ -45,24 +48,25 @@ describe('a write that the new owner of a slot misses after it was filled (rule 
     nextStep.stop();
     expect(world.until(() => world.newest?.move?.phase === 'switching', 60_000)).toBeDefined();
 
-    // Of those who are read, n2 alone has it now. The other two are no quorum that could say "not found".
+    // Of the nodes that serve reads now, only n2 has X. n3 and n4 must not form a quorum that says "not
+    // found".
     expect(story.row('n4', 'rows', key)).toBeUndefined();
-    const unasked = world.tap({ to: 'n2', kind: 'read' }, 'drop');
-    const unfilled = world.tap({ to: 'n3', kind: ['rowsResponse', 'refillResponse'] }, 'drop');
+    const lostReads = world.tap({ to: 'n2', kind: 'read' }, 'drop');
+    const lostRefill = world.tap({ to: 'n3', kind: ['rowsResponse', 'refillResponse'] }, 'drop');
     world.start('n3');
     expect(world.until(() => world.memberState('n3') === 'refilling', 60_000)).toBeDefined();
     world.run(2_000);
     expect(story.response(story.get('q', { key, ...strict })).kind).toBe('failed');
 
-    for (const tap of [unfed, unasked, unfilled]) tap.stop();
+    for (const tap of [lostWrites, lostReads, lostRefill]) tap.stop();
     expect(world.until(() => world.newest?.move === undefined, 120_000)).toBeDefined();
     for (const owner of ['n2', 'n3', 'n4']) expect(story.row(owner, 'rows', key)).toBeDefined();
     expect(story.found(story.get('q', { key, ...strict })).values).toEqual(['X']);
   });
 
-  it('outlives the loss of one of those disks when the old owner drops its row', () => {
+  it('a write that the new owner missed survives a disk loss and the old owner dropping its row', () => {
     const { story, world, key, nextStep } = stoppedIn('switching');
-    const unfed = world.tap({ to: 'n4', kind: ['lead', 'merge', 'hintPage', 'rowsResponse'] }, 'drop');
+    const lostWrites = world.tap({ to: 'n4', kind: ['lead', 'merge', 'hintPage', 'rowsResponse'] }, 'drop');
     story.written(story.put('p', 'X', { key, ...strict }));
     world.crash('p');
     world.run(50);
@@ -71,7 +75,7 @@ describe('a write that the new owner of a slot misses after it was filled (rule 
     world.wipe('n3');
     nextStep.stop();
     expect(world.until(() => story.row('n1', 'rows', key) === undefined, 60_000)).toBeDefined();
-    unfed.stop();
+    lostWrites.stop();
     world.start('n3');
     expect(world.until(() => world.memberState('n3') === 'active', 120_000)).toBeDefined();
     world.crash('n2');

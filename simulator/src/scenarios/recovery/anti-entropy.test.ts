@@ -4,12 +4,12 @@ import { locate } from '@circlet/storage/core/hints/hint-ledger.ts';
 import { keyNamed, Story } from '../story.ts';
 
 const repair = { everyMs: 5_000, bytesPerSecond: 8_000_000, scrubRowsPerSecond: 100 };
-/** Everybody has compared with everybody. */
+/** Long enough for every pair of owners to compare their trees. */
 const ROUNDS_MS = 30_000;
 const keys = (count: number, name = 'k') => Array.from({ length: count }, (_, i) => keyNamed(`${name}${i}`));
 
-describe('owners become equal without a read (I3)', () => {
-  it('when one was cut off while the others took writes, and nobody held hints for it', () => {
+describe('convergence without reads (invariant 3)', () => {
+  it('anti-entropy delivers the writes that a partitioned owner missed, when no hints exist', () => {
     const story = new Story({ seed: 1, storage: 3, repair });
     const { world, A, B, C } = story;
     world.isolate(C);
@@ -21,34 +21,40 @@ describe('owners become equal without a read (I3)', () => {
   });
 
   it.each([
-    ['that is asked for it', 'owner'],
-    ['that is about to send it', 'other'],
-  ])('and a damaged row is repaired without the scrub by an owner %s (seed 939693)', (_, quiet) => {
-    const story = new Story({ seed: 1, storage: 3, repair });
-    const { world, A, B, C } = story;
-    const all = keys(40);
-    for (const key of all) story.written(story.put('p', 'v', { key, w: 3 }));
-    world.tap({ from: 'p', to: C }, 'drop');
-    // C compares with B alone, as when that walk is always under way at the turn of A.
-    world.tap({ kind: 'treeRoots', from: [A, quiet === 'owner' ? B : C] }, 'drop');
-    world.tap({ kind: 'treeRoots', to: A }, 'drop');
-    world.run(5_000);
-    story.written(story.put('p', 'V', { w: 2 }));
-    world.crash('p');
-    story.corrupt(B);
-    expect(story.holds(C)).toEqual([]);
-    world.run(ROUNDS_MS);
-    expect(story.holds(C)).toEqual(['V']);
-  });
+    ['when a peer requests it', 'owner'],
+    ['when it is about to send it', 'other'],
+  ])(
+    'an owner repairs a corrupt row that anti-entropy finds %s, without waiting for the scrub',
+    (_, quiet) => {
+      const story = new Story({ seed: 1, storage: 3, repair });
+      const { world, A, B, C } = story;
+      const all = keys(40);
+      for (const key of all) story.written(story.put('p', 'v', { key, w: 3 }));
+      world.tap({ from: 'p', to: C }, 'drop');
+      // Let C compare only with B, as if that exchange were always running when A starts one.
+      world.tap({ kind: 'treeRoots', from: [A, quiet === 'owner' ? B : C] }, 'drop');
+      world.tap({ kind: 'treeRoots', to: A }, 'drop');
+      world.run(5_000);
+      story.written(story.put('p', 'V', { w: 2 }));
+      world.crash('p');
+      story.corrupt(B);
+      expect(story.holds(C)).toEqual([]);
+      world.run(ROUNDS_MS);
+      expect(story.holds(C)).toEqual(['V']);
+    },
+  );
 
-  it('while what they send a third never arrives', () => {
+  it('anti-entropy repairs one owner while everything sent to another owner is lost', () => {
     const story = new Story({
       seed: 1,
       storage: 3,
       repair: { ...repair, bytesPerSecond: 64 * 1024, scrubRowsPerSecond: 5 },
     });
     const { world } = story;
-    world.tap({ to: 'n2', where: (of) => of.kind === 'rowsResponse' || of.kind === 'merge' }, 'drop');
+    world.tap(
+      { to: 'n2', where: (message) => message.kind === 'rowsResponse' || message.kind === 'merge' },
+      'drop',
+    );
     world.partition('p', 'n2');
     world.run(10_000);
     for (const key of keys(30, 'large')) story.written(story.put('p', 'a'.repeat(100_000), { key, w: 2 }));
@@ -67,13 +73,13 @@ describe('owners become equal without a read (I3)', () => {
     expect(lacking()).toHaveLength(0);
   });
 
-  it('and walks that bring nothing, for a row that has vanished under its tree, keep no other owner waiting', () => {
-    // Whose turn falls into whose walk is drawn once, when pods start.
+  it('fruitless exchanges over a row that is in the tree but not on disk do not starve another owner', () => {
+    // The nodes' exchange schedules are drawn at startup, so try several seeds.
     for (let seed = 1; seed <= 12; seed++) {
       const story = new Story({ seed, storage: 3, repair: { ...repair, everyMs: 3_000 } });
       const { world, B, C } = story;
-      const rests = world.tap({ kind: 'treeRoots', from: story.A }, 'drop');
-      const unheard = world.tap({ kind: 'treeRoots', to: story.A }, 'drop');
+      const fromA = world.tap({ kind: 'treeRoots', from: story.A }, 'drop');
+      const toA = world.tap({ kind: 'treeRoots', to: story.A }, 'drop');
       world.tap({ from: 'p', to: C }, 'drop');
       world.run(5_000);
       story.written(story.put('p', 'V', { w: 2 }));
@@ -83,15 +89,15 @@ describe('owners become equal without a read (I3)', () => {
       store.delete('rows', locate(story.key));
       store.commit();
       world.run(7_000);
-      rests.stop();
-      unheard.stop();
+      fromA.stop();
+      toA.stop();
       expect(story.holds(C)).toEqual([]);
       world.run(ROUNDS_MS);
       expect(story.holds(C), `seed ${seed}`).toEqual(['V']);
     }
   });
 
-  it('and what was deleted on one side of a partition stays deleted on both', () => {
+  it('a value that was deleted on one side of a partition stays deleted on both after anti-entropy', () => {
     const story = new Story({ seed: 2, storage: 3, repair });
     const { world, A, B, C } = story;
     const context = story.written(story.put('p', 'V', { w: 3 }));
@@ -106,7 +112,7 @@ describe('owners become equal without a read (I3)', () => {
     expect(story.ownersAgree()).toBe(true);
   });
 
-  it('when both sides of a partition were written: both have both', () => {
+  it('anti-entropy merges the writes from both sides of a partition into siblings on every owner', () => {
     const story = new Story({ seed: 3, storage: 3, repair });
     const { world, A, B, C } = story;
     world.partition(['p', A], ['q', B, C]);
@@ -117,7 +123,7 @@ describe('owners become equal without a read (I3)', () => {
     for (const node of [A, B, C]) expect(story.holds(node)).toEqual(['left', 'right']);
   });
 
-  it('when an owner has lost its rows, and whoever sends them dies in the middle', () => {
+  it("anti-entropy restores an owner's lost rows although its sources restart midway", () => {
     const story = new Story({ seed: 4, storage: 3, repair: { ...repair, bytesPerSecond: 20_000 } });
     const { world, A, B, C } = story;
     for (const key of keys(300)) story.written(story.put('p', 'v'.repeat(100), { key, w: 3 }));
@@ -137,8 +143,8 @@ describe('owners become equal without a read (I3)', () => {
   });
 });
 
-describe('a damaged row (I14)', () => {
-  it('that nobody reads is found, repaired and vouches again', () => {
+describe('the scrub (invariant 14)', () => {
+  it('a corrupt row that no client reads is found, repaired and becomes authoritative again', () => {
     const story = new Story({ seed: 5, storage: 3, repair });
     const { world, A, B } = story;
     story.written(story.put('p', 'V', { w: 3 }));
@@ -150,16 +156,16 @@ describe('a damaged row (I14)', () => {
     expect([story.isSuspect(A), story.row(A)?.digest]).toEqual([false, story.row(B)?.digest]);
   });
 
-  // Seed 2534 of 923cbd2: the second damage was counted as if it had been the first, and the row given up for lost.
-  it('that was replaced and goes bad again has its wait before it again', () => {
+  // If the first wait still counted, the row would be declared lost too early.
+  it('a repaired row that becomes corrupt again waits the full period again', () => {
     const story = new Story({ seed: 7, storage: 4, replicas: 2, repair: { ...repair, everyMs: 1_000 } });
     const { world, A, B } = story;
     story.written(story.put('p', 'V', { w: 2 }));
     story.corrupt(A);
-    // Found, and replaced by what the other owner has.
+    // The scrub finds the row, and it is replaced by B's copy.
     world.until(() => story.row(A) !== undefined, 120_000);
     world.run(1_000);
-    // Of these two nobody knows yet.
+    // Neither of the next two corruptions has been detected yet.
     story.corrupt(B);
     world.run(16_000);
     story.corrupt(A);
@@ -170,8 +176,8 @@ describe('a damaged row (I14)', () => {
   });
 });
 
-describe('the trees', () => {
-  it('are there at once after a clean stop, and are summed again after a crash', () => {
+describe('Merkle trees', () => {
+  it('Merkle trees are reused after a clean stop, and rebuilt after a crash', () => {
     const story = new Story({ seed: 6, storage: 3, repair });
     const { world, A } = story;
     story.written(story.put('p', 'V', { w: 3 }));

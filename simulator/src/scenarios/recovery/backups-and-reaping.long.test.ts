@@ -6,10 +6,6 @@ import { afterEach, describe, expect, it, onTestFinished, vi } from 'vitest';
 import { SqliteDisk } from '../../world/disks/sqlite-disk.ts';
 import { keyNamed, Story } from '../story.ts';
 
-/**
- * Backups that are older than the last reap round: they have what was deleted and forgotten since, and may have what nobody else has
- * any more. Most of these were found by an adversary (2026-12-23).
- */
 const strict = { sloppy: false } as const;
 const deleted = keyNamed('deleted');
 const options = {
@@ -23,17 +19,17 @@ function untilReaped({ world }: Story): void {
   world.run(10_000);
 }
 
-function untilWhole({ world }: Story): void {
-  const isWhole = () => world.storage.every((id) => world.memberState(id) === 'active');
-  expect(world.until(isWhole, 300_000)).toBeDefined();
+function untilActive({ world }: Story): void {
+  const areActive = () => world.storage.every((id) => world.memberState(id) === 'active');
+  expect(world.until(areActive, 300_000)).toBeDefined();
 }
 
-function untilTakenBack({ world }: Story, id: string): void {
+function untilRefilling({ world }: Story, id: string): void {
   expect(world.until(() => world.memberState(id) === 'refilling', 60_000)).toBeDefined();
 }
 
-/** `V` is there, and what was deleted since the backups has been reaped. */
-function reaped(seed: number) {
+/** Writes V and a second key, backs up every node, then deletes the second key and waits for a reap round. */
+function backedUpAndReaped(seed: number) {
   const story = new Story({ seed, ...options });
   const { world } = story;
   story.written(story.put('p', 'V', { w: 3 }));
@@ -42,7 +38,7 @@ function reaped(seed: number) {
   story.written(story.remove('p', { key: deleted, context, w: 3 }));
   untilReaped(story);
   const restore = (id: string) => {
-    world.restore(id, must(backups.get(id), 'all have one'));
+    world.restore(id, must(backups.get(id), 'every node has a backup'));
     world.start(id);
   };
   return { story, restore };
@@ -51,33 +47,33 @@ function reaped(seed: number) {
 afterEach(() => void vi.restoreAllMocks());
 
 describe('backups from before a reap round', () => {
-  it('are all that is left of a key whose owners all lost their disks, and bring it back', () => {
-    const { story, restore } = reaped(5);
+  it('old backups restore a key whose owners all lost their disks', () => {
+    const { story, restore } = backedUpAndReaped(5);
     for (const id of story.owners) story.world.crash(id);
     for (const id of story.owners) restore(id);
-    untilWhole(story);
+    untilActive(story);
     expect(story.found(story.get('p', { r: 3 })).values).toEqual(['V']);
   });
 
-  it('do so also when the pods have come up on empty disks before, and were whole with nothing', () => {
-    const { story, restore } = reaped(5);
+  it('old backups restore a key even after its owners were refilled from empty disks', () => {
+    const { story, restore } = backedUpAndReaped(5);
     const { world, owners } = story;
     for (const id of owners) world.crash(id);
     for (const id of owners) world.wipe(id);
     for (const id of owners) world.start(id);
-    untilTakenBack(story, must(owners.at(-1), 'an owner'));
+    untilRefilling(story, must(owners.at(-1), 'an owner'));
     expect(world.logCount('all_copies_lost')).toBeGreaterThan(0);
-    untilWhole(story);
+    untilActive(story);
     for (const id of owners) {
       world.crash(id);
       restore(id);
-      untilTakenBack(story, id);
-      untilWhole(story);
+      untilRefilling(story, id);
+      untilActive(story);
     }
     expect(story.found(story.get('p', { r: 3 })).values).toEqual(['V']);
   });
 
-  it('and when the first that is restored did not have it yet', () => {
+  it('a later backup restores a key that the first restored backup lacked', () => {
     const story = new Story({ seed: 9, ...options });
     const { world, A, B, C } = story;
     const early = world.takeBackup(A);
@@ -90,36 +86,36 @@ describe('backups from before a reap round', () => {
     world.restore(A, early);
     for (const id of [B, C]) world.wipe(id);
     for (const id of [A, B, C]) world.start(id);
-    untilTakenBack(story, A);
-    untilWhole(story);
+    untilRefilling(story, A);
+    untilActive(story);
     world.crash(B);
     world.restore(B, late);
     world.start(B);
-    untilTakenBack(story, B);
-    untilWhole(story);
+    untilRefilling(story, B);
+    untilActive(story);
     expect(story.found(story.get('p', { r: 3 })).values).toEqual(['V']);
   });
 
-  it('wait for an owner that was away, and undo no delete that it knows to be forgotten', () => {
-    const { story, restore } = reaped(6);
+  it('a node restored from an old backup waits for the other owners, and then drops a value that they reaped', () => {
+    const { story, restore } = backedUpAndReaped(6);
     const { world } = story;
     const [first = '', ...others] = story.preferences(deleted).owners;
     for (const id of [first, ...others]) world.crash(id);
     restore(first);
-    untilTakenBack(story, first);
+    untilRefilling(story, first);
     world.run(30_000);
     expect(story.holds(first, deleted)).toEqual(['gone']);
-    const asked = story.get('p', { ...strict, key: deleted, timeoutMs: 500 });
-    expect(story.failed(asked)).toMatchObject({ got: 0 });
+    const read = story.get('p', { ...strict, key: deleted, timeoutMs: 500 });
+    expect(story.failed(read)).toMatchObject({ got: 0 });
     for (const id of others) world.start(id);
-    untilWhole(story);
+    untilActive(story);
     for (const id of [first, ...others]) expect(story.holds(id, deleted)).toEqual([]);
     expect(story.found(story.get('p', { r: 3 })).values).toEqual(['V']);
   });
 
-  it('are not dropped any further when the only owner dies that has what they have', () => {
-    type Step = (this: ThrottledScan, ...of: Parameters<ThrottledScan['runSlice']>) => void;
-    const { runSlice } = ThrottledScan.prototype as { readonly runSlice: Step };
+  it('a restored node stops dropping old rows when the only intact owner dies', () => {
+    type RunSlice = (this: ThrottledScan, ...args: Parameters<ThrottledScan['runSlice']>) => void;
+    const { runSlice } = ThrottledScan.prototype as { readonly runSlice: RunSlice };
     const story = new Story({ seed: 7, ...options });
     const { world, A, B, C } = story;
     const vnodeOfKey = (key: FullKey) => vnodeOf(positionOf(key), world.newest?.owners.length ?? 0);
@@ -131,7 +127,7 @@ describe('backups from before a reap round', () => {
     const backup = world.takeBackup(A);
     story.written(story.remove('p', { key: deleted, context, w: 3 }));
     untilReaped(story);
-    // As if there were a thousand times as many.
+    // Slow the scan down, as if there were a thousand times as many rows.
     vi.spyOn(ThrottledScan.prototype, 'runSlice').mockImplementation(function (this: ThrottledScan, take) {
       runSlice.call(this, take, 1 / 1_000);
     });
@@ -148,7 +144,7 @@ describe('backups from before a reap round', () => {
     expect([left > 0, held()]).toEqual([true, left]);
   });
 
-  it('are sorted once: a disk that was replaced before that was done is wanted no more', () => {
+  it('a restored disk that was replaced before it had dropped its old rows brings nothing back when it is reattached', () => {
     const story = new Story({ seed: 6, ...options });
     const { world } = story;
     const [A = ''] = story.preferences(deleted).owners;
@@ -164,7 +160,7 @@ describe('backups from before a reap round', () => {
     world.wipe(A);
     world.start(A);
     world.run(30_000);
-    untilWhole(story);
+    untilActive(story);
     story.written(story.remove('p', { key: deleted, context, w: 3 }));
     untilReaped(story);
     world.crash(A);
@@ -174,7 +170,7 @@ describe('backups from before a reap round', () => {
     expect(story.found(story.get('p', { r: 2, key: deleted })).values).toEqual([]);
   });
 
-  it('of one copy of each key are taken at once, whoever else is down', () => {
+  it('with one replica, an old backup is accepted at once, although another member is down', () => {
     const story = new Story({ seed: 3, ...options, storage: 5, replicas: 1 });
     const { world, A } = story;
     story.written(story.put('p', 'V', { w: 1 }));
@@ -196,7 +192,7 @@ describe('backups from before a reap round', () => {
     expect(story.found(story.get('p', { r: 1 })).values).toEqual(['V']);
   });
 
-  it('bring nothing back while the owner of a slot before its last move is there', () => {
+  it("an old backup brings no reaped value back while the slot's previous owner in a move is intact", () => {
     const story = new Story({ seed: 2, ...options, replicas: 2 });
     const { world } = story;
     const keys = Array.from({ length: 60 }, (_, i) => keyNamed(`k${i}`));
@@ -210,30 +206,30 @@ describe('backups from before a reap round', () => {
     const moved = world.tap({ kind: 'moved' }, 'drop');
     world.run(5_000);
     const { owners, members, move } = must(world.newest, 'a topology');
-    // n1 has come to own it, and the other owner has a backup of it.
-    const of = (key: FullKey) => {
+    // Returns the key's other owner, if n1 has just become an owner and the other owner's backup has the key.
+    const otherOwnerOf = (key: FullKey) => {
       const vnode = vnodeOf(positionOf(key), owners.length);
-      const its = (owners[vnode] ?? []).map((i) => members[i]?.name ?? '');
-      const other = its.find((name) => name !== 'n1') ?? '';
+      const names = (owners[vnode] ?? []).map((i) => members[i]?.name ?? '');
+      const other = names.find((name) => name !== 'n1') ?? '';
       const isMoved = move?.transitionReplicas[vnode]?.some((i) => i < members.length) === true;
-      return its.includes('n1') && isMoved && story.preferences(key).owners.includes(other)
+      return names.includes('n1') && isMoved && story.preferences(key).owners.includes(other)
         ? other
         : undefined;
     };
     const key = must(
-      keys.find((each) => of(each) !== undefined),
+      keys.find((each) => otherOwnerOf(each) !== undefined),
       'a key that moves',
     );
-    const other = must(of(key), 'its other owner');
+    const other = must(otherOwnerOf(key), 'its other owner');
     world.crash('n1');
     world.crash(other);
     world.wipe('n1');
-    world.restore(other, must(backups.get(other), 'all have one'));
+    world.restore(other, must(backups.get(other), 'every node has a backup'));
     world.start('n1');
     world.start(other);
     world.run(60_000);
     moved.stop();
-    untilWhole(story);
+    untilActive(story);
     world.run(10_000);
     expect(story.found(story.get('p', { r: 2, key })).values).toEqual([]);
   });
@@ -256,13 +252,13 @@ it('a backup from after the last reap round brings back a write that only it has
   world.run(1_000);
   expect([story.holds(B), story.holds(C)]).toEqual([[], []]);
   world.start(A);
-  untilTakenBack(story, A);
-  untilWhole(story);
+  untilRefilling(story, A);
+  untilActive(story);
   expect(story.found(story.get('q', { r: 3 })).values).toEqual(['V']);
 });
 
-it.each(['was put back', 'had its log cut'])(
-  'a backup made during a round undoes no delete, though its disk %s since it told what it had',
+it.each(['was rolled back', 'had its WAL truncated'])(
+  'a backup taken during a reap round undoes no delete, although its disk %s after it reported to the round',
   (how) => {
     const disks = (id: string) => {
       const disk = new SqliteDisk(id);
@@ -275,17 +271,17 @@ it.each(['was put back', 'had its log cut'])(
     story.written(story.remove('p', { key: deleted, context: other, w: 3 }));
     const context = story.written(story.put('p', 'gone', { w: 3 }));
     world.run(2_000);
-    const older = how === 'was put back' ? world.cloneDisk('n2') : undefined;
-    const called = world.tap({ kind: 'reapRequest' }, 'watch');
-    expect(world.until(() => called.seen > 0, 400_000)).toBeDefined();
+    const older = how === 'was rolled back' ? world.cloneDisk('n2') : undefined;
+    const requests = world.tap({ kind: 'reapRequest' }, 'watch');
+    expect(world.until(() => requests.seen > 0, 400_000)).toBeDefined();
     world.run(100);
     story.written(story.remove('p', { context, w: 3 }));
-    const told = world.tap({ from: 'n2', kind: 'reapReport' }, 'watch');
+    const reports = world.tap({ from: 'n2', kind: 'reapReport' }, 'watch');
     const slow = world.tap({ from: 'n3', kind: 'reapReport' }, 'drop');
-    expect(world.until(() => told.seen > 0, 10_000)).toBeDefined();
+    expect(world.until(() => reports.seen > 0, 10_000)).toBeDefined();
     world.run(1);
     world.crash('n2');
-    // Five frames from the end: the delete goes, and the put stays.
+    // Flip a bit five WAL frames from the end, which loses the delete and keeps the put.
     if (older === undefined) world.changeDisk('n2', (disk) => void disk.flipWalBit?.(() => 0.6));
     else world.replaceDisk('n2', older);
     world.start('n2');
@@ -297,23 +293,23 @@ it.each(['was put back', 'had its log cut'])(
     untilReaped(story);
     world.restore('n2', backup);
     world.start('n2');
-    untilTakenBack(story, 'n2');
-    untilWhole(story);
+    untilRefilling(story, 'n2');
+    untilActive(story);
     expect(story.found(story.get('p', { r: 3 })).values).toEqual([]);
   },
 );
 
-it('a backup made during a round by a disk that had its part in it brings back a write that only it has', () => {
+it('a backup taken during a reap round, after its disk reported to the round, restores a write that only it has', () => {
   const story = new Story({ seed: 1, ...options, storage: 3 });
   const { world } = story;
   const context = story.written(story.put('p', 'gone', { w: 3 }));
   story.written(story.remove('p', { context, w: 3 }));
-  const told = world.tap({ from: 'n2', kind: 'reapReport' }, 'watch');
+  const reports = world.tap({ from: 'n2', kind: 'reapReport' }, 'watch');
   const slow = world.tap({ from: 'n3', kind: 'reapReport' }, 'drop');
-  expect(world.until(() => told.seen > 0, 400_000)).toBeDefined();
+  expect(world.until(() => reports.seen > 0, 400_000)).toBeDefined();
   world.run(100);
   world.partition(['p', 'n2'], ['n1', 'n3']);
-  // Until the coordinator leads nothing through those whom it cannot reach.
+  // Wait until the coordinator stops choosing unreachable nodes as the lead.
   world.run(5_000);
   story.written(story.put('p', 'V', { w: 1 }));
   expect(world.newest?.reaping).toBeDefined();
@@ -327,7 +323,7 @@ it('a backup made during a round by a disk that had its part in it brings back a
   expect([story.holds('n1'), story.holds('n3')]).toEqual([[], []]);
   world.restore('n2', backup);
   world.start('n2');
-  untilTakenBack(story, 'n2');
-  untilWhole(story);
+  untilRefilling(story, 'n2');
+  untilActive(story);
   expect(story.found(story.get('q', { r: 3 })).values).toEqual(['V']);
 });

@@ -14,7 +14,7 @@ const ROUNDS = 250;
 const FLIPS_MAX = 150;
 const KEYS = Array.from({ length: 120 }, (_, i) => keyNamed(`k${i}`));
 
-/** Flips so many bits anywhere in main file and log, or cuts one of them short; how many times. */
+/** Flips random bits in the database file and the WAL, or truncates them. Returns the number of faults. */
 function rot(disk: SqliteDisk, random: () => number): number {
   let done = 0;
   disk.damage((_, bytes) => {
@@ -33,7 +33,7 @@ function rot(disk: SqliteDisk, random: () => number): number {
   return done;
 }
 
-it('thousands of bits that turn in the files of one replica of three change no answer, spread nowhere, and are repaired (I14)', () => {
+it('thousands of bit flips in the files of one of three replicas change no response, do not spread, and are repaired (invariant 14)', () => {
   const story = new Story({
     seed: 14,
     storage: 3,
@@ -55,14 +55,14 @@ it('thousands of bits that turn in the files of one replica of three change no a
   story.settle();
   const pick = (at: number) => must(written[at % written.length], 'there are keys');
 
-  let damaged = 0;
+  let faults = 0;
   let answered = 0;
   let refused = 0;
   for (let round = 0; round < ROUNDS; round++) {
     if (round % 3 === 0) world.stop('n1');
     else world.crash('n1');
     world.changeDisk('n1', () => {
-      damaged += rot(first, random);
+      faults += rot(first, random);
     });
     world.start('n1');
     for (let i = 0; i < 12; i++) {
@@ -76,22 +76,22 @@ it('thousands of bits that turn in the files of one replica of three change no a
       }
       world.run(i === 5 ? 10_000 : 300);
     }
-    // Something goes into the log of each life.
+    // Write in every boot, so that the WAL is never empty.
     for (let i = 0; i < 4; i++) {
-      const of = pick(7 * round + i);
-      of.value = `round ${round}`.padEnd(20 + 50 * i, '.');
-      of.context = story.written(story.put('p', of.value, { key: of.key, context: of.context }));
+      const entry = pick(7 * round + i);
+      entry.value = `round ${round}`.padEnd(20 + 50 * i, '.');
+      entry.context = story.written(story.put('p', entry.value, { key: entry.key, context: entry.context }));
     }
-    // Now and then it comes to an end with one damage before the next.
+    // Every fifth round, let the node finish its recovery before the next damage.
     if (round % 5 === 4) world.until(() => world.memberState('n1') === 'active', 120_000);
   }
-  expect(damaged).toBeGreaterThan(10_000);
-  // Both ways of repair: of rows, and of a file that was set aside.
+  expect(faults).toBeGreaterThan(10_000);
+  // Both kinds of repair happened: of single rows, and of a quarantined file by a refill.
   for (const event of ['row_suspect', 'refilled'])
     expect(world.logCounts.get(event) ?? 0).toBeGreaterThan(15);
   expect(answered).toBeGreaterThan(0.95 * (answered + refused));
 
-  // Whoever runs pods starts one that ends by itself.
+  // Restart the node when it exits, as an orchestrator would.
   for (let i = 0; i < 60; i++) {
     if (!world.isRunning('n1')) world.start('n1');
     world.run(10_000);
@@ -104,5 +104,5 @@ it('thousands of bits that turn in the files of one replica of three change no a
   }
 }, 120_000);
 
-/** As a story shows values. */
+/** `Story` truncates values to 40 bytes. */
 const shown = (value: string) => value.slice(0, 40);

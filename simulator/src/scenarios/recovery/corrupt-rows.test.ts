@@ -2,10 +2,11 @@ import { TIMEOUT_MS_MAX } from '@circlet/shared/protocol/limits.ts';
 import { describe, expect, it } from 'vitest';
 import { Story } from '../story.ts';
 
-describe('a damaged row that was repaired', () => {
-  // A leads U and acknowledges it, its row is damaged, and a read repairs it from B and C, which do not have U yet. Then C gets
-  // it: U is acknowledged by A and C. If A vouched for what it has now, a read of A and B would miss U with R+W > N.
-  it('does not vouch while a write that it acknowledged may be on its way, however long that takes', () => {
+describe('a repaired corrupt row', () => {
+  // A leads and acknowledges U. Its row becomes corrupt, and a read repairs it from B and C, which lack U.
+  // Then C receives U, so the write succeeds with A and C. If A were authoritative now, a read of A and B
+  // would miss U although R + W > N.
+  it('a repaired row is not authoritative while a write that it acknowledged may still be in flight', () => {
     const story = new Story({ seed: 1, storage: 3 });
     const { world, A, B, C } = story;
     const strict = { sloppy: false };
@@ -38,7 +39,7 @@ describe('a damaged row that was repaired', () => {
     expect([story.isSuspect(A), story.holds(A)]).toEqual([false, ['U', 'V']]);
   });
 
-  it('is not healed by what was read long ago, by a coordinator that stood still since', () => {
+  it('a coordinator that was frozen does not clear a suspect row with replies from before the freeze', () => {
     const story = new Story({ seed: 2, storage: 3 });
     const { world, A, C } = story;
     story.written(story.put('p', 'V', { w: 3 }));
@@ -59,7 +60,7 @@ describe('a damaged row that was repaired', () => {
     expect(story.isSuspect(A)).toBe(true);
   });
 
-  it('waits anew after a restart, and is healed by the first read after that', () => {
+  it("a restart begins a suspect row's wait again, and the first read after the wait clears it", () => {
     const story = new Story({ seed: 3, storage: 3 });
     const { world, A } = story;
     const read = () => {
@@ -80,7 +81,7 @@ describe('a damaged row that was repaired', () => {
     expect(story.isSuspect(A)).toBe(false);
   });
 
-  it('keeps its history short though it is written for long before anybody reads it', () => {
+  it('a suspect row keeps a short history through many writes without a read', () => {
     const story = new Story({ seed: 4, storage: 3 });
     const { A } = story;
     let context = story.written(story.put('p', 'first'));
@@ -91,8 +92,9 @@ describe('a damaged row that was repaired', () => {
     expect(story.found(story.get('q')).values).toEqual(['v49']);
   });
 
-  // Found by the simulator (seed 3 of the swarm as it was on 2026-11-27): each waited for the other to be whole, for ever.
-  it('vouches again though another owner was damaged too: what both have lost, waiting does not bring back', () => {
+  // If each waited for the other to be authoritative, both would wait forever, and waiting cannot recover
+  // what both have lost.
+  it("a suspect row becomes authoritative again although a second owner's row was corrupt too", () => {
     const story = new Story({ seed: 6, storage: 3 });
     const { A, B } = story;
     const read = () => {
@@ -113,7 +115,7 @@ describe('a damaged row that was repaired', () => {
     expect(story.ownersAgree()).toBe(true);
   });
 
-  it('shows what only it has, and the others keep it', () => {
+  it('a write that only a suspect row has is repaired onto the other owners', () => {
     const story = new Story({ seed: 7, storage: 3 });
     const { world, A, B, C } = story;
     story.written(story.put('p', 'V', { w: 3 }));
@@ -134,7 +136,7 @@ describe('a damaged row that was repaired', () => {
     expect(story.isSuspect(A)).toBe(true);
   });
 
-  it('costs digest reads no more than a digest once it is equal, and does not keep others from being asked', () => {
+  it('a suspect replica sends only a digest once it matches, and does not prevent a hedge', () => {
     const story = new Story({ seed: 8, storage: 3 });
     const { world, A, C } = story;
     const context = story.written(story.put('p', 'V', { w: 3 }));
@@ -149,15 +151,15 @@ describe('a damaged row that was repaired', () => {
     const fromC = world.tap({ from: C, to: 'q', kind: 'readReply' }, 'watch');
     for (let i = 0; i < 10; i++) story.found(story.get('q'));
     expect(fromC.frames.reduce((sum, { bytes }) => sum + bytes.length, 0)).toBeLessThan(10_000);
-    // The one with the state is late: the suspect's is no reason not to hedge.
+    // The owner that sends the state is slow. The suspect's reply is no reason to skip the hedge.
     world.tap({ from: A, to: 'q', kind: 'readReply' }, { delayMs: 3_000 });
     const call = story.get('q', { r: 1 });
     story.found(call);
     expect(call.tookMs).toBeLessThan(100);
   });
 
-  // Found by the simulator (seed 5006 of 4d1fa20): a row that said nothing was left, and differed from none for ever.
-  it('is gone when it is whole and nobody has anything: its owners are equal, and there is an alarm', () => {
+  // An empty row would differ forever from the missing rows of the other owners.
+  it('a corrupt row that no other owner has is removed after the wait, with an alarm', () => {
     const story = new Story({ seed: 9, storage: 3 });
     const { world, A, B, C } = story;
     const lost = world.tap({ to: [B, C], kind: 'merge', times: 2 }, 'drop');
@@ -179,8 +181,8 @@ describe('a damaged row that was repaired', () => {
     expect(story.found(story.get('q', { r: 3, sloppy: false }))).toMatchObject({ values: [], tombstones: 0 });
   });
 
-  // B and C may each have what A and the other lack. Without C nobody can tell what A has lost.
-  it('does not vouch while another owner is away: values are answered in sloppy mode, nothing else is, until it is back', () => {
+  // C may hold a write that only it and A had, so without C there is no telling what A has lost.
+  it('a suspect row stays suspect while another owner is down: sloppy reads of a value succeed, strict reads and "not found" fail', () => {
     const story = new Story({ seed: 5, storage: 3 });
     const { world, A, B, C } = story;
     const strict = { sloppy: false };
@@ -204,7 +206,7 @@ describe('a damaged row that was repaired', () => {
     expect(story.row(A)?.digest).toBe(story.row(B)?.digest);
     expect(story.failed(story.get('q'))).toMatchObject({ code: 'quorum_unavailable', need: 2, got: 1 });
     expect(story.failed(story.remove('q'))).toMatchObject({ outcome: 'none' });
-    // Writes that name what they replace need no read, and go on.
+    // Writes that send a context need no read, so they still succeed.
     const again = story.written(story.put('p', 'X', { context: deleted, ...strict }));
     story.written(story.remove('p', { context: again, ...strict }));
     world.restart(C);

@@ -5,9 +5,9 @@ import { locate } from '@circlet/storage/core/hints/hint-ledger.ts';
 import { describe, expect, it } from 'vitest';
 import { keyNamed, Story } from '../story.ts';
 
-/** Not the first that is asked about. */
+/** Not the first vnode that the refill requests. */
 const VNODE = 3;
-/** Three keys that follow each other in one part of a vnode. */
+/** Three keys that are adjacent in one range of that vnode. */
 const neighbours = Array.from({ length: 20_000 }, (_, i) => keyNamed(`k${i}`))
   .filter((key) => vnodeOf(positionOf(key), 256) === 16 * VNODE)
   .toSorted((a, b) => locate(a).prefix - locate(b).prefix);
@@ -15,21 +15,21 @@ const first = must(neighbours[0], 'a key');
 const key = must(neighbours[1], 'a key');
 const last = must(neighbours[2], 'a key');
 
-const asksTheirVnode = (of: Message) => of.kind === 'refillRequest' && of.vnode === VNODE;
-const asksAnotherVnode = (of: Message) => of.kind === 'refillRequest' && of.vnode !== VNODE;
-const pageOfTwo = (page: number) => (of: Message) =>
-  of.kind === 'refillResponse' && of.pages === 2 && of.page === page;
+const isForVnode = (message: Message) => message.kind === 'refillRequest' && message.vnode === VNODE;
+const isForAnotherVnode = (message: Message) => message.kind === 'refillRequest' && message.vnode !== VNODE;
+const pageOfTwo = (page: number) => (message: Message) =>
+  message.kind === 'refillResponse' && message.pages === 2 && message.page === page;
 
 // @rule 13
-describe('a question of a refill that is answered twice, and each answer loses another page (rule 13)', () => {
+describe('a refill request that is answered twice, with a different page lost each time (rule 13)', () => {
   it.each([
-    { why: 'the owner has started again', isRestarted: true },
+    { why: 'the source has restarted', isRestarted: true },
     {
-      why: 'the clock of the owner has leapt, and it has forgotten which frames it has seen',
+      why: 'the clock of the source has jumped, so it has forgotten which frames it has seen',
       isRestarted: false,
     },
-    { why: 'a copy of another question has come in between', isRestarted: false, isBetween: true },
-  ])('passes over no row when $why', ({ isRestarted, isBetween }) => {
+    { why: 'a duplicate of another request arrives in between', isRestarted: false, isBetween: true },
+  ])('a refill that is answered twice skips no row when $why', ({ isRestarted, isBetween }) => {
     const story = new Story({ seed: 1, storage: 3 });
     const { world, A, B, C } = story;
     for (const letter of 'ab') {
@@ -45,10 +45,10 @@ describe('a question of a refill that is answered twice, and each answer loses a
     world.wipe(A);
     world.start(C);
 
-    // Both pages of the first answer are of `first`.
-    const unfed = world.tap({ from: C, to: A, kind: 'refillResponse' }, 'drop');
-    const asked = world.tap({ to: B, where: asksTheirVnode, times: 1 }, 'watch');
-    const other = world.tap({ to: B, where: asksAnotherVnode, times: 1 }, 'watch');
+    // Both pages of the first response hold parts of `first`, and page 1 is lost.
+    const lostFromC = world.tap({ from: C, to: A, kind: 'refillResponse' }, 'drop');
+    const request = world.tap({ to: B, where: isForVnode, times: 1 }, 'watch');
+    const other = world.tap({ to: B, where: isForAnotherVnode, times: 1 }, 'watch');
     const lost = world.tap({ from: B, where: pageOfTwo(1), times: 1 }, 'drop');
     world.start(A);
     expect(world.until(() => lost.seen === 1, 120_000)).toBeDefined();
@@ -56,7 +56,8 @@ describe('a question of a refill that is answered twice, and each answer loses a
     if (isRestarted) world.restart(B);
     world.run(1_000);
 
-    // `first` shrinks: page 0 of the second answer has it and X, page 1 has `last`.
+    // `first` shrinks, so page 0 of the second response holds it and X, and page 1 holds `last`. This time
+    // page 0 is lost.
     story.written(story.put('q', 'c'.repeat(125_000), { key: first, context }));
     const lostToo = world.tap({ from: B, where: pageOfTwo(0), times: 1 }, 'drop');
     if (!isRestarted) world.jump(B, 250_000);
@@ -65,10 +66,10 @@ describe('a question of a refill that is answered twice, and each answer loses a
       other.replay();
       world.run(200);
     }
-    asked.replay();
+    request.replay();
     world.run(200);
     lostToo.stop();
-    unfed.stop();
+    lostFromC.stop();
     expect(world.until(() => world.memberState(A) === 'active', 120_000)).toBeDefined();
     world.run(2_000);
     world.crash(B);

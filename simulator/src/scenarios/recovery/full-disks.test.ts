@@ -4,9 +4,10 @@ import { keyNamed, Story } from '../story.ts';
 const repair = { everyMs: 5_000, bytesPerSecond: 8_000_000, scrubRowsPerSecond: 500 };
 const skew = () => ({ monoMs: 0, wallMs: 1.8e12 });
 
-describe('a pod with a full disk (rule 20)', () => {
-  // Each epoch that it was told had its machine begin anew, some times a second.
-  it('stays what it is when another joins, and follows when it has room', () => {
+describe('a node with a full disk (rule 20)', () => {
+  // Each attempt to store the new epoch would fail and rebuild the node's state machine, several times a
+  // second.
+  it('a node with a full disk stays stable during a join, and adopts the new topology when it has room', () => {
     const story = new Story({ seed: 1, storage: 5, repair });
     const { world, A, B } = story;
     story.written(story.put('p', 'X', { w: 3 }));
@@ -25,23 +26,23 @@ describe('a pod with a full disk (rule 20)', () => {
     expect(world.newest?.members).toHaveLength(6);
   });
 
-  it('keeps no other owner waiting with an old row that it tells in every round, since it has several parts', () => {
-    // Whose turn falls into whose walk is drawn once, when pods start.
+  it('a full node that resends a large stale row in every exchange does not starve the repair of another owner', () => {
+    // The nodes' exchange schedules are drawn at startup, so try several seeds.
     for (let seed = 1; seed <= 12; seed++) {
       const story = new Story({ seed, storage: 3, repair: { ...repair, everyMs: 3_000 } });
       const { world, A, B, C } = story;
       for (const letter of 'ab') story.written(story.put('p', letter.repeat(500_000), { w: 3 }));
       world.fill(B, true);
       story.written(story.put('p', 'X', { w: 2 }));
-      const rests = world.tap({ kind: 'treeRoots', from: A }, 'drop');
-      const unheard = world.tap({ kind: 'treeRoots', to: A }, 'drop');
+      const fromA = world.tap({ kind: 'treeRoots', from: A }, 'drop');
+      const toA = world.tap({ kind: 'treeRoots', to: A }, 'drop');
       world.tap({ from: 'p', to: C }, 'drop');
       world.run(5_000);
       story.written(story.put('p', 'V', { w: 1 }));
       world.crash('p');
       world.run(7_000);
-      rests.stop();
-      unheard.stop();
+      fromA.stop();
+      toA.stop();
       expect(story.holds(C).includes('V')).toBe(false);
       world.run(30_000);
       expect(story.holds(C).includes('V'), `seed ${seed}`).toBe(true);
@@ -49,7 +50,7 @@ describe('a pod with a full disk (rule 20)', () => {
   });
 
   it.each([3, 2])(
-    'gives away what only it has, though its old rows take longer to tell than a round (N = %i)',
+    'a full node delivers the writes that only it has, although sending its stale rows takes longer than a round (N = %i)',
     (replicas) => {
       const story = new Story({
         seed: 1,
@@ -58,11 +59,11 @@ describe('a pod with a full disk (rule 20)', () => {
         repair: { ...repair, bytesPerSecond: 512 * 1024 },
       });
       const { world } = story;
-      const ofFull = (name: string, count: number) =>
+      const keysOfFullNode = (name: string, count: number) =>
         Array.from({ length: 4 * count }, (_, i) => keyNamed(`${name}${i}`))
           .filter((key) => story.ownersOf(key).includes('n2'))
           .slice(0, count);
-      const [old, only] = [ofFull('old', 12), ofFull('only', 40)];
+      const [old, only] = [keysOfFullNode('old', 12), keysOfFullNode('only', 40)];
       for (const key of old)
         for (const letter of 'ab')
           story.written(story.put('p', letter.repeat(500_000), { key, w: replicas }));
@@ -75,14 +76,14 @@ describe('a pod with a full disk (rule 20)', () => {
       world.run(1_000);
       world.heal();
       const lacking = () =>
-        only.filter((key) => story.ownersOf(key).some((of) => story.holds(of, key).length === 0));
+        only.filter((key) => story.ownersOf(key).some((owner) => story.holds(owner, key).length === 0));
       expect(lacking()).toHaveLength(only.length);
       for (let i = 0; i < 30 && lacking().length > 0; i++) world.run(10_000);
       expect(lacking()).toHaveLength(0);
     },
   );
 
-  it('has no part in a reap round, also when it filled up while nobody wrote', () => {
+  it('a full node takes no part in a reap round, even if no write has revealed that its disk is full', () => {
     const story = new Story({ seed: 1, storage: 4, skew, repair: { ...repair, reapEveryMs: 100_000 } });
     const { world, A } = story;
     const context = story.written(story.put('p', 'X', { w: 3 }));

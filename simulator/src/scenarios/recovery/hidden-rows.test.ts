@@ -5,10 +5,13 @@ import { SqliteDisk } from '../../world/disks/sqlite-disk.ts';
 import { keyNamed, Story } from '../story.ts';
 
 const KEYS = Array.from({ length: 200 }, (_, i) => keyNamed(`k${i}`));
-/** Page 3 is the root of `rows`; its cells are four bytes of a child's page and a key (sqlite.org/fileformat2.html, section 1.6). */
+/**
+ * Page 3 is the root of `rows`. Each of its cells is a four-byte child page number and a key
+ * (sqlite.org/fileformat2.html, section 1.6).
+ */
 const ROOT = 2 * 4096;
 
-it('a flipped bit that hides rows from searches, and not from scans, is found though nobody reads them (I14)', () => {
+it('a bit flip that hides rows from lookups but not from scans is detected without a client read (invariant 14)', () => {
   let disk: SqliteDisk | undefined;
   onTestFinished(() => disk?.remove());
   const story = new Story({
@@ -29,7 +32,7 @@ it('a flipped bit that hides rows from searches, and not from scans, is found th
       return bytes;
     }),
   );
-  // Whoever runs pods starts one that ends by itself.
+  // Restart the node when it exits, as an orchestrator would.
   for (let i = 0; i < 10; i++) {
     if (!world.isRunning('n1')) world.start('n1');
     world.run(10_000);

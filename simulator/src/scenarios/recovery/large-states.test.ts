@@ -5,8 +5,9 @@ const BYTES_PER_MS = 1_500;
 
 // @rule 13
 describe('a refill (rule 13)', () => {
-  // Found by a review: a place that takes longer than silence is given was asked for anew, and came again, for ever.
-  it('ends though one key is larger than what comes within seconds', () => {
+  // If the receiver requested the range again while its pages were still arriving, the transfer would restart
+  // forever.
+  it('a refill completes although one key takes several seconds to transfer', () => {
     const story = new Story({ seed: 11, storage: 3 });
     const { world, A } = story;
     for (let i = 0; i < 16; i++)
@@ -15,7 +16,7 @@ describe('a refill (rule 13)', () => {
     world.crash(A);
     world.wipe(A);
     world.run(20_000);
-    // A link of 1.5 MB a second, in order.
+    // Model an ordered link of 1.5 MB/s from each source.
     const freeMs = new Map<string, number>();
     const carried = new Set<unknown>();
     const slow = world.tap(

@@ -5,8 +5,8 @@ const strict = { sloppy: false };
 const keys = Array.from({ length: 40 }, (_, i) => keyNamed(`k${i}`));
 
 // @rule 13
-describe('a pod that comes back with an empty disk (rule 13)', () => {
-  it('is whole again without anybody doing anything, and writes go on meanwhile', () => {
+describe('a node that restarts with an empty disk (rule 13)', () => {
+  it('a node with an empty disk is refilled without an operator, while strict reads and writes continue', () => {
     const story = new Story({ seed: 1, storage: 3 });
     const { world, A, B, C } = story;
     for (const key of keys) story.written(story.put('p', 'before', { key, w: 3 }));
@@ -29,8 +29,9 @@ describe('a pod that comes back with an empty disk (rule 13)', () => {
     expect([A, B, C].map((node) => world.store(node).count('rows'))).toEqual([40, 40, 40]);
   });
 
-  // W is on A and B. A loses its disk; if what C has were enough for it, A and C would answer "not found" for W, with R+W > N.
-  it('does not vouch before it has asked every other owner: one of them may be all that has a write', () => {
+  // The write is on A and B, and A loses its disk. If refilling from C were enough, A and C would answer "not
+  // found" although R + W > N.
+  it('a refilling node is not authoritative until every other owner has responded, since any of them may have the last copy', () => {
     const story = new Story({ seed: 2, storage: 3 });
     const { world, A, B, C } = story;
     const lost = world.tap({ to: C, kind: 'merge' }, 'drop');
@@ -55,7 +56,7 @@ describe('a pod that comes back with an empty disk (rule 13)', () => {
     expect(story.found(story.get('q', strict)).values).toEqual(['W']);
   });
 
-  it('issues no dot that the old disk has issued, and takes none of its writes for its own', () => {
+  it("a refilled node reuses no dot of its old disk, and does not mistake those dots for a clone's", () => {
     const story = new Story({ seed: 3, storage: 3 });
     const { world, A } = story;
     let context = story.written(story.put('p', 'v0', { w: 3 }));
@@ -72,7 +73,7 @@ describe('a pod that comes back with an empty disk (rule 13)', () => {
     expect(world.alarms.map(({ notice }) => notice.event)).not.toContain('identity_clone');
   });
 
-  it('and whose old disk is found again has that one refused: what it knows may be superseded', () => {
+  it('an old disk that is reattached after its replacement is refused, since its values may be superseded', () => {
     const story = new Story({ seed: 4, storage: 3 });
     const { world, A, B } = story;
     const context = story.written(story.put('p', 'V', { w: 3 }));
@@ -92,8 +93,8 @@ describe('a pod that comes back with an empty disk (rule 13)', () => {
     expect(story.holds(B)).toEqual([]);
   });
 
-  it.each(['lost its disk', 'took the place of a dead one'])(
-    'that %s is sent what it is to have and hardly more, though there is background repair',
+  it.each(['lost its disk', 'replaced a dead member'])(
+    'a node that %s receives under 1.05 times the data it needs, even with anti-entropy running',
     (how) => {
       const repair = { everyMs: 5_000, bytesPerSecond: 20_000, scrubRowsPerSecond: 500 };
       const story = new Story({ seed: 11, storage: 4, repair });
@@ -101,7 +102,7 @@ describe('a pod that comes back with an empty disk (rule 13)', () => {
       for (const key of keys) story.written(story.put('p', 'v'.repeat(10_000), { key, w: 3 }));
       story.settle();
       const node = how === 'lost its disk' ? 'n2' : 'n9';
-      const told = world.tap({ to: node, kind: ['refillResponse', 'rowsResponse'] }, 'watch');
+      const responses = world.tap({ to: node, kind: ['refillResponse', 'rowsResponse'] }, 'watch');
       world.crash('n2');
       if (node === 'n2') {
         world.wipe(node);
@@ -117,7 +118,7 @@ describe('a pod that comes back with an empty disk (rule 13)', () => {
       const bytesOf = (states: readonly { readonly state: Uint8Array }[]) =>
         states.reduce((sum, { state }) => sum + state.length, 0);
       const wanted = bytesOf(keys.flatMap((key) => story.row(node, 'rows', key) ?? []));
-      const sent = told.frames.flatMap(({ messages }) =>
+      const sent = responses.frames.flatMap(({ messages }) =>
         messages.flatMap((message) =>
           message.kind === 'refillResponse' || message.kind === 'rowsResponse' ? message.entries : [],
         ),

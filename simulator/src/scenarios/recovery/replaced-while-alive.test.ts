@@ -4,8 +4,8 @@ import { keyNamed, Story } from '../story.ts';
 
 const strict = { sloppy: false, w: 2, r: 2, timeoutMs: 1_000 };
 
-/** V is on A, B and C, and then A and C are cut off from the others, with q. */
-function cutOff(story: Story, ...alsoHere: readonly string[]) {
+/** Writes V to A, B and C, then partitions A, C and q from the rest and from `alsoHere`. */
+function partitionAAndC(story: Story, ...alsoHere: readonly string[]) {
   const { world, A, B, C, D, E } = story;
   const context = story.written(story.put('p', 'V', { w: 3, sloppy: false }));
   story.settle();
@@ -14,29 +14,25 @@ function cutOff(story: Story, ...alsoHere: readonly string[]) {
   return context;
 }
 
-/**
- * B, D and E are enough to choose that A has another disk; C has not heard of it, and reads with the old one go on there. A
- * write that the new disk and B have must not count as one that two owners have: R + W > N would not hold.
- */
 // @rule 13
-describe('a strict write while a member is replaced that others only take for dead (rule 13, found by a review)', () => {
-  it('does not count one that an operator has take its place', () => {
+describe('a strict write while a partitioned member is replaced (rule 13)', () => {
+  it('a strict write does not count a node that an operator put in place of a partitioned member', () => {
     const story = new Story({ seed: 6, storage: 5 });
     const { world, A, B } = story;
     world.addStorage('n9', 'n9');
     world.start('n9');
     world.run(3_000);
-    const context = cutOff(story, 'n9');
+    const context = partitionAAndC(story, 'n9');
     expect(world.operator.change(B, { verb: 'replace', names: [A, 'n9'] })).toBeUndefined();
     world.run(5_000);
     expect(story.failed(story.put('p', 'W', { ...strict, context }))).toMatchObject({ need: 2, got: 1 });
     expect(story.found(story.get('q', strict)).values).toEqual(['V']);
   });
 
-  it('does not count a second pod of its name, with an empty disk', () => {
+  it('a strict write does not count an empty disk that took over the name of a partitioned member', () => {
     const story = new Story({ seed: 7, storage: 5 });
     const { world, A, C } = story;
-    const context = cutOff(story);
+    const context = partitionAAndC(story);
     world.addStorage('twin', A);
     world.partition('twin', [A, C, 'q']);
     world.start('twin');
@@ -45,7 +41,7 @@ describe('a strict write while a member is replaced that others only take for de
     expect(story.found(story.get('q', strict)).values).toEqual(['V']);
   });
 
-  it('counts the new disk again when it is full, for all other owners have heard of it then', () => {
+  it('a strict write counts the new disk once it is refilled, because every other owner knows of it by then', () => {
     const story = new Story({ seed: 8, storage: 5 });
     const { world, A, B, C } = story;
     story.written(story.put('p', 'V', { w: 3, sloppy: false }));
@@ -64,9 +60,9 @@ describe('a strict write while a member is replaced that others only take for de
 });
 
 // @rule 13
-describe('one that leaves and is taken for dead when its heir is read already', () => {
-  it.each(['another pod of its name comes', 'an operator has another take its place'])(
-    'is not stood in for by an empty disk when %s',
+describe('a leaving member that is declared dead after reads have switched to its successor', () => {
+  it.each(['another pod starts under its name', 'an operator replaces it'])(
+    'a strict write does not count an empty disk for a partitioned leaving member when %s',
     (how) => {
       const story = new Story({ seed: 6, storage: 5 });
       const { world } = story;
@@ -85,13 +81,13 @@ describe('one that leaves and is taken for dead when its heir is read already', 
       world.run(3_000);
       expect(world.operator.change('n1', { verb: 'replace', names: [A, 'n6'] })).toBeUndefined();
       expect(world.until(() => world.newest?.move?.phase === 'switching', 120_000)).toBeDefined();
-      // They have not heard that n6 is read now, and go on reading A.
-      const apart = [A, C, 'q'];
+      // A, C and q have not heard that reads switched to n6, so q goes on reading from A.
+      const minority = [A, C, 'q'];
       const isTwin = how.startsWith('another pod');
       if (isTwin) world.addStorage('twin', A);
       world.partition(
-        apart,
-        [...world.storage, 'n6', 'n9', 'twin', 'p'].filter((name) => !apart.includes(name)),
+        minority,
+        [...world.storage, 'n6', 'n9', 'twin', 'p'].filter((name) => !minority.includes(name)),
       );
       world.run(60_000);
       if (isTwin) world.start('twin');

@@ -7,7 +7,7 @@ const DAY_MS = 86_400_000;
 const KEYS = Array.from({ length: 24 }, (_, i) => keyNamed(`k${i}`));
 const isDeleted = (i: number) => i % 4 === 0;
 
-it('a copy of yesterday, restored under load, takes no newer write away and brings nothing back', () => {
+it('restoring a day-old backup under load loses no newer write and brings no deleted value back', () => {
   const story = new Story({
     seed: 4,
     storage: 4,
@@ -17,11 +17,11 @@ it('a copy of yesterday, restored under load, takes no newer write away and brin
   const contexts = KEYS.map((key) => story.written(story.put('p', 'yesterday', { key, w: 3 })));
   const backup = world.takeBackup(A);
   KEYS.forEach((key, i) => {
-    const asking = { key, w: 3, context: contexts[i] as Context };
-    contexts[i] = story.written(isDeleted(i) ? story.remove('p', asking) : story.put('p', 'today', asking));
+    const options = { key, w: 3, context: contexts[i] as Context };
+    contexts[i] = story.written(isDeleted(i) ? story.remove('p', options) : story.put('p', 'today', options));
   });
   for (const id of [...world.storage, 'p']) world.stepClock(id, DAY_MS);
-  // What was deleted is forgotten: nothing but the restored pod remembers that there was something.
+  // After the round, only the backup shows that the deleted keys ever existed.
   expect(world.until(() => world.newest?.reaped !== undefined, 400_000)).toBeDefined();
 
   const last = new Map<number, ClientCall>();

@@ -6,8 +6,8 @@ import { IN_FLIGHT_MS_MAX } from '@circlet/storage/core/replica/replica.ts';
 import { SqliteDisk } from '../../world/disks/sqlite-disk.ts';
 import { keyNamed, Story } from '../story.ts';
 
-/** Until nothing from before can be under way, and a little for asking. */
-const RECALLED_MS = IN_FLIGHT_MS_MAX + 10_000;
+/** The longest that an earlier write can be in flight, plus time for the recovery itself. */
+const RECOVERY_MS = IN_FLIGHT_MS_MAX + 10_000;
 
 let disks: SqliteDisk[] = [];
 afterEach(() => {
@@ -27,8 +27,8 @@ function onDisks(seed: number, storage = 3): Story {
   });
 }
 
-/** C is away when A and B acknowledge "new"; then A is killed, and a bit near the end of its log flips. */
-function flipped(seed: number): Story {
+/** A and B acknowledge "new" while C is down. Then A crashes, and a bit flips near the end of its WAL. */
+function withTruncatedWal(seed: number): Story {
   const story = onDisks(seed);
   const { world, A, C } = story;
   const context = story.written(story.put('p', 'old', { w: 3 }));
@@ -41,12 +41,11 @@ function flipped(seed: number): Story {
   return story;
 }
 
-// To SQLite a log ends where its first wrong checksum is, and it says nothing (invariants.md, section 4).
-describe('an owner whose log a flipped bit has cut short', () => {
+describe('an owner whose WAL was truncated by a bit flip', () => {
   it.each([1, 2, 3, 4, 5])(
-    'knows it, and vouches for nothing before it has asked all others (%i)',
+    'an owner detects a truncated WAL, and is not authoritative until it has recovered from all other owners (seed %i)',
     (seed) => {
-      const story = flipped(seed);
+      const story = withTruncatedWal(seed);
       const { world, A, B, C } = story;
       world.crash(B);
       world.start(A);
@@ -55,7 +54,7 @@ describe('an owner whose log a flipped bit has cut short', () => {
       expect(world.logCount('log_cut_short')).toBe(1);
       expect(story.failed(story.get('p', { r: 2, sloppy: false })).code).toBe('quorum_unavailable');
       world.start(B);
-      expect(world.until(() => !world.store(A).mayHaveLostCommits, RECALLED_MS)).toBeDefined();
+      expect(world.until(() => !world.store(A).mayHaveLostCommits, RECOVERY_MS)).toBeDefined();
       expect(story.holds(A)).toEqual(['new']);
       world.crash(B);
       world.run(3_000);
@@ -63,31 +62,35 @@ describe('an owner whose log a flipped bit has cut short', () => {
     },
   );
 
-  // SQLITE_FULL in a checkpoint comes to this; commits go on in the space that the log's file has already.
-  it.each([1, 2, 3, 4, 5])('knows it too when its disk was too full to bring the log in (%i)', (seed) => {
-    const story = onDisks(seed);
-    const { world, A, B, C } = story;
-    const context = story.written(story.put('p', 'old', { w: 3 }));
-    story.settle();
-    const full = vi.spyOn(WalWatermark.prototype as unknown as { isBroughtIn(): boolean }, 'isBroughtIn');
-    full.mockReturnValue(false);
-    world.restart(A);
-    world.run(5_000);
-    for (let i = 0; i < 10; i++) story.written(story.put('p', 'x', { w: 3, key: keyNamed(`other-${i}`) }));
-    world.crash(C);
-    world.run(3_000);
-    story.written(story.put('p', 'new', { w: 2, sloppy: false, context }));
-    world.crash(A);
-    full.mockRestore();
-    world.changeDisk(A, (disk) => expect(disk.flipWalBit?.(world.random.next)).toBe(true));
-    world.crash(B);
-    world.start(A);
-    world.start(C);
-    world.run(5_000);
-    expect(story.failed(story.get('p', { r: 2, sloppy: false })).code).toBe('quorum_unavailable');
-  });
+  // The mock acts like SQLITE_FULL during a checkpoint. Commits continue in the space that the WAL file
+  // already has.
+  it.each([1, 2, 3, 4, 5])(
+    'an owner detects a truncated WAL even if its disk was too full for a checkpoint (seed %i)',
+    (seed) => {
+      const story = onDisks(seed);
+      const { world, A, B, C } = story;
+      const context = story.written(story.put('p', 'old', { w: 3 }));
+      story.settle();
+      const full = vi.spyOn(WalWatermark.prototype as unknown as { isBroughtIn(): boolean }, 'isBroughtIn');
+      full.mockReturnValue(false);
+      world.restart(A);
+      world.run(5_000);
+      for (let i = 0; i < 10; i++) story.written(story.put('p', 'x', { w: 3, key: keyNamed(`other-${i}`) }));
+      world.crash(C);
+      world.run(3_000);
+      story.written(story.put('p', 'new', { w: 2, sloppy: false, context }));
+      world.crash(A);
+      full.mockRestore();
+      world.changeDisk(A, (disk) => expect(disk.flipWalBit?.(world.random.next)).toBe(true));
+      world.crash(B);
+      world.start(A);
+      world.start(C);
+      world.run(5_000);
+      expect(story.failed(story.get('p', { r: 2, sloppy: false })).code).toBe('quorum_unavailable');
+    },
+  );
 
-  it('does not count again while a write that it had acknowledged is on its way to the others', () => {
+  it('an owner with a truncated WAL is not authoritative while a write that it acknowledged is still in flight', () => {
     const story = onDisks(9);
     const { world, A, B, C } = story;
     story.written(story.put('p', 'old', { w: 3 }));
@@ -108,7 +111,7 @@ describe('an owner whose log a flipped bit has cut short', () => {
     expect([isWritten, read.kind]).toEqual([true, 'failed']);
   });
 
-  it('remembers what it has voted for', () => {
+  it('a node with a truncated WAL remembers its Paxos vote', () => {
     const story = onDisks(10);
     const { world, A } = story;
     const vote = () => world.store(A).readMeta('epoch_vote');
@@ -116,12 +119,12 @@ describe('an owner whose log a flipped bit has cut short', () => {
     const before = vote();
     expect(before).toBeDefined();
     world.crash(A);
-    // The log has little else yet, and a flip anywhere in its last frames takes the vote along.
+    // The WAL holds little else, so a flip in its last frames removes the commit with the vote.
     world.changeDisk(A, (disk) => expect(disk.flipWalBit?.(() => 0.99)).toBe(true));
     expect([world.store(A).mayHaveLostCommits, vote()]).toEqual([true, before]);
   });
 
-  it('does not vouch either with a hint that it still holds of the key', () => {
+  it('an owner with a truncated WAL is not authoritative through a hint that it still holds for the key', () => {
     const story = onDisks(1, 4);
     const { world, D } = story;
     const others = world.storage.filter((name) => name !== D);
@@ -152,7 +155,7 @@ describe('an owner whose log a flipped bit has cut short', () => {
     expect(story.failed(story.get('q', { key, r: 2, sloppy: false })).code).toBe('quorum_unavailable');
   });
 
-  it('knows which topologies there were, and does not choose them anew', () => {
+  it('a node with a truncated WAL remembers the chosen topologies, and does not choose those epochs again', () => {
     const story = onDisks(11);
     const { world, A, B, C } = story;
     const weigh = (weight: number) => world.operator.change(A, { verb: 'weight', names: [A], weight });
@@ -160,7 +163,7 @@ describe('an owner whose log a flipped bit has cut short', () => {
     expect([weigh(3), weigh(4)]).toEqual([undefined, undefined]);
     const epoch = world.newest?.epoch;
     world.crash(A);
-    // All that its log had is gone.
+    // The whole WAL is lost.
     world.changeDisk(A, (disk) =>
       (disk as SqliteDisk).damage((file, bytes) => (file === 'log' ? Buffer.alloc(0) : bytes)),
     );
@@ -174,8 +177,8 @@ describe('an owner whose log a flipped bit has cut short', () => {
     expect(world.logCount('topology_conflict')).toBe(0);
   });
 
-  it('still knows it after another restart', () => {
-    const story = flipped(6);
+  it('a node remembers across another restart that its WAL was truncated', () => {
+    const story = withTruncatedWal(6);
     const { world, A, B } = story;
     world.crash(B);
     world.start(A);
@@ -186,7 +189,7 @@ describe('an owner whose log a flipped bit has cut short', () => {
     expect(world.store(A).mayHaveLostCommits).toBe(true);
   });
 
-  it('does not wait for others of whom that is true too', () => {
+  it('owners that all have truncated WALs do not wait for each other', () => {
     const story = onDisks(7);
     const { world, owners } = story;
     story.written(story.put('p', 'X', { w: 3 }));
@@ -195,12 +198,12 @@ describe('an owner whose log a flipped bit has cut short', () => {
       world.changeDisk(owner, (disk) => expect(disk.flipWalBit?.(world.random.next)).toBe(true));
     for (const owner of owners) world.start(owner);
     expect(
-      world.until(() => owners.every((owner) => !world.store(owner).mayHaveLostCommits), RECALLED_MS),
+      world.until(() => owners.every((owner) => !world.store(owner).mayHaveLostCommits), RECOVERY_MS),
     ).toBeDefined();
     expect(world.logCount('log_cut_short')).toBe(3);
   });
 
-  it('is none that was killed, or whose power failed', () => {
+  it('a crash or power failure is not mistaken for a truncated WAL', () => {
     const story = onDisks(8);
     const { world, A } = story;
     for (let i = 0; i < 20; i++) {

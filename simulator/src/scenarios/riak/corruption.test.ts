@@ -1,9 +1,9 @@
 import { describe, expect, it } from 'vitest';
 import { keyNamed, Story } from '../story.ts';
 
-describe('a handoff out of a store with damaged rows', () => {
-  // verify_corruption_filtering: bad data is not handed off, and does not hold up the good data behind it.
-  it('hands over what is whole, nothing else, and is not held up', () => {
+describe('hinted handoff with corrupt rows', () => {
+  // verify_corruption_filtering: corrupt data is not handed off, and does not block the good data behind it.
+  it('a handoff delivers the intact hints and skips the corrupt ones', () => {
     const story = new Story({ seed: 1, storage: 4 });
     const { world, A } = story;
     world.crash(A);
@@ -20,16 +20,16 @@ describe('a handoff out of a store with damaged rows', () => {
     world.run(5_000);
     for (const key of good) expect(story.holds(A, key)).toEqual(['X']);
     for (const key of bad) expect(story.row(A, 'rows', key)).toBeUndefined();
-    // They go with an alarm: nobody can say any more whom they were owed to.
+    // The corrupt hints are discarded with an alarm, because their targets can no longer be read.
     expect([story.hints(), world.logCount('hint_lost') > 0]).toEqual([0, true]);
-    // The other owners have what was lost there, and a read brings it.
+    // The other owners still have those writes, and read repair delivers them.
     for (const key of bad) expect(story.found(story.get('q', { key, r: 2 })).values).toEqual(['X']);
     story.settle();
     for (const key of bad) expect(story.ownersAgree(key)).toBe(true);
   });
 
-  // verify_corruption_filtering: the receiver's row is the bad one.
-  it('into a damaged row does not make that row vouch, and loses neither side', () => {
+  // verify_corruption_filtering: the corrupt row is on the receiver.
+  it('a hint that is merged into a corrupt row leaves the row suspect, and neither write is lost', () => {
     const story = new Story({ seed: 2, storage: 4 });
     const { world, A, B, C } = story;
     story.written(story.put('p', 'X', { w: 3 }));

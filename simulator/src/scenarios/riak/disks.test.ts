@@ -6,7 +6,7 @@ import { keyNamed, Story } from '../story.ts';
 
 const keys = Array.from({ length: 40 }, (_, i) => keyNamed(`key ${i}`));
 
-/** Everything that is put on any disk, counted. */
+/** Returns in-memory disks that count their puts per table. */
 function countedDisks() {
   const puts: Record<Table, number> = { rows: 0, hints: 0 };
   class Counted extends MemoryStore {
@@ -26,15 +26,15 @@ function countedDisks() {
   return { disks, puts };
 }
 
-/** The pod has found out that its disk is full, or that there is room again. */
+/** Marks the node's store as full, or as having room again, as if the node had detected it. */
 function fill({ world }: Story, node: string, isFull: boolean): void {
   const store: { readOnly: boolean } = world.store(node);
   store.readOnly = isFull;
 }
 
-describe('a pod whose disk is full', () => {
-  // verify_readonly: the disk of one node turns read-only; writes must go on, through those who stand in for it.
-  it('is read from and written round, and gets what it missed when there is room again', () => {
+describe('a node whose disk is full or failing', () => {
+  // verify_readonly: one node's disk turns read-only, and writes must continue through fallbacks.
+  it('a node with a full disk serves reads, is bypassed for writes, and gets its hints when it has room', () => {
     const story = new Story({ seed: 1 });
     const { world, A } = story;
     const strict = { sloppy: false };
@@ -48,7 +48,7 @@ describe('a pod whose disk is full', () => {
       story.written(put);
       expect(put.tookMs).toBeLessThan(20);
     }
-    // It kept nothing that it could not keep, and it goes on showing what it has.
+    // A has stored nothing new, and still has its old values.
     expect(story.holds(A)).toEqual([]);
     const owned = keys.filter((key) => story.ownersOf(key).includes(A));
     expect(owned.length).toBeGreaterThan(10);
@@ -65,13 +65,13 @@ describe('a pod whose disk is full', () => {
     expect(world.logCount('event_dropped')).toBe(0);
   });
 
-  // verify_readonly, of everybody: what cannot be kept is refused as such, and reads do not go away with the writes.
-  it('like all others leaves a cluster that is read and refuses to write, until there is room', () => {
+  // verify_readonly, on every node: writes are refused, and reads keep working.
+  it('a cluster whose disks are all full serves reads and rejects writes until there is room', () => {
     const story = new Story({ seed: 2, storage: 4 });
     const { world } = story;
     const context = story.written(story.put('p', 'X', { w: 3 }));
     for (const node of world.storage) fill(story, node, true);
-    // Whoever is asked first finds them so; then it is known.
+    // The first write discovers that the disks are full. Later ones are rejected without being sent.
     expect(story.failed(story.put('q', 'Y', { context }))).toMatchObject({ outcome: 'none' });
     world.run(2_000);
     const leads = world.tap({ kind: 'lead' }, 'watch');
@@ -89,9 +89,9 @@ describe('a pod whose disk is full', () => {
     expect(story.found(story.get('q', { r: 3 })).values).toEqual(['after']);
   });
 
-  // verify_readonly, to the last byte: not even what is on the disk already can be written there again.
+  // verify_readonly, full to the last byte: the node cannot even rewrite what its disk already holds.
   // @rule 20
-  it('goes on being read when the commit that found it full was discarded', () => {
+  it('a node keeps serving reads after a commit fails on a full disk', () => {
     const story = new Story({ seed: 5 });
     const { world, A } = story;
     story.written(story.put('p', 'X', { w: 3 }));
@@ -108,8 +108,8 @@ describe('a pod whose disk is full', () => {
   });
 
   for (const how of ['lost', 'kept'] as const) {
-    // verify_readonly: "node must crash so fallbacks start": a commit that failed may be on the disk or not.
-    it(`or broken ends with the commit that failed, whether that was ${how}: others take the write, as one write`, () => {
+    // verify_readonly: "node must crash so fallbacks start". A failed commit may or may not be on the disk.
+    it(`a node exits when a commit fails, and other nodes complete the write as one sibling (the commit was ${how})`, () => {
       const story = new Story({ seed: 3 });
       const { world, A, B, C } = story;
       world.failCommit(A, how);
@@ -131,9 +131,9 @@ describe('a pod whose disk is full', () => {
   }
 });
 
-describe('a read of replicas that have all there is', () => {
+describe('reads of replicas that are in sync', () => {
   // verify_no_writes_on_read: reading the same object 100 times writes nothing.
-  it('writes nothing, be it a value, siblings, a tombstone or nothing, with an owner away and hints for it as well', () => {
+  it('reading a value, siblings, a tombstone or a missing key writes to no disk, even with an owner down and hints pending', () => {
     const { disks, puts } = countedDisks();
     const story = new Story({ seed: 4, disks });
     const { world, A } = story;

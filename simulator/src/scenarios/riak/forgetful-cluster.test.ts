@@ -15,13 +15,13 @@ import type { ClientCall } from '../../world/call.ts';
 import type { Disk } from '../../world/disk.ts';
 import { Story } from '../story.ts';
 
-/** A context in a client's hands, and the writes that its holder was shown. */
-interface Held {
+/** A context that a client holds, and the writes that the client has seen. */
+interface HeldContext {
   readonly context: Context;
   readonly seen: ReadonlySet<WriteId>;
 }
 
-/** One attempt at a write, by one client's request; a repeat under an Idempotency-Key has the same id. */
+/** One client request to write. A retry under an Idempotency-Key has the same id. */
 interface Put {
   readonly call: ClientCall;
   readonly id: WriteId;
@@ -29,18 +29,18 @@ interface Put {
 }
 
 /**
- * One key of a whole cluster, in which pods forget: their disks are put back to what they were, or a row of theirs is
- * damaged. Everything that any frame or disk ever held is kept here.
+ * Drives one key of a cluster whose nodes forget: their disks are rolled back, or their rows corrupted. It
+ * records every state that any frame or disk has held.
  */
-class Forgetful {
+class ForgetfulCluster {
   readonly story: Story;
   readonly puts: Put[] = [];
   readonly dots = new Map<string, Set<WriteId>>();
   forgot = 0;
   private everything: KeyState = emptyState;
-  private readonly noted = new Set<string>();
+  private readonly recorded = new Set<string>();
   private readonly shown = new Set<WriteId>();
-  private readonly held: Held[] = [];
+  private readonly held: HeldContext[] = [];
   private readonly repeats: (() => void)[] = [];
   private reads: ClientCall[] = [];
   private taken = 0;
@@ -49,7 +49,7 @@ class Forgetful {
   constructor(seed: number) {
     this.story = new Story({ seed, storage: 4, coordinators: 3, vnodes: 8 });
     const { world } = this.story;
-    world.tap({ where: (message) => this.note(...statesIn(message)) }, 'watch');
+    world.tap({ where: (message) => this.record(...statesIn(message)) }, 'watch');
     for (const node of world.storage) this.backups.push({ node, disk: world.cloneDisk(node) });
   }
 
@@ -64,15 +64,15 @@ class Forgetful {
     else if (dice < 74) world.heal();
     else if (dice < 80) this.backups.push({ node, disk: world.cloneDisk(node) });
     else if (dice < 86) this.restore(this.pick(this.backups));
-    else if (dice < 92) this.damage(node);
+    else if (dice < 92) this.corrupt(node);
     else if (dice < 95) world.restart(node);
     else world.run(2_000);
     world.run(this.random() < 0.3 ? 400 : 10 * this.random());
-    this.lookAtDisks();
+    this.recordDisks();
     this.finish();
   }
 
-  /** Every write that anybody can have seen, unless another one that can be seen had seen it. */
+  /** The expected siblings: every write that appeared in a state, unless another such write had seen it. */
   get expected(): readonly WriteId[] {
     const visible = this.puts.filter(({ id }) => this.shown.has(id));
     const superseded = new Set(visible.flatMap(({ supersedes }) => [...supersedes]));
@@ -83,7 +83,7 @@ class Forgetful {
     return this.everything.siblings.map(({ writeId }) => writeId);
   }
 
-  /** Acknowledged, and to be seen nowhere. */
+  /** The acknowledged writes that never appeared in any state. */
   get vanished(): readonly WriteId[] {
     return this.puts.flatMap(({ id, call }) =>
       call.response?.kind === 'written' && !this.shown.has(id) ? [id] : [],
@@ -95,11 +95,11 @@ class Forgetful {
     const held = this.random() < 0.25 ? undefined : this.held.at(-1 - this.below(3));
     const name = String(this.puts.length);
     const keyed = this.random() < 0.3 ? { idempotencyKey: name } : {};
-    const asking = { timeoutMs: 300, ...keyed, ...(held === undefined ? {} : { context: held.context }) };
+    const options = { timeoutMs: 300, ...keyed, ...(held === undefined ? {} : { context: held.context }) };
     const isDelete = held !== undefined && this.random() < 0.2;
     const send = () => {
       const via = this.pick(world.coordinators);
-      const call = isDelete ? this.story.remove(via, asking) : this.story.put(via, name, asking);
+      const call = isDelete ? this.story.remove(via, options) : this.story.put(via, name, options);
       const id = call.request.kind === 'write' ? call.request.write.writeId : '';
       this.puts.push({ call, id, supersedes: held?.seen ?? new Set() });
     };
@@ -113,7 +113,7 @@ class Forgetful {
     world.crash(node);
     world.replaceDisk(node, disk);
     world.restart(node);
-    // It writes to it from now on: what it was is kept as another copy.
+    // The node writes to this disk from now on, so keep a fresh copy as the backup.
     this.backups.splice(
       this.backups.findIndex((each) => each.disk === disk),
       1,
@@ -125,7 +125,7 @@ class Forgetful {
     world.until(() => world.usable('p').includes(node), 500);
   }
 
-  private damage(node: string): void {
+  private corrupt(node: string): void {
     if (this.story.row(node) === undefined) return;
     this.forgot++;
     this.story.corrupt(node);
@@ -147,20 +147,20 @@ class Forgetful {
     this.reads = this.reads.filter((call) => !call.isDone);
   }
 
-  private lookAtDisks(): void {
+  private recordDisks(): void {
     for (const node of this.story.world.storage) {
       for (const table of ['rows', 'hints'] as const) {
         const row = this.story.row(node, table);
-        if (row !== undefined) this.note(row.state);
+        if (row !== undefined) this.record(row.state);
       }
     }
   }
 
-  private note(...states: readonly Uint8Array[]): boolean {
+  private record(...states: readonly Uint8Array[]): boolean {
     for (const bytes of states) {
       const text = latin1(bytes);
-      if (this.noted.has(text)) continue;
-      this.noted.add(text);
+      if (this.recorded.has(text)) continue;
+      this.recorded.add(text);
       const state = decodeState(bytes);
       for (const { writeId, dots } of state.siblings) {
         this.shown.add(writeId);
@@ -193,14 +193,14 @@ function statesIn(message: Message): readonly Uint8Array[] {
   return message.kind === 'hintPage' ? message.entries.map(({ state }) => state) : [];
 }
 
-describe('a cluster whose pods forget', () => {
-  // kv679_eqc: put, get, replicate and forget in any order; all merged, there are the siblings that contexts say there are.
+describe('a cluster whose nodes forget', () => {
+  // kv679_eqc: put, get, replicate and forget in any order, then compare the merged siblings with the model.
   for (let first = 1; first <= 100; first += 50) {
-    it(`keeps what nobody has seen and only that, and gives no dot twice, with seeds ${first} to ${first + 49}`, () => {
+    it(`a cluster whose nodes forget keeps exactly the unsuperseded writes and reuses no dot, with seeds ${first} to ${first + 49}`, () => {
       let forgot = 0;
       let written = 0;
       for (let seed = first; seed < first + 50; seed++) {
-        const cluster = new Forgetful(seed);
+        const cluster = new ForgetfulCluster(seed);
         for (let i = 0; i < 60; i++) cluster.step();
         cluster.story.world.run(400);
         const { merged, expected, vanished, dots } = cluster;

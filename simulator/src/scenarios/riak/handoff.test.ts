@@ -5,8 +5,8 @@ const filler = 'x'.repeat(20_000);
 const keys = Array.from({ length: 300 }, (_, i) => keyNamed(`key ${i}`));
 const beginsWith = (value: string) => (held: string) => held.startsWith(`${value} `);
 
-/** Megabytes of hints for A, which is dead: each of the others holds several pages of them. */
-function hinted(seed: number) {
+/** Returns a cluster in which A is down, and each other node holds several pages of hints for it. */
+function clusterWithHints(seed: number) {
   const story = new Story({ seed, storage: 4 });
   const { world, A } = story;
   world.crash(A);
@@ -20,7 +20,7 @@ function hinted(seed: number) {
   return { story, owed };
 }
 
-/** A has of every key exactly the value that was written. */
+/** Checks that no hints are left, and that A has exactly the written value of each key. */
 function expectAll(story: Story, owed: readonly (typeof keys)[0][]): void {
   expect(story.hints()).toBe(0);
   for (const key of owed) {
@@ -36,9 +36,9 @@ describe('a handoff of many keys', () => {
     ['holder', 'beforeCommit'],
     ['holder', 'afterCommit'],
   ] as const) {
-    // verify_handoff, with its delayed folds: all keys arrive, though one side dies in the middle of it, again and again.
-    it(`that is slow, and whose ${who} dies ${point === 'beforeCommit' ? 'before' : 'after'} its commit, is complete in the end`, () => {
-      const { story, owed } = hinted(1);
+    // verify_handoff, with its delayed folds: all keys arrive although one side crashes repeatedly.
+    it(`a slow handoff completes although its ${who} repeatedly crashes ${point === 'beforeCommit' ? 'before' : 'after'} a commit`, () => {
+      const { story, owed } = clusterWithHints(1);
       const { world, A, D } = story;
       world.tap({ kind: 'hintPage' }, { delayMs: 150 });
       world.restart(A);
@@ -56,9 +56,9 @@ describe('a handoff of many keys', () => {
     });
   }
 
-  // verify_handoff: what is written to the keys meanwhile is not undone by what is on its way.
-  it('leaves alone what is written to its keys meanwhile', () => {
-    const { story, owed } = hinted(2);
+  // verify_handoff: data in transit does not undo writes made in the meantime.
+  it('a handoff does not undo writes that are made to its keys meanwhile', () => {
+    const { story, owed } = clusterWithHints(2);
     const { world, A } = story;
     const pages = world.tap({ kind: 'hintPage' }, 'hold');
     world.restart(A);
@@ -75,14 +75,14 @@ describe('a handoff of many keys', () => {
     expectAll(story, owed.slice(50));
   });
 
-  // riak_kv issue #847: a handoff that failed was never begun again.
-  it('that came to nothing for a minute is begun again by itself', () => {
-    const { story, owed } = hinted(3);
+  // riak_kv issue #847: a failed handoff was never restarted.
+  it('a handoff that has failed for a minute resumes by itself', () => {
+    const { story, owed } = clusterWithHints(3);
     const { world, A } = story;
     const pages = world.tap({ kind: 'hintPage' }, 'drop');
     world.restart(A);
     world.run(60_000);
-    // It was tried, and not all the time.
+    // The handoff was retried, at a limited rate.
     expect(pages.seen).toBeGreaterThan(10);
     expect(pages.seen).toBeLessThan(100);
     expect(story.hints()).toBe(owed.length);
@@ -94,7 +94,7 @@ describe('a handoff of many keys', () => {
 
 describe('a put that is led twice while a handoff is under way', () => {
   // riak_kv issue #1046: a put that was forwarded during handoff was coordinated twice, and left false siblings.
-  it('is one write: by a fallback whose answer is lost, and by an owner before that hint comes in', () => {
+  it('a put that a fallback led and an owner led again is one sibling, and the late hint does not bring it back', () => {
     const story = new Story({ seed: 4 });
     const { world, A, D } = story;
     for (const owner of story.owners) world.crash(owner);
@@ -110,7 +110,7 @@ describe('a put that is led twice while a handoff is under way', () => {
     const context = story.written(story.put('q', 'X', { idempotencyKey: 'order-7', w: 3 }));
     const read = story.found(story.get('q', { r: 3 }));
     expect(read.values).toEqual(['X']);
-    // It is replaced by somebody who saw only the second of its two dots.
+    // A client that saw only the second of the two dots replaces the write.
     story.written(story.put('q', 'Y', { context, w: 3 }));
     expect(story.holds(A)).toEqual(['Y']);
     pages.release();

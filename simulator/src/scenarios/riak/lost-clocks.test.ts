@@ -1,9 +1,12 @@
 import { describe, expect, it } from 'vitest';
 import { keyNamed, Story } from '../story.ts';
 
-/** What makes a pod forget a key that it led writes of, and go on leading. Its disk is taken when it had nothing yet. */
+/**
+ * Ways to make a node forget a key that it has led. Each is called before the key is written, and returns the
+ * function that causes the loss.
+ */
 const FORGETTING = {
-  'has its disk put back to before the key was written': (story: Story, node: string) => {
+  'has its disk rolled back to before the key was written': (story: Story, node: string) => {
     const disk = story.world.cloneDisk(node);
     return () => {
       story.world.crash(node);
@@ -12,13 +15,14 @@ const FORGETTING = {
       story.world.run(3_000);
     };
   },
-  'finds its row damaged': (story: Story, node: string) => () => story.corrupt(node),
+  'finds its row corrupt': (story: Story, node: string) => () => story.corrupt(node),
 } as const;
 
 for (const [how, forgetting] of Object.entries(FORGETTING)) {
   describe(`a lead that ${how}`, () => {
-    // kv679_dataloss: the coordinating vnode cannot read its row, restarts its clock, and its next write is dropped as old.
-    it('loses neither what it wrote before nor what it writes next', () => {
+    // kv679_dataloss: the coordinating vnode cannot read its row and restarts its clock, so its next write is
+    // dropped as old.
+    it('a lead that forgot a key loses neither its earlier writes nor its next one', () => {
       const story = new Story({ seed: 1 });
       const forget = forgetting(story, story.A);
       for (const value of ['phil', 'bob']) story.written(story.put('p', value, { w: 3 }));
@@ -31,8 +35,9 @@ for (const [how, forgetting] of Object.entries(FORGETTING)) {
       expect(story.duplicateDots([story.key])).toEqual([]);
     });
 
-    // kv679_dataloss_fb: as above, and then repaired from fallbacks that know only its first writes: its clock is in the past.
-    it('and is repaired from fallbacks that know its first writes only, loses nothing either', () => {
+    // kv679_dataloss_fb: as above, but the row is then repaired from fallbacks that know only its first
+    // writes, which sets its clock back.
+    it('a lead that forgot a key and is repaired from stale fallbacks loses no write', () => {
       const story = new Story({ seed: 2 });
       const { world, A, B, C, fallbacks } = story;
       const forget = forgetting(story, A);
@@ -45,7 +50,7 @@ for (const [how, forgetting] of Object.entries(FORGETTING)) {
       };
       swap([B, C], []);
       put('jim', story.written(story.put('p', 'bob')));
-      // The fallbacks die before they can hand off; the owners never hear of these two from them.
+      // The fallbacks crash before their handoff, so B and C do not get these two writes.
       swap(fallbacks, [B, C]);
       expect([story.holds(B), story.holds(C)]).toEqual([[], []]);
       put('joe', put('jon'));
@@ -66,8 +71,9 @@ for (const [how, forgetting] of Object.entries(FORGETTING)) {
       ]);
     });
 
-    // kv679_dataloss_fb2: the row is lost just before a handoff, and older states come in by further ones, the newest last.
-    it('while hints of three fallbacks come in, the newest at the end, loses nothing either', () => {
+    // kv679_dataloss_fb2: the row is lost just before a handoff, and further handoffs bring older states, the
+    // newest last.
+    it('a lead that forgot a key loses no write while the hints of three fallbacks arrive, the newest last', () => {
       const story = new Story({ seed: 3, replicas: 2 });
       const { world, A, B, D, E } = story;
       const last = story.fallbacks[2] ?? '';
@@ -99,7 +105,10 @@ for (const [how, forgetting] of Object.entries(FORGETTING)) {
   });
 }
 
-/** The key was deleted; all but one who has the tombstone forget that there ever was one, as after a reap. */
+/**
+ * Deletes the key, then takes one holder of the tombstone down and makes the owners forget the key, as after
+ * an unsafe reap.
+ */
 function doomed(seed: number, keeps: (story: Story) => string) {
   const story = new Story({ seed, storage: 4 });
   const { world, A, B, C, D } = story;
@@ -121,13 +130,14 @@ function doomed(seed: number, keeps: (story: Story) => string) {
   return { story, keeper };
 }
 
-describe('a delete that only one pod still knows of', () => {
+describe('a tombstone that only one node still has', () => {
   for (const [who, keeps] of [
     ['an owner', (story: Story) => story.C],
-    ['a fallback that owes it', (story: Story) => story.D],
+    ['a fallback with a hint', (story: Story) => story.D],
   ] as const) {
-    // kv679_tombstone, kv679_tombstone2 ("doomstone"): a reaped delete comes back and kills what was written anew since.
-    it(`and that is ${who} which was away: it comes back, and the new value stays`, () => {
+    // kv679_tombstone, kv679_tombstone2 ("doomstone"): a reaped tombstone returns and deletes a value written
+    // since.
+    it(`an old tombstone that returns with ${who} does not delete a new value`, () => {
       const { story, keeper } = doomed(10, keeps);
       story.written(story.put('p', 'jon'));
       story.world.restart(keeper);
@@ -148,15 +158,15 @@ describe('a delete that only one pod still knows of', () => {
   }
 });
 
-describe('an actor', () => {
+describe('actors', () => {
   // kv679_uid: two vnodes of one node had the same actor id.
-  it('is of one pod, of one life of it, and of one key', () => {
+  it('an actor belongs to one boot of one node and to one key', () => {
     const story = new Story({ seed: 20 });
     const { world } = story;
     const keys = Array.from({ length: 30 }, (_, i) => keyNamed(`key ${i}`));
     const users = new Map<string, Set<number>>();
-    for (let life = 0; life < 3; life++) {
-      keys.map((key) => story.put('p', `life ${life}`, { key, w: 3 })).forEach((put) => story.written(put));
+    for (let boot = 0; boot < 3; boot++) {
+      keys.map((key) => story.put('p', `life ${boot}`, { key, w: 3 })).forEach((put) => story.written(put));
       for (const node of world.storage) world.restart(node);
       world.run(4_000);
     }
@@ -165,6 +175,6 @@ describe('an actor', () => {
       expect(actors).toHaveLength(3);
       for (const actor of actors) users.set(actor, (users.get(actor) ?? new Set()).add(i));
     });
-    expect([...users.values()].filter((of) => of.size > 1)).toEqual([]);
+    expect([...users.values()].filter((keyIndexes) => keyIndexes.size > 1)).toEqual([]);
   });
 });

@@ -4,8 +4,8 @@ import { Story } from '../story.ts';
 const strict = { sloppy: false };
 
 describe('PR and PW', () => {
-  // pr_pw: with failure detection that has not noticed anything yet.
-  it('are not met by who stands in for an owner that hangs under the read', () => {
+  // pr_pw: failure detection has not noticed the fault yet.
+  it('a fallback does not count towards PR when an owner hangs during the read', () => {
     const story = new Story({ seed: 1 });
     const { world, C } = story;
     story.written(story.put('p', 'X', { w: 3 }));
@@ -16,15 +16,15 @@ describe('PR and PW', () => {
     expect(story.found(story.get('q', { r: 2, pr: 2 })).values).toEqual(['X']);
   });
 
-  // pr_pw: with owners whose backend fails: they are up, and cannot keep anything.
-  it('count owners whose disks are full for reading and not for writing', () => {
+  // pr_pw: the owners are up, but their backends cannot store anything.
+  it('owners with full disks count towards PR but not towards PW', () => {
     const story = new Story({ seed: 2 });
     const { world, B, C, D, E } = story;
     story.written(story.put('p', 'X', { w: 3 }));
     const disks: readonly { readOnly: boolean }[] = [world.store(B), world.store(C)];
     for (const disk of disks) disk.readOnly = true;
     const pw = { w: 2, pw: 2 };
-    // Nobody has heard yet that they are full; then everybody has.
+    // The first write discovers that the disks are full. The second is rejected without being sent.
     expect(story.failed(story.put('p', 'Y', pw))).toMatchObject({ need: 2, got: 1, from: 'owners' });
     world.run(2_000);
     const leads = world.tap({ kind: 'lead' }, 'watch');
@@ -39,8 +39,8 @@ describe('PR and PW', () => {
     expect(story.holds(B)).toEqual(['V', 'X', 'Y']);
   });
 
-  // node_confirms_vs_pw, verify_put_opt_node_confirms: PW asks for owners, W for different pods, of which enough must be left.
-  it('ask for owners where W asks for pods: with two owners dead one is refused, and the other until pods run out', () => {
+  // node_confirms_vs_pw, verify_put_opt_node_confirms: PW counts owners, and W counts distinct nodes.
+  it('with two owners dead PW=2 fails, while W succeeds as long as enough distinct nodes are up', () => {
     const story = new Story({ seed: 3 });
     const { world, B, C, E } = story;
     for (const node of [B, C]) world.crash(node);
@@ -65,8 +65,9 @@ describe('PR and PW', () => {
   });
 });
 
-describe('a read of R owners after a write to W, of N, with R+W > N', () => {
-  // Cassandra consistency_test: the fewest have the write, and as few as possible of them are asked.
+describe('overlapping quorums (R + W > N)', () => {
+  // Cassandra consistency_test: only W owners have the write, and the read overlaps them as little as
+  // possible.
   for (const [w, r] of [
     [1, 3],
     [2, 2],
@@ -74,15 +75,16 @@ describe('a read of R owners after a write to W, of N, with R+W > N', () => {
     [3, 1],
     [3, 2],
   ] as const) {
-    it(`shows it whoever was away, with W=${w} and R=${r}`, () => {
+    it(`a strict read returns the last write whichever owners missed it, with W=${w} and R=${r}`, () => {
       for (let first = 0; first < 3; first++) {
         const story = new Story({ seed: 10 + first, storage: 3 });
         const { world, owners } = story;
-        const turned = owners.map((_, i) => owners[(i + first) % 3] ?? '');
+        const rotated = owners.map((_, i) => owners[(i + first) % 3] ?? '');
         const context = story.written(story.put('p', 'old', { w: 3 }));
-        // Those that miss the write are asked, and as many of the others as it takes, as soon as it is acknowledged.
-        world.partition('p', turned.slice(w));
-        world.partition('q', turned.slice(0, 3 - r));
+        // The read goes to the owners that miss the write and to as few others as R needs, right after the
+        // acknowledgement.
+        world.partition('p', rotated.slice(w));
+        world.partition('q', rotated.slice(0, 3 - r));
         world.run(4_000);
         world.tap({ from: 'p', kind: 'merge' }, { delayMs: 50 });
         story.written(story.put('p', 'new', { context, w, ...strict }));
@@ -93,8 +95,9 @@ describe('a read of R owners after a write to W, of N, with R+W > N', () => {
 });
 
 describe('monotonic reads', () => {
-  // Cassandra read_repair_test: what a client was shown it is shown again, though nothing was repaired in between.
-  it('what a client was shown it is shown again, or told that it cannot be', () => {
+  // Cassandra read_repair_test: a value that a client has read is returned again, although no repair happened
+  // in between.
+  it('a read with the context of an earlier read returns a value at least as new, or fails', () => {
     const story = new Story({ seed: 20, storage: 3 });
     const { world, A, B, C } = story;
     const context = story.written(story.put('p', 'old', { w: 3 }));
@@ -102,7 +105,7 @@ describe('monotonic reads', () => {
     story.failed(story.put('p', 'new', { context, timeoutMs: 300 }));
     const shown = story.found(story.get('p'));
     expect(shown.values).toEqual(['new']);
-    // Its coordinator dies before anything is repaired, and so does the only one that has it.
+    // The coordinator crashes before read repair, and so does the only owner with the new value.
     for (const pod of ['p', A]) world.crash(pod);
     world.run(3_000);
     lost.stop();
@@ -112,14 +115,14 @@ describe('monotonic reads', () => {
     world.run(3_000);
     expect(story.found(story.get('q', { context: shown.context })).values).toEqual(['new']);
     story.settle();
-    // And by then all owners have it.
+    // That read has repaired the other owners.
     expect([story.holds(B), story.holds(C)]).toEqual([['new'], ['new']]);
   });
 });
 
-describe('a timeout', () => {
-  // verify_api_timeouts: GET, PUT and DELETE with a short timeout are answered by then, and a long one is waited for.
-  it('is kept by every request when replicas are slow, and a longer one is time enough', () => {
+describe('timeouts', () => {
+  // verify_api_timeouts: GET, PUT and DELETE respond within a short timeout, and wait out a long one.
+  it('every kind of request ends within a short timeout when replicas are slow, and succeeds with a longer one', () => {
     const story = new Story({ seed: 30 });
     const { world } = story;
     const context = story.written(story.put('p', 'X', { w: 3 }));
@@ -129,7 +132,7 @@ describe('a timeout', () => {
       { call: story.get('p', short), failure: { code: 'timeout', need: 2, got: 0, outcome: undefined } },
       { call: story.put('q', 'Y', short), failure: { code: 'timeout', outcome: 'unknown' } },
       { call: story.remove('p', { ...short, context }), failure: { code: 'timeout', outcome: 'unknown' } },
-      // This one reads first, so nothing is written by then, or ever.
+      // This delete reads first, so it never writes anything.
       { call: story.remove('q', short), failure: { code: 'quorum_unavailable', outcome: 'none' } },
     ];
     for (const { call, failure } of late) {
@@ -143,9 +146,9 @@ describe('a timeout', () => {
     expect(story.found(story.get('p', long)).values).toEqual(['Z']);
   });
 
-  // verify_api_timeouts: nobody is given up for good who takes most of the time there is.
+  // verify_api_timeouts: a replica that takes most of the timeout still counts.
   // @rule 7
-  it('that slow replicas keep is not over before it is: all the same how slow they are, and who stands in', () => {
+  it('a request succeeds when slow replicas reply within its timeout, however late and whichever fallbacks reply first', () => {
     for (const [storage, timeoutMs, delayMs] of [
       [5, 5_000, 2_600],
       [5, 5_000, 4_900],
@@ -157,7 +160,7 @@ describe('a timeout', () => {
       story.written(story.put('p', 'X', { w: 3 }));
       for (const kind of ['lead', 'read'] as const) world.tap({ kind }, { delayMs });
       const write = story.put('q', 'Y', { key: story.anotherKey(), timeoutMs });
-      const reads = [{}, { r: 3, pr: 3 }, strict].map((asking) => story.get('p', { ...asking, timeoutMs }));
+      const reads = [{}, { r: 3, pr: 3 }, strict].map((options) => story.get('p', { ...options, timeoutMs }));
       story.written(write);
       for (const read of reads) {
         expect(story.found(read).values).toEqual(['X']);
@@ -166,7 +169,7 @@ describe('a timeout', () => {
     }
   });
 
-  it('is used for R replicas, also by a read that would give way: the first that is slow is not all there is', () => {
+  it('a default read waits for R slow replicas instead of degrading to the first reply', () => {
     const story = new Story({ seed: 32, storage: 3 });
     const { world, A, B, C } = story;
     const context = story.written(story.put('p', 'old', { w: 3 }));
@@ -180,7 +183,7 @@ describe('a timeout', () => {
     expect(story.found(story.get('q')).values).toEqual(['new']);
   });
 
-  it('is over when the last that was silent is known to be gone, however much of it is left', () => {
+  it('a read fails before its timeout once all the silent owners are known to be down', () => {
     const story = new Story({ seed: 33, storage: 3 });
     const { world, A, B, C } = story;
     story.written(story.put('p', 'X', { w: 3 }));

@@ -3,8 +3,9 @@ import { sameHistory } from '@circlet/shared/causality/history.ts';
 import { Story } from '../story.ts';
 
 describe('two clients that write one key in turn', () => {
-  // sibling_explosion: 99 interleaved writes, each over its client's own last one, must end at 2 siblings, not 99.
-  it('each over its own last write and without ever reading, leave two siblings', () => {
+  // sibling_explosion: 99 interleaved writes, each replacing its client's previous one, must end with 2
+  // siblings, not 99.
+  it('two clients that each overwrite their own last write, without reading, leave two siblings', () => {
     const story = new Story({ seed: 1 });
     const contexts = new Map<string, ReturnType<typeof story.written>>();
     for (let i = 0; i < 99; i++) {
@@ -18,8 +19,8 @@ describe('two clients that write one key in turn', () => {
     expect(story.ownersAgree()).toBe(true);
   });
 
-  // verify_dvv_repl: 100 updates on both sides of a replication that comes and goes stay at 2 or 3 siblings.
-  it('on two sides of a partition that comes and goes, stay at two siblings', () => {
+  // verify_dvv_repl: 100 updates on both sides of an intermittent replication link stay at 2 or 3 siblings.
+  it('two read-modify-write clients on either side of an intermittent partition stay at two siblings', () => {
     const story = new Story({ seed: 2 });
     const { world, A, B, C, D, E } = story;
     let most = 0;
@@ -38,15 +39,15 @@ describe('two clients that write one key in turn', () => {
     story.untilDrained();
     expect(most).toBe(2);
     expect(story.found(story.get('p', { r: 3 })).values.length).toBeLessThanOrEqual(2);
-    // No more actors than there were leads, however often the sides merged.
+    // The history has no more actors than there were leads, however often the sides merged.
     story.settle();
     expect(story.stateAt(A)?.history.actors.length).toBeLessThanOrEqual(6);
   });
 });
 
-describe('a write that is copied', () => {
-  // verify_asis_put: what is put as it is keeps the clock it has; a copy is no event of its own.
-  it('by the coordinator, a handoff or read repair is no event of its own: the same bytes, one dot, one context', () => {
+describe('copies of a write', () => {
+  // verify_asis_put: a value that is stored as is keeps its clock, because a copy is not a new event.
+  it('replication, handoff and read repair copy a write with the same bytes, dot and context', () => {
     const story = new Story({ seed: 3, storage: 4 });
     const { world, B, C } = story;
     world.crash(B);

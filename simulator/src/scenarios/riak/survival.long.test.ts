@@ -4,7 +4,7 @@ import { keyNamed, Story } from '../story.ts';
 
 const keys = Array.from({ length: 30 }, (_, i) => keyNamed(`key ${i}`));
 
-/** Blind puts to all keys in turn through both coordinators, one every `everyMs`. */
+/** Sends `n` blind puts to the keys in turn, alternating coordinators, one every `everyMs`. */
 function load(story: Story, n: number, everyMs: number, from = 0): readonly ClientCall[] {
   return Array.from({ length: n }, (_, i) => {
     const number = from + i;
@@ -17,12 +17,12 @@ function load(story: Story, n: number, everyMs: number, from = 0): readonly Clie
 
 const isWritten = (call: ClientCall) => call.response?.kind === 'written';
 
-/** Every write that was acknowledged is read back, through whoever is asked. */
+/** Checks that a read through a random coordinator returns every acknowledged write. */
 function expectReadable(story: Story, calls: readonly ClientCall[]): void {
   for (const key of keys) {
-    const answer = story.response(story.get(story.world.random.next() < 0.5 ? 'p' : 'q', { key }));
+    const response = story.response(story.get(story.world.random.next() < 0.5 ? 'p' : 'q', { key }));
     const ids = new Set(
-      answer.kind === 'read' ? answer.read.state.siblings.map(({ writeId }) => writeId) : [],
+      response.kind === 'read' ? response.read.state.siblings.map(({ writeId }) => writeId) : [],
     );
     const lost = calls.filter(
       ({ request }) => request.kind === 'write' && request.key === key && !ids.has(request.write.writeId),
@@ -31,9 +31,10 @@ function expectReadable(story: Story, calls: readonly ClientCall[]): void {
   }
 }
 
-describe('pods that come and go', () => {
-  // Voldemort FlappingTest: a node that is up and down several times a second must not take others down with it.
-  it('one that flaps, three times a second, costs nobody a request, and is used again as soon as it is steady', () => {
+describe('pods that crash and return', () => {
+  // Voldemort FlappingTest: a node that goes up and down several times a second must not take others down
+  // with it.
+  it('a node that flaps three times a second fails no request, and is used again once it is stable', () => {
     const story = new Story({ seed: 1 });
     const { world } = story;
     const calls: ClientCall[] = [...load(story, 100, 2)];
@@ -54,8 +55,9 @@ describe('pods that come and go', () => {
     for (const key of keys) expect(story.ownersAgree(key)).toBe(true);
   });
 
-  // Voldemort RandomWaitKillAndVerify: kill -9 one at random after a random time, go on, start it, verify; again and again.
-  it('killed at random and started at random, lose nothing that was acknowledged', () => {
+  // Voldemort RandomWaitKillAndVerify: repeatedly kill -9 a random node at a random time, restart it and
+  // verify.
+  it('killing and restarting pods at random loses no acknowledged write', () => {
     const story = new Story({ seed: 2 });
     const { world } = story;
     const { random } = world;
@@ -78,30 +80,30 @@ describe('pods that come and go', () => {
     expect(world.alarms).toEqual([]);
   });
 
-  // verify_kv1356: write and read back; stop, start and read back; kill, start and read back: the bare minimum.
-  it('a lone one that is stopped, killed and started has what it acknowledged, without anybody to help it', () => {
+  // verify_kv1356: write and read back, then read back again after a restart and after a kill.
+  it('a single node keeps every acknowledged write through restarts and kills', () => {
     const story = new Story({ seed: 3, storage: 1, replicas: 1 });
     const { world, A } = story;
-    const isThere = (n: number) => expect(story.found(story.get('q')).values).toHaveLength(n);
+    const expectValueCount = (n: number) => expect(story.found(story.get('q')).values).toHaveLength(n);
     for (let i = 1; i <= 10; i++) {
       story.written(story.put('p', `value ${i}`));
       if (i % 3 === 0) world.crashOn(A, { kind: 'read' }, 'afterCommit');
       if (i % 3 === 0) story.response(story.get('q', { timeoutMs: 100 }));
-      isThereAfter(story, () => isThere(i));
+      checkAcrossRestart(story, () => expectValueCount(i));
     }
   });
 });
 
-function isThereAfter({ world, A }: Story, check: () => void): void {
+function checkAcrossRestart({ world, A }: Story, check: () => void): void {
   if (world.isRunning(A)) check();
   world.restart(A);
   world.run(3_000);
   check();
 }
 
-describe('a replica that is slow', () => {
-  // verify_vnode_polling: puts are coordinated by a vnode that is not loaded.
-  it('leads no more, holds nobody up, and leads again when it is not slow any more', () => {
+describe('a slow replica', () => {
+  // verify_vnode_polling: puts are coordinated by a vnode that is not overloaded.
+  it('a slow replica stops being the lead, delays no write, and leads again when it has recovered', () => {
     const story = new Story({ seed: 4 });
     const { world, A, B } = story;
     const leads = world.tap({ from: 'p', kind: 'lead' }, 'watch');
@@ -127,9 +129,10 @@ describe('a replica that is slow', () => {
   });
 });
 
-describe('a pod that gets far more than it can take', () => {
-  // overload, proxy_overload_recovery: past a limit requests are refused, not queued; after that all is as it was.
-  it('says busy to what it has no room for, is written round, and is as it was when the load is gone', () => {
+describe('an overloaded node', () => {
+  // overload, proxy_overload_recovery: beyond a limit requests are refused instead of queued, and the node
+  // recovers afterwards.
+  it('an overloaded node sheds requests, which fallbacks take, and recovers when the load ends', () => {
     const story = new Story({ seed: 5, storage: 4 });
     const { world, A, D } = story;
     const key = (i: number) => keyNamed(`load ${i}`);
@@ -138,7 +141,7 @@ describe('a pod that gets far more than it can take', () => {
       if (i % 100 === 0) world.run(1);
       return story.put(i % 2 === 0 ? 'p' : 'q', `value ${i}`, { key: key(i), w: 3, timeoutMs: 20_000 });
     });
-    // All of it comes at once, and it has to choose.
+    // The whole backlog arrives at once when A thaws.
     world.run(1_000);
     world.thaw(A);
     world.run(8_000);
